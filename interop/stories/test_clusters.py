@@ -50,8 +50,13 @@ class Committer(threading.Thread):
                             now = time.monotonic()
                             self.longest_pause, since = max(self.longest_pause, now - since), now
                             self.acknowledged, offset = offset, offset + 1
-                            found = wire.committed(connection, self.group, self.topic)
-                            if found is not None and found < self.acknowledged:
+                            offsets, error = wire.fetch_offsets(connection, self.group, [key])
+                            # The owner can change between the commit and this question.
+                            if error in wire.NOT_READY:
+                                break
+                            assert error == wire.NO_ERROR, f"OffsetFetch answered {error}"
+                            found = offsets[key][0]
+                            if found is None or found < self.acknowledged:
                                 self.faults.append((found, self.acknowledged))
                 except (OSError, wire.Closed):
                     time.sleep(0.01)
@@ -102,8 +107,8 @@ def test_offsets_survive_every_owner(cluster, name):
     committer.end()
     print(f"the longest pause of the commits was {committer.longest_pause:.2f} s")
     for server in cluster.servers.values():
-        wait_until(lambda one=server: offset_through(one, name) is not None)
-        assert offset_through(server, name) == committer.acknowledged
+        # The last commit may have been written without an answer.
+        assert wait_until(lambda one=server: offset_through(one, name)) - committer.acknowledged in (0, 1)
 
 
 def test_a_store_that_is_down_loses_nothing(cluster, name):
