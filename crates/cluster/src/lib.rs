@@ -12,9 +12,11 @@ mod member;
 mod succession;
 #[cfg(test)]
 mod tests;
+mod warm;
 
 use std::net::TcpListener;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use milepost_storage::{AcquireError, Engine, LocalEngine, RealFileSystem};
@@ -80,6 +82,8 @@ struct State {
     blind_takeovers: u32,
     /// The newest folder with copies that this process created.
     cache: Option<PathBuf>,
+    /// Whether the copies in it are complete.
+    is_warm: Arc<AtomicBool>,
 }
 
 impl Cluster {
@@ -131,6 +135,12 @@ impl Cluster {
     #[must_use]
     pub fn owner(&self) -> Option<Member> {
         self.0.state().owner.clone()
+    }
+
+    /// Whether this server, while it waits for the journal, has copies of everything that a takeover reads.
+    #[must_use]
+    pub fn is_warm(&self) -> bool {
+        self.0.state().is_warm.load(Ordering::Relaxed)
     }
 
     /// The other servers that are ready to take over from this one.

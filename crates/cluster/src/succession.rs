@@ -1,17 +1,15 @@
 //! When a server tries to take the journal over.
 
-use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use milepost_storage::{
-    AcquireError, Durability, Engine, FlushMode, LocalEngine, LocalSettings, RealFileSystem, SegmentStore,
-};
-use milepost_volumes::{Contender, Owner, find_owner, take_over};
+use milepost_storage::{AcquireError, Engine};
+use milepost_volumes::{Contender, Owner, find_owner};
 
 use crate::claims::JoinError;
 use crate::link::{Gone, answers, watch};
 use crate::member::{Address, Member};
+use crate::warm::{Warm, random};
 use crate::{Role, Shared};
 
 /// How much longer each server waits than the one before it in line.
@@ -25,24 +23,21 @@ const UNREACHED_TIME: Duration = Duration::from_secs(10);
 const UNREACHED_DOUBLINGS_MAX: u32 = 6;
 /// How many servers wait one after the other at most.
 const TURNS_MAX: i32 = 5;
-/// The cache needs no journal, so its files are as small as possible.
-const CACHE_JOURNAL_BYTES: u64 = 64 << 10;
 
 pub(crate) fn open_engine(shared: &Shared) -> Result<Engine, AcquireError> {
     shared.state().role = Role::Waiting;
-    let mut cache = Cache::open(shared)?;
+    let warm = Warm::start(shared)?;
     loop {
-        let reached = wait_for_turn(shared)?;
+        let reached = wait_for_turn(shared, &warm)?;
         let contender = Contender {
             node: shared.me.name.clone(),
             about: shared.me.encode().into(),
             attempt: random()
                 .map_err(|source| AcquireError::Io { action: "get random numbers".to_owned(), source })?,
         };
-        let segments = cache.take()?;
         // Others find the opening of the volume before this function returns, and must not take it for that of a dead server.
         shared.state().role = Role::TakingOver;
-        let taken = take_over(&*shared.connect, segments, &contender, shared.volumes);
+        let taken = warm.take_over(&contender);
         shared.state().role = if taken.is_ok() { Role::Owner } else { Role::Waiting };
         match taken {
             Ok(engine) => {
@@ -80,10 +75,10 @@ enum Reached {
 }
 
 /// Returns when no other server owns the journal, as far as this one can tell.
-fn wait_for_turn(shared: &Shared) -> Result<Reached, AcquireError> {
+fn wait_for_turn(shared: &Shared, warm: &Warm) -> Result<Reached, AcquireError> {
     let mut unreached = None;
     loop {
-        let Some(owner) = find_owner(&mut *(shared.connect)())? else { return Ok(Reached::Yes) };
+        let Some(owner) = warm.find_owner()? else { return Ok(Reached::Yes) };
         // An earlier process with the name of this one is dead.
         let Some(member) = Member::decode(&owner.about).filter(|member| member.name != shared.me.name) else {
             return Ok(Reached::Yes);
@@ -122,12 +117,12 @@ fn wait_for_turn(shared: &Shared) -> Result<Reached, AcquireError> {
                 continue;
             }
         }
-        if gone != Gone::Certainly && is_written_by(shared, &owner)? {
+        if gone != Gone::Certainly && is_written_by(warm, &owner)? {
             // Only the line between the two servers is cut.
             continue;
         }
         // A new process with the name of the owner is alive, and has another port for links.
-        if find_owner(&mut *(shared.connect)())?.is_none_or(|present| present.about == owner.about) {
+        if warm.find_owner()?.is_none_or(|present| present.about == owner.about) {
             return Ok(reached);
         }
     }
@@ -148,8 +143,8 @@ fn delay(id: i32, owner: i32) -> Duration {
 }
 
 /// Whether the journal grows.
-fn is_written_by(shared: &Shared, owner: &Owner) -> Result<bool, AcquireError> {
-    let look = || find_owner(&mut *(shared.connect)());
+fn is_written_by(warm: &Warm, owner: &Owner) -> Result<bool, AcquireError> {
+    let look = || warm.find_owner();
     let grows = |before: &Owner, after: &Owner| {
         after.about == before.about && (after.volume, after.written) > (before.volume, before.written)
     };
@@ -157,66 +152,6 @@ fn is_written_by(shared: &Shared, owner: &Owner) -> Result<bool, AcquireError> {
     thread::sleep(TURN);
     Ok(look()?.is_some_and(|later| grows(&now, &later)))
 }
-
-fn random() -> std::io::Result<u128> {
-    let mut bytes = [0; 16];
-    getrandom::fill(&mut bytes).map_err(std::io::Error::other)?;
-    Ok(u128::from_le_bytes(bytes))
-}
-
-/// An empty folder for copies of segment files. Each ownership has one of its own, because the one before may still be in use.
-struct Cache<'s> {
-    shared: &'s Shared,
-    next: Option<Box<dyn SegmentStore>>,
-}
-
-impl<'s> Cache<'s> {
-    /// Prepares the next folder before it is needed.
-    fn open(shared: &'s Shared) -> Result<Self, AcquireError> {
-        let mut cache = Self { shared, next: None };
-        cache.next = Some(cache.create()?);
-        Ok(cache)
-    }
-
-    fn take(&mut self) -> Result<Box<dyn SegmentStore>, AcquireError> {
-        self.next.take().map_or_else(|| self.create(), Ok)
-    }
-
-    fn create(&self) -> Result<Box<dyn SegmentStore>, AcquireError> {
-        let parent = &self.shared.cache_folder;
-        let failed =
-            |source| AcquireError::Io { action: format!("use the folder {}", parent.display()), source };
-        std::fs::create_dir_all(parent).map_err(failed)?;
-        let last = self.shared.state().cache.take();
-        for entry in std::fs::read_dir(parent).map_err(failed)?.flatten() {
-            let (name, path) = (entry.file_name(), entry.path());
-            // Files of the ownership before may still be open, and stay usable until they are closed. Another server on this machine still
-            // creates files in its folder.
-            let is_ours = || last.as_ref() == Some(&path) || !is_in_use(&path);
-            if name.to_string_lossy().starts_with(PREFIX) && is_ours() {
-                std::fs::remove_dir_all(path).map_err(failed)?;
-            }
-        }
-        let folder = parent.join(format!("{PREFIX}{:016x}", random().map_err(failed)? as u64));
-        let settings = LocalSettings {
-            durability: Durability::Os,
-            flush: FlushMode::Inline,
-            journal_file_bytes: CACHE_JOURNAL_BYTES,
-            first_file_bytes: CACHE_JOURNAL_BYTES,
-            reserve_bytes: 0,
-            ..LocalSettings::default()
-        };
-        let segments = LocalEngine::open_folder(&folder, settings)?.engine.segments;
-        self.shared.state().cache = Some(folder);
-        Ok(segments)
-    }
-}
-
-fn is_in_use(folder: &Path) -> bool {
-    LocalEngine::is_in_use(&RealFileSystem::new(folder)).unwrap_or(false)
-}
-
-const PREFIX: &str = "cache-";
 
 #[cfg(test)]
 mod tests {

@@ -59,3 +59,8 @@ pub(crate) fn get_u64(from: &mut Bytes) -> Result<u64, Invalid> {
 pub(crate) fn get_round(from: &mut Bytes) -> Result<RoundNumber, Invalid> {
     get_u64(from).map(RoundNumber)
 }
+
+/// Whether the checksum at the end is right.
+pub(crate) fn is_intact(bytes: &[u8]) -> bool {
+    bytes.split_last_chunk().is_some_and(|(content, sum)| crc32c::crc32c(content) == u32::from_le_bytes(*sum))
+}

@@ -7,12 +7,14 @@ use crate::keys::{self, ObjectRef};
 use crate::requests::Requests;
 
 mod cached;
+mod copies;
 mod downloads;
 mod leftovers;
 mod manifest;
 mod segments;
 mod upload;
 
+pub(crate) use copies::{FileCopies, download};
 pub(crate) use manifest::Manifest;
 pub(crate) use segments::StoreSegments;
 

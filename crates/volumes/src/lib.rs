@@ -8,6 +8,8 @@
 //!
 //! Segment files are written and read in a local cache. A checkpoint uploads what is new of them, with a manifest that names
 //! everything. It counts once a durable round names the manifest.
+//!
+//! A [`Standby`] keeps copies of everything that a takeover reads.
 
 mod codec;
 mod files;
@@ -16,6 +18,7 @@ mod keys;
 mod object;
 mod requests;
 mod search;
+mod standby;
 mod takeover;
 #[cfg(test)]
 mod tests;
@@ -26,9 +29,10 @@ use bytes::Bytes;
 use milepost_storage::{AcquireError, Engine, Replay, SegmentStore};
 use milepost_store::Store;
 
+pub use standby::{Followed, Standby};
 pub use takeover::{Owner, find_owner};
 
-use files::StoreSegments;
+use files::{FileCopies, Manifest, StoreSegments};
 use journal::{JournalCore, VolumeJournal};
 
 /// The largest number of rounds in flight. A successor reads this many objects at the end of a volume to find the seal.
@@ -79,7 +83,7 @@ impl Default for VolumeSettings {
     fn default() -> Self {
         Self {
             rounds_in_flight: 3,
-            volume_bytes_max: 64 << 20,
+            volume_bytes_max: 256 << 20,
             volume_rounds_max: 10_000,
             part_bytes: 8 << 20,
             cache_bytes_max: 10 << 30,
@@ -113,28 +117,30 @@ pub fn take_over(
     contender: &Contender,
     settings: VolumeSettings,
 ) -> Result<Engine, AcquireError> {
-    let mut store = connect();
-    let taken = takeover::take_over(&mut *store, contender, &settings)?;
-    let loaded = files::load_manifest(&mut *store, taken.checkpoint);
-    let (manifest, checkpoint) =
-        loaded.map_err(|error| takeover::unless_late(&mut *store, taken.volume, error))?;
+    Standby::new(cache, settings).take_over(connect, contender)
+}
+
+/// The engine of a server that has taken the journal over.
+fn engine(
+    connect: &dyn Fn() -> Box<dyn Store>,
+    contender: &Contender,
+    settings: VolumeSettings,
+    taken: takeover::Taken,
+    (manifest, checkpoint): (Manifest, Option<Vec<u8>>),
+    copies: FileCopies,
+) -> Engine {
     let replay = Replay::in_memory(taken.begins_at, taken.rounds.clone());
     let volume = taken.volume;
-    let core = Arc::new(Mutex::new(JournalCore::new(store, contender, settings, taken)));
-    let segments = StoreSegments::new(Arc::clone(&core), connect(), cache, manifest, volume, settings);
-    Ok(Engine {
-        journal: Box::new(VolumeJournal::new(core)),
-        segments: Box::new(segments),
-        checkpoint,
-        replay,
-    })
+    let core = Arc::new(Mutex::new(JournalCore::new(connect(), contender, settings, taken)));
+    let segments = StoreSegments::new(Arc::clone(&core), connect(), copies, manifest, volume, settings);
+    Engine { journal: Box::new(VolumeJournal::new(core)), segments: Box::new(segments), checkpoint, replay }
 }
 
 /// Decodes an object of the store with this content and a right checksum. For fuzzing: with a wrong one, nothing is decoded.
 pub fn decode_any(content: &[u8]) {
     let bytes = codec::finish(content.to_vec());
     let _object = object::Object::decode(bytes.clone());
-    let _manifest = files::Manifest::decode(bytes);
+    let _manifest = Manifest::decode(bytes);
 }
 
 /// Locks a mutex, also after a thread panicked: each change below a lock is complete before anything can panic.

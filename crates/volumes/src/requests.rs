@@ -77,34 +77,39 @@ impl Requests<'_> {
 
     /// All of these objects, which must exist. Reads several at the same time.
     pub(crate) fn get_all(&mut self, keys: &[Key]) -> Result<Vec<Object>, AcquireError> {
-        let (mut found, mut in_flight) = (BTreeMap::new(), BTreeMap::new());
+        let found = keys.iter().zip(self.find_all(keys)?);
+        found.map(|(key, object)| object.ok_or_else(|| self.corrupt(key, "the object is missing"))).collect()
+    }
+
+    /// Each of these objects, if it exists.
+    pub(crate) fn find_all(&mut self, keys: &[Key]) -> Result<Vec<Option<Object>>, AcquireError> {
+        let reads: Vec<_> = keys.iter().map(|key| Request::Get { key: key.clone(), part: None }).collect();
+        let found = keys.iter().zip(self.read_all(&reads)?);
+        found.map(|(key, bytes)| bytes.map(|bytes| self.decode(key, bytes)).transpose()).collect()
+    }
+
+    /// The bytes that each of these reads finds. Sends several at the same time, and gives up when many in a row have failed.
+    pub(crate) fn read_all(&mut self, reads: &[Request]) -> Result<Vec<Option<Bytes>>, AcquireError> {
+        let (mut found, mut in_flight) = (vec![None; reads.len()], BTreeMap::new());
         let (mut next, mut failures) = (0, 0);
-        while found.len() < keys.len() {
-            while in_flight.len() < READS_IN_FLIGHT && next < keys.len() {
-                in_flight.insert(self.begin_get(&keys[next]), next);
+        while next < reads.len() || !in_flight.is_empty() {
+            while in_flight.len() < READS_IN_FLIGHT && next < reads.len() {
+                in_flight.insert(self.0.begin(reads[next].clone()), next);
                 next += 1;
             }
             self.0.wait(WAIT);
             for ended in self.0.take_ended() {
                 let Some(index) = in_flight.remove(&ended.id) else { continue };
+                failures = if ended.result.is_ok() { 0 } else { failures + 1 };
                 match ended.result {
-                    Ok(Reply::Found(bytes)) => drop(found.insert(index, self.decode(&keys[index], bytes)?)),
-                    Ok(_) => return Err(self.corrupt(&keys[index], "the object is missing")),
-                    Err(failure) => {
-                        failures += 1;
-                        if failures > ATTEMPTS {
-                            return Err(self.unavailable(Some(failure)));
-                        }
-                        in_flight.insert(self.begin_get(&keys[index]), index);
-                    }
+                    Ok(Reply::Found(bytes)) => found[index] = Some(bytes),
+                    Ok(_) => {}
+                    Err(failure) if failures > ATTEMPTS => return Err(self.unavailable(Some(failure))),
+                    Err(_) => _ = in_flight.insert(self.0.begin(reads[index].clone()), index),
                 }
             }
         }
-        Ok(found.into_values().collect())
-    }
-
-    fn begin_get(&mut self, key: &Key) -> milepost_store::RequestId {
-        self.0.begin(Request::Get { key: key.clone(), part: None })
+        Ok(found)
     }
 
     fn decode(&self, key: &Key, bytes: Bytes) -> Result<Object, AcquireError> {

@@ -44,30 +44,50 @@ pub(crate) struct Taken {
 }
 
 /// Where a volume ends.
-enum End {
+#[derive(Clone)]
+pub(crate) enum End {
     /// Nobody has closed it. The number is the first free one.
     Open { free: u64 },
     /// The number of objects before the seal, and the server that created the seal.
     Closed { objects: u64, node: String, about: bytes::Bytes },
 }
 
-/// The last volume before the one that is opened, which may have no object but its seal.
-struct Sealed {
-    volume: u64,
-    /// The number of its objects before the seal.
-    objects: u64,
+/// The end of the journal at some moment. It only says where a takeover begins to try.
+#[derive(Clone)]
+pub(crate) struct Head {
+    /// The newest volume.
+    pub(crate) volume: u64,
+    pub(crate) end: End,
 }
 
-/// Takes the journal over.
+impl Head {
+    /// The number of objects in the volume.
+    pub(crate) fn written(&self) -> u64 {
+        match self.end {
+            End::Open { free } => free,
+            End::Closed { objects, .. } => objects + 1,
+        }
+    }
+}
+
+/// The last volume before the one that is opened, which may have no object but its seal.
+pub(crate) struct Sealed {
+    pub(crate) volume: u64,
+    /// The number of its objects before the seal.
+    pub(crate) objects: u64,
+}
+
+/// Takes the journal over. `head` is `None` in a new store.
 pub(crate) fn take_over(
     store: &mut dyn Store,
+    head: Option<Head>,
     contender: &Contender,
     settings: &VolumeSettings,
 ) -> Result<Taken, AcquireError> {
     let mut requests = Requests(store);
-    let Some(newest) = requests.newest_volume()? else { return found_journal(&mut requests, contender) };
-    let sealed = requests.seal(newest, contender, settings);
-    let sealed = sealed.map_err(|error| requests.unless_late(newest, error))?;
+    let Some(head) = head else { return found_journal(&mut requests, contender) };
+    let sealed = requests.seal(&head, contender, settings);
+    let sealed = sealed.map_err(|error| requests.unless_late(head.volume, error))?;
     let taken = requests.load(&sealed).map_err(|error| requests.unless_late(sealed.volume, error))?;
     requests.open(contender, taken)
 }
@@ -105,14 +125,41 @@ impl Requests<'_> {
         }
     }
 
+    /// Finds the end of the journal with listings. `None` in a new store.
+    pub(crate) fn find_head(&mut self) -> Result<Option<Head>, AcquireError> {
+        loop {
+            let Some(volume) = self.newest_volume()? else { return Ok(None) };
+            match self.end(volume).map_err(|error| self.unless_late(volume, error)) {
+                // There are newer volumes since.
+                Err(AcquireError::Owned { .. }) => {}
+                end => return Ok(Some(Head { volume, end: end? })),
+            }
+        }
+    }
+
+    /// The server that closed the newest volume, or else the one that opened it.
+    pub(crate) fn owner(&mut self, head: Head) -> Result<Owner, AcquireError> {
+        let (volume, written) = (head.volume, head.written());
+        let first = keys::object(volume, 0);
+        let (node, about) = match head.end {
+            End::Closed { node, about, .. } => (node, about),
+            End::Open { .. } => match self.get(&first)?.body {
+                Body::Opening { node, about } | Body::Seal { node, about } => (node, about),
+                Body::Round(_) => return Err(self.corrupt(&first, "a volume begins with a round")),
+            },
+        };
+        Ok(Owner { node, about, volume, written })
+    }
+
     /// Closes the newest volume, so that its owner can write no further round.
     fn seal(
         &mut self,
-        newest: u64,
+        head: &Head,
         contender: &Contender,
         _settings: &VolumeSettings,
     ) -> Result<Sealed, AcquireError> {
-        let (volume, mut number) = match self.end(newest)? {
+        let newest = head.volume;
+        let (volume, mut number) = match head.end {
             End::Open { free } => (newest, free),
             // The server that closed it has not opened the next one.
             End::Closed { .. } => (newest + 1, 0),
@@ -141,7 +188,7 @@ impl Requests<'_> {
     }
 
     /// Reads everything that the next owner needs.
-    fn load(&mut self, sealed: &Sealed) -> Result<Taken, AcquireError> {
+    pub(crate) fn load(&mut self, sealed: &Sealed) -> Result<Taken, AcquireError> {
         let &Sealed { mut volume, mut objects } = sealed;
         while objects == 0 {
             // Nobody has opened this volume. The one before is closed, and nobody has deleted anything in it.
@@ -275,22 +322,7 @@ pub struct Owner {
 /// [`AcquireError::Io`] while the store does not answer, [`AcquireError::Corrupt`].
 pub fn find_owner(store: &mut dyn Store) -> Result<Option<Owner>, AcquireError> {
     let mut requests = Requests(store);
-    let Some(volume) = requests.newest_volume()? else { return Ok(None) };
-    let first = keys::object(volume, 0);
-    let (node, about) = match requests.get(&first)?.body {
-        Body::Opening { node, about } => (node, about),
-        Body::Seal { node, about } => return Ok(Some(Owner { node, about, volume, written: 1 })),
-        Body::Round(_) => return Err(requests.corrupt(&first, "a volume begins with a round")),
-    };
-    match requests.end(volume).map_err(|error| requests.unless_late(volume, error)) {
-        Ok(End::Open { free }) => Ok(Some(Owner { node, about, volume, written: free })),
-        Ok(End::Closed { objects, node, about }) => {
-            Ok(Some(Owner { node, about, volume, written: objects + 1 }))
-        }
-        // There are newer volumes since.
-        Err(AcquireError::Owned { .. }) => find_owner(requests.0),
-        Err(error) => Err(error),
-    }
+    requests.find_head()?.map(|head| requests.owner(head)).transpose()
 }
 
 #[cfg(test)]
@@ -309,10 +341,10 @@ mod tests {
             let contender =
                 Contender { node: node.to_owned(), about: format!("host {node}").into(), attempt };
             if node == "a" {
-                take_over(user, &contender, &settings).unwrap();
+                take_over(user, None, &contender, &settings).unwrap();
             } else {
-                let newest = Requests(user).newest_volume().unwrap().unwrap();
-                Requests(user).seal(newest, &contender, &settings).unwrap();
+                let head = Requests(user).find_head().unwrap().unwrap();
+                Requests(user).seal(&head, &contender, &settings).unwrap();
             }
             let found = find_owner(user).unwrap().unwrap();
             assert_eq!((found.node, found.about), (contender.node, contender.about));

@@ -48,6 +48,13 @@ impl CachedFile {
         }
     }
 
+    /// A standby has copied this many bytes of its beginning into the cache.
+    pub(super) fn note_copied(&mut self, cache: FileId, bytes: u64) {
+        let blocks = if bytes == self.length { bytes.div_ceil(BLOCK_BYTES) } else { bytes / BLOCK_BYTES };
+        self.blocks.extend(0..blocks);
+        self.cache = Some(cache);
+    }
+
     pub(super) fn truncate(&mut self, length: u64) {
         self.length = length;
         self.stored.truncate(length);
@@ -81,7 +88,7 @@ impl CachedFile {
 
     /// How much of it is in the cache, about.
     pub(super) fn cached_bytes(&self) -> u64 {
-        self.length - self.written_from + self.blocks.len() as u64 * BLOCK_BYTES
+        self.length - self.written_from + (self.blocks.len() as u64 * BLOCK_BYTES).min(self.written_from)
     }
 
     /// The cache has nothing of it any more.

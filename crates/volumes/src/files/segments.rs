@@ -11,6 +11,7 @@ use milepost_storage::{
 use milepost_store::{Request, RequestId, Store};
 
 use super::cached::CachedFile;
+use super::copies::FileCopies;
 use super::downloads::{Arrived, Downloads};
 use super::leftovers::Leftovers;
 use super::manifest::Manifest;
@@ -22,6 +23,8 @@ use crate::{VolumeSettings, locked};
 /// An extent at the end of a file is uploaded again together with new bytes, if it is not longer than them and than this. So a file that
 /// grows slowly has few extents.
 const MERGED_BYTES_MAX: u64 = 1 << 20;
+/// How often the cache is measured while downloads fill it once. That visits every file.
+const MEASUREMENTS_PER_CACHE: u64 = 64;
 /// How many deletions are in flight at most.
 const DELETIONS_IN_FLIGHT: usize = 8;
 
@@ -46,6 +49,8 @@ struct State {
     cache: Box<dyn SegmentStore>,
     files: BTreeMap<FileName, CachedFile>,
     downloads: Downloads,
+    /// Bytes that arrived since the cache was last measured.
+    downloaded_bytes: u64,
     ended: Vec<DownloadId>,
     /// Answers to requests of the running checkpoint, which are not handled yet.
     of_upload: Vec<milepost_store::Ended>,
@@ -64,17 +69,17 @@ impl StoreSegments {
     pub(crate) fn new(
         core: Arc<Mutex<JournalCore>>,
         store: Box<dyn Store>,
-        cache: Box<dyn SegmentStore>,
+        copies: FileCopies,
         manifest: Manifest,
         volume: u64,
         settings: VolumeSettings,
     ) -> Self {
-        let files =
-            manifest.0.iter().map(|(name, stored)| (name.clone(), CachedFile::stored(0, stored.clone())));
+        let (cache, files) = copies.into_files(&manifest);
         let state = State {
             store,
             cache,
-            files: files.collect(),
+            files,
+            downloaded_bytes: 0,
             downloads: Downloads::default(),
             ended: Vec::new(),
             of_upload: Vec::new(),
@@ -231,6 +236,7 @@ impl State {
         if !is_present {
             return;
         }
+        self.downloaded_bytes += bytes.len() as u64;
         let written = self.cache_file(file).and_then(|cache| self.cache.write(cache, *at, bytes));
         if written.is_err() {
             // The next read finds the blocks missing and begins again.
@@ -272,6 +278,7 @@ impl State {
 
     /// Removes the least recently used files from the cache, as long as it is too large. Only files that the store has can go.
     fn evict(&mut self, bytes_max: u64) {
+        self.downloaded_bytes = 0;
         let mut bytes: u64 = self.files.values().map(CachedFile::cached_bytes).sum();
         if bytes <= bytes_max {
             return;
@@ -355,7 +362,11 @@ impl SegmentStore for StoreSegments {
 
     fn take_downloaded(&mut self) -> Vec<DownloadId> {
         self.answer();
-        std::mem::take(&mut self.state.get_mut().ended)
+        let state = self.state.get_mut();
+        if state.downloaded_bytes > self.settings.cache_bytes_max / MEASUREMENTS_PER_CACHE {
+            state.evict(self.settings.cache_bytes_max);
+        }
+        std::mem::take(&mut state.ended)
     }
 
     fn close(&mut self, file: FileId) {

@@ -11,6 +11,8 @@ use crate::keys::{self, ObjectRef};
 
 /// How many bytes one step reads from the cache, so that it takes no longer than a few milliseconds.
 pub(super) const STEP_BYTES: u64 = 2 << 20;
+/// How many parts are uploaded at the same time. They are in memory, and share the network with rounds.
+const PARTS_IN_FLIGHT_MAX: usize = 4;
 
 /// A file of the checkpoint that has new bytes.
 #[derive(Clone, Debug)]
@@ -77,6 +79,9 @@ impl Upload {
         new_object: &mut impl FnMut() -> ObjectRef,
     ) -> Next {
         while let Some(file) = self.unread.front() {
+            if self.creating.len() >= PARTS_IN_FLIGHT_MAX {
+                return Next::Wait;
+            }
             let at = file.stored.length();
             if at < file.length {
                 let room = self.part_bytes.saturating_sub(self.part.1.len()).max(1) as u64;

@@ -11,7 +11,7 @@ use milepost_storage::{
 };
 use milepost_store::{Ended, Request, RequestId, SimulatedStore, Store, StoreFaults, Waker};
 
-use crate::{Bug, Contender, VolumeSettings, take_over};
+use crate::{Bug, Contender, Standby, VolumeSettings};
 
 const SERVERS: usize = 3;
 /// How often servers act in a history.
@@ -43,6 +43,8 @@ struct World {
     depth: Cell<usize>,
     acknowledged: RefCell<BTreeSet<Value>>,
     servers: [RefCell<Option<Server>>; SERVERS],
+    /// The copies of the servers that wait. They may be of any age.
+    standbys: [RefCell<Option<Standby>>; SERVERS],
     acts: Cell<u32>,
     reads: Cell<u32>,
     fault: RefCell<Option<String>>,
@@ -112,9 +114,7 @@ impl World {
         let Ok(mut server) = self.servers[index].try_borrow_mut() else { return };
         if server.is_none() || self.below(60) == 0 {
             *server = None;
-            if self.below(4) == 0 {
-                *server = self.take_over();
-            }
+            *server = self.stand_by(index);
             return;
         }
         let is_fenced = server.as_mut().is_some_and(|server| self.drive(server));
@@ -125,13 +125,28 @@ impl World {
         self.store.advance_to(now);
     }
 
-    fn take_over(&self) -> Option<Server> {
+    /// Lets a server without the journal do one thing.
+    fn stand_by(&self, index: usize) -> Option<Server> {
+        let cache = || MemoryEngine::open(&MemoryDisk::new()).unwrap().segments;
+        let standby = self.standbys[index].take().unwrap_or_else(|| Standby::new(cache(), self.settings));
+        let mut store = Interrupted(self.store.connect());
+        match self.below(8) {
+            0 => return self.take_over(&standby),
+            1 => return standby.find_owner(&mut store).ok().and_then(|_| self.take_over(&standby)),
+            // A failure only leaves the copies incomplete.
+            2 => drop(standby.follow(&mut store)),
+            _ => {}
+        }
+        self.standbys[index].replace(Some(standby));
+        None
+    }
+
+    fn take_over(&self, standby: &Standby) -> Option<Server> {
         self.attempts.set(self.attempts.get() + 1);
         let attempt = self.attempts.get();
         let contender = Contender { node: format!("attempt {attempt}"), about: Default::default(), attempt };
-        let cache = MemoryEngine::open(&MemoryDisk::new()).unwrap().segments;
         let connect = || Box::new(Interrupted(self.store.connect())) as Box<dyn Store>;
-        let mut engine = match take_over(&connect, cache, &contender, self.settings) {
+        let mut engine = match standby.take_over(&connect, &contender) {
             Ok(engine) => engine,
             Err(AcquireError::Corrupt { place, reason }) => {
                 self.fault.borrow_mut().get_or_insert(format!("{place}: {reason}"));
@@ -238,6 +253,7 @@ fn play(seed: u64, bug: Option<Bug>) -> Result<u32, String> {
         depth: Cell::new(0),
         acknowledged: RefCell::default(),
         servers: Default::default(),
+        standbys: Default::default(),
         acts: Cell::new(0),
         reads: Cell::new(0),
         fault: RefCell::default(),

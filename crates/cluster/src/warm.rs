@@ -1,0 +1,130 @@
+//! The copies of a server that waits for the journal, and the thread that keeps them warm. It only reads the store.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::thread;
+use std::time::Duration;
+
+use milepost_storage::{
+    AcquireError, Durability, Engine, FlushMode, LocalEngine, LocalSettings, RealFileSystem, SegmentStore,
+};
+use milepost_store::Store;
+use milepost_volumes::{Contender, Followed, Owner, Standby};
+
+use crate::{Connect, Shared};
+
+/// The pause between two looks at a journal that does not grow. Each look costs money.
+const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// The same, for the busiest journal.
+const PAUSE_MIN: Duration = Duration::from_millis(20);
+/// Single failures are normal: the owner deletes objects that this server was about to read.
+const FAILURES_BEFORE_WARNING: u32 = 5;
+/// The cache needs no journal, so its files are as small as possible.
+const CACHE_JOURNAL_BYTES: u64 = 64 << 10;
+const PREFIX: &str = "cache-";
+
+/// The copies for one takeover.
+pub(crate) struct Warm {
+    standby: Arc<Standby>,
+    connect: Connect,
+    /// The thread ends when this is dropped.
+    _until_dropped: Sender<()>,
+}
+
+impl Warm {
+    /// Begins to copy into an empty folder.
+    pub(crate) fn start(shared: &Shared) -> Result<Self, AcquireError> {
+        let standby = Arc::new(Standby::new(create_cache(shared)?, shared.volumes));
+        let (until_dropped, dropped) = channel();
+        let is_warm = Arc::new(AtomicBool::new(false));
+        shared.state().is_warm = Arc::clone(&is_warm);
+        let (copies, mut store) = (Arc::clone(&standby), (shared.connect)());
+        thread::Builder::new()
+            .name("milepost-copies".into())
+            .spawn(move || follow(&copies, &mut *store, &is_warm, &dropped))
+            .map_err(|source| AcquireError::Io { action: "start a thread".to_owned(), source })?;
+        Ok(Self { standby, connect: Arc::clone(&shared.connect), _until_dropped: until_dropped })
+    }
+
+    /// See [`Standby::find_owner`].
+    pub(crate) fn find_owner(&self) -> Result<Option<Owner>, AcquireError> {
+        self.standby.find_owner(&mut *(self.connect)())
+    }
+
+    /// See [`Standby::take_over`].
+    pub(crate) fn take_over(&self, contender: &Contender) -> Result<Engine, AcquireError> {
+        self.standby.take_over(&*self.connect, contender)
+    }
+}
+
+fn follow(standby: &Standby, store: &mut dyn Store, is_warm: &AtomicBool, dropped: &Receiver<()>) {
+    let (mut pause, mut failures) = (Duration::ZERO, 0_u32);
+    while dropped.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
+        pause = match standby.follow(store) {
+            Ok(Followed::Behind) => Duration::ZERO,
+            Ok(Followed::Warm { new_objects }) => {
+                failures = 0;
+                if !is_warm.swap(true, Ordering::Relaxed) {
+                    tracing::info!("this server has warm copies for a takeover");
+                }
+                pause_after(new_objects)
+            }
+            Err(error) => {
+                failures = failures.saturating_add(1);
+                if failures == FAILURES_BEFORE_WARNING {
+                    is_warm.store(false, Ordering::Relaxed);
+                    tracing::warn!(
+                        "the copies of this server are behind, so a takeover will take longer: {error}"
+                    );
+                }
+                PAUSE_MIN.saturating_mul(failures).min(PAUSE_MAX)
+            }
+        };
+    }
+}
+
+/// The more a look found, the sooner the next one comes, so that a takeover finds few objects that it lacks.
+fn pause_after(new_objects: u64) -> Duration {
+    (PAUSE_MAX / u32::try_from(new_objects + 1).unwrap_or(u32::MAX)).max(PAUSE_MIN)
+}
+
+pub(crate) fn random() -> std::io::Result<u128> {
+    let mut bytes = [0; 16];
+    getrandom::fill(&mut bytes).map_err(std::io::Error::other)?;
+    Ok(u128::from_le_bytes(bytes))
+}
+
+/// An empty folder for copies of segment files. Each ownership has one of its own, because the one before may still be in use.
+fn create_cache(shared: &Shared) -> Result<Box<dyn SegmentStore>, AcquireError> {
+    let parent = &shared.cache_folder;
+    let failed = |source| AcquireError::Io { action: format!("use the folder {}", parent.display()), source };
+    std::fs::create_dir_all(parent).map_err(failed)?;
+    let last = shared.state().cache.take();
+    for entry in std::fs::read_dir(parent).map_err(failed)?.flatten() {
+        let (name, path) = (entry.file_name(), entry.path());
+        // Files of the ownership before may still be open, and stay usable until they are closed. Another server on this machine still
+        // creates files in its folder.
+        let is_ours = || last.as_ref() == Some(&path) || !is_in_use(&path);
+        if name.to_string_lossy().starts_with(PREFIX) && is_ours() {
+            std::fs::remove_dir_all(path).map_err(failed)?;
+        }
+    }
+    let folder = parent.join(format!("{PREFIX}{:016x}", random().map_err(failed)? as u64));
+    let settings = LocalSettings {
+        durability: Durability::Os,
+        flush: FlushMode::Inline,
+        journal_file_bytes: CACHE_JOURNAL_BYTES,
+        first_file_bytes: CACHE_JOURNAL_BYTES,
+        reserve_bytes: 0,
+        ..LocalSettings::default()
+    };
+    let segments = LocalEngine::open_folder(&folder, settings)?.engine.segments;
+    shared.state().cache = Some(folder);
+    Ok(segments)
+}
+
+fn is_in_use(folder: &Path) -> bool {
+    LocalEngine::is_in_use(&RealFileSystem::new(folder)).unwrap_or(false)
+}
