@@ -54,6 +54,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "coordinator",
         ],
     ),
+    // Test mode reads requests, batches and committed offsets on their way. The broker must not know it.
+    ("testing", &["model", "wire", "batch", "records", "storage", "broker"]),
     // The embedded library: the crates of the server without the server. Its package has no prefix.
     ("milepost", &["model", "groups", "storage", "log", "metadata", "coordinator"]),
     // A group member encodes its subscription and decodes its assignment, so the client knows their format.
@@ -65,7 +67,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         "cli",
         &[
             "model", "broker", "client", "http", "admin", "doctor", "records", "batch", "metrics", "cluster",
-            "remote", "volumes",
+            "remote", "volumes", "testing",
         ],
     ),
     ("measure", &[]),

@@ -6,12 +6,17 @@
 mod cost;
 mod lz4;
 mod snappy;
+#[cfg(feature = "libzstd")]
 mod zstandard;
+#[cfg(any(test, not(feature = "libzstd")))]
+mod zstandard_in_rust;
 
 use std::fmt;
 use std::io::{self, Read, Write};
 
 pub use cost::Cost;
+#[cfg(not(feature = "libzstd"))]
+use zstandard_in_rust as zstandard;
 
 use crate::{BatchError, Compression, layout};
 
@@ -146,10 +151,7 @@ impl Compression {
             }
             Codec::Snappy => snappy::compress(input, out)?,
             Codec::Lz4 => lz4::compress(input, out)?,
-            Codec::Zstd => {
-                let level = self.level.unwrap_or(zstd::DEFAULT_COMPRESSION_LEVEL);
-                zstd::stream::copy_encode(input, out, level)?;
-            }
+            Codec::Zstd => zstandard::compress(input, self.level, out)?,
         }
         Ok(())
     }

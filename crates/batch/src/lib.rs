@@ -9,6 +9,7 @@
 //! never a panic, and [`MAX_DECOMPRESSED_BYTES`] limits the size of decompressed records. `log`, `coordinator` and the
 //! tools that read segments call it.
 
+mod aborted;
 mod builder;
 mod codec;
 mod control;
@@ -23,6 +24,7 @@ mod validate;
 mod varint;
 mod view;
 
+pub use aborted::aborted_batches;
 pub use builder::{BatchBuilder, BatchOptions, BuilderFull, MAX_BUILT_RECORDS_BYTES};
 pub use codec::{Codec, Cost, MAX_DECOMPRESSED_BYTES};
 pub use control::{ControlType, Marker, build_marker};

@@ -3,6 +3,8 @@
 //! [`node::Node`] is the whole broker without I/O of its own; [`server`] drives it on real sockets; the simulator
 //! drives the same object from one seed. Called by the command line and by `sim`. It must never know the command line.
 
+#![cfg_attr(not(feature = "server"), allow(dead_code, unused_imports, reason = "only `server` uses them"))]
+
 mod access;
 pub mod audit;
 pub mod backup;
@@ -19,6 +21,7 @@ mod placement;
 mod producer_ids;
 mod quotas;
 pub mod random;
+#[cfg(feature = "server")]
 pub mod server;
 pub mod storage;
 mod topics;

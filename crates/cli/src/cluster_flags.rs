@@ -14,11 +14,14 @@ use crate::quote;
 use crate::settings::{self, ClientSettings, Properties};
 
 const BOOTSTRAP_VARIABLE: &str = "MILEPOST_BOOTSTRAP";
+/// The address for faults and the verdict, which `milepost test` sets.
+pub(crate) const CONTROL_VARIABLE: &str = "MILEPOST_CONTROL";
 const PROFILE_VARIABLE: &str = "MILEPOST_PROFILE";
 /// The folder of snapshots, see the flag of that name.
 pub(crate) const SNAPSHOTS_VARIABLE: &str = "MILEPOST_SNAPSHOTS";
 /// The environment variables of the client commands. `serve` must not take them for settings.
-pub(crate) const CLIENT_VARIABLES: [&str; 3] = [BOOTSTRAP_VARIABLE, PROFILE_VARIABLE, SNAPSHOTS_VARIABLE];
+pub(crate) const CLIENT_VARIABLES: [&str; 4] =
+    [BOOTSTRAP_VARIABLE, CONTROL_VARIABLE, PROFILE_VARIABLE, SNAPSHOTS_VARIABLE];
 const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:9092";
 /// Above these flags in the help.
 const HEADING: &str = "Connection options";

@@ -12,6 +12,7 @@ Exit codes:
   2    invalid flags or configuration; nothing was done. check: the data folder could not be checked
   3    serve: storage failed, and the server stopped accepting writes
   4    the cluster is unreachable, or did not answer in time
+  5    test, control: the consumers failed the verdict
   10   doctor: the most severe finding is a notice
   11   doctor: the most severe finding is a warning
   12   doctor: the most severe finding is critical
@@ -43,6 +44,11 @@ pub(crate) fn storage_failed() -> ExitCode {
 /// The cluster is unreachable, or did not answer in time.
 pub(crate) fn unreachable() -> ExitCode {
     ExitCode::from(4)
+}
+
+/// The consumers of a test have failed.
+pub(crate) fn verdict_failed() -> ExitCode {
+    ExitCode::from(5)
 }
 
 /// There are findings; this is the highest severity.

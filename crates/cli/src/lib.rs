@@ -64,9 +64,13 @@ enum Command {
     Demo(commands::demo::Demo),
     /// Run a command, such as your tests, with a server of its own
     ///
-    /// The server has a temporary folder, and a free port unless you set one. The command finds its address in the environment
-    /// variable KAFKA_BOOTSTRAP_SERVERS. Its exit code becomes that of milepost. At the end, the server and the folder are gone.
+    /// The server has its data in memory, and a free port unless you set one. The command finds its address in the environment
+    /// variable KAFKA_BOOTSTRAP_SERVERS. Its exit code becomes that of milepost. At the end, the server and its data are gone.
     Test(commands::test::Test),
+    /// Cause faults in a test's server, and judge the consumers
+    ///
+    /// These commands work only with a server of `milepost test`. A fault does not wait until consumers notice it.
+    Control(commands::control::Control),
     /// Create a data folder from the data of a stopped Kafka broker
     ///
     /// The import reads committed offsets, groups, topics and records. It does not change the broker's files.
@@ -130,6 +134,7 @@ pub fn main() -> ExitCode {
         Command::Serve(serve) => commands::serve::run(&serve),
         Command::Demo(demo) => failure::exit(commands::demo::run(&demo)),
         Command::Test(test) => commands::test::run(&test),
+        Command::Control(control) => commands::control::run(&control),
         Command::Import(import) => failure::exit(commands::import::run(&import)),
         Command::Backup(backup) => failure::exit(commands::backup::run(&backup)),
         Command::Check(check) => failure::exit(commands::check::run(&check)),

@@ -22,8 +22,8 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// Starts a server in this folder with more flags of `serve`, and waits until it is ready. Port 0 picks a free port.
-    pub(crate) fn start(folder: &Path, port: u16, flags: &[&str]) -> Result<Self, Failure> {
+    /// Starts a server in this folder, and waits until it is ready. Port 0 picks a free port.
+    pub(crate) fn start(folder: &Path, port: u16) -> Result<Self, Failure> {
         let failed = |error: io::Error| Failure::Failed(format!("cannot start the server: {error}"));
         let (data, log) = (folder.join("data"), folder.join("server.log"));
         let mut command = Command::new(std::env::current_exe().map_err(failed)?);
@@ -32,7 +32,6 @@ impl Server {
         for setting in SETTINGS {
             command.args(["--set", setting]);
         }
-        command.args(flags);
         // The settings of the user's own server must not apply.
         let theirs = std::env::vars_os().map(|(name, _)| name);
         for name in theirs.filter(|name| name.to_string_lossy().starts_with("MILEPOST_")) {

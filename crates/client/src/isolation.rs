@@ -1,9 +1,9 @@
 //! Selects which records of transactions are read.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use milepost_batch::{BatchView, ControlType};
-use milepost_model::{Offset, ProducerId, TransactionEnd};
+use milepost_batch::BatchView;
+use milepost_model::{Offset, ProducerId};
 use milepost_wire::messages::fetch::AbortedTransaction;
 
 use crate::offsets::Moment;
@@ -36,40 +36,19 @@ impl Isolation {
     }
 }
 
-/// The base offsets of the batches that belong to aborted transactions. `aborted` is the broker's list for these batches. The first
-/// transaction of each producer may have begun before them.
+/// The base offsets of the batches that belong to aborted transactions. `aborted` is the broker's list for these batches.
 pub(crate) fn aborted_batches<'a>(
     batches: impl Iterator<Item = BatchView<'a>>,
     aborted: &[AbortedTransaction],
 ) -> BTreeSet<Offset> {
-    let mut waiting: BTreeMap<i64, Vec<ProducerId>> = BTreeMap::new();
-    for one in aborted {
-        waiting.entry(one.first_offset).or_default().push(ProducerId(one.producer_id));
-    }
-    let mut open: BTreeSet<ProducerId> = BTreeSet::new();
-    let mut dropped = BTreeSet::new();
-    for batch in batches {
-        let later = waiting.split_off(&batch.next_offset().0);
-        open.extend(std::mem::replace(&mut waiting, later).into_values().flatten());
-        let Some(producer) = batch.producer().filter(|_| batch.is_transactional()) else { continue };
-        if batch.is_control() {
-            // A marker ends the transaction. The list has a separate entry for the next one if it was aborted too.
-            if let Ok(Some(ControlType::Marker(marker))) = batch.control_type()
-                && marker.end == TransactionEnd::Abort
-            {
-                open.remove(&producer.id);
-            }
-        } else if open.contains(&producer.id) {
-            dropped.insert(batch.base_offset());
-        }
-    }
-    dropped
+    let aborted = aborted.iter().map(|one| (ProducerId(one.producer_id), Offset(one.first_offset)));
+    milepost_batch::aborted_batches(batches, aborted)
 }
 
 #[cfg(test)]
 mod tests {
     use milepost_batch::{BatchBuilder, BatchOptions, Marker, build_marker};
-    use milepost_model::{ProducerEpoch, ProducerIdentity, Timestamp};
+    use milepost_model::{ProducerEpoch, ProducerIdentity, Timestamp, TransactionEnd};
 
     use super::*;
 

@@ -100,6 +100,10 @@ pub fn send(
     if request.url.starts_with("https:") {
         config = config.tls_config(tls(authorities)?);
     }
+    if url.starts_with("http://127.0.0.1:") || url.starts_with("http://localhost:") {
+        // A proxy would ask its own machine.
+        config = config.proxy(None);
+    }
     let method = match request.method {
         Method::Get => http::Method::GET,
         Method::Post(_) => http::Method::POST,

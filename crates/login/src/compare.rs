@@ -1,9 +1,10 @@
 //! Comparisons of secrets.
 
-use ring::hmac;
+use sha2::{Digest as _, Sha256};
+use subtle::ConstantTimeEq as _;
 
 /// Whether both are equal. The time that this takes does not depend on where they differ.
 pub(crate) fn is_equal(left: &[u8], right: &[u8]) -> bool {
-    let key = hmac::Key::new(hmac::HMAC_SHA256, b"comparison");
-    hmac::verify(&key, left, hmac::sign(&key, right).as_ref()).is_ok()
+    // The hashes have the same length, so the comparison does not end early.
+    Sha256::digest(left).as_slice().ct_eq(&Sha256::digest(right)).into()
 }

@@ -106,6 +106,8 @@ struct Inner {
     /// The number of bytes that can be written after the reserve was released, while the disk looks full.
     released_bytes: usize,
     pace: Pace,
+    /// Checkpoints keep no copies of files for a crash.
+    never_crashes: bool,
     files: BTreeMap<FileName, Vec<u8>>,
     durable_files: BTreeMap<FileName, Vec<u8>>,
     removed_files: Vec<FileName>,
@@ -156,9 +158,22 @@ impl MemoryDisk {
         Self::default()
     }
 
+    /// An empty disk that keeps each file only once, so it must never [crash](MemoryDisk::crash).
+    #[must_use]
+    pub fn without_crashes() -> Self {
+        Self(Arc::new(Mutex::new(Inner { never_crashes: true, ..Inner::default() })))
+    }
+
+    /// The size of all segment files.
+    #[must_use]
+    pub fn files_bytes(&self) -> usize {
+        self.lock().files.values().map(Vec::len).sum()
+    }
+
     /// The power fails, and everything that was not durable is lost. An engine that is still open is fenced.
     pub fn crash(&self) {
         let mut inner = self.lock();
+        assert!(!inner.never_crashes, "this disk has no durable copies");
         inner.open_owner = None;
         inner.in_flight = None;
         inner.running_checkpoint = None;
@@ -489,6 +504,7 @@ impl SegmentStore for MemorySegments {
         assert!(inner.running_checkpoint.is_none(), "one checkpoint runs at a time");
         let files = files
             .iter()
+            .filter(|_| !inner.never_crashes)
             .map(|file| self.name(*file))
             .filter_map(|name| inner.files.get(name).map(|bytes| (name.clone(), bytes.clone())))
             .collect();

@@ -1,10 +1,11 @@
-//! Decompresses Zstandard frames.
+//! Zstandard frames, with the reference library.
 //!
 //! Setting up a decoder takes longer than decompressing a small batch: it allocates a context of 150 KiB and a window of up to
 //! several megabytes. So each thread keeps a context, and decompresses in one step into the output, which is its own window. Only
 //! records that compressed unusually well need a second attempt with a stream.
 
 use std::cell::RefCell;
+use std::io;
 
 use zstd::bulk::Decompressor;
 use zstd::stream::read::Decoder;
@@ -19,6 +20,10 @@ const ONE_STEP_BYTES_MIN: usize = 32 << 10;
 thread_local! {
     /// `None` after an allocation failed.
     static DECOMPRESSOR: RefCell<Option<Decompressor<'static>>> = RefCell::new(Decompressor::new().ok());
+}
+
+pub(super) fn compress(input: &[u8], level: Option<i32>, out: &mut Vec<u8>) -> io::Result<()> {
+    zstd::stream::copy_encode(input, out, level.unwrap_or(zstd::DEFAULT_COMPRESSION_LEVEL))
 }
 
 pub(super) fn decompress(input: &[u8], out: &mut Vec<u8>, max_bytes: usize) -> Result<(), Failure> {

@@ -92,7 +92,8 @@ use waits::End;
 use crate::access::{Access, Authorizer};
 pub use crate::access::{Principal, Session};
 use crate::config::{BrokerSettings, Endpoint};
-use crate::placement::{OtherBroker, Placement};
+pub use crate::placement::OtherBroker;
+use crate::placement::Placement;
 use crate::quotas::Quotas;
 use crate::random::Random;
 

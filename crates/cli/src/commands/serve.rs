@@ -169,6 +169,11 @@ pub(crate) fn run(serve: &Serve) -> ExitCode {
     code
 }
 
+/// Logs warnings and errors to standard error, for a server in another command.
+pub(super) fn log_warnings() {
+    start_log("warn", LogFormat::Text).expect("warn is a level");
+}
+
 fn start_log(filter: &str, format: LogFormat) -> Result<(), Failure> {
     let targets =
         log_targets(filter).map_err(|why| Failure::Configuration(format!("--log {filter}: {why}")))?;

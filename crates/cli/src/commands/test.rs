@@ -1,19 +1,21 @@
-//! `milepost test`: runs a command with a server of its own.
+//! `milepost test`: runs a command with a server of its own. The server runs in this process and has its data in memory, so nothing
+//! remains however the process ends.
 
 use std::ffi::OsString;
 use std::io::{self, Write as _};
-use std::os::unix::process::ExitStatusExt as _;
+use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::process::{Child, Command, ExitCode, ExitStatus};
 use std::thread;
 
 use clap::Args;
+use milepost_testing::{Options, Question, Server};
 use rustix::process::{Pid, Signal, kill_process};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
-use tempfile::TempDir;
 
+use crate::cluster_flags::CONTROL_VARIABLE;
 use crate::failure::{self, Failure};
-use crate::private_server::Server;
+use crate::{exit_code, output};
 
 /// The variables that libraries, frameworks and people's own tests read the brokers from.
 const VARIABLES: [&str; 6] = [
@@ -39,53 +41,126 @@ pub(crate) struct Test {
     /// Port of the server; 0 picks a free one
     #[arg(long, default_value_t = 0)]
     port: u16,
-    /// Keep the folder with the data and the log of the server
+    /// Port for faults and the verdict; 0 picks a free one
+    #[arg(long, value_name = "PORT", default_value_t = 0)]
+    control_port: u16,
+    /// Write the data to a temporary folder, and keep it
     #[arg(long)]
     keep: bool,
+    /// Judge the consumers at the end; exit with 5 if they fail
+    #[arg(long)]
+    verdict: bool,
+    /// Serve until standard input ends, without a command
+    #[arg(long, conflicts_with = "command")]
+    until_eof: bool,
+    /// Become the command, and end with the process that has this id.
+    #[arg(long, hide = true, requires = "command")]
+    child_of: Option<i32>,
     /// The command with its arguments
     ///
     /// It also finds the address in BOOTSTRAP_SERVERS, KAFKA_BROKERS, KAFKA_BROKER, SPRING_KAFKA_BOOTSTRAP_SERVERS and
-    /// MILEPOST_BOOTSTRAP.
-    #[arg(required = true, trailing_var_arg = true, allow_hyphen_values = true, value_name = "COMMAND")]
+    /// MILEPOST_BOOTSTRAP, and the control address in MILEPOST_CONTROL. Without a command, milepost prints both addresses and
+    /// serves until Ctrl-C or SIGTERM.
+    #[arg(trailing_var_arg = true, allow_hyphen_values = true, value_name = "COMMAND")]
     command: Vec<OsString>,
 }
 
 /// Runs the command, and returns its exit code.
 pub(crate) fn run(test: &Test) -> ExitCode {
+    if let Some(parent) = test.child_of {
+        return become_command(parent, &test.command);
+    }
     match run_with_server(test) {
         Ok(code) => code,
         Err(error) => failure::exit(Err(error)),
     }
 }
 
+impl From<milepost_testing::Error> for Failure {
+    fn from(error: milepost_testing::Error) -> Self {
+        match error {
+            milepost_testing::Error::Invalid(why) => Self::Usage(why),
+            other => Self::Failed(other.to_string()),
+        }
+    }
+}
+
 fn run_with_server(test: &Test) -> Result<ExitCode, Failure> {
-    let folder = tempfile::Builder::new()
-        .prefix("milepost-test-")
-        .tempdir()
-        .map_err(|error| Failure::Failed(format!("cannot create a temporary folder: {error}")))?;
-    // Signals must not end this program before the server has ended and the folder is removed.
+    // The command may still need the server after a signal.
     let signals = Signals::new([SIGINT, SIGTERM, SIGHUP])
         .map_err(|error| Failure::Failed(format!("cannot handle signals: {error}")))?;
-    // The data need not survive a power failure.
-    let mut flags = vec!["--durability", "os"];
-    flags.extend(test.settings.iter().flat_map(|setting| ["--set", setting]));
-    let server = Server::start(folder.path(), test.port, &flags)?;
-    let address = server.address().to_string();
-    let (program, arguments) = test.command.split_first().expect("clap requires a command");
-    let variables = VARIABLES.map(|name| (name, &address));
-    let spawned = Command::new(program).args(arguments).envs(variables).spawn();
-    let result = match spawned {
-        Ok(child) => Ok(exit_code(wait(child, signals)?)),
-        Err(error) => {
-            failure::say(&format!("cannot run {}: {error}", program.to_string_lossy()));
-            Ok(ExitCode::from(CANNOT_RUN))
-        }
-    };
-    drop(server);
-    if test.keep {
-        keep(folder);
+    super::serve::log_warnings();
+    let folder = test.keep.then(|| tempfile::Builder::new().prefix("milepost-test-").tempdir()).transpose();
+    let folder =
+        folder.map_err(|error| Failure::Failed(format!("cannot create a temporary folder: {error}")))?;
+    let server = Server::start_with(Options {
+        settings: test.settings.clone(),
+        port: test.port,
+        control_port: test.control_port,
+        folder: folder.as_ref().map(|folder| folder.path().join("data")),
+    })?;
+    if let Some(folder) = folder {
+        failure::say(&format!("the folder is {}", folder.keep().display()));
     }
-    result
+    let code = if test.command.is_empty() {
+        serve(test, &server, signals)?;
+        exit_code::SUCCESS
+    } else {
+        let child = spawn(&test.command, &server);
+        let child = child.map_err(|error| Failure::Failed(format!("cannot start a process: {error}")))?;
+        code_of(wait(child, signals)?)
+    };
+    if !test.verdict {
+        return Ok(code);
+    }
+    let verdict = server.verdict(Question::default())?;
+    // Standard output belongs to the command. An error means that nobody reads standard error.
+    let _ = writeln!(io::stderr(), "{verdict}");
+    Ok(if code == exit_code::SUCCESS && !verdict.passed { exit_code::verdict_failed() } else { code })
+}
+
+/// Announces the server, and waits for the end.
+fn serve(test: &Test, server: &Server, mut signals: Signals) -> Result<(), Failure> {
+    output::print(&format!(
+        "milepost ready listen={} control={}\n",
+        server.bootstrap_servers(),
+        server.control_url()
+    ))?;
+    if test.until_eof {
+        let handle = signals.handle();
+        thread::spawn(move || {
+            // An error ends the input too.
+            let _ = io::copy(&mut io::stdin(), &mut io::sink());
+            handle.close();
+        });
+    }
+    signals.forever().next();
+    Ok(())
+}
+
+/// Only a process itself can ask to end with its parent, so the child begins as this program.
+fn spawn(command: &[OsString], server: &Server) -> io::Result<Child> {
+    Command::new(std::env::current_exe()?)
+        .args(["test", "--child-of", &std::process::id().to_string(), "--"])
+        .args(command)
+        .envs(VARIABLES.map(|name| (name, server.bootstrap_servers())))
+        .env(CONTROL_VARIABLE, server.control_url())
+        .spawn()
+}
+
+/// Returns only if the command cannot run. On Linux, it gets SIGTERM if the parent is killed.
+fn become_command(parent: i32, command: &[OsString]) -> ExitCode {
+    #[cfg(target_os = "linux")]
+    if let Err(error) = rustix::process::set_parent_process_death_signal(Some(Signal::TERM)) {
+        failure::say(&format!("the command will go on if milepost is killed: {error}"));
+    }
+    if Pid::as_raw(rustix::process::getppid()) != parent {
+        return exit_code::stopped();
+    }
+    let (program, arguments) = command.split_first().expect("clap requires a command");
+    let error = Command::new(program).args(arguments).exec();
+    failure::say(&format!("cannot run {}: {error}", program.to_string_lossy()));
+    ExitCode::from(CANNOT_RUN)
 }
 
 /// Waits for the end of the command, and passes signals on. Ctrl-C reaches it without help, because it is in the same process group.
@@ -110,13 +185,7 @@ fn wait(mut child: Child, mut signals: Signals) -> Result<ExitStatus, Failure> {
     status.map_err(|error| Failure::Failed(format!("cannot wait for the command: {error}")))
 }
 
-fn exit_code(status: ExitStatus) -> ExitCode {
+fn code_of(status: ExitStatus) -> ExitCode {
     let code = status.code().unwrap_or_else(|| SIGNAL_BASE + status.signal().unwrap_or_default());
     ExitCode::from(u8::try_from(code).unwrap_or(u8::MAX))
-}
-
-fn keep(mut folder: TempDir) {
-    folder.disable_cleanup(true);
-    // Standard output belongs to the command. An error means that nobody reads standard error.
-    let _ = writeln!(io::stderr(), "milepost: the folder is {}", folder.path().display());
 }

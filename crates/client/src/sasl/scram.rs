@@ -35,7 +35,7 @@ pub(super) struct Proof {
     /// The message that proves knowledge of the password.
     pub(super) message: String,
     hash: Hash,
-    server_key: ring::hmac::Tag,
+    server_key: milepost_login::scram::Hashed,
     signed: String,
 }
 

@@ -4,7 +4,6 @@ use std::fmt;
 use std::num::NonZeroU32;
 
 use milepost_model::Secret;
-use ring::hmac::Tag;
 
 use super::Hash;
 
@@ -132,7 +131,7 @@ impl Default for Example<'_> {
 }
 
 /// Another salt from the program that created this one: Kafka's tools write letters and digits, other programs random bytes.
-fn salt_like(example: &[u8], derive: impl Fn(u32) -> Tag) -> Vec<u8> {
+fn salt_like(example: &[u8], derive: impl Fn(u32) -> super::Hashed) -> Vec<u8> {
     let is_digit = |byte: &u8| byte.is_ascii_digit() || byte.is_ascii_lowercase();
     if (KAFKA_SALT_MIN..=KAFKA_SALT_MAX).contains(&example.len()) && example.iter().all(is_digit) {
         // The longest ones all begin with the same digit, so a salt cannot be cut to its length.

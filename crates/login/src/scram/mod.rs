@@ -11,7 +11,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
 pub use credential::{Credential, Example, Iterations, OutOfRange, SALT_BYTES, new_salt};
-pub use hash::{Hash, xor};
+pub use hash::{Hash, Hashed, xor};
 pub(crate) use server::{Challenge, First, decode_name};
 
 /// Random bytes in a nonce.

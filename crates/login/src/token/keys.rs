@@ -2,6 +2,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
+#[cfg(feature = "signatures")]
 use ring::signature::{
     self, RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm,
 };
@@ -11,6 +12,7 @@ use serde_json::Value;
 use super::{TokenError, shortened};
 
 /// How a signature is verified.
+#[cfg(feature = "signatures")]
 #[derive(Clone, Copy)]
 enum Scheme {
     Rsa(&'static RsaParameters),
@@ -27,6 +29,7 @@ enum Curve {
 
 /// The algorithms of tokens. `none` is not one of them, and neither are those whose key is a shared secret: a public key could be
 /// taken for that secret.
+#[cfg(feature = "signatures")]
 const ALGORITHMS: [(&str, Scheme); 9] = [
     ("RS256", Scheme::Rsa(&signature::RSA_PKCS1_2048_8192_SHA256)),
     ("RS384", Scheme::Rsa(&signature::RSA_PKCS1_2048_8192_SHA384)),
@@ -109,8 +112,21 @@ impl KeySet {
         self.0.is_empty()
     }
 
+    /// Refuses every token, because this build has no algorithm.
+    #[cfg(not(feature = "signatures"))]
+    pub(super) fn verify(
+        &self,
+        algorithm: &str,
+        _: Option<&str>,
+        _: &[u8],
+        _: &[u8],
+    ) -> Result<(), TokenError> {
+        Err(TokenError::Algorithm(shortened(algorithm)))
+    }
+
     /// Verifies a signature with the key of this id. A token without an id is only accepted if a single key fits, so that it never
     /// causes more than one verification.
+    #[cfg(feature = "signatures")]
     pub(super) fn verify(
         &self,
         algorithm: &str,
@@ -171,6 +187,7 @@ impl Key {
         Some(Self { id: written.kid, algorithm: written.alg, public })
     }
 
+    #[cfg(feature = "signatures")]
     fn fits(&self, algorithm: &str, scheme: Scheme) -> bool {
         let is_of_kind = match (&self.public, scheme) {
             (PublicKey::Rsa { .. }, Scheme::Rsa(_)) => true,

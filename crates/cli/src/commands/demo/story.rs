@@ -32,7 +32,7 @@ const READ: Offset = Offset(15);
 
 /// Runs all steps.
 pub(super) fn tell(folder: &Path, stop: &Stop) -> Result<(), Failure> {
-    let server = Server::start(folder, 0, &[])?;
+    let server = Server::start(folder, 0)?;
     let address = server.address().clone();
     step(1, &format!("A server starts on {address}, with its data in {}.", server.data().display()))?;
     let mut cluster = connect(&address, stop)?;
@@ -161,7 +161,7 @@ fn crash(
                 "The server is killed (SIGKILL) while {ON_THE_WAY} more records are on their way to it. Both members \
                  crash too."
             ))?;
-            Server::start(folder, port, &[])
+            Server::start(folder, port)
         });
         let flushed = flushing.join().unwrap_or(Ok(()));
         started.and_then(|server| flushed.map(|()| server).map_err(Failure::from))

@@ -1,0 +1,41 @@
+//! What a test can tell the server, from Rust or over HTTP.
+
+use std::time::Duration;
+
+use serde::Deserialize;
+
+use crate::{Error, Fault, Question, Verdict};
+
+/// The longest time in a command: ten years. The clocks have room for that in each fault of a test.
+const MS_MAX: u64 = 3650 * 86_400_000;
+
+/// A record that a consumer has processed.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Processed {
+    pub(crate) group: String,
+    pub(crate) topic: String,
+    pub(crate) partition: i32,
+    pub(crate) offset: i64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Command {
+    Inject(Fault),
+    Processed(Vec<Processed>),
+    Verdict(Question),
+    Reset,
+}
+
+pub(crate) enum Reply {
+    Done,
+    Text(String),
+    Verdict(Verdict),
+}
+
+pub(crate) fn duration(ms: u64) -> Result<Duration, Error> {
+    if ms > MS_MAX {
+        return Err(Error::Invalid(format!("{ms} ms is more than ten years; use a shorter time")));
+    }
+    Ok(Duration::from_millis(ms))
+}

@@ -1,0 +1,146 @@
+//! Responses that test mode writes instead of the node. No frame here has a length.
+
+use milepost_wire::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatResponse;
+use milepost_wire::messages::end_txn::EndTxnResponse;
+use milepost_wire::messages::find_coordinator::FindCoordinatorResponse;
+use milepost_wire::messages::heartbeat::HeartbeatResponse;
+use milepost_wire::messages::join_group::JoinGroupResponse;
+use milepost_wire::messages::leave_group::LeaveGroupResponse;
+use milepost_wire::messages::offset_commit::{
+    OffsetCommitRequest, OffsetCommitResponse, OffsetCommitResponsePartition, OffsetCommitResponseTopic,
+};
+use milepost_wire::messages::offset_fetch::{
+    OffsetFetchRequest, OffsetFetchResponse, OffsetFetchResponseGroup, OffsetFetchResponsePartition,
+    OffsetFetchResponseTopic,
+};
+use milepost_wire::messages::produce::ProduceResponse;
+use milepost_wire::messages::sync_group::SyncGroupResponse;
+use milepost_wire::messages::txn_offset_commit::{
+    TxnOffsetCommitRequest, TxnOffsetCommitResponse, TxnOffsetCommitResponsePartition,
+    TxnOffsetCommitResponseTopic,
+};
+use milepost_wire::{ApiKey, ErrorCode, RequestBody, RequestHeader, Response, encode_response};
+
+use crate::Error;
+use crate::broker::LENGTH_BYTES;
+use crate::inspect::Answer;
+
+pub(crate) fn encode<'a>(header: &RequestHeader<'_>, response: &impl Response<'a>) -> Result<Vec<u8>, Error> {
+    let mut frame = Vec::new();
+    encode_response(&mut frame, response, header.api_version, header.correlation_id)
+        .map_err(Error::failed)?;
+    Ok(frame.split_off(LENGTH_BYTES))
+}
+
+/// Refuses a request that a consumer sends to its coordinator. `None` for other requests.
+pub(crate) fn refusal(
+    header: &RequestHeader<'_>,
+    request: &RequestBody<'_>,
+    error_code: ErrorCode,
+) -> Result<Option<Vec<u8>>, Error> {
+    let frame = match request {
+        RequestBody::OffsetCommit(request) => encode(header, &refused_commit(request, error_code)),
+        RequestBody::TxnOffsetCommit(request) => {
+            encode(header, &refused_transactional_commit(request, error_code))
+        }
+        RequestBody::OffsetFetch(request) => encode(header, &refused_offset_fetch(request, error_code)),
+        RequestBody::JoinGroup(request) => {
+            let (member_id, protocol_name) = (request.member_id, Some(""));
+            encode(header, &JoinGroupResponse { error_code, member_id, protocol_name, ..Default::default() })
+        }
+        RequestBody::SyncGroup(_) => encode(header, &SyncGroupResponse { error_code, ..Default::default() }),
+        RequestBody::Heartbeat(_) => encode(header, &HeartbeatResponse { error_code, ..Default::default() }),
+        RequestBody::LeaveGroup(_) => {
+            encode(header, &LeaveGroupResponse { error_code, ..Default::default() })
+        }
+        RequestBody::ConsumerGroupHeartbeat(_) => {
+            encode(header, &ConsumerGroupHeartbeatResponse { error_code, ..Default::default() })
+        }
+        _ => return Ok(None),
+    };
+    frame.map(Some)
+}
+
+fn refused_commit<'a>(request: &OffsetCommitRequest<'a>, error_code: ErrorCode) -> OffsetCommitResponse<'a> {
+    let topics = request.topics.iter().map(|topic| {
+        let indexes = topic.partitions.iter().map(|one| one.partition_index);
+        let partitions =
+            indexes.map(|partition_index| OffsetCommitResponsePartition { partition_index, error_code });
+        OffsetCommitResponseTopic {
+            name: topic.name,
+            topic_id: topic.topic_id,
+            partitions: partitions.collect(),
+        }
+    });
+    OffsetCommitResponse { throttle_time_ms: 0, topics: topics.collect() }
+}
+
+fn refused_transactional_commit<'a>(
+    request: &TxnOffsetCommitRequest<'a>,
+    error_code: ErrorCode,
+) -> TxnOffsetCommitResponse<'a> {
+    let topics = request.topics.iter().map(|topic| {
+        let indexes = topic.partitions.iter().map(|one| one.partition_index);
+        let partitions =
+            indexes.map(|partition_index| TxnOffsetCommitResponsePartition { partition_index, error_code });
+        TxnOffsetCommitResponseTopic {
+            name: topic.name,
+            topic_id: topic.topic_id,
+            partitions: partitions.collect(),
+        }
+    });
+    TxnOffsetCommitResponse { throttle_time_ms: 0, topics: topics.collect() }
+}
+
+/// The place of the error depends on the version: each partition, the response, or each group.
+fn refused_offset_fetch<'a>(
+    request: &OffsetFetchRequest<'a>,
+    error_code: ErrorCode,
+) -> OffsetFetchResponse<'a> {
+    let topics = request.topics.iter().flatten().map(|topic| {
+        let partitions =
+            topic.partition_indexes.iter().map(|&partition_index| OffsetFetchResponsePartition {
+                partition_index,
+                error_code,
+                committed_offset: -1,
+                ..Default::default()
+            });
+        OffsetFetchResponseTopic { name: topic.name, partitions: partitions.collect() }
+    });
+    let groups = request.groups.iter().map(|group| group.group_id);
+    let groups = groups.map(|group_id| OffsetFetchResponseGroup { group_id, error_code, topics: Vec::new() });
+    OffsetFetchResponse {
+        throttle_time_ms: 0,
+        error_code,
+        topics: topics.collect(),
+        groups: groups.collect(),
+    }
+}
+
+/// The answer to FindCoordinator with another broker on the same host.
+pub(crate) fn with_coordinator(
+    header: &RequestHeader<'_>,
+    answer: &Answer,
+    node_id: i32,
+    port: u16,
+) -> Result<Vec<u8>, Error> {
+    let mut response: FindCoordinatorResponse<'_> = answer.decode()?;
+    if response.coordinators.is_empty() && response.error_code == ErrorCode::None {
+        (response.node_id, response.port) = (node_id, port.into());
+    }
+    for found in response.coordinators.iter_mut().filter(|found| found.error_code == ErrorCode::None) {
+        (found.node_id, found.port) = (node_id, port.into());
+    }
+    encode(header, &response)
+}
+
+/// Whether this answer says that a write is stored.
+pub(crate) fn is_stored(api: ApiKey, answer: &Answer) -> bool {
+    match api {
+        ApiKey::OffsetCommit => answer.accepted::<OffsetCommitResponse<'_>>().is_ok(),
+        ApiKey::TxnOffsetCommit => answer.accepted::<TxnOffsetCommitResponse<'_>>().is_ok(),
+        ApiKey::Produce => answer.accepted::<ProduceResponse<'_>>().is_ok(),
+        ApiKey::EndTxn => answer.accepted::<EndTxnResponse>().is_ok(),
+        _ => false,
+    }
+}

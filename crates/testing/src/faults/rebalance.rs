@@ -1,0 +1,182 @@
+//! Makes each member of a group give up all its partitions and get a new assignment.
+//!
+//! An ordinary rebalance would not test much: with incremental protocols, a member that is alone keeps everything. So a classic member
+//! is told to join again, and a cooperative one gets an empty assignment first. For a member of KIP-848, the coordinator sees an empty
+//! subscription until the member owns nothing. The coordinator does the rest by its usual rules.
+
+use std::collections::BTreeMap;
+
+use milepost_records::consumer_protocol::Assignment;
+use milepost_wire::messages::consumer_group_heartbeat::{
+    ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse,
+};
+use milepost_wire::messages::heartbeat::HeartbeatResponse;
+use milepost_wire::messages::join_group::JoinGroupResponse;
+use milepost_wire::messages::sync_group::SyncGroupResponse;
+use milepost_wire::{ErrorCode, RequestBody, RequestHeader, encode_request};
+
+use super::{FaultId, frames};
+use crate::Error;
+use crate::broker::LENGTH_BYTES;
+use crate::inspect::{Answer, Group, Member, Subscription};
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Step {
+    /// The member knows nothing yet.
+    #[default]
+    Due,
+    /// A cooperative member has joined again, and still has its partitions.
+    Joined,
+    /// The member has got an empty assignment.
+    Revoking,
+    /// The member owns nothing, and its next assignment is real.
+    Revoked,
+}
+
+#[derive(Default)]
+struct Progress {
+    step: Step,
+    /// The real one, for a member of KIP-848.
+    subscription: Option<Subscription>,
+    faults: Vec<FaultId>,
+}
+
+/// The members that are not done yet, by group.
+#[derive(Default)]
+pub(crate) struct Rebalances(BTreeMap<String, BTreeMap<String, Progress>>);
+
+impl Rebalances {
+    /// A member that is still in an earlier rebalance completes both at once.
+    pub(crate) fn begin(&mut self, id: FaultId, group: String, members: Vec<Member>) {
+        let waiting = self.0.entry(group).or_default();
+        waiting.retain(|id, _| members.iter().any(|member| member.id == *id));
+        for member in members {
+            let progress = waiting.entry(member.id).or_default();
+            progress.subscription = progress.subscription.take().or(member.subscription);
+            progress.faults.push(id);
+        }
+    }
+
+    pub(crate) fn groups(&self) -> Vec<String> {
+        self.0.keys().cloned().collect()
+    }
+
+    /// Forgets members that have left. Returns whether the rebalance is over.
+    pub(crate) fn end_if_over(&mut self, name: &str, group: &Group) -> bool {
+        let Some(waiting) = self.0.get_mut(name) else { return true };
+        waiting.retain(|id, _| group.members.iter().any(|member| member.id == *id));
+        let is_over = waiting.is_empty() && (group.is_stable || group.members.is_empty());
+        if is_over {
+            self.0.remove(name);
+        }
+        is_over
+    }
+
+    /// The frame that the node gets instead of this heartbeat.
+    pub(crate) fn change_request(
+        &mut self,
+        header: &RequestHeader<'_>,
+        request: &ConsumerGroupHeartbeatRequest<'_>,
+    ) -> Result<Option<Vec<u8>>, Error> {
+        let Some(waiting) = self.0.get_mut(request.group_id) else { return Ok(None) };
+        if request.member_epoch < 0 {
+            waiting.remove(request.member_id);
+        }
+        let Some(Progress { step, subscription: Some(real), .. }) = waiting.get_mut(request.member_id) else {
+            return Ok(None);
+        };
+        if let Some(topics) = &request.subscribed_topic_names {
+            real.topics = topics.iter().copied().map(str::to_owned).collect();
+        }
+        if let Some(regex) = request.subscribed_topic_regex {
+            real.regex = regex.to_owned();
+        }
+        let owned = request.topic_partitions.as_ref();
+        if owned.is_some_and(|owned| owned.iter().all(|topic| topic.partitions.is_empty())) {
+            *step = Step::Revoked;
+        }
+        let shown = if *step == Step::Revoked { &*real } else { &Subscription::default() };
+        let changed = ConsumerGroupHeartbeatRequest {
+            subscribed_topic_names: Some(shown.topics.iter().map(String::as_str).collect()),
+            subscribed_topic_regex: (header.api_version > 0).then_some(&shown.regex),
+            ..request.clone()
+        };
+        let mut frame = Vec::new();
+        encode_request(&mut frame, &changed, header.api_version, header.correlation_id, header.client_id)
+            .map_err(Error::failed)?;
+        Ok(Some(frame.split_off(LENGTH_BYTES)))
+    }
+
+    /// Follows the answer to a heartbeat that [`Rebalances::change_request`] has changed. Returns the faults that the member has completed.
+    pub(crate) fn follow_changed(
+        &mut self,
+        request: &ConsumerGroupHeartbeatRequest<'_>,
+        answer: &Answer,
+    ) -> Vec<FaultId> {
+        let (group, member) = (request.group_id, request.member_id);
+        let accepted = answer.accepted::<ConsumerGroupHeartbeatResponse<'_>>();
+        if let (Some(progress), Ok(response)) = (self.progress(group, member), accepted) {
+            progress.step = match progress.step {
+                Step::Revoked => return self.complete(group, member),
+                // The member had nothing, so it will not confirm anything.
+                Step::Due if response.assignment.is_none() => Step::Revoked,
+                _ => Step::Revoking,
+            };
+        }
+        Vec::new()
+    }
+
+    /// Changes the answer to a classic member. Returns the faults that the member has completed. Refusals stay as they are: the member
+    /// tries again, or is gone.
+    pub(crate) fn change_answer(
+        &mut self,
+        header: &RequestHeader<'_>,
+        request: &RequestBody<'_>,
+        answer: &mut Answer,
+    ) -> Result<Vec<FaultId>, Error> {
+        let (group, member) = match request {
+            RequestBody::Heartbeat(request) => (request.group_id, request.member_id),
+            RequestBody::JoinGroup(request) => (request.group_id, request.member_id),
+            RequestBody::SyncGroup(request) => (request.group_id, request.member_id),
+            _ => return Ok(Vec::new()),
+        };
+        let Some(progress) = self.progress(group, member) else { return Ok(Vec::new()) };
+        match (request, progress.step) {
+            (RequestBody::Heartbeat(_), Step::Due | Step::Revoking) => {
+                if let Ok(response) = answer.accepted() {
+                    let error_code = ErrorCode::RebalanceInProgress;
+                    answer.frame = frames::encode(header, &HeartbeatResponse { error_code, ..response })?;
+                }
+            }
+            (RequestBody::JoinGroup(_), Step::Due) => {
+                if let Ok(JoinGroupResponse { protocol_name, .. }) = answer.accepted() {
+                    let is_cooperative = protocol_name.is_some_and(|name| name.contains("cooperative"));
+                    progress.step = if is_cooperative { Step::Joined } else { Step::Revoked };
+                }
+            }
+            (RequestBody::JoinGroup(_), Step::Revoking) => progress.step = Step::Revoked,
+            (RequestBody::SyncGroup(_), Step::Joined) => {
+                if let Ok(response) = answer.accepted() {
+                    let assignment = &Assignment::default().encode().map_err(Error::failed)?;
+                    answer.frame = frames::encode(header, &SyncGroupResponse { assignment, ..response })?;
+                    progress.step = Step::Revoking;
+                }
+            }
+            (RequestBody::SyncGroup(_), Step::Revoked)
+                if answer.accepted::<SyncGroupResponse<'_>>().is_ok() =>
+            {
+                return Ok(self.complete(group, member));
+            }
+            _ => {}
+        }
+        Ok(Vec::new())
+    }
+
+    fn progress(&mut self, group: &str, member: &str) -> Option<&mut Progress> {
+        self.0.get_mut(group)?.get_mut(member)
+    }
+
+    fn complete(&mut self, group: &str, member: &str) -> Vec<FaultId> {
+        self.0.get_mut(group).and_then(|waiting| waiting.remove(member)).unwrap_or_default().faults
+    }
+}

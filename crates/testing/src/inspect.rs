@@ -1,0 +1,239 @@
+//! What test mode asks the node, with the requests of an administrator.
+
+use milepost_batch::{BatchView, aborted_batches};
+use milepost_model::{Offset, ProducerId, TopicId, TopicPartition};
+use milepost_wire::messages::consumer_group_describe::{
+    ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse,
+};
+use milepost_wire::messages::delete_groups::{DeleteGroupsRequest, DeleteGroupsResponse};
+use milepost_wire::messages::describe_groups::{DescribeGroupsRequest, DescribeGroupsResponse};
+use milepost_wire::messages::fetch::{
+    FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData,
+};
+use milepost_wire::messages::leave_group::{LeaveGroupRequest, LeaveGroupResponse, MemberIdentity};
+use milepost_wire::messages::list_offsets::{
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
+};
+use milepost_wire::messages::metadata::{MetadataRequest, MetadataResponse};
+use milepost_wire::{ErrorCode, Request, Response, decode_response, encode_request};
+
+use crate::Error;
+use crate::broker::{Broker, LENGTH_BYTES};
+use crate::options::INSPECTOR;
+use crate::ranges::Ranges;
+
+/// How much of the logs one request reads.
+const READ_BYTES: i32 = 1 << 20;
+/// The timestamps with which ListOffsets asks for the ends of a log.
+const EARLIEST: i64 = -2;
+const LATEST: i64 = -1;
+/// The `member_type` of a member with the classic protocol.
+const CLASSIC_MEMBER: i8 = 0;
+
+/// A response without its length.
+pub(crate) struct Answer {
+    pub(crate) frame: Vec<u8>,
+    pub(crate) version: i16,
+}
+
+impl Answer {
+    pub(crate) fn decode<'a, R: Response<'a>>(&'a self) -> Result<R, Error> {
+        Ok(decode_response(&self.frame, self.version).map_err(Error::failed)?.1)
+    }
+
+    /// The response, unless it contains an error.
+    pub(crate) fn accepted<'a, R: Response<'a>>(&'a self) -> Result<R, Error> {
+        let response: R = self.decode()?;
+        let mut refusal = None;
+        response.for_each_error(&mut |code| refusal = refusal.or((code != ErrorCode::None).then_some(code)));
+        match refusal {
+            None => Ok(response),
+            Some(code) => Err(Error::Refused(format!("the server answered {} with {}", R::API, code.name()))),
+        }
+    }
+}
+
+#[derive(Clone, Copy)]
+pub(crate) enum Isolation {
+    Uncommitted = 0,
+    Committed = 1,
+}
+
+pub(crate) struct Topic {
+    pub(crate) id: TopicId,
+    pub(crate) name: String,
+    pub(crate) partition_count: usize,
+}
+
+/// The topics of a member with the protocol of KIP-848.
+#[derive(Clone, Default)]
+pub(crate) struct Subscription {
+    pub(crate) topics: Vec<String>,
+    pub(crate) regex: String,
+}
+
+pub(crate) struct Member {
+    pub(crate) id: String,
+    pub(crate) instance_id: Option<String>,
+    pub(crate) client_id: String,
+    /// `None` with the classic protocol.
+    pub(crate) subscription: Option<Subscription>,
+}
+
+#[derive(Default)]
+pub(crate) struct Group {
+    pub(crate) is_stable: bool,
+    pub(crate) members: Vec<Member>,
+}
+
+/// The whole batches of a fetched partition.
+pub(crate) fn batches<'a>(data: &PartitionData<'a>) -> impl Iterator<Item = BatchView<'a>> + use<'a> {
+    let first = BatchView::parse(data.records.unwrap_or_default()).ok();
+    std::iter::successors(first, |(_, rest)| BatchView::parse(rest).ok()).map(|(batch, _)| batch)
+}
+
+/// The records that a client passes to its application if it has fetched at `from`, and its next position.
+pub(crate) fn records(data: &PartitionData<'_>, from: i64) -> Result<(Ranges, i64), Error> {
+    let aborted = data.aborted_transactions.iter().flatten();
+    let aborted = aborted.map(|one| (ProducerId(one.producer_id), Offset(one.first_offset)));
+    let aborted = aborted_batches(batches(data), aborted);
+    let (mut records, mut next) = (Ranges::default(), from);
+    for batch in batches(data) {
+        next = batch.next_offset().0;
+        if batch.is_control() || batch.record_count() == 0 || aborted.contains(&batch.base_offset()) {
+            continue;
+        }
+        if batch.record_count() - 1 == batch.last_offset_delta() {
+            records.insert(batch.base_offset().0.max(from)..next);
+            continue;
+        }
+        // Compaction has left gaps.
+        for record in &batch.records().map_err(Error::failed)? {
+            let offset = record.map_err(Error::failed)?.offset.0;
+            records.insert(offset.max(from)..offset + 1);
+        }
+    }
+    Ok((records, next))
+}
+
+/// The partitions in the answer of [`Broker::fetch`].
+pub(crate) fn fetched(answer: &Answer) -> Result<Vec<PartitionData<'_>>, Error> {
+    let topic = answer.accepted::<FetchResponse<'_>>()?.responses.pop();
+    let throttled = || Error::Refused(format!("a quota limits the user {INSPECTOR}; give it a higher one"));
+    Ok(topic.ok_or_else(throttled)?.partitions)
+}
+
+impl Broker {
+    fn ask<'a>(&mut self, request: &impl Request<'a>, version: i16) -> Result<Answer, Error> {
+        let mut frame = Vec::new();
+        encode_request(&mut frame, request, version, 0, Some(INSPECTOR)).map_err(Error::invalid)?;
+        Ok(Answer { frame: self.exchange(&frame[LENGTH_BYTES..])?, version })
+    }
+
+    pub(crate) fn topics(&mut self) -> Result<Vec<Topic>, Error> {
+        let answer = self.ask(&MetadataRequest { topics: None, ..Default::default() }, 12)?;
+        let topics = answer.decode::<MetadataResponse<'_>>()?.topics.into_iter().map(|topic| Topic {
+            id: topic.topic_id,
+            name: topic.name.unwrap_or_default().to_owned(),
+            partition_count: topic.partitions.len(),
+        });
+        Ok(topics.collect())
+    }
+
+    /// Reads partitions, each from an offset.
+    pub(crate) fn fetch(
+        &mut self,
+        topic: &str,
+        from: &[(i32, i64)],
+        isolation: Isolation,
+    ) -> Result<Answer, Error> {
+        let partitions = from.iter().map(|&(partition, fetch_offset)| FetchPartition {
+            partition,
+            fetch_offset,
+            partition_max_bytes: READ_BYTES,
+            ..Default::default()
+        });
+        let topics = vec![FetchTopic { topic, partitions: partitions.collect(), ..Default::default() }];
+        let isolation_level = isolation as i8;
+        self.ask(&FetchRequest { topics, isolation_level, max_bytes: READ_BYTES, ..Default::default() }, 12)
+    }
+
+    fn offset_at(&mut self, name: &str, partition_index: i32, timestamp: i64) -> Result<i64, Error> {
+        let partitions = vec![ListOffsetsPartition { partition_index, timestamp, ..Default::default() }];
+        let topics = vec![ListOffsetsTopic { name, partitions }];
+        let answer = self.ask(&ListOffsetsRequest { replica_id: -1, topics, ..Default::default() }, 7)?;
+        let topics = answer.accepted::<ListOffsetsResponse<'_>>()?.topics;
+        let found = topics.first().and_then(|topic| topic.partitions.first());
+        found.map(|partition| partition.offset).ok_or_else(|| Error::failed("the server listed no offset"))
+    }
+
+    pub(crate) fn log_end(&mut self, topic: &str, partition: i32) -> Result<i64, Error> {
+        self.offset_at(topic, partition, LATEST)
+    }
+
+    /// The start of a log, and its records outside `except`, without those of open and aborted transactions.
+    pub(crate) fn log_records(
+        &mut self,
+        topic: &str,
+        at: TopicPartition,
+        except: &Ranges,
+    ) -> Result<(i64, Ranges), Error> {
+        let partition = at.partition.0;
+        let (start, end) = (self.offset_at(topic, partition, EARLIEST)?, self.log_end(topic, partition)?);
+        let (mut found, mut from) = (Ranges::default(), except.next_absent(start));
+        while from < end {
+            let answer = self.fetch(topic, &[(partition, from)], Isolation::Committed)?;
+            let read = fetched(&answer)?.first().map(|data| records(data, from)).transpose()?;
+            let Some((records, next)) = read.filter(|(_, next)| *next > from) else { break };
+            found.add(&records.without(except));
+            from = except.next_absent(next);
+        }
+        Ok((start, found))
+    }
+
+    /// A group that does not exist has no members.
+    pub(crate) fn group(&mut self, group: &str) -> Result<Group, Error> {
+        if self.node.settings().serves_consumer_groups {
+            let answer =
+                self.ask(&ConsumerGroupDescribeRequest { group_ids: vec![group], ..Default::default() }, 1)?;
+            let described = answer.decode::<ConsumerGroupDescribeResponse<'_>>()?.groups.pop();
+            if let Some(group) = described.filter(|group| group.error_code == ErrorCode::None) {
+                let members = group.members.iter().map(|member| Member {
+                    id: member.member_id.to_owned(),
+                    instance_id: member.instance_id.map(str::to_owned),
+                    client_id: member.client_id.to_owned(),
+                    subscription: (member.member_type != CLASSIC_MEMBER).then(|| Subscription {
+                        topics: member.subscribed_topic_names.iter().copied().map(str::to_owned).collect(),
+                        regex: member.subscribed_topic_regex.unwrap_or_default().to_owned(),
+                    }),
+                });
+                return Ok(Group { is_stable: group.group_state == "Stable", members: members.collect() });
+            }
+        }
+        let answer = self.ask(&DescribeGroupsRequest { groups: vec![group], ..Default::default() }, 5)?;
+        let group = answer.accepted::<DescribeGroupsResponse<'_>>()?.groups.pop().unwrap_or_default();
+        let members = group.members.iter().map(|member| Member {
+            id: member.member_id.to_owned(),
+            instance_id: member.group_instance_id.map(str::to_owned),
+            client_id: member.client_id.to_owned(),
+            subscription: None,
+        });
+        Ok(Group { is_stable: group.group_state == "Stable", members: members.collect() })
+    }
+
+    pub(crate) fn remove_members(&mut self, group_id: &str, members: &[Member]) -> Result<(), Error> {
+        if members.is_empty() {
+            return Ok(());
+        }
+        let members =
+            members.iter().map(|member| MemberIdentity { member_id: &member.id, ..Default::default() });
+        let request = LeaveGroupRequest { group_id, members: members.collect(), ..Default::default() };
+        self.ask(&request, 5)?.accepted::<LeaveGroupResponse<'_>>().map(drop)
+    }
+
+    pub(crate) fn delete_group(&mut self, group: &str) -> Result<(), Error> {
+        let answer = self.ask(&DeleteGroupsRequest { groups_names: vec![group] }, 2)?;
+        let deleted = answer.accepted::<DeleteGroupsResponse<'_>>();
+        deleted.map(drop).map_err(|why| Error::Refused(format!("cannot expire the group {group:?}: {why}")))
+    }
+}

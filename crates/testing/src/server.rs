@@ -1,0 +1,138 @@
+//! The handle that a test holds.
+
+use std::sync::mpsc::sync_channel;
+use std::sync::{Arc, OnceLock};
+use std::thread::{self, JoinHandle};
+
+use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
+
+use crate::command::{Command, Processed, Reply};
+use crate::net::{self, Addresses, Call};
+use crate::{Error, Fault, Options, Question, Verdict};
+
+/// A server on a thread of its own. Dropping it closes its ports and frees its data.
+///
+/// Any thread or async task may call the methods. They block until the server has done its part, and only a [verdict that
+/// waits](Question::wait) depends on the consumers.
+#[derive(Debug)]
+pub struct Server {
+    // The thread ends when this is dropped, so it must be the field before.
+    calls: UnboundedSender<Call>,
+    thread: Thread,
+    addresses: Addresses,
+}
+
+#[derive(Debug)]
+struct Thread {
+    handle: Option<JoinHandle<()>>,
+    failure: Arc<OnceLock<Error>>,
+}
+
+impl Thread {
+    fn failure(&self) -> Error {
+        self.failure
+            .get()
+            .cloned()
+            .unwrap_or_else(|| Error::failed("the server has stopped because of a bug"))
+    }
+}
+
+impl Drop for Thread {
+    fn drop(&mut self) {
+        // A panic of the thread has printed its message, and a second one here could abort the tests.
+        drop(self.handle.take().map(JoinHandle::join));
+    }
+}
+
+impl Server {
+    /// Starts a server on a free port, with its data in memory.
+    ///
+    /// # Errors
+    /// The system has no free port or thread.
+    pub fn start() -> Result<Self, Error> {
+        Self::start_with(Options::default())
+    }
+
+    /// Starts a server. Clients can connect when this returns.
+    ///
+    /// # Errors
+    /// A setting is invalid, or a port or the folder cannot be used.
+    pub fn start_with(options: Options) -> Result<Self, Error> {
+        let (calls, received) = unbounded_channel();
+        let (ready, started) = sync_channel(1);
+        let failure = Arc::new(OnceLock::new());
+        let noted = Arc::clone(&failure);
+        let run = move || {
+            let announce = |addresses| ready.send(addresses).expect("the caller waits for the start");
+            if let Err(error) = net::run(options, received, &announce) {
+                noted.get_or_init(|| error);
+            }
+        };
+        let handle = thread::Builder::new().name("milepost".to_owned()).spawn(run).map_err(Error::failed)?;
+        let thread = Thread { handle: Some(handle), failure };
+        let addresses = started.recv().map_err(|_| thread.failure())?;
+        Ok(Self { calls, thread, addresses })
+    }
+
+    /// The address for Kafka clients, such as `127.0.0.1:39211`.
+    #[must_use]
+    pub fn bootstrap_servers(&self) -> String {
+        self.addresses.kafka.to_string()
+    }
+
+    /// The address for commands from other processes, such as `http://127.0.0.1:39212`.
+    #[must_use]
+    pub fn control_url(&self) -> String {
+        format!("http://{}", self.addresses.control)
+    }
+
+    /// Causes a fault. It does not wait until consumers notice it.
+    ///
+    /// # Errors
+    /// The fault is invalid, or its group or member does not exist.
+    pub fn inject(&self, fault: Fault) -> Result<(), Error> {
+        self.call(Command::Inject(fault)).map(drop)
+    }
+
+    /// Causes a [`Fault::Rebalance`].
+    ///
+    /// # Errors
+    /// The group has no members.
+    pub fn rebalance(&self, group: &str) -> Result<(), Error> {
+        self.inject(Fault::Rebalance { group: group.to_owned() })
+    }
+
+    /// Reports that a consumer has processed a record. Call it when the work has taken effect.
+    ///
+    /// # Errors
+    /// There has never been such a record.
+    pub fn processed(&self, group: &str, topic: &str, partition: i32, offset: i64) -> Result<(), Error> {
+        let report = Processed { group: group.to_owned(), topic: topic.to_owned(), partition, offset };
+        self.call(Command::Processed(vec![report])).map(drop)
+    }
+
+    /// Judges the consumers. A verdict that does not pass is no error.
+    ///
+    /// # Errors
+    /// The server cannot read its logs.
+    pub fn verdict(&self, question: Question) -> Result<Verdict, Error> {
+        match self.call(Command::Verdict(question))? {
+            Reply::Verdict(verdict) => Ok(verdict),
+            Reply::Done | Reply::Text(_) => unreachable!("a question gets a verdict"),
+        }
+    }
+
+    /// Removes all data, faults and observations, and closes the connections of Kafka clients. The addresses stay.
+    ///
+    /// # Errors
+    /// The folder of the data cannot be replaced.
+    pub fn reset(&self) -> Result<(), Error> {
+        self.call(Command::Reset).map(drop)
+    }
+
+    fn call(&self, command: Command) -> Result<Reply, Error> {
+        let (reply, replied) = sync_channel(1);
+        self.calls.send((command, reply)).map_err(|_| self.thread.failure())?;
+        replied.recv().map_err(|_| self.thread.failure())?
+    }
+}

@@ -1,0 +1,118 @@
+//! Carries out a fault, or prepares it for a later request.
+
+use std::time::Duration;
+
+use super::{Port, Stage};
+use crate::command::duration;
+use crate::faults::FaultId;
+use crate::faults::armed::{Action, Moment, Trap, error_named};
+use crate::inspect::Member;
+use crate::{Error, Fault, Injected, Write};
+
+/// The most faults between two resets, and the longest name of one with its group.
+const FAULTS_MAX: usize = 10_000;
+const NAME_BYTES_MAX: usize = 1024;
+
+impl Stage {
+    /// Returns in words what has happened or will happen.
+    pub(crate) fn inject(&mut self, fault: Fault) -> Result<String, Error> {
+        let (id, name) = (FaultId(self.test.injected.len()), fault.to_string());
+        if id.0 == FAULTS_MAX {
+            return Err(Error::Refused(format!("the test has had {FAULTS_MAX} faults; reset the server")));
+        }
+        if name.len() > NAME_BYTES_MAX {
+            return Err(Error::Invalid(format!(
+                "the fault with its group id exceeds {NAME_BYTES_MAX} bytes; use a shorter id"
+            )));
+        }
+        let later = match fault {
+            Fault::Rebalance { .. } => "begins with the next heartbeat of each member",
+            _ => "waits for the next such request",
+        };
+        let hits = self.carry_out(id, fault)?;
+        let text = format!("{name}: {}", if hits == 0 { later } else { "done" });
+        self.test.injected.push(Injected { fault: name, hits });
+        Ok(text)
+    }
+
+    /// Returns the number of hits so far.
+    fn carry_out(&mut self, id: FaultId, fault: Fault) -> Result<usize, Error> {
+        let mut arm = |moment, group, count, action| {
+            self.test.armed.add(Trap { id, moment, group, count, action }).map(|()| 0)
+        };
+        match fault {
+            Fault::RefuseCommits { group, count, error } => arm(
+                Moment::Before(Write::Commit),
+                group,
+                count,
+                Action::Refuse(error_named(error.as_deref())?),
+            ),
+            Fault::DelayCommits { group, count, ms } => {
+                arm(Moment::Before(Write::Commit), group, count, Action::Delay(duration(ms)?))
+            }
+            Fault::LoseAnswer { group, count, request } => {
+                arm(Moment::After(request), group, count, Action::Disconnect)
+            }
+            Fault::Crash { down_ms, before, after, group } => {
+                let down = duration(down_ms)?;
+                match (before, after) {
+                    (Some(write), None) => arm(Moment::Before(write), group, 1, Action::Crash { down }),
+                    (None, Some(write)) => arm(Moment::After(write), group, 1, Action::Crash { down }),
+                    (None, None) if group.is_none() => self.crash(down).map(|()| 1),
+                    _ => Err(Error::invalid("a crash at a request needs either before or after")),
+                }
+            }
+            Fault::Rebalance { group } => {
+                let members = self.members(&group, None)?;
+                self.test.rebalances.begin(id, group, members);
+                Ok(0)
+            }
+            Fault::RemoveMember { group, member } => {
+                let members = self.members(&group, member.as_deref())?;
+                self.broker.remove_members(&group, &members).map(|()| members.len())
+            }
+            Fault::ExpireGroup { group } => {
+                let members = self.broker.group(&group)?.members;
+                self.broker.remove_members(&group, &members)?;
+                self.broker.delete_group(&group).map(|()| 1)
+            }
+            Fault::MoveCoordinator {} => {
+                let is_second = self.test.coordinator == Some(Port::Second);
+                self.test.coordinator = Some(if is_second { Port::First } else { Port::Second });
+                self.announce_brokers();
+                Ok(1)
+            }
+            Fault::AdvanceClock { ms } => self.advance_clock(duration(ms)?).map(|()| 1),
+        }
+    }
+
+    fn advance_clock(&mut self, time: Duration) -> Result<(), Error> {
+        if self.is_down() {
+            return Err(Error::Refused("the server is down; move the clock after its restart".to_owned()));
+        }
+        let watch = &mut self.test.watch;
+        watch.catch_up(&mut self.broker);
+        self.broker.advance_clock(time, &mut |broker| watch.catch_up(broker));
+        Ok(())
+    }
+
+    /// The members with a name, or all. There is at least one.
+    fn members(&mut self, group: &str, name: Option<&str>) -> Result<Vec<Member>, Error> {
+        let mut members = self.broker.group(group)?.members;
+        let Some(example) = members.first().map(|member| member.id.clone()) else {
+            return Err(Error::Refused(format!(
+                "the group {group:?} has no members; wait until a consumer has got a record"
+            )));
+        };
+        let Some(name) = name else { return Ok(members) };
+        members.retain(|one| {
+            one.id == name || one.client_id == name || one.instance_id.as_deref() == Some(name)
+        });
+        if members.is_empty() {
+            return Err(Error::Refused(format!(
+                "the group {group:?} has no member {name:?}; use a client id, an instance id or a member id such as {example:?}"
+            )));
+        }
+        Ok(members)
+    }
+}

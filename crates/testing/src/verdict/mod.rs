@@ -1,0 +1,174 @@
+//! The verdict: `ledger` keeps what happened, `judge` compares that with the logs, and `words` explains the result. None of them does
+//! I/O.
+
+pub(crate) mod judge;
+pub(crate) mod ledger;
+mod words;
+
+use std::fmt;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+/// The kinds of findings. Those up to [`Kind::Incomplete`] fail a verdict by default; a correct consumer can have the others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Kind {
+    /// The group went past records that it never fetched.
+    NeverDelivered,
+    /// The group committed past records that it fetched and did not report.
+    NeverProcessed,
+    /// The group reported records after it had committed past them.
+    CommittedEarly,
+    /// A commit was lower than the one before.
+    WentBack,
+    /// Records still wait for the group.
+    Unfinished,
+    /// No group has fetched a record, so the test shows nothing.
+    NothingConsumed,
+    /// The server could not keep all observations.
+    Incomplete,
+    /// The server sent records to the group more than once.
+    DeliveredAgain,
+    /// The group reported records more than once.
+    ProcessedTwice,
+    /// The group consumed records and has not committed them.
+    Uncommitted,
+    /// Records are before the offset at which the group began.
+    BeforeStart,
+    /// Records were deleted before the group consumed them.
+    DeletedUnread,
+    /// A committed offset expired or was deleted.
+    OffsetLost,
+    /// A fault has not hit anything.
+    FaultMissed,
+    /// Two groups read a partition with the same client id, so their fetches cannot be told apart.
+    SharedClientId,
+    /// The group has not reported any record as processed.
+    NoReports,
+}
+
+/// What a test asks of a verdict.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Question {
+    /// `None`: all groups.
+    pub group: Option<String>,
+    /// The most milliseconds to wait until the verdict is [finished](Verdict::finished).
+    pub wait_ms: u64,
+    /// Findings that do not fail the verdict.
+    pub allow: Vec<Kind>,
+    /// Findings that fail it, even if they are allowed.
+    pub forbid: Vec<Kind>,
+}
+
+impl Question {
+    /// Asks about one group.
+    #[must_use]
+    pub fn about(group: &str) -> Self {
+        Self { group: Some(group.to_owned()), ..Self::default() }
+    }
+
+    /// Waits at most this long until the verdict is [finished](Verdict::finished).
+    #[must_use]
+    pub fn wait(self, limit: Duration) -> Self {
+        Self { wait_ms: u64::try_from(limit.as_millis()).unwrap_or(u64::MAX), ..self }
+    }
+
+    /// Lets the verdict pass with such findings.
+    #[must_use]
+    pub fn allow(mut self, kind: Kind) -> Self {
+        self.allow.push(kind);
+        self
+    }
+
+    /// Lets the verdict fail with such findings.
+    #[must_use]
+    pub fn forbid(mut self, kind: Kind) -> Self {
+        self.forbid.push(kind);
+        self
+    }
+
+    pub(crate) fn includes(&self, group: &str) -> bool {
+        self.group.as_deref().is_none_or(|asked| asked == group)
+    }
+
+    fn fails(&self, kind: Kind) -> bool {
+        self.forbid.contains(&kind) || (kind <= Kind::Incomplete && !self.allow.contains(&kind))
+    }
+}
+
+/// How the consumers have done since the start or the last reset.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Verdict {
+    /// The version of the JSON document.
+    pub version: u32,
+    /// No finding fails.
+    pub passed: bool,
+    /// No record waits to be consumed or committed, and the requested rebalances are over.
+    pub finished: bool,
+    /// Everything in words. `Display` prints it too.
+    pub text: String,
+    /// The groups.
+    pub groups: Vec<GroupSummary>,
+    /// The newest faults, in order.
+    pub faults: Vec<Injected>,
+    /// Those that fail come first.
+    pub findings: Vec<Finding>,
+    /// The number of findings that did not fit into the list.
+    pub omitted_findings: usize,
+}
+
+impl fmt::Display for Verdict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}
+
+/// How many different records a group has consumed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct GroupSummary {
+    /// The group id.
+    pub group: String,
+    /// The records that the server sent to it.
+    pub delivered: u64,
+    /// The records that it reported; `None` without any report.
+    pub processed: Option<u64>,
+}
+
+/// A fault that the test asked for.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Injected {
+    /// Its name, followed by its group if it has one.
+    pub fault: String,
+    /// The number of requests or members that it has hit; 1 for a fault that happens at once to a group or the server.
+    pub hits: usize,
+}
+
+/// Something that the test should know.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Finding {
+    /// Its kind.
+    pub kind: Kind,
+    /// Whether it fails the verdict.
+    pub fails: bool,
+    /// The group, if it is about one.
+    pub group: Option<String>,
+    /// The topic, if it is about a partition.
+    pub topic: Option<String>,
+    /// That partition.
+    pub partition: Option<i32>,
+    /// The number of offsets that it is about.
+    pub count: u64,
+    /// The lowest ranges of these offsets, each with its first and its last one.
+    pub offsets: Vec<(i64, i64)>,
+    /// The offsets of the first commits that came early, went back or were lost.
+    pub commits: Vec<i64>,
+    /// The finding in words.
+    pub text: String,
+}
