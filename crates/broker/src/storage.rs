@@ -9,7 +9,7 @@ use milepost_storage::{
 
 pub use milepost_storage::Durability;
 
-use crate::config::BrokerSettings;
+use crate::config::{BrokerSettings, Source, broker_setting};
 
 /// The data folder, and what an acknowledgement promises.
 #[derive(Clone, Debug)]
@@ -81,6 +81,26 @@ pub fn log_settings(settings: &BrokerSettings) -> LogSettings {
     }
 }
 
+/// A takeover replays the journal since the last checkpoint while clients wait, so a cluster keeps it shorter than a single server does.
+const CLUSTER_CHECKPOINT_BYTES: u64 = 16 << 20;
+/// A server without copies reads this many rounds in about three seconds from a store of 50 ms.
+const CLUSTER_CHECKPOINT_ROUNDS: u64 = 1_000;
+
+/// The settings of the logs of a cluster whose store has this address.
+#[must_use]
+pub fn cluster_log_settings(settings: &BrokerSettings, store: &str) -> LogSettings {
+    let is_set = |name| settings.values.get(broker_setting(name)).1 > Source::Default;
+    let mut logs = LogSettings { checkpoint_rounds: CLUSTER_CHECKPOINT_ROUNDS, ..log_settings(settings) };
+    if !is_set("milepost.checkpoint.journal.bytes") {
+        logs.checkpoint_journal_bytes = CLUSTER_CHECKPOINT_BYTES;
+    }
+    // A database does not charge for each write.
+    if is_set("milepost.store.write.interval.ms") || !store.starts_with("postgres") {
+        logs.round_interval_ms = settings.store_write_interval_ms;
+    }
+    logs
+}
+
 /// Logs what recovery found.
 pub fn report_recovery(report: &RecoveryReport) {
     if report.rounds_replayed > 0 {
@@ -102,5 +122,25 @@ pub fn report_recovery(report: &RecoveryReport) {
     }
     if report.files_removed > 0 {
         tracing::info!("removed {} unused files", report.files_removed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Loader;
+
+    #[test]
+    fn only_object_storage_has_an_interval_between_writes_unless_one_is_set() {
+        for (flag, expected) in
+            [("num.partitions=1", [50, 0]), ("milepost.store.write.interval.ms=7", [7, 7])]
+        {
+            let mut loader = Loader::default();
+            loader.flag(flag).unwrap();
+            let settings = loader.finish().unwrap();
+            let interval_ms = |store| cluster_log_settings(&settings, store).round_interval_ms;
+            assert_eq!(["s3://bucket", "postgresql://host/name"].map(interval_ms), expected);
+            assert_eq!(log_settings(&settings).round_interval_ms, 0);
+        }
     }
 }

@@ -68,6 +68,10 @@ pub struct LogSettings {
     pub max_round_bytes: u64,
     /// Journal bytes between checkpoints, see [`DEFAULT_CHECKPOINT_JOURNAL_BYTES`].
     pub checkpoint_journal_bytes: u64,
+    /// Rounds between checkpoints. In a store far away, a recovery needs a request for each round, however small it is.
+    pub checkpoint_rounds: u64,
+    /// The shortest time from the beginning of a round to that of the next one, unless that is full. A store may charge for each round.
+    pub round_interval_ms: u64,
     /// Bytes that may wait for a round, see [`DEFAULT_MAX_PENDING_BYTES`]. Coordinators have bounds of their own.
     pub max_pending_bytes: u64,
     /// How long the state of an idle producer is kept (`producer.id.expiration.ms`).
@@ -96,6 +100,8 @@ impl Default for LogSettings {
         Self {
             max_round_bytes: DEFAULT_MAX_ROUND_BYTES,
             checkpoint_journal_bytes: DEFAULT_CHECKPOINT_JOURNAL_BYTES,
+            checkpoint_rounds: u64::MAX,
+            round_interval_ms: 0,
             max_pending_bytes: DEFAULT_MAX_PENDING_BYTES,
             producer_id_expiration_ms: 86_400_000,
             retention_check_interval_ms: 300_000,

@@ -228,3 +228,34 @@ fn each_poll_removes_some_unused_files_and_none_that_a_segment_has_now() {
     assert_eq!(files.keys().filter(|file| file.name.ends_with(".log")).count(), 3, "{:?}", files.keys());
     assert_eq!(read_all(&mut set, id).len(), 3);
 }
+
+#[test]
+fn a_round_waits_for_the_interval_unless_it_is_full_or_follows_a_pause() {
+    let store = SimulatedStore::new(1, StoreSettings::default());
+    let settings = LogSettings { round_interval_ms: 200, max_round_bytes: 1000, ..LogSettings::default() };
+    let mut set = open(&store, settings);
+    let id = create(&mut set, 1, PartitionConfig::default());
+    settle(&store, &mut set, 0);
+    append(&mut set, id, &batch(&[VALUE])).unwrap();
+    assert!(set.begin_round(now(500)), "after a pause");
+    append(&mut set, id, &batch(&[VALUE])).unwrap();
+    assert!(!set.is_round_due(now(699)) && !set.begin_round(now(699)));
+    assert_eq!(set.next_deadline(), Some(now(700).monotonic));
+    assert!(set.is_round_due(now(700)) && set.begin_round(now(700)));
+    append(&mut set, id, &batch(&[VALUE; 10])).unwrap();
+    assert!(set.begin_round(now(701)), "it is full");
+}
+
+#[test]
+fn many_small_rounds_cause_a_checkpoint() {
+    let store = SimulatedStore::new(1, StoreSettings::default());
+    let mut set = open(&store, LogSettings { checkpoint_rounds: 10, ..LogSettings::default() });
+    let id = create(&mut set, 1, PartitionConfig::default());
+    let mut at_ms = 0;
+    for _ in 0..35 {
+        append(&mut set, id, &batch(&[VALUE])).unwrap();
+        at_ms = settle(&store, &mut set, at_ms);
+    }
+    let (_, report) = LogSet::open(store.open().unwrap(), LogSettings::default(), now(at_ms)).unwrap();
+    assert!((1..=10).contains(&report.rounds_replayed), "{report:?}");
+}

@@ -327,7 +327,7 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         "milepost.checkpoint.journal.bytes",
         Kind::Long { min: 1_048_576, max: 17_179_869_184 },
         "67108864",
-        "Bytes of journal between two checkpoints. A smaller value makes recovery faster. This setting does not exist in Kafka.",
+        "Bytes of journal between two checkpoints. A smaller value makes recovery faster. In a cluster the default is 16777216. This setting does not exist in Kafka.",
     ),
     setting(
         "milepost.group.commits.per.second",
@@ -346,6 +346,18 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         COUNT,
         "100000",
         "Maximum number of time series about groups and topics in /metrics. Above it, the server first leaves out single partitions of groups. This setting does not exist in Kafka.",
+    ),
+    setting(
+        "milepost.store.cache.bytes",
+        Kind::Long { min: 1_048_576, max: i64::MAX },
+        "10737418240",
+        "Size of the copies of segment files that a server of a cluster keeps in its data folder. This setting does not exist in Kafka.",
+    ),
+    setting(
+        "milepost.store.write.interval.ms",
+        Kind::Int { min: 0, max: 1_000 },
+        "50",
+        "Shortest time between two writes of a cluster to its store, unless 4 MiB are waiting. A longer time costs less money and makes commits slower. With PostgreSQL the default is 0. This setting does not exist in Kafka.",
     ),
     setting("node.id", Kind::Int { min: 0, max: INT_MAX }, "1", "ID of this broker."),
     setting(

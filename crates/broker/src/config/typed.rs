@@ -71,6 +71,10 @@ pub struct BrokerSettings {
     pub connections_max_idle_ms: u64,
     /// Journal bytes between two checkpoints.
     pub checkpoint_journal_bytes: u64,
+    /// The size of the cache of a server in a cluster.
+    pub store_cache_bytes: u64,
+    /// The shortest time between two writes of a cluster.
+    pub store_write_interval_ms: u64,
     /// How often the server looks for segments to delete.
     pub retention_check_interval_ms: u64,
     /// How often the server looks for logs that need compaction.
@@ -174,6 +178,8 @@ impl BrokerSettings {
                 .min(ms("group.consumer.min.session.timeout.ms")),
             connections_max_idle_ms: ms("connections.max.idle.ms"),
             checkpoint_journal_bytes: ms("milepost.checkpoint.journal.bytes"),
+            store_cache_bytes: ms("milepost.store.cache.bytes"),
+            store_write_interval_ms: ms("milepost.store.write.interval.ms"),
             retention_check_interval_ms: ms("log.retention.check.interval.ms"),
             cleaner_backoff_ms: ms("log.cleaner.backoff.ms"),
             cleaner_buffer_bytes: size("log.cleaner.dedupe.buffer.size"),

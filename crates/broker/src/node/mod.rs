@@ -388,7 +388,7 @@ impl Node {
             || owned.has_open_batches()
             || owned.topic_logs.has_work()
             || owned.markers.has_due(now.monotonic)
-            || owned.logs.can_begin_round()
+            || owned.logs.is_round_due(now)
             || owned.logs.is_due(now)
     }
 

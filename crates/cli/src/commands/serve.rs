@@ -225,6 +225,7 @@ fn serve_until_stopped(serve: &Serve) -> Result<(), Failure> {
             tracing::info!("stopped before the server joined its cluster");
             return Ok(());
         };
+        let log_settings = storage::cluster_log_settings(&settings, store);
         let node = Node::new(settings, log_settings, Box::new(SystemRandom));
         announce(&bound, serve)?;
         return serve_node(bound, node, clock, open);

@@ -116,6 +116,7 @@ impl LogSet {
         let uncovered = checkpointing.covered < self.rounds.last_change;
         let due = checkpointing.wanted
             || checkpointing.journal_bytes >= self.settings.checkpoint_journal_bytes
+            || self.rounds.durable.0.saturating_sub(checkpointing.covered.0) >= self.settings.checkpoint_rounds
             || self.rounds.space == Space::Full
             // The last one also makes the removal of files durable.
             || (checkpointing.stopping

@@ -433,8 +433,8 @@ impl LogSet {
         self.rounds.is_in_flight()
     }
 
-    /// Whether [`LogSet::begin_round`] would submit a round with appends now. Otherwise the work waits for a round in flight, or
-    /// for space on the disk.
+    /// Whether [`LogSet::begin_round`] would submit a round with appends, now or at the end of the interval between rounds. Otherwise
+    /// the work waits for a round in flight, or for space on the disk.
     #[must_use]
     pub fn can_begin_round(&self) -> bool {
         self.has_work() && self.space() != Space::Full && self.rounds.journal.free_slots() > 0
@@ -486,7 +486,11 @@ impl LogSet {
             || self.upkeep.checkpointing.can_continue()
             || self.upkeep.retention.is_under_way()
             || self.upkeep.producer_expiry.is_under_way();
-        if goes_on { Some(Instant::default()) } else { self.next_write() }
+        if goes_on {
+            Some(Instant::default())
+        } else {
+            self.next_write().into_iter().chain(self.next_round_at()).min()
+        }
     }
 
     /// Whether another [`LogSet::poll`] has something to do at once.

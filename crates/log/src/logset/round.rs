@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 
-use milepost_model::{LeaderEpoch, Now, TopicPartition};
+use milepost_model::{Instant, LeaderEpoch, Now, TopicPartition};
 use milepost_storage::{Entry, Journal, JournalState, RoundNumber, Space};
 
 use super::LogSet;
@@ -31,6 +31,8 @@ pub(super) struct Rounds {
     /// The last durable round that changed a partition. Later ones are the engine's own, and no checkpoint is needed for them.
     pub(super) last_change: RoundNumber,
     pub(super) space: Space,
+    /// The end of the interval after the last round; `None` if rounds have no interval.
+    interval_end: Option<Instant>,
 }
 
 /// A submitted round, and what takes effect when it is durable.
@@ -66,6 +68,7 @@ impl Rounds {
             durable: RoundNumber::default(),
             last_change: RoundNumber::default(),
             space,
+            interval_end: None,
         }
     }
 
@@ -123,11 +126,32 @@ impl Rounds {
 }
 
 impl LogSet {
+    /// Whether [`LogSet::begin_round`] would submit a round with appends now.
+    #[must_use]
+    pub fn is_round_due(&self, now: Now) -> bool {
+        self.can_begin_round() && !self.is_in_interval(now)
+    }
+
+    fn is_in_interval(&self, now: Now) -> bool {
+        self.rounds.interval_end.is_some_and(|end| now.monotonic < end)
+            && self.rounds.pending_bytes < self.settings.max_round_bytes
+    }
+
+    /// When a round begins that only waits for the end of the interval.
+    pub(super) fn next_round_at(&self) -> Option<Instant> {
+        self.rounds.interval_end.filter(|_| self.can_begin_round())
+    }
+
     /// Submits a round with a bounded number of pending bytes, internal logs first, unless the journal has as many rounds in
-    /// flight as it allows. On a full disk the round has only changes that free space. Returns whether a round was submitted.
+    /// flight as it allows or the interval after the last one has not ended.
+    /// On a full disk the round has only changes that free space. Returns whether a round was submitted.
     /// Call it after every [`LogSet::poll`].
     pub fn begin_round(&mut self, now: Now) -> bool {
-        if self.ended.is_some() || !self.has_work() || self.rounds.journal.free_slots() == 0 {
+        if self.ended.is_some()
+            || !self.has_work()
+            || self.is_in_interval(now)
+            || self.rounds.journal.free_slots() == 0
+        {
             return false;
         }
         self.look_at_space();
@@ -138,6 +162,8 @@ impl LogSet {
         if selection.entries.is_empty() {
             return false;
         }
+        let interval_ms = self.settings.round_interval_ms;
+        self.rounds.interval_end = (interval_ms > 0).then(|| now.monotonic.plus_ms(interval_ms));
         self.rounds.pending_bytes -= selection.bytes;
         let payload_bytes = selection.entries.iter().map(|entry| entry.payload.len() as u64).sum();
         self.upkeep.checkpointing.count_journal_bytes(payload_bytes);

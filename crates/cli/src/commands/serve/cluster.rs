@@ -76,7 +76,7 @@ pub(super) fn join(
         advertised_host: addresses.first().map(|address| address.host.clone()).or(first).unwrap_or_default(),
         addresses,
         cache_folder: serve.data_dir.clone(),
-        volumes: VolumeSettings::default(),
+        volumes: VolumeSettings { cache_bytes_max: settings.store_cache_bytes, ..VolumeSettings::default() },
     };
     let join = move || Cluster::join(Arc::new(move || remote.connect()), joined);
     let Some(cluster) = bound.unless_stopped(join) else { return Ok(None) };
