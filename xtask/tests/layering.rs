@@ -72,10 +72,10 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ),
     ("measure", &[]),
     // Its members of classic groups encode subscriptions and assignments.
-    ("bench", &["model", "wire", "batch", "records", "client", "measure"]),
+    ("bench", &["model", "wire", "batch", "records", "client", "measure", "store", "remote"]),
     // Its simulated consumers exchange subscriptions and assignments, so it knows their format.
     // It plants bugs in the crates of the server.
-    ("sim", &["model", "wire", "batch", "records", "groups", "storage", "log", "broker"]),
+    ("sim", &["model", "wire", "batch", "records", "groups", "storage", "store", "volumes", "log", "broker"]),
     (
         "fuzzing",
         &[

@@ -61,7 +61,8 @@ pub(crate) fn coordinators(client: &mut Client, groups: &[String]) -> Result<Vec
     Ok(found)
 }
 
-fn coordinators_once(
+/// The same with one attempt, or the error of the server.
+pub(crate) fn coordinators_once(
     client: &mut Client,
     groups: &[String],
 ) -> Result<Result<Vec<String>, ErrorCode>, BenchError> {

@@ -2,7 +2,7 @@
 //! measures only the disk.
 //!
 //! It uses the wire protocol alone, so that one command measures milepost and Kafka alike. It must never depend on the crates of
-//! the server, and reports when it is itself the limit.
+//! the server, except to measure a store alone, and reports when it is itself the limit.
 
 mod client;
 mod cluster;
@@ -24,6 +24,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
+use crate::compare::clusters::{failover, speed};
 use crate::error::BenchError;
 use crate::report::Verdict;
 
@@ -55,6 +56,10 @@ enum Command {
     Disk(disk::Disk),
     /// Run the same workloads on milepost and on real Kafka brokers, which it starts and stops
     Compare(compare::Compare),
+    /// Measure how long groups wait when one of three servers ends
+    Failover(failover::Failover),
+    /// Measure a cluster of three servers beside its store alone
+    Store(speed::Speed),
 }
 
 fn main() -> ExitCode {
@@ -64,6 +69,8 @@ fn main() -> ExitCode {
         Command::Crowd(crowd) => crowd::run(crowd),
         Command::Disk(disk) => disk::run(disk),
         Command::Compare(compare) => compare::run(compare),
+        Command::Failover(flags) => failover::run(flags),
+        Command::Store(flags) => speed::run(flags),
     };
     match result.and_then(|report| {
         let mut out = std::io::stdout().lock();

@@ -31,6 +31,19 @@ pub enum PlantedBug {
     Log(LogBug),
     /// The journal is far away and has a bug.
     FarJournal(FarJournalBug),
+    /// The engine of a cluster gets wrong answers from its store.
+    Store(StoreBug),
+}
+
+/// A breach of the contract of stores.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StoreBug {
+    /// A creation without an answer counts as a success.
+    SilenceIsSuccess,
+    /// A creation that the store declined counts as a success.
+    ConditionIgnored,
+    /// A read that failed says that the object is missing.
+    FailureIsMissing,
 }
 
 /// A bug in a journal far away.
@@ -49,7 +62,7 @@ pub enum FarJournalBug {
 impl PlantedBug {
     /// Whether only runs on a store far away can have this bug.
     pub(crate) fn is_far_away(self) -> bool {
-        matches!(self, Self::FarJournal(_))
+        matches!(self, Self::FarJournal(_) | Self::Store(_))
     }
 
     pub(crate) fn plant_in_system(self, system: &SimulatedFileSystem) {

@@ -47,10 +47,14 @@ pub struct Counts {
     pub replaced_answers: u64,
     /// How often a store far away was down for a while.
     pub outages: u64,
+    /// Takeovers by a server with copies.
+    pub warm_takeovers: u64,
+    /// Servers that died during their takeover.
+    pub contenders_died: u64,
 }
 
 impl Counts {
-    fn all(&mut self) -> [&mut u64; 22] {
+    fn all(&mut self) -> [&mut u64; 24] {
         [
             &mut self.batches_repeated,
             &mut self.member_commits,
@@ -74,6 +78,8 @@ impl Counts {
             &mut self.replaced_refusals,
             &mut self.replaced_answers,
             &mut self.outages,
+            &mut self.warm_takeovers,
+            &mut self.contenders_died,
         ]
     }
 

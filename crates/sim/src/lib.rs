@@ -2,7 +2,7 @@
 //!
 //! [`run`] plays one seed. Simulated clients send requests to a real [`milepost_broker::node::Node`] over connections in memory.
 //! Clocks and randomness are simulated. In most runs the node writes to a simulated disk, crashes, and starts again. In the others
-//! the data is in a simulated store far away, and several nodes take over from each other. A model of what was acknowledged
+//! the data is in a simulated store far away, and one to five nodes take over from each other. A model of what was acknowledged
 //! (`oracle`) checks every answer. The same seed gives the same run, to the byte.
 //!
 //! No crate depends on this one. It must never look inside the node: it knows what clients know, and the data folder.
@@ -10,8 +10,10 @@
 mod bugs;
 mod check;
 mod client;
+mod cluster;
 mod counts;
 mod life;
+mod lines;
 mod oracle;
 mod rng;
 mod run;
@@ -23,7 +25,7 @@ mod trace;
 mod verify;
 mod world;
 
-pub use bugs::{FarJournalBug, PlantedBug};
+pub use bugs::{FarJournalBug, PlantedBug, StoreBug};
 pub use check::Violation;
 pub use counts::Counts;
 pub use milepost_groups::PlantedBug as GroupBug;

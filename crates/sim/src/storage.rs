@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use milepost_storage::{SimulatedFileSystem, SimulatedStore};
+use milepost_storage::SimulatedFileSystem;
+use milepost_store::SimulatedStore;
 
 use crate::trace::Trace;
 
@@ -22,22 +23,35 @@ impl Storage {
         }
     }
 
-    /// Time passes. `elapsed_ms` counts from the beginning of the run.
-    pub(crate) fn advance_to(&self, elapsed_ms: u64) {
+    /// Time passes. The clock of a store also runs while a server waits for it, and clients do not notice that time.
+    pub(crate) fn pass_ms(&self, ms: u64) {
         if let Self::Store(store) = self {
-            store.advance_to(Duration::from_millis(elapsed_ms));
+            store.advance_to(store.now() + Duration::from_millis(ms));
         }
     }
 
     /// How long a client waits before it looks for an answer again: until something happens in a store far away.
-    pub(crate) fn patience_ms(&self, elapsed_ms: u64) -> u64 {
+    pub(crate) fn patience_ms(&self) -> u64 {
         const MOST_MS: u64 = 10;
         match self {
             Self::Disk(_) => 1,
             Self::Store(store) => {
-                let event_ms = store.next_event().map(|at| u64::try_from(at.as_millis()).unwrap_or(u64::MAX));
-                event_ms.map_or(MOST_MS, |at| at.saturating_sub(elapsed_ms).clamp(1, MOST_MS))
+                let event_ms = store.next_event_at().map(|at| at.saturating_sub(store.now()).as_millis());
+                event_ms.and_then(|ms| u64::try_from(ms).ok()).map_or(MOST_MS, |ms| ms.clamp(1, MOST_MS))
             }
+        }
+    }
+
+    /// Whether requests are in flight, such as downloads.
+    pub(crate) fn is_busy(&self) -> bool {
+        matches!(self, Self::Store(store) if store.next_event_at().is_some())
+    }
+
+    /// How often in a row a fetch may find no records although there are some, because they are being downloaded.
+    pub(crate) fn empty_reads_max(&self) -> usize {
+        match self {
+            Self::Disk(_) => 0,
+            Self::Store(_) => 400,
         }
     }
 
@@ -45,7 +59,7 @@ impl Storage {
     pub(crate) fn note(&self, trace: &mut Trace) {
         match self {
             Self::Disk(system) => trace.operations(system),
-            Self::Store(store) => trace.bytes(&store.untrimmed_bytes().to_le_bytes()),
+            Self::Store(store) => trace.bytes(&store.requests().to_le_bytes()),
         }
     }
 
@@ -54,7 +68,9 @@ impl Storage {
         match self {
             Self::Disk(system) => trace.files(system.files()),
             Self::Store(store) => {
-                trace.files(store.files().into_iter().map(|(name, content)| (name.to_string(), content)));
+                trace.files(
+                    store.objects().into_iter().map(|(name, content)| (name.to_string(), content.to_vec())),
+                );
             }
         }
     }

@@ -1,14 +1,16 @@
-//! A run on a store far away: rounds take 50 ms, requests fail for a while, and servers take over from each other.
+//! A run of a cluster: rounds take 50 ms, requests fail for a while, and servers take over from each other.
 
 use std::fmt::Display;
 use std::time::Duration;
 
 use milepost_broker::node::Node;
 use milepost_log::RecoveryReport;
-use milepost_storage::{Engine, SimulatedStore, StoreSettings};
+use milepost_storage::Engine;
+use milepost_store::{SimulatedStore, StoreFaults};
 
 use crate::bugs::PlantedBug;
 use crate::check::{Checked, Violation, promise};
+use crate::cluster::Cluster;
 use crate::rng::Rng;
 use crate::run::Report;
 use crate::servers::{NEVER_MS, Servers};
@@ -30,9 +32,9 @@ const OUTAGE_EVENTS_MAX: u64 = 150;
 /// How a server becomes the owner of the data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Takeover {
-    /// A new server starts after all others were killed.
+    /// A server takes over after the owner was killed.
     AfterKill,
-    /// A new server starts while the owner is paused.
+    /// A server takes over while the owner is paused.
     ByNewServer,
     /// The server that was replaced last takes over again.
     ByReplacedServer,
@@ -41,9 +43,10 @@ enum Takeover {
 struct Run {
     bug: Option<PlantedBug>,
     servers: Servers,
+    cluster: Cluster,
     store: SimulatedStore,
     /// How the store behaves when it is not down.
-    store_settings: StoreSettings,
+    faults: StoreFaults,
     world: World,
     starts: u32,
 }
@@ -54,18 +57,22 @@ struct Run {
 /// The first broken promise.
 pub(crate) fn play(seed: u64, bug: Option<PlantedBug>) -> Result<Report, Violation> {
     let mut dice = Rng::new(seed, "settings");
-    let store_settings = StoreSettings {
+    let faults = StoreFaults {
         request_time: REQUEST_TIME,
         slow_percent: dice.pick(&[0, 20]),
         refused_percent: dice.pick(&[0, 10]),
         unanswered_percent: dice.pick(&[0, 10]),
-        rounds_in_flight: dice.pick(&[1, 3, 5]),
+        repeated_percent: dice.pick(&[0, 10]),
+        misleading_percent: dice.pick(&[0, 10]),
     };
-    let store = SimulatedStore::new(seed, store_settings);
+    let store = SimulatedStore::new(seed, faults);
     let mut world = World::new(seed, Storage::Store(store.clone()));
     world.has_large_records = false;
-    let servers = Servers::choose(seed, &mut dice, NEVER_MS)?;
-    let mut run = Run { bug, servers, store, store_settings, world, starts: 0 };
+    let mut servers = Servers::choose(seed, &mut dice, NEVER_MS)?;
+    servers.logs.round_interval_ms = dice.pick(&[0, 50]);
+    servers.logs.checkpoint_rounds = dice.pick(&[5, 1_000]);
+    let cluster = Cluster::new(seed, store.clone(), bug);
+    let mut run = Run { bug, servers, cluster, store, faults, world, starts: 0 };
     run.play().map_err(|violation| run.world.explain(violation))?;
     Ok(Report::new(&run.world, run.starts))
 }
@@ -81,10 +88,10 @@ impl Run {
                 Takeover::ByNewServer,
                 Takeover::ByReplacedServer,
             ]);
-            self.take_over(takeover)?;
+            self.take_over(if self.cluster.is_alone() { Takeover::AfterKill } else { takeover })?;
         }
         self.serve_clients()?;
-        self.store.configure(self.store_settings);
+        self.store.configure(self.faults);
         self.world.calm_down()?;
         self.take_over(Takeover::AfterKill)?;
         self.world.disconnect_all();
@@ -95,7 +102,7 @@ impl Run {
     fn take_over(&mut self, takeover: Takeover) -> Checked {
         self.world.note(|| format!("takeover: {takeover:?}"));
         // The store answers the successor, also if it was down for the owner.
-        self.store.configure(self.store_settings);
+        self.store.configure(self.faults);
         self.world.storage_may_fail = false;
         let replaced = self.world.leave_replaced();
         match (takeover, replaced) {
@@ -124,9 +131,10 @@ impl Run {
     }
 
     fn open(&mut self) -> Checked<Engine> {
-        self.world.oracle.start_tried();
         self.starts += 1;
-        let engine = self.store.open().map_err(|error| Violation::new(format!("no takeover: {error}")))?;
+        let before = self.cluster.attempts();
+        let engine = self.cluster.take_over(&mut self.world.counts)?;
+        (before..self.cluster.attempts()).for_each(|_| self.world.oracle.start_tried());
         Ok(match self.bug {
             Some(bug) => bug.plant_in_engine(engine),
             None => engine,
@@ -161,13 +169,13 @@ impl Run {
                 self.world.counts.outages += 1;
                 // A read without a proof of ownership is refused after a while.
                 self.world.storage_may_fail = true;
-                self.store.configure(StoreSettings { refused_percent: 100, ..self.store_settings });
+                self.store.configure(StoreFaults { refused_percent: 100, ..self.faults });
             }
             if outage.as_ref().is_some_and(|outage| outage.end == event) {
                 self.world.note(|| "the store works again".to_owned());
-                self.store.configure(self.store_settings);
+                self.store.configure(self.faults);
             }
-            match self.world.dice.schedule.below(20) {
+            match self.world.dice.schedule.below(21) {
                 0..=9 => self.world.act()?,
                 10..=12 => {
                     self.world.step();
@@ -177,6 +185,7 @@ impl Run {
                     self.world.collect()?;
                     self.world.collect_from_replaced()?;
                 }
+                16 => self.cluster.follow(),
                 _ => self.pass_time(),
             }
         }

@@ -11,6 +11,8 @@ const LOAD_STEPS_MAX: usize = 10_000;
 /// How often the verifier asks whether all markers are written, and how long it waits in between.
 const MARKER_CHECKS_MAX: usize = 200;
 const MARKER_PAUSE_MS: u64 = 10;
+/// How long the verifier waits before it asks again for records that are being downloaded.
+const DOWNLOAD_PAUSE_MS: u64 = 50;
 /// Small, so that a partition is read in pieces.
 const READ_BYTES: i32 = 3000;
 
@@ -61,7 +63,7 @@ impl World {
                 return Ok(Completion::Interrupted);
             }
             if !self.step() {
-                if self.may_send(VERIFIER) {
+                if self.may_send(VERIFIER) && !self.storage.is_busy() {
                     return Ok(Completion::Complete);
                 }
                 self.wait();
@@ -114,6 +116,7 @@ impl World {
 
     fn read_all(&mut self, partition: PartitionKey, isolation: Isolation) -> Checked<Completion> {
         let mut offset = self.oracle.logs.known_ends(partition).start;
+        let mut empty_reads = 0;
         loop {
             self.fetch(VERIFIER, Position { partition, offset, isolation }, 0, READ_BYTES)?;
             or_interrupted!(self.wait_for_answers());
@@ -137,7 +140,15 @@ impl World {
             if next >= end {
                 return Ok(Completion::Complete);
             }
-            promise!(next > offset, "{partition:?}: nothing at {offset}, and the end is {end}");
+            empty_reads = if next > offset { 0 } else { empty_reads + 1 };
+            promise!(
+                empty_reads <= self.storage.empty_reads_max(),
+                "{partition:?}: nothing at {offset}, and the end is {end}"
+            );
+            if empty_reads > 0 {
+                self.pass_ms(DOWNLOAD_PAUSE_MS);
+                self.step();
+            }
             offset = next;
         }
     }

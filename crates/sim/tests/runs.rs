@@ -8,7 +8,7 @@ use std::env;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Instant;
 
-use milepost_sim::{Counts, FarJournalBug, GroupBug, LogBug, PlantedBug, Report, run};
+use milepost_sim::{Counts, FarJournalBug, GroupBug, LogBug, PlantedBug, Report, StoreBug, run};
 
 /// Seeds of a full run, and of an ordinary one.
 const FULL_SEEDS: u64 = 1000;
@@ -166,6 +166,13 @@ fn a_replaced_owner_that_answers_from_its_memory_is_noticed() {
 #[test]
 fn a_replaced_owner_that_acknowledges_writes_is_noticed() {
     assert_noticed(PlantedBug::FarJournal(FarJournalBug::TakeoverIgnored));
+}
+
+#[test]
+fn wrong_answers_of_a_store_are_noticed() {
+    for bug in [StoreBug::SilenceIsSuccess, StoreBug::ConditionIgnored, StoreBug::FailureIsMissing] {
+        assert_noticed(PlantedBug::Store(bug));
+    }
 }
 
 #[test]

@@ -74,12 +74,13 @@ impl Launcher {
         self.parent.join(format!("compare-{}-{}-{name}", std::process::id(), self.folders.get()))
     }
 
-    /// The command that starts a server with its data below `folder`.
+    /// The command that starts a server with its data below `folder`, and with further flags.
     pub(crate) fn command(
         &self,
         subject: Subject,
         folder: &Path,
         address: &str,
+        flags: &[String],
     ) -> Result<Vec<String>, BenchError> {
         let data = folder.join("data").to_string_lossy().into_owned();
         let mut arguments = vec!["--data-dir".to_owned(), data, "--listen".to_owned(), address.to_owned()];
@@ -87,6 +88,7 @@ impl Launcher {
         for setting in SETTINGS.iter().chain(more) {
             arguments.extend(["--set".to_owned(), (*setting).to_owned()]);
         }
+        arguments.extend_from_slice(flags);
         let binary = match subject {
             Subject::Milepost => Some(self.binary()?),
             Subject::OtherBuild => Some(self.other_binary.as_deref().ok_or(BenchError::NoOtherBinary)?),

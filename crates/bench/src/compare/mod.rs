@@ -3,6 +3,7 @@
 //! Each workload gets new servers with empty folders. In each round every server is measured once, and a ratio compares the
 //! figures of one round, so that a machine whose speed changes affects both sides.
 
+pub(crate) mod clusters;
 mod launch;
 mod members;
 mod sample;

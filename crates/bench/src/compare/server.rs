@@ -7,6 +7,7 @@ use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use milepost_measure::Subject as _;
+use rustix::process::{Pid, Signal, kill_process};
 
 use crate::client::Client;
 use crate::cluster;
@@ -34,14 +35,40 @@ pub(crate) struct Server {
 impl Server {
     /// Starts a server with an empty folder, and waits until it accepts requests.
     pub(crate) fn start(launcher: &Launcher, subject: Subject) -> Result<Self, BenchError> {
-        let mut keeper = Keeper::start(launcher.new_folder(subject))?;
-        let address = free_address()?;
-        let arguments = launcher.command(subject, &keeper.folder, &address)?;
-        let command = arguments.iter().map(|one| quoted(one)).collect::<Vec<_>>().join(" ");
-        let pid = keeper.run(&command)?;
-        let server = Self { keeper, subject, command, address, pid };
+        let server = Self::launch(launcher, subject, free_address()?, &[], &[])?;
         server.wait_until_ready()?;
         Ok(server)
+    }
+
+    /// Starts a server with further environment variables (NAME=VALUE) and flags, and does not wait for it.
+    pub(crate) fn launch(
+        launcher: &Launcher,
+        subject: Subject,
+        address: String,
+        variables: &[String],
+        flags: &[String],
+    ) -> Result<Self, BenchError> {
+        let mut keeper = Keeper::start(launcher.new_folder(subject))?;
+        let mut arguments = launcher.command(subject, &keeper.folder, &address, flags)?;
+        if !variables.is_empty() {
+            arguments = [&["env".to_owned()], variables, &arguments].concat();
+        }
+        let command = arguments.iter().map(|one| quoted(one)).collect::<Vec<_>>().join(" ");
+        let pid = keeper.run(&command)?;
+        Ok(Self { keeper, subject, command, address, pid })
+    }
+
+    /// Sends a signal to its process.
+    pub(crate) fn signal(&self, signal: Signal) -> Result<(), BenchError> {
+        let pid =
+            i32::try_from(self.pid).ok().and_then(Pid::from_raw).expect("the shell printed a process id");
+        kill_process(pid, signal)
+            .map_err(|error| BenchError::Run { program: "kill".to_owned(), source: error.into() })
+    }
+
+    /// Whether its process has not ended.
+    pub(crate) fn is_running(&self) -> bool {
+        usage::is_running(self.pid)
     }
 
     /// Stops the server in order and starts it again with the same folder. Returns when the new process began, without waiting
@@ -66,7 +93,8 @@ impl Server {
         usage::memory_bytes(self.pid)
     }
 
-    fn wait_until_ready(&self) -> Result<(), BenchError> {
+    /// Waits until all groups answer.
+    pub(crate) fn wait_until_ready(&self) -> Result<(), BenchError> {
         let begin = Instant::now();
         loop {
             let is_ready = Client::connect(&self.address).and_then(|mut client| {
@@ -75,7 +103,7 @@ impl Server {
             if matches!(is_ready, Ok(true)) {
                 return Ok(());
             }
-            if begin.elapsed() > START_TIMEOUT || !usage::is_running(self.pid) {
+            if begin.elapsed() > START_TIMEOUT || !self.is_running() {
                 return Err(BenchError::NotStarted {
                     server: self.subject.name(),
                     log: self.keeper.log_tail(),
@@ -152,7 +180,8 @@ fn failed(source: io::Error) -> BenchError {
     BenchError::Run { program: "sh".to_owned(), source }
 }
 
-fn free_address() -> Result<String, BenchError> {
+/// HOST:PORT on this machine at which nobody listens.
+pub(crate) fn free_address() -> Result<String, BenchError> {
     let address = std::net::TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr());
     let address =
         address.map_err(|source| BenchError::Connect { address: "127.0.0.1".to_owned(), source })?;

@@ -3,7 +3,7 @@
 
 mod guests;
 mod handshakes;
-mod paced;
+pub(crate) mod paced;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;

@@ -79,7 +79,7 @@ pub(crate) struct Dice {
 /// The servers, their clients, and the model.
 pub(crate) struct World {
     pub(crate) dice: Dice,
-    storage: Storage,
+    pub(crate) storage: Storage,
     /// The server that owns the data.
     pub(crate) node: Option<Node>,
     /// The server that owned the data before, while it still runs.
@@ -189,12 +189,12 @@ impl World {
         self.monotonic_us += ms * 1000;
         self.elapsed_ms += ms;
         self.wall_ms += i64::try_from(ms).expect("a short time");
-        self.storage.advance_to(self.elapsed_ms);
+        self.storage.pass_ms(ms);
     }
 
     /// A client waits a moment for an answer.
     pub(crate) fn wait(&mut self) {
-        self.pass_ms(self.storage.patience_ms(self.elapsed_ms));
+        self.pass_ms(self.storage.patience_ms());
     }
 
     /// The machine starts again, and its monotonic clock with it.

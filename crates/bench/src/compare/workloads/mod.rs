@@ -3,7 +3,7 @@
 mod commits;
 mod members;
 mod memory;
-mod offset_fetch;
+pub(super) mod offset_fetch;
 mod produce;
 mod rebalance;
 mod restart;

@@ -17,7 +17,7 @@ use crate::load::{Arrived, Next, Traffic};
 use crate::tally::{Outcome, Tally};
 
 /// The last version in which requests name topics. Both servers support it.
-pub(super) const VERSION: i16 = 9;
+pub(crate) const VERSION: i16 = 9;
 const CONNECTIONS: u32 = 64;
 const PARTITIONS: u32 = 100;
 
@@ -68,7 +68,7 @@ impl Traffic for Fetching {
 }
 
 /// Asks for the offsets of a group in the first partitions of a topic.
-pub(super) fn request<'a>(group_id: &'a str, name: &'a str, partitions: u32) -> OffsetFetchRequest<'a> {
+pub(crate) fn request<'a>(group_id: &'a str, name: &'a str, partitions: u32) -> OffsetFetchRequest<'a> {
     let partition_indexes = (0..partitions).filter_map(|index| i32::try_from(index).ok()).collect();
     let topic = OffsetFetchRequestTopics { name, partition_indexes, ..OffsetFetchRequestTopics::default() };
     let group =

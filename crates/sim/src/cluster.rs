@@ -1,0 +1,120 @@
+//! The servers of a cluster that do not own the journal, on the engine that ships. The seed decides who tries to take over and when.
+
+use milepost_storage::{AcquireError, Engine, MemoryDisk, MemoryEngine};
+use milepost_store::{SimulatedStore, Store};
+use milepost_volumes::{Contender, Followed, Standby, VolumeSettings};
+
+use crate::bugs::PlantedBug;
+use crate::check::{Checked, Violation};
+use crate::counts::Counts;
+use crate::lines::Line;
+use crate::rng::Rng;
+
+const SERVERS_MAX: usize = 5;
+/// A takeover may fail because a request of a dead server arrives late, but not this often.
+const ATTEMPTS_MAX: usize = 10;
+/// A server that dies during its takeover has sent fewer requests than this.
+const LAST_REQUESTS_MAX: u64 = 8;
+
+pub(crate) struct Cluster {
+    store: SimulatedStore,
+    settings: VolumeSettings,
+    bug: Option<PlantedBug>,
+    dice: Rng,
+    /// All servers but the owner.
+    others: Vec<Other>,
+    attempts: u128,
+}
+
+struct Other {
+    standby: Standby,
+    was_warm: bool,
+}
+
+impl Other {
+    fn new(settings: VolumeSettings) -> Self {
+        let cache = MemoryEngine::open(&MemoryDisk::new()).expect("nobody uses a new disk").segments;
+        Self { standby: Standby::new(cache, settings), was_warm: false }
+    }
+}
+
+impl Cluster {
+    /// One to five servers. Volumes, parts and caches may be so small that they are always full.
+    pub(crate) fn new(seed: u64, store: SimulatedStore, bug: Option<PlantedBug>) -> Self {
+        let mut dice = Rng::new(seed, "cluster");
+        let settings = VolumeSettings {
+            rounds_in_flight: dice.pick(&[1, 3, 5]),
+            volume_rounds_max: dice.pick(&[5, 20, 10_000]),
+            part_bytes: dice.pick(&[2_000, 8 << 20]),
+            cache_bytes_max: dice.pick(&[2_000, 1 << 30, 1 << 30]),
+            ..VolumeSettings::default()
+        };
+        let others = (0..dice.index(SERVERS_MAX)).map(|_| Other::new(settings)).collect();
+        Self { store, settings, bug, dice, others, attempts: 0 }
+    }
+
+    /// Whether the cluster has a single server.
+    pub(crate) fn is_alone(&self) -> bool {
+        self.others.is_empty()
+    }
+
+    /// One of the servers brings its copies up to date, or a part of them.
+    pub(crate) fn follow(&mut self) {
+        if self.is_alone() {
+            return;
+        }
+        let (index, mut store) = (self.dice.index(self.others.len()), self.connect(None));
+        let other = &mut self.others[index];
+        // A failure only leaves the copies incomplete.
+        other.was_warm |= matches!(other.standby.follow(&mut *store), Ok(Followed::Warm { .. }));
+    }
+
+    /// Some servers die at any request of their takeover, then one succeeds. The earlier owner takes its place, without copies.
+    pub(crate) fn take_over(&mut self, counts: &mut Counts) -> Checked<Engine> {
+        while self.dice.chance(3) {
+            let (dying, requests) = (self.choose(), self.dice.below(LAST_REQUESTS_MAX));
+            counts.contenders_died += u64::from(self.attempt(&dying, Some(requests))?.is_none());
+        }
+        let successor = self.choose();
+        for _ in 0..ATTEMPTS_MAX {
+            if let Some(engine) = self.attempt(&successor, None)? {
+                counts.warm_takeovers += u64::from(successor.was_warm);
+                return Ok(engine);
+            }
+        }
+        Err(Violation::new("no server can take the journal over".to_owned()))
+    }
+
+    /// How many takeovers were tried. Each may have begun an epoch.
+    pub(crate) fn attempts(&self) -> u128 {
+        self.attempts
+    }
+
+    fn choose(&mut self) -> Other {
+        let new = Other::new(self.settings);
+        if self.is_alone() {
+            return new;
+        }
+        let index = self.dice.index(self.others.len());
+        std::mem::replace(&mut self.others[index], new)
+    }
+
+    fn attempt(&mut self, server: &Other, requests: Option<u64>) -> Checked<Option<Engine>> {
+        self.attempts += 1;
+        let node = format!("attempt {}", self.attempts);
+        let contender = Contender { node, about: Vec::new().into(), attempt: self.attempts };
+        // Without a look, it is a server that has slept since its last one.
+        let looked =
+            if self.dice.chance(4) { Ok(None) } else { server.standby.find_owner(&mut *self.connect(None)) };
+        match looked.and_then(|_| server.standby.take_over(&|| self.connect(requests), &contender)) {
+            Ok(engine) => Ok(Some(engine)),
+            Err(AcquireError::Owned { .. } | AcquireError::Io { .. }) => Ok(None),
+            Err(error) => Err(Violation::new(format!("no takeover: {error}"))),
+        }
+    }
+
+    fn connect(&self, requests: Option<u64>) -> Box<dyn Store> {
+        let bug = if let Some(PlantedBug::Store(bug)) = self.bug { Some(bug) } else { None };
+        Box::new(Line::new(self.store.connect(), requests, bug))
+    }
+}
