@@ -86,5 +86,12 @@ def test_testcontainers_for_java(engine, pytestconfig, image):
     assert last_line(["java", "-cp", class_path, "Containers", IMAGE, image], engine) == READ
 
 
+def test_testcontainers_for_go(engine, pytestconfig):
+    programs = pytestconfig.getoption("--go")
+    if not programs:
+        pytest.skip("no Go on this machine")
+    assert last_line([os.path.join(programs, "testcontainers"), IMAGE], engine) == READ
+
+
 def last_line(command, engine):
     return run(*command, env=engine.environment()).splitlines()[-1]
