@@ -8,6 +8,10 @@ set -eu
 # In a function, so that nothing runs if the script arrives only in part.
 install_milepost() {
     folder=${1:-$HOME/.local/bin}
+    case $folder in
+        /*) ;;
+        *) folder=$PWD/$folder ;;
+    esac
     name=milepost-@VERSION@-$(uname -sm | tr 'A-Z ' 'a-z-')
     work=$(mktemp -d)
     trap 'rm -rf "$work"' EXIT

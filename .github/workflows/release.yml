@@ -13,7 +13,7 @@ jobs:
   packages:
     strategy:
       matrix:
-        runner: [ubuntu-22.04, ubuntu-22.04-arm, macos-14, macos-15-intel]
+        runner: [ubuntu-24.04, ubuntu-24.04-arm, macos-15, macos-15-intel]
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 90
     steps:
@@ -24,6 +24,10 @@ jobs:
         if: runner.os == 'Linux'
         run: sudo apt-get update
       - run: cargo xtask package
+      - name: Keep one copy of the files that every platform writes, because all go into one folder
+        if: matrix.runner != 'ubuntu-24.04'
+        working-directory: target/packages
+        run: rm SHA256SUMS install.sh milepost.rb "milepost-${GITHUB_REF_NAME#v}.tgz"
       - uses: actions/upload-artifact@v4
         with:
           name: packages-${{ matrix.runner }}
@@ -31,7 +35,7 @@ jobs:
 
   draft:
     needs: packages
-    runs-on: ubuntu-22.04
+    runs-on: ubuntu-24.04
     permissions:
       attestations: write
       contents: write
@@ -43,11 +47,11 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/download-artifact@v4
         with:
-          path: packages
+          path: target/packages
           merge-multiple: true
-      - run: cargo xtask package --finish --folder packages --url "$URL"
+      - run: cargo xtask package --finish --url "$URL"
       - name: Sign a statement that this workflow has built the files
         uses: actions/attest-build-provenance@v2
         with:
-          subject-path: packages/*
-      - run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag packages/*
+          subject-path: target/packages/*
+      - run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag target/packages/*

@@ -1,9 +1,11 @@
 """Each package is installed and used as a new user would, with the examples of its description."""
 
 import os
+import shutil
 import site
 import subprocess
 import sys
+import tempfile
 
 import pytest
 
@@ -79,7 +81,7 @@ def test_the_jar_brings_a_server_for_junit(packages, pytestconfig, tmp_path):
 
 
 def test_the_installer_checks_what_it_downloads(packages, tmp_path):
-    run("sh", packages / "install.sh", tmp_path / "bin")
+    run("sh", packages / "install.sh", "bin", cwd=tmp_path)
     assert run(tmp_path / "bin/milepost", "test", "--", "echo", "works") == "works\n"
 
     damaged = tmp_path / "damaged"
@@ -91,6 +93,33 @@ def test_the_installer_checks_what_it_downloads(packages, tmp_path):
     refused = subprocess.run(["sh", "-s", "--", tmp_path / "other"], input=installer, text=True, stderr=subprocess.PIPE)
     assert refused.returncode == 1 and "the checksum" in refused.stderr
     assert not (tmp_path / "other").exists()
+
+
+@pytest.fixture
+def keyring():
+    """The environment of a gpg with a new key for release@example.org."""
+    if not shutil.which("gpg-agent"):
+        pytest.skip("no GnuPG on this machine")
+    # The paths of pytest are too long for the socket of the agent.
+    with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as home:
+        environment = {**os.environ, "GNUPGHOME": home}
+        run("gpg", "--batch", "--passphrase=", "--quick-generate-key", "release@example.org", "ed25519", env=environment)
+        yield environment
+        run("gpgconf", "--kill", "all", env=environment)
+
+
+def test_the_signature_covers_every_file_of_a_release(packages, pytestconfig, keyring, tmp_path):
+    release = shutil.copytree(packages, tmp_path / "release")
+    finish = [pytestconfig.getoption("--packager"), "package", "--finish", "--folder", release]
+    run(*finish, "--url", "https://example.org/v1", "--sign", "release@example.org", env=keyring)
+    verify = ["gpg", "--verify", "SHA256SUMS.asc", "SHA256SUMS"]
+    run(*verify, cwd=release, env=keyring)
+    checked = {line.split(":")[0] for line in run("sha256sum", "--check", "SHA256SUMS", cwd=release).splitlines()}
+    assert set(os.listdir(release)) - checked == {"SHA256SUMS", "SHA256SUMS.asc"}
+
+    with open(release / "SHA256SUMS", "a") as checksums:
+        checksums.write(f"{'0' * 64}  forged\n")
+    assert subprocess.run(verify, cwd=release, env=keyring).returncode == 1
 
 
 def test_the_debian_package_has_manual_pages_and_licences(packages, tmp_path):

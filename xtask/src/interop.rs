@@ -59,6 +59,8 @@ impl Kit {
             "the story that traces system calls",
         )?;
         or_skip(found_or_installed("kcat", "kcat", "-V"), "kcat", "the stories of kcat")?;
+        let gnupg = found_or_installed("gnupg", "gpg-agent", "--version");
+        or_skip(gnupg, "GnuPG (gpg, gpg-agent)", "the story that signs a release")?;
         let prometheus = found_or_installed("prometheus", "prometheus", "--version");
         or_skip(prometheus, "Prometheus (prometheus)", "the story of the metrics")?;
         let engine = found_or_installed("podman", "podman", "--version")

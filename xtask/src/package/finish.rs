@@ -10,8 +10,7 @@ use crate::process::{self, TaskError};
 use crate::workspace::Workspace;
 
 const CHECKSUMS: &str = "SHA256SUMS";
-/// The files written here, which the checksums do not cover.
-const OWN: [&str; 4] = [CHECKSUMS, "SHA256SUMS.asc", "install.sh", "milepost.rb"];
+const SIGNATURE: &str = "SHA256SUMS.asc";
 
 /// Writes them into the folder with the packages. `url` is the address from which users will download them.
 pub(super) fn run(
@@ -24,19 +23,9 @@ pub(super) fn run(
     let entries = fs::read_dir(folder).map_err(TaskError::file(folder))?;
     for path in entries.flatten().map(|entry| entry.path()).filter(|path| path.is_file()) {
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        if !OWN.contains(&name.as_str()) {
+        if ![CHECKSUMS, SIGNATURE].contains(&name.as_str()) {
             checksums.insert(name, sha256(&fs::read(&path).map_err(TaskError::file(&path))?));
         }
-    }
-    let lines: String = checksums.iter().map(|(name, sum)| format!("{sum}  {name}\n")).collect();
-    let list = folder.join(CHECKSUMS);
-    fs::write(&list, lines).map_err(TaskError::file(&list))?;
-    if let Some(key) = key {
-        process::run(
-            Command::new("gpg")
-                .args(["--batch", "--yes", "--armor", "--detach-sign", "--local-user", key])
-                .arg(&list),
-        )?;
     }
     let mut values =
         BTreeMap::from([("@URL@".to_owned(), url.to_owned()), ("@VERSION@".to_owned(), VERSION.to_owned())]);
@@ -50,7 +39,18 @@ pub(super) fn run(
         let template = fs::read_to_string(&source).map_err(TaskError::file(&source))?;
         let text = values.iter().fold(template, |text, (name, value)| text.replace(name, value));
         let path = folder.join(name);
-        fs::write(&path, text).map_err(TaskError::file(&path))?;
+        fs::write(&path, &text).map_err(TaskError::file(&path))?;
+        checksums.insert(name.to_owned(), sha256(text.as_bytes()));
+    }
+    let lines: String = checksums.iter().map(|(name, sum)| format!("{sum}  {name}\n")).collect();
+    let list = folder.join(CHECKSUMS);
+    fs::write(&list, lines).map_err(TaskError::file(&list))?;
+    if let Some(key) = key {
+        process::run(
+            Command::new("gpg")
+                .args(["--batch", "--yes", "--armor", "--detach-sign", "--local-user", key])
+                .arg(&list),
+        )?;
     }
     Ok(())
 }
