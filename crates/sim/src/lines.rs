@@ -14,13 +14,20 @@ pub(crate) struct Line {
     bug: Option<StoreBug>,
     in_flight: BTreeMap<RequestId, Request>,
     lost: Vec<Ended>,
-    /// Counts down, away from the ids of the store.
+    /// Counts down, away from the ids of the store and of a standby.
     last_lost: u64,
 }
 
 impl Line {
     pub(crate) fn new(store: Box<dyn Store>, requests_left: Option<u64>, bug: Option<StoreBug>) -> Self {
-        Self { store, requests_left, bug, in_flight: BTreeMap::new(), lost: Vec::new(), last_lost: u64::MAX }
+        Self {
+            store,
+            requests_left,
+            bug,
+            in_flight: BTreeMap::new(),
+            lost: Vec::new(),
+            last_lost: u64::MAX / 2,
+        }
     }
 }
 

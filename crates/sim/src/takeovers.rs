@@ -199,6 +199,8 @@ impl Run {
     fn pass_time(&mut self) {
         let schedule = &mut self.world.dice.schedule;
         let ms = if schedule.chance(200) { PAUSE_MS } else { schedule.below(STEP_MS) };
+        // After a pause, a read may have waited too long for its proof of ownership.
+        self.world.storage_may_fail |= ms == PAUSE_MS;
         self.world.pass_ms(ms);
     }
 }

@@ -117,11 +117,15 @@ impl Requests<'_> {
     /// If this server slept since `volume` was the newest, others have opened later ones and deleted what it looks for. Then nothing is
     /// damaged.
     fn unless_late(&mut self, volume: u64, error: AcquireError) -> AcquireError {
-        match error {
-            AcquireError::Corrupt { .. } if matches!(self.newest_volume(), Ok(Some(newest)) if newest > volume) => {
+        if !matches!(error, AcquireError::Corrupt { .. }) {
+            return error;
+        }
+        match self.newest_volume() {
+            Ok(Some(newest)) if newest > volume => {
                 AcquireError::Owned { owner: "that was quicker".to_owned() }
             }
-            error => error,
+            Ok(_) => error,
+            Err(unknown) => unknown,
         }
     }
 

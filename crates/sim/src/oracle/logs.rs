@@ -40,8 +40,10 @@ pub(crate) enum Sender {
 enum Standing {
     /// It may be in the log.
     Sent,
-    /// It was refused, or a start showed that it was lost. Readers must never get it.
+    /// It was refused. Readers must never get it.
     Never,
+    /// A start did not find it. It is lost, unless it was deleted or compacted below this offset: a replaced server may still acknowledge that.
+    Gone { below: i64 },
     /// It is in the log at this offset.
     Placed(i64),
 }
@@ -231,7 +233,8 @@ impl Logs {
                 promise!(at == base_offset, "{batch:?} is in {partition:?} at {at} and at {base_offset}");
                 return Ok(());
             }
-            Standing::Never => {
+            Standing::Gone { below } if base_offset < below => {}
+            Standing::Never | Standing::Gone { .. } => {
                 promise!(false, "{batch:?} was refused or lost, and is in {partition:?} at {base_offset}");
             }
             Standing::Sent => {}
@@ -405,10 +408,11 @@ impl Logs {
         // Compaction may have removed what nobody has read.
         let is_complete = next == end || (next < end && self.may_be_compacted(partition.topic));
         promise!(is_complete, "{partition:?}: batches up to {next}, and the end is {end}");
+        let below = if self.may_be_compacted(partition.topic) { end } else { log.ends.start };
         let lost = self.sent.values_mut().filter(|sent| {
             sent.partition == partition && sent.sender == Sender::Plain && sent.standing == Standing::Sent
         });
-        lost.for_each(|sent| sent.standing = Standing::Never);
+        lost.for_each(|sent| sent.standing = Standing::Gone { below });
         // No deletion is on its way any more.
         let log = self.known.entry(partition).or_default();
         (log.deleted_below, log.is_emptied) = (log.ends.start, false);
