@@ -2,12 +2,8 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use serde_json::{Map, Value};
 
 use crate::documents::Optional;
-
-/// The suffix of a field with base64.
-const BASE64_SUFFIX: &str = "_base64";
 
 /// Bytes as two fields of a document, of which one is present: the text or null, or base64 if they are not UTF-8.
 pub(crate) fn text_or_base64(bytes: Option<&[u8]>) -> (Optional<Option<String>>, Optional<String>) {
@@ -24,24 +20,12 @@ pub(crate) fn bytes(text: &Optional<Option<String>>, base64: &Optional<String>) 
     text.or_else(|| BASE64.decode(base64.0.as_ref()?).ok())
 }
 
-/// Takes bytes out of an object, from the fields of [`text_or_base64`]. An absent field is null.
-pub(crate) fn take_bytes(object: &mut Map<String, Value>, name: &str) -> Result<Option<Vec<u8>>, String> {
-    let coded = format!("{name}{BASE64_SUFFIX}");
-    match (object.remove(name), object.remove(&coded)) {
-        (Some(_), Some(_)) => Err(format!("both {name} and {coded} are there")),
-        (None | Some(Value::Null), None) => Ok(None),
-        (Some(Value::String(text)), None) => Ok(Some(text.into_bytes())),
-        (Some(_), None) => Err(format!("{name} is neither text nor null")),
-        (None, Some(Value::String(text))) => {
-            BASE64.decode(&text).map(Some).map_err(|_| format!("{coded} is not base64"))
-        }
-        (None, Some(_)) => Err(format!("{coded} is not text")),
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use serde_json::{Map, Value};
+
     use super::*;
+    use crate::json_input::take_bytes;
 
     #[test]
     fn the_fields_of_a_document_can_represent_all_bytes() {

@@ -19,6 +19,7 @@ mod habits;
 mod help_tests;
 mod interrupt;
 mod json;
+mod json_input;
 mod meter;
 mod output;
 mod palette;

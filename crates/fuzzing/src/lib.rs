@@ -8,11 +8,15 @@ mod aws_profile;
 mod broker_settings;
 mod example;
 mod http_request;
+#[path = "../../cli/src/json_input.rs"]
+mod json_input;
 mod kafka_folder;
 mod log;
 mod login;
 mod mutation;
 mod offset_files;
+mod produced_lines;
+mod profiles;
 mod properties_file;
 mod record_batches;
 mod records;
@@ -46,7 +50,7 @@ pub struct Memory {
 }
 
 /// All targets.
-pub const TARGETS: [Target; 15] = [
+pub const TARGETS: [Target; 17] = [
     record_batches::TARGET,
     records::TARGET,
     log::CHECKPOINT,
@@ -55,6 +59,8 @@ pub const TARGETS: [Target; 15] = [
     kafka_folder::TARGET,
     offset_files::TARGET,
     properties_file::TARGET,
+    profiles::TARGET,
+    produced_lines::TARGET,
     login::TARGET,
     http_request::TARGET,
     responses::TARGET,

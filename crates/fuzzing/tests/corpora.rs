@@ -59,6 +59,16 @@ fn aws_profile() {
 }
 
 #[test]
+fn profiles() {
+    play_corpus("profiles");
+}
+
+#[test]
+fn produced_lines() {
+    play_corpus("produced_lines");
+}
+
+#[test]
 fn record_batches() {
     play_corpus("record_batches");
 }

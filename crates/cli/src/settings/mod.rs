@@ -5,6 +5,7 @@ mod client;
 mod jaas;
 mod login;
 mod profile;
+mod profile_text;
 mod properties;
 
 use std::collections::BTreeMap;

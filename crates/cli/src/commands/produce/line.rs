@@ -5,7 +5,7 @@ use milepost_client::OutgoingRecord;
 use milepost_model::{PartitionIndex, Timestamp};
 use serde_json::{Map, Value};
 
-use crate::json;
+use crate::json_input::take_bytes;
 
 /// The formats of a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -70,8 +70,8 @@ fn object(line: &[u8]) -> Result<Input, String> {
     let Value::Object(mut object) = value else { return Err("expected a JSON object".to_owned()) };
     let record = OutgoingRecord {
         timestamp: integer(&mut object, "timestamp")?.map_or(UNSAID, Timestamp),
-        key: json::take_bytes(&mut object, "key")?,
-        value: json::take_bytes(&mut object, "value")?,
+        key: take_bytes(&mut object, "key")?,
+        value: take_bytes(&mut object, "value")?,
         headers: headers(&mut object)?,
     };
     let partition = integer(&mut object, "partition")?
@@ -104,8 +104,8 @@ fn headers(object: &mut Map<String, Value>) -> Result<Headers, String> {
     let Value::Array(values) = value else { return Err(wrong()) };
     let header = |value| {
         let Value::Object(mut header) = value else { return Err(wrong()) };
-        let key = json::take_bytes(&mut header, "key")?.ok_or_else(wrong)?;
-        let value = json::take_bytes(&mut header, "value")?;
+        let key = take_bytes(&mut header, "key")?.ok_or_else(wrong)?;
+        let value = take_bytes(&mut header, "value")?;
         if header.is_empty() { Ok((key, value)) } else { Err(wrong()) }
     };
     values.into_iter().map(header).collect()

@@ -1,0 +1,78 @@
+//! Parses the text of a file with profiles.
+
+use super::Properties;
+
+/// The settings of one profile.
+pub(super) fn parse(text: &str, name: &str) -> Result<Properties, String> {
+    let profiles = tables(text)?;
+    let Some(profile) = profiles.get(name).and_then(toml::Value::as_table) else {
+        let known: Vec<&str> = profiles.keys().map(String::as_str).collect();
+        let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
+        return Err(format!("unknown profile {name:?}; available: {known}"));
+    };
+    let mut settings = Properties::new();
+    flatten("", profile, &mut settings)?;
+    Ok(settings)
+}
+
+/// All profiles, by name.
+pub(super) fn tables(text: &str) -> Result<toml::Table, String> {
+    // The error of the TOML parser quotes the line, which may contain a password.
+    let at_line = |error: toml::de::Error| {
+        let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
+        format!("line {}: {}", 1 + before.matches('\n').count(), error.message())
+    };
+    let mut document: toml::Table = text.parse().map_err(at_line)?;
+    match document.remove("profiles") {
+        Some(toml::Value::Table(profiles)) => Ok(profiles),
+        _ => Ok(toml::Table::new()),
+    }
+}
+
+/// TOML reads `security.protocol` as a table in a table.
+fn flatten(above: &str, table: &toml::Table, settings: &mut Properties) -> Result<(), String> {
+    for (key, value) in table {
+        let name = if above.is_empty() { key.clone() } else { format!("{above}.{key}") };
+        match value {
+            toml::Value::Table(below) => flatten(&name, below, settings)?,
+            toml::Value::String(text) => drop(settings.insert(name, text.clone())),
+            toml::Value::Integer(number) => drop(settings.insert(name, number.to_string())),
+            toml::Value::Boolean(flag) => drop(settings.insert(name, flag.to_string())),
+            _ => return Err(format!("{name}: expected text, a number, true or false")),
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FILE: &str = "[profiles.prod]\nbootstrap.servers = \"a:9092\"\nsecurity.protocol = \"SASL_SSL\"\n\
+        \"sasl.username\" = \"u\"\n[profiles.test]\nbootstrap.servers = \"b:1\"\n";
+
+    #[test]
+    fn a_profile_uses_the_setting_names_of_kafkas_clients() {
+        let settings = parse(FILE, "prod").unwrap();
+        assert_eq!(
+            (settings["bootstrap.servers"].as_str(), settings["sasl.username"].as_str()),
+            ("a:9092", "u")
+        );
+        assert_eq!(settings.len(), 3);
+    }
+
+    #[test]
+    fn an_unknown_profile_is_refused_with_the_existing_ones() {
+        assert!(parse(FILE, "no").unwrap_err().ends_with("available: prod, test"));
+        assert!(parse("", "no").unwrap_err().ends_with("available: none"));
+        assert!(parse("[profiles.a]\nx = [1]\n", "a").unwrap_err().contains("x: expected text"));
+    }
+
+    #[test]
+    fn an_error_does_not_show_a_password() {
+        for value in ["\"ab\"secret\"", "secret", "\"secret", "'ab'secret'", "\"\\secret\""] {
+            let error = parse(&format!("[profiles.a]\n\"sasl.password\" = {value}\n"), "a").unwrap_err();
+            assert!(error.starts_with("line 2: ") && !error.contains("secret"), "{value}: {error}");
+        }
+    }
+}
