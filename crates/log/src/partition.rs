@@ -328,9 +328,9 @@ impl PartitionLog {
         self.offline.get_or_insert(reason);
     }
 
-    /// Forgets producers that have written nothing for long. Returns how many it looked at.
-    pub(crate) fn expire_producers(&mut self, now: SteadyTime, expiration_ms: i64) -> usize {
-        self.producers.expire(now, expiration_ms, self.high_watermark)
+    /// Forgets a producer if it has written nothing for long.
+    pub(crate) fn expire_producer(&mut self, producer: ProducerId, now: SteadyTime, expiration_ms: i64) {
+        self.producers.expire(producer, now, expiration_ms, self.high_watermark);
     }
 }
 

@@ -333,19 +333,30 @@ impl ProducerStates {
         self.open_transactions.forget_below(durable_end);
     }
 
-    /// Forgets producers whose last batch is durable and was appended at least `expiration_ms` ago. One with an open transaction
+    /// The first producer with an id above `last`.
+    pub(crate) fn next_id(&self, last: Option<ProducerId>) -> Option<ProducerId> {
+        let first = last.map_or(Bound::Unbounded, Bound::Excluded);
+        self.steps.range((first, Bound::Unbounded)).next().map(|(id, _)| *id)
+    }
+
+    /// Forgets a producer if its last batch is durable and was appended at least `expiration_ms` ago. One with an open transaction
     /// stays, because otherwise that would never end. Kafka uses the timestamps of the records instead, so it immediately forgets a
-    /// producer that writes old records. Returns how many producers it looked at.
-    pub(crate) fn expire(&mut self, now: SteadyTime, expiration_ms: i64, durable_end: Offset) -> usize {
-        let count = self.steps.len();
-        self.steps.retain(|_, steps| {
-            steps.last().is_some_and(|last| {
-                last.transaction_start.is_some()
-                    || last.last_offset >= durable_end
-                    || now.ms_since(last.appended_at) < expiration_ms
-            })
+    /// producer that writes old records.
+    pub(crate) fn expire(
+        &mut self,
+        producer: ProducerId,
+        now: SteadyTime,
+        expiration_ms: i64,
+        durable_end: Offset,
+    ) {
+        let stays = self.latest(producer).is_some_and(|ProducerView { last, .. }| {
+            last.transaction_start.is_some()
+                || last.last_offset >= durable_end
+                || now.ms_since(last.appended_at) < expiration_ms
         });
-        count
+        if !stays {
+            self.steps.remove(&producer);
+        }
     }
 
     #[cfg(test)]

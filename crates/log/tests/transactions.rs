@@ -360,12 +360,15 @@ fn many_producers_are_forgotten_in_several_polls() {
     append(&mut set, one, &numbered(0, 0, 0, &[b"x"])).unwrap();
     settle(&mut set, now(1));
     let later = now(i64::try_from(PRODUCER_EXPIRY_CHECK_MS).unwrap() + 10_000);
-    let knows = |set: &LogSet| [many, one].map(|id| set.log(id).unwrap().knows_producer(ProducerId(0)));
-    assert_eq!(knows(&set), [true, true]);
+    let knows = |set: &LogSet| {
+        let producers = [(many, 0), (many, PRODUCERS - 1), (one, 0)];
+        producers.map(|(id, producer)| set.log(id).unwrap().knows_producer(ProducerId(producer)))
+    };
+    assert_eq!(knows(&set), [true, true, true]);
     set.poll(later);
-    assert_eq!(knows(&set), [false, true]);
+    assert_eq!(knows(&set), [false, true, true], "a poll can end within a partition");
     set.poll(later);
-    assert_eq!(knows(&set), [false, false]);
+    assert_eq!(knows(&set), [false, false, false]);
 }
 
 #[test]

@@ -15,6 +15,7 @@ mod downloads;
 mod entries;
 mod leftovers;
 mod partitions;
+mod producer_expiry;
 mod recent;
 mod recovery;
 mod removal;
@@ -29,7 +30,7 @@ use bytes::Bytes;
 use milepost_batch::Marker;
 use milepost_model::{
     Budget, CLOCK_SETTLES_MS, ClockWatch, Instant, LeaderEpoch, Now, Offset, ProducerIdentity, Sweep,
-    SweepStep, Timestamp, TopicPartition, TransactionEnd, WallClock,
+    Timestamp, TopicPartition, TransactionEnd, WallClock,
 };
 use milepost_storage::{Device, ProofNumber, RoundNumber, SegmentStore, Space, Waker};
 
@@ -97,7 +98,7 @@ struct Upkeep {
     /// Decides whether anything may be deleted by age.
     clock: ClockWatch,
     /// The search for producers that have written nothing for long.
-    producer_expiry: Sweep<usize>,
+    producer_expiry: Sweep<producer_expiry::Place>,
     /// The search for segments past their retention.
     retention: Sweep<usize>,
 }
@@ -585,20 +586,5 @@ impl LogSet {
         self.rounds.pending_bytes += entry.payload.len() as u64;
         partition.queue(Pending::Change { entry, change });
         self.rounds.enter_lane(slot, partition);
-    }
-
-    /// Forgets producers that have written nothing for long, in some partitions at each poll.
-    fn expire_producers(&mut self, now: Now, budget: &mut Budget<'_>) {
-        budget.begin_next_work();
-        let time = self.wall_clock(now).settled();
-        let Self { partitions, upkeep, settings, .. } = self;
-        let sweep = &mut upkeep.producer_expiry;
-        let SweepStep::Continue(time) = sweep.step(now.monotonic, PRODUCER_EXPIRY_CHECK_MS, time) else {
-            return;
-        };
-        while let Some(slot) = sweep.next(budget, |last| partitions.next_slot(last.copied())) {
-            let partition = partitions.at_mut(slot);
-            budget.spend(partition.expire_producers(time, settings.producer_id_expiration_ms));
-        }
     }
 }

@@ -74,6 +74,11 @@ impl Partitions {
     }
 
     /// The partition in a slot; `None` if the slot is free.
+    pub(super) fn used(&self, slot: usize) -> Option<&PartitionLog> {
+        self.slots[slot].as_ref()
+    }
+
+    /// See [`Partitions::used`].
     pub(super) fn used_mut(&mut self, slot: usize) -> Option<&mut PartitionLog> {
         self.slots[slot].as_mut()
     }

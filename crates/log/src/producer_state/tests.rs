@@ -113,11 +113,11 @@ fn the_memory_of_a_busy_producer_is_bounded_once_it_is_durable() {
 #[test]
 fn idle_producers_expire_but_never_before_they_are_durable() {
     let mut states = state(&[(0, 0)], 0);
-    states.expire(at(9000), 1000, Offset(0));
+    states.expire(ProducerId(7), at(9000), 1000, Offset(0));
     assert_eq!(states.len(), 1);
-    states.expire(at(1999), 1000, Offset(2));
+    states.expire(ProducerId(7), at(1999), 1000, Offset(2));
     assert_eq!(states.len(), 1);
-    states.expire(at(2000), 1000, Offset(2));
+    states.expire(ProducerId(7), at(2000), 1000, Offset(2));
     assert_eq!(states.len(), 0);
 }
 
@@ -126,13 +126,13 @@ fn a_producer_with_an_open_transaction_does_not_expire() {
     let mut states = ProducerStates::default();
     let open = ProducerStep { transaction_start: Some(Offset(0)), ..step(0, 0, 0) };
     states.add(ProducerId(7), open, Offset(2));
-    states.expire(at(i64::MAX), 1000, Offset(2));
+    states.expire(ProducerId(7), at(i64::MAX), 1000, Offset(2));
     assert_eq!(states.len(), 1);
     let marker = ProducerStep { sequences: None, transaction_start: None, ..step(0, 0, 2) };
     states.add(ProducerId(7), marker, Offset(2));
-    states.expire(at(i64::MAX), 1000, Offset(2));
+    states.expire(ProducerId(7), at(i64::MAX), 1000, Offset(2));
     assert_eq!(states.len(), 1, "the end of the transaction is not durable");
-    states.expire(at(i64::MAX), 1000, Offset(4));
+    states.expire(ProducerId(7), at(i64::MAX), 1000, Offset(4));
     assert_eq!(states.len(), 0);
 }
 
