@@ -9,7 +9,7 @@ use crate::decision::Decision;
 use crate::hard::{Hard, HardGroup};
 use crate::request::{DeleteGroups, DescribeGroup, ListGroups};
 use crate::soft::Soft;
-use crate::tombstones::{group_tombstones, offset_tombstones};
+use crate::tombstones::{group_tombstones, offset_tombstones, partial_tombstones};
 use crate::view::GroupView;
 use crate::{
     DescribedGroup, DescribedMember, GroupCensus, GroupError, GroupState, ListedGroup, Member, Record, Reply,
@@ -91,8 +91,8 @@ fn describe_member(member: &Member, is_stable: bool) -> DescribedMember {
 
 /// Handles DeleteGroups: removes groups without members with all their offsets. An open transaction does not protect a group.
 ///
-/// Each group is removed as a whole, and those of one answer in one batch. The answer has no results for the groups that exceed the
-/// budget of a step.
+/// One batch removes the groups of an answer. The answer has no results for the groups that exceed the budget of a step. If the first
+/// group is too large for a step, it loses some offsets, and the answer has no result at all.
 pub(crate) fn delete_groups(decision: &mut Decision<'_>, ticket: Ticket, request: &DeleteGroups<'_>) {
     let mut budget = Budget::default();
     let mut results = Vec::with_capacity(request.group_ids.len());
@@ -101,7 +101,14 @@ pub(crate) fn delete_groups(decision: &mut Decision<'_>, ticket: Ticket, request
         if !budget.take() {
             break;
         }
-        let mut deletion = deletion(decision, group_id);
+        let group = deletable(decision, group_id);
+        if let Some(tombstones) = group.ok().and_then(partial_tombstones) {
+            if results.is_empty() {
+                decision.outcome.records.extend(tombstones);
+            }
+            break;
+        }
+        let mut deletion = group.map(|group| deletion_records(decision.hard, group));
         if !deleted.insert(*group_id) {
             deletion.iter_mut().for_each(Vec::clear);
         }
@@ -116,13 +123,13 @@ pub(crate) fn delete_groups(decision: &mut Decision<'_>, ticket: Ticket, request
     decision.outcome.answer(ticket, Reply::DeleteGroups(results), DependsOn::ShardEnd);
 }
 
-/// The records that delete a group at the request of an administrator.
-fn deletion(decision: &Decision<'_>, group_id: &str) -> Result<Vec<Record>, GroupError> {
+/// A group, if an administrator may delete it now.
+fn deletable<'a>(decision: &Decision<'a>, group_id: &str) -> Result<&'a HardGroup, GroupError> {
     let group = decision.hard.group(group_id).ok_or(GroupError::GroupIdNotFound)?;
     if decision.view(group).state() != GroupState::Empty {
         return Err(GroupError::NonEmptyGroup);
     }
-    Ok(deletion_records(decision.hard, group))
+    Ok(group)
 }
 
 /// The records that remove a group with its offsets.

@@ -38,7 +38,7 @@ pub enum Reply {
     CollectGroups(CollectedGroups),
     /// To DescribeGroups.
     DescribeGroup(Result<DescribedGroup, GroupError>),
-    /// To DeleteGroups: the results for the first groups of the request, in its order. There is at least one. Ask again for the others,
+    /// To DeleteGroups: the results for the first groups of the request, in its order. There may be none. Ask again for the others,
     /// which exceeded the budget of a step.
     DeleteGroups(Vec<Result<(), GroupError>>),
     /// To OffsetDelete: one result for each partition of the request, in its order. An error: no offset was deleted.

@@ -1,5 +1,5 @@
-//! DeleteGroups (42), versions 0–3. A coordinator deletes as many groups as one step may take, and is asked again for the others. Each
-//! group is deleted as a whole.
+//! DeleteGroups (42), versions 0–3. A coordinator deletes as many groups as one step may take, and is asked again for the others. A
+//! very large group takes several steps.
 
 use std::collections::{BTreeMap, BTreeSet};
 

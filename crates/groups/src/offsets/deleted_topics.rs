@@ -8,7 +8,7 @@ use milepost_model::{Budget, DeletedTopic, OffsetsWithoutTopicId, PartitionIndex
 use crate::CommittedOffset;
 use crate::decision::Decision;
 use crate::hard::{Hard, HardGroup};
-use crate::tombstones::offset_tombstone;
+use crate::tombstones::tombstones_of;
 
 /// Deleted topics by name. Several may have had the same name.
 type Deleted<'a> = BTreeMap<&'a str, Vec<&'a DeletedTopic>>;
@@ -32,9 +32,7 @@ pub(crate) fn remove_offsets_of_topics(
     while let Some(group) = decision.soft.deletion_walk.next(hard, budget) {
         let partitions = partitions_in(hard, group, &deleted);
         budget.spend(partitions.len());
-        let tombstones =
-            partitions.iter().map(|(topic, partition)| offset_tombstone(group, topic, *partition));
-        decision.outcome.records.extend(tombstones);
+        decision.outcome.records.extend(tombstones_of(group, &partitions));
     }
 }
 

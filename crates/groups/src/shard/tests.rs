@@ -9,13 +9,14 @@ use milepost_model::{
 use super::Groups;
 use crate::decision::GroupOutcome;
 use crate::{
-    Assignment, ClassicGroup, CollectGroups, ConsumerChange, ConsumerGroupHeartbeat, DeleteGroups,
-    GroupError, GroupRecord, GroupSettings, GroupState, HeartbeatStep, JoinGroup, JoinProtocol, ListGroups,
-    Member, MissingGroup, NewMember, OffsetCommit, OffsetToCommit, Record, Reply, Request, StaticLeader,
-    TxnOffsetCommit, VisibleTopics,
+    Assignment, ClassicGroup, CollectGroups, ConsumerChange, ConsumerGroupHeartbeat, GroupError, GroupRecord,
+    GroupSettings, GroupState, HeartbeatStep, JoinGroup, JoinProtocol, ListGroups, Member, MissingGroup,
+    NewMember, OffsetCommit, OffsetToCommit, Record, Reply, Request, StaticLeader, TxnOffsetCommit,
+    VisibleTopics,
 };
 
 mod cost;
+mod deletion;
 mod expiry;
 
 const START: Now = Now { monotonic: Instant(0), wall: Timestamp(1_700_000_000_000) };
@@ -492,26 +493,4 @@ fn metrics_get_members_and_offsets() {
         (&*topic.topic, topic.topic_id, &topic.offsets[..]),
         ("t", None, &[(PartitionIndex(0), Offset(7))][..])
     );
-}
-
-#[test]
-fn groups_are_deleted_as_a_whole_within_the_budget_of_a_step() {
-    let mut driven = Driven::new(GroupSettings::default());
-    let topics: Vec<String> = (0..1_500).map(|number| format!("t{number:04}")).collect();
-    for (group, offsets) in [("a", 400), ("b", 500), ("c", 400), ("d", 1_500), ("e", 1)] {
-        let offsets = topics[..offsets].iter().map(|topic| to_commit(topic, 1)).collect();
-        let _ = driven.handle(START, commit(group, offsets));
-    }
-    let mut group_ids = vec!["a", "a", "missing", "b", "c", "d", "e"];
-    let mut steps = Vec::new();
-    while !group_ids.is_empty() {
-        let request = DeleteGroups { group_ids: group_ids.clone() };
-        let outcome = driven.handle(START, Request::DeleteGroups(request));
-        let [(_, Reply::DeleteGroups(results))] = &outcome.replies[..] else { panic!("{outcome:?}") };
-        steps.push((results.len(), outcome.records.len()));
-        group_ids.drain(..results.len());
-    }
-    // Each group also has a record of its own. One that is larger than the budget is alone.
-    assert_eq!(steps, [(4, 902), (1, 401), (1, 1_501), (1, 2)]);
-    assert_eq!(driven.shard.group_count(), 0);
 }
