@@ -44,6 +44,9 @@ impl Filter<'_> {
         if batch.base_offset() >= self.map_end || stays_as_it_is {
             return Ok(Some(Cow::Borrowed(batch.bytes())));
         }
+        if self.map.are_all_superseded(batch.base_offset()..batch.next_offset()) && !self.must_stay(batch) {
+            return Ok(None);
+        }
         let mut needs_horizon = false;
         decisions.clear();
         for record in &batch.records()? {

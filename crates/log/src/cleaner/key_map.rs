@@ -3,12 +3,14 @@
 //! A key is stored as 128 bits of SipHash with a secret of this process. Even among millions of keys the chance of a collision is
 //! one in 10²⁶, and clients cannot create keys that collide.
 
-use std::hash::Hasher;
+use std::ops::Range;
 
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use milepost_model::Offset;
-use siphasher::sip128::{Hasher128, SipHasher13};
+use siphasher::sip128::SipHasher13;
+
+use super::superseded::Superseded;
 
 /// The map is full, and the key is not in it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,16 +29,19 @@ pub(crate) struct KeyMap {
     keys: usize,
     /// A byte of its hash decides which table has a key.
     tables: Vec<Table>,
+    superseded: Superseded,
 }
 
 impl KeyMap {
-    pub(crate) fn new(hash_key: u128, max_keys: usize) -> Self {
+    /// An empty map for the records from the offset `first` on.
+    pub(crate) fn new(hash_key: u128, max_keys: usize, first: Offset) -> Self {
         Self {
             hasher: SipHasher13::new_with_key(&hash_key.to_le_bytes()),
             max_keys,
             keys: 0,
             // The keys are hashes with a secret already, and the order of the tables is never used.
             tables: (0..TABLES).map(|_| HashMap::with_hasher(FixedState::with_seed(0))).collect(),
+            superseded: Superseded::new(first),
         }
     }
 
@@ -47,20 +52,30 @@ impl KeyMap {
         if self.keys >= self.max_keys && !table.contains_key(&hash) {
             return Err(Full);
         }
-        self.keys += usize::from(table.insert(hash, offset).is_none());
+        match table.insert(hash, offset) {
+            Some(earlier) if earlier < offset => self.superseded.insert(earlier),
+            Some(_) => {}
+            None => self.keys += 1,
+        }
         Ok(())
     }
 
     /// Whether a later record of the same key is known.
     pub(crate) fn is_superseded(&self, key: &[u8], offset: Offset) -> bool {
+        if self.superseded.contains(offset) {
+            return true;
+        }
         let hash = self.hash(key);
         self.tables[table_of(hash)].get(&hash).is_some_and(|last| *last > offset)
     }
 
+    /// Whether each of these offsets is known to have a record that a later one has replaced.
+    pub(crate) fn are_all_superseded(&self, offsets: Range<Offset>) -> bool {
+        self.superseded.covers(offsets)
+    }
+
     fn hash(&self, key: &[u8]) -> [u64; 2] {
-        let mut hasher = self.hasher;
-        hasher.write(key);
-        let hash = hasher.finish128();
+        let hash = self.hasher.hash(key);
         [hash.h1, hash.h2]
     }
 }
@@ -81,7 +96,7 @@ mod tests {
 
     #[test]
     fn the_last_offset_of_a_key_counts_and_a_full_map_takes_only_known_keys() {
-        let mut map = KeyMap::new(7, 2);
+        let mut map = KeyMap::new(7, 2, Offset::ZERO);
         map.insert(b"a", Offset(1)).unwrap();
         map.insert(b"b", Offset(2)).unwrap();
         assert_eq!(map.insert(b"c", Offset(3)), Err(Full));
@@ -94,7 +109,7 @@ mod tests {
 
     #[test]
     fn a_new_key_moves_few_others() {
-        let mut map = KeyMap::new(7, usize::MAX);
+        let mut map = KeyMap::new(7, usize::MAX, Offset::ZERO);
         let mut moved_max = 0;
         for number in 0..100_000_i64 {
             let key = number.to_be_bytes();

@@ -13,6 +13,7 @@ mod filter;
 mod key_map;
 mod outputs;
 mod pass;
+mod superseded;
 mod transactions;
 
 pub(crate) use candidate::{Candidate, candidate, is_early_due, sealed_share_is_enough};

@@ -81,12 +81,13 @@ pub(crate) struct Pass {
 impl Pass {
     pub(crate) fn new(id: TopicPartition, candidate: Candidate, hash_key: u128, max_keys: usize) -> Self {
         let source = candidate.clean_count;
+        let first_dirty = candidate.sources[source].base_offset;
         Self {
             id,
-            map_end: candidate.sources[source].base_offset,
+            map_end: first_dirty,
             generation: unused_generation(&candidate.sources),
             sources: candidate.sources,
-            map: KeyMap::new(hash_key, max_keys),
+            map: KeyMap::new(hash_key, max_keys, first_dirty),
             transactions: PassedTransactions::default(),
             stage: Stage::Mapping { source, position: 0 },
             decisions: Vec::new(),
