@@ -21,12 +21,11 @@ pub(crate) fn decode(
     value: Option<&[u8]>,
 ) -> Result<Option<Record>, Corrupt> {
     match offsets::Record::decode(key, value).map_err(|error| Corrupt(error.to_string()))? {
-        offsets::Record::OffsetCommit { key, value } => Ok(Some(Record::Offset(OffsetRecord {
-            group: hard.shared_group_id(key.group),
-            topic: hard.shared_topic(key.topic),
-            partition: key.partition,
-            committed: value.map(|value| committed_offset(&value)),
-        }))),
+        offsets::Record::OffsetCommit { key, value } => {
+            let (group, topic) = hard.shared_names(key.group, key.topic);
+            let committed = value.map(|value| committed_offset(&value));
+            Ok(Some(Record::Offset(OffsetRecord { group, topic, partition: key.partition, committed })))
+        }
         offsets::Record::GroupMetadata { key, value } => Ok(Some(Record::Group(GroupRecord {
             group: hard.shared_group_id(key.group),
             classic: value.map(|value| Arc::new(classic_group(&value))),

@@ -10,6 +10,7 @@ mod digest;
 mod names;
 mod offsets;
 mod pending;
+mod table;
 #[cfg(test)]
 mod tests;
 
@@ -17,7 +18,6 @@ use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use hashbrown::HashMap;
 use milepost_model::{
     DependsOn, KeyedHash, Offset, Origin, PartitionIndex, ProducerIdentity, TransactionEnd,
 };
@@ -27,12 +27,11 @@ use crate::{
     ClassicGroup, CommittedOffset, GroupCensus, GroupRecord, GroupState, GroupType, OffsetRecord, Record,
 };
 use names::TopicNames;
+pub(crate) use names::is_same;
 use offsets::GroupOffsets;
 pub(crate) use offsets::{OffsetKey, TopicOffsets};
 use pending::Pending;
-
-/// The groups by id.
-type GroupTable = HashMap<Arc<str>, HardGroup, KeyedHash>;
+use table::GroupTable;
 
 /// The hard state.
 #[derive(Debug)]
@@ -63,7 +62,7 @@ pub(crate) struct HardGroup {
 impl Hard {
     pub(crate) fn new(hash: KeyedHash) -> Self {
         Self {
-            groups: HashMap::with_hasher(hash),
+            groups: GroupTable::new(hash),
             ids: BTreeSet::new(),
             pending: Pending::default(),
             topics: TopicNames::new(hash),
@@ -102,7 +101,16 @@ impl Hard {
 
     /// The shared copy of a group's id. If the group does not exist, a new one.
     pub(crate) fn shared_group_id(&self, group_id: &str) -> Arc<str> {
-        self.groups.get_key_value(group_id).map_or_else(|| group_id.into(), |(id, _)| Arc::clone(id))
+        self.groups.get(group_id).map_or_else(|| group_id.into(), |group| Arc::clone(&group.id))
+    }
+
+    /// The shared copies of a group's id and of a topic's name.
+    pub(crate) fn shared_names(&self, group_id: &str, topic: &str) -> (Arc<str>, Arc<str>) {
+        let Some(group) = self.groups.get(group_id) else {
+            return (group_id.into(), self.shared_topic(topic));
+        };
+        let known = group.offsets_in(topic).first().map(|offsets| Arc::clone(offsets.topic()));
+        (Arc::clone(&group.id), known.unwrap_or_else(|| self.shared_topic(topic)))
     }
 
     /// The shared copy of a topic's name. If it is not in use, a new one, which the replay of a record will share.
@@ -150,7 +158,7 @@ impl Hard {
     }
 
     fn replay_group(&mut self, position: Offset, record: GroupRecord) {
-        if record.classic.is_some() || self.groups.contains_key(&record.group) {
+        if record.classic.is_some() || self.groups.get(&record.group).is_some() {
             let Self { groups, ids, census, .. } = self;
             let group = group_entry(groups, ids, census, &record.group, position);
             let before = group.recorded_kind();
@@ -239,7 +247,7 @@ impl Hard {
             self.groups.remove(group_id);
             self.ids.remove(group_id);
         }
-        if !self.groups.contains_key(group_id) {
+        if self.groups.get(group_id).is_none() {
             self.last_removal = Some(position);
         }
     }
@@ -252,7 +260,7 @@ fn group_entry<'a>(
     group_id: &Arc<str>,
     position: Offset,
 ) -> &'a mut HardGroup {
-    let group = groups.entry_ref(group_id).or_insert_with(|| {
+    let group = groups.get_or_insert_with(group_id, || {
         ids.insert(Arc::clone(group_id));
         let group = HardGroup::new(Arc::clone(group_id));
         census.add_group(group.recorded_kind());

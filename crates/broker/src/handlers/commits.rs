@@ -136,6 +136,7 @@ fn split_topic<'a>(
         Ok(found) => found,
         Err(code) => return partitions.map(|partition| (partition.index, Some(*code))).collect(),
     };
+    offsets.reserve(partitions.size_hint().0);
     let one = |partition: PartitionToCommit<'a>| {
         let PartitionToCommit { index, offset, leader_epoch, metadata } = partition;
         if let Err(code) = found.partition(index) {

@@ -95,16 +95,16 @@ impl AskedGroup {
         let partitions = match &self.topics {
             None => PartitionsToFetch::All,
             Some(topics) => {
-                let known =
-                    topics.iter().filter_map(|topic| topic.known.as_ref().ok().map(|known| (topic, known)));
-                let partitions = known.flat_map(|(topic, known)| {
-                    topic.partitions.iter().map(|index| PartitionToFetch {
+                let mut partitions = Vec::new();
+                for topic in topics {
+                    let Ok(known) = &topic.known else { continue };
+                    partitions.extend(topic.partitions.iter().map(|index| PartitionToFetch {
                         topic: &topic.name,
                         topic_id: known.id,
                         partition: PartitionIndex(*index),
-                    })
-                });
-                PartitionsToFetch::Named(partitions.collect())
+                    }));
+                }
+                PartitionsToFetch::Named(partitions)
             }
         };
         OffsetFetch {

@@ -8,6 +8,11 @@ use milepost_model::KeyedHash;
 /// The size of the table at which unused names are removed for the first time.
 pub(super) const FIRST_SWEEP: usize = 1_024;
 
+/// Whether two names are equal. Most are shared, and their addresses are quicker to compare than their bytes.
+pub(crate) fn is_same(one: &str, other: &str) -> bool {
+    std::ptr::eq(one, other) || one == other
+}
+
 /// The table of shared names.
 #[derive(Debug)]
 pub(super) struct TopicNames {

@@ -3,11 +3,12 @@
 //! An entry takes 40 bytes and has no allocation of its own. Most groups commit all partitions of a topic, so an entry is usually at the
 //! index of its partition.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use milepost_model::{LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId};
 
-use super::names::TopicNames;
+use super::names::{TopicNames, is_same};
 use crate::CommittedOffset;
 use crate::record::Detail;
 
@@ -78,9 +79,16 @@ impl GroupOffsets {
 
     /// The lists of topics with this name: one, unless the topic was created again.
     pub(super) fn of_topic(&self, topic: &str) -> &[TopicOffsets] {
+        &self.topics[self.places_of(topic)]
+    }
+
+    fn places_of(&self, topic: &str) -> Range<usize> {
+        if matches!(&self.topics[..], [only] if is_same(&only.topic, topic)) {
+            return 0..1;
+        }
         let first = self.topics.partition_point(|offsets| *offsets.topic < *topic);
-        let count = self.topics[first..].iter().take_while(|offsets| *offsets.topic == *topic).count();
-        &self.topics[first..first + count]
+        first
+            ..first + self.topics[first..].iter().take_while(|offsets| is_same(&offsets.topic, topic)).count()
     }
 
     fn find(&self, topic: &str, partition: PartitionIndex) -> Option<(&TopicOffsets, &OffsetEntry)> {
@@ -112,17 +120,19 @@ impl GroupOffsets {
     ) -> i64 {
         let mut change = 0;
         let topic_id = committed.topic_id().unwrap_or(TopicId::ZERO);
-        if self.of_topic(topic).iter().any(|offsets| offsets.topic_id != topic_id) {
+        let places = self.places_of(topic);
+        let index = if matches!(&self.topics[places.clone()], [only] if only.topic_id == topic_id) {
+            places.start
+        } else {
             // The partition may have an offset of a former topic with this name.
             change += self.remove_if(topic, partition, |offsets| offsets.topic_id != topic_id);
-        }
-        let key = (&**topic, topic_id);
-        let index =
+            let key = (&**topic, topic_id);
             self.topics.binary_search_by(|offsets| offsets.list_key().cmp(&key)).unwrap_or_else(|place| {
                 let (topic, entries) = (names.share(topic), Vec::new());
                 insert_tightly(&mut self.topics, place, TopicOffsets { topic, topic_id, entries });
                 place
-            });
+            })
+        };
         let is_new = self.topics[index].insert(OffsetEntry {
             partition,
             leader_epoch: committed.leader_epoch().map_or(-1, |epoch| epoch.0),
@@ -196,6 +206,11 @@ impl TopicOffsets {
     /// The topic's id, if the offsets were committed with one.
     pub(crate) fn topic_id(&self) -> Option<TopicId> {
         (self.topic_id != TopicId::ZERO).then_some(self.topic_id)
+    }
+
+    /// The committed offset of a partition.
+    pub(crate) fn get(&self, partition: PartitionIndex) -> Option<CommittedOffset> {
+        Some(self.committed(&self.entries[self.find(partition).ok()?]))
     }
 
     /// The committed offsets without their other fields, by partition.

@@ -8,6 +8,7 @@ use milepost_records::MAX_STRING_BYTES;
 use crate::classic::{self, ClassicView};
 use crate::consumer::{self, ConsumerGroup};
 use crate::decision::Decision;
+use crate::hard::is_same;
 use crate::request::{MissingGroup, OffsetCommit, OffsetToCommit};
 use crate::view::GroupView;
 use crate::{CommittedOffset, GroupError, GroupState, Member, OffsetRecord, OffsetRefused, Record, Reply};
@@ -104,7 +105,7 @@ pub(super) fn record_offsets(
 ) -> Vec<OffsetRefused> {
     let now = decision.now.wall;
     let mut refused = Vec::new();
-    let mut topic: Option<Arc<str>> = None;
+    let mut topic: Option<(&str, Arc<str>)> = None;
     decision.outcome.records.reserve(offsets.len());
     for (index, offset) in offsets.iter().enumerate() {
         if let Err(error) = check_offset(decision, offset) {
@@ -112,8 +113,8 @@ pub(super) fn record_offsets(
             continue;
         }
         let topic = match &topic {
-            Some(known) if **known == *offset.topic => Arc::clone(known),
-            _ => Arc::clone(topic.insert(decision.hard.shared_topic(offset.topic))),
+            Some((name, shared)) if is_same(name, offset.topic) => Arc::clone(shared),
+            _ => Arc::clone(&topic.insert((offset.topic, decision.hard.shared_topic(offset.topic))).1),
         };
         decision.outcome.records.push(offset_record(group, topic, offset, now, expire_timestamp));
     }

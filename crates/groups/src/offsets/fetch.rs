@@ -6,7 +6,7 @@ use milepost_model::{PartitionIndex, Ticket};
 
 use crate::consumer::check_fetch;
 use crate::decision::Decision;
-use crate::hard::{Hard, HardGroup};
+use crate::hard::{Hard, HardGroup, is_same};
 use crate::request::{OffsetFetch, PartitionToFetch, PartitionsToFetch, Stability};
 use crate::{CommittedOffset, FetchedPartition, FetchedTopic, GroupError, Reply};
 
@@ -20,8 +20,7 @@ pub(crate) fn offset_fetch(decision: &mut Decision<'_>, ticket: Ticket, request:
     }
     let reply = match &request.partitions {
         PartitionsToFetch::Named(partitions) => {
-            let fetch = |partition| fetch_one(decision.hard, hard, partition, request.stability);
-            Reply::OffsetFetch(partitions.iter().map(fetch).collect())
+            Reply::OffsetFetch(fetch_named(decision.hard, hard, partitions, request.stability))
         }
         PartitionsToFetch::All => Reply::OffsetFetchAll(
             hard.map_or_else(Vec::new, |group| fetch_all(decision.hard, group, request.stability)),
@@ -30,19 +29,26 @@ pub(crate) fn offset_fetch(decision: &mut Decision<'_>, ticket: Ticket, request:
     decision.answer(hard, ticket, reply);
 }
 
-fn fetch_one(
+fn fetch_named(
     hard: &Hard,
     group: Option<&HardGroup>,
-    asked: &PartitionToFetch<'_>,
+    partitions: &[PartitionToFetch<'_>],
     stability: Stability,
-) -> Result<Option<CommittedOffset>, GroupError> {
-    let Some(group) = group else { return Ok(None) };
-    check_stable(hard, group, asked.topic, asked.partition, stability)?;
-    // An offset of an earlier topic with the same name does not count (KAFKA-19154).
-    let is_of_topic = |committed: &CommittedOffset| {
-        asked.topic_id.zip(committed.topic_id()).is_none_or(|(asked, known)| asked == known)
-    };
-    Ok(group.committed(asked.topic, asked.partition).filter(is_of_topic))
+) -> Vec<Result<Option<CommittedOffset>, GroupError>> {
+    let Some(group) = group else { return vec![Ok(None); partitions.len()] };
+    let mut fetched = Vec::with_capacity(partitions.len());
+    for of_topic in partitions.chunk_by(|one, next| is_same(one.topic, next.topic)) {
+        let lists = group.offsets_in(of_topic[0].topic);
+        fetched.extend(of_topic.iter().map(|asked| {
+            check_stable(hard, group, asked.topic, asked.partition, stability)?;
+            // An offset of an earlier topic with the same name does not count (KAFKA-19154).
+            let mut current = lists.iter().filter(|list| {
+                asked.topic_id.zip(list.topic_id()).is_none_or(|(asked, known)| asked == known)
+            });
+            Ok(current.find_map(|list| list.get(asked.partition)))
+        }));
+    }
+    fetched
 }
 
 fn check_stable(
