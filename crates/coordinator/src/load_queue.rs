@@ -3,13 +3,13 @@
 use std::collections::VecDeque;
 
 /// The shards that are being loaded, by index. Each is loaded to its end before the next begins; side by side, all of them would be
-/// available late. A shard that got a request comes before those that did not.
+/// available late. A shard that got a request comes before those that did not, even if one of them has begun.
 #[derive(Debug, Default)]
 pub(crate) struct LoadQueue {
     /// The next one first.
     ready: VecDeque<usize>,
-    /// How many at the front of `ready` have begun or got a request.
-    preferred: usize,
+    /// The shards that got a request, in the order of their first one.
+    asked: Vec<usize>,
     /// Shards that wait until the end of their log is durable.
     until_durable: Vec<usize>,
     /// Shards that wait for a download of their log.
@@ -31,30 +31,28 @@ impl LoadQueue {
     pub(crate) fn add(&mut self, index: usize) {
         let mut known = self.ready.iter().chain(&self.until_durable).chain(&self.until_downloaded);
         if !known.any(|known| *known == index) {
+            // A request during an earlier load no longer counts.
+            self.asked.retain(|asked| *asked != index);
             self.ready.push_back(index);
         }
     }
 
     /// Removes a shard that is no longer loaded here.
     pub(crate) fn remove(&mut self, index: usize) {
-        if let Some(at) = self.ready.iter().position(|ready| *ready == index) {
-            self.ready.remove(at);
-            self.preferred -= usize::from(at < self.preferred);
-        }
+        self.ready.retain(|ready| *ready != index);
         self.until_durable.retain(|waiting| *waiting != index);
         self.until_downloaded.retain(|waiting| *waiting != index);
     }
 
     /// Removes the next shard. Return it by one of the methods below, unless it is loaded.
     pub(crate) fn next(&mut self) -> Option<usize> {
-        self.preferred = self.preferred.saturating_sub(1);
-        self.ready.pop_front()
+        let asked = self.asked.iter().find_map(|asked| self.ready.iter().position(|ready| ready == asked));
+        self.ready.remove(asked.unwrap_or(0))
     }
 
-    /// The shard has more to read, before any other.
+    /// The shard has more to read, before those that have not begun.
     pub(crate) fn go_on(&mut self, index: usize) {
         self.ready.push_front(index);
-        self.preferred += 1;
     }
 
     /// The shard waits until the end of its log is durable.
@@ -85,11 +83,8 @@ impl LoadQueue {
 
     /// A shard that is being loaded got a request.
     pub(crate) fn prefer(&mut self, index: usize) {
-        let others = self.ready.iter().skip(self.preferred);
-        if let Some(at) = others.copied().position(|other| other == index) {
-            self.ready.remove(self.preferred + at);
-            self.ready.insert(self.preferred, index);
-            self.preferred += 1;
+        if !self.asked.contains(&index) {
+            self.asked.push(index);
         }
     }
 }
@@ -109,14 +104,14 @@ mod tests {
     }
 
     #[test]
-    fn a_shard_that_has_begun_comes_first_then_those_that_got_requests() {
+    fn shards_that_got_requests_interrupt_one_that_has_begun() {
         let mut queue = queue_of(5);
         assert_eq!(queue.next(), Some(0));
         queue.go_on(0);
-        for asked in [3, 0, 2, 3] {
+        for asked in [3, 2, 3] {
             queue.prefer(asked);
         }
-        assert_eq!(order(queue), [0, 3, 2, 1, 4]);
+        assert_eq!(order(queue), [3, 2, 0, 1, 4]);
     }
 
     #[test]

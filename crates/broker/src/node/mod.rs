@@ -366,8 +366,9 @@ impl Node {
             self.continue_collecting(now, clock);
             done("collecting metrics");
         }
-        let cleans_on =
-            self.ownership.as_mut().is_some_and(|owned| owned.logs.clean(now, CLEAN_BYTES_PER_STEP));
+        // Clients wait for a load, but nobody waits for the cleaner.
+        let loaded = self.ownership.as_mut().filter(|owned| !owned.has_load_work());
+        let cleans_on = loaded.is_some_and(|owned| owned.logs.clean(now, CLEAN_BYTES_PER_STEP));
         done("compaction");
         self.continue_stop(now);
         done("stopping");
