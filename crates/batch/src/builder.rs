@@ -76,6 +76,11 @@ impl BatchBuilder {
         Self { base_timestamp: Some(base_timestamp), ..self }
     }
 
+    /// Allocates the memory for this number of further bytes, so that many records do not move the batch several times.
+    pub fn reserve(&mut self, bytes: usize) {
+        self.bytes.reserve(bytes);
+    }
+
     /// Adds a record. Its offset will be the batch's base offset plus [`BatchBuilder::len`] before the call.
     ///
     /// # Errors
@@ -91,6 +96,7 @@ impl BatchBuilder {
     }
 
     /// Like [`BatchBuilder::append`], at `offset_delta` from the base offset. The deltas must increase from record to record.
+    #[inline(always)]
     pub(crate) fn append_at(
         &mut self,
         offset_delta: i32,
@@ -219,6 +225,7 @@ impl BatchBuilder {
 }
 
 /// The size of a record without its length field, in bytes.
+#[inline(always)]
 fn body_bytes(
     timestamp_delta: i64,
     offset_delta: i32,
@@ -240,10 +247,12 @@ fn record_bytes(body_bytes: usize) -> usize {
     varint::size(body_bytes as i64) + body_bytes
 }
 
+#[inline(always)]
 fn nullable_bytes(bytes: Option<&[u8]>) -> usize {
     bytes.map_or(1, |bytes| varint::size(bytes.len() as i64) + bytes.len())
 }
 
+#[inline(always)]
 fn put_nullable(out: &mut Vec<u8>, bytes: Option<&[u8]>) {
     match bytes {
         None => varint::put(out, i64::from(NONE)),

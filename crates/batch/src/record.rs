@@ -203,6 +203,7 @@ fn inside(reason: Malformed) -> Malformed {
 }
 
 /// Reads a length. −1 means null, and lower values are refused.
+#[inline(always)]
 fn take_length(bytes: &mut &[u8]) -> Result<Option<usize>, Malformed> {
     match take_varint(bytes)? {
         -1 => Ok(None),
@@ -210,6 +211,7 @@ fn take_length(bytes: &mut &[u8]) -> Result<Option<usize>, Malformed> {
     }
 }
 
+#[inline(always)]
 fn take_nullable<'a>(bytes: &mut &'a [u8]) -> Result<Option<&'a [u8]>, Malformed> {
     take_length(bytes)?.map(|length| take_bytes(bytes, length)).transpose()
 }

@@ -8,11 +8,15 @@ const MAX_VARINT_BYTES: u32 = 5;
 const MAX_VARLONG_BYTES: u32 = 10;
 
 /// Reads a signed 32-bit number from the beginning of `bytes` and removes it.
-#[inline]
+#[inline(always)]
 pub(crate) fn take_varint(bytes: &mut &[u8]) -> Result<i32, Malformed> {
     if let [first @ 0..0x80, rest @ ..] = *bytes {
         *bytes = rest;
         return Ok(unzigzag(u64::from(*first)) as i32);
+    }
+    if let [low, high @ 0..0x80, rest @ ..] = *bytes {
+        *bytes = rest;
+        return Ok(unzigzag(u64::from(low & 0x7f) | u64::from(*high) << 7) as i32);
     }
     let raw = take_unsigned(bytes, MAX_VARINT_BYTES)?;
     let raw = u32::try_from(raw).map_err(|_| Malformed::Varint)?;
@@ -20,7 +24,7 @@ pub(crate) fn take_varint(bytes: &mut &[u8]) -> Result<i32, Malformed> {
 }
 
 /// Reads a signed 64-bit number from the beginning of `bytes` and removes it.
-#[inline]
+#[inline(always)]
 pub(crate) fn take_varlong(bytes: &mut &[u8]) -> Result<i64, Malformed> {
     if let [first @ 0..0x80, rest @ ..] = *bytes {
         *bytes = rest;
@@ -48,6 +52,7 @@ fn take_unsigned(bytes: &mut &[u8], max_bytes: u32) -> Result<u64, Malformed> {
 }
 
 /// Appends a signed number of either width.
+#[inline(always)]
 pub(crate) fn put(out: &mut Vec<u8>, value: i64) {
     let mut rest = zigzag(value);
     while rest >= 0x80 {
@@ -58,9 +63,13 @@ pub(crate) fn put(out: &mut Vec<u8>, value: i64) {
 }
 
 /// The number of bytes that [`put`] writes.
+#[inline(always)]
 pub(crate) fn size(value: i64) -> usize {
-    let bits = 64 - zigzag(value).leading_zeros() as usize;
-    bits.div_ceil(7).max(1)
+    match zigzag(value) {
+        0..0x80 => 1,
+        0x80..0x4000 => 2,
+        large => (64 - large.leading_zeros() as usize).div_ceil(7),
+    }
 }
 
 const fn zigzag(value: i64) -> u64 {

@@ -8,6 +8,7 @@ use milepost_model::{Encoded, Offset, ProducerIdentity, Timestamp};
 const RECORD_OVERHEAD_BYTES: usize = 32;
 
 /// An upper bound for the bytes that a record takes in an uncompressed batch.
+#[inline]
 pub(crate) fn record_bytes(record: &Encoded) -> usize {
     RECORD_OVERHEAD_BYTES + record.key.len() + record.value.as_ref().map_or(0, Vec::len)
 }
@@ -49,6 +50,7 @@ impl OpenBatch {
     }
 
     /// Whether records of this size fit into the batch besides those that it has.
+    #[inline]
     pub(crate) fn has_room(&self, records_bytes: usize, max_batch_bytes: usize) -> bool {
         self.builder.size_bytes().saturating_add(records_bytes) <= max_batch_bytes
     }
@@ -68,7 +70,13 @@ impl OpenBatch {
         records.iter().all(|record| trial.push(time, record).is_ok()) && trial.take().len() <= max_batch_bytes
     }
 
+    /// Allocates the memory for records of this size at once.
+    pub(crate) fn reserve(&mut self, records_bytes: usize) {
+        self.builder.reserve(records_bytes);
+    }
+
     /// Adds a record. Returns the offset that it will have.
+    #[inline]
     pub(crate) fn push(&mut self, time: Timestamp, record: &Encoded) -> Result<Offset, BuilderFull> {
         let offset = self.next();
         self.builder.append(time, Some(&record.key), record.value.as_deref(), &[])?;

@@ -352,6 +352,11 @@ impl<S: Shard> Coordinators<S> {
         self.out.discarded.drain(..)
     }
 
+    #[cfg(test)]
+    pub(crate) fn buffer_bytes(&self) -> usize {
+        self.out.buffers.size_bytes()
+    }
+
     fn index(&self, partition: PartitionIndex) -> Option<usize> {
         usize::try_from(partition.0).ok().filter(|&index| index < self.shards.len())
     }

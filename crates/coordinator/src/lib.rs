@@ -19,6 +19,7 @@
 
 mod answer;
 mod batch;
+mod buffers;
 mod coordinators;
 mod deletions;
 mod load;

@@ -3,6 +3,7 @@
 use milepost_model::{Shard, Ticket};
 
 use crate::Answer;
+use crate::buffers::Buffers;
 use crate::runtime::State;
 
 pub(crate) struct Output<S: Shard> {
@@ -12,6 +13,7 @@ pub(crate) struct Output<S: Shard> {
     /// Since the start.
     pub(crate) counts: S::Counts,
     pub(crate) discarded: Vec<Discarded<S>>,
+    pub(crate) buffers: Buffers,
 }
 
 /// The state of a shard that is not served any more. To drop it may take seconds, because it may have millions of entries.
@@ -27,6 +29,12 @@ impl<S> Discarded<S> {
 
 impl<S: Shard> Default for Output<S> {
     fn default() -> Self {
-        Self { answers: Vec::new(), effects: Vec::new(), counts: S::Counts::default(), discarded: Vec::new() }
+        Self {
+            answers: Vec::new(),
+            effects: Vec::new(),
+            counts: S::Counts::default(),
+            discarded: Vec::new(),
+            buffers: Buffers::default(),
+        }
     }
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use milepost_log::{LogSet, Space};
 use milepost_model::{
-    Budget, Counts, DependsOn, Encoded, Instant, LeaderEpoch, Now, Offset, Origin, Outcome, Shard, Ticket,
+    Budget, Counts, DependsOn, Instant, LeaderEpoch, Now, Offset, Origin, Outcome, Shard, Ticket,
     TopicPartition, UntilDurable,
 };
 
@@ -70,8 +70,6 @@ pub struct ShardRuntime<S: Shard> {
     counts: UntilDurable<S::Counts>,
     /// The size and duration of the last load.
     loaded: Option<Loaded>,
-    /// Buffers for the bytes of one outcome's records, used again for the next.
-    pub(crate) encoded: Vec<Encoded>,
 }
 
 impl<S: Shard> ShardRuntime<S> {
@@ -89,7 +87,6 @@ impl<S: Shard> ShardRuntime<S> {
             effects: UntilDurable::default(),
             counts: UntilDurable::default(),
             loaded: None,
-            encoded: Vec::new(),
         }
     }
 
@@ -353,9 +350,9 @@ impl<S: Shard> ShardRuntime<S> {
             self.dependency(logs, outcome.depends_on)
         } else {
             let written = match outcome.origin {
-                Origin::Plain => self.write(logs, now, outcome.records, outcome.atomicity),
+                Origin::Plain => self.write(&mut out.buffers, logs, now, outcome.records, outcome.atomicity),
                 Origin::Transactional(producer) => {
-                    self.write_transactional(logs, now, outcome.records, producer)
+                    self.write_transactional(&mut out.buffers, logs, now, outcome.records, producer)
                 }
             };
             match written {

@@ -9,6 +9,7 @@ use milepost_model::{Atomicity, Now, Offset, Origin, ProducerIdentity, Shard};
 
 use crate::Refusal;
 use crate::batch::transactional_batch;
+use crate::buffers::Buffers;
 use crate::output::Output;
 use crate::runtime::{ShardRuntime, State};
 use crate::write::Unwritten;
@@ -18,20 +19,20 @@ impl<S: Shard> ShardRuntime<S> {
     /// one.
     pub(crate) fn write_transactional(
         &mut self,
+        buffers: &mut Buffers,
         logs: &mut LogSet,
         now: Now,
         records: Vec<S::Record>,
         producer: ProducerIdentity,
     ) -> Result<Offset, Unwritten> {
-        self.encode(logs, now, &records, Atomicity::OneBatch)?;
+        self.encode(buffers, logs, now, &records, Atomicity::OneBatch)?;
         let State::Active(active) = &mut self.state else {
             return Err(Unwritten::Refused(Refusal::NotCoordinator));
         };
         active.append(logs, self.id, now)?;
         active.check_base(logs, self.id)?;
         let base = active.batch.base();
-        let encoded = &self.encoded[..records.len()];
-        let batch = transactional_batch(self.settings.codec, producer, base, now.wall, encoded)
+        let batch = transactional_batch(self.settings.codec, producer, base, now.wall, buffers.encoded())
             .map_err(|full| Unwritten::Broken(full.to_string()))?;
         let appended = logs.append(self.id, &batch, AppendOrigin::Coordinator, now).map_err(refused)?;
         if appended.base_offset != base {
@@ -44,7 +45,7 @@ impl<S: Shard> ShardRuntime<S> {
             position = position.plus(1);
         }
         active.batch.begin_at(position);
-        self.free_large_buffers();
+        buffers.release();
         Ok(position.plus(-1))
     }
 

@@ -2,16 +2,12 @@
 
 use milepost_batch::Codec;
 use milepost_log::{AppendOrigin, LogSet, PartitionLog, Space};
-use milepost_model::{Atomicity, Encoded, Instant, Now, Offset, Origin, Shard, TopicPartition};
+use milepost_model::{Atomicity, Instant, Now, Offset, Origin, Shard, TopicPartition};
 
 use crate::Refusal;
 use crate::batch::{OpenBatch, fits_alone, record_bytes};
+use crate::buffers::Buffers;
 use crate::runtime::{ShardRuntime, State};
-
-/// How many buffers for encoded records are kept for the next outcome.
-const KEPT_BUFFERS: usize = 64;
-/// Larger buffers are freed. Otherwise every shard would keep those of its largest records for ever.
-const KEPT_BUFFER_BYTES: usize = 1024;
 
 /// A loaded shard and its open batch.
 pub(crate) struct Active<S> {
@@ -45,12 +41,13 @@ impl<S: Shard> ShardRuntime<S> {
     /// must be discarded. Returns the offset of the last one.
     pub(crate) fn write(
         &mut self,
+        buffers: &mut Buffers,
         logs: &mut LogSet,
         now: Now,
         records: Vec<S::Record>,
         atomicity: Atomicity,
     ) -> Result<Offset, Unwritten> {
-        let size = self.encode(logs, now, &records, atomicity)?;
+        let size = self.encode(buffers, logs, now, &records, atomicity)?;
         let State::Active(active) = &mut self.state else {
             return Err(Unwritten::Refused(Refusal::NotCoordinator));
         };
@@ -62,7 +59,8 @@ impl<S: Shard> ShardRuntime<S> {
         if active.batch.is_empty() {
             active.check_base(logs, self.id)?;
         }
-        for (record, encoded) in records.into_iter().zip(&self.encoded) {
+        active.batch.reserve(together_bytes);
+        for (record, encoded) in records.into_iter().zip(buffers.encoded()) {
             let is_plain = matches!(size, Size::Plain(_));
             if is_plain && !active.batch.has_room(record_bytes(encoded), max_batch_bytes) {
                 active.append(logs, self.id, now)?;
@@ -72,13 +70,14 @@ impl<S: Shard> ShardRuntime<S> {
             active.shard.replay(position, Origin::Plain, record);
         }
         let last = active.batch.next().plus(-1);
-        self.free_large_buffers();
+        buffers.release();
         Ok(last)
     }
 
     /// Encodes the records of an outcome, and returns how much must fit one batch. Changes nothing else.
     pub(crate) fn encode(
         &mut self,
+        buffers: &mut Buffers,
         logs: &LogSet,
         now: Now,
         records: &[S::Record],
@@ -87,9 +86,7 @@ impl<S: Shard> ShardRuntime<S> {
         let State::Active(active) = &mut self.state else {
             return Err(Unwritten::Refused(Refusal::NotCoordinator));
         };
-        self.encoded.truncate(records.len().max(KEPT_BUFFERS));
-        self.encoded.resize_with(records.len().max(self.encoded.len()), Encoded::default);
-        let encoded = &mut self.encoded[..records.len()];
+        let encoded = buffers.begin(records.len());
         for (record, into) in records.iter().zip(encoded.iter_mut()) {
             active.shard.encode(record, into);
         }
@@ -108,18 +105,6 @@ impl<S: Shard> ShardRuntime<S> {
             return Err(Unwritten::Refused(Refusal::NoSpace));
         }
         Ok(if is_large { Size::Compressed(together_bytes) } else { Size::Plain(together_bytes) })
-    }
-
-    pub(crate) fn free_large_buffers(&mut self) {
-        for large in self.encoded.iter_mut().filter(|one| one.room_bytes() > KEPT_BUFFER_BYTES) {
-            *large = Encoded::default();
-        }
-    }
-
-    /// The size of the buffers for encoded records.
-    #[cfg(test)]
-    pub(crate) fn buffer_bytes(&self) -> usize {
-        self.encoded.iter().map(Encoded::room_bytes).sum()
     }
 }
 

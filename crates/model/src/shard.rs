@@ -164,17 +164,20 @@ pub struct Encoded {
 impl Encoded {
     /// The size of the buffers, used or not.
     #[must_use]
+    #[inline]
     pub fn room_bytes(&self) -> usize {
         self.key.capacity() + self.value.as_ref().map_or(0, Vec::capacity)
     }
 
     /// The emptied key, for new bytes.
+    #[inline]
     pub fn new_key(&mut self) -> &mut Vec<u8> {
         self.key.clear();
         &mut self.key
     }
 
     /// The emptied value, for new bytes.
+    #[inline]
     pub fn new_value(&mut self) -> &mut Vec<u8> {
         let value = self.value.get_or_insert_default();
         value.clear();

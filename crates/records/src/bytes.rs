@@ -231,6 +231,7 @@ pub(crate) fn put_i64(out: &mut Vec<u8>, value: i64) {
     out.extend_from_slice(&value.to_be_bytes());
 }
 
+#[inline]
 pub(crate) fn put_unsigned_varint(out: &mut Vec<u8>, mut value: u32) {
     while value >= 0x80 {
         out.push((value & 0x7f) as u8 | 0x80);
@@ -239,6 +240,7 @@ pub(crate) fn put_unsigned_varint(out: &mut Vec<u8>, mut value: u32) {
     out.push(value as u8);
 }
 
+#[inline]
 pub(crate) fn put_nullable_string(
     out: &mut Vec<u8>,
     format: Format,
@@ -257,6 +259,7 @@ pub(crate) fn put_nullable_string(
     Ok(())
 }
 
+#[inline]
 pub(crate) fn put_string(
     out: &mut Vec<u8>,
     format: Format,
@@ -278,6 +281,7 @@ pub(crate) fn put_nullable_bytes(
 }
 
 /// Writes the length of an array or of bytes; `None` is null.
+#[inline]
 pub(crate) fn put_length(
     out: &mut Vec<u8>,
     format: Format,

@@ -311,6 +311,10 @@ impl<'a> Nullable<'a> for &'a str {
             Reader::plain_length(reader.i16()?.into())?
         };
         let Some(length) = length else { return Ok(None) };
+        if length == 0 {
+            // Such as the metadata of nearly every committed offset.
+            return Ok(Some(""));
+        }
         if length > MAX_STRING_BYTES {
             return Err(DecodeError::StringTooLong);
         }
@@ -526,7 +530,11 @@ impl TaggedFields {
         Ok(())
     }
 
+    #[inline]
     pub(crate) fn write(&self, out: &mut Vec<u8>) {
+        if self.count == 0 {
+            return out.push(0);
+        }
         write_unsigned_varint(out, self.count);
         out.extend_from_slice(&self.fields);
     }

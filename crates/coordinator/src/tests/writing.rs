@@ -216,7 +216,7 @@ fn the_buffer_of_a_large_record_is_freed() {
     let large = "x".repeat(100_000);
     rig.submit(Request::Add(&["small", &large]));
     rig.round();
-    let kept_bytes: usize = rig.shards.shards().map(crate::ShardRuntime::buffer_bytes).sum();
+    let kept_bytes = rig.shards.buffer_bytes();
     assert!(kept_bytes > 0 && kept_bytes < 2_000, "{kept_bytes} bytes are kept");
     assert_eq!(rig.answers().len(), 1);
 }

@@ -122,6 +122,7 @@ pub(super) fn record_offsets(
 }
 
 /// Checks whether a record can hold the offset.
+#[inline(always)]
 pub(crate) fn check_offset(decision: &Decision<'_>, offset: &OffsetToCommit<'_>) -> Result<(), GroupError> {
     if offset.topic.len() > MAX_STRING_BYTES {
         return Err(GroupError::InvalidRequest);
@@ -138,6 +139,7 @@ pub(crate) fn check_offset(decision: &Decision<'_>, offset: &OffsetToCommit<'_>)
 }
 
 /// The record of a committed offset.
+#[inline(always)]
 pub(crate) fn offset_record(
     group: &Arc<str>,
     topic: Arc<str>,
