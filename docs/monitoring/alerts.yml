@@ -61,6 +61,23 @@ groups:
         labels: { severity: info }
         annotations:
           summary: "{{ $value }} time series of {{ $labels.instance }} are left out"
+      - alert: MilepostNoStandby
+        expr: milepost_cluster_servers{state="warm"} == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "No server is ready to take over from {{ $labels.instance }}"
+      - alert: MilepostStoreUnreachable
+        expr: milepost_cluster_store_reachable == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} cannot reach its store and refuses commits"
+      - alert: MilepostFailover
+        expr: increase(milepost_cluster_takeovers_total{cause="failure"}[15m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} took over from a server that failed"
   - name: kafka-groups
     rules:
       - alert: GroupLagGrows

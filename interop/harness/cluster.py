@@ -6,9 +6,11 @@ import signal
 import socket
 import subprocess
 import time
+from types import SimpleNamespace
 
-from harness.patience import PATIENCE_SECONDS
-from harness.server import Milepost, free_port
+from harness.cli import Cli
+from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.server import free_port
 
 NAMES = ("a", "b", "c")
 CREDENTIALS = {"AWS_ACCESS_KEY_ID": "story", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_REGION": "us-east-1"}
@@ -49,15 +51,27 @@ class Store:
 class Cluster:
     """Three servers over one store. A client may use the address of any of them."""
 
-    def __init__(self, new_server, program, folder):
+    def __init__(self, new_server, program, folder, flags=(), settings=lambda _name, _port: {}):
+        """`settings` gives those of a server from its name and the port of its plain listener."""
         self.store = Store(program, folder).start()
-        flags = ("--store", "s3://bucket/story", "--node")
-        environment = {**os.environ, **CREDENTIALS, "AWS_ENDPOINT_URL": f"http://127.0.0.1:{self.store.port}"}
-        wrapper = ("env", *(f"{name}={environment[name]}" for name in [*CREDENTIALS, "AWS_ENDPOINT_URL"]))
-        self.servers = {name: new_server(flags=(*flags, name), wrapper=wrapper) for name in NAMES}
-        for server in self.servers.values():
-            server.port = free_port()
-            server.start()
+        variables = {**CREDENTIALS, "AWS_ENDPOINT_URL": f"http://127.0.0.1:{self.store.port}"}
+        wrapper = ("env", *(f"{name}={value}" for name, value in variables.items()))
+
+        def new(name):
+            port = free_port()
+            own = ("--store", "s3://bucket/story", "--node", name, *flags)
+            server = new_server(settings=settings(name, port), flags=own, wrapper=wrapper)
+            server.port = port
+            return server
+
+        self.new = new
+        self.servers = {name: new(name) for name in NAMES}
+        try:
+            for server in self.servers.values():
+                server.start()
+        except BaseException:
+            self.end()
+            raise
 
     @property
     def bootstrap(self):
@@ -84,3 +98,33 @@ class Cluster:
             server.end()
         self.store.end()
 
+
+class Operator:
+    """The command line of a person who runs a cluster."""
+
+    def __init__(self, binary, cluster):
+        self.cluster = cluster
+        self.everywhere = SimpleNamespace(bootstrap=",".join(one.bootstrap for one in cluster.servers.values()))
+        self.cli = Cli(binary, self.everywhere)
+
+    def run(self, *arguments):
+        return self.cli.run("cluster", *arguments, "--timeout", f"{PATIENCE_SECONDS}s")
+
+    def status(self):
+        return self.run("status", "--format", "json").json()
+
+    def wait_for_warm(self, count=len(NAMES) - 1):
+        def states():
+            return sorted(server["state"] for server in self.status()["servers"] if server["state"] != "absent")
+
+        wait_until(lambda: states() == ["owner", *["warm"] * count], "the servers did not become warm")
+
+    def hand_over(self, name):
+        assert self.run("hand-over", "--to", name, "--format", "json").json()["new_owner"] == name
+        self.wait_for_warm()
+
+    def restart(self, name):
+        server = self.cluster.servers[name]
+        assert server.stop() == 0, server.log_tail()
+        server.start()
+        self.wait_for_warm()

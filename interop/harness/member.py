@@ -229,6 +229,11 @@ class Clients:
             self.versions[client] = member.ask("version")["version"]
         return member
 
+    def has(self, client):
+        """Whether the toolchain of a client is on this machine."""
+        language = PROGRAMS[client].language
+        return language == "python" or bool(self.places.get(language))
+
     def program(self, client):
         program = PROGRAMS[client]
         place = self.places.get(program.language)

@@ -115,10 +115,10 @@ class Reader:
 class Connection:
     """One connection. Requests may be sent ahead; answers must come back in order."""
 
-    def __init__(self, bootstrap, timeout=PATIENCE_SECONDS, client_id=BY_HAND):
+    def __init__(self, bootstrap, timeout=PATIENCE_SECONDS, client_id=BY_HAND, source=None):
         host, port = bootstrap.rsplit(":", 1)
         self.client_id = client_id
-        self.socket = socket.create_connection((host, int(port)), timeout=timeout)
+        self.socket = socket.create_connection((host, int(port)), timeout=timeout, source_address=source and (source, 0))
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.correlation_ids = []
         self.next_id = 1

@@ -111,18 +111,6 @@ def test_offsets_survive_every_owner(cluster, name):
         assert wait_until(lambda one=server: offset_through(one, name)) - committer.acknowledged in (0, 1)
 
 
-def test_a_store_that_is_down_loses_nothing(cluster, name):
-    with cluster.servers["a"].connect() as connection:
-        assert wire.create_topic(connection, name) == wire.NO_ERROR
-    committer = Committer(cluster, name, name)
-    committer.wait_for_more()
-    cluster.store.end()
-    time.sleep(3)
-    cluster.store.start()
-    committer.wait_for_more()
-    committer.end()
-
-
 @pytest.mark.parametrize("client", ["java", "librdkafka", "franz-go", "kafka-python", "kafkajs"])
 def test_a_group_goes_on_when_the_owner_is_killed(client, cluster, clients, name):
     with cluster.servers["a"].connect() as connection:

@@ -52,6 +52,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "metadata",
             "metrics",
             "coordinator",
+            // Its server forwards clients to the owner, and hands the journal over.
+            "cluster",
         ],
     ),
     // Test mode reads requests, batches and committed offsets on their way. The broker must not know it.

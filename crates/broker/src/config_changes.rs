@@ -229,7 +229,7 @@ fn alter_broker(
 ) -> Result<(), Refusal> {
     let permit = node.access(context.key).cluster()?;
     let (node_id, broker) = (node.settings().node_id, resource.name);
-    if !broker.is_empty() && broker != node_id.to_string() {
+    if !broker.is_empty() && !node.placement().answers_for_name(broker) {
         let why = format!("Unexpected broker id, expected {node_id}, but received {broker}");
         return Err(invalid_request(why));
     }
@@ -241,6 +241,8 @@ fn alter_broker(
     };
     let changed = apply(&own, unnamed, &resource.settings, present_list)?;
     check_broker_configs(&changed).map_err(invalid_request)?;
+    let mut new = changed.iter().filter(|(name, value)| own.get(*name) != Some(value));
+    new.try_for_each(|(name, _)| node.check_scope_of_change(broker, name)).map_err(invalid_request)?;
     node.check_broker_change(broker, &changed).map_err(|error| invalid_request(error.to_string()))?;
     if effect == Effect::OnlyChecked {
         return Ok(());

@@ -14,7 +14,7 @@ use milepost_metrics::{
 use milepost_storage::Space;
 use milepost_wire::ApiKey;
 
-use crate::node::{Counters, Metrics, type_name};
+use crate::node::{ClusterCounts, Counters, Metrics, ServerState, TakeoverCause, type_name};
 
 const BUILD: Metric = Metric::gauge("milepost_build_info", &["version"], "1 for the version of the server.");
 const READY: Metric = Metric::gauge("milepost_ready", &[], "1 if clients can connect, as /readyz says.");
@@ -95,6 +95,27 @@ const EXPIRED_IDS: Metric = Metric::counter(
     &[],
     "Transactional ids that were removed after transactional.id.expiration.ms.",
 );
+const NODE: Metric =
+    Metric::gauge("milepost_cluster_server_info", &["name"], "1 for the name of this server in its cluster.");
+const SERVERS: Metric = Metric::gauge(
+    "milepost_cluster_servers",
+    &["state"],
+    "Servers as the owner sees them: owner, warm, cold or absent.",
+);
+const TAKEOVERS: Metric = Metric::counter(
+    "milepost_cluster_takeovers_total",
+    &["cause"],
+    "Takeovers by this server: after its start, a hand-over or a failure.",
+);
+const FORWARDED: Metric = Metric::gauge(
+    "milepost_cluster_forwarded_connections",
+    &[],
+    "Connections of clients that this server forwards to the owner.",
+);
+const FORMAT_LEVEL: Metric =
+    Metric::gauge("milepost_cluster_format_level", &[], "Format level of the cluster, on the owner.");
+const STORE: Metric =
+    Metric::gauge("milepost_cluster_store_reachable", &[], "1 while the store answers the owner.");
 
 const GROUPS_ALL: Metric =
     Metric::gauge("kafka_coordinator_group_groupmetadatamanager_numgroups", &[], "Groups.");
@@ -165,6 +186,12 @@ const SERVER_METRICS: &[Metric] = &[
     GROUPS,
     TRANSACTIONS,
     EXPIRED_IDS,
+    NODE,
+    SERVERS,
+    TAKEOVERS,
+    FORWARDED,
+    FORMAT_LEVEL,
+    STORE,
     GROUPS_ALL,
     GROUPS_STABLE,
     GROUPS_EMPTY,
@@ -196,6 +223,7 @@ pub(crate) fn write(page: &mut Page<'_>, metrics: Option<&Metrics>, started: Sys
     write_storage(page, &metrics.counters)?;
     write_groups(page, &metrics.counters)?;
     write_transactions(page, &metrics.counters)?;
+    write_cluster(page, metrics.counters.cluster.as_ref())?;
     let partitions = metrics.collected.partition_totals();
     page.write_one(&OFFLINE, partitions.offline)?;
     page.write_one(&PARTITIONS, partitions.all)?;
@@ -252,6 +280,21 @@ fn write_storage(page: &mut Page<'_>, counters: &Counters) -> fmt::Result {
     let usable_bytes = device.and_then(|device| device.usable_bytes);
     page.write(&DISK_SIZE, total_bytes.map(|bytes| ([], bytes.into())))?;
     page.write(&DISK_FREE, usable_bytes.map(|bytes| ([], bytes.into())))
+}
+
+fn write_cluster(page: &mut Page<'_>, cluster: Option<&ClusterCounts>) -> fmt::Result {
+    page.write(&NODE, cluster.map(|cluster| ([cluster.name.as_str().into()], Value::Whole(1))))?;
+    page.write(&FORWARDED, cluster.map(|cluster| ([], cluster.forwarded.into())))?;
+    let takeovers =
+        cluster.into_iter().flat_map(|cluster| TakeoverCause::ALL.into_iter().zip(cluster.takeovers));
+    page.write(&TAKEOVERS, takeovers.map(|(cause, count)| ([cause.name().into()], count.into())))?;
+    let owned = cluster.and_then(|cluster| cluster.owned.as_ref());
+    let servers = owned.into_iter().flat_map(|owned| {
+        ServerState::ALL.map(|state| (state, owned.servers.iter().filter(|one| **one == state).count()))
+    });
+    page.write(&SERVERS, servers.map(|(state, count)| ([state.name().into()], count.into())))?;
+    page.write(&FORMAT_LEVEL, owned.map(|owned| ([], Value::Whole(owned.format_level.into()))))?;
+    page.write(&STORE, owned.map(|owned| ([], owned.is_store_reachable.into())))
 }
 
 fn write_groups(page: &mut Page<'_>, counters: &Counters) -> fmt::Result {

@@ -29,12 +29,59 @@ pub struct OtherBroker {
     pub addresses: Vec<(String, Endpoint)>,
 }
 
+/// The part of a server in its cluster, as the owner of the journal sees it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ServerState {
+    /// It owns the journal.
+    Owner,
+    /// It can take over at once.
+    Warm,
+    /// It can take over after it has read from the store.
+    Cold,
+    /// It has joined once, and has no link to the owner now.
+    #[default]
+    Absent,
+}
+
+impl ServerState {
+    pub(crate) const ALL: [Self; 4] = [Self::Owner, Self::Warm, Self::Cold, Self::Absent];
+    const STANDBY: [Self; 2] = [Self::Warm, Self::Cold];
+
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Owner => "owner",
+            Self::Warm => "warm",
+            Self::Cold => "cold",
+            Self::Absent => "absent",
+        }
+    }
+}
+
+/// A server of a cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Server {
+    /// Its id as a broker.
+    pub id: i32,
+    /// Its name.
+    pub name: String,
+    /// Its part.
+    pub state: ServerState,
+    /// Its rack or zone.
+    pub rack: Option<String>,
+    /// The version of its program; `None` if it is absent.
+    pub version: Option<String>,
+    /// The newest format level that it understands; `None` if it is absent.
+    pub format_level_max: Option<i16>,
+}
+
 /// The brokers of the cluster.
 #[derive(Debug)]
 pub(crate) struct Placement {
     broker_id: i32,
     listeners: Vec<Listener>,
     others: Vec<OtherBroker>,
+    /// This server and then the others; empty without a cluster.
+    servers: Vec<Server>,
 }
 
 /// The leader and the replicas of a partition, as Metadata and DescribeTopicPartitions name them.
@@ -50,7 +97,44 @@ pub(crate) struct Replicas {
 
 impl Placement {
     pub(crate) fn new(settings: &BrokerSettings) -> Self {
-        Self { broker_id: settings.node_id, listeners: settings.listeners.clone(), others: Vec::new() }
+        Self {
+            broker_id: settings.node_id,
+            listeners: settings.listeners.clone(),
+            others: Vec::new(),
+            servers: Vec::new(),
+        }
+    }
+
+    pub(crate) fn join_cluster(&mut self, me: Server) {
+        self.servers = vec![me];
+    }
+
+    pub(crate) fn set_other_servers(&mut self, others: Vec<Server>) {
+        self.servers.truncate(1);
+        self.servers.extend(others);
+    }
+
+    /// This server, if it belongs to a cluster.
+    pub(crate) fn me(&self) -> Option<&Server> {
+        self.servers.first()
+    }
+
+    pub(crate) fn servers(&self) -> &[Server] {
+        &self.servers
+    }
+
+    pub(crate) fn rack(&self, id: i32) -> Option<&str> {
+        self.servers.iter().find(|server| server.id == id)?.rack.as_deref()
+    }
+
+    /// Whether requests to this broker end here. The other servers of a cluster forward theirs.
+    pub(crate) fn answers_for(&self, id: i32) -> bool {
+        id == self.broker_id || self.servers.iter().any(|server| server.id == id)
+    }
+
+    /// The same for an id in the form that the APIs of settings use.
+    pub(crate) fn answers_for_name(&self, name: &str) -> bool {
+        name.parse().is_ok_and(|id: i32| id.to_string() == name && self.answers_for(id))
     }
 
     /// Replaces the other brokers.
@@ -74,9 +158,16 @@ impl Placement {
         &self.listeners
     }
 
-    /// The replicas of each new partition.
-    pub(crate) fn new_replicas(&self) -> [i32; 1] {
-        [self.broker_id]
+    /// Whether a client may choose these replicas for a partition. The choice has no effect.
+    pub(crate) fn accepts_replicas(&self, ids: &[i32]) -> bool {
+        let is_valid = |(index, id): (usize, &i32)| self.answers_for(*id) && !ids[..index].contains(id);
+        !ids.is_empty() && ids.iter().enumerate().all(is_valid)
+    }
+
+    /// This broker, and the other servers in one of these states.
+    fn ids(&self, states: &[ServerState]) -> Vec<i32> {
+        let others = self.servers.iter().filter(|server| states.contains(&server.state));
+        std::iter::once(self.broker_id).chain(others.map(|server| server.id)).collect()
     }
 
     /// The broker that leads a partition, if there is one. `logs` is `None` while another server owns them.
@@ -94,13 +185,13 @@ impl Placement {
         index: i32,
     ) -> Replicas {
         let log = topics::partition(topic, index).and_then(|id| logs?.log(id));
-        let (own, leader_epoch) = (vec![self.broker_id], leader_epoch.0);
+        let (own, leader_epoch) = (self.ids(&ServerState::STANDBY), leader_epoch.0);
         match log.map(PartitionLog::offline) {
             Some(None) => Replicas {
                 leader_id: self.broker_id,
                 leader_epoch,
-                all: own.clone(),
-                in_sync: own,
+                all: own,
+                in_sync: self.ids(&[ServerState::Warm]),
                 offline: Vec::new(),
             },
             Some(Some(_)) => {
@@ -133,6 +224,8 @@ impl Placement {
 
     /// A topic and its partitions, for metrics.
     pub(crate) fn measure(&self, logs: &LogSet, topic: &Topic) -> milepost_metrics::Topic {
+        let (replicas, in_sync) =
+            (self.ids(&ServerState::STANDBY).len(), self.ids(&[ServerState::Warm]).len());
         let partitions = (0..topic.partition_count).map(|partition| {
             let log = topics::partition(topic, partition).and_then(|id| online(logs, id).ok());
             milepost_metrics::TopicPartition {
@@ -141,8 +234,8 @@ impl Placement {
                 end: log.map(|log| log.high_watermark().0),
                 leader: log.map(|_| self.broker_id),
                 preferred_leader: Some(self.broker_id),
-                replicas: 1,
-                in_sync: usize::from(log.is_some()),
+                replicas,
+                in_sync: log.map_or(0, |_| in_sync),
             }
         });
         milepost_metrics::Topic { topic: topic.name.as_str().into(), partitions: partitions.collect() }

@@ -86,6 +86,9 @@ enum Command {
     /// The check reads all files and changes none. It finds what the next start of the server would find, and damage that a
     /// start does not notice. It refuses a folder that a server uses; check a backup of it instead.
     Check(commands::check::Check),
+    /// Show, hand over and upgrade a cluster of milepost servers
+    #[command(subcommand)]
+    Cluster(commands::cluster::Command),
     /// Create, list, describe, alter and delete topics
     #[command(subcommand)]
     Topic(commands::topic::Topic),
@@ -139,6 +142,7 @@ pub fn main() -> ExitCode {
         Command::Import(import) => failure::exit(commands::import::run(&import)),
         Command::Backup(backup) => failure::exit(commands::backup::run(&backup)),
         Command::Check(check) => failure::exit(commands::check::run(&check)),
+        Command::Cluster(command) => failure::exit(commands::cluster::run(&command)),
         Command::Topic(topic) => failure::exit(commands::topic::run(&topic)),
         Command::Group(group) => failure::exit(commands::group::run(&group)),
         Command::Offsets(offsets) => failure::exit(commands::offsets::run(&offsets)),

@@ -32,6 +32,7 @@ mod reader;
 mod renewed;
 mod sasl;
 mod security;
+pub mod servers;
 pub mod stamps;
 pub mod start;
 mod stop;

@@ -5,6 +5,7 @@
 //! cluster/id/<id>         the name of the server with this id
 //! ```
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 
@@ -33,7 +34,7 @@ pub enum JoinError {
         /// The server that has it.
         owner: String,
     },
-    /// The owner of the journal is another process with the same name.
+    /// Another process has the same name.
     #[error("another process with the name {name} runs at {host}; give each server a name of its own")]
     NameTaken {
         /// The name.
@@ -41,6 +42,19 @@ pub enum JoinError {
         /// Where the other one runs.
         host: String,
     },
+    /// The data of the cluster is too new.
+    #[error(
+        "the cluster has format level {level}, and this server understands only levels up to {max}; run a newer version"
+    )]
+    FormatLevel {
+        /// The level of the cluster.
+        level: i16,
+        /// The newest level of this server.
+        max: i16,
+    },
+    /// The links cannot be encrypted.
+    #[error("cannot make the key for links between servers: {0}")]
+    Keys(#[from] rustls::Error),
     /// The store does not say who owns the journal.
     #[error(transparent)]
     Owner(#[from] AcquireError),
@@ -84,6 +98,26 @@ pub(crate) fn claim_id(store: &mut dyn Store, name: &str, wanted: Option<i32>) -
     Err(JoinError::NoId)
 }
 
+/// The names of all servers that ever joined, by their ids.
+pub(crate) fn names(store: &mut dyn Store) -> Result<BTreeMap<i32, String>, Failure> {
+    const PREFIX: &str = "cluster/id/";
+    let mut insist = |request: Request| {
+        let first = ask(store, request.clone());
+        (1..ATTEMPTS).fold(first, |last, _| last.or_else(|_| ask(store, request.clone())))
+    };
+    let mut names = BTreeMap::new();
+    let prefix = Key::new(PREFIX).expect("fixed words");
+    let Reply::Listed(keys) = insist(Request::List { prefix, after: None })? else { return Ok(names) };
+    for key in keys {
+        if let Some(id) = key.as_str().strip_prefix(PREFIX).and_then(|id| id.parse().ok())
+            && let Reply::Found(name) = insist(Request::Get { key, part: None })?
+        {
+            names.insert(id, String::from_utf8_lossy(&name).into_owned());
+        }
+    }
+    Ok(names)
+}
+
 /// Creates an object if there is none, and returns the one that exists.
 fn create_or_read(store: &mut dyn Store, key: &str, bytes: &Bytes) -> Result<Bytes, Failure> {
     let key = Key::new(key).expect("a fixed word and a number");
@@ -114,6 +148,8 @@ mod tests {
         assert_eq!([claim("a", None).unwrap(), claim("b", None).unwrap()], [1, 2]);
         assert_eq!([claim("b", None).unwrap(), claim("c", Some(7)).unwrap()], [2, 7]);
         assert!(matches!(claim("d", Some(1)), Err(JoinError::IdTaken { id: 1, owner }) if owner == "a"));
+        let all = [(1, "a"), (2, "b"), (7, "c")].map(|(id, name)| (id, name.to_owned()));
+        assert_eq!(names(&mut *store.connect()).unwrap(), all.into());
         let [first, second] = [(); 2].map(|()| secret(&mut *store.connect()).unwrap());
         assert!(first == second && first.len() == 32);
     }

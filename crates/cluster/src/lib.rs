@@ -4,27 +4,42 @@
 //! owner's process has ended or does not answer. A wrong suspicion costs a short pause and loses nothing.
 //!
 //! Every server that does not own the journal keeps a *link* to the owner, on which the owner says every tenth of a second that it is alive.
-//! Both prove on it that they can read the store. All functions wait for the network, so they need threads that may wait.
+//! It also opens a connection for each client that it forwards. All of them are encrypted, and both sides prove that they can read the store.
 
+mod channel;
 mod claims;
+mod keys;
+mod knock;
 mod link;
 mod member;
+mod messages;
+mod state;
 mod succession;
 #[cfg(test)]
 mod tests;
 mod warm;
+mod watch;
 
+use std::io;
 use std::net::TcpListener;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
 
 use milepost_storage::{AcquireError, Engine, LocalEngine, RealFileSystem};
 use milepost_store::Store;
 use milepost_volumes::VolumeSettings;
 
+pub use channel::Channel;
 pub use claims::JoinError;
-pub use member::{Address, Member};
+pub use member::{Address, Member, Run};
+pub use messages::{Client, Login};
+pub use state::{Cause, Standby, View};
+
+use keys::Keys;
+use messages::{Hello, Role};
+use state::State;
 
 /// Opens a connection to the store of the cluster.
 pub type Connect = Arc<dyn Fn() -> Box<dyn Store> + Send + Sync>;
@@ -38,6 +53,14 @@ pub struct JoinSettings {
     pub broker_id: Option<i32>,
     /// Where it listens for links, without a port.
     pub link_host: String,
+    /// The port for links; 0 for any free one.
+    pub link_port: u16,
+    /// Its rack or zone.
+    pub rack: Option<String>,
+    /// The newest format level that it understands.
+    pub format_level_max: i16,
+    /// How long an owner may give no sign of life before this server replaces it.
+    pub failover_time: Duration,
     /// The host at which other servers reach it.
     pub advertised_host: String,
     /// Where clients reach it.
@@ -48,6 +71,15 @@ pub struct JoinSettings {
     pub volumes: VolumeSettings,
 }
 
+/// The part of this process that serves clients. Any thread calls it, and no call may wait.
+pub trait Server: Send + Sync {
+    /// [`Cluster::view`] may have changed.
+    fn wake(&self);
+
+    /// Another server forwards the frames of a client on this channel.
+    fn serve(&self, client: Client, channel: Channel);
+}
+
 /// This server as a member of its cluster. Clones share it.
 #[derive(Clone)]
 pub struct Cluster(Arc<Shared>);
@@ -55,35 +87,15 @@ pub struct Cluster(Arc<Shared>);
 struct Shared {
     connect: Connect,
     me: Member,
-    secret: Vec<u8>,
+    keys: Keys,
+    failover_time: Duration,
     cache_folder: PathBuf,
     volumes: VolumeSettings,
     state: Mutex<State>,
-}
-
-/// What this server has to do with the journal, as far as it knows.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Role {
-    #[default]
-    Waiting,
-    /// It may own the journal already, but has not read everything yet.
-    TakingOver,
-    Owner,
-}
-
-#[derive(Default)]
-struct State {
-    role: Role,
-    /// The owner, if it is another server that answers.
-    owner: Option<Member>,
-    /// The servers with a link to this one.
-    linked: Vec<Member>,
-    /// How often this process took the journal from a server that it had never reached.
-    blind_takeovers: u32,
-    /// The newest folder with copies that this process created.
-    cache: Option<PathBuf>,
-    /// Whether the copies in it are complete.
-    is_warm: Arc<AtomicBool>,
+    /// Counts the changes of the state.
+    version: AtomicU64,
+    changed: Condvar,
+    server: OnceLock<Box<dyn Server>>,
 }
 
 impl Cluster {
@@ -98,22 +110,38 @@ impl Cluster {
         }
         let run = getrandom::u64()?;
         milepost_store::check(&mut || connect(), run).map_err(JoinError::Store)?;
-        let secret = claims::secret(&mut *connect())?;
+        let keys = Keys::new(&claims::secret(&mut *connect())?)?;
         let id = claims::claim_id(&mut *connect(), &settings.name, settings.broker_id)?;
-        let links = TcpListener::bind((settings.link_host.as_str(), 0)).map_err(JoinError::Link)?;
+        let names = claims::names(&mut *connect())?;
+        let links =
+            TcpListener::bind((settings.link_host.as_str(), settings.link_port)).map_err(JoinError::Link)?;
         let port = links.local_addr().map_err(JoinError::Link)?.port();
         let link = Address { listener: String::new(), host: settings.advertised_host, port };
-        let me = Member { name: settings.name, id, link, addresses: settings.addresses };
+        let me = Member {
+            name: settings.name,
+            id,
+            link,
+            addresses: settings.addresses,
+            run: Run(run),
+            rack: settings.rack,
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            format_level_max: settings.format_level_max,
+        };
         let shared = Arc::new(Shared {
             connect,
             me,
-            secret,
+            keys,
+            failover_time: settings.failover_time,
             cache_folder: settings.cache_folder,
             volumes: settings.volumes,
-            state: Mutex::default(),
+            state: Mutex::new(State { names, ..State::default() }),
+            version: AtomicU64::new(1),
+            changed: Condvar::new(),
+            server: OnceLock::new(),
         });
-        succession::refuse_second_process(&shared)?;
         link::answer(&shared, links).map_err(JoinError::Link)?;
+        succession::check_place(&shared)?;
+        knock::answer(&shared).map_err(JoinError::Link)?;
         Ok(Self(shared))
     }
 
@@ -131,27 +159,106 @@ impl Cluster {
         succession::open_engine(&self.0)
     }
 
-    /// The owner of the journal, if it is another server that answers.
-    #[must_use]
-    pub fn owner(&self) -> Option<Member> {
-        self.0.state().owner.clone()
+    /// Names the part of this process that serves clients. Only the first call counts.
+    pub fn attach(&self, server: impl Server + 'static) {
+        self.0.server.get_or_init(|| Box::new(server));
     }
 
-    /// Whether this server, while it waits for the journal, has copies of everything that a takeover reads.
+    /// A number above 0 that changes whenever [`Cluster::view`] does.
     #[must_use]
-    pub fn is_warm(&self) -> bool {
-        self.0.state().is_warm.load(Ordering::Relaxed)
+    pub fn version(&self) -> u64 {
+        self.0.version()
     }
 
-    /// The other servers that are ready to take over from this one.
+    /// The cluster as this server sees it now.
     #[must_use]
-    pub fn linked(&self) -> Vec<Member> {
-        self.0.state().linked.clone()
+    pub fn view(&self) -> View {
+        self.0.state().view(&self.0.me)
+    }
+
+    /// See [`JoinSettings::failover_time`].
+    #[must_use]
+    pub fn failover_time(&self) -> Duration {
+        self.0.failover_time
+    }
+
+    /// Opens a channel for the frames of a client. Waits for the network.
+    ///
+    /// # Errors
+    /// If the owner cannot be reached.
+    pub fn forward(&self, owner: &Member, client: Client) -> io::Result<Channel> {
+        let mut channel = Channel::connect(&self.0.keys, &owner.link, self.0.failover_time)?;
+        channel.send(&Hello::Forward(client))?;
+        Ok(channel)
+    }
+
+    /// Tells the other servers the format level. Those that do not understand it end.
+    pub fn set_format_level(&self, level: i16) {
+        self.0.change(|state| state.format_level = Some(level));
+    }
+
+    /// Asks the standbys to test the store, until [`Cluster::end_probe`]; see [`Standby::reaches_store`].
+    pub fn begin_probe(&self) {
+        self.0.change(|state| (state.probes, state.is_probing) = (state.probes + 1, true));
+    }
+
+    /// Ends the tests of the store.
+    pub fn end_probe(&self) {
+        self.0.change(|state| state.is_probing = false);
+    }
+
+    /// This server writes no more. Tells the successor to take over at once, and the others to wait for it.
+    pub fn hand_over(&self, successor: &Member) {
+        self.0.change(|state| {
+            let mut line = state.line(&self.0.me);
+            line.sort_by_key(|member| member.run != successor.run);
+            (state.role, state.successors) = (Role::Waiting, Some(line));
+        });
+    }
+
+    /// This server will stop. It takes over no more, and the owner stops naming it to clients.
+    pub fn leave(&self) {
+        self.0.change(|state| state.is_leaving = true);
     }
 }
 
 impl Shared {
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn version(&self) -> u64 {
+        self.version.load(Ordering::Acquire)
+    }
+
+    /// Changes the state, and tells the links and the server.
+    fn change<T>(&self, change: impl FnOnce(&mut State) -> T) {
+        let mut state = self.state();
+        change(&mut state);
+        self.version.fetch_add(1, Ordering::Release);
+        drop(state);
+        self.changed.notify_all();
+        if let Some(server) = self.server.get() {
+            server.wake();
+        }
+    }
+
+    fn wait_for_change(&self, version: u64, longest: Duration) {
+        drop(self.changed.wait_timeout_while(self.state(), longest, |_| self.version() == version));
+    }
+
+    fn set_role(&self, role: Role) {
+        self.change(|state| {
+            state.role = role;
+            if role != Role::Waiting {
+                state.successors = None;
+                state.lose_owner();
+            }
+        });
+    }
+
+    /// The part of the failover time after which a link counts as broken. The owner has the rest to answer through the store.
+    fn silence(&self) -> Duration {
+        self.failover_time * 2 / 5
     }
 }

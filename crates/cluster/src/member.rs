@@ -13,6 +13,10 @@ pub struct Address {
     pub port: u16,
 }
 
+/// A random number that tells one process from all others.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Run(pub(crate) u64);
+
 /// A server of the cluster. The openings of its volumes contain this as JSON, so later versions may only add fields.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
@@ -24,6 +28,18 @@ pub struct Member {
     pub link: Address,
     /// Where clients reach it.
     pub addresses: Vec<Address>,
+    /// Its process.
+    #[serde(default)]
+    pub run: Run,
+    /// Its rack or zone.
+    #[serde(default)]
+    pub rack: Option<String>,
+    /// The version of its program.
+    #[serde(default)]
+    pub version: String,
+    /// The newest format level that it understands.
+    #[serde(default)]
+    pub format_level_max: i16,
 }
 
 impl Member {
@@ -34,11 +50,5 @@ impl Member {
     /// `None` if a later version wrote it in another form.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         serde_json::from_slice(bytes).ok()
-    }
-
-    /// Where clients of a listener reach it.
-    #[must_use]
-    pub fn address(&self, listener: &str) -> Option<&Address> {
-        self.addresses.iter().find(|address| address.listener == listener)
     }
 }

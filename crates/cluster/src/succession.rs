@@ -1,165 +1,172 @@
 //! When a server tries to take the journal over.
+//!
+//! When the owner is gone, each server watches those before it in the owner's last line, one after the other. It takes over if none of them
+//! does, and if the store still names a process that is gone.
 
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use milepost_storage::{AcquireError, Engine};
-use milepost_volumes::{Contender, Owner, find_owner};
+use milepost_volumes::{Contender, find_owner};
 
 use crate::claims::JoinError;
-use crate::link::{Gone, answers, watch};
-use crate::member::{Address, Member};
+use crate::member::{Address, Member, Run};
+use crate::messages::{Hello, Role};
+use crate::state::{Cause, State};
 use crate::warm::{Warm, random};
-use crate::{Role, Shared};
+use crate::watch::{self, End, Watch};
+use crate::{Shared, knock};
 
-/// How much longer each server waits than the one before it in line.
-const TURN: Duration = Duration::from_millis(300);
-/// The pause before another look at the store, if somebody else was quicker.
-const PAUSE: Duration = Duration::from_millis(100);
-/// A server that was never reached may be alive behind a wrong name or a firewall, so it gets this time. It doubles after each such takeover,
-/// because two servers that cannot reach each other would otherwise take the journal from each other for ever. If nobody listens at its port,
-/// it has most likely ended, so the first takeover does not wait.
-const UNREACHED_TIME: Duration = Duration::from_secs(10);
-const UNREACHED_DOUBLINGS_MAX: u32 = 6;
-/// How many servers wait one after the other at most.
-const TURNS_MAX: i32 = 5;
+/// The pause before another attempt to reach the store, or an owner that lives.
+const PAUSE: Duration = Duration::from_millis(200);
 
 pub(crate) fn open_engine(shared: &Shared) -> Result<Engine, AcquireError> {
-    shared.state().role = Role::Waiting;
+    shared.set_role(Role::Waiting);
     let warm = Warm::start(shared)?;
+    let ahead = shared.state().successors.clone().unwrap_or_default();
+    let mut turn = Turn { shared, ahead, gone: Vec::new(), cause: Cause::Start, unreachable: None };
     loop {
-        let reached = wait_for_turn(shared, &warm)?;
-        let contender = Contender {
-            node: shared.me.name.clone(),
-            about: shared.me.encode().into(),
-            attempt: random()
-                .map_err(|source| AcquireError::Io { action: "get random numbers".to_owned(), source })?,
-        };
-        // Others find the opening of the volume before this function returns, and must not take it for that of a dead server.
-        shared.state().role = Role::TakingOver;
-        let taken = warm.take_over(&contender);
-        shared.state().role = if taken.is_ok() { Role::Owner } else { Role::Waiting };
+        let taken = turn.wait(&warm).and_then(|()| warm.take_over(&contender(shared)?));
+        shared.set_role(if taken.is_ok() { Role::Owner } else { Role::Waiting });
         match taken {
             Ok(engine) => {
-                if reached == Reached::No {
-                    shared.state().blind_takeovers += 1;
-                }
                 tracing::info!("took the journal over, with epoch {}", engine.journal.epoch());
                 return Ok(engine);
             }
-            Err(AcquireError::Owned { owner }) => {
-                tracing::info!("the server {owner} took the journal over");
-                thread::sleep(PAUSE);
-            }
+            Err(AcquireError::Owned { owner }) => tracing::info!("the server {owner} took the journal over"),
             Err(error) => return Err(error),
         }
+        turn.gone.clear();
     }
 }
 
-/// Fails if the owner of the journal is another process with the name of this server. Both would take the journal from each other for ever.
-pub(crate) fn refuse_second_process(shared: &Shared) -> Result<(), JoinError> {
-    let Some(owner) = find_owner(&mut *(shared.connect)())? else { return Ok(()) };
-    match Member::decode(&owner.about) {
-        Some(member) if member.name == shared.me.name && answers(shared, &member) => {
-            Err(JoinError::NameTaken { name: member.name, host: member.link.host })
-        }
-        _ => Ok(()),
-    }
+fn contender(shared: &Shared) -> Result<Contender, AcquireError> {
+    let failed = |source| AcquireError::Io { action: "get random numbers".to_owned(), source };
+    let attempt = random().map_err(failed)?;
+    Ok(Contender { node: shared.me.name.clone(), about: shared.me.encode().into(), attempt })
 }
 
-/// Whether this server has reached the owner, if there was one, before it takes over from it.
+/// Asks the owner, if one answers, whether this server may join.
+pub(crate) fn check_place(shared: &Shared) -> Result<(), JoinError> {
+    let owner = find_owner(&mut *(shared.connect)())?;
+    let Some(owner) = owner.and_then(|owner| Member::decode(&owner.about)) else { return Ok(()) };
+    // Each later beat is checked too.
+    let Ok((_, beat)) = watch::open(shared, &owner, &Hello::Ask) else { return Ok(()) };
+    watch::check_place(shared, &owner, &beat, &mut None)
+}
+
+/// Why a server is watched.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Reached {
-    Yes,
-    No,
+enum Claim {
+    /// The store names it as the owner.
+    Named,
+    /// It should take over before this one.
+    Ahead,
 }
 
-/// Returns when no other server owns the journal, as far as this one can tell.
-fn wait_for_turn(shared: &Shared, warm: &Warm) -> Result<Reached, AcquireError> {
-    let mut unreached = None;
-    loop {
-        let Some(owner) = warm.find_owner()? else { return Ok(Reached::Yes) };
-        // An earlier process with the name of this one is dead.
-        let Some(member) = Member::decode(&owner.about).filter(|member| member.name != shared.me.name) else {
-            return Ok(Reached::Yes);
+/// The wait of this server for its turn.
+struct Turn<'s> {
+    shared: &'s Shared,
+    /// The servers that should take over before this one.
+    ahead: Vec<Member>,
+    /// The processes that have turned out not to own the journal, since the last one that did.
+    gone: Vec<Run>,
+    cause: Cause,
+    /// The owner that lives although the last link to it failed.
+    unreachable: Option<Run>,
+}
+
+impl Turn<'_> {
+    /// Returns when no other server owns the journal, as far as this one can tell.
+    fn wait(&mut self, warm: &Warm) -> Result<(), AcquireError> {
+        let shared = self.shared;
+        loop {
+            while !self.ahead.is_empty() {
+                let next = self.ahead.remove(0);
+                self.watch(&next, Claim::Ahead);
+            }
+            let is_leaving = shared.state().is_leaving;
+            if !self.gone.is_empty() && !is_leaving {
+                // The servers behind this one wait for it from now on.
+                shared.set_role(Role::TakingOver);
+            }
+            let owner = match warm.find_owner() {
+                Err(error @ AcquireError::Io { .. }) => {
+                    tracing::warn!("cannot find the owner of the journal: {error}");
+                    thread::sleep(PAUSE);
+                    continue;
+                }
+                owner => owner?,
+            };
+            let member = owner.as_ref().and_then(|owner| Member::decode(&owner.about));
+            match member.filter(|one| one.run != shared.me.run && !self.gone.contains(&one.run)) {
+                Some(member) => {
+                    shared.set_role(Role::Waiting);
+                    self.watch(&member, Claim::Named);
+                }
+                None if is_leaving => thread::sleep(PAUSE),
+                None => {
+                    let predecessor = owner.map(|owner| owner.node);
+                    shared.change(|state| (state.cause, state.predecessor) = (self.cause, predecessor));
+                    shared.set_role(Role::TakingOver);
+                    return Ok(());
+                }
+            }
+        }
+    }
+
+    /// Watches a server until it is gone, or until the store must say who the owner is.
+    fn watch(&mut self, member: &Member, claim: Claim) {
+        let shared = self.shared;
+        let mut watch = Watch::new(shared, member);
+        let grace = if claim == Claim::Ahead { shared.failover_time } else { Duration::ZERO };
+        let end = loop {
+            let end = watch.run(grace);
+            let may_own = claim == Claim::Named || watch.line.is_some();
+            if !may_own || !matches!(end, End::Slow | End::Unreachable(_)) {
+                break end;
+            }
+            let patience = shared.failover_time - shared.silence();
+            match knock::is_answered(&mut *(shared.connect)(), member.run, patience) {
+                Ok(false) => break end,
+                Ok(true) => return self.note_alive(member, &watch, &end),
+                // Nobody can take over without the store, and the link may work again.
+                Err(failure) => tracing::debug!("cannot ask whether {} lives: {failure}", member.name),
+            }
         };
-        let mut is_known = false;
-        let gone = watch(shared, &member, || {
-            if !std::mem::replace(&mut is_known, true) {
-                tracing::info!("the server {} owns the journal; ready to take over from it", member.name);
-                let mut state = shared.state();
-                state.owner = Some(member.clone());
-                state.blind_takeovers = 0;
+        let is_planned = matches!(end, End::HandedOver);
+        if is_planned {
+            shared.change(|state| state.owner = None);
+        } else {
+            shared.change(State::lose_owner);
+        }
+        if let Some(line) = watch.line {
+            if !is_planned {
+                tracing::warn!("the server {} does not answer as the owner any more", member.name);
             }
-        });
-        shared.state().owner = None;
-        if is_known {
-            tracing::warn!("the server {} does not answer any more", member.name);
+            self.cause = if is_planned { Cause::HandOver } else { Cause::Failure };
+            self.ahead = line.into_iter().take_while(|one| one.run != shared.me.run).collect();
+            self.gone.clear();
         }
-        thread::sleep(delay(shared.me.id, member.id));
-        let reached = if is_known || gone == Gone::Certainly { Reached::Yes } else { Reached::No };
-        let patience = patience(gone, shared.state().blind_takeovers);
-        if reached == Reached::No && !patience.is_zero() {
-            let (about, since) = unreached.get_or_insert_with(|| {
-                let Address { host, port, .. } = &member.link;
-                tracing::warn!(
-                    "cannot reach the server {} at {host}, port {port}; check its advertised.listeners and the network",
-                    member.name
-                );
-                (owner.about.clone(), Instant::now())
-            });
-            if *about != owner.about {
-                unreached = None;
-                continue;
-            }
-            if since.elapsed() < patience {
-                thread::sleep(TURN);
-                continue;
-            }
-        }
-        if gone != Gone::Certainly && is_written_by(warm, &owner)? {
-            // Only the line between the two servers is cut.
-            continue;
-        }
-        // A new process with the name of the owner is alive, and has another port for links.
-        if warm.find_owner()?.is_none_or(|present| present.about == owner.about) {
-            return Ok(reached);
-        }
+        self.gone.push(member.run);
     }
-}
 
-/// How long a server that was never reached counts as alive.
-pub(crate) fn patience(gone: Gone, blind_takeovers: u32) -> Duration {
-    if gone == Gone::Refused && blind_takeovers == 0 {
-        return Duration::ZERO;
-    }
-    UNREACHED_TIME * 2_u32.pow(blind_takeovers.min(UNREACHED_DOUBLINGS_MAX))
-}
-
-/// The servers after the owner come one after the other, in the order of their ids.
-fn delay(id: i32, owner: i32) -> Duration {
-    let place = (id - owner - 1).rem_euclid(TURNS_MAX);
-    TURN * place.unsigned_abs()
-}
-
-/// Whether the journal grows.
-fn is_written_by(warm: &Warm, owner: &Owner) -> Result<bool, AcquireError> {
-    let look = || warm.find_owner();
-    let grows = |before: &Owner, after: &Owner| {
-        after.about == before.about && (after.volume, after.written) > (before.volume, before.written)
-    };
-    let Some(now) = look()?.filter(|now| grows(owner, now)) else { return Ok(false) };
-    thread::sleep(TURN);
-    Ok(look()?.is_some_and(|later| grows(&now, &later)))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_server_after_the_owner_comes_first() {
-        assert_eq!([2, 3, 1].map(|id| delay(id, 1)), [Duration::ZERO, TURN, TURN * 4]);
-        assert_eq!(delay(1, 5), Duration::ZERO);
+    /// A server has answered through the store.
+    fn note_alive(&mut self, member: &Member, watch: &Watch<'_>, end: &End) {
+        self.ahead.clear();
+        self.gone.clear();
+        self.cause = Cause::Failure;
+        // After one late beat, forwarded connections stay.
+        let (End::Unreachable(why), None) = (end, &watch.line) else { return self.unreachable = None };
+        self.shared.change(State::lose_owner);
+        if self.unreachable.replace(member.run) != Some(member.run) {
+            let Address { host, port, .. } = &member.link;
+            tracing::warn!(
+                "the server {} owns the journal, but this one cannot reach it at {host}, port {port}: {why}; check its \
+                 advertised.listeners and the network",
+                member.name
+            );
+        }
+        thread::sleep(PAUSE);
     }
 }

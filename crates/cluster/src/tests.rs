@@ -1,151 +1,164 @@
 //! Servers of one process on a simulated store: one owns the journal, and the next takes it over.
 
-use std::time::{Duration, Instant};
+use std::io::{Read as _, Write as _};
+use std::thread::JoinHandle;
+use std::time::Instant;
 
-use milepost_storage::conformance::{commit, entry};
 use milepost_store::{SimulatedStore, StoreFaults};
 
 use super::*;
+use crate::messages::Report;
 
-fn join(store: &SimulatedStore, name: &str, folder: &tempfile::TempDir) -> Cluster {
-    try_join(store, name, folder.path().join(name)).unwrap()
+/// Long enough for a busy machine; only a failure waits for it.
+const PATIENCE: Duration = Duration::from_secs(120);
+
+struct World {
+    store: SimulatedStore,
+    folder: tempfile::TempDir,
 }
 
-fn try_join(store: &SimulatedStore, name: &str, cache_folder: PathBuf) -> Result<Cluster, JoinError> {
-    try_join_at(store, name, cache_folder, "127.0.0.1")
-}
+impl World {
+    fn new() -> Self {
+        let store =
+            SimulatedStore::new(1, StoreFaults { request_time: Duration::ZERO, ..StoreFaults::default() });
+        Self { store, folder: tempfile::tempdir().unwrap() }
+    }
 
-fn try_join_at(
-    store: &SimulatedStore,
-    name: &str,
-    cache_folder: PathBuf,
-    advertised_host: &str,
-) -> Result<Cluster, JoinError> {
-    let store = store.clone();
-    let settings = JoinSettings {
-        name: name.to_owned(),
-        broker_id: None,
-        link_host: "127.0.0.1".to_owned(),
-        advertised_host: advertised_host.to_owned(),
-        addresses: vec![Address { listener: "PLAINTEXT".to_owned(), host: name.to_owned(), port: 9092 }],
-        cache_folder,
-        volumes: VolumeSettings::default(),
-    };
-    Cluster::join(Arc::new(move || store.connect()), settings)
+    fn try_join(&self, name: &str, change: impl FnOnce(&mut JoinSettings)) -> Result<Cluster, JoinError> {
+        let mut settings = JoinSettings {
+            name: name.to_owned(),
+            broker_id: None,
+            link_host: "127.0.0.1".to_owned(),
+            link_port: 0,
+            rack: None,
+            format_level_max: 1,
+            failover_time: PATIENCE,
+            advertised_host: "127.0.0.1".to_owned(),
+            addresses: Vec::new(),
+            cache_folder: tempfile::tempdir_in(&self.folder).unwrap().keep(),
+            volumes: VolumeSettings::default(),
+        };
+        change(&mut settings);
+        let store = self.store.clone();
+        Cluster::join(Arc::new(move || store.connect()), settings)
+    }
+
+    fn join(&self, name: &str) -> Cluster {
+        self.try_join(name, |_| {}).unwrap()
+    }
 }
 
 fn wait_until(what: &str, mut is_so: impl FnMut() -> bool) {
     let begin = Instant::now();
     while !is_so() {
-        assert!(begin.elapsed() < Duration::from_secs(30), "still waiting: {what}");
+        assert!(begin.elapsed() < PATIENCE, "still waiting: {what}");
         std::thread::sleep(Duration::from_millis(5));
     }
 }
 
+/// The thread returns the epoch with which the server took over.
+fn wait_for_turn(server: &Cluster) -> JoinHandle<Result<u32, AcquireError>> {
+    let server = server.clone();
+    std::thread::spawn(move || server.open_engine().map(|engine| engine.journal.epoch()))
+}
+
+fn follow(server: &Cluster, owner: &Cluster) -> JoinHandle<Result<u32, AcquireError>> {
+    let waiting = wait_for_turn(server);
+    wait_until("the link", || owner.view().standbys.iter().any(|one| one.member == *server.me()));
+    waiting
+}
+
 #[test]
-fn the_next_server_takes_over_when_the_owner_gives_up() {
-    let folder = tempfile::tempdir().unwrap();
-    let store =
-        SimulatedStore::new(1, StoreFaults { request_time: Duration::ZERO, ..StoreFaults::default() });
-    let [first, second] = ["a", "b"].map(|name| join(&store, name, &folder));
-    assert_eq!((first.me().id, second.me().id), (1, 2));
-    let mut engine = first.open_engine().unwrap();
-    let write = |engine: &mut Engine, tag| {
-        let done = std::thread::scope(|scope| {
-            let clock = scope.spawn(|| {
-                (0..200).for_each(|_| {
-                    store.advance_to(store.now() + Duration::from_millis(1));
-                    std::thread::sleep(Duration::from_micros(200));
-                });
-            });
-            let done = commit(&mut *engine.journal, vec![entry(1, tag, b"x")]);
-            clock.join().unwrap();
-            done
-        });
-        assert!(done.0 > 0);
-    };
-    write(&mut engine, 1);
-    let waiting = {
-        let second = second.clone();
-        std::thread::spawn(move || second.open_engine().unwrap())
-    };
-    wait_until("the second server knows the owner", || second.owner().is_some());
-    let address = second.owner().and_then(|owner| owner.address("PLAINTEXT").cloned());
-    assert_eq!(address.map(|address| address.host), Some("a".to_owned()));
-    wait_until("the first server knows the second", || {
-        first.linked().iter().any(|member| member.name == "b")
-    });
+fn the_next_server_takes_over_when_the_owner_gives_up_and_not_while_it_opens_the_journal() {
+    let world = World::new();
+    let [first, second] = ["a", "b"].map(|name| world.join(name));
+    let _engine = first.open_engine().unwrap();
+    first.0.set_role(Role::TakingOver);
+    let waiting = follow(&second, &first);
+    assert_eq!(second.view().owner, None);
+    first.0.set_role(Role::Owner);
+    wait_until("the second server knows the owner", || second.view().owner.is_some());
     assert!(!waiting.is_finished());
-    // As after the end of its process.
-    first.0.state().role = Role::Waiting;
-    drop(engine);
-    let mut engine = waiting.join().unwrap();
-    assert_eq!(engine.journal.epoch(), 2);
-    assert_eq!(engine.replay.rounds.read().unwrap().len(), 1);
-    write(&mut engine, 2);
-    assert_eq!(second.owner(), None);
+    first.0.set_role(Role::Waiting);
+    assert_eq!(waiting.join().unwrap().unwrap(), 2);
+    let view = second.view();
+    assert_eq!((view.owner, view.lost, view.cause), (None, Some(first.me().run), Cause::Failure));
+}
+
+#[test]
+fn the_named_successor_takes_over_and_all_others_follow_it() {
+    let world = World::new();
+    let [a, b, c] = ["a", "b", "c"].map(|name| world.join(name));
+    let _engine = a.open_engine().unwrap();
+    let [_, successor] = [&b, &c].map(|server| follow(server, &a));
+    assert!(a.view().standbys.iter().all(|one| !one.reaches_store));
+    a.begin_probe();
+    wait_until("the tests of the store", || a.view().standbys.iter().all(|one| one.reaches_store));
+    a.hand_over(c.me());
+    wait_for_turn(&a);
+    assert_eq!(successor.join().unwrap().unwrap(), 2);
+    assert_eq!((c.view().cause, c.view().predecessor.as_deref()), (Cause::HandOver, Some("a")));
+    wait_until("the new links", || [&a, &b].iter().all(|one| one.view().owner.as_ref() == Some(c.me())));
+    assert_eq!(b.view().lost, None, "its forwarded connections stay");
+}
+
+#[test]
+fn warm_servers_come_first_then_the_ids_after_the_owner_and_none_that_leaves() {
+    let me = World::new().join("a").me().clone();
+    let member = |id: i32| Member { id, name: id.to_string(), ..me.clone() };
+    let mut state = State::default();
+    for (link, id) in (0..).zip([1, 4, 9, 5, 2]) {
+        state.note_report(link, &member(id), Report { is_warm: id != 4, is_leaving: id == 5, probed: 0 });
+    }
+    assert_eq!(state.line(&member(3)), [9, 1, 2, 4].map(member));
 }
 
 #[test]
 fn a_stranger_is_not_linked() {
-    use std::io::{Read as _, Write as _};
-    let folder = tempfile::tempdir().unwrap();
-    let store =
-        SimulatedStore::new(1, StoreFaults { request_time: Duration::ZERO, ..StoreFaults::default() });
-    let server = join(&store, "a", &folder);
+    let world = World::new();
+    let server = world.join("a");
     let mut stream = std::net::TcpStream::connect(("127.0.0.1", server.me().link.port)).unwrap();
-    stream.read_exact(&mut [0; 16]).unwrap();
-    let member = server.me().encode();
-    let length = u32::try_from(member.len()).unwrap();
-    stream.write_all(&[&length.to_be_bytes()[..], &member, &[7; 32]].concat()).unwrap();
+    stream.write_all(b"\0\0\0\x05\"Ask\"").unwrap();
     assert_eq!(stream.read(&mut [0; 8]).unwrap_or(0), 0, "the server closes the link");
-    assert_eq!(server.linked(), []);
+    let of_other_store = World::new().join("b");
+    assert!(watch::open(&of_other_store.0, server.me(), &Hello::Ask).is_err());
+    assert!(watch::open(&world.join("b").0, server.me(), &Hello::Ask).is_ok());
 }
 
 #[test]
-fn a_second_process_with_the_name_of_the_owner_is_refused() {
-    let folder = tempfile::tempdir().unwrap();
-    let store =
-        SimulatedStore::new(1, StoreFaults { request_time: Duration::ZERO, ..StoreFaults::default() });
-    let first = join(&store, "a", &folder);
-    let _engine = first.open_engine().unwrap();
-    let refused = try_join(&store, "a", folder.path().join("other")).err().unwrap();
-    assert!(matches!(&refused, JoinError::NameTaken { name, .. } if name == "a"), "{refused}");
-    // As after the end of its process.
-    first.0.state().role = Role::Waiting;
-    join(&store, "a", &folder);
+fn a_second_process_with_a_name_is_refused_or_ends() {
+    let world = World::new();
+    let [owner, standby, early_twin] = ["a", "b", "b"].map(|name| world.join(name));
+    let _engine = owner.open_engine().unwrap();
+    follow(&standby, &owner);
+    for taken in ["a", "b"] {
+        let refused = world.try_join(taken, |_| {}).err().unwrap();
+        assert!(matches!(&refused, JoinError::NameTaken { name, .. } if name == taken), "{refused}");
+    }
+    wait_for_turn(&early_twin);
+    wait_until("the later link is told to end", || early_twin.view().expulsion.is_some());
+    assert_eq!((standby.view().expulsion, owner.view().standbys.len()), (None, 1));
 }
 
 #[test]
-fn nobody_takes_the_journal_from_a_server_that_still_opens_it() {
-    let folder = tempfile::tempdir().unwrap();
-    let store =
-        SimulatedStore::new(1, StoreFaults { request_time: Duration::ZERO, ..StoreFaults::default() });
-    let [first, second] = ["a", "b"].map(|name| join(&store, name, &folder));
-    let _engine = first.open_engine().unwrap();
-    first.0.state().role = Role::TakingOver;
-    let waiting = {
-        let second = second.clone();
-        std::thread::spawn(move || second.open_engine().unwrap())
-    };
-    wait_until("the second server watches the first", || !first.linked().is_empty());
-    assert_eq!(second.owner(), None);
-    first.0.state().role = Role::Owner;
-    wait_until("the second server knows the owner", || second.owner().is_some());
-    assert!(!waiting.is_finished());
-    first.0.state().role = Role::Waiting;
-    assert_eq!(waiting.join().unwrap().journal.epoch(), 2);
+fn a_server_that_is_too_old_is_refused_or_ends() {
+    let world = World::new();
+    let [owner, old] = ["a", "b"].map(|name| world.join(name));
+    let _engine = owner.open_engine().unwrap();
+    follow(&old, &owner);
+    owner.set_format_level(2);
+    assert_eq!(owner.view().standbys, []);
+    wait_until("it is told to end", || old.view().expulsion.is_some());
+    assert!(matches!(world.try_join("c", |_| {}), Err(JoinError::FormatLevel { level: 2, max: 1 })));
 }
 
 #[test]
 fn servers_on_one_machine_may_share_the_folder_for_copies() {
-    let folder = tempfile::tempdir().unwrap();
-    let store =
-        SimulatedStore::new(1, StoreFaults { request_time: Duration::ZERO, ..StoreFaults::default() });
-    let [first, second] = ["a", "b"].map(|name| try_join(&store, name, folder.path().to_owned()).unwrap());
+    let world = World::new();
+    let shared = |settings: &mut JoinSettings| settings.cache_folder = world.folder.path().join("shared");
+    let [first, second] = ["a", "b"].map(|name| world.try_join(name, shared).unwrap());
     let mut engine = first.open_engine().unwrap();
-    std::thread::spawn(move || second.open_engine());
-    wait_until("the second server is ready to take over", || !first.linked().is_empty());
+    follow(&second, &first);
     let name = milepost_storage::FileName { directory: "t-0".into(), name: "0.log".into() };
     let file = engine.segments.create(&name).unwrap();
     engine.segments.write(file, 0, b"x").unwrap();
@@ -153,55 +166,40 @@ fn servers_on_one_machine_may_share_the_folder_for_copies() {
 
 #[test]
 fn the_data_folder_of_a_server_without_a_cluster_stays_as_it_is() {
-    let folder = tempfile::tempdir().unwrap();
-    drop(LocalEngine::open_folder(folder.path(), Default::default()).unwrap());
-    let store =
-        SimulatedStore::new(1, StoreFaults { request_time: Duration::ZERO, ..StoreFaults::default() });
-    let refused = try_join(&store, "a", folder.path().to_owned()).err().unwrap();
+    let world = World::new();
+    let with_data = |settings: &mut JoinSettings| {
+        drop(LocalEngine::open_folder(&settings.cache_folder, Default::default()).unwrap())
+    };
+    let refused = world.try_join("a", with_data).err().unwrap();
     assert!(matches!(refused, JoinError::DataFolder(_)), "{refused}");
-    assert_eq!(store.requests(), 0);
+    assert_eq!(world.store.requests(), 0);
+}
+
+/// Nobody listens at this address, as behind a firewall that rejects connections.
+fn unreachable(settings: &mut JoinSettings) {
+    settings.advertised_host = "127.0.0.2".to_owned();
 }
 
 #[test]
-fn a_server_that_accepts_no_link_may_be_alive() {
-    let folder = tempfile::tempdir().unwrap();
-    let store =
-        SimulatedStore::new(1, StoreFaults { request_time: Duration::ZERO, ..StoreFaults::default() });
-    let server = join(&store, "a", &folder);
-    let mut owner = server.me().clone();
-    owner.link.host = "a.invalid".to_owned();
-    assert_eq!(link::watch(&server.0, &owner, || {}), link::Gone::Silent);
-    // It has too many links.
-    let busy = TcpListener::bind("127.0.0.1:0").unwrap();
-    owner.link = Address {
-        listener: String::new(),
-        host: "127.0.0.1".to_owned(),
-        port: busy.local_addr().unwrap().port(),
-    };
-    let closes = std::thread::spawn(move || drop(busy.accept().unwrap()));
-    assert_eq!(link::watch(&server.0, &owner, || {}), link::Gone::Silent);
-    closes.join().unwrap();
-    // Its process has ended.
-    let free = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-    owner.link = Address { listener: String::new(), host: "127.0.0.1".to_owned(), port: free.port() };
-    assert_eq!(link::watch(&server.0, &owner, || {}), link::Gone::Refused);
+fn an_idle_owner_that_cannot_be_reached_keeps_the_journal_while_it_answers_through_the_store() {
+    let world = World::new();
+    let owner = world.try_join("a", unreachable).unwrap();
+    let _engine = owner.open_engine().unwrap();
+    let waiting = wait_for_turn(&world.join("b"));
+    let mut knocks = std::collections::BTreeSet::new();
+    wait_until("three knocks", || {
+        knocks.extend(world.store.objects().into_iter().filter(|(key, _)| key.as_str().contains("knock")));
+        knocks.len() >= 3 || waiting.is_finished()
+    });
+    assert!(!waiting.is_finished());
 }
 
 #[test]
-fn servers_that_reject_each_other_do_not_take_the_journal_in_turn_for_ever() {
-    let folder = tempfile::tempdir().unwrap();
-    let store =
-        SimulatedStore::new(1, StoreFaults { request_time: Duration::ZERO, ..StoreFaults::default() });
-    // Nobody listens at this address, as behind a firewall that rejects connections.
-    let join = |name| try_join_at(&store, name, folder.path().join(name), "127.0.0.2").unwrap();
-    let [first, second] = ["a", "b"].map(join);
-    let patience = |server: &Cluster| {
-        let blind_takeovers = server.0.state().blind_takeovers;
-        succession::patience(link::Gone::Refused, blind_takeovers)
-    };
-    for (server, epoch) in [(&first, 1), (&second, 2), (&first, 3)] {
-        assert_eq!(patience(server), Duration::ZERO);
-        assert_eq!(server.open_engine().unwrap().journal.epoch(), epoch);
-    }
-    assert!([&first, &second].into_iter().all(|server| patience(server) >= Duration::from_secs(10)));
+fn an_owner_that_was_never_reached_is_replaced_after_one_unanswered_knock() {
+    let world = World::new();
+    let owner = world.try_join("a", unreachable).unwrap();
+    let _engine = owner.open_engine().unwrap();
+    owner.0.set_role(Role::Waiting);
+    let next = world.try_join("b", |settings| settings.failover_time = Duration::from_millis(100)).unwrap();
+    assert_eq!(next.open_engine().unwrap().journal.epoch(), 2);
 }

@@ -41,6 +41,11 @@ impl<'a> Decision<'a> {
         self.outcome.answer(ticket, reply, self.hard.depends_on_group(hard));
     }
 
+    /// Answers a heartbeat. It shows no offset, so a commit that waits for the storage does not delay it.
+    pub(crate) fn answer_heartbeat(&mut self, hard: Option<&HardGroup>, ticket: Ticket, reply: Reply) {
+        self.outcome.answer(ticket, reply, self.hard.depends_on_members(hard));
+    }
+
     /// Answers a request that waited.
     pub(crate) fn release(&mut self, hard: Option<&HardGroup>, ticket: Ticket, reply: Reply) {
         self.soft.unpark(ticket);

@@ -57,6 +57,8 @@ pub(crate) struct HardGroup {
     /// The number of pending offsets: one for each producer and partition.
     pending_count: usize,
     last_written: Offset,
+    /// The same without the records of offsets.
+    members_written: Offset,
 }
 
 impl Hard {
@@ -129,6 +131,14 @@ impl Hard {
         position.map_or(DependsOn::Nothing, DependsOn::Position)
     }
 
+    /// The same without the records of offsets, for an answer about the members of a group.
+    pub(crate) fn depends_on_members(&self, group: Option<&HardGroup>) -> DependsOn {
+        match group.filter(|group| group.classic.is_some() || group.consumer.is_some()) {
+            Some(group) => DependsOn::Position(group.members_written),
+            None => self.depends_on_group(group),
+        }
+    }
+
     /// Whether an open transaction may change this committed offset.
     pub(crate) fn has_pending(&self, group: &HardGroup, topic: &str, partition: PartitionIndex) -> bool {
         group.pending_count > 0 && self.pending.has(&group.id, topic, partition)
@@ -163,6 +173,7 @@ impl Hard {
             let group = group_entry(groups, ids, census, &record.group, position);
             let before = group.recorded_kind();
             group.classic = record.classic;
+            group.members_written = position;
             census.move_group(before, group.recorded_kind());
         }
         self.after_removal(position, &record.group);
@@ -174,6 +185,7 @@ impl Hard {
         let Self { groups, ids, census, .. } = self;
         let group = group_entry(groups, ids, census, &group_id, position);
         let before = group.recorded_kind();
+        group.members_written = position;
         let consumer = group.consumer.get_or_insert_default();
         consumer.apply(change);
         if consumer.is_gone() {
@@ -279,6 +291,7 @@ impl HardGroup {
             offsets: GroupOffsets::default(),
             pending_count: 0,
             last_written: Offset::ZERO,
+            members_written: Offset::ZERO,
         }
     }
 

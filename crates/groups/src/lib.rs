@@ -30,6 +30,7 @@ mod group_state;
 mod hard;
 mod migration;
 mod offsets;
+mod pauses;
 mod planted_bug;
 mod record;
 mod reply;
@@ -54,6 +55,7 @@ pub use error::{EmbeddedRefusal, GroupError, OffsetRefused};
 pub use group_state::GroupState;
 pub use migration::MigrationPolicy;
 pub use milepost_model::partition_for;
+pub use pauses::Pauses;
 pub use planted_bug::Planted;
 #[cfg(feature = "planted-bugs")]
 pub use planted_bug::PlantedBug;

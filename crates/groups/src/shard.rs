@@ -67,6 +67,7 @@ impl Groups {
     }
 
     fn begin(&mut self, now: Now) -> Decision<'_> {
+        let now = Now { monotonic: self.topics.pauses.inside(now.monotonic), ..now };
         Decision::new(now, &self.settings, &self.topics, &self.hard, &mut self.soft)
     }
 }
@@ -104,6 +105,9 @@ impl Shard for Groups {
 
     fn on_metadata_changed(&mut self, topics: &Arc<ClusterTopics>) {
         self.topics = Arc::clone(topics);
+        if let Some(retention_ms) = topics.offsets_retention_ms {
+            self.settings.offsets_retention_ms = retention_ms;
+        }
     }
 
     fn on_topics_deleted(
@@ -119,14 +123,16 @@ impl Shard for Groups {
 
     fn next_deadline(&self) -> Option<Instant> {
         let listing = (!self.soft.listings.is_empty()).then(Instant::default);
-        [listing, self.soft.sweep.next_deadline(), self.soft.next_deadline()].into_iter().flatten().min()
+        let next =
+            [listing, self.soft.sweep.next_deadline(), self.soft.next_deadline()].into_iter().flatten().min();
+        self.topics.pauses.outside(next?)
     }
 
     fn on_deadline(&mut self, now: Now, clock: WallClock, budget: &mut Budget<'_>) -> GroupOutcome {
         let mut decision = self.begin(now);
-        if decision.soft.next_deadline().is_some_and(|at| at <= now.monotonic) {
+        if decision.soft.next_deadline().is_some_and(|at| at <= decision.now.monotonic) {
             if budget.take()
-                && let Some(group_id) = decision.soft.pop_due(now.monotonic)
+                && let Some(group_id) = decision.soft.pop_due(decision.now.monotonic)
             {
                 budget.spend(decision.soft.session_count(&group_id));
                 on_group_deadline(&mut decision, &group_id);
@@ -154,7 +160,7 @@ impl Shard for Groups {
             budget.spend(decision.soft.session_count(group.id()));
         }
         let interval_ms = decision.settings.offsets_retention_check_interval_ms;
-        decision.soft.sweep.schedule(now.monotonic, interval_ms);
+        decision.soft.sweep.schedule(decision.now.monotonic, interval_ms);
         decision.finish(Atomicity::MaySplit)
     }
 

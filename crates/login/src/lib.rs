@@ -24,8 +24,8 @@ mod token;
 
 pub use element::{content, parts};
 pub use exchange::{
-    Authenticated, Framing, Handshake, Kind, LifetimeMs, Login, Offer, Policy, RENEWAL_PAUSE_MS, Refusal,
-    Step, Users,
+    Authenticated, Framing, Handshake, Kind, LifetimeMs, Login, MovedLogin, Offer, Policy, RENEWAL_PAUSE_MS,
+    Refusal, Step, Users,
 };
 pub use jaas::{LoginModule, OAUTH_MODULE, PLAIN_MODULE, SCRAM_MODULE};
 pub use mechanism::Mechanism;

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use milepost_access::{Acl, Acls};
 use milepost_model::{ProducerId, Secret, SecretBytes, TopicId};
 use milepost_records::EncodeError;
-use milepost_records::metadata::{self as records, Config};
+use milepost_records::metadata::{self as records, Config, Takeover};
 
 use crate::credentials::{Credentials, ScramCredential};
+use crate::format_level::{FORMAT_LEVEL_MAX, FORMAT_LEVEL_MIN, TAKEOVERS_FROM_LEVEL};
 
 mod acl_record;
 #[cfg(test)]
@@ -113,9 +114,32 @@ pub enum MetadataRecord {
     },
     /// See [`Credentials::secret`].
     LoginSecret(Secret),
+    /// The format level. It never decreases.
+    FormatLevel(i16),
+    /// The latest takeovers of a cluster, oldest first.
+    Takeovers(Vec<Takeover>),
 }
 
 impl MetadataRecord {
+    /// The first format level that has this record. There is no wildcard here, so that a new record cannot be forgotten.
+    pub(crate) fn format_level(&self) -> i16 {
+        match self {
+            Self::Topic(_)
+            | Self::TopicDeletion(_)
+            | Self::ClusterId(_)
+            | Self::ProducerIdBlock { .. }
+            | Self::GroupConfigs(_)
+            | Self::BrokerConfigs(_)
+            | Self::ClientQuotas(_)
+            | Self::Acl(_)
+            | Self::AclDeletion(_)
+            | Self::ScramCredential(_)
+            | Self::ScramCredentialDeletion { .. }
+            | Self::LoginSecret(_) => FORMAT_LEVEL_MIN,
+            Self::FormatLevel(_) | Self::Takeovers(_) => TAKEOVERS_FROM_LEVEL,
+        }
+    }
+
     /// The record's key and value.
     ///
     /// # Errors
@@ -162,6 +186,8 @@ impl MetadataRecord {
             Self::ScramCredentialDeletion { user, mechanism } => {
                 records::Record::ScramCredentialDeletion(records::ScramUser { user, mechanism: *mechanism })
             }
+            Self::FormatLevel(level) => records::Record::FormatLevel(*level),
+            Self::Takeovers(all) => records::Record::Takeovers(all.clone()),
             Self::LoginSecret(secret) => records::Record::LoginSecret(SecretBytes(secret.expose())),
         };
         let mut key = Vec::new();
@@ -221,6 +247,8 @@ impl MetadataRecord {
                 Self::ScramCredentialDeletion { user: of.user.to_owned(), mechanism: of.mechanism }
             }
             records::Record::LoginSecret(secret) => Self::LoginSecret(Secret::new(secret.0)),
+            records::Record::FormatLevel(level) => Self::FormatLevel(level),
+            records::Record::Takeovers(all) => Self::Takeovers(all),
             records::Record::Unknown { record_type } => return Err(InvalidRecord::UnknownType(record_type)),
         })
     }
@@ -273,6 +301,14 @@ pub enum InvalidRecord {
     /// A newer version wrote the record. Later records may depend on it.
     #[error("unknown record type {0}; a newer version may have written it")]
     UnknownType(i16),
+    /// A newer version has raised the format level.
+    #[error(
+        "format level {0} is above the newest one of this version, {FORMAT_LEVEL_MAX}; run a newer version"
+    )]
+    LevelUnknown(i16),
+    /// The record is too new for this format level, or would lower it.
+    #[error("format level {0} does not allow the record")]
+    LevelForbids(i16),
     /// Another topic has this name.
     #[error("topic {0} already exists")]
     NameTaken(String),
@@ -301,6 +337,8 @@ pub enum MetadataChange {
     },
     /// A topic was deleted.
     TopicDeleted(Arc<Topic>),
+    /// The format level or the list of takeovers changed.
+    ClusterChanged,
     /// The cluster got its id.
     ClusterIdChosen,
     /// Producer ids from the first to below the second were reserved.
@@ -337,6 +375,8 @@ pub struct MetadataImage {
     /// Shared between copies of the image until one of them changes.
     acls: Arc<Acls>,
     credentials: Credentials,
+    format_level: i16,
+    takeovers: Vec<Takeover>,
 }
 
 impl Default for MetadataImage {
@@ -353,6 +393,8 @@ impl Default for MetadataImage {
             quotas: BTreeMap::new(),
             acls: Arc::default(),
             credentials: Credentials::default(),
+            format_level: FORMAT_LEVEL_MIN,
+            takeovers: Vec::new(),
         }
     }
 }
@@ -409,6 +451,18 @@ impl MetadataImage {
         self.quotas.get(entity)
     }
 
+    /// The newest formats that may be written.
+    #[must_use]
+    pub fn format_level(&self) -> i16 {
+        self.format_level
+    }
+
+    /// The latest takeovers of a cluster, oldest first.
+    #[must_use]
+    pub fn takeovers(&self) -> &[Takeover] {
+        &self.takeovers
+    }
+
     /// All ACLs.
     #[must_use]
     pub fn acls(&self) -> &Arc<Acls> {
@@ -444,14 +498,7 @@ impl MetadataImage {
                 self.forget_name(&topic.name);
                 MetadataChange::TopicDeleted(topic)
             })),
-            MetadataRecord::ClusterId(id) => match &self.cluster_id {
-                Some(present) if present == id => Ok(None),
-                Some(present) => Err(InvalidRecord::ClusterIdChanges(present.clone())),
-                None => {
-                    self.cluster_id = Some(id.clone());
-                    Ok(Some(MetadataChange::ClusterIdChosen))
-                }
-            },
+            MetadataRecord::ClusterId(id) => self.replay_cluster_id(id),
             MetadataRecord::ProducerIdBlock { next_producer_id: to } => {
                 let from = self.next_producer_id;
                 if *to < from {
@@ -500,11 +547,38 @@ impl MetadataImage {
                 let was_there = self.credentials.remove(user, *mechanism);
                 Ok(was_there.then_some(MetadataChange::CredentialsChanged))
             }
+            MetadataRecord::FormatLevel(level) => self.replay_level(*level).map(Some),
+            MetadataRecord::Takeovers(all) => {
+                self.takeovers.clone_from(all);
+                Ok(Some(MetadataChange::ClusterChanged))
+            }
             MetadataRecord::LoginSecret(secret) => {
                 self.credentials.secret = Some(secret.clone());
                 Ok(Some(MetadataChange::CredentialsChanged))
             }
         }
+    }
+
+    fn replay_cluster_id(&mut self, id: &str) -> Result<Option<MetadataChange>, InvalidRecord> {
+        match &self.cluster_id {
+            Some(present) if present == id => Ok(None),
+            Some(present) => Err(InvalidRecord::ClusterIdChanges(present.clone())),
+            None => {
+                self.cluster_id = Some(id.to_owned());
+                Ok(Some(MetadataChange::ClusterIdChosen))
+            }
+        }
+    }
+
+    fn replay_level(&mut self, level: i16) -> Result<MetadataChange, InvalidRecord> {
+        if level > FORMAT_LEVEL_MAX {
+            return Err(InvalidRecord::LevelUnknown(level));
+        }
+        if level < self.format_level {
+            return Err(InvalidRecord::LevelForbids(self.format_level));
+        }
+        self.format_level = level;
+        Ok(MetadataChange::ClusterChanged)
     }
 
     fn replay_topic(&mut self, topic: &Arc<Topic>) -> Result<MetadataChange, InvalidRecord> {

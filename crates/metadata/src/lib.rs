@@ -10,6 +10,7 @@
 
 mod credentials;
 mod first_records;
+mod format_level;
 mod image;
 mod load;
 mod metadata_log;
@@ -19,6 +20,7 @@ pub use first_records::{
     DEFAULT_OFFSETS_PARTITIONS, DEFAULT_OFFSETS_SEGMENT_BYTES, FirstRecords, OFFSETS_TOPIC,
     new_offsets_topic, offsets_partition_config, random_uuid,
 };
+pub use format_level::{FORMAT_LEVEL_MAX, FORMAT_LEVEL_MIN, TAKEOVERS_FROM_LEVEL};
 pub use image::{
     BrokerConfigs, ClientEntity, ClientQuotas, EntityName, GroupConfigs, InvalidRecord, MetadataChange,
     MetadataImage, MetadataRecord, Topic,
@@ -27,3 +29,4 @@ pub use load::{LoadError, MetadataLoad};
 pub use metadata_log::{
     MAX_PENDING_PROPOSALS, METADATA_DIRECTORY, METADATA_PARTITION, MetadataLog, ProposeError,
 };
+pub use milepost_records::metadata::Takeover;

@@ -177,6 +177,9 @@ impl MetadataLog {
         let mut batch = BatchBuilder::new(BatchOptions::coordinator(None));
         for record in records {
             self.proposed.replay(record)?;
+            if record.format_level() > self.proposed.format_level() {
+                return Err(InvalidRecord::LevelForbids(self.proposed.format_level()).into());
+            }
             let (key, value) = record.encode()?;
             batch.append(now.wall, Some(&key), value.as_deref(), &[])?;
         }

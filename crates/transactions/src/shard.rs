@@ -64,7 +64,8 @@ impl Shard for Transactions {
     type Record = Record;
     type Effect = Effect;
     type Counts = TransactionCounts;
-    type Metadata = ();
+    /// The settings, if they have changed.
+    type Metadata = Option<TransactionSettings>;
 
     fn decode(&self, key: Option<&[u8]>, value: Option<&[u8]>) -> Result<Option<Record>, Corrupt> {
         codec::decode(&self.hard, key, value)
@@ -106,7 +107,11 @@ impl Shard for Transactions {
 
     fn replay_marker(&mut self, _position: Offset, _producer: ProducerIdentity, _end: TransactionEnd) {}
 
-    fn on_metadata_changed(&mut self, _metadata: &Arc<()>) {}
+    fn on_metadata_changed(&mut self, changed: &Arc<Self::Metadata>) {
+        if let Some(settings) = &**changed {
+            self.settings = settings.clone();
+        }
+    }
 
     /// A deleted partition stays in its transaction, as in Kafka. It gets no marker.
     fn on_topics_deleted(

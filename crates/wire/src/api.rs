@@ -5,8 +5,8 @@ use std::fmt;
 use crate::errors::DecodeError;
 use crate::messages::{
     add_offsets_to_txn::AddOffsetsToTxnRequest, add_partitions_to_txn::AddPartitionsToTxnRequest,
-    alter_client_quotas::AlterClientQuotasRequest, alter_configs::AlterConfigsRequest,
-    alter_partition_reassignments::AlterPartitionReassignmentsRequest,
+    alter_client_quotas::AlterClientQuotasRequest, alter_cluster::AlterClusterRequest,
+    alter_configs::AlterConfigsRequest, alter_partition_reassignments::AlterPartitionReassignmentsRequest,
     alter_replica_log_dirs::AlterReplicaLogDirsRequest,
     alter_user_scram_credentials::AlterUserScramCredentialsRequest, api_versions::ApiVersionsRequest,
     consumer_group_describe::ConsumerGroupDescribeRequest,
@@ -17,7 +17,8 @@ use crate::messages::{
     describe_client_quotas::DescribeClientQuotasRequest, describe_cluster::DescribeClusterRequest,
     describe_configs::DescribeConfigsRequest, describe_groups::DescribeGroupsRequest,
     describe_log_dirs::DescribeLogDirsRequest, describe_producers::DescribeProducersRequest,
-    describe_quorum::DescribeQuorumRequest, describe_topic_partitions::DescribeTopicPartitionsRequest,
+    describe_quorum::DescribeQuorumRequest, describe_servers::DescribeServersRequest,
+    describe_topic_partitions::DescribeTopicPartitionsRequest,
     describe_transactions::DescribeTransactionsRequest,
     describe_user_scram_credentials::DescribeUserScramCredentialsRequest, elect_leaders::ElectLeadersRequest,
     end_txn::EndTxnRequest, fetch::FetchRequest, find_coordinator::FindCoordinatorRequest,
@@ -207,6 +208,8 @@ apis! {
     ConsumerGroupDescribe = 69, advertised 0, served 0 - 1, flexible Some(0), ConsumerGroupDescribeRequest<'a>;
     ListConfigResources  = 74, advertised 0, served 0 - 1,  flexible Some(0), ListConfigResourcesRequest;
     DescribeTopicPartitions = 75, advertised 0, served 0 - 0, flexible Some(0), DescribeTopicPartitionsRequest<'a>;
+    DescribeServers      = 32000, advertised 0, served 0 - 0, flexible Some(0), DescribeServersRequest;
+    AlterCluster         = 32001, advertised 0, served 0 - 0, flexible Some(0), AlterClusterRequest<'a>;
 
     @known
     ShareGroupDescribe   = 77, known 1 - 1, flexible Some(0);
@@ -219,6 +222,12 @@ impl ApiKey {
     #[must_use]
     pub const fn code(self) -> i16 {
         self as i16
+    }
+
+    /// Whether the API is not one of Kafka's. Only the servers of a cluster advertise it.
+    #[must_use]
+    pub const fn is_for_clusters(self) -> bool {
+        matches!(self, Self::DescribeServers | Self::AlterCluster)
     }
 
     /// Whether messages of this version can be encoded and decoded. If the API is served, requests of this version are answered.

@@ -129,14 +129,16 @@ impl Needs {
             ApiKey::DescribeLogDirs => Self { topic: DESCRIBE_CLUSTER, cluster: DESCRIBE_CLUSTER, ..NONE },
             ApiKey::ListPartitionReassignments
             | ApiKey::DescribeQuorum
+            | ApiKey::DescribeServers
             | ApiKey::DescribeAcls
             | ApiKey::DescribeUserScramCredentials => Self { cluster: DESCRIBE_CLUSTER, ..NONE },
             ApiKey::AlterPartitionReassignments | ApiKey::AlterReplicaLogDirs | ApiKey::ElectLeaders => {
                 Self { topic: ALTER_CLUSTER, cluster: ALTER_CLUSTER, ..NONE }
             }
-            ApiKey::AlterUserScramCredentials | ApiKey::CreateAcls | ApiKey::DeleteAcls => {
-                Self { cluster: ALTER_CLUSTER, ..NONE }
-            }
+            ApiKey::AlterCluster
+            | ApiKey::AlterUserScramCredentials
+            | ApiKey::CreateAcls
+            | ApiKey::DeleteAcls => Self { cluster: ALTER_CLUSTER, ..NONE },
 
             // Everybody may ask; or there is no handler.
             ApiKey::ApiVersions

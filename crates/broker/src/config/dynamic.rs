@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use super::setting::Setting;
 use super::settings::BROKER_SETTINGS;
+use super::shared::SHARED_SETTINGS;
 use super::topic::{TOPIC_SETTINGS, VALUE_BYTES_MAX};
 use super::value::{Changes, Source, Values};
 
@@ -46,9 +47,12 @@ pub fn is_dynamic(setting: &Setting) -> bool {
     DYNAMIC.contains(&setting.name) || TOPIC_SETTINGS.iter().any(|topic| topic.synonym == Some(setting.name))
 }
 
-/// The dynamic setting with this name.
+/// The setting with this name, if it can change, at least in a cluster.
 fn dynamic_setting(name: &str) -> Option<&'static Setting> {
-    BROKER_SETTINGS.iter().find(|setting| setting.name == name).filter(|setting| is_dynamic(setting))
+    BROKER_SETTINGS
+        .iter()
+        .find(|setting| setting.name == name)
+        .filter(|setting| is_dynamic(setting) || SHARED_SETTINGS.contains(&name))
 }
 
 impl Values {

@@ -56,6 +56,14 @@ impl Values {
         }
     }
 
+    /// Replaces the value that the server was started with.
+    pub(super) fn replace(&mut self, setting: &'static Setting, value: &str) {
+        self.set.remove(setting.name);
+        if value != setting.default {
+            self.set(setting, "", value.to_owned(), Source::File);
+        }
+    }
+
     /// Sets a value that follows from another setting, unless the value was set itself by the same source or one that overrides it.
     pub(super) fn set_indirectly(&mut self, setting: &'static Setting, value: String, source: Source) {
         if self.get(setting).1 < source {

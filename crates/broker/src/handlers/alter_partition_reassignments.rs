@@ -77,15 +77,17 @@ fn reassign(
         let why = format!("The manual partition assignment includes {why}");
         Err(Refusal::with_message(ErrorCode::InvalidReplicaAssignment, why))
     };
-    let [broker_id] = node.placement().new_replicas();
     let mut sorted = replicas.clone();
     sorted.sort_unstable();
     match sorted[..] {
         [] => refused("an empty replica list.".to_owned()),
-        [only] if only == broker_id => Ok(()),
-        _ => match sorted.iter().find(|broker| **broker != broker_id) {
+        _ if node.placement().accepts_replicas(replicas) => Ok(()),
+        [first, ..] => match sorted.iter().find(|broker| !node.placement().answers_for(**broker)) {
             Some(broker) => refused(format!("broker {broker}, but no such broker is registered.")),
-            None => refused(format!("the broker {broker_id} more than once.")),
+            None => {
+                let twice = sorted.windows(2).find(|pair| pair[0] == pair[1]).map_or(first, |pair| pair[0]);
+                refused(format!("the broker {twice} more than once."))
+            }
         },
     }
 }

@@ -34,7 +34,7 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &ApiVersion
     if error == ErrorCode::None {
         node.note_versions(context.key);
     }
-    let api_keys = if error == ErrorCode::InvalidRequest { Vec::new() } else { advertised() };
+    let api_keys = if error == ErrorCode::InvalidRequest { Vec::new() } else { advertised(node) };
     node.respond(
         context.key,
         &ApiVersionsResponse {
@@ -51,7 +51,8 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &ApiVersion
 
 /// Answers a version that is not served, in version 0.
 pub(crate) fn refuse_version(node: &mut Node, key: &RequestKey) {
-    let own = advertised().into_iter().filter(|range| range.api_key == ApiKey::ApiVersions.code()).collect();
+    let own =
+        advertised(node).into_iter().filter(|range| range.api_key == ApiKey::ApiVersions.code()).collect();
     node.respond(
         key,
         &ApiVersionsResponse {
@@ -67,7 +68,9 @@ fn cluster_check(node: &Node, request: &ApiVersionsRequest<'_>) -> ErrorCode {
     let named_node = (request.node_id >= 0).then_some(request.node_id);
     match (request.cluster_id, named_node) {
         (None, None) => ErrorCode::None,
-        (Some(cluster), Some(id)) if node.cluster_id() == Some(cluster) && id == node.settings().node_id => {
+        (Some(cluster), Some(id))
+            if node.cluster_id() == Some(cluster) && node.placement().answers_for(id) =>
+        {
             ErrorCode::None
         }
         (Some(_), Some(_)) => ErrorCode::RebootstrapRequired,
@@ -98,9 +101,10 @@ fn finalized_features() -> Vec<FinalizedFeatureKey<'static>> {
     FEATURES.iter().map(one).collect()
 }
 
-fn advertised() -> Vec<ApiVersion> {
+fn advertised(node: &Node) -> Vec<ApiVersion> {
     ADVERTISED
         .iter()
+        .filter(|range| !range.key.is_for_clusters() || node.placement().me().is_some())
         .map(|range| ApiVersion {
             api_key: range.key.code(),
             min_version: range.min_advertised,

@@ -89,9 +89,10 @@ fn grow(
     }
     let added = asked.count - topic.partition_count;
     if let Some(assignments) = &asked.assignments {
-        let replicas = node.placement().new_replicas();
         let fits = usize::try_from(added).is_ok_and(|added| added == assignments.len());
-        if !fits || assignments.iter().any(|assignment| assignment.broker_ids != replicas) {
+        if !fits
+            || assignments.iter().any(|assignment| !node.placement().accepts_replicas(&assignment.broker_ids))
+        {
             let why = "the assignment must contain this broker, and no other, for each new partition";
             return Err(Refusal::with_message(ErrorCode::InvalidReplicaAssignment, why));
         }

@@ -129,14 +129,19 @@ fn partition_count(node: &Node, topic: &CreatableTopic<'_>) -> Result<i32, Refus
         if indices.len() != topic.assignments.len() || !(0..count).eq(indices) {
             return Err(bad_assignment("partition numbers must be consecutive, starting at 0"));
         }
-        let replicas = node.placement().new_replicas();
-        if topic.assignments.iter().any(|assignment| assignment.broker_ids != replicas) {
+        if topic
+            .assignments
+            .iter()
+            .any(|assignment| !node.placement().accepts_replicas(&assignment.broker_ids))
+        {
             return Err(bad_assignment("this broker must be the only replica of each partition"));
         }
         return Ok(count);
     }
     match topic.replication_factor {
         -1 | 1 => {}
+        // The store keeps the copies of a cluster, however many servers run.
+        2.. if node.placement().me().is_some() => {}
         factor if factor < 1 => {
             return Err(Refusal::with_message(
                 ErrorCode::InvalidReplicationFactor,

@@ -24,6 +24,7 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &DescribeCl
         broker_id: broker.id,
         host: broker.host,
         port: broker.port,
+        rack: placement.rack(broker.id),
         ..DescribeClusterBroker::default()
     });
     let response = DescribeClusterResponse {

@@ -42,7 +42,7 @@ type Reported = (&'static ReportedSetting, Option<String>, Source);
 enum Described<'k> {
     Topic(PermittedTopic<'k>),
     Group(Option<Arc<GroupConfigs>>),
-    ThisBroker(Vec<Reported>, Option<Arc<BrokerConfigs>>),
+    ThisBroker(Vec<Reported>, Option<Arc<BrokerConfigs>>, Values),
     /// The defaults for all brokers of the cluster.
     AllBrokers(Vec<Reported>, Option<Arc<BrokerConfigs>>),
     /// A resource without settings.
@@ -122,7 +122,7 @@ fn find<'k>(
         }
         ResourceType::Broker | ResourceType::BrokerLogger => {
             let permit = access.cluster()?;
-            if name != node.settings().node_id.to_string() {
+            if !node.placement().answers_for_name(name) {
                 return Err(ErrorCode::InvalidRequest);
             }
             // Loggers have no names that clients could know.
@@ -130,7 +130,7 @@ fn find<'k>(
                 return Ok(Described::Empty);
             }
             let changed = node.configs_of_broker(&permit, name).cloned();
-            Ok(Described::ThisBroker(reported(node, &permit), changed))
+            Ok(Described::ThisBroker(reported(node, &permit), changed, node.values_of_broker(&permit, name)))
         }
     }
 }
@@ -171,7 +171,7 @@ fn entries<'a>(
             let changed = changed.map(|change| changed_entry(change, SOURCE_ALL_BROKERS, wish));
             shared.map(|one| reported_entry(one, wish)).chain(changed).collect()
         }
-        Described::ThisBroker(reported, changed) => {
+        Described::ThisBroker(reported, changed, values) => {
             let changed = changed.iter().flat_map(|set| &set.configs).filter(|(name, _)| wanted(name));
             let unused = changed.filter(|(name, _)| is_without_effect(name));
             let unused = unused.map(|change| changed_entry(change, SOURCE_THIS_BROKER, wish));

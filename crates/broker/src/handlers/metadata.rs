@@ -59,7 +59,7 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &MetadataRe
         node_id: broker.id,
         host: broker.host,
         port: broker.port,
-        rack: None,
+        rack: placement.rack(broker.id),
     });
     let response = MetadataResponse {
         brokers: brokers.collect(),

@@ -14,6 +14,7 @@ mod acls;
 mod add_offsets_to_txn;
 mod add_partitions_to_txn;
 mod alter_client_quotas;
+mod alter_cluster;
 mod alter_configs;
 mod alter_partition_reassignments;
 mod alter_replica_log_dirs;
@@ -37,6 +38,7 @@ mod describe_groups;
 mod describe_log_dirs;
 mod describe_producers;
 mod describe_quorum;
+mod describe_servers;
 mod describe_topic_partitions;
 mod describe_transactions;
 mod describe_user_scram_credentials;
@@ -168,6 +170,8 @@ fn handle_body(node: &mut Node, context: Context<'_>, body: RequestBody<'_>) -> 
             alter_user_scram_credentials::handle(node, context, &request)
         }
         Body::DescribeCluster(request) => describe_cluster::handle(node, context, &request),
+        Body::DescribeServers(request) => describe_servers::handle(node, context, &request),
+        Body::AlterCluster(request) => alter_cluster::handle(node, context, &request),
         Body::Produce(request) => produce::handle(node, context, &request),
         Body::Fetch(request) => fetch::handle(node, context, &request),
         Body::ListOffsets(request) => list_offsets::handle(node, context, &request),

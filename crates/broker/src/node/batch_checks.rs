@@ -143,6 +143,10 @@ impl CheckWaits {
         self.held.get(&connection).is_some_and(is_same).then(|| self.held.remove(&connection))?
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.held.is_empty()
+    }
+
     /// Takes all requests. Their checks are of no use any more.
     pub(super) fn take_all(&mut self) -> Vec<HeldProduce> {
         self.wanted.clear();

@@ -10,29 +10,68 @@ use milepost_wire::ErrorCode;
 
 use super::Node;
 use crate::access::ClusterPermit;
-use crate::config::{BrokerSettings, ConfigError, Source, Values, broker_setting};
+use crate::config::{
+    BrokerSettings, ConfigError, SHARED_SETTINGS, Source, Values, broker_setting, is_dynamic,
+};
 use crate::errors::Refusal;
 use crate::storage::log_settings;
 
 /// The key of the settings that all brokers have.
 const ALL_BROKERS: &str = "";
+/// The key of the shared settings with which a cluster began. No client can name it, so removing a change leads back to these values.
+const CLUSTER: &str = "cluster";
 
 /// The values that the server was started with. Later changes override them.
 #[derive(Clone, Debug)]
 pub(super) struct StartValues {
     broker: String,
     values: Values,
+    is_in_cluster: bool,
 }
 
 impl StartValues {
     pub(super) fn new(settings: &BrokerSettings) -> Self {
-        Self { broker: settings.node_id.to_string(), values: settings.values.clone() }
+        Self { broker: settings.node_id.to_string(), values: settings.values.clone(), is_in_cluster: false }
+    }
+
+    pub(super) fn join_cluster(&mut self) {
+        self.is_in_cluster = true;
     }
 
     /// The values with all durable changes.
     pub(super) fn with_changes(&self, image: &MetadataImage) -> Values {
-        let of = |broker: &str| image.configs_of_broker(broker).map(|set| set.configs.clone());
-        self.changed(&of(&self.broker).unwrap_or_default(), &of(ALL_BROKERS).unwrap_or_default())
+        self.of_broker(image, &self.broker)
+    }
+
+    fn of_broker(&self, image: &MetadataImage, broker: &str) -> Values {
+        let (mut own, of_all) = (configs(image, broker), configs(image, ALL_BROKERS));
+        if !self.is_in_cluster {
+            return self.changed(&own, &of_all);
+        }
+        own.retain(|name, _| !SHARED_SETTINGS.contains(&name.as_str()));
+        self.values.with_shared(&self.shared(image)).with_changes(&own, &of_all)
+    }
+
+    /// The values of the cluster. Those that it lacks come from this server, with the changes that it got before it was in a cluster.
+    fn shared(&self, image: &MetadataImage) -> BTreeMap<String, String> {
+        let mut shared = self.changed(&configs(image, &self.broker), &BTreeMap::new()).shared();
+        shared.extend(configs(image, CLUSTER));
+        shared
+    }
+
+    /// The record that completes the values of the cluster, if it lacks any. Warns of values of this server that have no effect.
+    pub(super) fn share(&self, image: &MetadataImage) -> Option<MetadataRecord> {
+        let used = self.with_changes(image).shared();
+        for (name, own) in self.values.shared() {
+            if own != used[&name] && self.values.get(broker_setting(&name)).1 > Source::Default {
+                tracing::warn!(
+                    "{name}={own} has no effect, because the cluster has {}; change it with kafka-configs --entity-default",
+                    used[&name]
+                );
+            }
+        }
+        let set = BrokerConfigs { broker: CLUSTER.to_owned(), configs: self.shared(image) };
+        (set.configs != configs(image, CLUSTER)).then(|| MetadataRecord::BrokerConfigs(Arc::new(set)))
     }
 
     fn changed(&self, own: &BTreeMap<String, String>, of_all: &BTreeMap<String, String>) -> Values {
@@ -40,7 +79,33 @@ impl StartValues {
     }
 }
 
+fn configs(image: &MetadataImage, broker: &str) -> BTreeMap<String, String> {
+    image.configs_of_broker(broker).map(|set| set.configs.clone()).unwrap_or_default()
+}
+
 impl Node {
+    /// The values of a broker. Of another server of the cluster, this one knows only the changes.
+    pub(crate) fn values_of_broker(&self, _: &ClusterPermit<'_>, broker: &str) -> Values {
+        self.start_values.of_broker(self.image(), broker)
+    }
+
+    /// Checks whether a setting can change for this broker, or for all if `broker` is empty.
+    ///
+    /// # Errors
+    /// The reason, for people.
+    pub(crate) fn check_scope_of_change(&self, broker: &str, name: &str) -> Result<(), String> {
+        match self.start_values.is_in_cluster {
+            _ if !SHARED_SETTINGS.contains(&name) => Ok(()),
+            true if broker != ALL_BROKERS => {
+                Err(format!("{name} is the same on all servers of a cluster; use --entity-default"))
+            }
+            false if !is_dynamic(broker_setting(name)) => {
+                Err(format!("Cannot update these configs dynamically: [{name}]"))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// The settings of this broker that changed while it ran, or those of all brokers if `broker` is empty.
     pub(crate) fn configs_of_broker(
         &self,
@@ -93,7 +158,7 @@ impl Node {
 
     /// Uses these values from now on, which contain all durable changes.
     pub(super) fn use_values(&mut self, values: Values) {
-        if !values.is_changed() && !self.settings.values.is_changed() {
+        if !self.start_values.is_in_cluster && !values.is_changed() && !self.settings.values.is_changed() {
             return;
         }
         match self.settings.with_values(values.clone()) {
@@ -111,7 +176,7 @@ impl Node {
         let new = log_settings(&self.settings);
         let is_changed = |name| self.settings.values.get(broker_setting(name)).1 >= Source::AllBrokers;
         let mut present = self.log_settings.clone();
-        if is_changed("producer.id.expiration.ms") {
+        if self.start_values.is_in_cluster || is_changed("producer.id.expiration.ms") {
             present.producer_id_expiration_ms = new.producer_id_expiration_ms;
         }
         if is_changed("log.cleaner.backoff.ms") {
@@ -129,6 +194,12 @@ impl Node {
         let log_settings = self.present_log_settings();
         let Some(owned) = &mut self.ownership else { return };
         owned.logs.update_settings(&log_settings);
+        let mut of_groups = owned.coordinators.metadata().clone();
+        of_groups.set_offsets_retention_ms(self.settings.groups.offsets_retention_ms);
+        owned.coordinators.on_metadata_changed(of_groups);
+        if let Some(transactions) = &mut owned.transactions {
+            transactions.on_metadata_changed(Some(self.settings.transactions.clone()));
+        }
         let topics: Vec<_> = owned.metadata.image().topics().map(|topic| topic.id).collect();
         topics.into_iter().for_each(|id| owned.topic_logs.open(id));
     }

@@ -24,6 +24,7 @@ impl Ownership {
                     topics.set_default_config(GroupSettings::default_config(values));
                 }
                 MetadataChange::AclsChanged
+                | MetadataChange::ClusterChanged
                 | MetadataChange::ClusterIdChosen
                 | MetadataChange::ClientQuotasChanged
                 | MetadataChange::CredentialsChanged

@@ -406,6 +406,10 @@ impl Connections {
         proofs.take_all()
     }
 
+    pub(super) fn awaits_proofs(&self) -> bool {
+        !self.proofs.is_empty()
+    }
+
     /// The requests whose proof is not given yet.
     pub(super) fn proofs(&mut self) -> &mut ProofWaits {
         &mut self.proofs

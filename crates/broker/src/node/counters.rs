@@ -6,7 +6,7 @@ use milepost_model::Latencies;
 use milepost_storage::{Device, Space};
 use milepost_transactions::TransactionCounts;
 
-use super::{LoginCounts, Node, RequestCounts};
+use super::{ClusterCounts, LoginCounts, Node, RequestCounts};
 
 /// What was counted since the start, and what exists now.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -35,6 +35,8 @@ pub struct Counters {
     pub transaction_counts: TransactionCounts,
     /// How many groups exist, by protocol and state, and how many committed offsets.
     pub census: GroupCensus,
+    /// `None` without a cluster.
+    pub cluster: Option<ClusterCounts>,
     /// The storage; `None` while another server owns the journal.
     pub storage: Option<StorageState>,
 }
@@ -58,6 +60,7 @@ impl Node {
             connections: connections.len(),
             logins: self.logins.counts,
             dropped_audit_events: self.audit.dropped(),
+            cluster: self.cluster_counts(),
             ..Counters::default()
         };
         let Some(owned) = &self.ownership else { return of_process };

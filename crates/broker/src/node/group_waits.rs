@@ -3,6 +3,7 @@
 use milepost_coordinator::{Failure, Refusal, ShardStatus};
 use milepost_groups::{Reply, Request};
 use milepost_model::{Now, PartitionIndex, ProducerIdentity, TopicPartition};
+use milepost_wire::ApiKey;
 
 use super::Node;
 use super::coordinator_waits::{Answered, Answers, single};
@@ -114,6 +115,13 @@ impl Node {
         respond: Respond,
         parts: impl ExactSizeIterator<Item = (PartitionIndex, Request<'a>)>,
     ) {
+        if !self.is_store_reachable()
+            && matches!(key.api, ApiKey::OffsetCommit | ApiKey::TxnOffsetCommit | ApiKey::OffsetFetch)
+        {
+            // Heartbeats would wait behind the request. After this code, clients try again and keep their coordinator.
+            self.waive_proof(key);
+            return respond(self, now, key, parts.map(|_| Err(Refusal::Loading)).collect());
+        }
         let Some(owned) = self.ownership.as_mut().filter(|_| parts.len() > 0) else {
             let refused = parts.map(|_| Err(Refusal::NotCoordinator)).collect();
             return respond(self, now, key, refused);

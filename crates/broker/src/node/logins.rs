@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use milepost_login::scram::{Credential, Example, Hash, Iterations, NONCE_BYTES, nonce};
-use milepost_login::{Authenticated, Framing, Handshake, Kind, NewUser, Refusal, Step, Users};
+use milepost_login::{Authenticated, Framing, Handshake, Kind, MovedLogin, NewUser, Refusal, Step, Users};
 use milepost_metadata::{Credentials, MetadataLog, MetadataRecord, ScramCredential};
 use milepost_model::{Instant, Now, Offset, Secret};
 use milepost_wire::ApiKey;
@@ -161,6 +161,22 @@ impl Node {
     #[must_use]
     pub fn is_logged_in(&self, id: ConnectionId) -> bool {
         self.connections.borrow().login(id).is_none_or(|login| login.user().is_some())
+    }
+
+    /// The login of a connection that moves to the next owner of the journal; `None` if there is none.
+    ///
+    /// # Errors
+    /// Why the connection cannot move.
+    pub fn login_to_move(&self, now: Now, id: ConnectionId) -> Result<Option<MovedLogin>, &'static str> {
+        self.connections.borrow().login(id).map_or(Ok(None), |login| login.to_move(now.monotonic))
+    }
+
+    /// The client of a new connection has logged in at an earlier owner. That counts if the listener has the mechanism.
+    pub fn resume_login(&mut self, now: Now, id: ConnectionId, moved: MovedLogin) {
+        let (connections, principal) = (self.connections.get_mut(), Principal::user(&moved.user));
+        if connections.login_mut(id).is_some_and(|login| login.resume(now.monotonic, moved)) {
+            connections.set_principal(id, principal);
+        }
     }
 
     /// Checks whether the client may send this frame now. Returns what the frame contains.

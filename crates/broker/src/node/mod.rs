@@ -28,6 +28,7 @@ mod group_waits;
 mod id_takers;
 mod logins;
 mod markers;
+mod membership;
 mod memory;
 mod opening;
 mod order;
@@ -78,6 +79,10 @@ pub(crate) use group_waits::{GroupResult, GroupResults};
 pub use logins::LoginCounts;
 use logins::Logins;
 pub(crate) use logins::{mechanism_code, stored};
+pub(crate) use membership::HandOver;
+use membership::Membership;
+pub use membership::{ClusterCounts, OwnerCounts, Succession, TakeoverCause};
+pub use milepost_metadata::{FORMAT_LEVEL_MAX, FORMAT_LEVEL_MIN};
 pub use opening::{LogOpener, OpenedLogs, StartError};
 use ownership::{LastKnown, Ownership};
 pub use request::{Admission, ConnectionId};
@@ -91,9 +96,9 @@ use waits::End;
 
 use crate::access::{Access, Authorizer};
 pub use crate::access::{Principal, Session};
-use crate::config::{BrokerSettings, Endpoint};
-pub use crate::placement::OtherBroker;
+use crate::config::BrokerSettings;
 use crate::placement::Placement;
+pub use crate::placement::{OtherBroker, Server, ServerState};
 use crate::quotas::Quotas;
 use crate::random::Random;
 
@@ -138,8 +143,7 @@ pub struct Node {
     settings: BrokerSettings,
     start_values: StartValues,
     placement: Placement,
-    /// The server that owns the journal instead of this one.
-    other_owner: Option<Endpoint>,
+    membership: Membership,
     authorizer: Authorizer,
     logins: Logins,
     random: Box<dyn Random>,
@@ -232,16 +236,6 @@ impl Node {
         self.placement.set_others(others);
     }
 
-    /// Where clients of the first listener reach the server that owns the journal instead of this one, if one answers.
-    pub fn set_other_owner(&mut self, owner: Option<Endpoint>) {
-        self.other_owner = owner;
-    }
-
-    /// Closes all connections once their output is sent. Their clients then look for the new owner of the journal.
-    pub fn close_all(&mut self) {
-        self.connections.get_mut().close_all();
-    }
-
     /// The brokers of the cluster.
     pub(crate) fn placement(&self) -> &Placement {
         &self.placement
@@ -286,10 +280,13 @@ impl Node {
         self.is_open() && self.connections.borrow().accepts(id, frame_bytes)
     }
 
-    /// Whether the node admits requests: not before the first metadata is durable, and not during a stop.
+    /// Whether the node admits requests: not before the first metadata is durable, and not during a hand-over or a stop.
     #[must_use]
     pub fn is_open(&self) -> bool {
-        self.phase == Phase::Running && self.cluster_id().is_some() && !self.logins.awaits_records
+        self.phase == Phase::Running
+            && self.cluster_id().is_some()
+            && !self.logins.awaits_records
+            && !self.membership.is_paused
     }
 
     /// Whether requests of this connection have no response yet.

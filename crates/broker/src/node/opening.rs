@@ -4,7 +4,7 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use milepost_log::{LogSet, LogSettings, OpenError, RecoveryReport};
-use milepost_metadata::{LoadError, MetadataLoad, MetadataLog, ProposeError};
+use milepost_metadata::{InvalidRecord, LoadError, MetadataLoad, MetadataLog, ProposeError};
 use milepost_model::{Budget, Now, TopicId};
 use milepost_storage::Engine;
 
@@ -26,6 +26,16 @@ pub enum StartError {
     /// The first records cannot be written.
     #[error("cannot write to the data folder: {0}")]
     Write(#[from] ProposeError),
+    /// The server was told to understand only older data.
+    #[error(
+        "the cluster has format level {level}, and this server understands only levels up to {max}; run a newer version"
+    )]
+    FormatLevel {
+        /// The level of the cluster.
+        level: i16,
+        /// The newest level of this server.
+        max: i16,
+    },
     /// The number of coordinators would change.
     #[error(
         "{setting} is {asked}, but this data folder has {present}; set it to {present}: it determines the coordinator \
@@ -39,6 +49,19 @@ pub enum StartError {
         /// As it is.
         present: i32,
     },
+}
+
+impl StartError {
+    /// Whether the version or the settings of this server are the cause, so that only another server can succeed.
+    pub(super) fn is_of_this_server(&self) -> bool {
+        use InvalidRecord::{LevelUnknown, UnknownType};
+        matches!(
+            self,
+            Self::FormatLevel { .. }
+                | Self::Partitions { .. }
+                | Self::Metadata(LoadError::Invalid { source: LevelUnknown(_) | UnknownType(_), .. })
+        )
+    }
 }
 
 /// Opens the logs of a node's next ownership.

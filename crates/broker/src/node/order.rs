@@ -39,6 +39,7 @@ impl Overlap {
             | ApiKey::DescribeCluster
             | ApiKey::DescribeConfigs
             | ApiKey::DescribeQuorum
+            | ApiKey::DescribeServers
             | ApiKey::DescribeTopicPartitions
             | ApiKey::DescribeUserScramCredentials
             | ApiKey::ElectLeaders
@@ -78,6 +79,7 @@ impl Overlap {
             | ApiKey::TxnOffsetCommit => Self::InOrder,
 
             ApiKey::AlterClientQuotas
+            | ApiKey::AlterCluster
             | ApiKey::AlterConfigs
             | ApiKey::AlterUserScramCredentials
             | ApiKey::CreateAcls

@@ -178,11 +178,17 @@ impl Node {
     /// Another server owns the journal now. Responds to every request that waits, because none of them may be acknowledged any
     /// more, and drops the state of the owner.
     pub(super) fn end_ownership(&mut self, now: Now) {
+        if self.is_owner() {
+            tracing::warn!("another server has taken over the journal");
+            self.drop_ownership(now);
+            self.note_replaced();
+        }
+    }
+
+    /// Ends the ownership, for whatever reason.
+    pub(super) fn drop_ownership(&mut self, now: Now) {
         let Some(mut ended) = self.ownership.take() else { return };
         self.logins.awaits_records = false;
-        tracing::warn!(
-            "another server has taken over the journal; this one refuses requests until it owns it again"
-        );
         self.last_known = LastKnown {
             image: ended.metadata.image().clone(),
             leader_epoch: ended.logs.leader_epoch(),

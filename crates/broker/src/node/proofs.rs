@@ -50,6 +50,7 @@ fn shows_journal(api: ApiKey) -> bool {
         ApiKey::AddOffsetsToTxn
         | ApiKey::AddPartitionsToTxn
         | ApiKey::AlterClientQuotas
+        | ApiKey::AlterCluster
         | ApiKey::AlterConfigs
         | ApiKey::AlterUserScramCredentials
         | ApiKey::CreatePartitions
@@ -78,6 +79,7 @@ fn shows_journal(api: ApiKey) -> bool {
         | ApiKey::AlterReplicaLogDirs
         | ApiKey::ApiVersions
         | ApiKey::DescribeCluster
+        | ApiKey::DescribeServers
         | ApiKey::DescribeTopicPartitions
         | ApiKey::ElectLeaders
         | ApiKey::FindCoordinator
@@ -142,6 +144,10 @@ impl ProofWaits {
             self.kept_bytes += response.bytes.len();
             wait.response = Some(response);
         }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.waits.is_empty()
     }
 
     pub(super) fn kept_bytes(&self) -> usize {

@@ -12,18 +12,20 @@ impl Node {
     /// Why clients should not connect, for people.
     pub fn check_ready(&self) -> Result<(), String> {
         match &self.phase {
-            Phase::Running => {}
-            Phase::Stopping | Phase::Stopped => return Err("the server is stopping".to_owned()),
+            Phase::Running if !self.membership.is_leaving => {}
+            Phase::Running | Phase::Stopping | Phase::Stopped => {
+                return Err("the server is stopping".to_owned());
+            }
             Phase::Failed(reason) => return Err(format!("storage failed: {reason}")),
         }
         let Some(owned) = &self.ownership else {
             return Err(match self.opening {
-                None if self.other_owner.is_some() => return Ok(()),
+                None if self.membership.succession.other_owner.is_some() => return Ok(()),
                 Some(_) => "the metadata is being loaded".to_owned(),
                 None => "no server that answers owns the journal".to_owned(),
             });
         };
-        if !self.is_open() {
+        if !self.is_open() && !self.membership.is_paused {
             return Err("the first metadata is not durable yet".to_owned());
         }
         let of_transactions = owned.transactions.as_ref().map(Coordinators::partition_states);

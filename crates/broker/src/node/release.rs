@@ -128,6 +128,7 @@ impl Node {
             | MetadataChange::CredentialsChanged
             | MetadataChange::GroupConfigsChanged(_)
             | MetadataChange::BrokerConfigsChanged
+            | MetadataChange::ClusterChanged
             | MetadataChange::ClusterIdChosen => {}
         }
     }
@@ -145,6 +146,7 @@ impl Node {
             done("deadlines of transactions");
             owned.check_if_due(now.monotonic);
         }
+        self.check_store(now.monotonic);
         self.write_due_markers(now, budget);
         done("writing markers");
     }

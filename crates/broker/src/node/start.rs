@@ -15,6 +15,7 @@ use super::cluster_topics::cluster_topics;
 use super::disposal::Disposal;
 use super::logins::{self, Logins};
 use super::markers::MarkerWrites;
+use super::membership::Membership;
 use super::opening::{LogOpener, OpenedLogs, StartError};
 use super::ownership::{LastKnown, OWNERSHIP_CHECK_MS, Ownership};
 use super::release::SkippedSweeps;
@@ -60,7 +61,7 @@ impl Node {
             // The first ownership brings a secret key.
             quotas: Quotas::new(KeyedHash::new(0), None),
             placement: Placement::new(&settings),
-            other_owner: None,
+            membership: Membership::default(),
             authorizer: Authorizer::new(&settings),
             logins: Logins::new(&settings.listeners),
             random,
@@ -120,8 +121,12 @@ impl Node {
     /// Leads the partitions when the metadata is complete and the logs have their settings.
     pub(super) fn continue_opening(&mut self, now: Now, budget: &mut Budget<'_>) -> Result<(), StartError> {
         let Some(mut opening) = self.opening.take() else { return Ok(()) };
-        if opening.prepare(&self.start_values, budget)? {
-            return self.lead(opening, now);
+        if opening
+            .prepare(&self.start_values, budget)
+            .map_err(StartError::from)
+            .inspect_err(|error| self.note_start_error(error))?
+        {
+            return self.lead(opening, now).inspect_err(|error| self.note_start_error(error));
         }
         self.opening = Some(opening);
         Ok(())
@@ -129,6 +134,7 @@ impl Node {
 
     fn lead(&mut self, opened: OpenedLogs, now: Now) -> Result<(), StartError> {
         let Some((mut logs, mut metadata, incomplete)) = opened.into_parts() else { return Ok(()) };
+        self.check_format_level(metadata.image())?;
         self.use_values(self.start_values.with_changes(metadata.image()));
         logs.update_settings(&self.present_log_settings());
         metadata.remove_orphans(&mut logs);
@@ -200,9 +206,8 @@ impl Node {
         now: Now,
     ) -> Result<(), StartError> {
         let new_id = || random::uuid(self.random.as_mut());
-        if owned.metadata.propose_first_records(&mut owned.logs, offsets, new_id, now)?
-            == FirstRecords::Proposed
-        {
+        let first = owned.metadata.propose_first_records(&mut owned.logs, offsets, new_id, now)?;
+        if first == FirstRecords::Proposed {
             owned.open_logs(offsets, 0, &self.settings.values, &mut Budget::new(usize::MAX));
         }
         let records = logins::first_records(&mut self.settings, &owned.metadata, self.random.as_mut());
@@ -210,7 +215,7 @@ impl Node {
             owned.metadata.propose(&mut owned.logs, records, now)?;
             self.logins.awaits_records = true;
         }
-        Ok(())
+        Ok(self.note_takeover(owned, first, now)?)
     }
 }
 

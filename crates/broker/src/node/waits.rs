@@ -102,6 +102,12 @@ impl Waits {
         held.chain(disk).chain(fetches.expired(now).into_iter().map(Unanswered::Fetch)).collect()
     }
 
+    /// Whether requests wait only for other clients, once all records are durable.
+    pub(super) fn are_settled(&self) -> bool {
+        let Self { held, checks, disk, groups: _, transactions: _, fetches: _ } = self;
+        held.next_deadline().is_none() && checks.is_empty() && disk.next_deadline().is_none()
+    }
+
     /// When the time of the next request is up.
     pub(super) fn next_deadline(&self) -> Option<Instant> {
         let Self { held, checks: _, disk, groups: _, transactions: _, fetches } = self;
@@ -160,7 +166,7 @@ impl Node {
             disposal: _,
             start_values: _,
             audit: _,
-            other_owner: _,
+            membership: _,
         } = self;
         let mut taken = match end {
             End::Stop => ownership.as_mut().map(|owned| owned.waits.take_next()).unwrap_or_default(),

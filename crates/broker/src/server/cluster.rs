@@ -1,87 +1,125 @@
-//! A server of a cluster that does not own the journal passes the connections of clients on to the owner.
-//!
-//! It forwards bytes and reads none of them. So encryption and logins are those of the owner, and a client may use the address of any server.
+//! This server as one of a cluster: tells the node of the other servers, and decides where the requests of clients go.
 
-use std::net::SocketAddr;
-use std::rc::Rc;
-use std::sync::Arc;
+use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
-use tokio::net::TcpStream;
-use tokio::time::{Instant, timeout};
+use milepost_cluster::{Address, Cause, Cluster, Member, View};
+use tokio::sync::{Notify, Semaphore};
+use tokio::time::Instant;
 
-use super::listen::Entrance;
-use super::{PanicGuard, Shared, connection};
 use crate::config::Endpoint;
-use crate::placement::OtherBroker;
+use crate::node::{Node, Succession, TakeoverCause};
+use crate::placement::{OtherBroker, Server, ServerState};
 
-/// What a server knows of the other servers of its cluster.
-pub trait ClusterView: Send + Sync {
-    /// Where the clients of this listener reach the owner of the journal. `None` if no other server owns it, or nobody answers.
-    fn owner(&self, listener: &str) -> Option<Endpoint>;
+/// The most threads that open channels to the owner.
+pub(super) const THREADS_MAX: usize = 8;
+/// How long a new owner holds requests while its coordinators load. Clients would wait about as long after an error.
+const LOAD_TIME: Duration = Duration::from_secs(1);
 
-    /// The servers that are ready to take over from this one.
-    fn others(&self) -> Vec<OtherBroker>;
+/// The state that the tasks of a server in a cluster share.
+pub(super) struct Clustered {
+    pub(super) cluster: Cluster,
+    pub(super) view: RefCell<View>,
+    version: Cell<u64>,
+    format_level: Cell<Option<i16>>,
+    owned_since: Cell<Option<Instant>>,
+    /// Whether the node of this server answers clients.
+    pub(super) is_serving: Cell<bool>,
+    /// A signal has told the server to stop.
+    pub(super) must_leave: Cell<bool>,
+    /// The server accepts no connections any more, and closes those that it forwards.
+    pub(super) is_closing: Cell<bool>,
+    /// The connections of clients, wherever their requests go.
+    pub(super) clients: Cell<usize>,
+    pub(super) threads: Semaphore,
+    /// Tells the connections that their way may have changed.
+    pub(super) changed: Notify,
+    /// Tells that the node has taken a step.
+    pub(super) stepped: Notify,
 }
 
-/// How long a client waits for an owner before its connection is closed.
-const OWNER_TIME: Duration = Duration::from_secs(30);
-/// How long a connection to the owner may take.
-const CONNECT_TIME: Duration = Duration::from_secs(1);
-/// How often the server looks for the owner, and for others that are ready to take over.
-const INTERVAL: Duration = Duration::from_millis(20);
-const OTHERS_INTERVAL: Duration = Duration::from_millis(500);
-
-/// Connects a client with the owner, or serves it if this server becomes the owner.
-pub(super) async fn forward(
-    shared: Rc<Shared>,
-    entrance: Rc<Entrance>,
-    cluster: Arc<dyn ClusterView>,
-    mut client: TcpStream,
-    peer: SocketAddr,
-) {
-    let _guard = PanicGuard(Rc::clone(&shared));
-    let listener = shared.node.borrow().settings().listeners[entrance.id.0].name.clone();
-    let until = Instant::now() + OWNER_TIME;
-    while Instant::now() < until {
-        if shared.node.borrow().is_owner() {
-            return connection::open(&shared, &entrance, client, peer);
+impl Clustered {
+    pub(super) fn new(cluster: Cluster, node: &mut Node) -> Self {
+        node.join_cluster(server(cluster.me(), ServerState::Owner));
+        Self {
+            cluster,
+            view: RefCell::default(),
+            version: Cell::new(0),
+            format_level: Cell::new(None),
+            owned_since: Cell::new(None),
+            is_serving: Cell::new(false),
+            must_leave: Cell::new(false),
+            is_closing: Cell::new(false),
+            clients: Cell::new(0),
+            threads: Semaphore::new(THREADS_MAX),
+            changed: Notify::new(),
+            stepped: Notify::new(),
         }
-        if let Some(endpoint) = cluster.owner(&listener)
-            && let Ok(Ok(mut owner)) =
-                timeout(CONNECT_TIME, TcpStream::connect((endpoint.host.as_str(), endpoint.port))).await
-        {
-            let has_no_delay = client.set_nodelay(true).and_then(|()| owner.set_nodelay(true));
-            let ended = match has_no_delay {
-                Ok(()) => tokio::select! {
-                    ended = tokio::io::copy_bidirectional(&mut client, &mut owner) => ended.map(drop),
-                    () = has_changed(&*cluster, &listener, &endpoint) => Ok(()),
-                },
-                error => error,
-            };
-            tracing::debug!("the forwarded connection from {peer} ended: {ended:?}");
-            return;
+    }
+
+    /// Waits until a condition on the way of connections holds.
+    pub(super) async fn until(&self, holds: impl Fn() -> bool) {
+        while !holds() {
+            self.changed.notified().await;
         }
-        tokio::time::sleep(INTERVAL).await;
     }
-    tracing::warn!("closing the connection from {peer}: no server owns the journal");
+
+    /// Exchanges the news between the node and the cluster. The driver calls this after each step.
+    pub(super) fn exchange(&self, node: &mut Node) {
+        let version = self.cluster.version();
+        if self.version.replace(version) != version {
+            let view = self.cluster.view();
+            tell(node, &view, self.cluster.me());
+            self.view.replace(view);
+            self.changed.notify_waiters();
+        }
+        node.set_clients(self.clients.get());
+        if node.is_owner() {
+            let level = node.format_level();
+            if self.format_level.replace(Some(level)) != Some(level) {
+                self.cluster.set_format_level(level);
+            }
+        }
+        let since = node.is_owner().then(|| self.owned_since.get().unwrap_or_else(Instant::now));
+        self.owned_since.set(since);
+        let is_serving = since.is_some_and(|since| {
+            self.is_serving.get() || node.check_ready().is_ok() || since.elapsed() >= LOAD_TIME
+        });
+        if self.is_serving.replace(is_serving) != is_serving {
+            self.changed.notify_waiters();
+        }
+        self.stepped.notify_waiters();
+    }
 }
 
-/// Returns when another server owns the journal, or none. A machine that vanished closes no connection, so its clients would wait for long.
-async fn has_changed(cluster: &dyn ClusterView, listener: &str, owner: &Endpoint) {
-    while cluster.owner(listener).as_ref() == Some(owner) {
-        tokio::time::sleep(OTHERS_INTERVAL).await;
+fn tell(node: &mut Node, view: &View, me: &Member) {
+    let state = |is_warm| if is_warm { ServerState::Warm } else { ServerState::Cold };
+    let standbys = view.standbys.iter().map(|one| server(&one.member, state(one.is_warm)));
+    let is_present = |name: &str| name == me.name || view.standbys.iter().any(|one| one.member.name == name);
+    let absent = view.names.iter().filter(|(_, name)| !is_present(name));
+    let absent = absent.map(|(id, name)| Server { id: *id, name: name.clone(), ..Server::default() });
+    node.set_other_servers(standbys.chain(absent).collect());
+    node.set_other_brokers(view.standbys.iter().map(|one| broker(&one.member)).collect());
+    node.set_succession(Succession {
+        other_owner: view.owner.as_ref().map(|owner| owner.name.clone()),
+        predecessor: view.predecessor.clone(),
+        cause: match view.cause {
+            Cause::Start => TakeoverCause::Start,
+            Cause::HandOver => TakeoverCause::HandOver,
+            Cause::Failure => TakeoverCause::Failure,
+        },
+    });
+    if let Some(why) = &view.expulsion {
+        node.expel(why.clone());
     }
 }
 
-/// Tells the node which server owns the journal and which are ready to take over, as long as the server runs.
-pub(super) async fn follow_others(shared: Rc<Shared>, cluster: Arc<dyn ClusterView>) {
-    let _guard = PanicGuard(Rc::clone(&shared));
-    let first = shared.node.borrow().settings().listeners.first().map(|listener| listener.name.clone());
-    loop {
-        let owner = first.as_ref().and_then(|listener| cluster.owner(listener));
-        shared.node.borrow_mut().set_other_owner(owner);
-        shared.node.borrow_mut().set_other_brokers(cluster.others());
-        tokio::time::sleep(OTHERS_INTERVAL).await;
-    }
+fn server(member: &Member, state: ServerState) -> Server {
+    let Member { id, name, rack, version, format_level_max, .. } = member.clone();
+    Server { id, name, state, rack, version: Some(version), format_level_max: Some(format_level_max) }
+}
+
+fn broker(member: &Member) -> OtherBroker {
+    let named = |Address { listener, host, port }| (listener, Endpoint { host, port });
+    OtherBroker { id: member.id, addresses: member.addresses.iter().cloned().map(named).collect() }
 }

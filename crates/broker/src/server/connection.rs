@@ -8,17 +8,17 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use milepost_wire::ApiKey;
-use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio::time::{Instant, Sleep};
 
+use super::admission::Admitted;
 use super::handshake::CLIENT_TIME;
 use super::listen::{Entrance, RequestMax};
-use super::peers::{Place, Unproven};
+use super::peers::Unproven;
 use super::receiving::Reservation;
-use super::transport::{self, Incoming, Outgoing};
+use super::transport::{Incoming, Outgoing, Stream};
 use super::{PanicGuard, Shared, checks};
-use crate::node::{Admission, ConnectionId, Node, Principal, Session};
+use crate::node::{Admission, ConnectionId, Node, Session};
 
 /// The length before each frame.
 const LENGTH_BYTES: usize = 4;
@@ -40,7 +40,7 @@ struct BeforeLogin {
 /// The sending side of a connection, shared by its task and the driver.
 pub(super) struct Sender {
     id: ConnectionId,
-    outgoing: Outgoing,
+    outgoing: Rc<Outgoing>,
     unsent: RefCell<Vec<u8>>,
     /// What the node knows about the length of `unsent`.
     unaccepted_bytes: Cell<usize>,
@@ -59,7 +59,7 @@ pub(super) struct Sender {
 }
 
 impl Sender {
-    fn new(id: ConnectionId, outgoing: Outgoing) -> Self {
+    fn new(id: ConnectionId, outgoing: Rc<Outgoing>) -> Self {
         Self {
             id,
             outgoing,
@@ -74,6 +74,17 @@ impl Sender {
             before_login: Cell::new(None),
             unproven: Cell::new(None),
         }
+    }
+
+    pub(super) fn id(&self) -> ConnectionId {
+        self.id
+    }
+
+    /// Sends the last responses of an ownership. Returns whether the connection can go on with the next owner: then it stays open.
+    pub(super) async fn release(&self, shared: &Shared) -> bool {
+        self.send(&mut shared.node.borrow_mut());
+        self.flushed().await;
+        !shared.node.borrow().owes_answers(self.id) && !self.closed.replace(true)
     }
 
     fn request_max(&self, shared: &Shared) -> RequestMax {
@@ -176,97 +187,48 @@ impl Sender {
     }
 }
 
-/// Accepts a new connection, or closes it if there are too many.
-pub(super) fn open(shared: &Rc<Shared>, entrance: &Rc<Entrance>, stream: TcpStream, peer: SocketAddr) {
-    // On an IPv6 socket, the address of an IPv4 client has another form, which limits and rules do not contain.
-    let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());
-    let mut node = shared.node.borrow_mut();
-    let connections = node.connection_count() + shared.handshakes.under_way();
-    let limits = &node.settings().connections;
-    let entered = shared.peers.enter(limits, connections, peer.ip()).and_then(|place| {
-        let unproven = entrance.wants_proof().then(|| shared.peers.expect_proof(limits)).transpose()?;
-        Ok((place, unproven))
-    });
-    let (place, unproven) = match entered {
-        Ok(entered) => entered,
-        Err(why) => {
-            tracing::warn!("closing a new connection from {peer}: {why}");
-            return;
-        }
-    };
-    let delay_ms = node.charge_connection(shared.clock.now(), peer.ip());
-    drop(node);
-    if delay_ms > 0 {
-        tracing::info!("closing a new connection from {peer}: its connection_creation_rate is exceeded");
-        shared.peers.hold(stream, delay_ms);
-        return;
-    }
-    if let Err(error) = stream.set_nodelay(true) {
-        tracing::debug!("cannot set TCP_NODELAY for {peer}: {error}");
-    }
-    let Some(tls) = entrance.tls.clone() else {
-        let client = Client { peer, principal: Principal::default(), place, unproven };
-        return begin(shared, entrance, transport::plaintext(stream), client);
-    };
-    let (shared, entrance) = (Rc::clone(shared), Rc::clone(entrance));
-    tokio::task::spawn_local(async move {
-        let _guard = PanicGuard(Rc::clone(&shared));
-        match shared.handshakes.run(&tls, stream).await {
-            Ok((stream, principal)) => {
-                let client = Client { peer, principal, place, unproven };
-                begin(&shared, &entrance, transport::encrypted(stream), client);
-            }
-            Err(reason) => tracing::info!("closing the connection from {peer}: {reason}"),
-        }
-    });
-}
-
-/// The other end of a new connection.
-struct Client {
-    peer: SocketAddr,
-    principal: Principal,
-    place: Place,
-    unproven: Option<Unproven>,
-}
-
-/// Tells the node of a connection, and serves it.
-fn begin(
+/// Tells the node of a connection.
+pub(super) fn register(
     shared: &Rc<Shared>,
     entrance: &Entrance,
-    (mut incoming, outgoing): (Incoming, Outgoing),
-    client: Client,
-) {
-    let Client { peer, principal, place, unproven } = client;
+    stream: &Stream,
+    client: &mut Admitted,
+) -> Rc<Sender> {
     // Kafka writes a client's host as Java prints an address without a name: a slash, then the address.
-    let session = Session { listener: entrance.id, principal, host: format!("/{}", peer.ip()) };
+    let host = format!("/{}", client.peer.ip());
+    let session = Session { listener: entrance.id, principal: client.principal.clone(), host };
     let id = shared.node.borrow_mut().connect(session);
-    let sender = Rc::new(Sender::new(id, outgoing));
+    let sender = Rc::new(Sender::new(id, Rc::clone(&stream.outgoing)));
     let limits = entrance
         .request_max
         .map(|request_max| BeforeLogin { request_max, until: Instant::now() + CLIENT_TIME });
     sender.before_login.set(limits);
-    sender.unproven.set(unproven.filter(|_| limits.is_some()));
+    sender.unproven.set(client.unproven.take());
     shared.senders.borrow_mut().insert(id, Rc::clone(&sender));
     tokio::task::spawn_local(write_blocked(Rc::clone(shared), Rc::clone(&sender)));
-    let shared = Rc::clone(shared);
-    tokio::task::spawn_local(async move {
-        let _guard = PanicGuard(Rc::clone(&shared));
-        if let Err(reason) = read(&shared, &sender, &mut incoming).await {
-            tracing::info!("closing the connection from {peer}: {reason}");
-            // What was answered before goes out: the client may still want it.
-            sender.send(&mut shared.node.borrow_mut());
-        }
-        if shared.node.borrow().has_ended(id) {
-            tracing::warn!(
-                "closing the connection from {peer}: it does not read its answers, which fill queued.max.request.bytes"
-            );
-        }
-        sender.close();
-        shared.senders.borrow_mut().remove(&id);
-        shared.node.borrow_mut().disconnect(id);
-        checks::client_left(&shared, id);
-        drop(place);
-    });
+    sender
+}
+
+/// Passes requests to the node until the connection ends. If this is cancelled, the stream has all bytes that the node has not admitted.
+pub(super) async fn serve(shared: &Rc<Shared>, sender: &Rc<Sender>, stream: &mut Stream, peer: SocketAddr) {
+    if let Err(reason) = read(shared, sender, stream).await {
+        tracing::info!("closing the connection from {peer}: {reason}");
+        // What was answered before goes out: the client may still want it.
+        sender.send(&mut shared.node.borrow_mut());
+    }
+    if shared.node.borrow().has_ended(sender.id) {
+        tracing::warn!(
+            "closing the connection from {peer}: it does not read its answers, which fill queued.max.request.bytes"
+        );
+    }
+}
+
+/// The node forgets the connection.
+pub(super) fn unregister(shared: &Shared, sender: &Sender) {
+    sender.close();
+    shared.senders.borrow_mut().remove(&sender.id);
+    shared.node.borrow_mut().disconnect(sender.id);
+    checks::client_left(shared, sender.id);
 }
 
 /// Sends the rest whenever the socket takes more again.
@@ -287,23 +249,23 @@ async fn write_blocked(shared: Rc<Shared>, sender: Rc<Sender>) {
     }
 }
 
-async fn read(shared: &Rc<Shared>, sender: &Rc<Sender>, incoming: &mut Incoming) -> Result<(), String> {
-    let mut buffer: Vec<u8> = Vec::new();
+async fn read(shared: &Rc<Shared>, sender: &Rc<Sender>, stream: &mut Stream) -> Result<(), String> {
+    let Stream { incoming, unread: buffer, .. } = stream;
     // The memory of a large request while it is being received.
     let mut reservation = None;
     let mut idle = Idle::new(shared.idle_max_ms);
     loop {
-        until_accepted(sender, shared.idle_max_ms, || takes_more(shared, sender, &buffer)).await?;
+        until_accepted(sender, shared.idle_max_ms, || takes_more(shared, sender, buffer)).await?;
         if sender.closed.get() {
             return Ok(());
         }
         // Frames that were read already come first: the line may have been full when they arrived.
-        if admit_frames(shared, sender, &mut buffer)? {
+        if admit_frames(shared, sender, buffer)? {
             shared.work.notify_one();
             reservation = None;
             continue;
         }
-        let announced_bytes = announced_length(&buffer, sender.request_max(shared))?.unwrap_or(0);
+        let announced_bytes = announced_length(buffer, sender.request_max(shared))?.unwrap_or(0);
         if announced_bytes > READ_BYTES && reservation.is_none() {
             tokio::select! {
                 granted = shared.receiving.reserve(announced_bytes) => reservation = Some(granted),
@@ -311,7 +273,7 @@ async fn read(shared: &Rc<Shared>, sender: &Rc<Sender>, incoming: &mut Incoming)
             }
             sender.note_active();
         }
-        if !receive(shared, sender, incoming, &mut idle, reservation.as_ref(), &mut buffer).await? {
+        if !receive(shared, sender, incoming, &mut idle, reservation.as_ref(), buffer).await? {
             return Ok(());
         }
     }
@@ -489,7 +451,7 @@ fn complete_length(bytes: &[u8], max: RequestMax) -> Result<Option<usize>, Strin
 
 #[cfg(test)]
 mod tests {
-    use tokio::net::TcpListener;
+    use tokio::net::{TcpListener, TcpStream};
 
     use super::*;
 
@@ -498,7 +460,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let (stream, _) = listener.accept().await.unwrap();
-        let (_, outgoing) = transport::plaintext(stream);
+        let outgoing = super::super::transport::plaintext(stream).outgoing;
         (Sender::new(ConnectionId(1), outgoing), client)
     }
 

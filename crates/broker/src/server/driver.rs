@@ -18,6 +18,13 @@ pub(super) async fn drive(shared: &Rc<Shared>) -> Result<(), ServeError> {
             return Err(ServeError::Panicked);
         }
         let more = step(shared);
+        if let Some(clustered) = &shared.cluster {
+            let mut node = shared.node.borrow_mut();
+            clustered.exchange(&mut node);
+            if let Some(why) = node.expulsion() {
+                return Err(ServeError::Expelled(why.to_owned()));
+            }
+        }
         takeover::dispose(shared);
         checks::start(shared);
         monitoring::deliver(shared);
@@ -26,9 +33,9 @@ pub(super) async fn drive(shared: &Rc<Shared>) -> Result<(), ServeError> {
         send_ready(shared);
         shared.long_steps.note(started, shared.clock.monotonic(), || "sending responses".to_owned());
         shared.node.borrow_mut().note_sent(|| shared.clock.now());
-        if !was_open && shared.node.borrow().is_open() {
-            // Clients that connected before the first metadata was durable are still waiting.
-            was_open = true;
+        let is_open = shared.node.borrow().is_open();
+        if !std::mem::replace(&mut was_open, is_open) && is_open {
+            // Clients that connected before the first metadata was durable, or during a pause, are still waiting.
             shared.senders.borrow().values().for_each(|sender| sender.wake_reader());
         }
         let phase = shared.node.borrow().phase();

@@ -99,7 +99,7 @@ impl Handshakes {
         self.under_way.set(self.under_way.get() + 1);
         let _counted = UnderWay(&self.under_way);
         match self.agree(tls, &stream).await {
-            Ok((connection, principal)) => Ok((TlsStream::new(stream, connection), principal)),
+            Ok((connection, principal)) => Ok((TlsStream::new(stream, connection.into()), principal)),
             Err(why) => {
                 part(stream).await;
                 Err(why)

@@ -17,6 +17,7 @@ pub(super) struct RequestMax {
 /// A listener that accepts connections.
 pub(super) struct Entrance {
     pub(super) id: ListenerId,
+    pub(super) name: String,
     /// `None`: connections are not encrypted.
     pub(super) tls: Option<Rc<Tls>>,
     /// The maximum size of a request before the login. `None`: clients do not log in.
@@ -29,7 +30,7 @@ impl Entrance {
             bytes: login.request_max_bytes,
             setting: "sasl.server.max.receive.size",
         });
-        Self { id, tls: tls.map(Rc::new), request_max }
+        Self { id, name: listener.name.clone(), tls: tls.map(Rc::new), request_max }
     }
 
     /// Whether clients must show who they are, or at least complete a TLS handshake.

@@ -4,12 +4,16 @@
 //! step of the node, and then sends all ready responses with one write for each connection. This module decides nothing about Kafka,
 //! and does not access the disk.
 
+mod accept;
+mod admission;
 mod audit;
 mod checks;
 mod clock;
 mod cluster;
 mod connection;
 mod driver;
+mod forward;
+mod hand_over;
 mod handshake;
 mod listen;
 mod long_steps;
@@ -17,6 +21,7 @@ mod monitoring;
 mod peers;
 mod random;
 mod receiving;
+mod relay;
 mod takeover;
 mod tls;
 mod tokens;
@@ -29,13 +34,13 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use milepost_cluster::Cluster;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::{Notify, oneshot};
 
 pub use audit::check_audit;
 pub use clock::SystemClock;
-pub use cluster::ClusterView;
 pub use random::SystemRandom;
 pub use takeover::OpenEngine;
 
@@ -45,6 +50,7 @@ use crate::config::{Endpoint, Listener, ListenerId, MonitoringSettings};
 use crate::node::{ConnectionId, Node};
 use audit::AuditWriter;
 use checks::CheckLanes;
+use cluster::Clustered;
 use connection::Sender;
 use handshake::Handshakes;
 use listen::{Entrance, RequestMax};
@@ -76,7 +82,7 @@ pub(crate) struct Shared {
     audit: Option<AuditWriter>,
     idle_max_ms: u64,
     /// The other servers, if this one belongs to a cluster.
-    cluster: Option<Arc<dyn ClusterView>>,
+    cluster: Option<Rc<Clustered>>,
     /// A task has panicked, perhaps in the middle of a change of the node.
     panicked: Cell<bool>,
 }
@@ -133,6 +139,9 @@ pub enum ServeError {
     /// The storage failed in a way that must not be retried. Acknowledged data is safe, and the next start recovers it.
     #[error("storage failed: {0}. The server has stopped; the next start recovers all acknowledged data")]
     Poisoned(String),
+    /// The server cannot be part of its cluster.
+    #[error("{0}")]
+    Expelled(String),
     /// The server has a bug. Acknowledged data is safe.
     #[error("the server panicked (see above); the next start recovers all acknowledged data")]
     Panicked,
@@ -157,7 +166,7 @@ pub struct Bound {
     listeners: Vec<Listener>,
     signals: Option<StopSignals>,
     monitored: Option<Monitored>,
-    cluster: Option<Arc<dyn ClusterView>>,
+    cluster: Option<Cluster>,
 }
 
 /// SIGTERM and SIGINT.
@@ -189,7 +198,11 @@ impl Bound {
         let runtime = tokio::runtime::Builder::new_current_thread()
             // Each listener fetches its keys once at a time.
             .max_blocking_threads(
-                checks::THREADS_MAX + handshake::THREADS_MAX + takeover::THREADS_MAX + listeners.len(),
+                checks::THREADS_MAX
+                    + handshake::THREADS_MAX
+                    + takeover::THREADS_MAX
+                    + cluster::THREADS_MAX
+                    + listeners.len(),
             )
             .enable_all()
             .build()
@@ -241,7 +254,7 @@ impl Bound {
     }
 
     /// Makes this a server of a cluster: while another server owns the journal, connections are passed on to it.
-    pub fn join(&mut self, cluster: Arc<dyn ClusterView>) {
+    pub fn join(&mut self, cluster: Cluster) {
         self.cluster = Some(cluster);
     }
 
@@ -283,7 +296,8 @@ impl Bound {
     ///
     /// # Errors
     /// [`ServeError::Poisoned`], [`ServeError::Panicked`].
-    pub fn serve(self, node: Node, clock: SystemClock, open: OpenEngine) -> Result<(), ServeError> {
+    pub fn serve(self, mut node: Node, clock: SystemClock, open: OpenEngine) -> Result<(), ServeError> {
+        let cluster = self.cluster.map(|cluster| Rc::new(Clustered::new(cluster, &mut node)));
         let settings = node.settings();
         let work = Arc::new(Notify::new());
         let audit = settings.audit.clone().map(|audit| AuditWriter::start(audit, Arc::clone(&work)));
@@ -306,26 +320,33 @@ impl Bound {
             clock,
             work: Arc::clone(&work),
             journal_lost: Notify::new(),
-            cluster: self.cluster,
+            cluster,
             panicked: Cell::new(false),
         });
         shared.node.borrow_mut().set_waker(Arc::new(move || work.notify_one()));
         let local = tokio::task::LocalSet::new();
         let end = local.block_on(&self.runtime, async move {
+            let mut entrances = Vec::new();
             for (index, ((socket, tls), listener)) in self.sockets.into_iter().zip(self.listeners).enumerate()
             {
                 if let Some(keys) = shared.token_keys[index].clone() {
                     tokio::task::spawn_local(keys.follow(listener.name.clone()));
                 }
-                let entrance = Entrance::new(ListenerId(index), &listener, tls);
+                let entrance = Rc::new(Entrance::new(ListenerId(index), &listener, tls));
+                entrances.push(Rc::clone(&entrance));
                 if let Some(tls) = entrance.tls.clone() {
                     tokio::task::spawn_local(tls.follow_files(listener.name));
                 }
-                tokio::task::spawn_local(accept(Rc::clone(&shared), socket, Rc::new(entrance)));
+                tokio::task::spawn_local(accept::run(Rc::clone(&shared), socket, entrance));
             }
             tokio::task::spawn_local(takeover::take_over_again(Rc::clone(&shared), open));
             if let Some(cluster) = shared.cluster.clone() {
-                tokio::task::spawn_local(cluster::follow_others(Rc::clone(&shared), cluster));
+                tokio::task::spawn_local(forward::receive(
+                    Rc::clone(&shared),
+                    Rc::clone(&cluster),
+                    entrances,
+                ));
+                tokio::task::spawn_local(hand_over::run(Rc::clone(&shared), cluster));
             }
             if let Some(monitored) = self.monitored {
                 tokio::task::spawn_local(monitoring::answer(Rc::clone(&shared), monitored));
@@ -349,38 +370,14 @@ fn cannot_listen(address: &Endpoint, source: io::Error) -> ServeError {
     }
 }
 
-async fn accept(shared: Rc<Shared>, socket: TcpListener, entrance: Rc<Entrance>) {
-    loop {
-        if entrance.tls.is_some() {
-            shared.handshakes.until_short().await;
-        }
-        match socket.accept().await {
-            Ok((stream, peer)) => {
-                if let Some(cluster) = shared.cluster.clone().filter(|_| !shared.node.borrow().is_owner()) {
-                    let (shared, entrance) = (Rc::clone(&shared), Rc::clone(&entrance));
-                    tokio::task::spawn_local(cluster::forward(shared, entrance, cluster, stream, peer));
-                    continue;
-                }
-                connection::open(&shared, &entrance, stream, peer);
-                let now = shared.clock.monotonic();
-                let pause = shared.peers.note_created(&shared.node.borrow().settings().connections, now);
-                if let Some(pause) = pause {
-                    tokio::time::sleep(pause).await;
-                }
-            }
-            Err(error) => {
-                // The process has no file descriptor left, or the client has disconnected. The listener must continue, and must not
-                // try again without a pause.
-                tracing::warn!("cannot accept a connection: {error}");
-                tokio::time::sleep(std::time::Duration::from_millis(50)).await;
-            }
-        }
-    }
-}
-
 async fn stop_on_signal(shared: Rc<Shared>, mut signals: StopSignals) {
     signals.one().await;
-    tracing::info!("stopping: completing pending requests, then writing a checkpoint");
-    shared.node.borrow_mut().begin_stop();
+    if let Some(clustered) = &shared.cluster {
+        tracing::info!("stopping: leaving the cluster");
+        clustered.must_leave.set(true);
+    } else {
+        tracing::info!("stopping: completing pending requests, then writing a checkpoint");
+        shared.node.borrow_mut().begin_stop();
+    }
     shared.work.notify_one();
 }

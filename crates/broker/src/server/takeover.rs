@@ -67,7 +67,8 @@ pub(super) async fn take_over_again(shared: Rc<Shared>, open: OpenEngine) {
     loop {
         shared.journal_lost.notified().await;
         if is_in_cluster {
-            shared.node.borrow_mut().close_all();
+            // Clients wait until `open` has found the new owner.
+            delays.last_ms = None;
         }
         while shared.node.borrow().needs_journal() {
             let delay_ms = delays.next_ms(shared.clock.monotonic());
@@ -100,10 +101,17 @@ async fn take_over(shared: &Shared, open: &OpenEngine) -> Result<(), String> {
     let opener = shared.node.borrow_mut().log_opener();
     let opening = tokio::task::spawn_blocking(move || {
         let engine = open().map_err(|error| error.to_string())?;
-        opener.open(engine, clock.now()).map_err(|error| error.to_string())
+        Ok::<_, String>(opener.open(engine, clock.now()))
     });
-    let (opened, report) = opening.await.map_err(|error| error.to_string())??;
+    let opened = opening.await.map_err(|error| error.to_string())??;
     let mut node = shared.node.borrow_mut();
+    if let Some(clustered) = &shared.cluster {
+        // The node records the cause of the takeover.
+        clustered.exchange(&mut node);
+    }
+    shared.work.notify_one();
+    let opened = opened.inspect_err(|error| node.note_start_error(error));
+    let (opened, report) = opened.map_err(|error| error.to_string())?;
     if !node.needs_journal() {
         // The server is stopping.
         return Ok(());
@@ -111,7 +119,6 @@ async fn take_over(shared: &Shared, open: &OpenEngine) -> Result<(), String> {
     node.acquire_logs(opened, shared.clock.now()).map_err(|error| error.to_string())?;
     tracing::info!("this server owns the journal now");
     report_recovery(&report);
-    shared.work.notify_one();
     Ok(())
 }
 

@@ -6,8 +6,9 @@ use std::io::{self, BufRead as _, IoSlice, Write};
 use std::pin::pin;
 use std::rc::Rc;
 use std::task::Poll;
+use std::time::Duration;
 
-use rustls::ServerConnection;
+use rustls::Connection;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
@@ -16,6 +17,36 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 const WIRE_BYTES: usize = 32 * 1024;
 /// How much is encrypted at once.
 const ENCRYPT_BYTES: usize = 64 * 1024;
+
+/// How long the other side may take to notice that a connection ends.
+const PARTING: Duration = Duration::from_millis(500);
+
+/// Both directions of a connection.
+pub(super) struct Stream {
+    pub(super) incoming: Incoming,
+    /// Bytes that were received and not used yet.
+    pub(super) unread: Vec<u8>,
+    pub(super) outgoing: Rc<Outgoing>,
+}
+
+impl Stream {
+    fn new(incoming: Incoming, outgoing: Outgoing) -> Self {
+        Self { incoming, unread: Vec::new(), outgoing: Rc::new(outgoing) }
+    }
+
+    /// Closes the connection so that the last response arrives. If bytes of the client were unread, the system could discard it.
+    pub(super) async fn part(self) {
+        let Self { mut incoming, mut unread, outgoing } = self;
+        drop(outgoing);
+        let rest = async {
+            while incoming.read(&mut unread).await.is_ok_and(|count| count > 0) {
+                unread.clear();
+            }
+        };
+        // The connection ends in any case.
+        let _ = tokio::time::timeout(PARTING, rest).await;
+    }
+}
 
 /// What a client sends.
 #[derive(Debug)]
@@ -32,18 +63,38 @@ pub(super) enum Outgoing {
 }
 
 /// Both directions of a connection without encryption.
-pub(super) fn plaintext(stream: TcpStream) -> (Incoming, Outgoing) {
+pub(super) fn plaintext(stream: TcpStream) -> Stream {
     let (reader, writer) = stream.into_split();
-    (Incoming::Plaintext(reader), Outgoing::Plaintext(writer))
+    Stream::new(Incoming::Plaintext(reader), Outgoing::Plaintext(writer))
 }
 
 /// Both directions of an encrypted connection.
-pub(super) fn encrypted(stream: TlsStream) -> (Incoming, Outgoing) {
+pub(super) fn encrypted(stream: TlsStream) -> Stream {
     let stream = Rc::new(stream);
-    (Incoming::Tls(Rc::clone(&stream)), Outgoing::Tls(stream))
+    Stream::new(Incoming::Tls(Rc::clone(&stream)), Outgoing::Tls(stream))
 }
 
 impl Incoming {
+    /// Waits for bytes and appends them to the buffer. Returns their number, and 0 at the end. Cancelling it loses nothing.
+    pub(super) async fn read(&mut self, buffer: &mut Vec<u8>) -> io::Result<usize> {
+        loop {
+            // A connection that always has bytes must not keep the thread.
+            tokio::task::coop::consume_budget().await;
+            self.readable().await?;
+            buffer.reserve(WIRE_BYTES);
+            match self.read_now(buffer).await {
+                None => {}
+                Some(Err(error)) if error.kind() == io::ErrorKind::ConnectionReset => return Ok(0),
+                Some(result) => return result,
+            }
+        }
+    }
+
+    /// After the end: whether bytes may be missing, because the other side did not announce it.
+    pub(super) fn is_cut(&self) -> bool {
+        !matches!(self, Self::Tls(stream) if stream.other_side.get() == Side::Closed)
+    }
+
     /// Waits until there may be something to read.
     pub(super) async fn readable(&self) -> io::Result<()> {
         match self {
@@ -72,6 +123,32 @@ impl Incoming {
 }
 
 impl Outgoing {
+    /// Waits until the socket has taken all bytes.
+    pub(super) async fn write_all(&self, mut bytes: &[u8]) -> io::Result<()> {
+        while !bytes.is_empty() {
+            match self.try_write(bytes) {
+                Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
+                Ok(count) => bytes = &bytes[count..],
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => self.writable().await?,
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+
+    /// As [`Outgoing::finish`], and waits until the socket has taken it. The other direction stays open.
+    pub(super) async fn close(&self) -> io::Result<()> {
+        self.finish();
+        let Self::Tls(stream) = self else { return Ok(()) };
+        loop {
+            let flushed = flush(&mut stream.session.borrow_mut(), &stream.socket);
+            match flushed {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => self.writable().await?,
+                flushed => return flushed,
+            }
+        }
+    }
+
     /// Waits until the client may take more.
     pub(super) async fn writable(&self) -> io::Result<()> {
         match self {
@@ -106,19 +183,21 @@ impl Outgoing {
 #[derive(Debug)]
 pub(super) struct TlsStream {
     socket: TcpStream,
-    session: RefCell<ServerConnection>,
+    session: RefCell<Connection>,
     /// Requests may have arrived together with the end of the handshake.
     has_unread: Cell<bool>,
+    other_side: Cell<Side>,
     /// How many of the bytes that the client has not accepted are encrypted already.
     encrypted_bytes: Cell<usize>,
 }
 
 impl TlsStream {
-    pub(super) fn new(socket: TcpStream, session: ServerConnection) -> Self {
+    pub(super) fn new(socket: TcpStream, session: Connection) -> Self {
         Self {
             socket,
             session: RefCell::new(session),
             has_unread: Cell::new(true),
+            other_side: Cell::new(Side::Open),
             encrypted_bytes: Cell::new(0),
         }
     }
@@ -138,6 +217,11 @@ impl TlsStream {
             }
         };
         let result = decrypt(&mut session, received, buffer);
+        if matches!(result, Ok(Side::Closed)) {
+            self.other_side.set(Side::Closed);
+            // The next read reports the end, although the socket may stay open.
+            self.has_unread.set(true);
+        }
         // An alert or new keys. What the socket does not take goes out with the next response.
         let _ = flush(&mut session, &self.socket);
         match result {
@@ -167,7 +251,7 @@ enum Side {
 }
 
 /// Decrypts what was received, and everything that the session still holds, to the end of the buffer.
-fn decrypt(session: &mut ServerConnection, mut received: &[u8], buffer: &mut Vec<u8>) -> io::Result<Side> {
+fn decrypt(session: &mut Connection, mut received: &[u8], buffer: &mut Vec<u8>) -> io::Result<Side> {
     loop {
         if !received.is_empty() && session.read_tls(&mut received)? == 0 {
             return Ok(Side::Closed);
@@ -193,7 +277,7 @@ fn decrypt(session: &mut ServerConnection, mut received: &[u8], buffer: &mut Vec
 }
 
 /// Sends what is encrypted.
-fn flush(session: &mut ServerConnection, socket: &TcpStream) -> io::Result<()> {
+fn flush(session: &mut Connection, socket: &TcpStream) -> io::Result<()> {
     while session.wants_write() {
         session.write_tls(&mut Socket(socket))?;
     }

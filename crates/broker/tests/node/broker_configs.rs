@@ -10,7 +10,7 @@ use crate::altering_configs::{BROKER, Change, SET, TOPIC, incremental, resource}
 use crate::deleting_records::earliest;
 use crate::harness::{Broker, batch};
 
-const DELETE: i8 = 1;
+pub(crate) const DELETE: i8 = 1;
 const THIS_BROKER: i8 = 2;
 const ALL_BROKERS: i8 = 3;
 const AT_START: i8 = 4;
@@ -18,7 +18,11 @@ const DEFAULT: i8 = 5;
 const MAX_BYTES: &str = "message.max.bytes";
 
 /// Changes settings of this broker, or of all brokers if `name` is empty.
-fn change(broker: &mut Broker, name: &str, changes: &[Change<'_>]) -> Result<(), (ErrorCode, String)> {
+pub(crate) fn change(
+    broker: &mut Broker,
+    name: &str,
+    changes: &[Change<'_>],
+) -> Result<(), (ErrorCode, String)> {
     let frame = broker.ask(1, &incremental(vec![resource(BROKER, name, changes)]));
     let response: IncrementalAlterConfigsResponse<'_> = frame.read();
     match response.responses[0].error_code {

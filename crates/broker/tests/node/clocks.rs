@@ -38,7 +38,7 @@ fn commit(broker: &mut Broker, group_id: &str) {
 }
 
 /// Whether the record and the committed offset are still there.
-fn present(broker: &mut Broker) -> (bool, bool) {
+pub(crate) fn present(broker: &mut Broker) -> (bool, bool) {
     let partition = FetchPartition { partition_max_bytes: 1 << 20, ..FetchPartition::default() };
     let topics = vec![FetchTopic { topic: "t", partitions: vec![partition], ..FetchTopic::default() }];
     let frame = broker.ask(12, &FetchRequest { topics, ..FetchRequest::default() });
@@ -51,7 +51,7 @@ fn present(broker: &mut Broker) -> (bool, bool) {
     (has_record, response.topics[0].partitions[0].committed_offset == 1)
 }
 
-fn pass_minutes(broker: &mut Broker, minutes: u64) {
+pub(crate) fn pass_minutes(broker: &mut Broker, minutes: u64) {
     for _ in 0..minutes {
         broker.pass_ms(MINUTE_MS);
     }

@@ -19,7 +19,11 @@ use milepost_wire::{ApiKey, ErrorCode};
 
 use crate::harness::{Broker, all_versions};
 
-fn joining<'a>(group_id: &'a str, member_id: &'a str, topic: &'a str) -> ConsumerGroupHeartbeatRequest<'a> {
+pub(crate) fn joining<'a>(
+    group_id: &'a str,
+    member_id: &'a str,
+    topic: &'a str,
+) -> ConsumerGroupHeartbeatRequest<'a> {
     ConsumerGroupHeartbeatRequest {
         group_id,
         member_id,
@@ -30,7 +34,7 @@ fn joining<'a>(group_id: &'a str, member_id: &'a str, topic: &'a str) -> Consume
     }
 }
 
-fn staying<'a>(
+pub(crate) fn staying<'a>(
     group_id: &'a str,
     member_id: &'a str,
     member_epoch: i32,
@@ -44,7 +48,7 @@ fn staying<'a>(
 }
 
 /// The code, the epoch, and the number of partitions of the answer's assignment.
-fn beat(
+pub(crate) fn beat(
     broker: &mut Broker,
     version: i16,
     request: &ConsumerGroupHeartbeatRequest<'_>,

@@ -100,6 +100,8 @@ fn every_version_of_every_api_answers_a_request_that_names_nothing() {
         list_partition_reassignments::ListPartitionReassignmentsRequest,
         offset_delete::OffsetDeleteRequest,
         describe_quorum::DescribeQuorumRequest,
+        describe_servers::DescribeServersRequest,
+        alter_cluster::AlterClusterRequest,
         describe_client_quotas::DescribeClientQuotasRequest,
         alter_client_quotas::AlterClientQuotasRequest,
         describe_cluster::DescribeClusterRequest,

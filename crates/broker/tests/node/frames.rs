@@ -35,8 +35,11 @@ fn api_versions_lists_every_api_in_every_version() {
         assert_eq!(response.error_code, ErrorCode::None);
         let listed: Vec<_> =
             response.api_keys.iter().map(|key| (key.api_key, key.min_version, key.max_version)).collect();
-        let served: Vec<_> =
-            ADVERTISED.iter().map(|range| (range.key.code(), range.min_advertised, range.max)).collect();
+        let served: Vec<_> = ADVERTISED
+            .iter()
+            .filter(|range| !range.key.is_for_clusters())
+            .map(|range| (range.key.code(), range.min_advertised, range.max))
+            .collect();
         assert_eq!(listed, served, "version {version}");
     }
 }

@@ -1,6 +1,8 @@
 //! A node on a disk in memory, a clock that stands still until it is told, and clients that check what every answer
 //! must keep: frames whole, correlation ids in the order of the requests.
 
+mod cluster;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -200,6 +202,10 @@ impl Broker {
         }
         let random = Box::new(Bytes(self.starts));
         let (node, _) = Node::start(engine, settings, logs, random, self.now).expect("the node starts");
+        self.adopt(node);
+    }
+
+    fn adopt(&mut self, node: Node) {
         let is_woken = Arc::clone(&self.is_woken);
         let node = self.node.insert(node);
         node.set_waker(Arc::new(move || is_woken.store(true, Ordering::Relaxed)));
@@ -213,7 +219,7 @@ impl Broker {
         self.open();
     }
 
-    fn node(&mut self) -> &mut Node {
+    pub(crate) fn node(&mut self) -> &mut Node {
         self.node.as_mut().expect("the node runs")
     }
 

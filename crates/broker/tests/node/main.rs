@@ -31,6 +31,7 @@ mod left_behind;
 mod log_offsets;
 mod logging_in;
 mod members;
+mod membership;
 mod metrics;
 mod one_node;
 mod order;

@@ -9,6 +9,7 @@ use milepost_model::SecretBytes;
 use milepost_storage::{Pace, Space};
 use milepost_wire::messages::add_offsets_to_txn::AddOffsetsToTxnRequest;
 use milepost_wire::messages::add_partitions_to_txn::{AddPartitionsToTxnRequest, AddPartitionsToTxnTopic};
+use milepost_wire::messages::alter_cluster::AlterClusterRequest;
 use milepost_wire::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
@@ -39,6 +40,7 @@ use milepost_wire::messages::describe_producers::{self, DescribeProducersRequest
 use milepost_wire::messages::describe_quorum::{
     DescribeQuorumRequest, QuorumPartitionRequest, QuorumTopicRequest,
 };
+use milepost_wire::messages::describe_servers::DescribeServersRequest;
 use milepost_wire::messages::describe_topic_partitions::{self, DescribeTopicPartitionsRequest};
 use milepost_wire::messages::describe_transactions::DescribeTransactionsRequest;
 use milepost_wire::messages::describe_user_scram_credentials::DescribeUserScramCredentialsRequest;
@@ -291,6 +293,8 @@ fn of_the_cluster() -> Vec<(ApiKey, Ask)> {
         one(ApiKey::AlterReplicaLogDirs, 2, AlterReplicaLogDirsRequest { dirs: vec![folder] }),
         // Later versions tell the time.
         one(ApiKey::DescribeQuorum, 0, DescribeQuorumRequest { topics: vec![quorum] }),
+        one(ApiKey::DescribeServers, 0, DescribeServersRequest::default()),
+        one(ApiKey::AlterCluster, 0, AlterClusterRequest::default()),
         one(ApiKey::ListConfigResources, 1, ListConfigResourcesRequest::default()),
         one(ApiKey::DescribeClientQuotas, 1, DescribeClientQuotasRequest::default()),
         one(

@@ -5,6 +5,7 @@
 
 pub(crate) mod backup;
 pub(crate) mod check;
+pub(crate) mod cluster;
 pub(crate) mod doctor;
 pub(crate) mod field;
 pub(crate) mod group_delete;

@@ -4,9 +4,9 @@ use schemars::JsonSchema;
 
 use super::schema::{self, Field};
 use super::{
-    backup, check, doctor, group_delete, group_describe, group_export, group_list, group_members, group_peek,
-    group_state, group_watch, import, offset_change, offsets_dump, offsets_history, records, snapshots,
-    topics,
+    backup, check, cluster, doctor, group_delete, group_describe, group_export, group_list, group_members,
+    group_peek, group_state, group_watch, import, offset_change, offsets_dump, offsets_history, records,
+    snapshots, topics,
 };
 use crate::generated;
 
@@ -87,6 +87,9 @@ fn all() -> Vec<Described> {
         described::<records::Produce>(&["produce"], Form::Document),
         described::<import::Import>(&["import"], Form::Document),
         described::<check::Check>(&["check"], Form::Document),
+        described::<cluster::ClusterStatus>(&["cluster status"], Form::Document),
+        described::<cluster::ClusterHandOver>(&["cluster hand-over"], Form::Document),
+        described::<cluster::ClusterUpgrade>(&["cluster upgrade"], Form::Document),
         described::<backup::Backup>(&["backup"], Form::Document),
     ]
 }

@@ -1,7 +1,11 @@
 //! Answers that the server does not give. It has no groups of the newer protocols. Heartbeats come from another thread at any time, so
 //! they would make each recording different.
 
+use milepost_wire::messages::alter_cluster::AlterClusterResponse;
 use milepost_wire::messages::consumer_group_describe::{DescribedAssignment, DescribedTopicPartitions};
+use milepost_wire::messages::describe_servers::{
+    DescribeServersResponse, DescribedServer, DescribedTakeover,
+};
 use milepost_wire::messages::describe_share_group_offsets::{
     DescribeShareGroupOffsetsResponse, DescribeShareGroupOffsetsResponseGroup,
     DescribeShareGroupOffsetsResponsePartition, DescribeShareGroupOffsetsResponseTopic,
@@ -26,10 +30,19 @@ pub(super) fn answer(api: ApiKey, version: i16) -> Option<Vec<u8>> {
         ApiKey::ShareGroupDescribe => share_group().encode(&mut body, version),
         ApiKey::StreamsGroupDescribe => streams_group().encode(&mut body, version),
         ApiKey::DescribeShareGroupOffsets => share_offsets().encode(&mut body, version),
+        ApiKey::DescribeServers => servers().encode(&mut body, version),
+        ApiKey::AlterCluster => AlterClusterResponse::default().encode(&mut body, version),
         _ => return None,
     };
     encoded.expect("the client asks in a known version");
     Some(body)
+}
+
+fn servers() -> DescribeServersResponse<'static> {
+    let server =
+        DescribedServer { name: "b", state: "owner", host: Some("b"), port: 9092, ..Default::default() };
+    let takeovers = vec![DescribedTakeover::default()];
+    DescribeServersResponse { owner: "b", servers: vec![server], takeovers, ..Default::default() }
 }
 
 fn share_group() -> ShareGroupDescribeResponse<'static> {

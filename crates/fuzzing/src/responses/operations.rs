@@ -10,7 +10,7 @@ use milepost_client::topics::{self, NewTopic};
 use milepost_client::{
     ClientError, Cluster, Fetched, GroupEvent, GroupMember, GroupOptions, Hash, Isolation, Login, Options,
     OutgoingRecord, Polled, Producer, ProducerOptions, Reader, Security, TopicPartition, User, epochs,
-    stamps,
+    servers, stamps,
 };
 use milepost_model::{Offset, PartitionIndex, Timestamp};
 
@@ -41,6 +41,7 @@ pub(super) const OPERATIONS: &[Operation] = &[
     operation(join),
     Operation { security: plain, run: describe_topics },
     Operation { security: scram, run: describe_topics },
+    operation(manage_cluster),
 ];
 
 pub(super) const TOPIC: &str = "orders";
@@ -92,6 +93,12 @@ fn change_topics(cluster: &mut Cluster) -> Result<(), ClientError> {
     _ = topics::create(cluster, &topic);
     _ = topics::add_partitions(cluster, &topic.name, 2);
     topics::delete(cluster, &topic.name)
+}
+
+fn manage_cluster(cluster: &mut Cluster) -> Result<(), ClientError> {
+    _ = servers::status(cluster);
+    _ = servers::hand_over(cluster, "b");
+    Ok(())
 }
 
 fn list_groups(cluster: &mut Cluster) -> Result<(), ClientError> {

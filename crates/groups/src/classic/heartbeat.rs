@@ -10,7 +10,7 @@ use crate::{GroupError, GroupState, Reply};
 pub(crate) fn heartbeat(decision: &mut Decision<'_>, ticket: Ticket, request: &Heartbeat<'_>) {
     let result = check_heartbeat(decision, request);
     let hard = decision.hard.group(request.group_id);
-    decision.answer(hard, ticket, Reply::Heartbeat(result));
+    decision.answer_heartbeat(hard, ticket, Reply::Heartbeat(result));
 }
 
 fn check_heartbeat(decision: &mut Decision<'_>, request: &Heartbeat<'_>) -> Result<(), GroupError> {

@@ -9,6 +9,8 @@ use twox_hash::XxHash3_64;
 
 use crate::shared_map::SharedMap;
 
+use crate::pauses::Pauses;
+
 /// The version of the hash. It is the first byte of its input.
 const HASH_VERSION: u8 = 0;
 
@@ -21,6 +23,10 @@ pub struct ClusterTopics {
     names: SharedMap<TopicId, Arc<str>>,
     group_configs: SharedMap<Arc<str>, GroupConfig>,
     default_config: GroupConfig,
+    /// When the clock of groups stood still.
+    pub pauses: Pauses,
+    /// `None`: the setting with which the shard was created applies.
+    pub(crate) offsets_retention_ms: Option<i64>,
 }
 
 /// The settings of one consumer group, or of all. `None`: the setting with which the broker was started applies.
@@ -91,6 +97,11 @@ impl ClusterTopics {
     /// Replaces the settings of groups that have none of their own.
     pub fn set_default_config(&mut self, config: GroupConfig) {
         self.default_config = config;
+    }
+
+    /// Changes how long committed offsets are kept.
+    pub fn set_offsets_retention_ms(&mut self, retention_ms: i64) {
+        self.offsets_retention_ms = Some(retention_ms);
     }
 
     /// The settings of a group.

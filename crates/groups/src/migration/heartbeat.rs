@@ -19,7 +19,7 @@ pub(crate) fn heartbeat(
     request: &Heartbeat<'_>,
 ) {
     let result = check_heartbeat(decision, hard, group, request);
-    decision.answer(Some(hard), ticket, Reply::Heartbeat(result));
+    decision.answer_heartbeat(Some(hard), ticket, Reply::Heartbeat(result));
 }
 
 fn check_heartbeat(

@@ -33,7 +33,7 @@ pub(crate) fn consumer_group_heartbeat(
         HeartbeatStep::Join => join_or_stay(decision, hard, request, Epoch::JOINING),
         HeartbeatStep::Stay(epoch) => join_or_stay(decision, hard, request, epoch),
     });
-    decision.answer(hard, ticket, Reply::ConsumerGroupHeartbeat(result));
+    decision.answer_heartbeat(hard, ticket, Reply::ConsumerGroupHeartbeat(result));
 }
 
 fn leave(

@@ -53,6 +53,8 @@ pub(crate) struct Machine {
     next_ticket: u64,
     /// The offset of the last record about each group.
     last_written: BTreeMap<String, Offset>,
+    /// The same without the records of offsets, which no heartbeat shows.
+    members_written: BTreeMap<String, Offset>,
     consumer_groups: ConsumerGroups,
     /// The generation of a group's last record, while it exists.
     generations: BTreeMap<String, i32>,
@@ -94,6 +96,7 @@ impl Machine {
             open: BTreeMap::new(),
             next_ticket: 0,
             last_written: BTreeMap::new(),
+            members_written: BTreeMap::new(),
             consumer_groups: ConsumerGroups::default(),
             generations: BTreeMap::new(),
             committed_under: BTreeMap::new(),
@@ -226,6 +229,9 @@ impl Machine {
         assert_eq!(decoded, Ok(Some(record.clone())), "a record must be what its bytes say");
         self.log.push(Entry::Record { key: encoded.key, value: encoded.value, origin });
         self.last_written.insert(record.group().to_string(), position);
+        if !matches!(record, Record::Offset(_)) {
+            self.members_written.insert(record.group().to_string(), position);
+        }
         self.shard.replay(position, origin, record.clone());
     }
 
@@ -338,7 +344,9 @@ impl Machine {
     }
 
     fn check_dependency(&self, group: Option<&str>, depends_on: DependsOn, reply: &Reply) {
-        let last = group.and_then(|group| self.last_written.get(group));
+        let is_heartbeat = matches!(reply, Reply::Heartbeat(_) | Reply::ConsumerGroupHeartbeat(_));
+        let written = if is_heartbeat { &self.members_written } else { &self.last_written };
+        let last = group.and_then(|group| written.get(group));
         let waits_for = match depends_on {
             DependsOn::Nothing => None,
             DependsOn::Position(position) => Some(position),

@@ -151,8 +151,20 @@ impl fmt::Debug for Step {
 struct Session {
     user: String,
     mechanism: Mechanism,
-    started: Instant,
+    /// When the client may renew it.
+    renewable: Instant,
     ends: Option<Instant>,
+}
+
+/// A login whose connection moves to another server.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MovedLogin {
+    /// Who the client is.
+    pub user: String,
+    /// The mechanism that proved it.
+    pub mechanism: Mechanism,
+    /// The rest of its lifetime; `None` if it never expires.
+    pub left_ms: Option<u64>,
 }
 
 /// A login that has begun.
@@ -207,6 +219,27 @@ impl Login {
         self.session.as_ref().map(|session| session.user.as_str())
     }
 
+    /// The login for another server; `None` before it has begun.
+    ///
+    /// # Errors
+    /// Why the connection cannot move.
+    pub fn to_move(&self, now: Instant) -> Result<Option<MovedLogin>, &'static str> {
+        let Stage::Idle = self.stage else { return Err("the owner of the journal changed during the login") };
+        Ok(self.session.clone().map(|Session { user, mechanism, ends, .. }| MovedLogin {
+            user,
+            mechanism,
+            left_ms: ends.map(|ends| ends.max(now).ms_since(now)),
+        }))
+    }
+
+    /// Continues a login of another server. Returns whether the listener has its mechanism.
+    pub fn resume(&mut self, now: Instant, MovedLogin { user, mechanism, left_ms }: MovedLogin) -> bool {
+        let is_offered = self.policy.offers.iter().any(|offer| offer.mechanism == mechanism);
+        let ends = left_ms.map(|left_ms| now.plus_ms(left_ms));
+        self.session = is_offered.then_some(Session { user, mechanism, renewable: now, ends });
+        is_offered
+    }
+
     /// The names of the mechanisms, for the answer to a handshake.
     pub fn mechanisms(&self) -> impl Iterator<Item = &'static str> {
         self.policy.offers.iter().map(|offer| offer.mechanism.name())
@@ -251,7 +284,7 @@ impl Login {
     /// The client names a mechanism. `framing` says how its messages will travel.
     pub fn handshake(&mut self, now: Instant, mechanism: &str, framing: Framing) -> Handshake {
         if let Some(session) = &self.session
-            && (session.ends.is_none() || now < session.started.plus_ms(RENEWAL_PAUSE_MS))
+            && (session.ends.is_none() || now < session.renewable)
         {
             return Handshake::OutOfPlace;
         }
@@ -361,7 +394,12 @@ impl Login {
         }
         let Offer { mechanism, lifetime_ms } = exchange.offer;
         let ends = lifetime_ms.map(|lifetime_ms| now.plus_ms(lifetime_ms.get()));
-        self.session = Some(Session { user: user.clone(), mechanism, started: exchange.started, ends });
+        self.session = Some(Session {
+            user: user.clone(),
+            mechanism,
+            renewable: exchange.started.plus_ms(RENEWAL_PAUSE_MS),
+            ends,
+        });
         self.stage = Stage::Idle;
         Step::Done(Authenticated { answer, user, lifetime_ms })
     }

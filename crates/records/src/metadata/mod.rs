@@ -17,6 +17,8 @@
 //! | 7 | LoginSecret | - | secret |
 //! | 8 | ClientQuotas | user, client id, address | configs |
 //! | 9 | BrokerConfigs | broker | configs |
+//! | 10 | FormatLevel | - | level |
+//! | 11 | Takeovers | - | epoch, time, server and cause of each |
 //!
 //! A Topic tombstone deletes the topic. A GroupConfigs or BrokerConfigs tombstone removes all of these settings, an Acl tombstone deletes the ACL, a
 //! ScramCredential tombstone deletes the credential, and a ClientQuotas tombstone removes all limits of these clients. Type 0 is never
@@ -27,10 +29,12 @@ mod broker_configs;
 mod client_quotas;
 mod cluster_id;
 mod configs;
+mod format_level;
 mod group_configs;
 mod login_secret;
 mod producer_id_block;
 mod scram_credential;
+mod takeovers;
 mod topic;
 
 #[cfg(test)]
@@ -42,6 +46,7 @@ pub use client_quotas::{ClientEntity, ClientQuotas, EntityName};
 pub use configs::Config;
 pub use group_configs::GroupConfigs;
 pub use scram_credential::{ScramCredential, ScramUser};
+pub use takeovers::Takeover;
 pub use topic::Topic;
 
 use milepost_model::{ProducerId, SecretBytes, TopicId};
@@ -85,6 +90,10 @@ pub enum Record<'a> {
     ScramCredentialDeletion(ScramUser<'a>),
     /// Type 7: random bytes that nobody else knows.
     LoginSecret(SecretBytes<'a>),
+    /// Type 10: the newest formats that servers may write.
+    FormatLevel(i16),
+    /// Type 11: the latest takeovers, oldest first.
+    Takeovers(Vec<Takeover>),
     /// A type of a newer version. Later records may depend on it, so a start must not skip it.
     Unknown {
         /// The type.
@@ -151,6 +160,8 @@ impl<'a> Record<'a> {
             login_secret::TYPE => {
                 Self::LoginSecret(SecretBytes(login_secret::decode_value(present(value)?)?))
             }
+            format_level::TYPE => Self::FormatLevel(format_level::decode_value(present(value)?)?),
+            takeovers::TYPE => Self::Takeovers(takeovers::decode_value(present(value)?)?),
             record_type => return Ok(Self::Unknown { record_type }),
         };
         key.finish()?;
@@ -182,6 +193,8 @@ impl<'a> Record<'a> {
             Self::ScramCredential(ScramCredential { of, .. }) | Self::ScramCredentialDeletion(of) => {
                 of.encode(out)?;
             }
+            Self::FormatLevel(_) => put_i16(out, format_level::TYPE),
+            Self::Takeovers(_) => put_i16(out, takeovers::TYPE),
             Self::LoginSecret(_) => put_i16(out, login_secret::TYPE),
             Self::Unknown { record_type } => put_i16(out, *record_type),
         }
@@ -209,6 +222,8 @@ impl<'a> Record<'a> {
             Self::ClientQuotas(quotas) => quotas.encode_value(&mut out)?,
             Self::Acl(_) => acl::encode_value(&mut out),
             Self::ScramCredential(credential) => credential.encode_value(&mut out)?,
+            Self::FormatLevel(level) => format_level::encode_value(*level, &mut out),
+            Self::Takeovers(all) => takeovers::encode_value(all, &mut out)?,
             Self::LoginSecret(secret) => login_secret::encode_value(secret.0, &mut out)?,
             Self::ProducerIdBlock { next_producer_id } => {
                 producer_id_block::encode_value(*next_producer_id, &mut out);

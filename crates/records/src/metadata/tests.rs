@@ -133,3 +133,17 @@ fn impossible_values_are_errors() {
     value[9..13].fill(0);
     assert_eq!(Record::decode(Some(&key), Some(&value)), Err(DecodeError::InvalidValue("partition count")));
 }
+
+#[test]
+fn the_records_of_a_cluster_keep_their_bytes() {
+    use milepost_model::{LeaderEpoch, Timestamp};
+    is_golden(&Record::FormatLevel(2), &[0, 10], Some(&[0, 0, 0, 2, 0]));
+    let takeover = super::Takeover {
+        epoch: LeaderEpoch(3),
+        time: Timestamp(4),
+        server: "a".into(),
+        cause: "start".into(),
+    };
+    let value = b"\0\0\x02\0\0\0\x03\0\0\0\0\0\0\0\x04\x02a\x06start\0\0";
+    is_golden(&Record::Takeovers(vec![takeover]), &[0, 11], Some(value));
+}

@@ -5,7 +5,9 @@ use milepost_batch::{BatchBuilder, BatchOptions};
 use milepost_model::{Offset, ProducerEpoch, ProducerId, ProducerIdentity, Timestamp};
 use milepost_wire::messages::{
     add_offsets_to_txn::AddOffsetsToTxnRequest,
-    add_partitions_to_txn as add_partitions, alter_client_quotas as quotas, alter_configs,
+    add_partitions_to_txn as add_partitions, alter_client_quotas as quotas,
+    alter_cluster::AlterClusterRequest,
+    alter_configs,
     alter_partition_reassignments::AlterPartitionReassignmentsRequest,
     alter_replica_log_dirs as replica_log_dirs,
     alter_user_scram_credentials::{AlterUserScramCredentialsRequest, ScramCredentialDeletion},
@@ -24,6 +26,7 @@ use milepost_wire::messages::{
     describe_log_dirs::DescribeLogDirsRequest,
     describe_producers,
     describe_quorum::DescribeQuorumRequest,
+    describe_servers::DescribeServersRequest,
     describe_topic_partitions,
     describe_transactions::DescribeTransactionsRequest,
     describe_user_scram_credentials::DescribeUserScramCredentialsRequest,
@@ -384,6 +387,8 @@ fn cluster() -> Vec<Case> {
         case(2, &ElectLeadersRequest::default(), &["Alter cluster"]),
         case(0, &AlterPartitionReassignmentsRequest::default(), &["Alter cluster"]),
         case(0, &ListPartitionReassignmentsRequest::default(), &["Describe cluster"]),
+        case(0, &DescribeServersRequest::default(), &["Describe cluster"]),
+        case(0, &AlterClusterRequest::default(), &["Alter cluster"]),
         case(2, &DescribeQuorumRequest::default(), &["Describe cluster"]),
         case(3, &described, &["Describe cluster"]),
         case(3, &create_acls::CreateAclsRequest { creations: vec![created] }, &["Alter cluster"]),

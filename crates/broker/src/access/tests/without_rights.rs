@@ -76,6 +76,8 @@ const TOLD: &[(&[ErrorCode], &[ApiKey])] = &[
             ApiKey::DescribeClientQuotas,
             ApiKey::DescribeLogDirs,
             ApiKey::DescribeQuorum,
+            ApiKey::DescribeServers,
+            ApiKey::AlterCluster,
             ApiKey::DescribeUserScramCredentials,
             ApiKey::ElectLeaders,
             ApiKey::ListConfigResources,

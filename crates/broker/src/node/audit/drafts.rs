@@ -3,7 +3,7 @@
 use milepost_wire::RequestBody;
 
 use super::draft::Draft;
-use super::{acls, configs, groups, offsets, quotas, topics, transactions, users};
+use super::{acls, cluster, configs, groups, offsets, quotas, topics, transactions, users};
 use crate::node::{Context, Node};
 
 impl Node {
@@ -26,6 +26,7 @@ impl Node {
             Body::DeleteAcls(request) => acls::selected(request),
             Body::AlterUserScramCredentials(request) => users::altered(self, request),
             Body::AlterClientQuotas(request) => quotas::altered(self, request),
+            Body::AlterCluster(request) => cluster::altered(self, request),
             Body::WriteTxnMarkers(request) => transactions::ended(request),
 
             // Producers and members of groups, who do not act by hand.
@@ -55,6 +56,7 @@ impl Node {
             | Body::ListPartitionReassignments(_)
             | Body::DescribeClientQuotas(_)
             | Body::DescribeQuorum(_)
+            | Body::DescribeServers(_)
             | Body::SaslHandshake(_)
             | Body::SaslAuthenticate(_)
             | Body::DescribeUserScramCredentials(_)

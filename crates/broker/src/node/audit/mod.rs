@@ -7,6 +7,7 @@
 //! The events wait in the [`Trail`] until the driver takes them. Without an audit log there is no trail, and the node looks at nothing.
 
 mod acls;
+mod cluster;
 mod configs;
 mod draft;
 mod drafts;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use milepost_wire::messages::alter_client_quotas::AlterClientQuotasResponse;
+use milepost_wire::messages::alter_cluster::AlterClusterResponse;
 use milepost_wire::messages::alter_configs::AlterConfigsResponse;
 use milepost_wire::messages::alter_user_scram_credentials::AlterUserScramCredentialsResponse;
 use milepost_wire::messages::create_acls::CreateAclsResponse;
@@ -89,6 +90,7 @@ fn in_order(frame: &[u8], key: &RequestKey) -> Option<Results> {
             let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
             partitions.map(|partition| partition.error_code).collect()
         }
+        ApiKey::AlterCluster => vec![decode::<AlterClusterResponse<'_>>(frame, key)?.error_code],
         ApiKey::CreateAcls => {
             let response: CreateAclsResponse<'_> = decode(frame, key)?;
             response.results.iter().map(|result| result.error_code).collect()

@@ -12,7 +12,7 @@ use super::Outcome;
 use super::draft::Draft;
 use super::repeats::{Passed, Repeats};
 use crate::access::Session;
-use crate::audit::{AuditBatch, Client, Event, Resource};
+use crate::audit::{AuditBatch, Change, Client, Event, Resource, Value};
 use crate::config::Listener;
 use crate::node::{ConnectionId, RequestKey};
 
@@ -108,6 +108,19 @@ impl Audit {
         };
         let client = trail.client(key);
         trail.add_repeatable(key.api, &client, Outcome { resource, changes: Vec::new(), error: Some(code) });
+    }
+
+    /// This server has got or lost the journal. `owners`: the old and the new one, as far as it knows them.
+    pub(crate) fn note_owner(&self, server: &str, owners: [Option<&str>; 2], cause: &str) {
+        let Some(mut trail) = self.trail() else { return };
+        let change = |name: &str, values: [Option<&str>; 2]| {
+            let [old, new] = values.map(|value| value.map(|text| Value::Text(text.to_owned())));
+            Change { name: name.to_owned(), old, new }
+        };
+        let changes = vec![change("owner", owners), change("cause", [None, Some(cause)])];
+        let resource = Resource::new("cluster", milepost_access::CLUSTER_NAME);
+        let client = Client { principal: format!("Server:{server}"), ..Client::default() };
+        trail.add_outcome(ApiKey::AlterCluster, &client, Outcome { resource, changes, error: None });
     }
 
     /// A login failed. `user`: the name that the client gave.
@@ -223,7 +236,6 @@ impl Trail {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::audit::{Change, Value};
 
     fn outcome(error: Option<ErrorCode>) -> Outcome {
         let value = Value::Text("x".repeat(100_000));

@@ -1,11 +1,13 @@
 //! `serve --store`: a server of a cluster, whose data is in a shared store.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use clap::Args;
+use clap::{Args, value_parser};
 use milepost_broker::config::{BrokerSettings, Endpoint, Source, broker_setting};
-use milepost_broker::server::{Bound, ClusterView, OpenEngine, OtherBroker};
-use milepost_cluster::{Address, Cluster, JoinSettings, Member};
+use milepost_broker::node::{FORMAT_LEVEL_MAX, FORMAT_LEVEL_MIN};
+use milepost_broker::server::{Bound, OpenEngine};
+use milepost_cluster::{Address, Cluster, JoinSettings};
 use milepost_remote::{Surroundings, open_store};
 use milepost_volumes::VolumeSettings;
 
@@ -13,6 +15,8 @@ use super::{Failure, Serve};
 
 /// Above the flags for clusters, in the help.
 const HEADING: &str = "Cluster options";
+/// The longest name of a server or a rack: that of a host.
+const NAME_BYTES_MAX: usize = 253;
 
 /// The flags for clusters.
 #[derive(Debug, Args)]
@@ -25,30 +29,35 @@ pub(crate) struct ClusterFlags {
     #[arg(long, value_name = "ADDRESS", requires = "node", hide_short_help = true, help_heading = HEADING)]
     pub(super) store: Option<String>,
     /// Name of this server in its cluster
-    #[arg(long, value_name = "NAME", requires = "store", hide_short_help = true, help_heading = HEADING)]
+    #[arg(long, value_name = "NAME", value_parser = name, requires = "store", hide_short_help = true, help_heading = HEADING)]
     pub(super) node: Option<String>,
+    /// Port for the other servers of the cluster [default: a free port]
+    #[arg(long, value_name = "PORT", requires = "store", hide_short_help = true, help_heading = HEADING)]
+    link_port: Option<u16>,
+    /// Rack or zone of this server, which clients see
+    #[arg(long, value_name = "NAME", value_parser = name, requires = "store", hide_short_help = true, help_heading = HEADING)]
+    rack: Option<String>,
+    /// Replace an owner that gives no sign of life for this long
+    ///
+    /// Raise it on machines that often stall. An owner whose process ends is replaced at once.
+    #[arg(long, value_name = "MS", default_value_t = 1200, value_parser = value_parser!(u64).range(1_000..=600_000))]
+    #[arg(requires = "store", hide_short_help = true, help_heading = HEADING)]
+    failover_ms: u64,
+    /// Act as a version that understands only this format level
+    ///
+    /// A new cluster then begins at this level, so that older versions can join it.
+    #[arg(long, value_name = "LEVEL", default_value_t = FORMAT_LEVEL_MAX)]
+    #[arg(value_parser = value_parser!(i16).range(i64::from(FORMAT_LEVEL_MIN)..=i64::from(FORMAT_LEVEL_MAX)))]
+    #[arg(requires = "store", hide_short_help = true, help_heading = HEADING)]
+    max_format_level: i16,
 }
 
-/// What the server needs to know of its cluster.
-struct View(Cluster);
-
-impl ClusterView for View {
-    fn owner(&self, listener: &str) -> Option<Endpoint> {
-        self.0.owner()?.address(listener).map(endpoint)
+fn name(text: &str) -> Result<String, String> {
+    let is_plain = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
+    if is_plain && (1..=NAME_BYTES_MAX).contains(&text.len()) {
+        return Ok(text.to_owned());
     }
-
-    fn others(&self) -> Vec<OtherBroker> {
-        self.0.linked().iter().map(other).collect()
-    }
-}
-
-fn endpoint(address: &Address) -> Endpoint {
-    Endpoint { host: address.host.clone(), port: address.port }
-}
-
-fn other(member: &Member) -> OtherBroker {
-    let addresses = member.addresses.iter().map(|address| (address.listener.clone(), endpoint(address)));
-    OtherBroker { id: member.id, addresses: addresses.collect() }
+    Err(format!("use 1 to {NAME_BYTES_MAX} letters, digits, dots, hyphens and underscores"))
 }
 
 /// Joins the cluster. Returns what opens the storage, which waits until this server takes the journal over. `None`: the server was stopped
@@ -72,6 +81,10 @@ pub(super) fn join(
     let joined = JoinSettings {
         name: serve.cluster.node.clone().unwrap_or_default(),
         broker_id,
+        link_port: serve.cluster.link_port.unwrap_or(0),
+        rack: serve.cluster.rack.clone(),
+        format_level_max: serve.cluster.max_format_level,
+        failover_time: Duration::from_millis(serve.cluster.failover_ms),
         link_host: first.clone().unwrap_or_default(),
         advertised_host: addresses.first().map(|address| address.host.clone()).or(first).unwrap_or_default(),
         addresses,
@@ -83,6 +96,6 @@ pub(super) fn join(
     let cluster =
         cluster.map_err(|error| Failure::Start(format!("cannot join the cluster in {store}: {error}")))?;
     settings.set_node_id(cluster.me().id);
-    bound.join(Arc::new(View(cluster.clone())));
+    bound.join(cluster.clone());
     Ok(Some(Arc::new(move || cluster.open_engine())))
 }

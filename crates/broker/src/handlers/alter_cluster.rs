@@ -1,0 +1,82 @@
+//! AlterCluster (32001), version 0: begins a hand-over, or raises the format level.
+
+use milepost_model::Offset;
+use milepost_wire::ErrorCode;
+use milepost_wire::messages::alter_cluster::{AlterClusterRequest, AlterClusterResponse, HAND_OVER, UPGRADE};
+
+use super::{Context, Handled};
+use crate::errors::Refusal;
+use crate::node::{Node, RequestKey};
+use crate::placement::{Server, ServerState};
+
+pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &AlterClusterRequest<'_>) -> Handled {
+    let result = alter(node, context, request);
+    let last = result.as_ref().ok().copied().flatten();
+    node.finish_changes(context, last, context.default_disk_deadline(), vec![result.map(drop)], finish);
+    Ok(())
+}
+
+/// Returns the position of the record, if it writes one.
+fn alter(
+    node: &mut Node,
+    context: Context<'_>,
+    request: &AlterClusterRequest<'_>,
+) -> Result<Option<Offset>, Refusal> {
+    let permit = node.access(context.key).cluster()?;
+    let servers = node.servers(&permit)?;
+    match request.action {
+        HAND_OVER => {
+            let successor = successor(servers, request.successor)?.clone();
+            if node.wanted_successor().is_some_and(|id| id != successor.id) {
+                let why = "a hand-over to another server is in progress; try again";
+                return Err(Refusal::with_message(ErrorCode::ReassignmentInProgress, why));
+            }
+            if successor.state != ServerState::Owner && !request.validate_only {
+                node.want_hand_over(&permit, successor);
+            }
+            Ok(None)
+        }
+        UPGRADE if request.format_level == node.format_level() => Ok(None),
+        UPGRADE => {
+            check_level(servers, node.format_level(), request)
+                .map_err(|why| Refusal::with_message(ErrorCode::FeatureUpdateFailed, why))?;
+            let raise = || node.raise_format_level(&permit, request.format_level, context.now);
+            (!request.validate_only).then(raise).transpose()
+        }
+        action => Err(Refusal::with_message(ErrorCode::InvalidRequest, format!("unknown action {action}"))),
+    }
+}
+
+fn successor<'s>(servers: &'s [Server], name: &str) -> Result<&'s Server, Refusal> {
+    let present = || servers.iter().filter(|server| server.state != ServerState::Absent);
+    present().find(|server| server.name == name).ok_or_else(|| {
+        let names: Vec<&str> = present().map(|server| server.name.as_str()).collect();
+        let why = format!("no running server has this name; choose one of {}", names.join(", "));
+        Refusal::with_message(ErrorCode::BrokerNotAvailable, why)
+    })
+}
+
+fn check_level(servers: &[Server], present: i16, request: &AlterClusterRequest<'_>) -> Result<(), String> {
+    if request.format_level < present {
+        return Err(format!("the cluster has level {present}, and a level cannot be lowered"));
+    }
+    servers.iter().try_for_each(|Server { name, format_level_max, .. }| match format_level_max {
+        Some(max) if *max < request.format_level => {
+            Err(format!("the server {name} understands only levels up to {max}; update it first"))
+        }
+        None if !request.ignore_absent => Err(format!(
+            "the server {name} is absent, so its version is unknown; start it, or use --ignore-absent"
+        )),
+        _ => Ok(()),
+    })
+}
+
+fn finish(node: &mut Node, key: &RequestKey, results: &[Result<(), Refusal>]) {
+    let refusal = results.iter().find_map(|result| result.as_ref().err());
+    let response = AlterClusterResponse {
+        error_code: refusal.map_or(ErrorCode::None, |refusal| refusal.code),
+        error_message: refusal.and_then(|refusal| refusal.message.as_deref()),
+        ..AlterClusterResponse::default()
+    };
+    node.respond(key, &response);
+}

@@ -1,0 +1,63 @@
+//! DescribeServers (32000), version 0: the servers of a cluster, for `milepost cluster status`.
+
+use milepost_wire::messages::describe_servers::{
+    DescribeServersRequest, DescribeServersResponse, DescribedServer, DescribedTakeover,
+};
+
+use super::{Context, Handled};
+use crate::errors::Refusal;
+use crate::node::{HandOver, Node};
+
+pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &DescribeServersRequest) -> Handled {
+    match describe(node, context, request) {
+        Ok(response) => node.respond(context.key, &response),
+        Err(refusal) => {
+            let (error_code, error_message) = (refusal.code, refusal.message.as_deref());
+            let response =
+                DescribeServersResponse { error_code, error_message, ..DescribeServersResponse::default() };
+            node.respond(context.key, &response);
+        }
+    }
+    Ok(())
+}
+
+fn describe<'n>(
+    node: &'n Node,
+    context: Context<'_>,
+    request: &DescribeServersRequest,
+) -> Result<DescribeServersResponse<'n>, Refusal> {
+    let permit = node.access(context.key).cluster()?;
+    let servers = node.servers(&permit)?;
+    let described = servers.iter().map(|server| {
+        let broker = node.placement().broker(server.id, context.key.session.listener);
+        DescribedServer {
+            broker_id: server.id,
+            name: &server.name,
+            state: server.state.name(),
+            host: broker.map(|broker| broker.host),
+            port: broker.map_or(-1, |broker| broker.port),
+            rack: server.rack.as_deref(),
+            program_version: server.version.as_deref(),
+            format_level_max: server.format_level_max.unwrap_or(-1),
+        }
+    });
+    let (takeovers, hand_over) = node.takeovers(&permit);
+    let takeovers = takeovers.iter().filter(|_| request.include_takeovers).map(|one| DescribedTakeover {
+        epoch: one.epoch.0,
+        server: &one.server,
+        timestamp: one.time.0,
+        cause: &one.cause,
+    });
+    Ok(DescribeServersResponse {
+        cluster_id: node.cluster_id().unwrap_or(""),
+        owner: &servers[0].name,
+        epoch: node.leader_epoch().0,
+        format_level: node.format_level(),
+        is_store_reachable: node.is_store_reachable(),
+        successor: if let HandOver::Wanted(_, name) = hand_over { Some(name) } else { None },
+        hand_over_failure: if let HandOver::Failed(why) = hand_over { Some(why) } else { None },
+        servers: described.collect(),
+        takeovers: takeovers.collect(),
+        ..DescribeServersResponse::default()
+    })
+}

@@ -1,0 +1,171 @@
+//! Gives the journal to another server: on request, at a stop, and if only this server cannot reach the store.
+//!
+//! The successor first shows that it can write to the store. Then the node admits nothing, answers the requests that it has begun, and
+//! ends its ownership. The successor takes over as after a failure, so safety does not depend on this file.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use milepost_cluster::{Member, Standby};
+use tokio::time::{Instant, timeout};
+
+use super::cluster::Clustered;
+use super::{PanicGuard, Shared};
+
+/// How often an idle node takes a step, which checks its ownership.
+const TICK: Duration = Duration::from_millis(250);
+/// Each stage of a hand-over may take this many failover times.
+const STAGE_FAILOVERS: u32 = 3;
+/// After this many failover times without the store, the owner looks for a server that reaches it.
+const STORE_FAILOVERS: u32 = 2;
+
+/// Runs until the server stops.
+pub(super) async fn run(shared: Rc<Shared>, clustered: Rc<Clustered>) {
+    let _guard = PanicGuard(Rc::clone(&shared));
+    let owner = Owner { shared: &shared, clustered: &clustered };
+    let mut last_linked = None;
+    while !clustered.must_leave.get() {
+        if owner.has_standbys() {
+            last_linked = Some(Instant::now());
+        }
+        let wanted = || shared.node.borrow().wanted_successor();
+        if let Some(id) = wanted() {
+            let result = owner.hand_over(|standby| standby.member.id == id).await;
+            shared.node.borrow_mut().end_hand_over(result.inspect_err(|why| warn(why)));
+        } else if last_linked.is_some_and(|at| owner.is_isolated(at)) {
+            tracing::warn!(
+                "this server reaches neither the store nor another server; it gives the journal up"
+            );
+            shared.node.borrow_mut().resign(shared.clock.now(), None);
+        } else if owner.lacks_store() {
+            owner.escape().await;
+        }
+        if !owner.within(TICK, || clustered.must_leave.get() || wanted().is_some()).await {
+            shared.work.notify_one();
+        }
+    }
+    owner.leave().await;
+}
+
+fn warn(why: &str) {
+    tracing::warn!("cannot hand the journal over: {why}");
+}
+
+struct Owner<'a> {
+    shared: &'a Shared,
+    clustered: &'a Clustered,
+}
+
+impl Owner<'_> {
+    /// Whether a condition holds after some step within this time.
+    async fn within(&self, time: Duration, holds: impl Fn() -> bool) -> bool {
+        let waiting = async {
+            while !holds() {
+                self.clustered.stepped.notified().await;
+            }
+        };
+        timeout(time, waiting).await.is_ok()
+    }
+
+    fn stage_time(&self) -> Duration {
+        self.clustered.cluster.failover_time() * STAGE_FAILOVERS
+    }
+
+    fn is_owner(&self) -> bool {
+        self.shared.node.borrow().is_owner()
+    }
+
+    fn has_standbys(&self) -> bool {
+        !self.clustered.view.borrow().standbys.is_empty()
+    }
+
+    fn store_silence(&self) -> Duration {
+        Duration::from_millis(self.shared.node.borrow().store_silence_ms(self.shared.clock.monotonic()))
+    }
+
+    fn lacks_store(&self) -> bool {
+        self.store_silence() > self.clustered.cluster.failover_time() * STORE_FAILOVERS
+    }
+
+    /// Whether this server has lost its last link about when it lost the store, or later. Then the others have probably replaced it, and it
+    /// must not keep their clients.
+    fn is_isolated(&self, last_linked: Instant) -> bool {
+        let alone = self.stage_time()..self.store_silence() + self.stage_time();
+        self.lacks_store() && !self.has_standbys() && alone.contains(&last_linked.elapsed())
+    }
+
+    /// The first standby in line that fits and can write to the store.
+    async fn find_successor(&self, fits: impl Fn(&Standby) -> bool) -> Option<Member> {
+        let cluster = &self.clustered.cluster;
+        cluster.begin_probe();
+        let candidates = || cluster.view().standbys.into_iter().filter(&fits);
+        self.within(self.stage_time(), || candidates().next().is_none_or(|first| first.reaches_store)).await;
+        let found = candidates().find(|standby| standby.reaches_store);
+        cluster.end_probe();
+        found.map(|standby| standby.member)
+    }
+
+    /// After an error, this server goes on as before.
+    async fn hand_over(&self, fits: impl Fn(&Standby) -> bool) -> Result<(), &'static str> {
+        let successor = self.find_successor(fits).await.ok_or("no successor could write to the store")?;
+        if !self.settle().await {
+            self.shared.node.borrow_mut().end_pause();
+            self.shared.work.notify_one();
+            return Err("the store did not confirm the last writes of the owner");
+        }
+        self.give_to(&successor);
+        Ok(())
+    }
+
+    /// Admits nothing more. Returns whether all begun requests became durable in time.
+    async fn settle(&self) -> bool {
+        self.shared.node.borrow_mut().pause();
+        self.shared.work.notify_one();
+        self.within(self.stage_time(), || self.shared.node.borrow().is_settled()).await
+    }
+
+    fn give_to(&self, successor: &Member) {
+        if self.is_owner() {
+            tracing::info!("handing the journal over to the server {}", successor.name);
+            self.clustered.cluster.hand_over(successor);
+            self.shared.node.borrow_mut().resign(self.shared.clock.now(), Some(&successor.name));
+            self.shared.work.notify_one();
+        }
+    }
+
+    /// Hands over if another server reaches the store. If none does, this one keeps the members of groups alive.
+    async fn escape(&self) {
+        let Some(successor) = self.find_successor(|_| true).await else { return };
+        // The store may have just come back for all.
+        let patience = self.clustered.cluster.failover_time() * STORE_FAILOVERS;
+        if !self.within(patience, || !self.lacks_store()).await {
+            tracing::warn!("this server cannot reach the store, but the server {} can", successor.name);
+            self.give_to(&successor);
+        }
+    }
+
+    /// Hands over if possible, lets the forwarded connections end, and stops the node.
+    async fn leave(&self) {
+        let Self { shared, clustered } = self;
+        clustered.cluster.leave();
+        shared.node.borrow_mut().note_leaving();
+        let has_owner = || clustered.view.borrow().owner.is_some();
+        if self.is_owner() && self.has_standbys() {
+            match self.hand_over(|_| true).await {
+                Ok(()) => _ = self.within(self.stage_time(), has_owner).await,
+                Err(why) => warn(why),
+            }
+        }
+        clustered.is_closing.set(true);
+        clustered.changed.notify_waiters();
+        if has_owner() {
+            self.within(self.stage_time(), || clustered.clients.get() == 0).await;
+        }
+        if !self.settle().await {
+            tracing::warn!("the store does not answer; stopping without it");
+            shared.node.borrow_mut().resign(shared.clock.now(), None);
+        }
+        shared.node.borrow_mut().begin_stop();
+        shared.work.notify_one();
+    }
+}

@@ -1,0 +1,190 @@
+//! The frames of one client between two servers. They pass unchanged and in order.
+//!
+//! An owner that has handed over returns the connection, after its last response:
+//!
+//! ```text
+//! owner → forwarder   the length −1
+//! forwarder → owner   the end of its direction (close_notify)
+//! owner → forwarder   a line of JSON with the login; all bytes that it has not admitted; the end of its direction
+//! ```
+//!
+//! So each request is handled exactly once, and the forwarder keeps no copies.
+
+use std::cell::Cell;
+use std::io;
+use std::pin::pin;
+use std::time::Duration;
+
+use milepost_cluster::Login;
+use tokio::sync::Notify;
+use tokio::time::timeout;
+
+use super::transport::{Incoming, Stream};
+
+const RETURN: [u8; 4] = (-1_i32).to_be_bytes();
+/// The most returned bytes besides one request: those in the buffers of two sockets.
+const BUFFERED_BYTES_MAX: usize = 64 << 20;
+/// The most returned bytes, whatever the largest request of the owner is.
+const RETURNED_BYTES_MAX: usize = i32::MAX as usize;
+/// How long a server that stops waits for the last responses. A Produce with `acks=0` never gets one.
+const LAST_RESPONSES_TIME: Duration = Duration::from_secs(1);
+
+/// How the forwarding to one owner ended.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Relayed {
+    Closed,
+    /// The client's stream has the requests for the next owner.
+    Returned(Option<Login>),
+}
+
+/// Counts the frames of one direction.
+#[derive(Default)]
+struct Frames {
+    complete: Cell<u64>,
+    /// The missing bytes of the frame that has begun.
+    missing: Cell<usize>,
+}
+
+impl Frames {
+    /// Returns how many of the next bytes belong to frames. The rest begins with a length that is incomplete or negative.
+    fn pass(&self, bytes: &[u8]) -> usize {
+        let mut rest = bytes;
+        while !rest.is_empty() {
+            if self.missing.get() == 0 {
+                let length = rest.first_chunk().map(|length| usize::try_from(i32::from_be_bytes(*length)));
+                let Some(Ok(length)) = length else { break };
+                self.missing.set(RETURN.len() + length);
+            }
+            let count = self.missing.get().min(rest.len());
+            rest = &rest[count..];
+            self.missing.set(self.missing.get() - count);
+            self.complete.set(self.complete.get() + u64::from(self.missing.get() == 0));
+        }
+        bytes.len() - rest.len()
+    }
+}
+
+/// Forwards requests and responses. After `stop` it forwards no more requests, and ends when all have their responses.
+pub(super) async fn relay(
+    client: &mut Stream,
+    mut owner: Stream,
+    idle: Duration,
+    stop: impl Future<Output = ()>,
+) -> io::Result<Relayed> {
+    let (requests, responses) = (Frames::default(), Frames::default());
+    let (returning, delivered, answered) = (Notify::new(), Notify::new(), Cell::new(0));
+    let up = async {
+        let mut stop = pin!(stop);
+        loop {
+            let count = requests.pass(&client.unread);
+            if owner.outgoing.write_all(&client.unread[..count]).await.is_err() {
+                // The other direction delivers the owner's last response, and then ends too.
+                return std::future::pending().await;
+            }
+            client.unread.drain(..count);
+            if client.unread.len() >= RETURN.len() {
+                return Err(io::Error::other("invalid request length"));
+            }
+            tokio::select! {
+                biased;
+                () = returning.notified() => {
+                    owner.outgoing.close().await?;
+                    return std::future::pending().await;
+                }
+                () = &mut stop => break,
+                read = client.incoming.read(&mut client.unread) => if read? == 0 { return Ok(()) },
+            }
+        }
+        let all_answered = async {
+            while answered.get() < requests.complete.get() {
+                delivered.notified().await;
+            }
+        };
+        timeout(LAST_RESPONSES_TIME, all_answered).await.map_err(|_| io::Error::other("this server stops"))
+    };
+    let down = async {
+        while !owner.unread.starts_with(&RETURN) {
+            if owner.unread.len() >= RETURN.len() || owner.incoming.read(&mut owner.unread).await? == 0 {
+                return Ok(false);
+            }
+            let count = responses.pass(&owner.unread);
+            timeout(idle, client.outgoing.write_all(&owner.unread[..count])).await??;
+            owner.unread.drain(..count);
+            answered.set(responses.complete.get());
+            delivered.notify_one();
+        }
+        returning.notify_one();
+        read_to_end(&mut owner.incoming, &mut owner.unread, RETURNED_BYTES_MAX).await.map(|()| true)
+    };
+    let is_returned = tokio::select! {
+        ended = up => ended.map(|()| false)?,
+        is_returned = down => is_returned?,
+    };
+    if !is_returned {
+        return Ok(Relayed::Closed);
+    }
+    let mut parts = owner.unread[RETURN.len()..].splitn(2, |byte| *byte == b'\n');
+    let login = serde_json::from_slice(parts.next().unwrap_or_default())?;
+    client.unread = [parts.next().unwrap_or_default(), &client.unread].concat();
+    Ok(Relayed::Returned(login))
+}
+
+/// Returns a connection to the server that forwards it.
+pub(super) async fn give_back(
+    stream: &mut Stream,
+    login: Option<Login>,
+    request_max_bytes: usize,
+) -> io::Result<()> {
+    stream.outgoing.write_all(&RETURN).await?;
+    read_to_end(&mut stream.incoming, &mut stream.unread, request_max_bytes + BUFFERED_BYTES_MAX).await?;
+    stream.outgoing.write_all((serde_json::to_string(&login)? + "\n").as_bytes()).await?;
+    stream.outgoing.write_all(&stream.unread).await?;
+    stream.outgoing.close().await
+}
+
+async fn read_to_end(incoming: &mut Incoming, bytes: &mut Vec<u8>, max_bytes: usize) -> io::Result<()> {
+    while incoming.read(bytes).await? > 0 {
+        if bytes.len() > max_bytes {
+            return Err(io::Error::other(format!("more than {max_bytes} bytes wait for the next owner")));
+        }
+    }
+    // If bytes were missing, the next owner would take the middle of one request for the beginning of another.
+    if incoming.is_cut() { Err(io::ErrorKind::UnexpectedEof.into()) } else { Ok(()) }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::net::{TcpListener, TcpStream};
+
+    use super::super::transport::plaintext;
+    use super::*;
+
+    #[test]
+    fn frames_are_counted_however_their_bytes_arrive() {
+        let bytes =
+            [&[0, 0, 0, 5, 255, 255, 255, 255, 9][..], &[0; 4], &[0, 0, 0, 1, 7], &RETURN, b"rest"].concat();
+        for size in 1..=bytes.len() {
+            let (frames, mut unread) = (Frames::default(), Vec::new());
+            for chunk in bytes.chunks(size) {
+                unread.extend(chunk);
+                unread.drain(..frames.pass(&unread));
+            }
+            assert_eq!((frames.complete.get(), &unread[..]), (3, &bytes[18..]), "{size}");
+        }
+    }
+
+    async fn pair() -> (Stream, Stream) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let near = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        (plaintext(near), plaintext(listener.accept().await.unwrap().0))
+    }
+
+    #[tokio::test]
+    async fn a_client_cannot_speak_for_a_server() {
+        let ((client, mut accepted), (channel, mut owner)) = (pair().await, pair().await);
+        client.outgoing.write_all(&[&RETURN[..], b"{\"user\":\"admin\"}\n"].concat()).await.unwrap();
+        let ended = relay(&mut accepted, channel, Duration::MAX, std::future::pending()).await;
+        assert_eq!(ended.unwrap_err().to_string(), "invalid request length");
+        assert_eq!(owner.incoming.read(&mut owner.unread).await.unwrap(), 0);
+    }
+}

@@ -1,0 +1,31 @@
+//! Brokers that are servers of a cluster, one after the other on the same disk.
+
+use milepost_broker::node::{Node, Server};
+use milepost_broker::storage::log_settings;
+use milepost_storage::MemoryEngine;
+
+use super::{Broker, Bytes};
+
+impl Broker {
+    /// The first server of a new cluster.
+    pub(crate) fn founding(me: Server, settings: &[&str]) -> Self {
+        let mut broker = Self::new(&[], true);
+        broker.replace_with(me, settings).expect("the disk is empty");
+        broker
+    }
+
+    /// Another server takes over. An error is the reason for which it must end.
+    pub(crate) fn replace_with(&mut self, me: Server, settings: &[&str]) -> Result<(), String> {
+        (self.node, self.starts) = (None, self.starts + 1);
+        let settings = Self::new(settings, true).settings;
+        let logs = log_settings(&settings);
+        let mut node = Node::new(settings, logs, Box::new(Bytes(self.starts)));
+        node.join_cluster(me);
+        let acquired =
+            node.acquire(MemoryEngine::open(&self.disk).expect("nobody else has the disk"), self.now);
+        acquired.map_err(|_| node.expulsion().expect("it does not try again").to_owned())?;
+        self.adopt(node);
+        self.settle();
+        Ok(())
+    }
+}

@@ -1,0 +1,191 @@
+//! `milepost cluster`: the servers that share a store.
+
+use clap::{Args, Subcommand};
+use milepost_admin::time::write_time;
+use milepost_client::{ClientError, Cluster, servers};
+use milepost_model::Timestamp;
+
+use crate::cluster_flags::{ClusterFlags, Format};
+use crate::documents::VERSION;
+use crate::documents::cluster::{ClusterHandOver, ClusterStatus, ClusterUpgrade, Server, Takeover};
+use crate::failure::Failure;
+use crate::palette::Palette;
+use crate::report::{IfEmpty, ReportFlags};
+use crate::table::{Cell, Column};
+use crate::visible::visible;
+use crate::{confirm, output, table};
+
+/// The commands.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Show the servers, the owner of the journal and the last takeovers
+    ///
+    /// A warm server can take over at once, and a cold one after it has read from the store. An absent one has no link to the owner.
+    Status(Status),
+    /// Move the journal to another server
+    ///
+    /// Clients keep their connections, and their requests wait for a moment. A server that gets SIGTERM hands over by itself.
+    HandOver(HandOver),
+    /// Raise the format level after all servers have been updated
+    ///
+    /// Until then the cluster writes nothing that the older version cannot read, so you can go back to it. A raise cannot be undone.
+    Upgrade(Upgrade),
+}
+
+/// The flags of `cluster status`.
+#[derive(Debug, Args)]
+pub(crate) struct Status {
+    #[command(flatten)]
+    report: ReportFlags,
+    #[command(flatten)]
+    cluster: ClusterFlags,
+}
+
+/// The flags of `cluster hand-over`.
+#[derive(Debug, Args)]
+pub(crate) struct HandOver {
+    /// Name of the next owner [default: the first in line]
+    #[arg(long, value_name = "SERVER")]
+    to: Option<String>,
+    /// Output format
+    #[arg(long, value_enum, default_value_t = Format::Text)]
+    format: Format,
+    #[command(flatten)]
+    cluster: ClusterFlags,
+}
+
+/// The flags of `cluster upgrade`.
+#[derive(Debug, Args)]
+pub(crate) struct Upgrade {
+    /// New format level [default: that of the newest server]
+    #[arg(long, value_name = "LEVEL")]
+    level: Option<i16>,
+    /// Raise the level although servers are absent
+    ///
+    /// If such a server is too old for the level, it refuses to start.
+    #[arg(long)]
+    ignore_absent: bool,
+    /// Do not ask for confirmation; required without a terminal
+    #[arg(long, short)]
+    yes: bool,
+    /// Check whether the level can be raised, but change nothing
+    #[arg(long, conflicts_with = "yes")]
+    dry_run: bool,
+    /// Output format
+    #[arg(long, value_enum, default_value_t = Format::Text)]
+    format: Format,
+    #[command(flatten)]
+    cluster: ClusterFlags,
+}
+
+struct ServerRow<'a>(&'a Server);
+
+impl<'a> ServerRow<'a> {
+    const COLUMNS: &'a [Column<Self>] = &[
+        Column::new("SERVER", |row| row.0.name.as_str().into()),
+        Column::new("ID", |row| row.0.id.to_string().into()),
+        Column::new("STATE", |row| row.0.state.as_str().into()),
+        Column::new("ADDRESS", |row| Cell::or_dash(row.0.address.as_ref())),
+        Column::new("VERSION", |row| Cell::or_dash(row.0.program_version.as_ref())),
+        Column::new("MAX-LEVEL", |row| Cell::or_dash(row.0.max_format_level)),
+        Column::wide("RACK", |row| Cell::or_dash(row.0.rack.as_ref())),
+    ];
+}
+
+const TAKEOVER_COLUMNS: &[Column<Takeover>] = &[
+    Column::new("TAKEOVER", |row| write_time(Timestamp(row.timestamp)).into()),
+    Column::new("EPOCH", |row| row.epoch.to_string().into()),
+    Column::new("SERVER", |row| row.server.as_str().into()),
+    Column::new("CAUSE", |row| row.cause.as_str().into()),
+];
+
+/// Runs the command.
+pub(crate) fn run(command: &Command) -> Result<(), Failure> {
+    match command {
+        Command::Status(flags) => status(flags),
+        Command::HandOver(flags) => hand_over(flags),
+        Command::Upgrade(flags) => upgrade(flags),
+    }
+}
+
+fn connect(flags: &ClusterFlags) -> Result<(Cluster, servers::Status), Failure> {
+    let mut cluster = flags.connect()?;
+    match servers::status(&mut cluster) {
+        Err(ClientError::NoVersion { address, .. }) => Err(Failure::Failed(format!(
+            "{address} is not a server of a milepost cluster; those run with `milepost serve --store`"
+        ))),
+        status => Ok((cluster, status?)),
+    }
+}
+
+fn status(flags: &Status) -> Result<(), Failure> {
+    flags.report.check_columns(ServerRow::COLUMNS)?;
+    let (_, status) = connect(&flags.cluster)?;
+    let has_words = flags.report.is_for_any_words();
+    if has_words {
+        let store = if status.is_store_reachable { "answers" } else { "does not answer" };
+        let (id, level) = (visible(&status.cluster_id), status.format_level);
+        output::print(&format!("cluster {id}, format level {level}; the store {store}\n\n"))?;
+    }
+    let document = ClusterStatus::from(status);
+    flags.report.show(
+        &document,
+        ServerRow::COLUMNS,
+        document.servers.iter().map(ServerRow),
+        IfEmpty::Reported,
+    )?;
+    if has_words && !document.takeovers.is_empty() {
+        let (columns, headings) = (Vec::from_iter(TAKEOVER_COLUMNS), flags.report.headings());
+        let takeovers = table::render_rows(0, &columns, headings, &document.takeovers, Palette::of_stdout());
+        output::print(&format!("\n{takeovers}"))?;
+    }
+    Ok(())
+}
+
+fn hand_over(flags: &HandOver) -> Result<(), Failure> {
+    let (mut cluster, before) = connect(&flags.cluster)?;
+    let successor = flags.to.as_ref().or(before.first_in_line().map(|server| &server.name));
+    let alone =
+        || Failure::Failed(format!("{} is the only running server; start another one first", before.owner));
+    let after = servers::hand_over(&mut cluster, successor.ok_or_else(alone)?)?;
+    let done = ClusterHandOver {
+        version: VERSION,
+        old_owner: before.owner,
+        new_owner: after.owner,
+        epoch: after.epoch,
+    };
+    let (old, new) = (visible(&done.old_owner), visible(&done.new_owner));
+    match flags.format {
+        Format::Json => output::print_json(&done),
+        Format::Text if old == new => output::print(&format!("{new} owns the journal already\n")),
+        Format::Text => output::print(&format!("handed the journal over from {old} to {new}\n")),
+    }
+}
+
+fn upgrade(flags: &Upgrade) -> Result<(), Failure> {
+    let (mut cluster, status) = connect(&flags.cluster)?;
+    let (old, new) = (status.format_level, flags.level.unwrap_or(status.newest_level()));
+    let check =
+        servers::Upgrade { format_level: new, ignore_absent: flags.ignore_absent, validate_only: true };
+    servers::upgrade(&mut cluster, check)?;
+    if old != new && !flags.dry_run {
+        if !flags.yes {
+            let question = format!(
+                "Raise the format level from {old} to {new}, so that older versions can never join again?"
+            );
+            confirm::ask(&question, "nothing was changed", &cluster.options().stop.clone())?;
+        }
+        servers::upgrade(&mut cluster, servers::Upgrade { validate_only: false, ..check })?;
+    }
+    let verb = if flags.dry_run { "would raise" } else { "raised" };
+    match flags.format {
+        Format::Json => output::print_json(&ClusterUpgrade {
+            version: VERSION,
+            old_format_level: old,
+            new_format_level: new,
+            dry_run: flags.dry_run,
+        }),
+        Format::Text if old == new => output::print(&format!("the cluster has format level {old} already\n")),
+        Format::Text => output::print(&format!("{verb} the format level from {old} to {new}\n")),
+    }
+}

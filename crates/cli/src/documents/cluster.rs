@@ -1,0 +1,120 @@
+//! The output of `milepost cluster`.
+
+use milepost_client::servers::Status;
+use serde::Serialize;
+
+use super::VERSION;
+
+/// A cluster, as the owner of its journal sees it.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct ClusterStatus {
+    /// Version of the document.
+    version: u32,
+    /// Id of the cluster.
+    cluster_id: String,
+    /// Name of the server that owns the journal.
+    owner: String,
+    /// Leader epoch, which rises with each takeover.
+    epoch: i32,
+    /// Format level of the data.
+    format_level: i16,
+    /// Whether the store answers the owner.
+    store_reachable: bool,
+    /// The owner, the other servers in the order in which they take over, and the absent ones.
+    pub(crate) servers: Vec<Server>,
+    /// The last ten takeovers, oldest first; none below format level 2.
+    pub(crate) takeovers: Vec<Takeover>,
+}
+
+/// A server.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct Server {
+    /// Name, from `--node`.
+    pub(crate) name: String,
+    /// Id as a broker.
+    pub(crate) id: i32,
+    /// `owner`, `warm`, `cold` or `absent`.
+    pub(crate) state: String,
+    /// Address for the listener in use; null if it is not known.
+    pub(crate) address: Option<String>,
+    /// Rack or zone; null if it has none or is absent.
+    pub(crate) rack: Option<String>,
+    /// Version of its program; null if it is absent.
+    pub(crate) program_version: Option<String>,
+    /// Newest format level that it understands; null if it is absent.
+    pub(crate) max_format_level: Option<i16>,
+}
+
+/// The beginning of an ownership.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct Takeover {
+    /// Leader epoch of the ownership.
+    pub(crate) epoch: i32,
+    /// Name of the new owner.
+    pub(crate) server: String,
+    /// Time in milliseconds since 1970.
+    pub(crate) timestamp: i64,
+    /// `start`, `hand-over` or `failure`.
+    pub(crate) cause: String,
+}
+
+impl From<Status> for ClusterStatus {
+    fn from(status: Status) -> Self {
+        let servers = status.servers.into_iter().map(|one| Server {
+            name: one.name,
+            id: one.id,
+            state: one.state,
+            address: one.address.map(|address| address.to_string()),
+            rack: one.rack,
+            program_version: one.version,
+            max_format_level: one.format_level_max,
+        });
+        let takeovers = status.takeovers.into_iter().map(|one| Takeover {
+            epoch: one.epoch,
+            server: one.server,
+            timestamp: one.time.0,
+            cause: one.cause,
+        });
+        Self {
+            version: VERSION,
+            cluster_id: status.cluster_id,
+            owner: status.owner,
+            epoch: status.epoch,
+            format_level: status.format_level,
+            store_reachable: status.is_store_reachable,
+            servers: servers.collect(),
+            takeovers: takeovers.collect(),
+        }
+    }
+}
+
+/// A hand-over that is complete.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct ClusterHandOver {
+    /// Version of the document.
+    pub(crate) version: u32,
+    /// Name of the server that owned the journal.
+    pub(crate) old_owner: String,
+    /// Name of the server that owns it now.
+    pub(crate) new_owner: String,
+    /// Leader epoch of the new owner.
+    pub(crate) epoch: i32,
+}
+
+/// A raise of the format level.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct ClusterUpgrade {
+    /// Version of the document.
+    pub(crate) version: u32,
+    /// Level before the command.
+    pub(crate) old_format_level: i16,
+    /// Level after the command, unless this was a dry run.
+    pub(crate) new_format_level: i16,
+    /// Whether the command only checked the raise.
+    pub(crate) dry_run: bool,
+}

@@ -1,0 +1,189 @@
+//! The servers of a milepost cluster. Other brokers lack these requests: [`ClientError::NoVersion`].
+
+use std::time::Duration;
+
+use milepost_model::Timestamp;
+use milepost_wire::messages::alter_cluster::{AlterClusterRequest, AlterClusterResponse, HAND_OVER, UPGRADE};
+use milepost_wire::messages::describe_servers::{DescribeServersRequest, DescribeServersResponse};
+use milepost_wire::{ApiKey, ErrorCode};
+
+use crate::address::Address;
+use crate::cluster::{Cluster, Target};
+use crate::error::ClientError;
+
+/// The pause between two looks at a hand-over.
+const PAUSE: Duration = Duration::from_millis(50);
+
+/// A cluster, as the owner of its journal sees it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Status {
+    /// The id of the cluster.
+    pub cluster_id: String,
+    /// The name of the owner.
+    pub owner: String,
+    /// The leader epoch, which rises with each takeover.
+    pub epoch: i32,
+    /// The newest formats that the owner may write.
+    pub format_level: i16,
+    /// Whether the store answers the owner.
+    pub is_store_reachable: bool,
+    /// The server to which the owner is about to hand over.
+    pub successor: Option<String>,
+    /// Why the owner gave its last hand-over up.
+    pub hand_over_failure: Option<String>,
+    /// The owner, the standbys in the order in which they take over, and the absent servers.
+    pub servers: Vec<Server>,
+    /// The latest takeovers, oldest first.
+    pub takeovers: Vec<Takeover>,
+}
+
+/// A server. Of an absent one, only the id and the name are known.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Server {
+    /// Its id as a broker.
+    pub id: i32,
+    /// Its name.
+    pub name: String,
+    /// `owner`, `warm`, `cold` or `absent`.
+    pub state: String,
+    /// Where this client reaches it.
+    pub address: Option<Address>,
+    /// Its rack or zone.
+    pub rack: Option<String>,
+    /// The version of its program.
+    pub version: Option<String>,
+    /// The newest format level that it understands.
+    pub format_level_max: Option<i16>,
+}
+
+/// The beginning of an ownership.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Takeover {
+    /// Its leader epoch.
+    pub epoch: i32,
+    /// The name of the new owner.
+    pub server: String,
+    /// By the clock of that server.
+    pub time: Timestamp,
+    /// `start`, `hand-over` or `failure`.
+    pub cause: String,
+}
+
+/// A raise of the format level.
+#[derive(Clone, Copy, Debug)]
+pub struct Upgrade {
+    /// The new level.
+    pub format_level: i16,
+    /// Absent servers need not understand it.
+    pub ignore_absent: bool,
+    /// The cluster only checks whether it is possible.
+    pub validate_only: bool,
+}
+
+impl Status {
+    /// The standby that would take over first.
+    #[must_use]
+    pub fn first_in_line(&self) -> Option<&Server> {
+        self.servers.iter().find(|server| matches!(&*server.state, "warm" | "cold"))
+    }
+
+    /// The newest format level that any running server understands.
+    #[must_use]
+    pub fn newest_level(&self) -> i16 {
+        self.servers.iter().filter_map(|server| server.format_level_max).fold(self.format_level, i16::max)
+    }
+
+    fn new(answer: &DescribeServersResponse<'_>) -> Self {
+        let servers = answer.servers.iter().map(|one| Server {
+            id: one.broker_id,
+            name: one.name.to_owned(),
+            state: one.state.to_owned(),
+            address: one
+                .host
+                .zip(u16::try_from(one.port).ok())
+                .map(|(host, port)| Address { host: host.to_owned(), port }),
+            rack: one.rack.map(str::to_owned),
+            version: one.program_version.map(str::to_owned),
+            format_level_max: Some(one.format_level_max).filter(|level| *level >= 0),
+        });
+        let takeovers = answer.takeovers.iter().map(|one| Takeover {
+            epoch: one.epoch,
+            server: one.server.to_owned(),
+            time: Timestamp(one.timestamp),
+            cause: one.cause.to_owned(),
+        });
+        Self {
+            cluster_id: answer.cluster_id.to_owned(),
+            owner: answer.owner.to_owned(),
+            epoch: answer.epoch,
+            format_level: answer.format_level,
+            is_store_reachable: answer.is_store_reachable,
+            successor: answer.successor.map(str::to_owned),
+            hand_over_failure: answer.hand_over_failure.map(str::to_owned),
+            servers: servers.collect(),
+            takeovers: takeovers.collect(),
+        }
+    }
+}
+
+/// Asks for the state of the cluster.
+///
+/// # Errors
+/// If the cluster refuses or does not answer.
+pub fn status(cluster: &mut Cluster) -> Result<Status, ClientError> {
+    let (deadline, request) = (cluster.deadline(), DescribeServersRequest { include_takeovers: true });
+    cluster.with(Target::Any, deadline, |connection| {
+        let version = connection.version(ApiKey::DescribeServers)?;
+        let answer: DescribeServersResponse<'_> = connection.call(&request, version, deadline)?.decode()?;
+        ClientError::of_code("cannot describe the servers", answer.error_code, answer.error_message)?;
+        Ok(Status::new(&answer))
+    })
+}
+
+/// Moves the journal to a server, and waits until that one answers as the owner.
+///
+/// # Errors
+/// If the cluster refuses, or the hand-over fails or takes too long.
+pub fn hand_over(cluster: &mut Cluster, successor: &str) -> Result<Status, ClientError> {
+    let (deadline, what) = (cluster.deadline(), format!("cannot hand over to {successor}"));
+    alter(
+        cluster,
+        &what,
+        &AlterClusterRequest { action: HAND_OVER, successor, ..AlterClusterRequest::default() },
+    )?;
+    loop {
+        let status = status(cluster)?;
+        if status.owner == successor {
+            return Ok(status);
+        }
+        if status.successor.is_none() {
+            let why = status.hand_over_failure.as_deref().unwrap_or("it did not take over");
+            let why = format!("{why}; {} owns the journal", status.owner);
+            return Err(ClientError::refused(what, ErrorCode::BrokerNotAvailable, Some(&why)));
+        }
+        if deadline.left_ms() <= 0 {
+            return Err(ClientError::refused(what, ErrorCode::RequestTimedOut, Some("it may still happen")));
+        }
+        cluster.pause(PAUSE)?;
+    }
+}
+
+/// Raises the format level.
+///
+/// # Errors
+/// If the cluster refuses or does not answer.
+pub fn upgrade(cluster: &mut Cluster, upgrade: Upgrade) -> Result<(), ClientError> {
+    let Upgrade { format_level, ignore_absent, validate_only } = upgrade;
+    let request =
+        AlterClusterRequest { action: UPGRADE, successor: "", format_level, ignore_absent, validate_only };
+    alter(cluster, &format!("cannot upgrade to format level {format_level}"), &request)
+}
+
+fn alter(cluster: &mut Cluster, what: &str, request: &AlterClusterRequest<'_>) -> Result<(), ClientError> {
+    let deadline = cluster.deadline();
+    cluster.with(Target::Any, deadline, |connection| {
+        let version = connection.version(ApiKey::AlterCluster)?;
+        let answer: AlterClusterResponse<'_> = connection.call(request, version, deadline)?.decode()?;
+        ClientError::of_code(what, answer.error_code, answer.error_message)
+    })
+}

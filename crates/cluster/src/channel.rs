@@ -1,0 +1,117 @@
+//! An encrypted connection between two servers, for a thread that may wait. A message is its length (`u32`, big-endian) and JSON.
+
+use std::io::{self, Read as _, Write as _};
+use std::net::{TcpStream, ToSocketAddrs as _};
+use std::time::{Duration, Instant};
+
+use rustls::Connection;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::keys::Keys;
+use crate::member::Address;
+
+/// The largest message. It has room for the addresses of a thousand servers.
+const MESSAGE_BYTES_MAX: usize = 1 << 20;
+/// A read after the end of its time still takes bytes that have arrived, because this process may have been paused.
+const LAST_LOOK: Duration = Duration::from_millis(1);
+
+/// A connection whose other side has proved that it can read the store.
+#[derive(Debug)]
+pub struct Channel {
+    socket: TcpStream,
+    session: Connection,
+    /// How long the handshake and each message may take.
+    patience: Duration,
+}
+
+impl Channel {
+    pub(crate) fn connect(keys: &Keys, to: &Address, patience: Duration) -> io::Result<Self> {
+        let mut last = io::ErrorKind::HostUnreachable.into();
+        for address in (to.host.as_str(), to.port).to_socket_addrs()? {
+            match TcpStream::connect_timeout(&address, patience) {
+                Ok(socket) => return Self::open(socket, keys.connect().map_err(io::Error::other)?, patience),
+                Err(error) => last = error,
+            }
+        }
+        Err(last)
+    }
+
+    pub(crate) fn accept(keys: &Keys, socket: TcpStream, patience: Duration) -> io::Result<Self> {
+        Self::open(socket, keys.accept().map_err(io::Error::other)?, patience)
+    }
+
+    fn open(socket: TcpStream, session: Connection, patience: Duration) -> io::Result<Self> {
+        socket.set_nodelay(true)?;
+        socket.set_write_timeout(Some(patience))?;
+        let mut channel = Self { socket, session, patience };
+        let until = Instant::now() + patience;
+        while channel.session.is_handshaking() {
+            channel.flush()?;
+            channel.read_more(until)?;
+        }
+        channel.flush()?;
+        Ok(channel)
+    }
+
+    /// The socket, which blocks, and its session, which may hold received bytes.
+    #[must_use]
+    pub fn into_parts(self) -> (TcpStream, Connection) {
+        (self.socket, self.session)
+    }
+
+    pub(crate) fn send(&mut self, message: &impl Serialize) -> io::Result<()> {
+        let json = serde_json::to_vec(message)?;
+        let length = u32::try_from(json.len()).map_err(io::Error::other)?;
+        let bytes = [&length.to_be_bytes()[..], &json].concat();
+        let mut rest = &bytes[..];
+        while !rest.is_empty() {
+            rest = &rest[self.session.writer().write(rest)?..];
+            self.flush()?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn receive<T: DeserializeOwned>(&mut self) -> io::Result<T> {
+        let until = Instant::now() + self.patience;
+        let mut length = [0; 4];
+        self.fill(&mut length, until)?;
+        let length = u32::from_be_bytes(length) as usize;
+        if length > MESSAGE_BYTES_MAX {
+            return Err(io::Error::new(io::ErrorKind::InvalidData, format!("a message of {length} bytes")));
+        }
+        let mut json = vec![0; length];
+        self.fill(&mut json, until)?;
+        Ok(serde_json::from_slice(&json)?)
+    }
+
+    fn fill(&mut self, mut rest: &mut [u8], until: Instant) -> io::Result<()> {
+        while !rest.is_empty() {
+            match self.session.reader().read(rest) {
+                Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
+                Ok(count) => rest = &mut rest[count..],
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => self.read_more(until)?,
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+
+    fn read_more(&mut self, until: Instant) -> io::Result<()> {
+        self.socket.set_read_timeout(Some(until.saturating_duration_since(Instant::now()).max(LAST_LOOK)))?;
+        match self.session.read_tls(&mut self.socket) {
+            Ok(0) => Err(io::ErrorKind::UnexpectedEof.into()),
+            Ok(_) => self.session.process_new_packets().map(drop).map_err(io::Error::other),
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => Ok(()),
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => Err(io::ErrorKind::TimedOut.into()),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        while self.session.wants_write() {
+            self.session.write_tls(&mut self.socket)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,127 @@
+//! The knowledge of one server about its cluster. No I/O.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use crate::member::{Member, Run};
+use crate::messages::{Beat, Report, Role};
+
+/// A server that is ready to take over from this one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Standby {
+    /// The server.
+    pub member: Member,
+    /// Whether it has a copy of nearly everything.
+    pub is_warm: bool,
+    /// Whether it has written to the store since [`Cluster::begin_probe`](crate::Cluster::begin_probe).
+    pub reaches_store: bool,
+}
+
+/// How the journal came to this server.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Cause {
+    /// The store was new, or this process has not seen an owner.
+    #[default]
+    Start,
+    /// The owner asked for it.
+    HandOver,
+    /// The owner ended or stopped answering.
+    Failure,
+}
+
+/// The cluster as one server sees it.
+#[derive(Clone, Debug, Default)]
+pub struct View {
+    /// The owner of the journal, if it is another server that answers.
+    pub owner: Option<Member>,
+    /// The last owner that ended or became unreachable. It will answer no forwarded request.
+    pub lost: Option<Run>,
+    /// The servers that are ready to take over from this one, in the order in which they do.
+    pub standbys: Vec<Standby>,
+    /// The names of all servers that ever joined, by their ids.
+    pub names: BTreeMap<i32, String>,
+    /// The cause of this server's last takeover.
+    pub cause: Cause,
+    /// The name of the server that it took over from.
+    pub predecessor: Option<String>,
+    /// Why this server must end, for people.
+    pub expulsion: Option<String>,
+}
+
+#[derive(Default)]
+pub(crate) struct State {
+    pub(crate) role: Role,
+    pub(crate) owner: Option<Member>,
+    pub(crate) lost: Option<Run>,
+    /// The links to this server, oldest first.
+    pub(crate) links: BTreeMap<u64, (Member, Report)>,
+    pub(crate) names: BTreeMap<i32, String>,
+    pub(crate) cause: Cause,
+    pub(crate) predecessor: Option<String>,
+    /// The line at a hand-over, until a server takes over.
+    pub(crate) successors: Option<Vec<Member>>,
+    pub(crate) format_level: Option<i16>,
+    /// The number of tests of the store that this server has asked for.
+    pub(crate) probes: u64,
+    pub(crate) is_probing: bool,
+    pub(crate) is_leaving: bool,
+    pub(crate) expulsion: Option<String>,
+    /// The newest folder with copies that this process created.
+    pub(crate) cache: Option<PathBuf>,
+    /// Whether the copies in it are complete.
+    pub(crate) is_warm: Arc<AtomicBool>,
+}
+
+impl State {
+    pub(crate) fn lose_owner(&mut self) {
+        self.lost = self.owner.take().map(|owner| owner.run).or(self.lost);
+    }
+
+    pub(crate) fn note_report(&mut self, link: u64, member: &Member, report: Report) {
+        self.names.insert(member.id, member.name.clone());
+        self.links.insert(link, (member.clone(), report));
+    }
+
+    /// Warm servers come first, then the ids after that of the owner. Of two links with one name, the older one counts.
+    pub(crate) fn standbys(&self, me: &Member) -> Vec<Standby> {
+        let mut line: Vec<Standby> = Vec::new();
+        for (member, report) in self.links.values().filter(|(_, report)| !report.is_leaving) {
+            let is_new = member.name != me.name && line.iter().all(|one| one.member.name != member.name);
+            if is_new && self.format_level.is_none_or(|level| level <= member.format_level_max) {
+                let reaches_store = self.is_probing && report.probed == self.probes;
+                line.push(Standby { member: member.clone(), is_warm: report.is_warm, reaches_store });
+            }
+        }
+        line.sort_by_key(|one| (!one.is_warm, one.member.id < me.id, one.member.id));
+        line
+    }
+
+    pub(crate) fn line(&self, me: &Member) -> Vec<Member> {
+        self.standbys(me).into_iter().map(|standby| standby.member).collect()
+    }
+
+    pub(crate) fn beat(&self, me: &Member) -> Beat {
+        Beat {
+            run: me.run,
+            role: self.role,
+            line: self.successors.clone().unwrap_or_else(|| self.line(me)),
+            is_handing_over: self.successors.is_some(),
+            format_level: self.format_level,
+            probe: self.is_probing.then_some(self.probes),
+        }
+    }
+
+    pub(crate) fn view(&self, me: &Member) -> View {
+        View {
+            owner: self.owner.clone(),
+            lost: self.lost,
+            standbys: self.standbys(me),
+            names: self.names.clone(),
+            cause: self.cause,
+            predecessor: self.predecessor.clone(),
+            expulsion: self.expulsion.clone(),
+        }
+    }
+}

@@ -1,0 +1,13 @@
+//! Format levels. Servers of different versions share the data of a cluster, so none writes anything above the level in the metadata.
+//!
+//! | level | adds |
+//! | --- | --- |
+//! | 1 | all formats of the first version; data without a level has this one |
+//! | 2 | the metadata records FormatLevel and Takeovers |
+
+/// The level of data without a record of its level.
+pub const FORMAT_LEVEL_MIN: i16 = 1;
+/// The first level that records takeovers.
+pub const TAKEOVERS_FROM_LEVEL: i16 = 2;
+/// The newest level that this version understands.
+pub const FORMAT_LEVEL_MAX: i16 = 2;

@@ -1,0 +1,367 @@
+"""Planned changes of a cluster, and a store that is down: clients keep their connections, their identities and their groups."""
+
+import itertools
+import json
+import os
+import ssl
+import threading
+import time
+import urllib.request
+from types import SimpleNamespace
+
+import pytest
+
+from harness import batches, secured, wire
+from harness.cluster import NAMES, Cluster, Operator
+from harness.member import OUTLASTS_THE_STORY_MS, Refused
+from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.server import DidNotStart, free_port
+
+pytestmark = pytest.mark.own_binary
+
+FAMILIES = ["java", "librdkafka", "franz-go", "kafka-python", "kafkajs"]
+NO_AUTO = {"enable_auto_commit": "false", "auto_offset_reset": "earliest"}
+# No server takes a busy machine for a failure.
+PATIENT = ("--failover-ms", "30000")
+OLD = ["--max-format-level", "1"]
+SASL_HANDSHAKE, CREATE_ACLS, SASL_AUTHENTICATE = 17, 30, 36
+GROUP_AUTHORIZATION_FAILED = 30
+
+
+@pytest.fixture
+def start(pytestconfig, new_server, tmp_path, name):
+    """Starts a cluster with one topic, whose owner is `a`. Returns it and its operator."""
+    program = pytestconfig.getoption("--store-server")
+    if not program:
+        pytest.skip("no server compatible with S3 on this machine")
+    made = []
+
+    def make(flags=(), **more):
+        cluster = Cluster(new_server, program, str(tmp_path), (*PATIENT, *flags), **more)
+        operator = Operator(pytestconfig.getoption("--cli"), cluster)
+        made.extend([cluster, operator.cli])
+        operator.wait_for_warm()
+        operator.hand_over("a")
+        with cluster.servers["a"].connect() as connection:
+            assert wire.create_topic(connection, name, partitions=len(NAMES)) == wire.NO_ERROR
+        return cluster, operator
+
+    yield make
+    for one in made:
+        one.end()
+
+
+class Load(threading.Thread):
+    """Calls `step(0)`, `step(1)` … and notes the longest call."""
+
+    def __init__(self, step):
+        super().__init__(daemon=True)
+        self.step, self.done, self.longest, self.stops, self.error = step, 0, 0, False, None
+        self.start()
+
+    def run(self):
+        try:
+            while not self.stops:
+                begun = time.monotonic()
+                self.step(self.done)
+                # The first step includes the start of the client.
+                self.longest = max(self.longest, time.monotonic() - begun) if self.done else 0
+                self.done += 1
+        except Exception as error:
+            self.error = error
+
+    def check(self):
+        if self.error:
+            raise self.error
+
+    def end(self):
+        self.stops = True
+        self.join()
+        self.check()
+
+
+def go_on(loads):
+    goals = {load: load.done + 2 for load in loads}
+    wait_until(lambda: all([load.check() or load.done >= goal for load, goal in goals.items()]))
+
+
+def commit(connection, group, topic, offset):
+    """The error code, once the coordinator is ready."""
+
+    def ready():
+        code = wire.commit(connection, group, {(topic, 0): (offset, "")})[(topic, 0)]
+        return code not in wire.NOT_READY and [code]
+
+    return wait_until(ready)[0]
+
+
+def metrics(server):
+    address = server.ready_line.split("metrics=")[1].strip()
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    return opener.open(f"http://{address}/metrics", timeout=PATIENCE_SECONDS).read().decode().splitlines()
+
+
+def test_connections_outlast_hand_overs_and_each_request_is_handled_once(start, name):
+    cluster, operator = start(("--metrics", "0"))
+    batch, ahead = batches.batch([b"x" * 20_000]), 5
+
+    def producer(partition, connection):
+        unsent = b""
+
+        def step(number):
+            # Some requests are always on their way, and the last one is cut at another place each time.
+            nonlocal unsent
+            while len(connection.correlation_ids) < ahead:
+                frame = connection.frame(wire.PRODUCE, 5, wire.produce_body(name, partition, batch))
+                cut = (0, 2, 9_000)[number % 3]
+                connection.send_bytes(unsent + frame[:cut])
+                unsent = frame[cut:]
+            assert wire.read_produce(connection.receive()) == (wire.NO_ERROR, number)
+
+        return Load(step)
+
+    connections = [server.connect() for server in cluster.servers.values()]
+    loads = list(itertools.starmap(producer, enumerate(connections)))
+    for successor in "bcab":
+        go_on(loads)
+        operator.hand_over(successor)
+    go_on(loads)
+    for load in loads:
+        load.end()
+    takeovers = operator.status()["takeovers"][-4:]
+    assert [(one["server"], one["cause"]) for one in takeovers] == [(one, "hand-over") for one in "bcab"]
+    assert 'milepost_cluster_takeovers_total{cause="hand-over"} 2' in metrics(cluster.servers["b"])
+    forwards = {"milepost_cluster_forwarded_connections 1", "milepost_ready 1"}
+    wait_until(lambda: forwards <= set(metrics(cluster.servers["c"])))
+    assert "choose one of b, " in operator.run("hand-over", "--to", "nobody").err
+    with pytest.raises(DidNotStart, match="another process with the name c runs"):
+        cluster.new("c").start()
+    for connection in connections:
+        connection.socket.close()
+
+
+def secure_settings(folder, ports):
+    store = folder / "keystore.pem"
+    store.write_bytes(b"".join((secured.FIXTURES / file).read_bytes() for file in ["server-key.pem", "server.pem"]))
+    return lambda name, port: {
+        "listeners": f"PLAINTEXT://127.0.0.1:{port},SECURE://127.0.0.1:{ports[name]}",
+        "advertised.listeners": f"PLAINTEXT://127.0.0.1:{port},SECURE://localhost:{ports[name]}",
+        "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SECURE:SASL_SSL",
+        "ssl.keystore.type": "PEM",
+        "ssl.keystore.location": str(store),
+        "sasl.enabled.mechanisms": "PLAIN,SCRAM-SHA-256",
+        "listener.name.secure.plain.sasl.jaas.config": f'{secured.PLAIN_MODULE} required user_bob="word";',
+        "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "allow.everyone.if.no.acl.found": "true",
+        "milepost.audit.file": str(folder / f"audit-{name}"),
+        "milepost.audit.format": "json",
+        "max.connections.per.ip.overrides": "127.0.0.7:1",
+    }
+
+
+def encrypted(port, source):
+    connection = wire.Connection(f"127.0.0.1:{port}", source=source)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.load_verify_locations(secured.AUTHORITY)
+    connection.socket = context.wrap_socket(connection.socket, server_hostname="localhost")
+    return connection
+
+
+def logged_in(port, source):
+    connection = encrypted(port, source)
+    assert connection.ask(SASL_HANDSHAKE, 1, wire.text("PLAIN")).i16() == wire.NO_ERROR
+    assert connection.ask(SASL_AUTHENTICATE, 0, wire.blob(b"\0bob\0word")).i16() == wire.NO_ERROR
+    return connection
+
+
+def allow_reading(connection, group, principal, host):
+    a_group, literal, read, allow = (wire.i8(3),) * 4
+    acl = a_group + wire.text(group) + literal + wire.text(principal) + wire.text(host) + read + allow
+    answer = connection.ask(CREATE_ACLS, 1, wire.array([acl]))
+    assert (answer.i32(), answer.i32(), answer.i16()) == (0, 1, wire.NO_ERROR)
+
+
+def test_the_owner_knows_the_user_address_and_listener_of_each_client(start, clients, tmp_path, name):
+    ports = {one: free_port() for one in NAMES}
+    user = f"SCRAM-SHA-256=[name=alice,password={secured.SCRAM_PASSWORD}]"
+    cluster, operator = start(("--add-scram", user), settings=secure_settings(tmp_path, ports))
+    with cluster.servers["b"].connect(source="127.0.0.7") as first:
+        allow_reading(first, name, "User:bob", "127.0.0.9")
+        # The forwarding server and the owner both count it.
+        for server in cluster.servers.values():
+            with pytest.raises((wire.Closed, OSError)), server.connect(source="127.0.0.7") as second:
+                wire.api_versions(second)
+    login = secured.login("librdkafka", "SCRAM-SHA-256", secured.SCRAM_PASSWORD)
+    real = clients.start("librdkafka", SimpleNamespace(bootstrap=f"localhost:{ports['b']}"), **login)
+    with (
+        logged_in(ports["b"], "127.0.0.9") as allowed,
+        logged_in(ports["b"], "127.0.0.8") as elsewhere,
+        encrypted(ports["b"], "127.0.0.9") as stranger,
+    ):
+        wire.api_versions(stranger)
+        for offset, owner in enumerate("acba"):
+            operator.hand_over(owner)
+            assert commit(allowed, name, name, offset) == wire.NO_ERROR
+            assert commit(elsewhere, name, name, offset) == GROUP_AUTHORIZATION_FAILED
+            assert real.produce(name, 0, first=offset, count=1) == [offset]
+        with pytest.raises((wire.Closed, OSError)):
+            commit(stranger, "open", name, 1)
+    assert cluster.servers["c"].stop() == 0
+    events = [json.loads(line) for line in (tmp_path / "audit-c").read_text().splitlines()]
+    commits = {(one["principal"], one["address"], one["listener"]) for one in events if one["api"] == "OffsetCommit"}
+    assert commits == {("User:bob", "127.0.0.9", "SECURE"), ("User:bob", "127.0.0.8", "SECURE")}
+    changes = [(one["principal"], *one["changes"][0].values()) for one in events if one["api"] == "AlterCluster"]
+    assert changes[-3:] == [
+        ("Server:c", "owner", "a", "c"),
+        ("User:ANONYMOUS", "successor", None, "b"),
+        ("Server:c", "owner", "c", "b"),
+    ]
+
+
+def test_two_format_levels_take_over_from_each_other_until_the_raise(start, name):
+    cluster, operator = start(OLD)
+    offsets = itertools.count()
+
+    def check(owner, level):
+        offset = next(offsets)
+        with cluster.servers[owner].connect() as connection:
+            wire.find_coordinator(connection, name)
+            assert wire.committed(connection, name, name) == (offset - 1 if offset else None)
+            assert commit(connection, name, name, offset) == wire.NO_ERROR
+        status = operator.status()
+        assert (status["owner"], status["format_level"], bool(status["takeovers"])) == (owner, level, level == 2)
+
+    def update(server):
+        del cluster.servers[server].flags[-len(OLD) :]
+        operator.restart(server)
+
+    update("b")
+    for killed, successor in ["ab", "bc"]:
+        cluster.servers[killed].kill()
+        check(successor, 1)
+        cluster.servers[killed].start()
+        operator.wait_for_warm()
+    operator.hand_over("b")
+    check("b", 1)
+    assert "understands only levels up to 1; update it first" in operator.run("upgrade", "--yes").err
+    # The owner goes back to the old version.
+    cluster.servers["b"].flags += OLD
+    operator.restart("b")
+    check("c", 1)
+    update("a")
+    update("b")
+    assert cluster.servers["c"].stop() == 0
+    operator.wait_for_warm(1)
+    assert "the server c is absent" in operator.run("upgrade", "--yes").err
+    assert operator.run("upgrade", "--ignore-absent", "--dry-run").ok() == "would raise the format level from 1 to 2\n"
+    assert operator.run("upgrade", "--ignore-absent", "--yes").ok() == "raised the format level from 1 to 2\n"
+    with pytest.raises(DidNotStart, match="the cluster has format level 2"):
+        cluster.servers["c"].start()
+    assert operator.run("hand-over").ok() == "handed the journal over from a to b\n"
+    check("b", 2)
+
+
+class Application:
+    """A real client with a group and a topic of its own."""
+
+    def __init__(self, clients, client, cluster, name, **settings):
+        self.client, self.name, self.cluster, self.errors = client, f"{name}-{client}", cluster, []
+        with cluster.servers["a"].connect() as connection:
+            assert wire.create_topic(connection, self.name) == wire.NO_ERROR
+        self.member = clients.start(client, cluster, group=self.name, **NO_AUTO, **settings)
+        self.member.subscribe(self.name)
+
+    def insist(self, call):
+        """Repeats a call whose error the library has passed on."""
+        while True:
+            try:
+                return call()
+            except Refused as refused:
+                self.errors.append(refused.name)
+                time.sleep(0.1)
+
+    def step(self, number):
+        offset = self.insist(lambda: self.member.produce(self.name, 0, first=number, count=1))[0]
+        while (0, offset, f"value-{number}") not in self.member.poll(1):
+            pass
+        self.position = offset + 1
+        self.commit(number)
+
+    def commit(self, _number):
+        self.insist(self.member.commit)
+
+    def check(self):
+        """Checks that nothing is lost. Returns whether the member is still in the first generation."""
+        with self.cluster.servers["a"].connect() as connection:
+            wire.find_coordinator(connection, self.name)
+            assert wire.committed(connection, self.name, self.name) == self.position
+            _, members = wire.describe_group(connection, self.name)
+            return [wire.heartbeat(connection, self.name, member, self.generation) for member, _, _ in members] == [0]
+
+    def note_generation(self):
+        with self.cluster.servers["a"].connect() as connection:
+            _, [(member, _, _)] = wire.describe_group(connection, self.name)
+            accepted = (one for one in range(1, 100) if wire.heartbeat(connection, self.name, member, one) == 0)
+            self.generation = next(accepted)
+
+
+def working(clients, cluster, name, **settings):
+    """An application of each family, with its load."""
+    if missing := [one for one in FAMILIES if not clients.has(one)]:
+        pytest.skip(f"no toolchain for {missing} on this machine")
+    applications = [Application(clients, client, cluster, name, **settings) for client in FAMILIES]
+    loads = {one: Load(one.step) for one in applications}
+    go_on(loads.values())
+    for application in applications:
+        application.note_generation()
+    return loads
+
+
+def report(loads):
+    for load in loads.values():
+        load.end()
+    kept = {application.client: application.check() for application in loads}
+    for one, load in loads.items():
+        errors = f"{len(one.errors)} errors {sorted(set(one.errors))}"
+        print(f"{one.client}: longest step {load.longest:.2f} s, same generation: {kept[one.client]}, {errors}")
+    # KafkaJS takes several errors of coordinators for a rebalance.
+    assert all(is_kept or client == "kafkajs" for client, is_kept in kept.items()), kept
+
+
+def test_a_rolling_restart_fails_no_request_and_rebalances_no_group(start, clients, name):
+    cluster, operator = start(settings=lambda _name, _port: {"milepost.store.write.interval.ms": 0})
+    loads = working(clients, cluster, name, session_timeout_ms=OUTLASTS_THE_STORY_MS)
+    # Each server owns the journal when its turn comes.
+    for server, successor in ["ab", "bc", "ca"]:
+        with cluster.servers[successor].connect() as connection:
+            probe = Load(lambda offset: (commit(connection, name, name, offset), time.sleep(0.005)))
+            go_on([probe])
+            operator.restart(server)
+            go_on([probe])
+            probe.end()
+        print(f"restart of {server}: the server paused for {probe.longest:.3f} s")
+        go_on(loads.values())
+    assert [one["cause"] for one in operator.status()["takeovers"][-3:]] == ["hand-over"] * 3
+    report(loads)
+
+
+def test_a_store_that_is_down_rebalances_no_group(start, clients, name):
+    """OUTAGE_SECONDS=600 makes this the measurement of docs/clusters.md, with the usual sessions of 45 s."""
+    seconds = int(os.environ.get("OUTAGE_SECONDS", 0))
+    cluster, operator = start()
+    loads = working(clients, cluster, name, session_timeout_ms=45_000 if seconds else OUTLASTS_THE_STORY_MS)
+    for application, load in loads.items():
+        load.step = application.commit
+    go_on(loads.values())
+    epoch = operator.status()["epoch"]
+    cluster.store.end()
+    wait_until(lambda: not operator.status()["store_reachable"])
+    with cluster.servers["b"].connect() as connection:
+        assert wire.commit(connection, name, {(name, 0): (1, "")}) == {(name, 0): wire.COORDINATOR_LOAD_IN_PROGRESS}
+    time.sleep(seconds)
+    cluster.store.start()
+    for application, load in loads.items():
+        load.step = application.step
+    go_on(loads.values())
+    assert operator.status()["epoch"] == epoch
+    report(loads)
