@@ -75,6 +75,7 @@ pub(crate) fn set_up_stores(workspace: &Workspace) -> Result<(), TaskError> {
     or_skip(programs::build_versitygw(workspace)?, "Go (go)", "the tests of stores compatible with S3")?;
     let postgres = installed_unless("postgresql", has_postgres);
     or_skip(postgres, "PostgreSQL (initdb)", "the tests of stores in PostgreSQL")?;
+    or_skip(found_or_installed("iproute2", "ip", "-Version"), "iproute2 (ip)", "the faults of clusters")?;
     Ok(())
 }
 

@@ -1,6 +1,6 @@
 //! Developer commands, one module each: `test` runs all tests, `stories` only those with real clients, `clients-table`
 //! compares their results with `docs/compatibility.md`, `kafka` starts a real Kafka broker on loopback, `pictures` draws the
-//! pictures of the documentation, and `package` makes the packages for users.
+//! pictures of the documentation, `faults` plays faults on real clusters, and `package` makes the packages for users.
 //!
 //! Each command runs other programs and reports the result. It must never hold logic that the product needs. Developers and
 //! `.ci/run` call them; the stories call `kafka`.
@@ -8,6 +8,7 @@
 
 mod apis_table;
 mod clients_table;
+mod faults;
 mod interop;
 mod java;
 mod javascript;
@@ -39,6 +40,8 @@ enum Command {
     Test(test::Options),
     /// Run only the stories with real clients
     Stories(stories::Options),
+    /// Play faults on real clusters under load, and check the history
+    Faults(faults::Options),
     /// Compare the tables of clients and APIs in the documentation with the last full run of the stories
     ClientsTable(clients_table::Options),
     /// Start a real Kafka broker on loopback, in the foreground
@@ -53,6 +56,7 @@ fn main() -> ExitCode {
     let outcome = match Arguments::parse().command {
         Command::Test(options) => test::run(&options),
         Command::Stories(options) => stories::run_alone(&options),
+        Command::Faults(options) => faults::run(&options),
         Command::ClientsTable(options) => clients_table::run(&options),
         Command::Kafka(options) => kafka::run(&options),
         Command::Pictures(options) => pictures::run(&options),

@@ -1,0 +1,34 @@
+"""Which faults a seed plays. The same seed gives the same plan; real processes do not repeat their timing."""
+
+import itertools
+import random
+from collections import namedtuple
+
+# Methods of `Play`. After the first ones, the other servers must answer while the fault lasts.
+LOSSES = ("kill", "terminate", "sleep", "vanish")
+OF_A_SERVER = (*LOSSES, "cut_from_store", "cut_from_servers", "cut_outgoing", "cut_incoming", "delay")
+OF_THE_STORE = ("store_hangs", "store_is_full", "store_is_down", "store_denies_writes")
+KINDS = (*OF_A_SERVER, *OF_THE_STORE, "kill_all")
+
+# `victim` counts from the owner, which is 0. `seed` decides the details.
+Fault = namedtuple("Fault", "kind victim seconds seed")
+
+
+def plan(seed, count):
+    """Lists of one or two faults that overlap, `count` in all. At first, each kind hits the owner alone."""
+    dice = random.Random(seed)
+
+    def fault(kind, victim):
+        return Fault(kind, victim, round(dice.uniform(0.1, 3), 2), dice.getrandbits(32))
+
+    for turn in itertools.count():
+        for kind in dice.sample(KINDS, len(KINDS)):
+            faults = [fault(kind, dice.choice([0, 0, 0, 1, 2]) if turn else 0)]
+            if turn and kind != "kill_all" and dice.random() < 0.4:
+                # Often the server that is taking over.
+                victim = dice.choice([one for one in range(3) if one != faults[0].victim or kind in OF_THE_STORE])
+                faults.append(fault(dice.choice(OF_A_SERVER + (() if kind in OF_THE_STORE else OF_THE_STORE)), victim))
+            yield faults[:count]
+            count -= len(faults)
+            if count <= 0:
+                return
