@@ -176,7 +176,7 @@ class Writer(Worker):
     """An idempotent producer and a consumer."""
 
     def __init__(self, load, servers, partition):
-        super().__init__(load, servers, f"the client of {servers[0].name}")
+        super().__init__(load, servers, f"the client of {servers[0].bootstrap}")
         self.partition, self.position = partition, 0
 
     def prepare(self):

@@ -27,7 +27,7 @@ from faults.stores import STORES
 from harness import wire
 from harness.cluster import NAMES
 from harness.patience import PATIENCE_SECONDS, wait_until
-from harness.server import DidNotStart, Milepost
+from harness.server import Milepost
 
 SETTINGS = {
     "milepost.checkpoint.journal.bytes": 1 << 20,
@@ -67,16 +67,6 @@ class Machine(Milepost):
     @property
     def bootstrap(self):
         return f"{ADDRESSES[self.name]}:9092"
-
-    def has_started(self):
-        try:
-            return self.start()
-        except DidNotStart as refusal:
-            # A server refuses a store that is slow at its start. A supervisor would start it again.
-            if "cannot join the cluster" not in refusal.said.splitlines()[-1]:
-                raise
-            say(refusal.said.splitlines()[-1])
-            return None
 
 
 class Play:
@@ -162,7 +152,7 @@ class Play:
 
     def start_servers(self):
         stopped = [server for server in self.servers if server.process is None]
-        for thread in [started(wait_until, one.has_started, f"{one.name} did not start") for one in stopped]:
+        for thread in [started(one.join) for one in stopped]:
             thread.join()
 
     def wait_for_recovery(self):

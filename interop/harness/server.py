@@ -9,7 +9,7 @@ import subprocess
 import time
 
 from harness import asked, wire
-from harness.patience import PATIENCE_SECONDS
+from harness.patience import PATIENCE_SECONDS, wait_until
 
 # Groups settle at once, and a session may be short: a story waits for neither longer than it must.
 SETTINGS = {
@@ -156,6 +156,20 @@ class Milepost(Server):
             self.port = int(ready.group(2))
         self.ready_line = line
         return self
+
+    def join(self):
+        """Starts a server of a cluster. It refuses a store that is slow at that moment, and a supervisor would start it again."""
+
+        def has_started():
+            try:
+                return self.start()
+            except DidNotStart as refusal:
+                if "cannot join the cluster" not in self.log_tail(1):
+                    raise
+                print(refusal.said.splitlines()[-1], flush=True)
+                return None
+
+        return wait_until(has_started, "the server did not join its cluster")
 
 
 class Kafka(Server):

@@ -1,4 +1,4 @@
-//! Copies the data folder of a server, which may be running.
+//! Copies the data folder of a server or the store of a cluster, which may be running, to a new data folder.
 //!
 //! The copy gets its name when it is complete. `storage` decides what belongs to it, in the module `copy` of its local engine.
 
@@ -10,8 +10,8 @@ use std::sync::Arc;
 use milepost_log::{LogSet, LogSettings, OpenError, read_covered, read_files};
 use milepost_model::Now;
 use milepost_storage::{
-    CopyError, DocumentReader, FileSystem, LocalEngine, LossPolicy, RealFileSystem, UnchangedFolder,
-    raise_open_files_max,
+    CopyError, DocumentReader, FileSystem, LocalEngine, LossPolicy, NewFolder, RealFileSystem,
+    UnchangedFolder, raise_open_files_max,
 };
 
 pub use milepost_storage::Copied;
@@ -51,6 +51,18 @@ pub enum BackupError {
     },
 }
 
+/// Copies a store into a folder, and reports its progress.
+pub type Export<'a> = dyn Fn(NewFolder, &mut dyn FnMut(Copied)) -> Result<Copied, CopyError> + 'a;
+
+/// What a backup copies.
+#[derive(Clone, Copy)]
+pub enum Source<'a> {
+    /// The data folder of a server.
+    Folder(&'a Path),
+    /// The store of a cluster.
+    Store(&'a Export<'a>),
+}
+
 /// A complete backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Backup {
@@ -60,13 +72,13 @@ pub struct Backup {
     pub offline: Vec<(String, String)>,
 }
 
-/// Copies the data folder `from` to the new folder `to`. The copy has everything that the server acknowledged before the call.
+/// Copies `from` to the new folder `to`. The copy has everything that the server acknowledged before the call.
 /// `scratch` is an empty file without a name, for what a start of the server would write.
 ///
 /// # Errors
 /// [`BackupError`]. The target does not exist then.
 pub fn backup(
-    from: &Path,
+    from: Source<'_>,
     to: &Path,
     scratch: &fs::File,
     now: Now,
@@ -105,7 +117,7 @@ fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Backup
 
 /// Copies the folder, and opens the logs of the copy once, without a change, to see whether a server can start with them.
 fn copy(
-    from: &Path,
+    from: Source<'_>,
     to: &Path,
     scratch: &fs::File,
     now: Now,
@@ -119,7 +131,10 @@ fn copy(
     };
     let target: Arc<dyn FileSystem> = Arc::new(RealFileSystem::new(to));
     let reader = DocumentReader { covered: read_covered, files: read_files };
-    let copied = LocalEngine::copy(&view(from)?, &target, reader, tell)?;
+    let copied = match from {
+        Source::Folder(from) => LocalEngine::copy(&view(from)?, &target, reader, tell)?,
+        Source::Store(export) => export(NewFolder::begin(target, reader).map_err(CopyError::from)?, tell)?,
+    };
     let start = LocalEngine::open(Arc::new(view(to)?), settings_of_views(LossPolicy::Refuse));
     let engine = start.map_err(CopyError::from)?.engine;
     let (logs, report) = LogSet::open(engine, LogSettings::default(), now)?;

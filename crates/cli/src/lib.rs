@@ -72,14 +72,14 @@ enum Command {
     ///
     /// These commands work only with a server of `milepost test`. A fault does not wait until consumers notice it.
     Control(commands::control::Control),
-    /// Create a data folder from the data of a stopped Kafka broker
+    /// Import a stopped Kafka broker, or move a data folder to a cluster
     ///
-    /// The import reads committed offsets, groups, topics and records. It does not change the broker's files.
+    /// The import reads committed offsets, groups, topics and records. It does not change the files that it reads.
     Import(commands::import::Import),
-    /// Copy the data folder of a server, also while it is running
+    /// Copy the data of a server or cluster, also while it is running
     ///
     /// The copy has everything that the server acknowledged before the backup began. To restore it, start a server with it, or
-    /// with a copy of it.
+    /// with a copy of it. To restore a cluster, use import --store.
     Backup(commands::backup::Arguments),
     /// Find damage in the data folder of a stopped server
     ///

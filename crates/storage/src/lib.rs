@@ -35,8 +35,8 @@ pub use journal::{
     StreamId, TornTail, Waker,
 };
 pub use local::{
-    Copied, CopyError, Covered, DocumentReader, Durability, FlushMode, FlushedBy, LocalEngine, LocalSettings,
-    LocalStart, LossPolicy, MAX_OPEN_FILES, ReadCovered, ReadFiles,
+    Copied, CopyError, Covered, DocumentReader, Durability, EngineState, FlushMode, FlushedBy, LocalEngine,
+    LocalSettings, LocalStart, LossPolicy, MAX_OPEN_FILES, NewFolder, ReadCovered, ReadFiles,
 };
 pub use memory::{FileAccesses, MemoryDisk, MemoryEngine, Pace};
 pub use ownership::{OwnershipProof, ProofNumber, ProofRequest};
@@ -58,4 +58,18 @@ pub struct Engine {
     /// The durable rounds that were not trimmed, in order. An engine trims in units of its own, so some rounds below the
     /// trim point may be here too.
     pub replay: Replay,
+}
+
+/// A checkpoint that covers the whole journal, with its files. Another engine can continue from it.
+pub struct WholeCheckpoint {
+    /// Its document.
+    pub document: Vec<u8>,
+    /// The last round that it covers.
+    pub covered: RoundNumber,
+    /// The epoch of the last owner.
+    pub epoch: u32,
+    /// The files that it names, with their lengths in bytes.
+    pub files: Vec<(FileName, u64)>,
+    /// Their content, which is local.
+    pub segments: Box<dyn SegmentStore>,
 }

@@ -34,6 +34,7 @@ mod frame;
 mod journal;
 mod maintenance;
 mod names;
+mod new_folder;
 mod reader;
 mod recovery;
 mod segments;
@@ -45,6 +46,7 @@ mod writer;
 
 pub use copy::{Copied, CopyError, DocumentReader, ReadFiles};
 pub use flush::FlushedBy;
+pub use new_folder::{EngineState, NewFolder};
 pub use settings::{Covered, Durability, FlushMode, LocalSettings, LossPolicy, MAX_OPEN_FILES, ReadCovered};
 
 use self::core::{Core, locked};

@@ -15,7 +15,7 @@ mod segments;
 mod upload;
 
 pub(crate) use copies::{FileCopies, download};
-pub(crate) use manifest::Manifest;
+pub(crate) use manifest::{Extent, Manifest, StoredFile};
 pub(crate) use segments::StoreSegments;
 
 /// Reads the manifest of a checkpoint, and its document. Without a checkpoint there are no files.

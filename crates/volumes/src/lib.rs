@@ -12,7 +12,9 @@
 //! A [`Standby`] keeps copies of everything that a takeover reads.
 
 mod codec;
+mod export;
 mod files;
+mod import;
 mod journal;
 mod keys;
 mod object;
@@ -29,6 +31,8 @@ use bytes::Bytes;
 use milepost_storage::{AcquireError, Engine, Replay, SegmentStore};
 use milepost_store::Store;
 
+pub use export::export;
+pub use import::{ImportError, import, require_new};
 pub use standby::{Followed, Standby};
 pub use takeover::{Owner, find_owner};
 

@@ -62,6 +62,21 @@ impl Requests<'_> {
         Err(self.unavailable(None))
     }
 
+    /// Creates an object whose key nobody else uses.
+    pub(crate) fn upload(&mut self, key: &Key, bytes: &Bytes) -> Result<(), AcquireError> {
+        let mut failure = None;
+        for _ in 0..ATTEMPTS {
+            let result =
+                milepost_store::ask(self.0, Request::Create { key: key.clone(), bytes: bytes.clone() });
+            let look = Request::Get { key: key.clone(), part: Some(0..1) };
+            if result == Ok(Reply::Created) || matches!(self.ask(&look)?, Reply::Found(_)) {
+                return Ok(());
+            }
+            failure = result.err();
+        }
+        Err(self.unavailable(failure))
+    }
+
     /// The object with this key, if it exists.
     pub(crate) fn find(&mut self, key: &Key) -> Result<Option<Object>, AcquireError> {
         match self.ask(&Request::Get { key: key.clone(), part: None })? {

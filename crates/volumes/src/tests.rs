@@ -11,6 +11,7 @@ use super::*;
 mod histories;
 mod leftovers;
 mod model;
+mod moving;
 mod standbys;
 
 /// A store whose clock a check moves.

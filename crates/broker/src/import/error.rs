@@ -24,8 +24,16 @@ pub enum ImportError {
     #[error("{} has no folder __consumer_offsets-0; specify a folder from Kafka's log.dirs", .0.display())]
     NoOffsets(PathBuf),
     /// The source is a data folder of milepost.
-    #[error("{} is already a milepost data folder; start the server with it, or with a copy of it", .0.display())]
+    #[error("{} is already a milepost data folder; start the server with it, or import it into a cluster with --store", .0.display())]
     Ours(PathBuf),
+    /// The source is a data folder of milepost that is in use, damaged or unreadable.
+    #[error("cannot import {}: {reason}", path.display())]
+    DataFolder {
+        /// The folder.
+        path: PathBuf,
+        /// What is wrong.
+        reason: String,
+    },
     /// The broker is running, or has crashed.
     #[error(
         "{} has no file .kafka_cleanshutdown: the broker is still running, or did not stop cleanly. Stop the broker; if it \

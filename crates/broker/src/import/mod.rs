@@ -9,6 +9,7 @@
 //! calls it.
 
 mod batches;
+mod data_folder;
 mod error;
 mod source;
 mod survey;
@@ -19,6 +20,7 @@ use std::path::PathBuf;
 use milepost_model::Now;
 
 pub use batches::{Batches, TornEnd};
+pub use data_folder::{is_data_folder, read_data_folder};
 pub use error::ImportError;
 pub use source::is_brokers_folder;
 

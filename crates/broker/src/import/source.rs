@@ -53,7 +53,7 @@ impl Source {
 /// journal.
 #[must_use]
 pub fn is_brokers_folder(folder: &Path) -> bool {
-    !folder.join("milepost.format").exists()
+    !super::is_data_folder(folder)
         && !folder.join("journal").exists()
         && (folder.join("meta.properties").exists() || folder.join("__consumer_offsets-0").exists())
 }

@@ -1,11 +1,13 @@
-//! `milepost backup`: copies the data folder of a running server.
+//! `milepost backup`: copies the data folder of a running server, or the store of a running cluster.
 
 use std::path::PathBuf;
 
 use clap::Args;
 use milepost_admin::counted;
-use milepost_broker::backup::{Backup, backup};
+use milepost_broker::backup::{Backup, Copied, Source, backup};
 use milepost_broker::server::SystemClock;
+use milepost_remote::{RemoteStore, Surroundings, open_store};
+use milepost_volumes::export;
 
 use crate::cluster_flags::Format;
 use crate::documents;
@@ -24,6 +26,11 @@ pub(crate) struct Arguments {
     /// Data folder of the server, which may be running
     #[arg(long, value_name = "DIR", value_parser = folder(), default_value = "./milepost-data")]
     data_dir: PathBuf,
+    /// Copy the store of a cluster, which may be running
+    ///
+    /// Address and credentials are those of serve --store. The copy is an ordinary data folder.
+    #[arg(long, value_name = "ADDRESS", conflicts_with = "data_dir")]
+    store: Option<String>,
     /// Output format
     #[arg(long, value_enum, default_value_t = Format::Text)]
     format: Format,
@@ -32,13 +39,19 @@ pub(crate) struct Arguments {
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
     let mut meter = Meter::default();
     let now = SystemClock::default().now();
-    let made = backup(&arguments.data_dir, &arguments.to, &scratch()?, now, &mut |progress| {
+    let mut show = |progress: Copied| {
         let (done, of, bytes) = (progress.files, progress.of, progress.bytes);
         // The result follows the last one.
         if done < of {
             meter.show(Reading { verb: "copied", done, of, things: "files", bytes });
         }
-    });
+    };
+    let scratch = scratch()?;
+    let mut copy = |from: Source<'_>| backup(from, &arguments.to, &scratch, now, &mut show);
+    let made = match arguments.store.as_deref().map(store).transpose()? {
+        Some(store) => copy(Source::Store(&|to, tell| export(&mut *store.connect(), to, tell))),
+        None => copy(Source::Folder(&arguments.data_dir)),
+    };
     meter.end();
     let Backup { copied, offline } = made.map_err(|error| Failure::Failed(error.to_string()))?;
     for (folder, reason) in offline {
@@ -53,6 +66,12 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
         }
         Format::Json => output::print_json(&documents::backup::Backup::new(&arguments.to, copied)),
     }
+}
+
+/// The store that `--store` names.
+pub(super) fn store(address: &str) -> Result<RemoteStore, Failure> {
+    open_store(address, &Surroundings::of_this_process())
+        .map_err(|error| Failure::Usage(format!("--store: {error}")))
 }
 
 /// A file without a name, for what a start of the server would write.

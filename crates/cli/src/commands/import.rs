@@ -1,13 +1,20 @@
-//! `milepost import`: creates a data folder from that of a stopped Kafka broker.
+//! `milepost import`: creates a data folder from that of a stopped Kafka broker, or fills the store of a new cluster.
 
-use std::path::PathBuf;
+use std::fmt::Display;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use milepost_admin::counted;
 use milepost_broker::config::Loader;
-use milepost_broker::import::{self, Import as Order, Imported, Mode, Scope, Stage, Unclean};
+use milepost_broker::import::{
+    self, Import as Order, Imported, Mode, Progress, Scope, Stage, Unclean, is_data_folder, read_data_folder,
+};
+use milepost_broker::random::Random as _;
 use milepost_broker::server::{SystemClock, SystemRandom};
+use milepost_remote::RemoteStore;
+use milepost_volumes::VolumeSettings;
 
+use super::backup::{scratch, store};
 use crate::cluster_flags::Format;
 use crate::documents;
 use crate::failure::Failure;
@@ -20,11 +27,18 @@ use crate::quote;
 #[derive(Debug, Args)]
 pub(crate) struct Import {
     /// Data folder of the stopped broker (its log.dirs), or a copy of it
+    ///
+    /// With --store, this can also be the data folder of a stopped milepost server, or a backup.
     #[arg(long, value_name = "DIR", value_parser = folder())]
     from: PathBuf,
     /// Data folder to create; an interrupted import continues there
     #[arg(long, value_name = "DIR", value_parser = folder(), default_value = "./milepost-data")]
     data_dir: PathBuf,
+    /// Fill the store of a new cluster instead of a data folder
+    ///
+    /// Address and credentials are those of serve --store. Start the servers after the import.
+    #[arg(long, value_name = "ADDRESS", conflicts_with = "data_dir")]
+    store: Option<String>,
     /// Import only committed offsets and groups, but no topics
     #[arg(long)]
     offsets_only: bool,
@@ -41,31 +55,91 @@ pub(crate) struct Import {
     format: Format,
 }
 
+impl Import {
+    fn mode(&self) -> Mode {
+        if self.dry_run { Mode::CheckOnly } else { Mode::Write }
+    }
+}
+
 pub(crate) fn run(import: &Import) -> Result<(), Failure> {
+    let mut meter = Meter::default();
+    let imported = match &import.store {
+        Some(address) => into_store(import, address, &mut meter),
+        None => into_folder(import, &import.data_dir, &mut meter),
+    };
+    meter.end();
+    let imported = imported?;
+    match import.format {
+        Format::Text => output::print(&sentences(import, &imported)),
+        Format::Json => output::print_json(&documents::import::Import::new(import.mode(), &imported)),
+    }
+}
+
+fn into_folder(import: &Import, to: &Path, meter: &mut Meter) -> Result<Imported, Failure> {
     let order = Order {
         from: import.from.clone(),
-        to: import.data_dir.clone(),
+        to: to.to_owned(),
         scope: if import.offsets_only { Scope::OffsetsOnly } else { Scope::Everything },
         unclean: if import.accept_unclean { Unclean::Accept } else { Unclean::Refuse },
-        mode: if import.dry_run { Mode::CheckOnly } else { Mode::Write },
+        mode: import.mode(),
     };
     let settings = Loader::default().finish().map_err(|error| Failure::Usage(error.to_string()))?;
     let clock = SystemClock::default();
-    let mut meter = Meter::default();
-    let imported = import::import(&order, &settings, &|| clock.now(), &mut SystemRandom, &mut |progress| {
-        let verb = match progress.stage {
-            Stage::Checking => "checked",
-            Stage::Writing => "wrote",
-        };
-        let (done, of, bytes) = (progress.partitions, progress.of, progress.bytes);
-        meter.show(Reading { verb, done, of, things: "partitions", bytes });
-    });
-    meter.end();
-    let imported = imported.map_err(|error| Failure::Failed(error.to_string()))?;
-    match import.format {
-        Format::Text => output::print(&sentences(import, &imported)),
-        Format::Json => output::print_json(&documents::import::Import::new(order.mode, &imported)),
+    import::import(&order, &settings, &|| clock.now(), &mut SystemRandom, &mut |done| show(meter, done))
+        .map_err(failed)
+}
+
+/// The folder of a Kafka broker becomes a temporary data folder first.
+fn into_store(import: &Import, address: &str, meter: &mut Meter) -> Result<Imported, Failure> {
+    let is_ours = is_data_folder(&import.from);
+    if is_ours && import.offsets_only {
+        return Err(Failure::Usage(
+            "--offsets-only needs the folder of a Kafka broker; to move only the offsets of a milepost server, use group export".to_owned(),
+        ));
     }
+    let store = store(address)?;
+    milepost_volumes::require_new(&mut *store.connect()).map_err(failed)?;
+    if is_ours {
+        return upload(&import.from, &store, import.mode(), meter);
+    }
+    let converted = tempfile::TempDir::with_prefix("milepost-import-")
+        .map_err(|error| failed(format!("cannot create a temporary folder: {error}")))?;
+    let imported = into_folder(import, converted.path(), meter)?;
+    if import.mode() == Mode::Write {
+        upload(converted.path(), &store, Mode::Write, meter)?;
+    }
+    Ok(imported)
+}
+
+fn upload(folder: &Path, store: &RemoteStore, mode: Mode, meter: &mut Meter) -> Result<Imported, Failure> {
+    let now = SystemClock::default().now();
+    let read = read_data_folder(folder, [scratch()?, scratch()?], now, &mut |done| show(meter, done));
+    let (imported, whole) = read.map_err(failed)?;
+    if mode == Mode::Write {
+        let mut attempt = [0; 16];
+        SystemRandom.fill(&mut attempt);
+        let (attempt, settings) = (u128::from_le_bytes(attempt), VolumeSettings::default());
+        let uploaded =
+            milepost_volumes::import(&mut *store.connect(), whole, attempt, &settings, &mut |copied| {
+                let (done, of, bytes) = (copied.files, copied.of, copied.bytes);
+                meter.show(Reading { verb: "uploaded", done, of, things: "files", bytes });
+            });
+        uploaded.map_err(failed)?;
+    }
+    Ok(imported)
+}
+
+fn show(meter: &mut Meter, progress: Progress) {
+    let verb = match progress.stage {
+        Stage::Checking => "checked",
+        Stage::Writing => "wrote",
+    };
+    let (done, of, bytes) = (progress.partitions, progress.of, progress.bytes);
+    meter.show(Reading { verb, done, of, things: "partitions", bytes });
+}
+
+fn failed(error: impl Display) -> Failure {
+    Failure::Failed(error.to_string())
 }
 
 fn sentences(import: &Import, imported: &Imported) -> String {
@@ -103,11 +177,15 @@ fn sentences(import: &Import, imported: &Imported) -> String {
             counted(imported.open_transactions, "transaction")
         );
     }
-    if !imported.topics.is_empty() {
+    if !imported.topics.is_empty() && !is_data_folder(&import.from) {
         text += "the folder of a broker does not contain topic settings. The imported topics have retention.ms=-1, so they \
                  keep all records until you change it\n";
     }
-    if !import.dry_run {
+    if !import.dry_run && import.store.is_some() {
+        // The address may contain a password.
+        text +=
+            "to start the cluster, run milepost serve with the same --store, and a --node for each server\n";
+    } else if !import.dry_run {
         let flag = quote::flag("--data-dir", &import.data_dir.to_string_lossy());
         text += &format!("to start the server: {}\n", quote::command("serve", [], &flag));
     }

@@ -9,7 +9,7 @@ use serde::Serialize;
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Import {
-    /// Whether the data folder was written; false in a dry run.
+    /// Whether the data folder or the store was written; false in a dry run.
     written: bool,
     /// Cluster id of the broker; null if its folder does not name one.
     cluster_id: Option<String>,

@@ -96,7 +96,7 @@ impl fmt::Display for CopyError {
             }
             Self::AlwaysChanging => write!(
                 f,
-                "the server writes checkpoints faster than the files of the folder can be opened; raise \
+                "the server writes checkpoints faster than the copy can follow; raise \
                  milepost.checkpoint.journal.bytes, or try again when the server has less to do"
             ),
         }
@@ -172,7 +172,7 @@ pub(super) fn copy(
 
 /// Starts an engine in the copy. It checks that the journal continues the checkpoint, and begins an epoch that the original will not
 /// reach soon: clients ignore an epoch that is lower than one they have seen.
-fn start_once(
+pub(super) fn start_once(
     to: &Arc<dyn FileSystem>,
     reader: DocumentReader,
     highest_epoch: u32,
