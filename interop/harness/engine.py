@@ -13,7 +13,7 @@ import docker
 from harness.patience import PATIENCE_SECONDS, wait_until
 
 # Podman supports version 2 of cgroups best, and a machine may have version 1. Only this process and its children see the mount.
-WITH_CGROUPS = 'umount --lazy /sys/fs/cgroup; mount -t cgroup2 none /sys/fs/cgroup && exec "$@"'
+WITH_CGROUPS = 'umount --lazy /sys/fs/cgroup; mount -t cgroup2 none /sys/fs/cgroup && ip link set lo up && exec "$@"'
 
 STORAGE = """[storage]
 driver = "vfs"
@@ -28,6 +28,8 @@ cgroup_manager = "cgroupfs"
 events_logger = "file"
 [engine.runtimes]
 crun = ["{runtime}"]
+[network]
+network_config_dir = "{folder}/networks"
 """
 
 
@@ -35,21 +37,22 @@ def missing():
     """Why there can be no engine, or None."""
     if os.geteuid() != 0:
         return "only root can start the stories' container engine"
-    absent = [name for name in ("podman", "crun", "unshare") if shutil.which(name) is None]
+    absent = [name for name in ("podman", "crun", "unshare", "ip") if shutil.which(name) is None]
     return f"not installed: {', '.join(absent)}" if absent else None
 
 
 class Engine:
-    def __init__(self, folder):
+    def __init__(self, folder, namespaces=()):
+        """`namespaces` are further flags of unshare. With `--net`, published ports are the engine's own."""
         self.socket = f"unix://{folder}/podman.sock"
         (folder / "storage.conf").write_text(STORAGE.format(folder=folder))
         runtime = pathlib.Path(__file__).parent / "crun"
-        (folder / "containers.conf").write_text(CONTAINERS.format(runtime=runtime))
+        (folder / "containers.conf").write_text(CONTAINERS.format(runtime=runtime, folder=folder))
         settings = {
             "CONTAINERS_STORAGE_CONF": str(folder / "storage.conf"),
             "CONTAINERS_CONF": str(folder / "containers.conf"),
         }
-        command = ["unshare", "--mount", "sh", "-c", WITH_CGROUPS, "sh"]
+        command = ["unshare", "--mount", *namespaces, "sh", "-c", WITH_CGROUPS, "sh"]
         # It also ends if nothing uses it, because these stories have been killed.
         command += ["podman", "system", "service", f"--time={PATIENCE_SECONDS}", self.socket]
         with open(folder / "podman.log", "w") as log:

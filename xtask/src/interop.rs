@@ -2,7 +2,7 @@
 //! it are skipped with a message; under `CI=true` that is an error.
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::process::{self, TaskError};
@@ -66,6 +66,19 @@ impl Kit {
         let engine = found_or_installed("podman", "podman", "--version")
             .and_then(|()| found_or_installed("iptables", "iptables", "--version"));
         or_skip(engine, "Podman with iptables (podman, iptables)", "the stories of the container image")?;
+        // With this plugin, containers find each other by name.
+        let has_names = || {
+            ["/usr/lib/cni/dnsname", "/usr/libexec/podman/aardvark-dns"]
+                .iter()
+                .any(|path| Path::new(path).exists())
+        };
+        let compose = installed_unless("golang-github-containernetworking-plugin-dnsname", has_names)
+            .and_then(|()| found_or_installed("docker-compose", "docker-compose", "--version"));
+        or_skip(
+            compose,
+            "docker-compose with Podman's plugin dnsname",
+            "the stories of clusters in containers",
+        )?;
         Ok(Self { python, java_class_path, tools_class_path, javascript, go, rust })
     }
 }
