@@ -11,6 +11,7 @@ use crate::locked;
 
 mod core;
 mod proofs;
+mod sweep;
 mod trimming;
 
 pub(crate) use core::JournalCore;

@@ -16,6 +16,8 @@ use crate::keys::ObjectRef;
 
 const MAGIC: u32 = u32::from_le_bytes(*b"MPob");
 const VERSION: u8 = 1;
+/// How many bytes at the start of an object tell its kind.
+pub(crate) const KIND_END: u64 = 6;
 /// The size of an entry without its payload.
 pub(crate) const ENTRY_BYTES: usize = 25;
 
@@ -107,6 +109,11 @@ impl Body {
             Self::Round(entries) => entries.iter().map(|entry| ENTRY_BYTES + entry.payload.len()).sum(),
         }
     }
+}
+
+/// Whether these first [`KIND_END`] bytes are those of a round.
+pub(crate) fn begins_round(start: &[u8]) -> bool {
+    start.strip_prefix(&MAGIC.to_le_bytes()) == Some(&[VERSION, 2][..])
 }
 
 fn put_entries(out: &mut Vec<u8>, entries: &[Entry]) {

@@ -7,6 +7,7 @@ use milepost_storage::{Entry, JournalState, ProofNumber, RoundNumber, Waker};
 use milepost_store::{Key, Reply, Request, RequestId, Store};
 
 use super::proofs::Proofs;
+use super::sweep::Sweep;
 use super::trimming::Trimming;
 use crate::keys::{self, ObjectRef};
 use crate::object::{Body, ENTRY_BYTES, Object};
@@ -75,6 +76,7 @@ pub(crate) struct JournalCore {
     trim_wanted: RoundNumber,
     trimmed_below: RoundNumber,
     trimming: Trimming,
+    sweep: Sweep,
     /// The sizes of the rounds since the last trim.
     sizes: VecDeque<(RoundNumber, u64)>,
     untrimmed_bytes: u64,
@@ -90,6 +92,7 @@ impl JournalCore {
         settings: VolumeSettings,
         taken: Taken,
     ) -> Self {
+        let trimming = Trimming::new(taken.closed, taken.trimmed_below);
         let mut core = Self {
             store,
             contender: contender.clone(),
@@ -110,7 +113,8 @@ impl JournalCore {
             manifest: taken.checkpoint,
             trim_wanted: taken.trimmed_below,
             trimmed_below: taken.trimmed_below,
-            trimming: Trimming::new(taken.closed, taken.trimmed_below),
+            sweep: Sweep::new(trimming.position()),
+            trimming,
             sizes: VecDeque::new(),
             untrimmed_bytes: 0,
             delay: None,
@@ -247,6 +251,7 @@ impl JournalCore {
     /// Handles the answers of the store, and begins what is due.
     pub(crate) fn advance(&mut self) {
         for ended in self.store.take_ended() {
+            self.sweep.answered(&ended);
             let Some(purpose) = self.requests.remove(&ended.id) else { continue };
             match ended.result {
                 Ok(reply) => self.answered(purpose, reply),
@@ -267,6 +272,7 @@ impl JournalCore {
             return;
         }
         self.begin_due();
+        self.sweep.begin_next(&mut *self.store);
         while let Some(key) = self.trimming.next(self.trimmed_below) {
             self.begin(Request::Delete { key: key.clone() }, Purpose::Delete(key));
         }

@@ -21,10 +21,15 @@ pub(super) struct Trimming {
 }
 
 impl Trimming {
-    /// `trimmed_below`: earlier owners have deleted the rounds before this one, or most of them.
+    /// `trimmed_below`: the rounds before this one are left to the sweep.
     pub(super) fn new(closed: Vec<ClosedVolume>, trimmed_below: RoundNumber) -> Self {
         let first = closed.first().map_or(RoundNumber(1), |volume| volume.first_round);
         Self { closed: closed.into(), next: 1 + trimmed_below.0.saturating_sub(first.0), in_flight: 0 }
+    }
+
+    /// The volume and the number of the next object to delete.
+    pub(super) fn position(&self) -> Option<(u64, u64)> {
+        self.closed.front().map(|first| (first.volume, self.next))
     }
 
     /// The owner has closed its volume.
