@@ -19,7 +19,7 @@ GROUP = TOPIC = "load"
 PARTITIONS = range(4)
 TRANSACTION_TOPICS = ("left", "right")
 # With large commits, the servers soon write checkpoints, compact, and delete rounds.
-METADATA = "m" * 4000
+BALLAST = {(TRANSACTION_TOPICS[0], partition): (0, "m" * 4000) for partition in PARTITIONS}
 PAUSE_SECONDS = 0.1
 
 LEADER_NOT_AVAILABLE, NOT_LEADER_OR_FOLLOWER, TOPIC_ALREADY_EXISTS, NOT_CONTROLLER, UNSTABLE_OFFSET_COMMIT = 5, 6, 36, 41, 88
@@ -107,7 +107,7 @@ class Load:
 
     def commit(self, ask, partition=PARTITIONS[-1]):
         offset, begin, key = next(self.numbers), time.monotonic(), (TOPIC, partition)
-        answer = ask(lambda line: wire.commit(line, GROUP, {key: (offset, METADATA)})[key])
+        answer = ask(lambda line: wire.commit(line, GROUP, {key: (offset, ""), **BALLAST})[key])
         self.history.committed.append(Committed(begin, time.monotonic() if answer else NEVER, partition, offset))
         return answer
 

@@ -3,7 +3,7 @@
 
 x-server: &server
   image: milepost:0.1.0
-  entrypoint: [milepost, serve, --store, "s3://milepost/cluster", --data-dir, /var/lib/kafka/data]
+  entrypoint: milepost serve --store s3://milepost/cluster --data-dir /var/lib/kafka/data --metrics 127.0.0.1:9644
   environment:
     AWS_ENDPOINT_URL: http://store:7070
     AWS_ACCESS_KEY_ID: example
@@ -11,7 +11,6 @@ x-server: &server
     # The servers reach each other at the host of the first listener.
     MILEPOST_LISTENERS: CONTAINERS://:29092,HOST://:9092
     MILEPOST_LISTENER_SECURITY_PROTOCOL_MAP: CONTAINERS:PLAINTEXT,HOST:PLAINTEXT
-    MILEPOST_METRICS_LISTEN: 127.0.0.1:9644
     # For commands such as `docker compose exec a milepost cluster status`.
     MILEPOST_BOOTSTRAP: localhost:29092
   depends_on: [store]
