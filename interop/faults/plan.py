@@ -5,8 +5,8 @@ import random
 from collections import namedtuple
 
 # Methods of `Play`. After the first ones, the other servers must answer while the fault lasts.
-LOSSES = ("kill", "terminate", "sleep", "vanish")
-OF_A_SERVER = (*LOSSES, "cut_from_store", "cut_from_servers", "cut_outgoing", "cut_incoming", "delay")
+LOSSES = ("kill", "terminate", "sleep", "vanish", "cut_from_store")
+OF_A_SERVER = (*LOSSES, "hand_over", "cut_from_servers", "cut_outgoing", "cut_incoming", "delay")
 OF_THE_STORE = ("store_hangs", "store_is_full", "store_is_down", "store_denies_writes")
 KINDS = (*OF_A_SERVER, *OF_THE_STORE, "kill_all")
 

@@ -12,6 +12,7 @@ import pathlib
 import random
 import shutil
 import signal
+import subprocess
 import sys
 import threading
 import time
@@ -79,6 +80,7 @@ class Play:
         self.load = Load(self.servers, seed)
         self.played = Counter()
         self.pauses = defaultdict(list)
+        self.handed_over = 0
         self.witnesses = []
 
     @contextlib.contextmanager
@@ -100,6 +102,16 @@ class Play:
         server.process.terminate()
         yield
         say(f"{server.name} ended with {server.wait()}")
+
+    @contextlib.contextmanager
+    def hand_over(self, server, _dice):
+        """The command may fail because of another fault."""
+        command = [self.binary, "cluster", "hand-over", "--bootstrap", server.bootstrap]
+        process = subprocess.Popen(command, stdin=subprocess.DEVNULL)
+        yield
+        code = process.wait()
+        assert code in (0, 1), f"{command} ended with {code}"
+        self.handed_over += code == 0
 
     @contextlib.contextmanager
     def sleep(self, server, _dice):
@@ -255,6 +267,7 @@ class Play:
             "acknowledged commits": len(acknowledged(history.committed)),
             "committed offsets read": len(history.offsets_read),
             **Counter(f"transactions {one.outcome}" for one in history.transactions),
+            "successful hand-overs": self.handed_over,
             "packets dropped": self.network.dropped,
             "packets delayed": self.network.delayed,
             "writes answered with an error": self.store.denied,

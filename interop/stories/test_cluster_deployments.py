@@ -2,6 +2,7 @@
 
 import io
 import os
+import re
 import shutil
 import subprocess
 import tarfile
@@ -19,7 +20,7 @@ pytestmark = pytest.mark.own_binary
 COMPOSE_FILE = SOURCES / "cluster/compose.yaml"
 SERVICES = yaml.safe_load(COMPOSE_FILE.read_text())["services"]
 # Each can be repeated after a failure.
-WRITE = "echo first | milepost produce orders && milepost group reset billing 1 --topic orders:0 --yes"
+WRITE = "milepost topic create orders; echo first | milepost produce orders && milepost consume orders --group billing --count 1"
 READ = "milepost group export billing && milepost consume orders --count 1"
 
 
@@ -55,7 +56,7 @@ def engine(pytestconfig, packages, tmp_path_factory):
 
 
 def assert_everything_is_there(output):
-    assert '"offset":1' in output and "first" in output.splitlines(), output
+    assert re.search('"offset":[1-9]', output) and "first" in output.splitlines(), output
 
 
 def test_the_compose_file(engine, pytestconfig, tmp_path):

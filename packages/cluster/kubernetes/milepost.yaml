@@ -88,7 +88,7 @@ spec:
             - --node=$(POD)
             - --data-dir=/cache
             - --listen=0.0.0.0:9092
-#            - --link-port=9093
+            - --link-port=9093
             - --metrics=0.0.0.0:9644
             - --set=advertised.listeners=$(POD).milepost-servers.$(NAMESPACE).svc:9092
           envFrom:
