@@ -19,7 +19,9 @@ def plan(seed, count):
     dice = random.Random(seed)
 
     def fault(kind, victim):
-        return Fault(kind, victim, round(dice.uniform(0.1, 3), 2), dice.getrandbits(32))
+        # Some outlast the timeout of a commit.
+        seconds = dice.uniform(5, 8) if dice.random() < 0.1 else dice.uniform(0.1, 3)
+        return Fault(kind, victim, round(seconds, 2), dice.getrandbits(32))
 
     for turn in itertools.count():
         for kind in dice.sample(KINDS, len(KINDS)):

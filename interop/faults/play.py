@@ -41,6 +41,8 @@ SETTINGS = {
 # The time between two new connections while no server answers, and so the precision of the measured pauses.
 PROBE_SECONDS = 0.05
 VIOLATIONS_SHOWN = 20
+# Exit codes of commands.
+REFUSED, UNREACHABLE = 1, 4
 
 
 def say(text):
@@ -54,7 +56,7 @@ def started(work, *arguments):
 
 
 def both_ways(name, others):
-    return [line for other in others for line in ((name, other), (other, name))]
+    return [line for other in others if other != name for line in ((name, other), (other, name))]
 
 
 class Machine(Milepost):
@@ -110,7 +112,7 @@ class Play:
         process = subprocess.Popen(command, stdin=subprocess.DEVNULL)
         yield
         code = process.wait()
-        assert code in (0, 1), f"{command} ended with {code}"
+        assert code in (0, REFUSED, UNREACHABLE), f"{command} ended with {code}"
         self.handed_over += code == 0
 
     @contextlib.contextmanager
@@ -228,7 +230,7 @@ class Play:
             self.witness(servers[0], request, ends)
         with contextlib.ExitStack() as stack:
             for fault in faults:
-                victim, began = servers[fault.victim], time.monotonic()
+                victim, began, denied = servers[fault.victim], time.monotonic(), self.store.denied
                 say(f"{fault} on {victim.name}; {servers[0].name} is the owner")
                 stack.enter_context(getattr(self, fault.kind)(victim, random.Random(fault.seed)))
                 self.played[fault.kind] += 1
@@ -241,6 +243,8 @@ class Play:
                         self.pauses[fault.kind].append(pause)
                     with contextlib.closing(Client(others)) as client:
                         wait_until(lambda: load.commit(client.attempt), "no other server accepts commits")
+                if len(faults) == 1 and fault.kind == "store_denies_writes":
+                    wait_until(lambda: self.store.denied > denied, "no write reached the store")
                 time.sleep(max(0, began + fault.seconds / len(faults) - time.monotonic()))
             ends.set()
             time.sleep(PROBE_SECONDS)
