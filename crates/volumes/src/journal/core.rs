@@ -297,7 +297,8 @@ impl JournalCore {
     }
 
     fn answered(&mut self, purpose: Purpose, reply: Reply) {
-        if !matches!(purpose, Purpose::Delete(_)) {
+        // A full store still deletes, and still says that a round is missing.
+        if !matches!((&purpose, &reply), (Purpose::Delete(_), _) | (Purpose::Settle(_), Reply::Missing)) {
             self.delay = None;
         }
         match (purpose, reply) {

@@ -69,15 +69,16 @@ fn an_owner_deletes_the_rounds_that_earlier_owners_trimmed_and_left() {
     );
 }
 
-/// A store whose credentials do not allow deletions.
-struct WithoutDeletions {
+/// A store that refuses some requests.
+struct Refusing {
+    refuses: fn(&Request) -> bool,
     store: Box<dyn Store>,
     refused: Vec<milepost_store::Ended>,
 }
 
-impl Store for WithoutDeletions {
+impl Store for Refusing {
     fn begin(&mut self, request: Request) -> milepost_store::RequestId {
-        if !matches!(request, Request::Delete { .. }) {
+        if !(self.refuses)(&request) {
             return self.store.begin(request);
         }
         let id = milepost_store::RequestId(u64::MAX - self.refused.len() as u64);
@@ -113,7 +114,8 @@ fn a_store_that_refuses_deletions_accepts_writes() {
     let contender = Contender { node: "second".to_owned(), about: Bytes::new(), attempt: 99 };
     let cache = MemoryEngine::open(&MemoryDisk::new()).unwrap().segments;
     let connect = || {
-        Box::new(WithoutDeletions { store: storage.store.connect(), refused: Vec::new() }) as Box<dyn Store>
+        let refuses = |request: &Request| matches!(request, Request::Delete { .. });
+        Box::new(Refusing { refuses, store: storage.store.connect(), refused: Vec::new() }) as Box<dyn Store>
     };
     let mut second = take_over(&connect, cache, &contender, storage.settings).unwrap();
     second.journal.trim(RoundNumber(2));
@@ -121,6 +123,24 @@ fn a_store_that_refuses_deletions_accepts_writes() {
     for _ in 0..10 {
         storage.pass_time();
         assert_eq!(second.journal.poll(), JournalState::Durable(RoundNumber(2)));
+    }
+}
+
+#[test]
+fn a_full_store_delays_the_journal_although_it_answers_reads() {
+    let mut storage = Clocked::new(StoreFaults::default(), VolumeSettings::default());
+    let contender = Contender { node: "a".to_owned(), about: Bytes::new(), attempt: 1 };
+    let cache = MemoryEngine::open(&MemoryDisk::new()).unwrap().segments;
+    let refuses =
+        |request: &Request| matches!(request, Request::Create { key, .. } if *key == keys::object(1, 1));
+    let connect = || {
+        Box::new(Refusing { refuses, store: storage.store.connect(), refused: Vec::new() }) as Box<dyn Store>
+    };
+    let mut owner = take_over(&connect, cache, &contender, storage.settings).unwrap();
+    owner.journal.submit(vec![entry(1, 1, b"x")]);
+    for _ in 0..100 {
+        storage.pass_time();
+        assert!(matches!(owner.journal.poll(), JournalState::Delayed { .. }));
     }
 }
 
