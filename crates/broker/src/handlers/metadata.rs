@@ -1,11 +1,12 @@
 //! Metadata (3), versions 0–13: the brokers, topics and partitions. If allowed, it creates missing topics.
 //!
-//! The response for a topic that the request creates is UNKNOWN_TOPIC_OR_PARTITION, as in Kafka. The client asks again and finds
-//! the topic, which is durable by then.
+//! A request that creates topics is answered when they are durable. Others that would create them get LEADER_NOT_AVAILABLE
+//! meanwhile, as from Kafka with ZooKeeper. Later versions of Kafka answer UNKNOWN_TOPIC_OR_PARTITION, at which a consumer of
+//! KafkaJS gives up.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use milepost_model::TopicId;
+use milepost_model::{Offset, PartitionIndex, TopicId, TopicPartition};
 use milepost_wire::ErrorCode;
 use milepost_wire::messages::metadata::{
     MetadataRequest, MetadataResponse, MetadataResponseBroker, MetadataResponsePartition,
@@ -14,7 +15,7 @@ use milepost_wire::messages::metadata::{
 
 use super::{Context, Handled};
 use crate::access::{NewTopicPermit, OPERATIONS_NOT_ASKED, PermittedTopic, Resource};
-use crate::node::{NewTopic, Node};
+use crate::node::{ChangeResult, NewTopic, Node, RequestKey};
 use crate::topics;
 
 /// The first version that tells clients that their listener is not advertised.
@@ -35,27 +36,73 @@ enum Entry<'k> {
     Refused { name: Option<&'k str>, id: TopicId, error: ErrorCode },
 }
 
+/// The authorized operations that the client asks for.
+#[derive(Clone, Copy)]
+struct Operations {
+    of_topics: bool,
+    of_cluster: bool,
+}
+
+/// The codes of missing topics that are not simply unknown.
+type Reasons = BTreeMap<String, ErrorCode>;
+
+/// A request that waits for the topics that it has created.
+struct Creating {
+    names: Vec<String>,
+    reasons: Reasons,
+    operations: Operations,
+}
+
+impl ChangeResult for Creating {
+    /// The response shows only durable topics anyway.
+    fn refuse(&mut self, _: ErrorCode) {}
+}
+
 pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &MetadataRequest<'_>) -> Handled {
-    let version = context.key.version;
-    let wanted = wanted(version, request);
-    let (error_code, entries) = match &wanted {
-        Wanted::All => {
-            let topics = node.visible_topics(context.key);
-            (ErrorCode::None, topics.into_iter().map(Entry::Topic).collect())
-        }
+    let key = context.key;
+    let operations = Operations {
+        of_topics: request.include_topic_authorized_operations,
+        of_cluster: request.include_cluster_authorized_operations,
+    };
+    let (error_code, entries) = match &wanted(key.version, request) {
+        Wanted::All => (ErrorCode::None, node.visible_topics(key).into_iter().map(Entry::Topic).collect()),
         Wanted::Names(names) => {
             let may_create =
-                node.settings().auto_create_topics && (version < 4 || request.allow_auto_topic_creation);
-            let denied = if may_create { create_missing(node, context, names) } else { BTreeSet::new() };
-            (ErrorCode::None, by_names(node, context, names, &denied))
+                node.settings().auto_create_topics && (key.version < 4 || request.allow_auto_topic_creation);
+            let mut written = Vec::new();
+            let reasons =
+                if may_create { create_missing(node, context, names, &mut written) } else { Reasons::new() };
+            if !written.is_empty() {
+                let names = names.iter().copied().map(str::to_owned).collect();
+                let creating = vec![Creating { names, reasons, operations }];
+                node.finish_new_partitions(context, &written, context.disk_deadline(0), creating, finish);
+                return Ok(());
+            }
+            (ErrorCode::None, by_names(node, key, names, &reasons))
         }
         Wanted::Ids(ids) => (ErrorCode::None, by_ids(node, context, ids)),
         Wanted::Malformed => (ErrorCode::InvalidRequest, refuse_all(request)),
     };
-    let include_operations = request.include_topic_authorized_operations;
-    let topics = entries.iter().map(|entry| to_wire(node, context, entry, include_operations)).collect();
+    respond(node, key, error_code, &entries, operations);
+    Ok(())
+}
+
+fn finish(node: &mut Node, key: &RequestKey, creating: &[Creating]) {
+    let Creating { names, reasons, operations } = creating.first().expect("`handle` passes one");
+    let entries = by_names(node, key, &names.iter().map(String::as_str).collect(), reasons);
+    respond(node, key, ErrorCode::None, &entries, *operations);
+}
+
+fn respond(
+    node: &Node,
+    key: &RequestKey,
+    error_code: ErrorCode,
+    entries: &[Entry<'_>],
+    operations: Operations,
+) {
+    let topics = entries.iter().map(|entry| to_wire(node, key, entry, operations.of_topics)).collect();
     let placement = node.placement();
-    let brokers = placement.brokers(context.key.session.listener).map(|broker| MetadataResponseBroker {
+    let brokers = placement.brokers(key.session.listener).map(|broker| MetadataResponseBroker {
         node_id: broker.id,
         host: broker.host,
         port: broker.port,
@@ -67,13 +114,12 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &MetadataRe
         controller_id: placement.controller_id(),
         topics,
         cluster_authorized_operations: node
-            .access(context.key)
-            .operations_if(request.include_cluster_authorized_operations, Resource::Cluster),
-        error_code: if version >= 13 { error_code } else { ErrorCode::None },
+            .access(key)
+            .operations_if(operations.of_cluster, Resource::Cluster),
+        error_code: if key.version >= 13 { error_code } else { ErrorCode::None },
         ..MetadataResponse::default()
     };
-    node.respond(context.key, &response);
-    Ok(())
+    node.respond(key, &response);
 }
 
 fn wanted<'a>(version: i16, request: &MetadataRequest<'a>) -> Wanted<'a> {
@@ -95,15 +141,23 @@ fn wanted<'a>(version: i16, request: &MetadataRequest<'a>) -> Wanted<'a> {
     Wanted::Names(asked.iter().filter_map(|topic| topic.name).collect())
 }
 
-/// Creates the topics that do not exist, and returns those that the client may not create. Other obstacles only go to the server's
-/// log: the client sees an unknown topic either way.
-fn create_missing<'k>(node: &mut Node, context: Context<'k>, names: &BTreeSet<&'k str>) -> BTreeSet<&'k str> {
-    let (mut missing, mut denied) = (Vec::new(), BTreeSet::new());
+/// Creates the topics that do not exist, and adds the last partition and the record of each to `written`. Obstacles other than a
+/// missing permission only go to the server's log: the client sees an unknown topic either way.
+fn create_missing<'k>(
+    node: &mut Node,
+    context: Context<'k>,
+    names: &BTreeSet<&'k str>,
+    written: &mut Vec<(TopicPartition, Offset)>,
+) -> Reasons {
+    let (mut missing, mut reasons) = (Vec::new(), Reasons::new());
     for name in names.iter().copied().filter(|name| is_missing(node, context, name)) {
         match node.access(context.key).new_topic(name) {
             Ok(permit) if can_be_created(node, &permit) => missing.push(permit),
+            Ok(permit) if is_being_created(node, &permit) => {
+                reasons.insert(name.to_owned(), ErrorCode::LeaderNotAvailable);
+            }
             Ok(_) => {}
-            Err(_) => _ = denied.insert(name),
+            Err(_) => _ = reasons.insert(name.to_owned(), ErrorCode::TopicAuthorizationFailed),
         }
     }
     let partition_count = node.settings().num_partitions;
@@ -111,25 +165,37 @@ fn create_missing<'k>(node: &mut Node, context: Context<'k>, names: &BTreeSet<&'
     if let Err(refusal) = topics::check_partitions_of_request(count) {
         let why = refusal.message.unwrap_or_default();
         tracing::warn!("did not auto-create {} topics: {why}", missing.len());
-        return denied;
+        return reasons;
     }
     for permit in missing {
         let new = NewTopic { partition_count, configs: BTreeMap::new() };
-        if let Err(refusal) = node.create_topic(&permit, new, context.now) {
-            // The others would fail for the same reason.
-            let why = refusal.message.unwrap_or_default();
-            tracing::warn!("cannot auto-create topic {}: {why}", permit.name());
-            break;
+        match node.create_topic(&permit, new, context.now) {
+            Ok((topic, record)) => {
+                written
+                    .push((TopicPartition { topic, partition: PartitionIndex(partition_count - 1) }, record));
+            }
+            Err(refusal) => {
+                // The others would fail for the same reason.
+                let why = refusal.message.unwrap_or_default();
+                tracing::warn!("cannot auto-create topic {}: {why}", permit.name());
+                break;
+            }
         }
+        reasons.insert(permit.name().to_owned(), ErrorCode::LeaderNotAvailable);
         node.audit_auto_created(context.key, permit.name());
     }
-    denied
+    reasons
 }
 
 /// Whether the client may know that the topic does not exist, and it does not.
 fn is_missing(node: &Node, context: Context<'_>, name: &str) -> bool {
     let found = node.access(context.key).topic(name).and_then(|permit| node.topic(permit));
     found.is_err_and(|code| code == ErrorCode::UnknownTopicOrPartition) && !topics::is_reserved(name)
+}
+
+/// Whether an earlier request has written the record of a missing topic.
+fn is_being_created(node: &Node, permit: &NewTopicPermit<'_>) -> bool {
+    node.check_new_topic(permit).is_err_and(|refusal| refusal.code == ErrorCode::TopicAlreadyExists)
 }
 
 fn can_be_created(node: &Node, permit: &NewTopicPermit<'_>) -> bool {
@@ -145,17 +211,15 @@ fn can_be_created(node: &Node, permit: &NewTopicPermit<'_>) -> bool {
 /// The topics that exist, and then the others.
 fn by_names<'k>(
     node: &Node,
-    context: Context<'k>,
+    key: &'k RequestKey,
     names: &BTreeSet<&'k str>,
-    denied: &BTreeSet<&'k str>,
+    reasons: &Reasons,
 ) -> Vec<Entry<'k>> {
     let one = |name: &&'k str| {
-        let found = node.access(context.key).topic(name).and_then(|permit| node.topic(permit));
+        let found = node.access(key).topic(name).and_then(|permit| node.topic(permit));
         let error = match found {
             Ok(topic) => return Entry::Topic(topic),
-            Err(ErrorCode::UnknownTopicOrPartition) if denied.contains(name) => {
-                ErrorCode::TopicAuthorizationFailed
-            }
+            Err(ErrorCode::UnknownTopicOrPartition) if reasons.contains_key(*name) => reasons[*name],
             Err(ErrorCode::UnknownTopicOrPartition) if topics::check_name(name).is_err() => {
                 ErrorCode::InvalidTopicException
             }
@@ -197,12 +261,11 @@ fn refuse_all<'a>(request: &MetadataRequest<'a>) -> Vec<Entry<'a>> {
 
 fn to_wire<'a>(
     node: &Node,
-    context: Context<'_>,
+    key: &RequestKey,
     entry: &'a Entry<'_>,
     include_operations: bool,
 ) -> MetadataResponseTopic<'a> {
-    let operations =
-        |name: &str| node.access(context.key).operations_if(include_operations, Resource::Topic(name));
+    let operations = |name: &str| node.access(key).operations_if(include_operations, Resource::Topic(name));
     let topic = match entry {
         Entry::Topic(topic) => topic,
         Entry::Refused { name, id, error } => {
@@ -224,14 +287,12 @@ fn to_wire<'a>(
     };
     let partition = |index| {
         let replicas = node.replicas(topic, index);
-        let leader = node.placement().broker(replicas.leader_id, context.key.session.listener);
+        let leader = node.placement().broker(replicas.leader_id, key.session.listener);
         MetadataResponsePartition {
             error_code: match (replicas.has_leader(), leader.is_some()) {
                 (true, true) => ErrorCode::None,
                 // Clients of a listener without an advertised address learn that they must use another one.
-                (true, false) if context.key.version >= LISTENER_NOT_FOUND_FROM => {
-                    ErrorCode::ListenerNotFound
-                }
+                (true, false) if key.version >= LISTENER_NOT_FOUND_FROM => ErrorCode::ListenerNotFound,
                 _ => ErrorCode::LeaderNotAvailable,
             },
             partition_index: index,

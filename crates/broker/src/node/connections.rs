@@ -298,7 +298,7 @@ impl Connections {
         let overlap = Overlap::of(key.api);
         let is_first = key.sequence == connection.first;
         let begins = is_first || overlap.joins(connection.overlap);
-        // A request that only describes is answered at once, so later ones need not wait for it.
+        // Later requests need not wait for one that only describes, even if that waits for a topic that it creates.
         if is_first || (begins && overlap != Overlap::Describes) {
             connection.overlap = overlap;
         }

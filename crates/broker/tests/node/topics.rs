@@ -89,15 +89,21 @@ fn all_topics_are_asked_for_by_null_and_in_version_0_by_none() {
 }
 
 #[test]
-fn metadata_creates_a_topic_and_says_so_the_next_time() {
+fn metadata_creates_a_topic_and_never_calls_it_unknown() {
     let mut broker = Broker::start(&["num.partitions=3"]);
+    let (first, second) = (broker.connect(), broker.connect());
     for version in versions(ApiKey::Metadata) {
         let name = format!("wanted-{version}");
-        let code = |frame: &crate::harness::Frame| frame.read::<MetadataResponse<'_>>().topics[0].error_code;
-        assert_eq!(code(&broker.ask(version, &metadata_of(&[&name]))), ErrorCode::UnknownTopicOrPartition);
-        let frame = broker.ask(version, &metadata_of(&[&name]));
-        assert_eq!(code(&frame), ErrorCode::None);
-        assert_eq!(frame.read::<MetadataResponse<'_>>().topics[0].partitions.len(), 3);
+        broker.send(first, version, &metadata_of(&[&name]));
+        broker.send(second, version, &metadata_of(&[&name]));
+        assert!(broker.answer(first).is_none(), "the topic is not durable yet");
+        broker.settle();
+        let frame = broker.answer(first).unwrap();
+        let topic = &frame.read::<MetadataResponse<'_>>().topics[0];
+        let leaders: Vec<_> = topic.partitions.iter().map(|partition| partition.leader_id).collect();
+        assert_eq!((topic.error_code, leaders), (ErrorCode::None, vec![1; 3]));
+        let frame = broker.answer(second).unwrap();
+        assert_eq!(frame.read::<MetadataResponse<'_>>().topics[0].error_code, ErrorCode::LeaderNotAvailable);
     }
 }
 

@@ -58,7 +58,7 @@ pub(super) fn truncated(node: &Node, request: &DeleteRecordsRequest<'_>) -> Vec<
 }
 
 impl Node {
-    /// A Metadata request creates a topic. Its response does not wait for that, so the event must.
+    /// A Metadata request creates a topic. Its response does not tell that, so the event waits for the topic.
     pub(crate) fn audit_auto_created(&self, key: &RequestKey, name: &str) {
         if let Some(mut trail) = self.audit.trail() {
             let client = trail.client(key);
