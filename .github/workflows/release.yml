@@ -20,9 +20,11 @@ jobs:
       - uses: actions/checkout@v4
       - name: Check that the tag is the version
         run: grep -qx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
-      - name: Update the lists of apt-get, from which the shells of the container image come
+      - name: Install tools; the shells of the container image also come from apt-get
         if: runner.os == 'Linux'
-        run: sudo apt-get update
+        run: sudo apt-get update && sudo apt-get install --yes advancecomp
+      - if: runner.os == 'macOS'
+        run: brew install advancecomp
       - run: cargo xtask package
       - name: Keep one copy of the files that every platform writes, because all go into one folder
         if: matrix.runner != 'ubuntu-24.04'

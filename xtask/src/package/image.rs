@@ -4,7 +4,7 @@
 //! folders. `packages/image` has the scripts.
 
 use std::fs::{self, File};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use flate2::Compression;
@@ -23,8 +23,8 @@ const KAFKA_TAG: &str = "8.0.0";
 /// The user of Kafka's images, so that volumes made with them fit.
 const USER: Owner = Owner(1000);
 
-/// Debian's packages with the shells, which are static.
-const SHELLS: [&str; 2] = ["bash-static", "busybox-static"];
+/// Debian's packages with the shells, which are static, and with the public certificate authorities.
+const FROM_DEBIAN: [&str; 3] = ["bash-static", "busybox-static", "ca-certificates"];
 
 /// Kafka's tools that the program understands by their names.
 const TOOLS: [&str; 5] = [
@@ -107,7 +107,7 @@ pub(super) fn write(release: &Release<'_>) -> Result<PathBuf, TaskError> {
 
 /// The file system of the image.
 fn layer(release: &Release<'_>) -> Result<Vec<u8>, TaskError> {
-    let shells = shells(release)?;
+    let debian = unpack_debian(release)?;
     let mut root = Tree::new(Vec::new(), release.time_s);
     for folder in
         ["etc", "etc/confluent", "home", "opt", "opt/kafka", "usr", "usr/bin", "usr/sbin", "var", "var/lib"]
@@ -142,21 +142,27 @@ fn layer(release: &Release<'_>) -> Result<Vec<u8>, TaskError> {
     }
     root.link("usr/bin/kafka-storage.sh", "kafka-storage")?;
 
-    root.file("usr/bin/bash", 0o755, &shells.join("bin/bash-static"))?;
+    // Debian 13 and Ubuntu 24.04 have moved programs from /bin to /usr/bin.
+    let shell = |name: &str| {
+        let old = debian.join("bin").join(name);
+        if old.exists() { old } else { debian.join("usr/bin").join(name) }
+    };
+    root.file("usr/bin/bash", 0o755, &shell("bash-static"))?;
     // The shell of busybox would prefer its own tools to those above.
     root.link("usr/bin/sh", "bash")?;
-    let busybox = shells.join("bin/busybox");
+    let busybox = shell("busybox");
     root.file("usr/bin/busybox", 0o755, &busybox)?;
     let applets = process::output(Command::new(&busybox).arg("--list"))?;
     for applet in applets.lines().filter(|name| !["busybox", "nc", "sh"].contains(name)) {
         root.link(&format!("usr/bin/{applet}"), "busybox")?;
     }
+    root.bytes("etc/ssl/certs/ca-certificates.crt", 0o644, ROOT, &authorities(&debian)?)?;
     for (text, source) in release.texts() {
         root.file(&format!("usr/share/doc/milepost/{text}"), 0o644, &source)?;
     }
-    for shell in SHELLS {
-        let copyright = format!("usr/share/doc/{shell}/copyright");
-        root.file(&copyright, 0o644, &shells.join(&copyright))?;
+    for package in FROM_DEBIAN {
+        let copyright = format!("usr/share/doc/{package}/copyright");
+        root.file(&copyright, 0o644, &debian.join(&copyright))?;
     }
     for library in libraries(release)? {
         root.file(library.trim_start_matches('/'), 0o755, library.as_ref())?;
@@ -164,10 +170,20 @@ fn layer(release: &Release<'_>) -> Result<Vec<u8>, TaskError> {
     root.finish()
 }
 
-/// Downloads and unpacks the shells.
-fn shells(release: &Release<'_>) -> Result<PathBuf, TaskError> {
+/// The certificates with which a server checks a store in a cloud or an identity provider.
+fn authorities(debian: &Path) -> Result<Vec<u8>, TaskError> {
+    let folder = debian.join("usr/share/ca-certificates/mozilla");
+    let read = |entries: fs::ReadDir| entries.map(|entry| fs::read(entry?.path())).collect();
+    let mut certificates: Vec<Vec<u8>> =
+        fs::read_dir(&folder).and_then(read).map_err(TaskError::file(&folder))?;
+    certificates.sort();
+    Ok(certificates.join(&b'\n'))
+}
+
+/// Downloads and unpacks Debian's packages.
+fn unpack_debian(release: &Release<'_>) -> Result<PathBuf, TaskError> {
     let folder = release.staging("shells")?;
-    process::run(Command::new("apt-get").current_dir(&folder).args(["-qq", "download"]).args(SHELLS))?;
+    process::run(Command::new("apt-get").current_dir(&folder).args(["-qq", "download"]).args(FROM_DEBIAN))?;
     let entries = fs::read_dir(&folder).map_err(TaskError::file(&folder))?;
     for package in entries
         .flatten()

@@ -17,7 +17,7 @@ pub(super) fn write(release: &Release<'_>) -> Result<PathBuf, TaskError> {
             .args(["--release", "17", "-Xlint:all,-processing", "-Werror", "-cp"])
             .arg(format!("{}/*", jars.display()))
             .arg("-d")
-            .args([&classes, &source.join("MilepostServer.java")]),
+            .args([&classes, &source.join("MilepostServer.java"), &source.join("Json.java")]),
     )?;
     copy(&release.program, classes.join("milepost/program"))?;
     for (name, source) in release.texts() {

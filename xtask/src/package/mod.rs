@@ -12,6 +12,7 @@ mod licences;
 mod npm;
 mod platform;
 mod program;
+mod recompress;
 mod tree;
 mod wheel;
 
@@ -85,6 +86,7 @@ pub(crate) fn run(options: &Options) -> Result<(), TaskError> {
             if let Some(program) = &options.program {
                 return program::stripped(program, None, work.path());
             }
+            recompress::check_tools()?;
             let program = program::build(&workspace, platform)?;
             let symbols =
                 if platform.is_linux() { Some(program::symbols(platform, &program, &folder)?) } else { None };
@@ -123,6 +125,9 @@ fn make(release: &Release<'_>, steps: &mut Steps) -> Result<Vec<PathBuf>, TaskEr
     if release.platform.is_linux() {
         made.push(steps.run("Debian package", || debian::write(release))?);
         made.push(steps.run("container image", || image::write(release))?);
+    }
+    if release.compression == Compression::best() {
+        steps.run("smaller archives", || made.iter().try_for_each(|package| recompress::run(package)))?;
     }
     for package in &made {
         let bytes = size(package)?;
