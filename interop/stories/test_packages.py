@@ -14,6 +14,8 @@ from harness.packages import run
 
 pytestmark = pytest.mark.own_binary
 
+CHECKS = made.SOURCES.parent / "interop/packages"
+
 
 def one(packages, pattern):
     (found,) = packages.glob(pattern)
@@ -29,21 +31,10 @@ def test_the_wheel_brings_a_server_for_pytest(packages, tmp_path):
     folder = run(python, "-c", "import site; print(site.getsitepackages()[0])").strip()
     with open(os.path.join(folder, "stories.pth"), "w") as path:
         path.write(site.getsitepackages()[0])
-    no_data = """
-import pytest
-
-
-@pytest.fixture(autouse=True)
-def no_data(milepost_server):
-    yield
-    milepost_server.reset()
-
-
-"""
-    example = made.example("python/README.md", "python")
-    (tmp_path / "test_orders.py").write_text(no_data + example + example.replace("orders_are_read", "no_data_is_left"))
+    (tmp_path / "test_orders.py").write_text(made.example("python/README.md", "python"))
+    shutil.copy(CHECKS / "fixture_checks.py", tmp_path / "test_fixture.py")
     (tmp_path / "pytest.ini").write_text("[pytest]\nmilepost_settings =\n    num.partitions=3\n")
-    assert "2 passed" in run(python, "-m", "pytest", "-p", "no:cacheprovider", tmp_path, cwd=tmp_path)
+    assert "6 passed" in run(python, "-m", "pytest", "-p", "no:cacheprovider", tmp_path, cwd=tmp_path)
     assert run(environment / "bin/milepost", "--version").startswith("milepost ")
 
 
@@ -55,17 +46,8 @@ def test_the_npm_packages_bring_a_server_for_nodes_tests(packages, pytestconfig,
     archives = packages.glob("*.tgz")
     run("npm", "install", "--loglevel=error", *archives, os.path.join(clients, "node_modules/kafkajs"), cwd=tmp_path)
     (tmp_path / "orders.test.mjs").write_text(made.example("node/README.md", "js"))
-    run("node", "--test", "orders.test.mjs", cwd=tmp_path)
-    reset = """
-        const { start } = require('milepost')
-        start({ settings: { 'num.partitions': 3 } }).then(async server => {
-          const address = server.bootstrapServers
-          await server.reset()
-          console.log(address === server.bootstrapServers)
-          await server.stop()
-        })
-    """
-    assert run("node", "-e", reset, cwd=tmp_path) == "true\n"
+    shutil.copy(CHECKS / "function.test.mjs", tmp_path)
+    run("node", "--test", "orders.test.mjs", "function.test.mjs", cwd=tmp_path)
     assert run("npx", "milepost", "test", "--", "echo", "works", cwd=tmp_path) == "works\n"
 
 
@@ -75,9 +57,9 @@ def test_the_jar_brings_a_server_for_junit(packages, pytestconfig, tmp_path):
         pytest.skip("no JDK with Maven on this machine")
     (tmp_path / "OrdersTest.java").write_text(made.example("java/README.md", "java"))
     class_path = f"{one(packages, '*.jar')}:{clients}:{tmp_path}"
-    run("javac", "-proc:none", "-cp", class_path, tmp_path / "OrdersTest.java")
-    launcher = ["org.junit.platform.console.ConsoleLauncher", "execute", "--select-class", "OrdersTest"]
-    assert "1 tests successful" in run("java", "-cp", class_path, *launcher)
+    run("javac", "-proc:none", "-cp", class_path, "-d", tmp_path, tmp_path / "OrdersTest.java", CHECKS / "ExtensionTest.java")
+    launcher = ["org.junit.platform.console.ConsoleLauncher", "execute", "--scan-class-path", tmp_path]
+    assert "4 tests successful" in run("java", "-cp", class_path, *launcher)
 
 
 def test_the_installer_checks_what_it_downloads(packages, tmp_path):

@@ -1,15 +1,21 @@
 package milepost;
 
-import java.io.BufferedReader;
+import static java.nio.charset.StandardCharsets.UTF_8;
+
 import java.io.IOException;
 import java.io.InputStream;
 import java.io.UncheckedIOException;
+import java.net.HttpURLConnection;
+import java.net.Proxy;
+import java.net.URI;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardCopyOption;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
 import org.junit.jupiter.api.extension.AfterAllCallback;
 import org.junit.jupiter.api.extension.BeforeAllCallback;
 import org.junit.jupiter.api.extension.ExtensionContext;
@@ -25,14 +31,26 @@ import org.junit.jupiter.api.extension.ExtensionContext;
  * Without JUnit, call {@link #start()} and {@link #close()}. The server also ends with this process, even if that is killed.
  */
 public final class MilepostServer implements BeforeAllCallback, AfterAllCallback, AutoCloseable {
-    /** `milepost test` ends the server when its command ends: here, when this process closes the pipe. */
-    private static final List<String> UNTIL_CLOSED =
-            List.of("--", "sh", "-c", "echo \"$KAFKA_BOOTSTRAP_SERVERS\" && exec cat");
+    private static final Pattern READY = Pattern.compile("listen=(\\S+) control=(\\S+)");
+    /** Unpacked once for all servers, because that takes longer than a start. */
+    private static Path program;
 
     private final Map<String, String> settings;
-    private Path program;
     private Process process;
     private String address;
+    private String control;
+    /** How many test classes use the server: JUnit also calls an extension for each nested class. */
+    private int classes;
+
+    /**
+     * What the consumers did: {@code assertTrue(verdict.passed(), verdict.text())}.
+     *
+     * @param passed whether no finding fails the test
+     * @param finished whether all records are consumed and committed, and all requested rebalances are over
+     * @param text the verdict in words
+     * @param findings the findings, each with the fields of its JSON object, such as {@code kind} and {@code count}
+     */
+    public record Verdict(boolean passed, boolean finished, String text, List<Map<?, ?>> findings) {}
 
     /** A server with default settings. */
     public MilepostServer() {
@@ -46,85 +64,128 @@ public final class MilepostServer implements BeforeAllCallback, AfterAllCallback
 
     /** The address for clients. It never changes. */
     public String getBootstrapServers() {
-        if (address == null) {
-            throw new IllegalStateException("the server has not started; is the field static, with @RegisterExtension?");
-        }
+        requireStarted();
         return address;
     }
 
-    /** Starts the server. */
-    public void start() {
+    /** The address for faults and verdicts, which other processes expect in {@code MILEPOST_CONTROL}. */
+    public String getControlUrl() {
+        requireStarted();
+        return control;
+    }
+
+    /** Starts the server, unless it is running. */
+    public synchronized void start() {
+        if (process != null) {
+            return;
+        }
         try {
-            program = unpack();
-            address = run("0");
+            List<String> command = new ArrayList<>(List.of(program().toString(), "test", "--until-eof"));
+            settings.forEach((name, value) -> command.add("--set=" + name + "=" + value));
+            process = new ProcessBuilder(command).redirectError(ProcessBuilder.Redirect.INHERIT).start();
+            Matcher ready = READY.matcher(String.valueOf(process.inputReader().readLine()));
+            if (!ready.find()) {
+                close();
+                throw new IOException("the server did not start; standard error has the reason");
+            }
+            address = ready.group(1);
+            control = ready.group(2);
         } catch (IOException error) {
             throw new UncheckedIOException(error);
         }
     }
 
-    /** Replaces the server by a new one with the same address and no data. Close clients first. */
+    /**
+     * Causes a fault, such as {@code fault("rebalance", Map.of("group", "billing"))}, and returns its description.
+     *
+     * @throws IllegalArgumentException if the server refuses it
+     */
+    public String fault(String name, Map<String, ?> options) {
+        return (String) post("/faults/" + name, options).get("text");
+    }
+
+    /** Reports a processed record. Call it after the work and before the commit. */
+    public void processed(String group, String topic, int partition, long offset) {
+        post("/processed", Map.of("group", group, "topic", topic, "partition", partition, "offset", offset));
+    }
+
+    /** Judges all consumers now. */
+    public Verdict verdict() {
+        return verdict(Map.of());
+    }
+
+    /** Judges the consumers. The options are {@code group}, {@code wait_ms}, {@code allow} and {@code forbid}. */
+    public Verdict verdict(Map<String, ?> options) {
+        Map<?, ?> answer = post("/verdict", options);
+        var findings = ((List<?>) answer.get("findings")).stream().<Map<?, ?>>map(one -> (Map<?, ?>) one).toList();
+        return new Verdict(
+                (Boolean) answer.get("passed"), (Boolean) answer.get("finished"), (String) answer.get("text"), findings);
+    }
+
+    /** Removes all data, faults and observations. Close clients first. */
     public void reset() {
-        String port = getBootstrapServers().substring(address.lastIndexOf(':') + 1);
-        try {
-            end();
-            run(port);
-        } catch (IOException error) {
-            throw new UncheckedIOException(error);
-        }
+        post("/reset", Map.of());
     }
 
     /** Ends the server and removes its data. */
     @Override
-    public void close() {
-        try {
-            end();
-            Files.deleteIfExists(program);
-        } catch (IOException error) {
-            throw new UncheckedIOException(error);
+    public synchronized void close() {
+        if (process != null) {
+            process.destroy();
+            process.onExit().join();
+            process = null;
         }
     }
 
     @Override
-    public void beforeAll(ExtensionContext context) {
+    public synchronized void beforeAll(ExtensionContext context) {
+        classes++;
         start();
     }
 
     @Override
-    public void afterAll(ExtensionContext context) {
-        close();
+    public synchronized void afterAll(ExtensionContext context) {
+        if (--classes == 0) {
+            close();
+        }
     }
 
-    private static Path unpack() throws IOException {
-        Path file = Files.createTempFile("milepost-", "");
-        file.toFile().deleteOnExit();
-        try (InputStream program = MilepostServer.class.getResourceAsStream("program")) {
-            Files.copy(program, file, StandardCopyOption.REPLACE_EXISTING);
+    private synchronized void requireStarted() {
+        if (process == null) {
+            throw new IllegalStateException("the server is not running; is the field static, with @RegisterExtension?");
         }
-        if (!file.toFile().setExecutable(true)) {
-            throw new IOException("cannot make " + file + " executable");
-        }
-        return file;
     }
 
-    private String run(String port) throws IOException {
-        List<String> command = new ArrayList<>(List.of(program.toString(), "test", "--port=" + port));
-        settings.forEach((name, value) -> command.add("--set=" + name + "=" + value));
-        command.addAll(UNTIL_CLOSED);
-        process = new ProcessBuilder(command).redirectError(ProcessBuilder.Redirect.INHERIT).start();
-        BufferedReader output = process.inputReader();
-        String ready = output.readLine();
-        if (ready == null) {
-            throw new IOException("the server did not start; standard error has the reason");
+    private static synchronized Path program() throws IOException {
+        if (program == null) {
+            Path file = Files.createTempFile("milepost-", "");
+            file.toFile().deleteOnExit();
+            try (InputStream packed = MilepostServer.class.getResourceAsStream("program")) {
+                Files.copy(packed, file, StandardCopyOption.REPLACE_EXISTING);
+            }
+            if (!file.toFile().setExecutable(true)) {
+                throw new IOException("cannot make " + file + " executable");
+            }
+            program = file;
         }
-        return ready;
+        return program;
     }
 
-    private void end() throws IOException {
-        process.getOutputStream().close();
+    private Map<?, ?> post(String path, Map<String, ?> body) {
         try {
-            process.waitFor();
-        } catch (InterruptedException error) {
-            Thread.currentThread().interrupt();
+            var connection = (HttpURLConnection) URI.create(getControlUrl() + path).toURL().openConnection(Proxy.NO_PROXY);
+            connection.setDoOutput(true);
+            connection.getOutputStream().write(Json.write(body).getBytes(UTF_8));
+            boolean refused = connection.getResponseCode() != HttpURLConnection.HTTP_OK;
+            try (InputStream bytes = refused ? connection.getErrorStream() : connection.getInputStream()) {
+                Map<?, ?> answer = (Map<?, ?>) Json.read(new String(bytes.readAllBytes(), UTF_8));
+                if (refused) {
+                    throw new IllegalArgumentException((String) answer.get("error"));
+                }
+                return answer;
+            }
+        } catch (IOException error) {
+            throw new UncheckedIOException(error);
         }
     }
 }

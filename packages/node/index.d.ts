@@ -3,10 +3,66 @@ export interface Options {
   settings?: Record<string, string | number | boolean>
 }
 
+type Write = 'commit' | 'produce' | 'end-transaction'
+
+/** The faults, each with its options. */
+export interface Faults {
+  'rebalance': { group: string }
+  'remove-member': { group: string, member?: string }
+  'refuse-commits': { group?: string, count?: number, error?: string }
+  'delay-commits': { group?: string, count?: number, ms: number }
+  'move-coordinator': Record<string, never>
+  'lose-answer': { group?: string, count?: number, request?: Write }
+  'expire-group': { group: string }
+  'advance-clock': { ms: number }
+  'crash': { group?: string, down_ms?: number, before?: Write, after?: Write }
+}
+
+export interface VerdictOptions {
+  /** Judge only this group. */
+  group?: string
+  /** Wait at most this long for the consumers to finish. */
+  wait_ms?: number
+  /** Kinds of findings that do not fail the verdict. */
+  allow?: string[]
+  /** Kinds of findings that also fail it, such as `processed_twice`. */
+  forbid?: string[]
+}
+
+export interface Finding {
+  kind: string
+  fails: boolean
+  group: string | null
+  topic: string | null
+  partition: number | null
+  count: number
+  offsets: [first: number, last: number][]
+  text: string
+}
+
+export interface Verdict {
+  passed: boolean
+  /** Whether all records are consumed and committed, and all requested rebalances are over. */
+  finished: boolean
+  /** The verdict in words. */
+  text: string
+  findings: Finding[]
+  groups: { group: string, delivered: number, processed: number | null }[]
+  faults: { fault: string, hits: number }[]
+}
+
 export interface Server {
   /** The address for clients, `HOST:PORT`. It never changes. */
   readonly bootstrapServers: string
-  /** Replaces the server by a new one with the same address and no data. Disconnect clients first. */
+  /** The address for faults and verdicts, which other processes expect in `MILEPOST_CONTROL`. */
+  readonly controlUrl: string
+  /** Causes a fault, and returns its description. */
+  fault<Name extends keyof Faults>(name: Name, options?: Faults[Name]): Promise<string>
+  /** Reports a processed record. Await it after the work and before the commit. */
+  processed(group: string, topic: string, partition: number, offset: number | string | bigint): Promise<void>
+  /** Judges the consumers: `assert(verdict.passed, verdict.text)`. */
+  verdict(options?: VerdictOptions): Promise<Verdict>
+  /** Removes all data, faults and observations. Disconnect clients first. */
   reset(): Promise<void>
   /** Ends the server and removes its data. */
   stop(): Promise<void>

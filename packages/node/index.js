@@ -2,10 +2,9 @@
 
 const { spawn } = require('node:child_process')
 const { once } = require('node:events')
+const http = require('node:http')
 const { createInterface } = require('node:readline')
-
-// `milepost test` ends the server when its command ends: here, when this process closes the pipe, or ends itself.
-const UNTIL_CLOSED = ['sh', '-c', 'echo "$KAFKA_BOOTSTRAP_SERVERS" && exec cat']
+const { json } = require('node:stream/consumers')
 
 /** The path of the program `milepost` that the package for this platform brought. */
 function program() {
@@ -19,43 +18,48 @@ function program() {
 
 /** Runs a server with temporary data and a free port. */
 async function start({ settings = {} } = {}) {
-  let server = await run(settings, 0)
-  const { address } = server
-  const stop = async () => {
-    const ending = server
-    server = undefined
-    await ending?.end()
+  const flags = Object.entries(settings).map(([name, value]) => `--set=${name}=${value}`)
+  // In a group of its own, Ctrl-C ends the tests first, which may still need the server.
+  const child = spawn(program(), ['test', '--until-eof', ...flags], { stdio: ['pipe', 'pipe', 'inherit'], detached: true })
+  const closed = once(child, 'close')
+  const [ready] = await Promise.race([once(createInterface(child.stdout), 'line'), closed])
+  if (typeof ready !== 'string') {
+    throw new Error('the server did not start; standard error has the reason')
   }
+  const { listen, control } = Object.fromEntries(ready.split(' ').map(word => word.split('=')))
+  // A test that forgets to stop the server does not wait for it.
+  for (const one of [child, child.stdin, child.stdout]) one.unref()
   return {
-    bootstrapServers: address,
-    stop,
+    bootstrapServers: listen,
+    controlUrl: control,
+    async fault(name, options = {}) {
+      return (await post(`${control}/faults/${name}`, options)).text
+    },
+    async processed(group, topic, partition, offset) {
+      // Clients have offsets as numbers, strings or bigints.
+      await post(`${control}/processed`, { group, topic, partition, offset: Number(offset) })
+    },
+    verdict(options = {}) {
+      return post(`${control}/verdict`, options)
+    },
     async reset() {
-      await stop()
-      server = await run(settings, address.slice(address.lastIndexOf(':') + 1))
+      await post(`${control}/reset`, {})
+    },
+    async stop() {
+      for (const one of [child, child.stdout]) one.ref()
+      child.stdin.destroy()
+      await closed
     }
   }
 }
 
-async function run(settings, port) {
-  const flags = Object.entries(settings).map(([name, value]) => `--set=${name}=${value}`)
-  // In a group of its own, Ctrl-C ends the tests first, which may still need the server.
-  const child = spawn(program(), ['test', `--port=${port}`, ...flags, '--', ...UNTIL_CLOSED], {
-    stdio: ['pipe', 'pipe', 'inherit'],
-    detached: true
-  })
-  const closed = once(child, 'close')
-  const address = await Promise.race([once(createInterface(child.stdout), 'line'), closed])
-  if (child.exitCode !== null || typeof address[0] !== 'string') {
-    throw new Error('the server did not start; standard error has the reason')
-  }
-  // A test that forgets to stop the server does not wait for it.
-  for (const one of [child, child.stdin, child.stdout]) one.unref()
-  const end = async () => {
-    for (const one of [child, child.stdout]) one.ref()
-    child.stdin.end()
-    await closed
-  }
-  return { address: address[0], end }
+// Neither with fetch, which tests often replace, nor with the global agent, which may use a proxy.
+async function post(url, body) {
+  const request = http.request(url, { method: 'POST', agent: false }).end(JSON.stringify(body))
+  const [response] = await once(request, 'response')
+  const answer = await json(response)
+  if (response.statusCode !== 200) throw new Error(answer.error)
+  return answer
 }
 
 module.exports = { program, start }

@@ -6,12 +6,16 @@
 ``milepost.pytest_plugin`` has the fixture for pytest.
 """
 
+import http.client
+import json
 import shutil
 import subprocess
+from contextlib import closing
+from dataclasses import dataclass, field, fields
 from importlib import metadata
 from pathlib import Path
 
-__all__ = ["Server", "program"]
+__all__ = ["Refused", "Server", "Verdict", "program"]
 
 
 def program():
@@ -28,6 +32,26 @@ def program():
     return found
 
 
+class Refused(Exception):
+    """The server has refused a call. The message says why."""
+
+
+@dataclass(frozen=True)
+class Verdict:
+    """What the consumers did. It is true if they have passed: ``assert verdict, verdict.text``."""
+
+    passed: bool
+    #: Whether all records are consumed and committed, and all requested rebalances are over.
+    finished: bool
+    text: str = field(repr=False)
+    findings: list = field(repr=False)
+    groups: list = field(repr=False)
+    faults: list = field(repr=False)
+
+    def __bool__(self):
+        return self.passed
+
+
 class Server:
     """A running server with temporary data and a free port.
 
@@ -36,43 +60,60 @@ class Server:
     """
 
     def __init__(self, settings=None):
-        self._settings = dict(settings or {})
-        self._process = None
-        self.bootstrap_servers = self._start(port=0)
-
-    def reset(self):
-        """Replaces the server by a new one with the same address and no data.
-
-        Topics, records, groups and committed offsets are gone. Close clients first: they would lose their connections.
-        """
-        self.stop()
-        self._start(port=self.bootstrap_servers.rpartition(":")[2])
-
-    def stop(self):
-        """Ends the server and removes its data."""
-        if self._process is not None:
-            self._process.stdin.close()
-            self._process.wait()
-            self._process.stdout.close()
-            self._process = None
-
-    def _start(self, port):
-        settings = [f"--set={name}={_text(value)}" for name, value in self._settings.items()]
-        # `milepost test` ends the server when its command ends: here, when this process closes the pipe.
-        command = ["sh", "-c", 'echo "$KAFKA_BOOTSTRAP_SERVERS" && exec cat']
+        flags = [f"--set={name}={_text(value)}" for name, value in (settings or {}).items()]
         self._process = subprocess.Popen(
-            [program(), "test", f"--port={port}", *settings, "--", *command],
+            [program(), "test", "--until-eof", *flags],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             text=True,
             # Ctrl-C ends the tests first, and they may still need the server.
             start_new_session=True,
         )
-        address = self._process.stdout.readline().strip()
-        if not address:
+        ready = dict(word.split("=", 1) for word in self._process.stdout.readline().split() if "=" in word)
+        if not ready:
             self.stop()
             raise RuntimeError("the server did not start; standard error has the reason")
-        return address
+        #: The address for clients, HOST:PORT.
+        self.bootstrap_servers = ready["listen"]
+        #: The address for faults and verdicts, which other processes expect in MILEPOST_CONTROL.
+        self.control_url = ready["control"]
+        #: The id of the server's process.
+        self.pid = self._process.pid
+
+    def fault(self, name, **options):
+        """Causes a fault, such as ``fault("rebalance", group="billing")``, and returns its description."""
+        return self._post(f"/faults/{name}", options)["text"]
+
+    def processed(self, group, topic, partition, offset):
+        """Reports a processed record. Call it after the work and before the commit."""
+        self._post("/processed", {"group": group, "topic": topic, "partition": partition, "offset": offset})
+
+    def verdict(self, **options):
+        """Judges the consumers. The options are ``group``, ``wait_ms``, ``allow`` and ``forbid``."""
+        answer = self._post("/verdict", options)
+        return Verdict(**{one.name: answer[one.name] for one in fields(Verdict)})
+
+    def reset(self):
+        """Removes all data, faults and observations. Close clients first: they would lose their connections."""
+        self._post("/reset", {})
+
+    def stop(self):
+        """Ends the server and removes its data."""
+        # Closing the pipe is not enough: a forked child of this process may have it open too.
+        self._process.terminate()
+        self._process.stdin.close()
+        self._process.wait()
+        self._process.stdout.close()
+
+    def _post(self, path, body):
+        # A connection for each call, so that any thread may call.
+        with closing(http.client.HTTPConnection(self.control_url.removeprefix("http://"))) as connection:
+            connection.request("POST", path, json.dumps(body))
+            response = connection.getresponse()
+            answer = json.load(response)
+        if response.status != 200:
+            raise Refused(answer["error"])
+        return answer
 
     def __enter__(self):
         return self

@@ -1,0 +1,49 @@
+"""What the examples of the Python package do not show. `stories/test_packages.py` runs it with the installed wheel."""
+
+import multiprocessing
+import signal
+import subprocess
+from contextlib import ExitStack
+
+import milepost
+import pytest
+
+
+def command(server, *words):
+    words = [milepost.program(), *words, "--bootstrap", server.bootstrap_servers, "--timeout", "180s"]
+    return subprocess.run(words, stdout=subprocess.PIPE, text=True, check=True).stdout
+
+
+def test_a_reset_removes_the_data_and_keeps_the_settings(milepost_server):
+    for topic in ("before", "after"):
+        milepost_server.reset()
+        command(milepost_server, "topic", "create", topic)
+        assert command(milepost_server, "topic", "list", "--no-headers").split() == [topic, "3"]
+
+
+def test_a_refusal_has_its_reason(milepost_server):
+    with pytest.raises(milepost.Refused, match="absent"):
+        milepost_server.fault("rebalance", group="absent")
+    with pytest.raises(RuntimeError, match="did not start"):
+        milepost.Server({"num.partitions": "many"})
+
+
+def test_a_failed_verdict_is_false():
+    with milepost.Server() as server:
+        assert not server.verdict()
+
+
+def test_a_forked_child_does_not_keep_the_server():
+    with milepost.Server():
+        child = multiprocessing.get_context("fork").Process(target=signal.pause, daemon=True)
+        child.start()
+    child.kill()
+
+
+def test_a_hundred_servers_run_at_once_each_with_its_own_data():
+    with ExitStack() as stack:
+        servers = {f"topic-{number}": stack.enter_context(milepost.Server()) for number in range(100)}
+        for topic, server in servers.items():
+            command(server, "topic", "create", topic)
+        for topic, server in servers.items():
+            assert command(server, "topic", "list", "--no-headers").split() == [topic, "1"]

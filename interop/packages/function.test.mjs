@@ -1,0 +1,24 @@
+// What the examples of the npm package do not show. `stories/test_packages.py` runs it with the installed package.
+
+import assert from 'node:assert'
+import { execFileSync } from 'node:child_process'
+import { test } from 'node:test'
+import { program, start } from 'milepost'
+
+test('a reset removes the data and keeps the settings', async () => {
+  const server = await start({ settings: { 'num.partitions': 3 } })
+  const command = (...words) => execFileSync(program(), [...words, '--bootstrap', server.bootstrapServers, '--timeout', '180s'])
+  for (const topic of ['before', 'after']) {
+    command('topic', 'create', topic)
+    assert.equal(command('topic', 'list', '--no-headers').toString(), `${topic}  3\n`)
+    await server.reset()
+  }
+  await server.stop()
+  await server.stop()
+})
+
+test('a refusal has its reason, and a forgotten server does not keep the process', async () => {
+  const server = await start()
+  await assert.rejects(server.fault('rebalance', { group: 'absent' }), /absent/)
+  await assert.rejects(start({ settings: { 'num.partitions': 'many' } }), /did not start/)
+})
