@@ -16,6 +16,7 @@ from harness.cli import Cli
 from harness.member import Clients
 from harness.programs import NEEDED_OPTIONS, PROGRAMS
 from harness.results import Results
+from harness.tested import ControlledServer
 from harness.tools import Shell, Tools
 
 
@@ -235,3 +236,10 @@ def pytest_runtest_makereport(item, call):
         for number, member in enumerate(item.funcargs["clients"].members if "clients" in item.funcargs else []):
             report.sections.append((f"log of client {number}", member.log_tail()))
     return report
+
+
+@pytest.fixture
+def tested(pytestconfig):
+    """A server in test mode for this story only."""
+    with ControlledServer(pytestconfig.getoption("--cli")) as one:
+        yield one
