@@ -1,4 +1,4 @@
-//! The server is built without the simulated disk and without planted bugs.
+//! The server is built without the simulated disk and without planted bugs, and the crate for tests without C.
 
 use std::process::Command;
 
@@ -25,4 +25,16 @@ fn the_server_has_no_simulated_disk_and_no_planted_bugs() {
         assert!(simulation.contains(feature), "the simulation lacks the feature {feature}: {simulation}");
         assert!(!server.contains(feature), "the server is built with the feature {feature}: {server}");
     }
+}
+
+#[test]
+fn the_crate_for_tests_needs_no_c_compiler() {
+    let builds_c = |tree: &str| {
+        tree.lines().any(|line| {
+            ["cc ", "cmake ", "pkg-config ", "bindgen "].iter().any(|name| line.starts_with(name))
+        })
+    };
+    let (server, testing) = (features("milepost-broker"), features("milepost-testing"));
+    assert!(builds_c(&server) && server.contains("libzstd"), "the server lacks its C libraries: {server}");
+    assert!(!builds_c(&testing), "make the dependency part of the broker's feature `server`: {testing}");
 }

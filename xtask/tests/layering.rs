@@ -82,7 +82,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         "fuzzing",
         &[
             "model", "wire", "batch", "records", "login", "groups", "metrics", "storage", "log", "broker",
-            "client", "admin", "volumes",
+            "client", "admin", "volumes", "testing",
         ],
     ),
     ("xtask", &[]),

@@ -45,6 +45,11 @@ use clap::{CommandFactory, Parser, Subcommand};
 /// repairs consumer groups on any Kafka cluster.
 #[derive(Debug, Parser)]
 #[command(name = "milepost", version, propagate_version = true, after_long_help = exit_code::HELP)]
+// Without a section for --help and --version, the commands fit on a screen.
+#[command(
+    override_usage = "milepost <COMMAND> | --help | --version",
+    help_template = "{about-with-newline}\n{usage-heading} {usage}\n\nCommands:\n{subcommands}{after-help}"
+)]
 struct Arguments {
     #[command(subcommand)]
     command: Command,

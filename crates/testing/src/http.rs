@@ -176,3 +176,54 @@ pub(crate) fn response(result: Result<Reply, Refusal>, afterwards: Afterwards) -
         body.len()
     )
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Fault;
+
+    fn whole(text: &str) -> Request {
+        match read(text.as_bytes()) {
+            Received::Request(request) => request,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    #[test]
+    fn a_body_may_arrive_in_parts_with_a_length_or_in_chunks() {
+        for rest in [
+            "content-length: 8\r\n\r\n{\"ms\":5}",
+            "Transfer-Encoding: chunked\r\n\r\n1\r\n{\r\n7\r\n\"ms\":5}\r\n0\r\n\r\n",
+        ] {
+            let text = format!("POST /faults/advance-clock HTTP/1.1\r\n{rest}");
+            assert!((0..text.len()).all(|end| read(&text.as_bytes()[..end]) == Received::Partial));
+            let command = Ok(Command::Inject(Fault::AdvanceClock { ms: 5 }));
+            assert_eq!(
+                whole(&format!("{text}POST")),
+                Request { bytes: text.len(), command, afterwards: Afterwards::KeepAlive }
+            );
+        }
+        assert_eq!(
+            read(b"POST / HTTP/1.1\r\nContent-Length: 1\r\nExpect: 100-continue\r\n\r\n"),
+            Received::Expecting
+        );
+    }
+
+    #[test]
+    fn web_pages_and_invalid_requests_are_refused() {
+        let large = format!(
+            "POST /reset HTTP/1.1\r\nContent-Length: 999999999\r\n\r\n{}",
+            " ".repeat(REQUEST_BYTES_MAX)
+        );
+        for (text, status) in [
+            ("POST /reset HTTP/1.1\r\nOrigin: null\r\n\r\n", "403"),
+            ("GET /reset HTTP/1.1\r\n\r\n", "405"),
+            ("POST /reset/ HTTP/1.1\r\n\r\n", "404"),
+            ("POST /reset HTTP/1.1\r\nContent-Length: -1\r\n\r\n", "400"),
+            ("\0\0\0\x12\0\x12", "400"),
+            (&large, "413"),
+        ] {
+            assert_eq!(&whole(text).command.unwrap_err().0[..3], status);
+        }
+    }
+}

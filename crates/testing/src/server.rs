@@ -111,7 +111,7 @@ impl Server {
         self.call(Command::Processed(vec![report])).map(drop)
     }
 
-    /// Judges the consumers. A verdict that does not pass is no error.
+    /// Judges the consumers. A verdict that does not pass is not an error.
     ///
     /// # Errors
     /// The server cannot read its logs.

@@ -1,9 +1,10 @@
 //! `milepost test`: the command has a server, its exit code counts, and nothing is left behind.
 
+use std::io::{BufRead as _, BufReader};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use crate::support::{PROGRAM, Ran, eventually};
+use crate::support::{PROGRAM, Ran, Server, eventually, run_alone};
 
 fn test(temporary: &Path, arguments: &[&str]) -> Command {
     let mut command = Command::new(PROGRAM);
@@ -49,7 +50,7 @@ fn a_new_server_can_take_the_port_of_the_last_one() {
 }
 
 #[test]
-fn sigterm_reaches_the_command_and_the_folder_is_removed() {
+fn sigterm_reaches_the_command_and_no_file_remains() {
     let temporary = tempfile::tempdir().unwrap();
     let ready = temporary.path().join("ready");
     let script = format!("trap 'exit 9' TERM; touch {}; while :; do sleep 0.1; done", ready.display());
@@ -61,4 +62,76 @@ fn sigterm_reaches_the_command_and_the_folder_is_removed() {
     assert_eq!(ran.code, 9, "{ran:?}");
     std::fs::remove_file(ready).unwrap();
     assert!(is_empty(temporary.path()));
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn sigkill_leaves_no_process_and_no_file() {
+    let temporary = tempfile::tempdir().unwrap();
+    let script = "\"$PROGRAM\" topic create t >&2 && echo x | \"$PROGRAM\" produce t >&2 && echo $$ && exec sleep 1000";
+    let mut child =
+        test(temporary.path(), &["sh", "-c", script]).current_dir(temporary.path()).spawn().unwrap();
+    let command = BufReader::new(child.stdout.take().unwrap()).lines().next().unwrap().unwrap();
+    // Every process that milepost started has its working folder.
+    let folder = temporary.path().canonicalize().unwrap();
+    let processes = || -> Vec<_> {
+        let all = std::fs::read_dir("/proc").unwrap().flatten();
+        let ours = all.filter(|one| one.path().join("cwd").read_link().is_ok_and(|cwd| cwd == folder));
+        ours.map(|one| one.file_name()).collect()
+    };
+    assert!(processes().contains(&command.into()));
+    child.kill().unwrap();
+    child.wait().unwrap();
+    eventually("all processes have ended", || processes().is_empty());
+    assert!(is_empty(temporary.path()));
+}
+
+#[test]
+fn each_command_reaches_the_server_and_a_failed_verdict_has_its_exit_code() {
+    let temporary = tempfile::tempdir().unwrap();
+    let script = r#"
+        set -e
+        control() { "$PROGRAM" control "$@"; }
+        expect() { code=$1; shift; control "$@" && exit 1 || [ $? = $code ]; }
+        "$PROGRAM" topic create t
+        seq 2 | "$PROGRAM" produce t
+        "$PROGRAM" consume t --group g --from earliest --count 2
+        control verdict g --wait 1m
+        expect 5 verdict --forbid no_reports,went_back
+        control processed g t 0 1
+        expect 5 verdict --format json
+        control verdict --allow committed_early,never_processed
+        expect 1 rebalance g
+        expect 1 remove-member g m
+        expect 2 refuse-commits --error oops
+        control refuse-commits --count 2
+        control delay-commits 1s --group g
+        control move-coordinator
+        control lose-answer end-transaction
+        control expire-group g
+        control advance-clock 8d
+        control crash --after commit --group g --down 1s
+        control crash
+        control reset
+    "#;
+    let mut command = test(temporary.path(), &["--verdict", "--", "sh", "-c", script]);
+    let ran = Ran::of(&command.env("ALL_PROXY", "http://127.0.0.1:1").env("NO_PROXY", "").output().unwrap());
+    assert!(ran.code == 5 && ran.stderr.contains("FAIL nothing_consumed"), "{ran:?}");
+    assert!(ran.stdout.contains("\"kind\": \"committed_early\""), "{ran:?}");
+    let ran = Ran::of(&test(temporary.path(), &["--verdict", "false"]).output().unwrap());
+    assert_eq!(ran.code, 1, "the failure of the command comes first");
+}
+
+#[test]
+fn a_server_that_is_not_for_tests_takes_no_faults() {
+    let server = Server::start_with(tempfile::tempdir().unwrap(), &["--metrics", "0"]);
+    server.run(&["topic", "create", "kept"]).ok();
+    for address in [&server.bootstrap, server.metrics.as_ref().unwrap()] {
+        for command in ["reset", "crash", "verdict"] {
+            let ran = run_alone(&["control", command, "--url", address], server.folder.path());
+            assert!(ran.code != 0 && ran.stderr.contains("only a server of `milepost test`"), "{ran:?}");
+        }
+    }
+    assert!(server.run(&["topic", "list"]).ok().contains("kept"));
+    assert_eq!(run_alone(&["serve", "--control-port", "0"], server.folder.path()).code, 2);
 }

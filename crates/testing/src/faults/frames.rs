@@ -1,4 +1,4 @@
-//! Responses that test mode writes instead of the node. No frame here has a length.
+//! Frames that test mode writes instead of the node or a client. No frame here has a length.
 
 use milepost_wire::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatResponse;
 use milepost_wire::messages::end_txn::EndTxnResponse;
@@ -19,7 +19,9 @@ use milepost_wire::messages::txn_offset_commit::{
     TxnOffsetCommitRequest, TxnOffsetCommitResponse, TxnOffsetCommitResponsePartition,
     TxnOffsetCommitResponseTopic,
 };
-use milepost_wire::{ApiKey, ErrorCode, RequestBody, RequestHeader, Response, encode_response};
+use milepost_wire::{
+    ApiKey, ErrorCode, Request, RequestBody, RequestHeader, Response, encode_request, encode_response,
+};
 
 use crate::Error;
 use crate::broker::LENGTH_BYTES;
@@ -28,6 +30,13 @@ use crate::inspect::Answer;
 pub(crate) fn encode<'a>(header: &RequestHeader<'_>, response: &impl Response<'a>) -> Result<Vec<u8>, Error> {
     let mut frame = Vec::new();
     encode_response(&mut frame, response, header.api_version, header.correlation_id)
+        .map_err(Error::failed)?;
+    Ok(frame.split_off(LENGTH_BYTES))
+}
+
+pub(crate) fn request<'a>(header: &RequestHeader<'_>, request: &impl Request<'a>) -> Result<Vec<u8>, Error> {
+    let mut frame = Vec::new();
+    encode_request(&mut frame, request, header.api_version, header.correlation_id, header.client_id)
         .map_err(Error::failed)?;
     Ok(frame.split_off(LENGTH_BYTES))
 }
@@ -132,6 +141,16 @@ pub(crate) fn with_coordinator(
         (found.node_id, found.port) = (node_id, port.into());
     }
     encode(header, &response)
+}
+
+/// Tells a member of KIP-848 whose group has expired that it was removed. In real time it would have learnt that days earlier, and
+/// clients give up if their group does not exist.
+pub(crate) fn hide_expiry(header: &RequestHeader<'_>, answer: &mut Answer) -> Result<(), Error> {
+    if answer.decode::<ConsumerGroupHeartbeatResponse<'_>>()?.error_code == ErrorCode::GroupIdNotFound {
+        let error_code = ErrorCode::UnknownMemberId;
+        answer.frame = encode(header, &ConsumerGroupHeartbeatResponse { error_code, ..Default::default() })?;
+    }
+    Ok(())
 }
 
 /// Whether this answer says that a write is stored.

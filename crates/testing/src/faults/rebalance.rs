@@ -13,11 +13,10 @@ use milepost_wire::messages::consumer_group_heartbeat::{
 use milepost_wire::messages::heartbeat::HeartbeatResponse;
 use milepost_wire::messages::join_group::JoinGroupResponse;
 use milepost_wire::messages::sync_group::SyncGroupResponse;
-use milepost_wire::{ErrorCode, RequestBody, RequestHeader, encode_request};
+use milepost_wire::{ErrorCode, RequestBody, RequestHeader};
 
 use super::{FaultId, frames};
 use crate::Error;
-use crate::broker::LENGTH_BYTES;
 use crate::inspect::{Answer, Group, Member, Subscription};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -101,10 +100,7 @@ impl Rebalances {
             subscribed_topic_regex: (header.api_version > 0).then_some(&shown.regex),
             ..request.clone()
         };
-        let mut frame = Vec::new();
-        encode_request(&mut frame, &changed, header.api_version, header.correlation_id, header.client_id)
-            .map_err(Error::failed)?;
-        Ok(Some(frame.split_off(LENGTH_BYTES)))
+        frames::request(header, &changed).map(Some)
     }
 
     /// Follows the answer to a heartbeat that [`Rebalances::change_request`] has changed. Returns the faults that the member has completed.

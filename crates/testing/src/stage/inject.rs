@@ -74,6 +74,7 @@ impl Stage {
             Fault::ExpireGroup { group } => {
                 let members = self.broker.group(&group)?.members;
                 self.broker.remove_members(&group, &members)?;
+                self.test.has_skipped_time = true;
                 self.broker.delete_group(&group).map(|()| 1)
             }
             Fault::MoveCoordinator {} => {
@@ -90,6 +91,7 @@ impl Stage {
         if self.is_down() {
             return Err(Error::Refused("the server is down; move the clock after its restart".to_owned()));
         }
+        self.test.has_skipped_time = true;
         let watch = &mut self.test.watch;
         watch.catch_up(&mut self.broker);
         self.broker.advance_clock(time, &mut |broker| watch.catch_up(broker));

@@ -36,6 +36,8 @@ struct Test {
     rebalances: Rebalances,
     /// `None` until the coordinator has moved. Clients know only the first port then.
     coordinator: Option<Port>,
+    /// A group may have expired while its members were running.
+    has_skipped_time: bool,
     down_until: Option<Instant>,
 }
 

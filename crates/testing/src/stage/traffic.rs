@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use milepost_wire::messages::api_versions::ApiVersionsRequest;
 use milepost_wire::{ErrorCode, RequestBody, RequestHeader};
 
 use super::{Port, Stage};
@@ -39,6 +40,14 @@ impl Stage {
         {
             return Ok(Route::Answer(refusal));
         }
+        // KIP-1242: clients check that they have reached the broker that they expect.
+        if let (Port::Second, RequestBody::ApiVersions(versions)) = (port, request)
+            && versions.node_id == self.second_broker_id()
+        {
+            let node_id = self.broker.node.settings().node_id;
+            return frames::request(header, &ApiVersionsRequest { node_id, ..versions.clone() })
+                .map(Route::Replace);
+        }
         if let RequestBody::ConsumerGroupHeartbeat(heartbeat) = request {
             return Ok(self
                 .test
@@ -72,6 +81,9 @@ impl Stage {
             && self.spring(Moment::After(write), group)?.is_some()
         {
             return Ok(None);
+        }
+        if self.test.has_skipped_time && matches!(request, RequestBody::ConsumerGroupHeartbeat(_)) {
+            frames::hide_expiry(header, &mut answer)?;
         }
         let has_moved = self.test.coordinator == Some(Port::Second);
         let completed = match (request, route) {

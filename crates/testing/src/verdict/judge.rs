@@ -35,7 +35,7 @@ pub(crate) fn judge(
     faults: Faults<'_>,
     question: &Question,
 ) -> Result<Verdict, Error> {
-    let mut court = Court {
+    let mut judge = Judge {
         ledger,
         question,
         failing: Vec::new(),
@@ -45,35 +45,35 @@ pub(crate) fn judge(
     };
     let mut groups = Vec::new();
     if let Some(why) = &ledger.given_up {
-        court.add(general(Kind::Incomplete, None, why));
+        judge.add(general(Kind::Incomplete, None, why));
     } else {
         for (name, group) in ledger.groups.iter().filter(|(name, _)| question.includes(name)) {
-            groups.push(court.judge_group(logs, name, group)?);
+            groups.push(judge.judge_group(logs, name, group)?);
         }
         if groups.iter().all(|group| group.delivered == 0) {
-            court.add(general(Kind::NothingConsumed, question.group.as_deref(), ""));
+            judge.add(general(Kind::NothingConsumed, question.group.as_deref(), ""));
         }
     }
     for missed in faults.injected.iter().filter(|fault| fault.hits == 0) {
-        court.add(general(Kind::FaultMissed, None, &missed.fault));
+        judge.add(general(Kind::FaultMissed, None, &missed.fault));
     }
-    let passed = court.failing.is_empty();
-    let findings: Vec<_> = court.failing.into_iter().chain(court.notes).take(LISTED_MAX).collect();
+    let passed = judge.failing.is_empty();
+    let findings: Vec<_> = judge.failing.into_iter().chain(judge.notes).take(LISTED_MAX).collect();
     let mut verdict = Verdict {
         version: VERSION,
         passed,
-        finished: court.is_finished,
+        finished: judge.is_finished,
         text: String::new(),
         groups,
         faults: faults.injected[faults.injected.len().saturating_sub(LISTED_MAX)..].to_vec(),
-        omitted_findings: court.count - findings.len(),
+        omitted_findings: judge.count - findings.len(),
         findings,
     };
     verdict.text = words::of_verdict(&verdict);
     Ok(verdict)
 }
 
-/// A finding that is not about a partition. [`Court::add`] completes it.
+/// A finding that is not about a partition. [`Judge::add`] completes it.
 fn general(kind: Kind, group: Option<&str>, detail: &str) -> Finding {
     Finding {
         kind,
@@ -88,7 +88,7 @@ fn general(kind: Kind, group: Option<&str>, detail: &str) -> Finding {
     }
 }
 
-struct Court<'a> {
+struct Judge<'a> {
     ledger: &'a Ledger,
     question: &'a Question,
     failing: Vec<Finding>,
@@ -97,7 +97,7 @@ struct Court<'a> {
     is_finished: bool,
 }
 
-impl<'a> Court<'a> {
+impl<'a> Judge<'a> {
     fn add(&mut self, mut finding: Finding) {
         finding.fails = self.question.fails(finding.kind);
         finding.text = words::of_finding(&finding);

@@ -174,6 +174,11 @@ impl Ledger {
         self.given_up.get_or_insert(why);
     }
 
+    #[cfg(test)]
+    pub(super) fn leave_room(&mut self, bytes: usize) {
+        self.bytes = BYTES_MAX - bytes;
+    }
+
     /// Whether the ledger takes another observation.
     pub(crate) fn is_open(&mut self) -> bool {
         if self.bytes > BYTES_MAX {

@@ -3,6 +3,8 @@
 
 pub(crate) mod judge;
 pub(crate) mod ledger;
+#[cfg(test)]
+mod tests;
 mod words;
 
 use std::fmt;

@@ -27,7 +27,7 @@ pub(super) fn of_finding(finding: &Finding) -> String {
         Kind::NeverDelivered => format!(
             "the group skipped {records}; check auto.offset.reset, seeks and the offsets that it commits"
         ),
-        Kind::NeverProcessed => format!("the group committed {records} that it never processed"),
+        Kind::NeverProcessed => format!("the group committed but never processed {records}"),
         Kind::CommittedEarly => format!(
             "the group committed offset {commits} before it processed {records}; commit after the work, or a crash loses records"
         ),
