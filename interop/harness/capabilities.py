@@ -11,6 +11,7 @@ COOPERATIVE = "cooperative rebalancing"
 ASYNC_COMMIT = "asynchronous commits with an answer"
 COMMIT_METADATA = "metadata in a commit"
 STAYS_MEMBER = "staying a member while the server restarts"
+NEW_COORDINATOR = "following a coordinator that moves"
 COMMIT_EPOCH = "the leader epoch in a commit"
 REFUSED_COMMIT = "an error when a commit is refused"
 RESET_NONE = "auto.offset.reset=none"
@@ -30,6 +31,7 @@ ALL = {
     ASYNC_COMMIT,
     COMMIT_METADATA,
     STAYS_MEMBER,
+    NEW_COORDINATOR,
     COMMIT_EPOCH,
     REFUSED_COMMIT,
     RESET_NONE,
@@ -72,6 +74,7 @@ LACKS = {
     },
     "platformatic": {
         RANGE_ASSIGNOR: "by default it offers only \"roundrobin\"",
+        NEW_COORDINATOR: "it keeps the first coordinator that it has found, also after NOT_COORDINATOR",
         FRAMED_SNAPPY: "it reads only raw snappy blocks",
         COOPERATIVE: "its assignors use the eager protocol",
         COMMIT_METADATA: "its commit function does not accept any",

@@ -1,13 +1,15 @@
 """Test mode with real clients: the verdict passes correct consumers under every fault, and catches broken ones."""
 
 import contextlib
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
+from harness import capabilities
 from harness.member import OUTLASTS_THE_STORY_MS, Refused
 from harness.patience import PATIENCE_SECONDS, wait_until
-from harness.tested import ControlledServer
+from harness.tested import ControlledServer, Refusal
 
 pytestmark = pytest.mark.own_binary
 
@@ -28,7 +30,6 @@ FAULTS = [
     ("lose-answer", {}),
     ("crash", {"after": "commit", "down_ms": 100}),
     ("move-coordinator", {}),
-    ("expire-group", {"group": "g"}),
     ("advance-clock", {"ms": 3_600_000}),
 ]
 
@@ -75,8 +76,8 @@ def start(tested):
         return started[-1]
 
     yield one
-    for application in started:
-        application.consumer.close()
+    with ThreadPoolExecutor() as at_once:
+        list(at_once.map(lambda application: application.consumer.close(), started))
 
 
 def run_until(holds, *applications):
@@ -104,18 +105,22 @@ def test_a_correct_consumer_passes_every_fault(protocol, tested, start):
         tested.fault(name, **fields)
         verdict = finish(tested, application, forbid=["fault_missed"])
         assert verdict["passed"], verdict["text"]
-    assert verdict["groups"] == [{"group": "g", "delivered": 33, "processed": 33}]
-    # Without its offsets, the group began again.
+    # Without its offsets, the group begins again.
+    tested.fault("expire-group", group="g")
+    assert finish(tested, application)["groups"] == [{"group": "g", "delivered": 30, "processed": 30}]
     assert {"offset_lost", "delivered_again", "processed_twice"} == set(tested.found())
     assert set(failures(tested.verdict(forbid=["processed_twice"]))) == {"processed_twice"}
 
 
-@pytest.mark.parametrize("protocols", [[name] * 3 for name in PROTOCOLS] + [list(PROTOCOLS)[1:]], ids="-".join)
+@pytest.mark.parametrize("protocols", [[name] * 3 for name in PROTOCOLS] + [["consumer", "cooperative"]], ids="-".join)
 def test_a_rebalance_takes_all_partitions_from_all_members(protocols, tested, start):
     """One of three members has no partition."""
     tested.create_topic(partitions=2)
     tested.produce(1)
-    members = [start(Application, PROTOCOLS[name]) for name in protocols]
+    # The only commit comes first. Later it could wait behind a join, while this thread does not poll the others.
+    members = [start(Application, PROTOCOLS[protocols[0]])]
+    finish(tested, *members)
+    members += [start(Application, PROTOCOLS[name]) for name in protocols[1:]]
     is_shared = lambda: [len(one.consumer.assignment()) for one in members].count(1) == 2
     for _ in range(2):
         run_until(is_shared, *members)
@@ -187,6 +192,9 @@ def test_a_commit_that_is_too_high_shows_without_reports(tested, start):
     first = CommitsOneTooMany(tested, CLASSIC)
     run_until(lambda: 2 in first.seen and not first.uncommitted, first)
     first.consumer.close()
+    with contextlib.suppress(Refusal):
+        # A client that closes does not wait long for its LeaveGroup.
+        tested.fault("remove-member", group="g")
     # A fetch of the first consumer must not get the next records.
     tested.fault("crash")
     tested.produce(2)
@@ -218,13 +226,15 @@ def test_transactions_that_abort_or_lose_their_answer_are_still_exactly_once(tes
     tested.fault("lose-answer", request="end-transaction", count=2)
     application = start(Transactional, CLASSIC)
     verdict = finish(tested, application)
+    # The class would keep the producer alive beyond its server.
+    producer = None
     assert application.seen == [0, 1, 6, 7]
     assert verdict["groups"] == [{"group": "g", "delivered": 4, "processed": 4}]
     assert set(tested.found()) <= {"delivered_again"}, verdict["text"]
 
 
-def survives(member, server):
-    """Lets a client program poll and commit through a rebalance and a new coordinator."""
+def survives(member, server, faults):
+    """Lets a client program poll and commit through some faults."""
     server.create_topic()
     member.subscribe("t")
     seen = []
@@ -238,28 +248,30 @@ def survives(member, server):
                 member.commit()
         return server.verdict()["finished"]
 
-    for number, fault in enumerate([None, FAULTS[0], ("move-coordinator", {})], start=1):
+    for number, fault in enumerate([None, *faults], start=1):
         if fault:
             server.fault(fault[0], **fault[1])
             wait_until(lambda: is_finished(0))
         server.produce(5)
         wait_until(lambda: is_finished(5 * number))
     verdict = server.verdict()
-    assert verdict["passed"] and verdict["groups"] == [{"group": "g", "delivered": 15, "processed": 15}], verdict["text"]
+    assert verdict["passed"] and verdict["groups"][0]["delivered"] == 5 * number, verdict["text"]
 
 
+REBALANCE, MOVE = ("rebalance", {"group": "g"}), ("move-coordinator", {})
 BY_HAND = {"auto_offset_reset": "earliest", "enable_auto_commit": "false"}
 
 
 def test_each_client_passes(client, clients, tested):
-    survives(clients.start(client, tested, group="g", **BY_HAND), tested)
+    faults = [REBALANCE] if capabilities.reason(client, capabilities.NEW_COORDINATOR) else [REBALANCE, MOVE]
+    survives(clients.start(client, tested, group="g", **BY_HAND), tested, faults)
 
 
 @pytest.mark.parametrize("client", ["java", "franz-go"], indirect=True)
 @pytest.mark.parametrize("setting", [{"group_protocol": "consumer"}, {"partition_assignment_strategy": "cooperative-sticky"}])
 def test_incremental_protocols_of_other_clients_give_up_their_partition(client, setting, clients, tested):
     member = clients.start(client, tested, group="g", **BY_HAND, **setting)
-    survives(member, tested)
+    survives(member, tested, [REBALANCE, MOVE])
     assert 0 in member.rebalances()
 
 

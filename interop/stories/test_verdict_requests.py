@@ -145,22 +145,24 @@ def test_compacted_and_deleted_records_are_not_missed(tested, connection):
     changes = [("cleanup.policy", 0, "compact,delete"), ("segment.ms", 0, "1000"), ("max.compaction.lag.ms", 0, "1000")]
     assert wire_admin.change_topic(connection, "t", *changes) == wire.NO_ERROR
     commit(connection, 0)
+    # A later record begins a new segment, and the cleaner may take the first one.
+    wire.produce(connection, "t", 0, batches.batch([b"x"], keys=[b"d"], timestamp=int(time.time() + 60) * 1000))
     tested.fault("advance-clock", ms=DAY_MS)
     wire_admin.delete_records(connection, "t", 0, 1)
-    assert tested.found()["unfinished"] == [[1, 1], [9, 9]]
+    assert tested.found()["unfinished"] == [[1, 1], [9, 10]]
     fetch(connection, 1)
-    tested.processed(1)
-    commit(connection, 10)
+    tested.processed(1, 10)
+    commit(connection, 11)
     assert tested.found() == {"deleted_unread": [[0, 0]], "never_processed": [[9, 9]]}
     tested.processed(9)
     early = tested.verdict()["findings"][0]
-    assert (early["kind"], early["offsets"], early["commits"]) == ("committed_early", [[9, 9]], [10])
+    assert (early["kind"], early["offsets"], early["commits"]) == ("committed_early", [[9, 9]], [11])
 
 
 def test_a_new_topic_with_an_old_name_has_its_own_account(tested, connection):
     fetch(connection, 0)
     commit(connection, 10)
-    assert wire.delete_topic(connection, "t") == wire.NO_ERROR
+    assert wire_admin.delete_topic(connection, "t") == wire.NO_ERROR
     tested.create_topic()
     tested.produce(2)
     fetch(connection, 0)

@@ -15,7 +15,11 @@ pub(crate) const TARGET: Target = Target {
 fn parse(input: &[u8]) {
     match http::read(input) {
         Received::Request(request) => {
-            assert_eq!(http::read(&input[..request.bytes]), Received::Request(request), "later bytes change the meaning");
+            assert_eq!(
+                http::read(&input[..request.bytes]),
+                Received::Request(request),
+                "later bytes change the meaning"
+            );
         }
         _ => assert!(input.len() < REQUEST_BYTES_MAX, "the server waits for ever"),
     }

@@ -6,6 +6,7 @@
 
 mod aws_profile;
 mod broker_settings;
+mod control_request;
 mod example;
 mod http_request;
 #[path = "../../cli/src/json_input.rs"]
@@ -50,7 +51,7 @@ pub struct Memory {
 }
 
 /// All targets.
-pub const TARGETS: [Target; 17] = [
+pub const TARGETS: [Target; 18] = [
     record_batches::TARGET,
     records::TARGET,
     log::CHECKPOINT,
@@ -62,6 +63,7 @@ pub const TARGETS: [Target; 17] = [
     profiles::TARGET,
     produced_lines::TARGET,
     login::TARGET,
+    control_request::TARGET,
     http_request::TARGET,
     responses::TARGET,
     topic_patterns::TARGET,

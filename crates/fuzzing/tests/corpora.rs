@@ -114,6 +114,11 @@ fn login() {
 }
 
 #[test]
+fn control_request() {
+    play_corpus("control_request");
+}
+
+#[test]
 fn http_request() {
     play_corpus("http_request");
 }
