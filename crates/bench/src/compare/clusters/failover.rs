@@ -1,5 +1,6 @@
 //! `bench failover`: ends the coordinator of a group again and again, and measures how long groups do not answer.
 
+use std::io::Write;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -59,6 +60,7 @@ pub(crate) fn run(flags: &Failover) -> Result<Report, BenchError> {
         None => clusters.kafka()?,
     };
     let names: Vec<_> = (0..flags.groups).map(|number| format!("failover-{number}")).collect();
+    progress("committing the offsets");
     fill(servers[0].address(), &names)?;
     let asked = &names[..names.len().min(ASKED_GROUPS)];
     let mut times = Times::default();
@@ -78,8 +80,10 @@ pub(crate) fn run(flags: &Failover) -> Result<Report, BenchError> {
             thread::sleep(LOAD_TIME);
             if round % 2 == 0 { trial.kill(asked, &mut times) } else { trial.stop(&mut times) }
         })?;
-        servers[at].restart()?;
-        wait_until_whole(&servers)?;
+        if round + 1 < 2 * flags.rounds {
+            servers[at].restart()?;
+            wait_until_whole(&servers)?;
+        }
     }
     let mut text = String::new();
     line(&mut text, "offsets", &format!("{} in {} groups", flags.groups * PARTITIONS, flags.groups));
@@ -96,6 +100,11 @@ pub(crate) fn run(flags: &Failover) -> Result<Report, BenchError> {
         );
     }
     Ok(Report { text, verdict: Verdict::Complete })
+}
+
+fn progress(what: &str) {
+    // The measurement goes on if nobody reads this.
+    let _written = writeln!(std::io::stderr(), "{what}");
 }
 
 /// Every group commits offset 0 for all partitions.
@@ -136,6 +145,7 @@ impl Trial<'_> {
         repeat(|| (!self.victim.is_running()).then_some(()).ok_or(BenchError::TooSlow(LIMIT)))?;
         self.expect(&[self.group.to_owned()], self.offset)?;
         times.first_group.add(begin.elapsed());
+        progress(&format!("kill -9: {} ms", begin.elapsed().as_millis()));
         self.expect(all, 0)?;
         times.all_groups.add(begin.elapsed());
         Ok(())
@@ -153,7 +163,9 @@ impl Trial<'_> {
             }
             longest = longest.max(self.commit(&mut client)?);
         }
-        times.longest_commit.add(longest.max(self.commit(&mut client)?));
+        longest = longest.max(self.commit(&mut client)?);
+        times.longest_commit.add(longest);
+        progress(&format!("SIGTERM: {} ms", longest.as_millis()));
         self.expect(&[self.group.to_owned()], self.offset)
     }
 

@@ -21,6 +21,8 @@ const SERVERS: usize = 3;
 const LIMIT: Duration = Duration::from_secs(120);
 /// The pause before a question is repeated.
 const PAUSE: Duration = Duration::from_millis(5);
+/// The same, while a server starts and needs the processor.
+const START_PAUSE: Duration = Duration::from_millis(200);
 /// The variable with the address of a server that is compatible with S3.
 const ENDPOINT: &str = "AWS_ENDPOINT_URL";
 
@@ -109,7 +111,9 @@ fn wait_until_whole(servers: &[Server]) -> Result<(), BenchError> {
             && partitions.all(|partition| partition.isr_nodes.len() == partition.replica_nodes.len());
         is_whole.then_some(()).ok_or(BenchError::TooSlow(LIMIT))
     };
-    servers.iter().try_for_each(|server| repeat(|| check(server)))
+    servers
+        .iter()
+        .try_for_each(|server| repeat(|| check(server).inspect_err(|_| std::thread::sleep(START_PAUSE))))
 }
 
 /// Repeats something until it succeeds. After [`LIMIT`], returns its last error.
