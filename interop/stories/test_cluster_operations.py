@@ -131,6 +131,8 @@ def test_connections_outlast_hand_overs_and_each_request_is_handled_once(start, 
     takeovers = operator.status()["takeovers"][-4:]
     assert [(one["server"], one["cause"]) for one in takeovers] == [(one, "hand-over") for one in "bcab"]
     assert 'milepost_cluster_takeovers_total{cause="hand-over"} 2' in metrics(cluster.servers["b"])
+    requests = [line.split() for line in metrics(cluster.servers["c"]) if line.startswith("milepost_store_requests_total")]
+    assert {name.split('"')[1] for name, count in requests if int(count) > 0} == {"create", "get", "list", "delete"}
     forwards = {"milepost_cluster_forwarded_connections 1", "milepost_ready 1"}
     wait_until(lambda: forwards <= set(metrics(cluster.servers["c"])))
     assert "choose one of b, " in operator.run("hand-over", "--to", "nobody").err

@@ -114,6 +114,11 @@ const FORWARDED: Metric = Metric::gauge(
 );
 const FORMAT_LEVEL: Metric =
     Metric::gauge("milepost_cluster_format_level", &[], "Format level of the cluster, on the owner.");
+const STORE_REQUESTS: Metric = Metric::counter(
+    "milepost_store_requests_total",
+    &["request"],
+    "Requests of this server to the store: create, get, list or delete.",
+);
 const STORE: Metric =
     Metric::gauge("milepost_cluster_store_reachable", &[], "1 while the store answers the owner.");
 
@@ -192,6 +197,7 @@ const SERVER_METRICS: &[Metric] = &[
     FORWARDED,
     FORMAT_LEVEL,
     STORE,
+    STORE_REQUESTS,
     GROUPS_ALL,
     GROUPS_STABLE,
     GROUPS_EMPTY,
@@ -288,6 +294,8 @@ fn write_cluster(page: &mut Page<'_>, cluster: Option<&ClusterCounts>) -> fmt::R
     let takeovers =
         cluster.into_iter().flat_map(|cluster| TakeoverCause::ALL.into_iter().zip(cluster.takeovers));
     page.write(&TAKEOVERS, takeovers.map(|(cause, count)| ([cause.name().into()], count.into())))?;
+    let requests = cluster.into_iter().flat_map(|cluster| cluster.store_requests);
+    page.write(&STORE_REQUESTS, requests.map(|(kind, count)| ([kind.into()], count.into())))?;
     let owned = cluster.and_then(|cluster| cluster.owned.as_ref());
     let servers = owned.into_iter().flat_map(|owned| {
         ServerState::ALL.map(|state| (state, owned.servers.iter().filter(|one| **one == state).count()))

@@ -28,7 +28,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use milepost_storage::{AcquireError, Engine, LocalEngine, RealFileSystem};
-use milepost_store::Store;
+use milepost_store::{RequestCounts, Store};
 use milepost_volumes::VolumeSettings;
 
 pub use channel::Channel;
@@ -85,6 +85,7 @@ pub trait Server: Send + Sync {
 pub struct Cluster(Arc<Shared>);
 
 struct Shared {
+    requests: RequestCounts,
     connect: Connect,
     me: Member,
     keys: Keys,
@@ -108,6 +109,9 @@ impl Cluster {
         if LocalEngine::exists(&RealFileSystem::new(&settings.cache_folder)).map_err(JoinError::Folder)? {
             return Err(JoinError::DataFolder(settings.cache_folder));
         }
+        let requests = RequestCounts::default();
+        let counts = requests.clone();
+        let connect: Connect = Arc::new(move || counts.watch(connect()));
         let run = getrandom::u64()?;
         milepost_store::check(&mut || connect(), run).map_err(JoinError::Store)?;
         let keys = Keys::new(&claims::secret(&mut *connect())?)?;
@@ -128,6 +132,7 @@ impl Cluster {
             format_level_max: settings.format_level_max,
         };
         let shared = Arc::new(Shared {
+            requests,
             connect,
             me,
             keys,
@@ -143,6 +148,12 @@ impl Cluster {
         succession::check_place(&shared)?;
         knock::answer(&shared).map_err(JoinError::Link)?;
         Ok(Self(shared))
+    }
+
+    /// The name of each kind of request to the store, and how many this server has sent.
+    #[must_use]
+    pub fn store_requests(&self) -> [(&'static str, u64); 4] {
+        self.0.requests.by_kind()
     }
 
     /// This server.

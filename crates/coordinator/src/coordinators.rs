@@ -220,7 +220,14 @@ impl<S: Shard> Coordinators<S> {
         };
         self.shards[index].submit(&mut self.out, logs, now, ticket, request);
         self.refresh_bookkeeping(index);
-        if self.shards[index].status() == ShardStatus::Loading {
+        self.prefer(partition);
+    }
+
+    /// A client waits for this shard. If it is being loaded, it comes before the others.
+    pub fn prefer(&mut self, partition: PartitionIndex) {
+        if let Some(index) = self.index(partition)
+            && self.shards[index].status() == ShardStatus::Loading
+        {
             self.loading.prefer(index);
         }
     }

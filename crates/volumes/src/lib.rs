@@ -86,7 +86,7 @@ impl VolumeSettings {
 impl Default for VolumeSettings {
     fn default() -> Self {
         Self {
-            rounds_in_flight: 3,
+            rounds_in_flight: 6,
             volume_bytes_max: 256 << 20,
             volume_rounds_max: 10_000,
             part_bytes: 8 << 20,

@@ -8,7 +8,7 @@ use std::sync::Mutex;
 use milepost_storage::{AcquireError, Engine, RoundNumber, SegmentStore};
 use milepost_store::Store;
 
-use crate::files::{self, FileCopies};
+use crate::files::{self, FileCopies, Manifest};
 use crate::keys::{self, ObjectRef};
 use crate::object::Body;
 use crate::requests::Requests;
@@ -124,7 +124,11 @@ impl Standby {
         let taken = takeover::take_over(copying, head, contender, &self.settings)?;
         let loaded = files::load_manifest(copying, taken.checkpoint);
         let loaded = loaded.map_err(|error| takeover::unless_late(copying, taken.volume, error))?;
-        let copies = locked(&self.files).take().expect("a standby takes over once");
+        let mut copies = locked(&self.files).take().expect("a standby takes over once");
+        if locked(&self.position).completed.is_some() {
+            // If this fails, readers download what they need, and report their own failures.
+            let _copied = copy_newest(&mut *store, &mut copies, &loaded.0);
+        }
         Ok(crate::engine(connect, contender, self.settings, taken, loaded, copies))
     }
 
@@ -216,6 +220,17 @@ fn look(requests: &mut Requests<'_>, head: &mut Head, places: u64) -> Result<u64
         *head = Head { volume: head.volume + 1, end: behind(0, first.body) };
     }
     Ok(found)
+}
+
+/// Copies the new extents of a checkpoint that came just before the takeover. That is one round trip; shards would need hundreds of requests.
+fn copy_newest(
+    store: &mut dyn Store,
+    copies: &mut FileCopies,
+    manifest: &Manifest,
+) -> Result<(), AcquireError> {
+    copies.adopt(manifest).map_err(cache_failed)?;
+    let wanted = copies.wanted();
+    copies.add(&wanted, &files::download(store, &wanted)?).map_err(cache_failed)
 }
 
 fn cache_failed(error: milepost_storage::StoreError) -> AcquireError {

@@ -126,6 +126,9 @@ fn dispatch(node: &mut Node, now: Now, connection: ConnectionId, frame: &[u8]) -
 
 /// Passes a request to the handler of its API. The node calls it for requests that had to wait for their turn.
 fn handle(node: &mut Node, context: Context<'_>, body: RequestBody<'_>) -> Handled {
+    if node.waits_for_load(context, &body) {
+        return Ok(());
+    }
     node.request_proof(context);
     node.audit_request(context, &body);
     handle_body(node, context, body).inspect_err(|_| node.audit_closed(context.key))

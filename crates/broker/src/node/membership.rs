@@ -68,6 +68,8 @@ pub struct ClusterCounts {
     pub takeovers: [u64; 3],
     /// The connections that it forwards, or holds until there is an owner.
     pub forwarded: usize,
+    /// Its requests to the store, by kind.
+    pub store_requests: [(&'static str, u64); 4],
     /// `None` unless it owns the journal.
     pub owned: Option<OwnerCounts>,
 }
@@ -105,6 +107,7 @@ pub(super) struct Membership {
     check: Option<(ProofNumber, Instant)>,
     takeovers: [u64; 3],
     clients: usize,
+    store_requests: [(&'static str, u64); 4],
     expulsion: Option<String>,
 }
 
@@ -128,6 +131,11 @@ impl Node {
     /// The number of the server's connections, with those that it forwards.
     pub fn set_clients(&mut self, clients: usize) {
         self.membership.clients = clients;
+    }
+
+    /// The number of the server's requests to the store, by kind.
+    pub fn set_store_requests(&mut self, counts: [(&'static str, u64); 4]) {
+        self.membership.store_requests = counts;
     }
 
     /// The server will stop, so load balancers should send no clients.
@@ -291,6 +299,7 @@ impl Node {
         }
         self.audit.set_now(now);
         self.audit.note_owner(&me.name, [predecessor.as_deref(), Some(&me.name)], cause.name());
+        owned.waits.loads.begin(now.monotonic);
         membership.takeovers[*cause as usize] += 1;
         (membership.is_paused, membership.check, membership.hand_over) = (false, None, HandOver::None);
         Ok(())
@@ -300,6 +309,7 @@ impl Node {
         Some(ClusterCounts {
             name: self.placement.me()?.name.clone(),
             takeovers: self.membership.takeovers,
+            store_requests: self.membership.store_requests,
             forwarded: self.membership.clients.saturating_sub(self.connection_count()),
             owned: self.is_owner().then(|| OwnerCounts {
                 servers: self.placement.servers().iter().map(|server| server.state).collect(),

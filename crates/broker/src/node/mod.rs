@@ -26,6 +26,7 @@ mod durable_waits;
 mod fetch_waits;
 mod group_waits;
 mod id_takers;
+mod load_waits;
 mod logins;
 mod markers;
 mod membership;
@@ -407,6 +408,7 @@ impl Node {
         };
         owned.load_step(now, self.settings.offsets_load_buffer_bytes, budget);
         done("loading coordinators");
+        self.release_loaded(now);
         self.release_answers(now);
         done("answering requests");
         if let Some(owned) = &mut self.ownership {

@@ -21,6 +21,7 @@ use super::disk_waits::{DurableWait, GivenUp, Which};
 use super::durable_waits::DurableWaits;
 use super::fetch_waits::{FetchWait, FetchWaits, Patience};
 use super::group_waits::{GroupResults, GroupWait};
+use super::load_waits::LoadWaits;
 use super::logins::FailedLogin;
 use super::request::{HeldFrame, RequestKey};
 use super::transactions::{TransactionResults, TransactionWait};
@@ -29,6 +30,8 @@ use super::verification::{HeldRequest, HeldRequests};
 /// All requests that wait.
 #[derive(Default)]
 pub(super) struct Waits {
+    /// Requests right after a takeover, until their shards are loaded.
+    pub(super) loads: LoadWaits,
     /// Requests of a transaction, until the producer's last transaction is complete.
     pub(super) held: HeldRequests,
     /// Produce requests whose batches are being opened.
@@ -45,6 +48,7 @@ pub(super) struct Waits {
 
 /// A request that must get a response although its wait has not ended.
 pub(super) enum Unanswered {
+    Load(HeldFrame),
     Held(Rc<HeldRequest>),
     Checks(HeldProduce),
     Disk(Box<dyn DurableWait>),
@@ -70,8 +74,11 @@ impl Waits {
     /// Takes all requests of the first kind that has any. A request that is given up may wait for something else then, so call this
     /// until it returns none.
     pub(super) fn take_next(&mut self) -> Vec<Unanswered> {
-        let Self { held, checks, disk, groups, transactions, fetches } = self;
+        let Self { loads, held, checks, disk, groups, transactions, fetches } = self;
         let mut taken: Vec<Unanswered> = held.take_all().into_iter().map(Unanswered::Held).collect();
+        if taken.is_empty() {
+            taken.extend(loads.take_all().into_iter().map(Unanswered::Load));
+        }
         if taken.is_empty() {
             taken.extend(checks.take_all().into_iter().map(Unanswered::Checks));
         }
@@ -96,22 +103,29 @@ impl Waits {
     /// Takes the requests whose time is up.
     pub(super) fn take_expired(&mut self, now: Instant) -> Vec<Unanswered> {
         // Another thread always finishes checks, and coordinators have deadlines of their own.
-        let Self { held, checks: _, disk, groups: _, transactions: _, fetches } = self;
+        let Self { loads, held, checks: _, disk, groups: _, transactions: _, fetches } = self;
         let held = held.take_expired(now).into_iter().map(Unanswered::Held);
         let disk = disk.expired(now).into_iter().map(Unanswered::Disk);
-        held.chain(disk).chain(fetches.expired(now).into_iter().map(Unanswered::Fetch)).collect()
+        let loads = loads.take_expired(now).into_iter().map(Unanswered::Load);
+        loads.chain(held).chain(disk).chain(fetches.expired(now).into_iter().map(Unanswered::Fetch)).collect()
     }
 
     /// Whether requests wait only for other clients, once all records are durable.
     pub(super) fn are_settled(&self) -> bool {
-        let Self { held, checks, disk, groups: _, transactions: _, fetches: _ } = self;
-        held.next_deadline().is_none() && checks.is_empty() && disk.next_deadline().is_none()
+        let Self { loads, held, checks, disk, groups: _, transactions: _, fetches: _ } = self;
+        loads.next_deadline().is_none()
+            && held.next_deadline().is_none()
+            && checks.is_empty()
+            && disk.next_deadline().is_none()
     }
 
     /// When the time of the next request is up.
     pub(super) fn next_deadline(&self) -> Option<Instant> {
-        let Self { held, checks: _, disk, groups: _, transactions: _, fetches } = self;
-        [held.next_deadline(), disk.next_deadline(), fetches.next_deadline()].into_iter().flatten().min()
+        let Self { loads, held, checks: _, disk, groups: _, transactions: _, fetches } = self;
+        [loads.next_deadline(), held.next_deadline(), disk.next_deadline(), fetches.next_deadline()]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// A partition is deleted. Returns the requests that waited for it and now wait for nothing else.
@@ -120,7 +134,7 @@ impl Waits {
         partition: TopicPartition,
     ) -> (Vec<Box<dyn DurableWait>>, Vec<FetchWait>) {
         // The others are refused when they continue and do not find the partition.
-        let Self { held: _, checks: _, disk, groups: _, transactions: _, fetches } = self;
+        let Self { loads: _, held: _, checks: _, disk, groups: _, transactions: _, fetches } = self;
         let refuse =
             |wait: &mut Box<dyn DurableWait>| wait.refuse(Which::In(partition), GivenUp::TopicDeleted);
         (disk.forget_partition(partition, refuse), fetches.watching(partition))
@@ -187,6 +201,7 @@ impl Node {
     /// Responds to a request that waits no longer.
     pub(super) fn give_up(&mut self, now: Now, unanswered: Unanswered, why: GivenUp) {
         match unanswered {
+            Unanswered::Load(request) => self.end_load_wait(now, &request),
             Unanswered::Held(held) => self.give_up_held(now, &held),
             Unanswered::Checks(produce) => self.give_up_checks(now, produce, why),
             Unanswered::Disk(mut wait) => {

@@ -13,8 +13,8 @@ use crate::placement::{OtherBroker, Server, ServerState};
 
 /// The most threads that open channels to the owner.
 pub(super) const THREADS_MAX: usize = 8;
-/// How long a new owner holds requests while its coordinators load. Clients would wait about as long after an error.
-const LOAD_TIME: Duration = Duration::from_secs(1);
+/// How long a new owner holds connections while its first records are not durable.
+const OPEN_TIME: Duration = Duration::from_secs(1);
 
 /// The state that the tasks of a server in a cluster share.
 pub(super) struct Clustered {
@@ -82,9 +82,8 @@ impl Clustered {
         }
         let since = node.is_owner().then(|| self.owned_since.get().unwrap_or_else(Instant::now));
         self.owned_since.set(since);
-        let is_serving = since.is_some_and(|since| {
-            self.is_serving.get() || node.check_ready().is_ok() || since.elapsed() >= LOAD_TIME
-        });
+        let is_serving = since
+            .is_some_and(|since| self.is_serving.get() || node.is_open() || since.elapsed() >= OPEN_TIME);
         if self.is_serving.replace(is_serving) != is_serving {
             self.changed.notify_waiters();
         }

@@ -86,6 +86,9 @@ pub(super) async fn answer(shared: Rc<Shared>, monitored: Monitored) {
                 }
                 Question::Metrics(answer) => {
                     shared.metrics_wanted.0.replace(Some(answer));
+                    if let Some(clustered) = &shared.cluster {
+                        shared.node.borrow_mut().set_store_requests(clustered.cluster.store_requests());
+                    }
                     shared.node.borrow_mut().collect_metrics();
                     shared.work.notify_one();
                 }

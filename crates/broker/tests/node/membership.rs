@@ -34,6 +34,34 @@ fn founded(level: i16, settings: &[&str]) -> Broker {
 }
 
 #[test]
+fn right_after_a_takeover_a_request_waits_for_its_own_shard_only() {
+    let mut broker = founded(2, &[]);
+    broker.replace_unloaded(me(2), &[]).unwrap();
+    let [client, gone] = [(); 2].map(|()| broker.connect());
+    broker.send(client, 8, &commit("g", 7));
+    broker.send(gone, 8, &commit("g", 3));
+    broker.disconnect(gone);
+    assert!(!broker.accepts_more(client));
+    let answer = (0..100).find_map(|_| {
+        broker.step();
+        broker.answer(client)
+    });
+    assert_eq!(commit_code(&answer.unwrap()), ErrorCode::None);
+    assert!(broker.check_ready().is_err(), "other shards are still being loaded");
+    assert_eq!(offset_or_code(&broker.ask(5, &committed("g"))), Ok(7));
+}
+
+#[test]
+fn a_request_waits_for_its_shard_for_a_second_at_most() {
+    let mut broker = founded(2, &[]);
+    broker.replace_unloaded(me(2), &[]).unwrap();
+    let client = broker.connect();
+    broker.send(client, 8, &commit("g", 7));
+    broker.pass_ms(1_000);
+    assert_eq!(commit_code(&broker.answer(client).unwrap()), ErrorCode::CoordinatorLoadInProgress);
+}
+
+#[test]
 fn an_owner_that_hands_over_answers_all_begun_requests_without_errors() {
     let mut broker = founded(2, &[]);
     let [reader, writer] = [(); 2].map(|()| broker.connect());

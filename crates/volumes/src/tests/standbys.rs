@@ -99,8 +99,7 @@ fn the_copy_of_a_replaced_file_is_not_used() {
             warm_up(&storage, &standby);
         }
         let mut engine = succeed(&storage, &standby);
-        assert_eq!(read_local(&mut engine, &offsets, 3).is_some(), follows);
-        assert_eq!(read(&mut storage, &mut engine, &offsets, 3), b"new");
+        assert_eq!(read_local(&mut engine, &offsets, 3).unwrap(), b"new");
     }
 }
 

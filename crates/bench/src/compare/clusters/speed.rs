@@ -27,8 +27,8 @@ const STEADY_INTERVAL: Duration = Duration::from_millis(250);
 /// Commits as fast as possible. At 100 ms each, 50,000 a second are 5,000 in flight.
 const BUSY_CONNECTIONS: u32 = 500;
 const BUSY_IN_FLIGHT: usize = 32;
-/// Producers, each with a partition and five batches of 100 kB in flight.
-const PRODUCERS: u32 = 32;
+/// Producers, each with a partition and a batch of 100 kB in flight.
+const PRODUCERS: u32 = 160;
 const WARM_UP: Duration = Duration::from_secs(1);
 
 /// The flags of `store`.
@@ -70,7 +70,7 @@ pub(crate) fn run(flags: &Speed) -> Result<Report, BenchError> {
     report("commits", measure(Load::open(&busy.addresses(), BUSY_IN_FLIGHT, busy)?, time)?, ("commits", 1.0));
     let (topic, batch) = ("bench-store".to_owned(), batch(100, 1000, Codec::None));
     let (producing, leaders) = Producing::prepare(&mut Client::connect(server)?, topic, PRODUCERS, batch)?;
-    report("produce", measure(Load::open(&leaders, 5, producing)?, time)?, ("MB", 1e6));
+    report("produce", measure(Load::open(&leaders, 1, producing)?, time)?, ("MB", 1e6));
     Ok(Report { text, verdict: Verdict::Complete })
 }
 

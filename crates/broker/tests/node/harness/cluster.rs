@@ -16,6 +16,13 @@ impl Broker {
 
     /// Another server takes over. An error is the reason for which it must end.
     pub(crate) fn replace_with(&mut self, me: Server, settings: &[&str]) -> Result<(), String> {
+        self.replace_unloaded(me, settings)?;
+        self.settle();
+        Ok(())
+    }
+
+    /// The same, and it has not loaded any coordinator yet.
+    pub(crate) fn replace_unloaded(&mut self, me: Server, settings: &[&str]) -> Result<(), String> {
         (self.node, self.starts) = (None, self.starts + 1);
         let settings = Self::new(settings, true).settings;
         let logs = log_settings(&settings);
@@ -25,7 +32,6 @@ impl Broker {
             node.acquire(MemoryEngine::open(&self.disk).expect("nobody else has the disk"), self.now);
         acquired.map_err(|_| node.expulsion().expect("it does not try again").to_owned())?;
         self.adopt(node);
-        self.settle();
         Ok(())
     }
 }
