@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use milepost_groups::GroupConfig;
 
 use super::kind::Kind;
-use super::settings::broker_setting;
+use super::lookup::broker_setting;
 use super::topic::VALUE_BYTES_MAX;
 use super::value::Values;
 

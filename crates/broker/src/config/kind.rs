@@ -1,5 +1,10 @@
 //! What the value of a setting must look like.
 
+pub(super) const INT_MAX: i64 = i32::MAX as i64;
+pub(super) const COUNT: Kind = Kind::Int { min: 1, max: INT_MAX };
+pub(super) const MS_INT: Kind = Kind::Int { min: 0, max: INT_MAX };
+pub(super) const MS_LONG: Kind = Kind::Long { min: 0, max: i64::MAX };
+
 /// What a value must look like. The names are those of Kafka's config types.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {

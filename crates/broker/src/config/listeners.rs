@@ -10,8 +10,8 @@ use milepost_login::Mechanism;
 use super::endpoint::Endpoint;
 use super::error::{ConfigError, HIDDEN};
 use super::listener_settings::{JAAS_CONFIG, PREFIX, is_for_mechanisms};
+use super::lookup::broker_setting;
 use super::security::{Security, SecurityProtocol};
-use super::settings::broker_setting;
 use super::value::{Values, plain_scope};
 
 const LISTENERS: &str = "listeners";

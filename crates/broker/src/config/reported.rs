@@ -2,7 +2,7 @@
 //! are fixed. Tools ask for them by name, and files of Kafka brokers contain them.
 
 use super::kind::Kind;
-use super::settings::broker_setting;
+use super::lookup::broker_setting;
 use super::typed::BrokerSettings;
 use super::value::Source;
 

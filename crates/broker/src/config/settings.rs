@@ -1,12 +1,7 @@
 //! The table of broker settings. Names, defaults and bounds are Kafka's unless the text says otherwise.
 
-use super::kind::Kind;
+use super::kind::{COUNT, INT_MAX, Kind, MS_INT, MS_LONG};
 use super::setting::{Setting, setting};
-
-const INT_MAX: i64 = i32::MAX as i64;
-const COUNT: Kind = Kind::Int { min: 1, max: INT_MAX };
-const MS_INT: Kind = Kind::Int { min: 0, max: INT_MAX };
-const MS_LONG: Kind = Kind::Long { min: 0, max: i64::MAX };
 
 /// The only authorizer, under the name of Kafka's.
 const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
@@ -505,18 +500,6 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         "How long to keep an unused transactional id.",
     ),
 ];
-
-/// A setting that is in the table, by name. The tables are checked against each other by tests.
-///
-/// # Panics
-/// When the name is not in the table.
-#[must_use]
-pub fn broker_setting(name: &str) -> &'static Setting {
-    BROKER_SETTINGS
-        .iter()
-        .find(|setting| setting.name == name)
-        .expect("the name is in the table of broker settings")
-}
 
 #[cfg(test)]
 mod tests {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::kind::Kind;
-use super::settings::broker_setting;
+use super::lookup::broker_setting;
 use super::value::Values;
 
 /// One topic setting.

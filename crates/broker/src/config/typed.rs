@@ -10,8 +10,8 @@ use super::audit::AuditSettings;
 use super::connections::{ConnectionLimits, limit};
 use super::error::ConfigError;
 use super::listeners::{Listener, Listeners};
+use super::lookup::broker_setting;
 use super::monitoring::MonitoringSettings;
-use super::settings::broker_setting;
 use super::value::{Source, Values};
 use crate::random::Random;
 

@@ -50,6 +50,8 @@ struct Times {
     all_groups: Latencies,
     longest_commit: Latencies,
     usual_commit: Latencies,
+    /// Answers with an older offset than the acknowledged one.
+    old_answers: u64,
 }
 
 /// Measures and reports.
@@ -99,7 +101,9 @@ pub(crate) fn run(flags: &Failover) -> Result<Report, BenchError> {
             &format!("p50 {:5.0} ms   max {:5.0} ms   {what}", times.ms(50.0), times.ms(100.0)),
         );
     }
-    Ok(Report { text, verdict: Verdict::Complete })
+    line(&mut text, "old offsets", &format!("in {} answers", times.old_answers));
+    let verdict = if times.old_answers == 0 { Verdict::Complete } else { Verdict::ServerErrors };
+    Ok(Report { text, verdict })
 }
 
 fn progress(what: &str) {
@@ -143,10 +147,10 @@ impl Trial<'_> {
         self.victim.signal(Signal::KILL)?;
         // The process may still answer for a moment.
         repeat(|| (!self.victim.is_running()).then_some(()).ok_or(BenchError::TooSlow(LIMIT)))?;
-        self.expect(&[self.group.to_owned()], self.offset)?;
+        self.expect(&[self.group.to_owned()], self.offset, times)?;
         times.first_group.add(begin.elapsed());
         progress(&format!("kill -9: {} ms", begin.elapsed().as_millis()));
-        self.expect(all, 0)?;
+        self.expect(all, 0, times)?;
         times.all_groups.add(begin.elapsed());
         Ok(())
     }
@@ -166,7 +170,7 @@ impl Trial<'_> {
         longest = longest.max(self.commit(&mut client)?);
         times.longest_commit.add(longest);
         progress(&format!("SIGTERM: {} ms", longest.as_millis()));
-        self.expect(&[self.group.to_owned()], self.offset)
+        self.expect(&[self.group.to_owned()], self.offset, times)
     }
 
     /// Commits until it succeeds, after each failure on a new connection. Returns how long that took.
@@ -181,14 +185,17 @@ impl Trial<'_> {
         })
     }
 
-    /// Waits until these groups answer.
-    fn expect(&self, names: &[String], acknowledged: i64) -> Result<(), BenchError> {
-        let found = repeat(|| groups::lowest_offset(self.other, names))?;
-        if found < acknowledged {
-            return Err(BenchError::Unexpected(format!(
+    /// Waits until these groups answer with the acknowledged offset or a later one.
+    fn expect(&self, names: &[String], acknowledged: i64, times: &mut Times) -> Result<(), BenchError> {
+        repeat(|| {
+            let found = groups::lowest_offset(self.other, names)?;
+            if found >= acknowledged {
+                return Ok(());
+            }
+            times.old_answers += 1;
+            Err(BenchError::Unexpected(format!(
                 "the cluster acknowledged offset {acknowledged}, and has {found}"
-            )));
-        }
-        Ok(())
+            )))
+        })
     }
 }

@@ -75,7 +75,11 @@ pub(crate) fn run(flags: &Speed) -> Result<Report, BenchError> {
 }
 
 fn measure(mut load: Load<impl Traffic>, time: Duration) -> Result<Measured, BenchError> {
-    load.run(WARM_UP)?;
+    match load.run(WARM_UP) {
+        // The first answers of a slow store may come later.
+        Ok(_) | Err(BenchError::Silent) => {}
+        Err(error) => return Err(error),
+    }
     let measured = load.run(time)?;
     refuse_errors(&measured)?;
     Ok(measured)
