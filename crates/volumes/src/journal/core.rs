@@ -14,6 +14,9 @@ use crate::object::{Body, ENTRY_BYTES, Object};
 use crate::takeover::{ClosedVolume, Taken};
 use crate::{Contender, ROUNDS_IN_FLIGHT_MAX, VolumeSettings};
 
+/// No further round begins above this size, which three full rounds reach. On a slow store, more of them would all miss their time limit.
+const IN_FLIGHT_BYTES_MAX: usize = 10 << 20;
+
 /// An object on its way into the volume.
 struct Write {
     key: Key,
@@ -138,7 +141,8 @@ impl JournalCore {
 
     /// How many rounds can be submitted.
     pub(crate) fn free_slots(&self) -> usize {
-        if self.is_fenced {
+        let bytes: usize = self.writes.iter().map(|write| write.bytes.len()).sum();
+        if self.is_fenced || bytes >= IN_FLIGHT_BYTES_MAX {
             return 0;
         }
         let rounds = self.writes.iter().filter(|write| matches!(write.kind, Kind::Round(_))).count();
