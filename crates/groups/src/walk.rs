@@ -10,6 +10,7 @@ use crate::hard::{Hard, HardGroup, OffsetKey};
 #[derive(Debug, Default)]
 pub(crate) struct Walk {
     last: Option<Arc<str>>,
+    before_last: Option<Arc<str>>,
 }
 
 impl Walk {
@@ -28,8 +29,14 @@ impl Walk {
         if !budget.take() {
             return None;
         }
-        self.last = Some(Arc::clone(group.id()));
+        self.before_last = self.last.replace(Arc::clone(group.id()));
         Some(group)
+    }
+
+    /// Ends the step. The next one visits the last group again.
+    pub(crate) fn repeat_in_next_step(&mut self, budget: &mut Budget<'_>) {
+        self.last = self.before_last.take();
+        budget.spend(usize::MAX);
     }
 
     /// Lets the next walk begin with the first group.

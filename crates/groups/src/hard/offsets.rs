@@ -219,7 +219,7 @@ impl TopicOffsets {
     }
 
     /// The committed offsets, by partition.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (PartitionIndex, CommittedOffset)> {
+    pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = (PartitionIndex, CommittedOffset)> {
         self.entries.iter().map(|entry| (entry.partition, self.committed(entry)))
     }
 

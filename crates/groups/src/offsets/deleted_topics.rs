@@ -10,6 +10,9 @@ use crate::decision::Decision;
 use crate::hard::{Hard, HardGroup};
 use crate::tombstones::tombstones_of;
 
+/// The most offsets that one group loses in one step.
+const OFFSETS_PER_STEP_MAX: usize = 1_000;
+
 /// Deleted topics by name. Several may have had the same name.
 type Deleted<'a> = BTreeMap<&'a str, Vec<&'a DeletedTopic>>;
 
@@ -33,10 +36,14 @@ pub(crate) fn remove_offsets_of_topics(
         let partitions = partitions_in(hard, group, &deleted);
         budget.spend(partitions.len());
         decision.outcome.records.extend(tombstones_of(group, &partitions));
+        if partitions.len() == OFFSETS_PER_STEP_MAX {
+            decision.soft.deletion_walk.repeat_in_next_step(budget);
+        }
     }
 }
 
-/// The partitions of deleted topics for which the group has an offset, pending ones included.
+/// The partitions of deleted topics for which the group has an offset, pending ones included. At most the last
+/// [`OFFSETS_PER_STEP_MAX`].
 ///
 /// A tombstone removes every offset of a partition. If the group also has one in a topic that was created again under the name, the
 /// partition is left out. The offset of the deleted topic then stays until another one replaces it.
@@ -48,21 +55,22 @@ fn partitions_in(
     let is_deleted = |topic: &str, committed: &CommittedOffset| {
         deleted.get(topic).is_some_and(|topics| is_of_any(topics, committed))
     };
-    let mut partitions = BTreeSet::new();
-    for name in deleted.keys() {
-        for offsets in group.offsets_in(name) {
-            let deleted = offsets.iter().filter(|(_, committed)| is_deleted(name, committed));
-            partitions.extend(deleted.map(|(partition, _)| (Arc::clone(offsets.topic()), partition)));
-        }
-    }
-    let pending = hard.pending_partitions_where(group, is_deleted).into_iter();
-    partitions.extend(pending.filter(|(topic, partition)| {
-        group.committed(topic, *partition).is_none_or(|committed| is_deleted(topic, &committed))
-    }));
-    for kept in hard.pending_partitions_where(group, |topic, committed| !is_deleted(topic, committed)) {
-        partitions.remove(&kept);
-    }
-    partitions
+    let lists = deleted
+        .iter()
+        .rev()
+        .flat_map(|(name, topics)| group.offsets_in(name).iter().map(move |list| (list, topics)));
+    let committed = lists.flat_map(|(list, topics)| {
+        let deleted = list.iter().rev().filter(|(_, committed)| is_of_any(topics, committed));
+        deleted.map(|(partition, _)| (Arc::clone(list.topic()), partition))
+    });
+    let pending: BTreeSet<_> = hard.pending_partitions_where(group, is_deleted).into_iter().collect();
+    let only_pending =
+        pending.into_iter().filter(|(topic, partition)| group.committed(topic, *partition).is_none());
+    let kept: BTreeSet<_> = hard
+        .pending_partitions_where(group, |topic, committed| !is_deleted(topic, committed))
+        .into_iter()
+        .collect();
+    committed.chain(only_pending).filter(|key| !kept.contains(key)).take(OFFSETS_PER_STEP_MAX).collect()
 }
 
 /// Whether an offset was committed for one of these topics. Their name is the one it was committed for, but a topic that was created

@@ -226,6 +226,8 @@ fn offsets_of_a_deleted_topic_are_removed_in_bounded_steps() {
     for number in 0..1_200 {
         let _ = driven.handle(START, commit(&format!("g{number}"), vec![to_commit("t", 1)]));
     }
+    let offset = |index| OffsetToCommit { partition: PartitionIndex(index), ..to_commit("t", 1) };
+    let _ = driven.handle(START, commit("large", (0..2_500).map(offset).collect()));
     let deleted = |name: &str| DeletedTopic {
         name: name.to_owned(),
         id: TopicId([1; 16]),
@@ -243,7 +245,7 @@ fn offsets_of_a_deleted_topic_are_removed_in_bounded_steps() {
             break;
         }
     }
-    assert_eq!(steps, [500, 500, 200]);
+    assert_eq!(steps, [500, 500, 200 + 1_000, 1_000, 500]);
     assert_eq!(driven.shard.offset_count(), 0);
 }
 
