@@ -1,5 +1,5 @@
-//! Work beside the rounds: checkpoints, preparing and reusing journal files, the reserve file. It has a thread of its
-//! own, or runs in the caller's calls if the file system allows no threads.
+//! Work beside the rounds: checkpoints, preparing and reusing journal files, the reserve file, freeing removed files. It has
+//! a thread of its own, or runs in the caller's calls if the file system allows no threads.
 //!
 //! It must never delay the journal. All of it can wait; if the journal needs a file at once, the writer creates it.
 
@@ -11,13 +11,20 @@ use std::thread::JoinHandle;
 use super::checkpoint::{self, CheckpointJob};
 use super::core::{Core, LiveFile, locked};
 use crate::Space;
-use crate::file_system::Concurrency;
+use crate::file_system::{Concurrency, FileHandle, OpenMode};
+
+/// The most removed files that wait to be closed. Each holds a file descriptor.
+const TO_CLOSE_MAX: usize = 64;
+/// Smaller files get only half of these places, so that many of them leave room for a large one.
+const LARGE_FILE_BYTES: u64 = 1 << 20;
 
 /// The open tasks. There is at most one of each kind, and no more files to retire than the journal has.
 #[derive(Default)]
 struct Work {
     retire: VecDeque<LiveFile>,
     prepare_spare: bool,
+    /// The last handles of removed files.
+    close: Vec<FileHandle>,
     make_reserve: bool,
     checkpoint: Option<CheckpointJob>,
     stop: bool,
@@ -27,6 +34,7 @@ enum Task {
     Retire(LiveFile),
     PrepareSpare,
     MakeReserve,
+    Close(FileHandle),
     Checkpoint(CheckpointJob),
     Stop,
 }
@@ -41,6 +49,9 @@ impl Work {
         }
         if std::mem::take(&mut self.prepare_spare) {
             return Some(Task::PrepareSpare);
+        }
+        if let Some(file) = self.close.pop() {
+            return Some(Task::Close(file));
         }
         if std::mem::take(&mut self.make_reserve) {
             return Some(Task::MakeReserve);
@@ -118,6 +129,29 @@ impl Maintenance {
         self.ask(|work| work.retire.extend(files));
     }
 
+    /// Removes the name of a file at once. The system frees its pages and blocks when the last handle closes, which takes some
+    /// milliseconds for each megabyte. So the other thread closes one.
+    pub(super) fn remove(&self, path: &str) -> io::Result<()> {
+        let handle = self.handle_to_close(path);
+        self.core.system.remove(path)?;
+        if let Some(handle) = handle {
+            self.ask(|work| work.close.push(handle));
+        }
+        Ok(())
+    }
+
+    /// `None` if the caller's thread frees the file. The removal reports what is wrong with a file that cannot be opened.
+    fn handle_to_close(&self, path: &str) -> Option<FileHandle> {
+        self.thread.as_ref()?;
+        let handle = self.core.system.open(path, OpenMode::Existing).ok()?;
+        let places = match handle.length().ok()? {
+            0 => 0,
+            1..LARGE_FILE_BYTES => TO_CLOSE_MAX / 2,
+            _ => TO_CLOSE_MAX,
+        };
+        (locked(&self.queue.work).close.len() < places).then_some(handle)
+    }
+
     pub(super) fn checkpoint(&self, job: CheckpointJob) {
         self.ask(|work| work.checkpoint = Some(job));
     }
@@ -134,6 +168,7 @@ fn perform(core: &Core, task: Task) {
         Task::PrepareSpare => core.prepare_spare(),
         Task::MakeReserve => core.make_reserve(),
         Task::Checkpoint(job) => checkpoint::perform(core, job),
+        Task::Close(file) => drop(file),
         Task::Stop => {}
     }
 }
@@ -163,5 +198,32 @@ impl Drop for Maintenance {
             // The panic hook has reported a panic of the thread.
             let _ended = thread.join();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{LocalSettings, RealFileSystem};
+
+    #[test]
+    fn the_other_thread_gets_a_bounded_number_of_removed_files_to_close() {
+        let folder = tempfile::tempdir().unwrap();
+        let system = Arc::new(RealFileSystem::new(folder.path()));
+        let core = Arc::new(Core::new(system, LocalSettings::small(), Box::new(())));
+        // This thread takes no task, like one that is busy.
+        let maintenance =
+            Maintenance { core, queue: Arc::default(), thread: Some(std::thread::spawn(|| {})) };
+        let waiting = [0, 1, LARGE_FILE_BYTES].map(|bytes| {
+            let path = folder.path().join("segment");
+            for _ in 0..2 * TO_CLOSE_MAX {
+                std::fs::File::create(&path).unwrap().set_len(bytes).unwrap();
+                maintenance.remove("segment").unwrap();
+                assert!(!path.exists());
+            }
+            locked(&maintenance.queue.work).close.len()
+        });
+        assert_eq!(waiting, [0, TO_CLOSE_MAX / 2, TO_CLOSE_MAX]);
+        assert!(matches!(locked(&maintenance.queue.work).next(), Some(Task::Close(_))));
     }
 }

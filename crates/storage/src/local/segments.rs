@@ -221,7 +221,7 @@ impl SegmentStore for LocalSegments {
     fn remove(&mut self, name: &FileName) -> Result<(), StoreError> {
         self.check()?;
         let path = path_of(name)?;
-        match self.core.system.remove(&path) {
+        match self.maintenance.remove(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
             other => other.map_err(|error| self.error("remove", &path, error))?,
         }
