@@ -223,6 +223,7 @@ impl Cluster {
         self.0.change(|state| {
             let mut line = state.line(&self.0.me);
             line.sort_by_key(|member| member.run != successor.run);
+            state.handed_to = Some(line.clone());
             (state.role, state.successors) = (Role::Waiting, Some(line));
         });
     }
@@ -262,7 +263,7 @@ impl Shared {
         self.change(|state| {
             state.role = role;
             if role != Role::Waiting {
-                state.successors = None;
+                (state.successors, state.handed_to) = (None, None);
                 state.lose_owner();
             }
         });

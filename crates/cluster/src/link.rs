@@ -9,7 +9,7 @@ use std::time::Duration;
 use crate::Shared;
 use crate::channel::Channel;
 use crate::member::Member;
-use crate::messages::Hello;
+use crate::messages::{Hello, Role};
 
 /// How often the owner says that it is alive.
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -66,10 +66,11 @@ fn serve(shared: &Shared, socket: TcpStream, number: u64) -> io::Result<()> {
 }
 
 fn beat(shared: &Shared, mut channel: Channel, member: &Member, number: u64) -> io::Result<()> {
-    let mut last = None;
+    let (mut last, mut told) = (None, Role::Waiting);
     loop {
         let version = shared.version();
-        let beat = shared.state().beat(&shared.me);
+        let beat = shared.state().beat_after(told, &shared.me);
+        told = beat.role;
         channel.send(&beat)?;
         let report = channel.receive()?;
         if last.replace(report) != Some(report) {

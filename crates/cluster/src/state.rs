@@ -62,6 +62,8 @@ pub(crate) struct State {
     pub(crate) predecessor: Option<String>,
     /// The line at a hand-over, until a server takes over.
     pub(crate) successors: Option<Vec<Member>>,
+    /// The same line, until this server takes over again.
+    pub(crate) handed_to: Option<Vec<Member>>,
     pub(crate) format_level: Option<i16>,
     /// The number of tests of the store that this server has asked for.
     pub(crate) probes: u64,
@@ -110,6 +112,16 @@ impl State {
             is_handing_over: self.successors.is_some(),
             format_level: self.format_level,
             probe: self.is_probing.then_some(self.probes),
+        }
+    }
+
+    /// The beat for a link whose last beat had the role `told`. A slow link may ask only after the successor has taken over, and must not take
+    /// the hand-over for a failure.
+    pub(crate) fn beat_after(&self, told: Role, me: &Member) -> Beat {
+        let beat = self.beat(me);
+        match &self.handed_to {
+            Some(line) if told != Role::Waiting => Beat { line: line.clone(), is_handing_over: true, ..beat },
+            _ => beat,
         }
     }
 

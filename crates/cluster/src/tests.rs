@@ -103,6 +103,22 @@ fn the_named_successor_takes_over_and_all_others_follow_it() {
 }
 
 #[test]
+fn a_slow_link_hears_of_a_hand_over_that_is_complete() {
+    let world = World::new();
+    let [a, b, c] = ["a", "b", "c"].map(|name| world.join(name));
+    let _engine = a.open_engine().unwrap();
+    follow(&c, &a);
+    let (mut slow, _) = watch::open(&b.0, a.me(), &Hello::Watch(b.me().clone())).unwrap();
+    a.hand_over(c.me());
+    wait_for_turn(&a);
+    wait_until("the new owner", || a.view().owner.is_some());
+    slow.send(&Report { is_warm: true, is_leaving: false, probed: 0 }).unwrap();
+    assert!(slow.receive::<messages::Beat>().unwrap().is_handing_over);
+    let (_, first) = watch::open(&b.0, a.me(), &Hello::Watch(b.me().clone())).unwrap();
+    assert!(!first.is_handing_over, "a new link waits for the next takeover of this server");
+}
+
+#[test]
 fn warm_servers_come_first_then_the_ids_after_the_owner_and_none_that_leaves() {
     let me = World::new().join("a").me().clone();
     let member = |id: i32| Member { id, name: id.to_string(), ..me.clone() };
