@@ -12,7 +12,7 @@ use crate::member::{Member, Run};
 use crate::messages::{Beat, Hello, Report, Role};
 use crate::{Shared, knock};
 
-/// A server that has been taking over for this long is asked through the store, because it may not reach the store.
+/// A server that has been taking over for this long, and for the failover time, is asked through the store, because it may not reach the store.
 const TAKEOVER_TIME: Duration = Duration::from_secs(2);
 /// How often a closed link is opened again, and the pause in between. A process that ends closes its port a moment after its links.
 const ATTEMPTS: usize = 5;
@@ -75,7 +75,7 @@ impl<'a> Watch<'a> {
     }
 
     fn follow(&mut self, mut channel: Channel, mut beat: Beat, expected_until: Instant) -> io::Result<End> {
-        let begun = Instant::now();
+        let slow_from = Instant::now() + TAKEOVER_TIME.max(self.shared.failover_time);
         loop {
             if beat.role != Role::Waiting || beat.is_handing_over {
                 self.note(&beat);
@@ -85,7 +85,7 @@ impl<'a> Watch<'a> {
                 Role::Waiting if self.line.is_some() || expected_until <= Instant::now() => {
                     return Ok(End::Resigned);
                 }
-                Role::TakingOver if begun.elapsed() > TAKEOVER_TIME => return Ok(End::Slow),
+                Role::TakingOver if slow_from < Instant::now() => return Ok(End::Slow),
                 _ => {}
             }
             if let Some(number) = beat.probe {
