@@ -118,6 +118,14 @@ def test_offsets_and_records_expire_after_seven_days(days, offset, tested, conne
     assert tested.found() == ({"unfinished": [[4, 9]]} if offset else {"deleted_unread": [[4, 9]], "offset_lost": []})
 
 
+def test_a_skipped_record_still_fails_the_verdict_after_its_retention(tested, connection):
+    fetch(connection, 0)
+    tested.processed(0, 1, 3)
+    commit(connection, 4)
+    tested.fault("advance-clock", ms=8 * DAY_MS)
+    assert tested.found() == {"never_processed": [[2, 2]], "deleted_unread": [[4, 9]], "offset_lost": []}
+
+
 def test_a_group_that_expires_and_begins_at_the_end_skips_records(tested, connection):
     fetch(connection, 3)
     commit(connection, 10)

@@ -209,10 +209,14 @@ impl Case<'_> {
         let before_start = missing.below(start);
         let missing = missing.without(&before_start);
         let never_delivered = missing.without(&reads.delivered).below(reached);
-        let never_processed = missing.and(&reads.delivered).below(self.reports_due_below());
+        let mut never_processed = missing.and(&reads.delivered).below(self.reports_due_below());
         let unfinished = missing.without(&never_delivered).without(&never_processed);
         let no_records = reads.covered.without(&reads.delivered);
         let deleted = Ranges::of(start..log_start).without(consumed).without(&no_records);
+        // A record that the group received and skipped stays skipped when retention deletes it.
+        let skipped = deleted.and(&reads.delivered).below(self.reports_due_below());
+        let deleted = deleted.without(&skipped);
+        never_processed.add(&skipped);
 
         let plain = |offsets| Blamed { offsets, commits: Vec::new() };
         let mut all = vec![
