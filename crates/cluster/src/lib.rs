@@ -13,6 +13,7 @@ mod knock;
 mod link;
 mod member;
 mod messages;
+mod places;
 mod state;
 mod succession;
 #[cfg(test)]

@@ -10,31 +10,34 @@ use crate::Shared;
 use crate::channel::Channel;
 use crate::member::Member;
 use crate::messages::{Hello, Role};
+use crate::places::Places;
 
 /// How often the owner says that it is alive.
 const INTERVAL: Duration = Duration::from_millis(100);
 /// How long another server may take for its handshake, and for each report, at least.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(2);
-/// The most links and handshakes, so that strangers cannot fill the memory with threads.
-const THREADS_MAX: usize = 256;
 
 /// Answers other servers on threads of their own, as long as the process lives.
 pub(crate) fn answer(shared: &Arc<Shared>, port: TcpListener) -> io::Result<()> {
     let shared = Arc::clone(shared);
     let accept = move || {
-        let open = Arc::new(());
+        let mut places = Places::default();
         for (number, socket) in (0..).zip(port.incoming()) {
-            if Arc::strong_count(&open) > THREADS_MAX {
-                continue;
-            }
-            let (shared, place) = (Arc::clone(&shared), Arc::clone(&open));
+            let shared = Arc::clone(&shared);
             let answered = socket.and_then(|socket| {
-                thread::Builder::new().name("milepost-link".into()).spawn(move || {
-                    if let Err(error) = serve(&shared, socket, number) {
-                        tracing::debug!("a connection to the port for links ended: {error}");
-                    }
-                    drop(place);
-                })
+                // A connection without an address has ended already.
+                let Some(place) = socket.peer_addr().ok().and_then(|peer| places.take(peer.ip())) else {
+                    return Ok(());
+                };
+                thread::Builder::new()
+                    .name("milepost-link".into())
+                    .spawn(move || {
+                        if let Err(error) = serve(&shared, socket, number) {
+                            tracing::debug!("a connection to the port for links ended: {error}");
+                        }
+                        drop(place);
+                    })
+                    .map(drop)
             });
             if let Err(error) = answered {
                 tracing::warn!("cannot answer another server of the cluster: {error}");
