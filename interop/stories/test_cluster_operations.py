@@ -3,6 +3,7 @@
 import itertools
 import json
 import os
+import socket
 import ssl
 import threading
 import time
@@ -13,7 +14,7 @@ import pytest
 
 from harness import batches, secured, wire
 from harness.cluster import NAMES, Cluster, Operator
-from harness.member import OUTLASTS_THE_STORY_MS, Refused
+from harness.member import ANSWER_SECONDS, OUTLASTS_THE_STORY_MS, Refused
 from harness.patience import PATIENCE_SECONDS, wait_until
 from harness.server import DidNotStart, free_port
 
@@ -23,6 +24,7 @@ FAMILIES = ["java", "librdkafka", "franz-go", "kafka-python", "kafkajs"]
 NO_AUTO = {"enable_auto_commit": "false", "auto_offset_reset": "earliest"}
 # No server takes a busy machine for a failure.
 PATIENT = ("--failover-ms", "30000")
+OUTAGE_SECONDS = int(os.environ.get("OUTAGE_SECONDS", 0))
 OLD = ["--max-format-level", "1"]
 SASL_HANDSHAKE, CREATE_ACLS, SASL_AUTHENTICATE = 17, 30, 36
 GROUP_AUTHORIZATION_FAILED = 30
@@ -36,8 +38,8 @@ def start(pytestconfig, new_server, tmp_path, name):
         pytest.skip("no server compatible with S3 on this machine")
     made = []
 
-    def make(flags=(), **more):
-        cluster = Cluster(new_server, program, str(tmp_path), (*PATIENT, *flags), **more)
+    def make(flags=(), failover=PATIENT, **more):
+        cluster = Cluster(new_server, program, str(tmp_path), (*failover, *flags), **more)
         operator = Operator(pytestconfig.getoption("--cli"), cluster)
         made.extend([cluster, operator.cli])
         operator.wait_for_warm()
@@ -91,6 +93,14 @@ def commit(connection, group, topic, offset):
     def ready():
         code = wire.commit(connection, group, {(topic, 0): (offset, "")})[(topic, 0)]
         return code not in wire.NOT_READY and [code]
+
+    return wait_until(ready)[0]
+
+
+def committed(connection, name):
+    def ready():
+        offsets, code = wire.fetch_offsets(connection, name, [(name, 0)])
+        return code not in wire.NOT_READY and offsets[(name, 0)]
 
     return wait_until(ready)[0]
 
@@ -227,8 +237,7 @@ def test_two_format_levels_take_over_from_each_other_until_the_raise(start, name
     def check(owner, level):
         offset = next(offsets)
         with cluster.servers[owner].connect() as connection:
-            wire.find_coordinator(connection, name)
-            assert wire.committed(connection, name, name) == (offset - 1 if offset else None)
+            assert committed(connection, name) == (offset - 1 if offset else None)
             assert commit(connection, name, name, offset) == wire.NO_ERROR
         status = operator.status()
         assert (status["owner"], status["format_level"], bool(status["takeovers"])) == (owner, level, level == 2)
@@ -238,11 +247,13 @@ def test_two_format_levels_take_over_from_each_other_until_the_raise(start, name
         operator.restart(server)
 
     update("b")
-    for killed, successor in ["ab", "bc"]:
+    assert cluster.servers["c"].stop() == 0
+    for killed, successor in ["ab", "ba"]:
         cluster.servers[killed].kill()
         check(successor, 1)
         cluster.servers[killed].start()
-        operator.wait_for_warm()
+        operator.wait_for_warm(1)
+    cluster.servers["c"].start()
     operator.hand_over("b")
     check("b", 1)
     assert "understands only levels up to 1; update it first" in operator.run("upgrade", "--yes").err
@@ -263,6 +274,21 @@ def test_two_format_levels_take_over_from_each_other_until_the_raise(start, name
     check("b", 2)
 
 
+def test_without_the_store_the_owner_stays_or_stops_and_abandoned_requests_are_dropped(start, name):
+    cluster, operator = start(failover=("--failover-ms", "2000"))
+    cluster.store.end()
+    owner = operator.status()["owner"]
+    other = cluster.servers[min(set(NAMES) - {owner})]
+    assert operator.run("hand-over").code == 1
+    assert operator.status()["owner"] == owner
+    assert cluster.servers[owner].stop() == 0
+    with other.connect() as connection:
+        connection.send(wire.PRODUCE, 5, wire.produce_body(name, 0, batches.batch([b"abandoned"])))
+        connection.socket.shutdown(socket.SHUT_WR)
+        assert connection.closed_by_server()
+    assert "no server that answers" not in other.whole_log(), "it kept the request until its own time was up"
+
+
 class Application:
     """A real client with a group and a topic of its own."""
 
@@ -270,6 +296,9 @@ class Application:
         self.client, self.name, self.cluster, self.errors = client, f"{name}-{client}", cluster, []
         with cluster.servers["a"].connect() as connection:
             assert wire.create_topic(connection, self.name) == wire.NO_ERROR
+        if client in ("java", "librdkafka", "kafka-python"):
+            # These leave their groups if a commit keeps them from polling.
+            settings["max_poll_interval_ms"] = 900_000
         self.member = clients.start(client, cluster, group=self.name, **NO_AUTO, **settings)
         self.member.subscribe(self.name)
 
@@ -280,23 +309,26 @@ class Application:
                 return call()
             except Refused as refused:
                 self.errors.append(refused.name)
-                time.sleep(0.1)
+                time.sleep(0.5)
 
     def step(self, number):
         offset = self.insist(lambda: self.member.produce(self.name, 0, first=number, count=1))[0]
-        while (0, offset, f"value-{number}") not in self.member.poll(1):
+        while (0, offset, f"value-{number}") not in self.insist(lambda: self.member.poll(1)):
             pass
         self.position = offset + 1
         self.commit(number)
 
     def commit(self, _number):
-        self.insist(self.member.commit)
+        def once():
+            self.member.tell("commit", mode="sync", metadata="")
+            self.member.answer(ANSWER_SECONDS + OUTAGE_SECONDS)
+
+        self.insist(once)
 
     def check(self):
-        """Checks that nothing is lost. Returns whether the member is still in the first generation."""
+        """Checks that nothing is lost. Returns whether the member is still in its generation."""
         with self.cluster.servers["a"].connect() as connection:
-            wire.find_coordinator(connection, self.name)
-            assert wire.committed(connection, self.name, self.name) == self.position
+            assert committed(connection, self.name) == self.position
             _, members = wire.describe_group(connection, self.name)
             return [wire.heartbeat(connection, self.name, member, self.generation) for member, _, _ in members] == [0]
 
@@ -349,9 +381,8 @@ def test_a_rolling_restart_fails_no_request_and_rebalances_no_group(start, clien
 
 def test_a_store_that_is_down_rebalances_no_group(start, clients, name):
     """OUTAGE_SECONDS=600 makes this the measurement of docs/clusters.md, with the usual sessions of 45 s."""
-    seconds = int(os.environ.get("OUTAGE_SECONDS", 0))
-    cluster, operator = start()
-    loads = working(clients, cluster, name, session_timeout_ms=45_000 if seconds else OUTLASTS_THE_STORY_MS)
+    cluster, operator = start(failover=() if OUTAGE_SECONDS else PATIENT)
+    loads = working(clients, cluster, name, session_timeout_ms=45_000 if OUTAGE_SECONDS else OUTLASTS_THE_STORY_MS)
     for application, load in loads.items():
         load.step = application.commit
     go_on(loads.values())
@@ -360,7 +391,7 @@ def test_a_store_that_is_down_rebalances_no_group(start, clients, name):
     wait_until(lambda: not operator.status()["store_reachable"])
     with cluster.servers["b"].connect() as connection:
         assert wire.commit(connection, name, {(name, 0): (1, "")}) == {(name, 0): wire.COORDINATOR_LOAD_IN_PROGRESS}
-    time.sleep(seconds)
+    time.sleep(OUTAGE_SECONDS)
     cluster.store.start()
     for application, load in loads.items():
         load.step = application.step

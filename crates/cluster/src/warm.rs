@@ -108,7 +108,11 @@ fn create_cache(shared: &Shared) -> Result<Box<dyn SegmentStore>, AcquireError> 
         // creates files in its folder.
         let is_ours = || last.as_ref() == Some(&path) || !is_in_use(&path);
         if name.to_string_lossy().starts_with(PREFIX) && is_ours() {
-            std::fs::remove_dir_all(path).map_err(failed)?;
+            // After a hand-over, clients wait until this server has found the new owner.
+            thread::Builder::new()
+                .name("milepost-remove".into())
+                .spawn(move || remove(&path))
+                .map_err(failed)?;
         }
     }
     let folder = parent.join(format!("{PREFIX}{:016x}", random().map_err(failed)? as u64));
@@ -123,6 +127,14 @@ fn create_cache(shared: &Shared) -> Result<Box<dyn SegmentStore>, AcquireError> 
     let segments = LocalEngine::open_folder(&folder, settings)?.engine.segments;
     shared.state().cache = Some(folder);
     Ok(segments)
+}
+
+fn remove(folder: &Path) {
+    if let Err(error) = std::fs::remove_dir_all(folder)
+        && error.kind() != std::io::ErrorKind::NotFound
+    {
+        tracing::warn!("cannot remove the old copies in {}: {error}", folder.display());
+    }
 }
 
 fn is_in_use(folder: &Path) -> bool {

@@ -111,7 +111,10 @@ impl<'a> Watch<'a> {
         }
         if beat.role == Role::Owner && shared.state().owner.as_ref() != Some(member) {
             tracing::info!("the server {} owns the journal; ready to take over from it", member.name);
-            shared.change(|state| (state.owner, state.successors) = (Some(member.clone()), None));
+            shared.change(|state| {
+                (state.owner, state.successors) = (Some(member.clone()), None);
+                state.lost.take_if(|lost| *lost == member.run);
+            });
         }
     }
 

@@ -13,7 +13,7 @@ use milepost_cluster::{Channel, Client, Login, Member, Server};
 use milepost_login::{Mechanism, MovedLogin};
 use tokio::net::TcpStream;
 use tokio::sync::{Notify, mpsc};
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::admission::{self, Admitted};
 use super::cluster::Clustered;
@@ -31,6 +31,10 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 const RETURN_TIME: Duration = Duration::from_secs(10);
 /// A server that stops forwards for this long, and closes its connections over the same time again, in milliseconds.
 const LINGER_MS: u64 = 500;
+/// After this time without an owner, the requests of a client that has left are dropped. Before, it may just expect no response.
+const HOLD_TIME: Duration = Duration::from_millis(500);
+/// How much is read from a client that waits for an owner.
+const HELD_BYTES_MAX: usize = 64 << 10;
 /// How many forwarded connections may wait for the event loop.
 const ARRIVALS_MAX: usize = 1_024;
 
@@ -139,6 +143,25 @@ fn stream_of(channel: Channel) -> io::Result<Stream> {
     Ok(transport::encrypted(TlsStream::new(TcpStream::from_std(socket)?, session)))
 }
 
+/// Resolves when a client that waits for an owner has closed its connection.
+async fn has_left(stream: &mut Stream) -> io::Result<()> {
+    sleep(HOLD_TIME).await;
+    while stream.unread.len() < HELD_BYTES_MAX {
+        if stream.incoming.read(&mut stream.unread).await? == 0 {
+            return Ok(());
+        }
+    }
+    std::future::pending().await
+}
+
+/// Where the requests of a connection go.
+enum Way {
+    Here,
+    /// To the server that forwarded them.
+    Back,
+    To(Box<Member>, Stream),
+}
+
 /// Whether a connection goes on.
 enum Next {
     FindOwner,
@@ -171,30 +194,37 @@ impl Visit {
 
     /// Serves the connection as long as one server owns the journal.
     async fn with_next_owner(&mut self, stream: &mut Stream) -> io::Result<Next> {
-        let clustered = Rc::clone(&self.clustered);
         if self.origin == Origin::Client && !self.until_needed(stream).await? {
             return Ok(Next::Close);
         }
-        let until = Instant::now() + OWNER_TIME;
+        let way = tokio::select! {
+            biased;
+            way = timeout(OWNER_TIME, self.find_way()) => way,
+            // The client may have committed newer offsets elsewhere since, so its requests must not take effect later.
+            left = has_left(stream) => return left.map(|()| Next::Close),
+        };
+        match way.map_err(|_| io::Error::other("no server that answers owns the journal"))? {
+            Way::Here => self.serve(stream).await,
+            Way::Back => self.give_back(stream).await,
+            Way::To(owner, channel) => self.forward(stream, channel, &owner).await,
+        }
+    }
+
+    /// Waits until there is an owner.
+    async fn find_way(&self) -> Way {
         loop {
-            let owner = clustered.view.borrow().owner.clone();
+            let owner = self.clustered.view.borrow().owner.clone();
             match owner {
-                _ if clustered.is_serving.get() => return self.serve(stream).await,
-                _ if until <= Instant::now() => {
-                    return Err(io::Error::other("no server that answers owns the journal"));
-                }
-                Some(_) if self.origin == Origin::OtherServer => return self.give_back(stream).await,
+                _ if self.clustered.is_serving.get() => return Way::Here,
+                Some(_) if self.origin == Origin::OtherServer => return Way::Back,
                 Some(owner) => match self.open_channel(&owner).await {
-                    Ok(channel) => return self.forward(stream, channel, &owner).await,
+                    Ok(channel) => return Way::To(Box::new(owner), channel),
                     Err(error) => {
                         tracing::debug!("cannot forward a connection to {}: {error}", owner.name);
                         sleep(RETRY_PAUSE).await;
                     }
                 },
-                None => tokio::select! {
-                    () = clustered.changed.notified() => {}
-                    () = sleep_until(until) => {}
-                },
+                None => self.clustered.changed.notified().await,
             }
         }
     }

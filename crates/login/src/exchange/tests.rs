@@ -242,3 +242,19 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_login_moves_to_another_server_with_the_rest_of_its_lifetime() {
+    let mut old = login(LIFETIME_MS);
+    assert_eq!(old.to_move(START), Ok(None));
+    assert!(matches!(plain(&mut old, START, "\0alice\0secret"), Step::Done(_)));
+    let late = START.plus_ms(LIFETIME_MS - 10);
+    let moved = old.to_move(late).unwrap().unwrap();
+    assert!(!Login::new(Arc::default()).resume(START, moved.clone()), "it lacks the mechanism");
+    let mut new = login(LIFETIME_MS);
+    assert!(new.resume(START, moved));
+    assert_eq!((new.user(), new.admit(START.plus_ms(9), Kind::Other)), (Some("alice"), Ok(())));
+    assert_eq!(new.admit(START.plus_ms(10), Kind::Other), Err("the login has expired"));
+    assert_eq!(new.handshake(START, "PLAIN", Framing::Requests), Handshake::Accepted);
+    assert!(new.to_move(START).is_err(), "half of an exchange cannot move");
+}

@@ -162,3 +162,21 @@ fn the_log_is_complete_when_its_files_are_downloaded() {
     assert!(downloads > 0);
     assert_eq!(loaded.image(), metadata.image());
 }
+
+#[test]
+fn nothing_above_the_format_level_is_written() {
+    use MetadataRecord::{FormatLevel, Takeovers};
+    let disk = MemoryDisk::new();
+    let mut logs = open(&disk);
+    let mut metadata = MetadataLog::load(&mut logs).unwrap();
+    let records = [
+        Takeovers(Vec::new()),
+        FormatLevel(1),
+        FormatLevel(99),
+        FormatLevel(2),
+        Takeovers(Vec::new()),
+        FormatLevel(1),
+    ];
+    let written = records.map(|record| metadata.propose(&mut logs, vec![record], NOW).ok());
+    assert_eq!(written, [None, None, None, Some(Offset(0)), Some(Offset(1)), None]);
+}
