@@ -68,7 +68,7 @@ class Cluster:
         self.servers = {name: new(name) for name in NAMES}
         try:
             for server in self.servers.values():
-                server.start()
+                server.join()
         except BaseException:
             self.end()
             raise
@@ -126,5 +126,5 @@ class Operator:
     def restart(self, name):
         server = self.cluster.servers[name]
         assert server.stop() == 0, server.log_tail()
-        server.start()
+        server.join()
         self.wait_for_warm()

@@ -105,6 +105,11 @@ def committed(connection, name):
     return wait_until(ready)[0]
 
 
+def is_refused(server, why):
+    """A slow store is a reason too, so this starts the server until it gives the expected one."""
+    wait_until(lambda: why in pytest.raises(DidNotStart, server.start).value.said)
+
+
 def metrics(server):
     address = server.ready_line.split("metrics=")[1].strip()
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -146,8 +151,7 @@ def test_connections_outlast_hand_overs_and_each_request_is_handled_once(start, 
     forwards = {"milepost_cluster_forwarded_connections 1", "milepost_ready 1"}
     wait_until(lambda: forwards <= set(metrics(cluster.servers["c"])))
     assert "choose one of b, " in operator.run("hand-over", "--to", "nobody").err
-    with pytest.raises(DidNotStart, match="another process with the name c runs"):
-        cluster.new("c").start()
+    is_refused(cluster.new("c"), "another process with the name c runs")
     for connection in connections:
         connection.socket.close()
 
@@ -251,9 +255,9 @@ def test_two_format_levels_take_over_from_each_other_until_the_raise(start, name
     for killed, successor in ["ab", "ba"]:
         cluster.servers[killed].kill()
         check(successor, 1)
-        cluster.servers[killed].start()
+        cluster.servers[killed].join()
         operator.wait_for_warm(1)
-    cluster.servers["c"].start()
+    cluster.servers["c"].join()
     operator.hand_over("b")
     check("b", 1)
     assert "understands only levels up to 1; update it first" in operator.run("upgrade", "--yes").err
@@ -268,8 +272,7 @@ def test_two_format_levels_take_over_from_each_other_until_the_raise(start, name
     assert "the server c is absent" in operator.run("upgrade", "--yes").err
     assert operator.run("upgrade", "--ignore-absent", "--dry-run").ok() == "would raise the format level from 1 to 2\n"
     assert operator.run("upgrade", "--ignore-absent", "--yes").ok() == "raised the format level from 1 to 2\n"
-    with pytest.raises(DidNotStart, match="the cluster has format level 2"):
-        cluster.servers["c"].start()
+    is_refused(cluster.servers["c"], "the cluster has format level 2")
     assert operator.run("hand-over").ok() == "handed the journal over from a to b\n"
     check("b", 2)
 

@@ -84,7 +84,6 @@ cases! {
     add_offsets_to_txn: AddOffsetsToTxnRequest, AddOffsetsToTxnResponse;
     add_partitions_to_txn: AddPartitionsToTxnRequest, AddPartitionsToTxnResponse;
     alter_client_quotas: AlterClientQuotasRequest, AlterClientQuotasResponse;
-    alter_cluster: AlterClusterRequest, AlterClusterResponse;
     alter_configs: AlterConfigsRequest, AlterConfigsResponse;
     alter_partition_reassignments: AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse;
     alter_replica_log_dirs: AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse;
@@ -107,7 +106,6 @@ cases! {
     describe_log_dirs: DescribeLogDirsRequest, DescribeLogDirsResponse;
     describe_producers: DescribeProducersRequest, DescribeProducersResponse;
     describe_quorum: DescribeQuorumRequest, DescribeQuorumResponse;
-    describe_servers: DescribeServersRequest, DescribeServersResponse;
     describe_share_group_offsets: DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse;
     describe_topic_partitions: DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse;
     describe_transactions: DescribeTransactionsRequest, DescribeTransactionsResponse;
@@ -140,6 +138,8 @@ cases! {
     write_txn_markers: WriteTxnMarkersRequest, WriteTxnMarkersResponse;
 
     @without_reference
+    alter_cluster: AlterClusterRequest, AlterClusterResponse;
+    describe_servers: DescribeServersRequest, DescribeServersResponse;
     streams_group_describe: StreamsGroupDescribeRequest, StreamsGroupDescribeResponse;
 }
 
