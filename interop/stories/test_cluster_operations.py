@@ -56,8 +56,9 @@ def start(pytestconfig, new_server, tmp_path, name):
 class Load(threading.Thread):
     """Calls `step(0)`, `step(1)` … and notes the longest call."""
 
-    def __init__(self, step):
+    def __init__(self, step, pause_seconds=0):
         super().__init__(daemon=True)
+        self.pause_seconds = pause_seconds
         self.step, self.done, self.longest, self.stops, self.error = step, 0, 0, False, None
         self.start()
 
@@ -69,6 +70,7 @@ class Load(threading.Thread):
                 # The first step includes the start of the client.
                 self.longest = max(self.longest, time.monotonic() - begun) if self.done else 0
                 self.done += 1
+                time.sleep(self.pause_seconds)
         except Exception as error:
             self.error = error
 
@@ -94,7 +96,7 @@ def commit(connection, group, topic, offset):
         code = wire.commit(connection, group, {(topic, 0): (offset, "")})[(topic, 0)]
         return code not in wire.NOT_READY and [code]
 
-    return wait_until(ready)[0]
+    return wait_until(ready, pause_seconds=0.005)[0]
 
 
 def committed(connection, name):
@@ -347,7 +349,7 @@ def working(clients, cluster, name, **settings):
     if missing := [one for one in FAMILIES if not clients.has(one)]:
         pytest.skip(f"no toolchain for {missing} on this machine")
     applications = [Application(clients, client, cluster, name, **settings) for client in FAMILIES]
-    loads = {one: Load(one.step) for one in applications}
+    loads = {one: Load(one.step, pause_seconds=0.1) for one in applications}
     go_on(loads.values())
     for application in applications:
         application.note_generation()
@@ -371,7 +373,7 @@ def test_a_rolling_restart_fails_no_request_and_rebalances_no_group(start, clien
     # Each server owns the journal when its turn comes.
     for server, successor in ["ab", "bc", "ca"]:
         with cluster.servers[successor].connect() as connection:
-            probe = Load(lambda offset: (commit(connection, name, name, offset), time.sleep(0.005)))
+            probe = Load(lambda offset: commit(connection, name, name, offset), pause_seconds=0.01)
             go_on([probe])
             operator.restart(server)
             go_on([probe])
