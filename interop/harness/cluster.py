@@ -8,10 +8,12 @@ import subprocess
 import time
 from types import SimpleNamespace
 
+from harness import wire
 from harness.cli import Cli
 from harness.patience import PATIENCE_SECONDS, wait_until
 from harness.server import free_port
 
+TOPIC_ALREADY_EXISTS = 36
 NAMES = ("a", "b", "c")
 CREDENTIALS = {"AWS_ACCESS_KEY_ID": "story", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_REGION": "us-east-1"}
 
@@ -77,6 +79,18 @@ class Cluster:
     def bootstrap(self):
         """A server that does not own the journal at first. Clients learn the addresses of the others from it."""
         return self.servers["b"].bootstrap
+
+    def create_topic(self, topic, partitions=1):
+        """Tries again, because a busy machine may cause a takeover at any time."""
+
+        def exists():
+            try:
+                with self.servers["b"].connect() as connection:
+                    return wire.create_topic(connection, topic, partitions) in (wire.NO_ERROR, TOPIC_ALREADY_EXISTS)
+            except (OSError, wire.Closed):
+                return False
+
+        wait_until(exists, "the topic was not created")
 
     def owner(self):
         """The name of the server that took the journal over last."""

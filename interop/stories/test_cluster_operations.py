@@ -43,9 +43,9 @@ def start(pytestconfig, new_server, tmp_path, name):
         operator = Operator(pytestconfig.getoption("--cli"), cluster)
         made.extend([cluster, operator.cli])
         operator.wait_for_warm()
-        operator.hand_over("a")
-        with cluster.servers["a"].connect() as connection:
-            assert wire.create_topic(connection, name, partitions=len(NAMES)) == wire.NO_ERROR
+        wait_until(lambda: operator.run("hand-over", "--to", "a").code == 0)
+        cluster.create_topic(name, partitions=len(NAMES))
+        operator.wait_for_warm()
         return cluster, operator
 
     yield make

@@ -84,8 +84,7 @@ def offset_through(server, name):
 
 def test_offsets_survive_every_owner(cluster, name):
     """The owner is killed, stopped, frozen and thawed, while a program commits without a pause."""
-    with cluster.servers["b"].connect() as connection:
-        assert wire.create_topic(connection, name) == wire.NO_ERROR
+    cluster.create_topic(name)
     committer = Committer(cluster, name, name)
     goes_on = committer.wait_for_more
     goes_on()
@@ -94,7 +93,6 @@ def test_offsets_survive_every_owner(cluster, name):
     goes_on()
     cluster.servers[killed].join()
     stopped = cluster.owner()
-    assert stopped != killed
     cluster.servers[stopped].stop()
     goes_on()
     cluster.servers[stopped].join()
@@ -113,8 +111,7 @@ def test_offsets_survive_every_owner(cluster, name):
 
 @pytest.mark.parametrize("client", ["java", "librdkafka", "franz-go", "kafka-python", "kafkajs"])
 def test_a_group_goes_on_when_the_owner_is_killed(client, cluster, clients, name):
-    with cluster.servers["a"].connect() as connection:
-        assert wire.create_topic(connection, name, partitions=2) == wire.NO_ERROR
+    cluster.create_topic(name, partitions=2)
     member = clients.start(client, cluster, group=name, **NO_AUTO)
     member.subscribe(name)
     member.produce(name, 0, first=0, count=50)

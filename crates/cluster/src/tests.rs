@@ -184,7 +184,7 @@ fn servers_on_one_machine_may_share_the_folder_for_copies() {
 fn the_data_folder_of_a_server_without_a_cluster_stays_as_it_is() {
     let world = World::new();
     let with_data = |settings: &mut JoinSettings| {
-        drop(LocalEngine::open_folder(&settings.cache_folder, Default::default()).unwrap())
+        drop(LocalEngine::open_folder(&settings.cache_folder, Default::default()).unwrap());
     };
     let refused = world.try_join("a", with_data).err().unwrap();
     assert!(matches!(refused, JoinError::DataFolder(_)), "{refused}");

@@ -64,6 +64,13 @@ fn apis() -> impl Iterator<Item = &'static ApiVersionRange> {
     ADVERTISED.iter().chain(KNOWN)
 }
 
+/// The byte that names an API in an input. Those of clusters begin at 200.
+pub(super) fn byte_of(api: ApiKey) -> u8 {
+    let code =
+        if api.is_for_clusters() { api.code() - ApiKey::DescribeServers.code() + 200 } else { api.code() };
+    u8::try_from(code).expect("the numbers of APIs are small")
+}
+
 fn range(code: i16) -> Option<&'static ApiVersionRange> {
     apis().find(|range| range.key.code() == code)
 }
@@ -91,7 +98,11 @@ impl Played {
         while let Some(([api, l1, l2], rest)) = input.split_first_chunk() {
             let length = usize::from(u16::from_be_bytes([*l1, *l2]));
             let (body, rest) = rest.split_at(length.min(rest.len()));
-            answers.entry((*api).into()).or_default().push_back(body.to_vec());
+            let named = apis().find(|range| byte_of(range.key) == *api);
+            answers
+                .entry(named.map_or(i16::from(*api), |range| range.key.code()))
+                .or_default()
+                .push_back(body.to_vec());
             input = rest;
         }
         answers.entry(ApiKey::ApiVersions.code()).or_insert_with(|| [versions(age)].into());

@@ -78,7 +78,7 @@ fn record(operation: u8, age: u8) -> Vec<u8> {
 
 /// An answer as part of an input.
 fn answer(api: ApiKey, body: &[u8]) -> Vec<u8> {
-    let api = u8::try_from(api.code()).expect("the numbers of APIs are small");
+    let api = super::played::byte_of(api);
     let length = u16::try_from(body.len()).expect("the answers are small").to_be_bytes();
     [&[api], &length[..], body].concat()
 }
