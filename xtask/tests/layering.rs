@@ -22,6 +22,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("doctor", &["model"]),
     ("transactions", &["model", "records"]),
     ("storage", &[]),
+    // It replaces a dependency of object_store.
+    ("crc-fast", &[]),
     // Requests to a shared store. The journal of a cluster uses them, adapters answer them.
     ("store", &[]),
     // Adapters for services. They know nothing of Kafka, and wait for the network on a thread of their own.
