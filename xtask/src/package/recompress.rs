@@ -20,5 +20,5 @@ pub(super) fn run(package: &Path) -> Result<(), TaskError> {
         Some("whl" | "jar") => "advzip",
         _ => return Ok(()),
     };
-    process::run(Command::new(tool).args(["--recompress", "--shrink-normal"]).arg(package))
+    process::run(Command::new(tool).args(["--recompress", "--shrink-extra"]).arg(package))
 }
