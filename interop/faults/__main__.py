@@ -13,6 +13,7 @@ import time
 from collections import Counter, defaultdict
 from concurrent.futures import ThreadPoolExecutor
 
+from faults.plan import KINDS
 from harness import database
 
 FAULTS_PER_SEED = 50
@@ -37,12 +38,12 @@ def store_of(seed):
     return "s3" if seed % 2 else "postgres"
 
 
-def play(binary, store_server, seed, count):
+def play(binary, store_server, seed, count, only=None):
     """The result of one seed. After a failure, its folder stays."""
     folder = pathlib.Path(tempfile.mkdtemp(prefix=f"faults-{seed}-"))
     # PostgreSQL runs as another user.
     folder.chmod(0o755)
-    arguments = map(str, (binary, store_server, store_of(seed), folder, seed, count))
+    arguments = map(str, (binary, store_server, store_of(seed), folder, seed, count, only or ""))
     # Everything ends with this process, even if it is killed.
     command = ["setpriv", "--pdeathsig", "KILL", *NAMESPACES, sys.executable, "-m", "faults.play", *arguments]
     with open(folder / "play.log", "w") as log:
@@ -76,6 +77,7 @@ def main():
         parser.add_argument(flag, type=os.path.abspath, required=True)
     for flag in ("--faults", "--seed", "--clusters"):
         parser.add_argument(flag, type=int, required=True)
+    parser.add_argument("--only", choices=KINDS)
     options = parser.parse_args()
     if reason := missing():
         sys.exit(reason)
@@ -84,7 +86,7 @@ def main():
 
     def run(seed, count):
         try:
-            results[seed] = play(options.milepost, options.store_server, seed, count)
+            results[seed] = play(options.milepost, options.store_server, seed, count, options.only)
             print(f"seed {seed} on {store_of(seed)}: {count} faults, no violation", flush=True)
         except Failed as failure:
             print(failure, flush=True)

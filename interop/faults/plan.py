@@ -14,8 +14,8 @@ KINDS = (*OF_A_SERVER, *OF_THE_STORE, "kill_all")
 Fault = namedtuple("Fault", "kind victim seconds seed")
 
 
-def plan(seed, count):
-    """Lists of one or two faults that overlap, `count` in all. At first, each kind hits the owner alone."""
+def plan(seed, count, only=None):
+    """Lists of one or two faults that overlap, `count` in all. At first, each kind hits the owner alone; so does `only`."""
     dice = random.Random(seed)
 
     def fault(kind, victim):
@@ -23,6 +23,9 @@ def plan(seed, count):
         seconds = dice.uniform(5, 8) if dice.random() < 0.1 else dice.uniform(0.1, 3)
         return Fault(kind, victim, round(seconds, 2), dice.getrandbits(32))
 
+    if only:
+        yield from ([fault(only, 0)] for _ in range(count))
+        return
     for turn in itertools.count():
         for kind in dice.sample(KINDS, len(KINDS)):
             faults = [fault(kind, dice.choice([0, 0, 0, 1, 2]) if turn else 0)]

@@ -285,12 +285,12 @@ def end_at_once(failure):
     os._exit(1)
 
 
-def main(binary, store_server, store, folder, seed, count):
+def main(binary, store_server, store, folder, seed, count, only=None):
     threading.excepthook = end_at_once
     folder, network = pathlib.Path(folder), Network()
     play = Play(binary, STORES[store](store_server, folder), folder, seed, network)
     play.wait_for_recovery()
-    for faults in plan(int(seed), int(count)):
+    for faults in plan(int(seed), int(count), only):
         play.play(faults)
     play.finish()
     (folder / "history.txt").write_text(repr(play.load.history).replace("), ", "),\n"))

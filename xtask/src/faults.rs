@@ -23,6 +23,9 @@ pub(crate) struct Options {
     /// Number of clusters that run side by side
     #[arg(long, default_value = "4")]
     clusters: NonZeroU32,
+    /// Play only this kind of fault, such as vanish, and always on the owner
+    #[arg(long, value_name = "KIND")]
+    only: Option<String>,
     /// Binary of milepost to test, instead of a new release build
     #[arg(long)]
     program: Option<PathBuf>,
@@ -41,6 +44,7 @@ pub(crate) fn run(options: &Options) -> Result<(), TaskError> {
             .arg("--store-server")
             .arg(workspace.interop_cache().join("versitygw/versitygw"))
             .arg(format!("--faults={}", options.faults))
+            .args(options.only.iter().map(|kind| format!("--only={kind}")))
             .arg(format!("--seed={}", options.seed))
             .arg(format!("--clusters={}", options.clusters)),
     )

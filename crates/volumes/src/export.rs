@@ -47,7 +47,7 @@ pub fn export(
             Ok(None) => {}
             // No later moment needs an object that the owner has deleted. So one that is missed twice is lost.
             Err(AcquireError::Corrupt { place, .. }) if missed.as_ref() != Some(&place) => {
-                missed = Some(place)
+                missed = Some(place);
             }
             Err(error) => return Err(error.into()),
         }
