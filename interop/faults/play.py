@@ -286,6 +286,8 @@ def end_at_once(failure):
 
 
 def main(binary, store_server, store, folder, seed, count, only=None):
+    # Linux shares processors between sessions. Each server has its own, and would starve the switches and stores of all plays.
+    os.setsid()
     threading.excepthook = end_at_once
     folder, network = pathlib.Path(folder), Network()
     play = Play(binary, STORES[store](store_server, folder), folder, seed, network)
