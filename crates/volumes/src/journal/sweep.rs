@@ -33,7 +33,8 @@ impl Sweep {
     pub(super) fn answered(&mut self, ended: &Ended) {
         let Some((_, request)) = self.in_flight.take_if(|(id, _)| *id == ended.id) else { return };
         match (request, &ended.result) {
-            (request, Err(_)) => self.waiting.push(request),
+            // Listings are expensive, and repeating them would keep a busy store busy. The next owner sweeps again.
+            (request, Err(_)) if !matches!(request, Request::List { .. }) => self.waiting.push(request),
             (_, Ok(Reply::Listed(found))) => self.listed(found),
             (Request::Get { key, .. }, Ok(Reply::Found(start))) if object::begins_round(start) => {
                 self.waiting.push(Request::Delete { key });
