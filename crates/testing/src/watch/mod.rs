@@ -47,7 +47,7 @@ impl Watch {
         match request {
             RequestBody::JoinGroup(request) => self.ledger.note_client(request.group_id, client_id),
             RequestBody::ConsumerGroupHeartbeat(request) => {
-                self.ledger.note_client(request.group_id, client_id)
+                self.ledger.note_client(request.group_id, client_id);
             }
             RequestBody::OffsetCommit(request) => self.ledger.note_client(request.group_id, client_id),
             RequestBody::DeleteTopics(_) => {
