@@ -1,11 +1,13 @@
 //! The keys of the objects. Numbers have leading zeros, so that their order is that of the keys.
 //!
 //! ```text
-//! journal/<volume>/0                  the opening; never deleted
-//! journal/<volume>/<number>           rounds from 1 on, then the seal, which is never deleted
-//! checkpoint/<volume>-<count>         manifests
-//! segment/<volume>-<count>            parts of segment files
+//! journal/0/<volume>/0                  the opening; never deleted
+//! journal/0/<volume>/<number>           rounds from 1 on, then the seal, which is never deleted
+//! checkpoint/0/<volume>-<count>         manifests
+//! segment/0/<volume>-<count>            parts of segment files
 //! ```
+//!
+//! The first 0 is the number of the journal. A cluster has only one today; further ones will need no new format.
 
 use milepost_store::Key;
 
@@ -22,17 +24,17 @@ fn key(text: &str) -> Key {
 
 /// The beginning of the keys of all volumes.
 pub(crate) fn journal() -> Key {
-    key("journal/")
+    key("journal/0/")
 }
 
 /// The beginning of the keys of a volume. It comes before all of them, and behind those of earlier volumes.
 pub(crate) fn volume(volume: u64) -> Key {
-    key(&format!("journal/{volume:020}"))
+    key(&format!("journal/0/{volume:020}"))
 }
 
 /// An object of a volume.
 pub(crate) fn object(volume: u64, number: u64) -> Key {
-    key(&format!("journal/{volume:020}/{number:020}"))
+    key(&format!("journal/0/{volume:020}/{number:020}"))
 }
 
 /// A key that comes before all objects of a volume from this number on, and behind all others.
@@ -42,29 +44,29 @@ pub(crate) fn before_object(of: u64, number: u64) -> Key {
 
 /// The volume and the number in a key.
 pub(crate) fn parse(key: &Key) -> Option<(u64, u64)> {
-    let (volume, number) = key.as_str().strip_prefix("journal/")?.split_once('/')?;
+    let (volume, number) = key.as_str().strip_prefix("journal/0/")?.split_once('/')?;
     Some((volume.parse().ok()?, number.parse().ok()?))
 }
 
 /// A manifest.
 pub(crate) fn manifest(of: ObjectRef) -> Key {
-    key(&format!("checkpoint/{:020}-{:012}", of.volume, of.count))
+    key(&format!("checkpoint/0/{:020}-{:012}", of.volume, of.count))
 }
 
 /// Parts of segment files.
 pub(crate) fn part(of: ObjectRef) -> Key {
-    key(&format!("segment/{:020}-{:012}", of.volume, of.count))
+    key(&format!("segment/0/{:020}-{:012}", of.volume, of.count))
 }
 
 /// The beginnings of the keys of all manifests and parts.
 pub(crate) fn checkpoint_folders() -> [Key; 2] {
-    [key("checkpoint/"), key("segment/")]
+    [key("checkpoint/0/"), key("segment/0/")]
 }
 
 /// The object with the key of a manifest or of parts.
 pub(crate) fn parse_checkpoint(key: &Key) -> Option<ObjectRef> {
     let (_, name) =
-        key.as_str().split_once('/').filter(|(folder, _)| ["checkpoint", "segment"].contains(folder))?;
+        key.as_str().split_once("/0/").filter(|(folder, _)| ["checkpoint", "segment"].contains(folder))?;
     let (volume, count) = name.split_once('-')?;
     Some(ObjectRef { volume: volume.parse().ok()?, count: count.parse().ok()? })
 }
