@@ -2,6 +2,7 @@
 
 use std::future::Future;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
@@ -16,13 +17,15 @@ use crate::address::OpenError;
 /// A request that fails takes at least so long. Its user repeats it at once, and must not keep a processor busy while nobody listens at the
 /// address.
 const FAILURE_TIME_MIN: Duration = Duration::from_millis(100);
+/// How often that time doubles while requests fail, which relieves an overloaded store. More would delay commits after an outage.
+const DOUBLINGS_MAX: u32 = 3;
 
 /// The result of a request, later.
 pub(crate) type Answer<'a> = Pin<Box<dyn Future<Output = Result<Reply, Failure>> + Send + 'a>>;
 
 /// A service that keeps objects.
 pub(crate) trait Service: Send + Sync {
-    /// Sends a request once. It ends within a few seconds.
+    /// Sends a request once. It has a time limit.
     fn answer(&self, request: Request) -> Answer<'_>;
 
     /// The address without credentials, for people.
@@ -63,6 +66,8 @@ pub(crate) struct Connection {
 struct Results {
     state: Mutex<State>,
     arrived: Condvar,
+    /// How many attempts in a row have failed, for each kind of request: a store that refuses writes may answer reads.
+    failures: [AtomicU32; 4],
 }
 
 #[derive(Default)]
@@ -74,6 +79,16 @@ struct State {
 impl Results {
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn failures(&self, request: &Request) -> &AtomicU32 {
+        let [create, get, list, delete] = &self.failures;
+        match request {
+            Request::Create { .. } => create,
+            Request::Get { .. } => get,
+            Request::List { .. } => list,
+            Request::Delete { .. } => delete,
+        }
     }
 
     fn add(&self, ended: Ended) {
@@ -101,10 +116,13 @@ impl Store for Connection {
         let id = RequestId(self.last);
         let (service, results) = (Arc::clone(&self.worker.service), Arc::clone(&self.results));
         self.worker.requests.spawn(async move {
-            let begun = Instant::now();
+            let (begun, failures) = (Instant::now(), results.failures(&request));
+            // Requests that run side by side count as one attempt.
+            let before = failures.load(Ordering::Relaxed).min(DOUBLINGS_MAX);
             let result = service.answer(request).await;
+            failures.store(if result.is_ok() { 0 } else { before + 1 }, Ordering::Relaxed);
             if result.is_err() {
-                sleep_until(begun + FAILURE_TIME_MIN).await;
+                sleep_until(begun + FAILURE_TIME_MIN * (1 << before)).await;
             }
             results.add(Ended { id, result });
         });

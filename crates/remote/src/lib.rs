@@ -41,7 +41,7 @@ impl RemoteStore {
 pub struct Surroundings {
     /// The environment variables with addresses and credentials, as the tools of each service use them.
     pub variables: BTreeMap<String, String>,
-    /// The limit for a request that transfers up to 1 MiB.
+    /// The limit for a request that transfers up to 1 MiB. It grows to eight times as much while the store is slow.
     pub request_time_max: Duration,
 }
 

@@ -61,7 +61,7 @@ impl Postgres {
         let idle = self.idle().pop();
         match idle {
             Some(session) if session.is_usable() => Ok(session),
-            _ => Session::open(&self.config, &self.tls, self.limits).await,
+            _ => Session::open(&self.config, &self.tls, self.limits.clone()).await,
         }
     }
 

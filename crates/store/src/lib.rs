@@ -112,8 +112,8 @@ pub type Waker = Arc<dyn Fn() + Send + Sync>;
 /// One user's connection to a store. Requests run side by side and end in any order. Those in flight when it is dropped may still take
 /// effect.
 pub trait Store: Send {
-    /// Begins a request. Every request ends within a few seconds, and a failed one not at once, so that its user can repeat it without a pause.
-    /// The store itself repeats nothing.
+    /// Begins a request. Every request has a time limit, and a failed one does not end at once, so that its user can repeat it without a
+    /// pause. The store itself repeats nothing.
     fn begin(&mut self, request: Request) -> RequestId;
 
     /// The requests that ended since the last call.

@@ -32,7 +32,7 @@ pub(crate) fn open(bucket: Bucket, surroundings: &Surroundings) -> Result<Object
     };
     let client = client.map_err(|error| OpenError::Cloud { place: bucket.place(), why: text(&error) })?;
     let list_order = if is_express { ListOrder::Any } else { ListOrder::Bytes };
-    Ok(Objects { client, bucket, list_order, limits: Limits { small: surroundings.request_time_max } })
+    Ok(Objects { client, bucket, list_order, limits: Limits::new(surroundings.request_time_max) })
 }
 
 /// The client panics at an address that it cannot parse.

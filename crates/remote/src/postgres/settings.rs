@@ -43,7 +43,7 @@ pub(crate) fn open(address: &str, surroundings: &Surroundings) -> Result<Postgre
         place: place(&config),
         config,
         tls: MakeRustlsConnect::new(tls::client(&authorities)?),
-        limits: Limits { small: surroundings.request_time_max },
+        limits: Limits::new(surroundings.request_time_max),
         free: Semaphore::new(SESSIONS_MAX),
         idle: Mutex::default(),
     })

@@ -144,6 +144,24 @@ fn a_server_that_never_answers_fails_the_request_in_time() {
 }
 
 #[test]
+fn a_server_that_is_always_slower_than_the_first_limit_is_heard() {
+    let server = Server::answering(Answer::Slow(Duration::from_millis(750)));
+    let mut store = connect("s3", &server, Duration::from_millis(500));
+    assert!((0..30).any(|_| ask(&mut *store, create()) == Ok(Reply::Created)));
+}
+
+#[test]
+fn each_failure_in_a_row_takes_twice_as_long() {
+    let server = Server::answering(xml(503, "SlowDown"));
+    let mut store = connect("s3", &server, Duration::from_secs(60));
+    for least_ms in [100, 200, 400, 800] {
+        let begin = Instant::now();
+        ask(&mut *store, create()).unwrap_err();
+        assert!(begin.elapsed() >= Duration::from_millis(least_ms));
+    }
+}
+
+#[test]
 fn missing_credentials_are_named() {
     let server = Server::answering(xml(403, "Forbidden"));
     let variables = ["AWS_ENDPOINT_URL", "AWS_METADATA_ENDPOINT"].map(|name| (name.to_owned(), server.url()));

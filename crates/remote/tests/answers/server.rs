@@ -5,12 +5,15 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 use std::thread;
+use std::time::Duration;
 
 /// How the server answers.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) enum Answer {
     /// Every request succeeds, and nothing is stored.
     Success,
+    /// The same, after this time.
+    Slow(Duration),
     /// Every request is refused.
     Refusal { status: u16, body: String },
     /// Requests are read and never answered.
@@ -74,6 +77,10 @@ impl Seen {
             let (status, body) = match &self.answer {
                 Answer::Success => (200, Vec::new()),
                 Answer::Refusal { status, body } => (*status, body.clone().into_bytes()),
+                Answer::Slow(time) => {
+                    thread::sleep(*time);
+                    (200, Vec::new())
+                }
                 Answer::Silence => continue,
                 Answer::IgnoreConditions => self.store(&head, body),
             };

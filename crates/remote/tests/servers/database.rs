@@ -260,7 +260,7 @@ fn attempts_without_a_standby_leave_no_connections() {
     database.run("drop table milepost_objects");
     database.set_standbys("away");
     let mut user = database.patient_for(Duration::from_millis(200)).connect();
-    for _ in 0..10 {
+    for _ in 0..5 {
         ask(&mut *user, get()).unwrap_err();
     }
     let connections = "select count(*) from pg_stat_activity where application_name = 'milepost'";
