@@ -247,6 +247,23 @@ fn a_round_waits_for_the_interval_unless_it_is_full_or_follows_a_pause() {
 }
 
 #[test]
+fn a_hurry_shortens_the_interval_for_a_second() {
+    let store = SimulatedStore::new(1, StoreSettings::default());
+    let mut set = open(&store, LogSettings { round_interval_ms: 200, ..LogSettings::default() });
+    let id = create(&mut set, 1, PartitionConfig::default());
+    settle(&store, &mut set, 0);
+    let begins = |set: &mut LogSet, at_ms| {
+        append(set, id, &batch(&[VALUE])).unwrap();
+        set.begin_round(now(at_ms))
+    };
+    assert!(begins(&mut set, 500));
+    set.hurry(now(501).monotonic);
+    assert_eq!([501, 510, 511].map(|at_ms| begins(&mut set, at_ms)), [true, false, true]);
+    settle(&store, &mut set, 511);
+    assert_eq!([1501, 1700].map(|at_ms| begins(&mut set, at_ms)), [true, false]);
+}
+
+#[test]
 fn many_small_rounds_cause_a_checkpoint() {
     let store = SimulatedStore::new(1, StoreSettings::default());
     let mut set = open(&store, LogSettings { checkpoint_rounds: 10, ..LogSettings::default() });

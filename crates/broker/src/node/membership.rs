@@ -181,6 +181,9 @@ impl Node {
     /// Admits no request until [`Node::end_pause`] or the next ownership.
     pub fn pause(&mut self) {
         self.membership.is_paused = true;
+        if let Some(owned) = &mut self.ownership {
+            owned.logs.hurry(self.connections.get_mut().now());
+        }
     }
 
     /// Admits requests again.
@@ -300,6 +303,7 @@ impl Node {
         self.audit.set_now(now);
         self.audit.note_owner(&me.name, [predecessor.as_deref(), Some(&me.name)], cause.name());
         owned.waits.loads.begin(now.monotonic);
+        owned.logs.hurry(now.monotonic);
         membership.takeovers[*cause as usize] += 1;
         (membership.is_paused, membership.check, membership.hand_over) = (false, None, HandOver::None);
         Ok(())

@@ -33,7 +33,14 @@ pub(super) struct Rounds {
     pub(super) space: Space,
     /// The end of the interval after the last round; `None` if rounds have no interval.
     interval_end: Option<Instant>,
+    /// See [`LogSet::hurry`].
+    hurry_end: Instant,
 }
+
+/// How long a hurry lasts, in milliseconds.
+const HURRY_MS: u64 = 1_000;
+/// The longest interval in a hurry, in milliseconds. Without any, the first appends would take all slots of the journal.
+const HURRIED_INTERVAL_MS: u64 = 10;
 
 /// A submitted round, and what takes effect when it is durable.
 struct InFlight {
@@ -69,6 +76,7 @@ impl Rounds {
             last_change: RoundNumber::default(),
             space,
             interval_end: None,
+            hurry_end: Instant::default(),
         }
     }
 
@@ -132,6 +140,11 @@ impl LogSet {
         self.can_begin_round() && !self.is_in_interval(now)
     }
 
+    /// Shortens the interval between rounds for a second, because clients already wait for a change of the owner.
+    pub fn hurry(&mut self, now: Instant) {
+        (self.rounds.interval_end, self.rounds.hurry_end) = (None, now.plus_ms(HURRY_MS));
+    }
+
     fn is_in_interval(&self, now: Now) -> bool {
         self.rounds.interval_end.is_some_and(|end| now.monotonic < end)
             && self.rounds.pending_bytes < self.settings.max_round_bytes
@@ -162,7 +175,8 @@ impl LogSet {
         if selection.entries.is_empty() {
             return false;
         }
-        let interval_ms = self.settings.round_interval_ms;
+        let longest_ms = if now.monotonic < self.rounds.hurry_end { HURRIED_INTERVAL_MS } else { u64::MAX };
+        let interval_ms = self.settings.round_interval_ms.min(longest_ms);
         self.rounds.interval_end = (interval_ms > 0).then(|| now.monotonic.plus_ms(interval_ms));
         self.rounds.pending_bytes -= selection.bytes;
         let payload_bytes = selection.entries.iter().map(|entry| entry.payload.len() as u64).sum();
