@@ -1,5 +1,7 @@
 """Starts a cluster: servers of milepost that share a store, and the store, which is compatible with S3."""
 
+import contextlib
+import ctypes
 import os
 import re
 import signal
@@ -14,6 +16,7 @@ from harness.patience import PATIENCE_SECONDS, wait_until
 from harness.server import free_port
 
 TOPIC_ALREADY_EXISTS = 36
+PTRACE_DETACH, PTRACE_SEIZE, PTRACE_INTERRUPT = 17, 0x4206, 0x4207
 NAMES = ("a", "b", "c")
 CREDENTIALS = {"AWS_ACCESS_KEY_ID": "story", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_REGION": "us-east-1"}
 
@@ -53,10 +56,11 @@ class Store:
 class Cluster:
     """Three servers over one store. A client may use the address of any of them."""
 
-    def __init__(self, new_server, program, folder, flags=(), settings=lambda _name, _port: {}):
-        """`settings` gives those of a server from its name and the port of its plain listener."""
+    def __init__(self, new_server, program, folder, flags=(), settings=lambda _name, _port: {}, route=lambda port: port):
+        """`settings` gives those of a server from its name and the port of its plain listener. `route` gives the port at which
+        the servers reach the store, from the store's own."""
         self.store = Store(program, folder).start()
-        variables = {**CREDENTIALS, "AWS_ENDPOINT_URL": f"http://127.0.0.1:{self.store.port}"}
+        variables = {**CREDENTIALS, "AWS_ENDPOINT_URL": f"http://127.0.0.1:{route(self.store.port)}"}
         wrapper = ("env", *(f"{name}={value}" for name, value in variables.items()))
 
         def new(name):
@@ -103,6 +107,22 @@ class Cluster:
     def freeze(self, name):
         """The process stops, as if its machine slept."""
         self.servers[name].process.send_signal(signal.SIGSTOP)
+
+    @contextlib.contextmanager
+    def hanging(self, name):
+        """Only the first thread of the process stops, which runs the event loop. Needs Linux."""
+        pid = self.servers[name].process.pid
+
+        def ptrace(request):
+            assert ctypes.CDLL(None, use_errno=True).ptrace(request, pid, None, None) == 0, os.strerror(ctypes.get_errno())
+
+        ptrace(PTRACE_SEIZE)
+        ptrace(PTRACE_INTERRUPT)
+        os.waitpid(pid, 0)
+        try:
+            yield
+        finally:
+            ptrace(PTRACE_DETACH)
 
     def thaw(self, name):
         self.servers[name].process.send_signal(signal.SIGCONT)

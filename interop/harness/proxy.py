@@ -2,16 +2,18 @@
 
 import socket
 import threading
+import time
 
 CHUNK_BYTES = 1 << 16
 
 
 class Proxy:
-    """Forwards connections to `target()` and records the bytes from the clients."""
+    """Forwards connections to `target()` and records the bytes from the clients. Answers wait for `delay_seconds`."""
 
     def __init__(self, target):
         self.target = target
         self.sent = bytearray()
+        self.delay_seconds = 0
         self.listener = socket.create_server(("127.0.0.1", 0))
         self.port = self.listener.getsockname()[1]
         threading.Thread(target=self._accept, daemon=True).start()
@@ -26,12 +28,13 @@ class Proxy:
             threading.Thread(target=self._forward, args=(client, server, self.sent), daemon=True).start()
             threading.Thread(target=self._forward, args=(server, client, None), daemon=True).start()
 
-    @staticmethod
-    def _forward(source, sink, record):
+    def _forward(self, source, sink, record):
         try:
             while data := source.recv(CHUNK_BYTES):
                 if record is not None:
                     record.extend(data)
+                elif self.delay_seconds:
+                    time.sleep(self.delay_seconds)
                 sink.sendall(data)
         except OSError:
             pass

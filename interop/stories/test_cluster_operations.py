@@ -1,5 +1,6 @@
 """Planned changes of a cluster, and a store that is down: clients keep their connections, their identities and their groups."""
 
+import contextlib
 import itertools
 import json
 import os
@@ -16,6 +17,7 @@ from harness import batches, secured, wire
 from harness.cluster import NAMES, Cluster, Operator
 from harness.member import ANSWER_SECONDS, OUTLASTS_THE_STORY_MS, Refused
 from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.proxy import Proxy
 from harness.server import DidNotStart, free_port
 
 pytestmark = pytest.mark.own_binary
@@ -292,6 +294,19 @@ def test_without_the_store_the_owner_stays_or_stops_and_abandoned_requests_are_d
         connection.socket.shutdown(socket.SHUT_WR)
         assert connection.closed_by_server()
     assert "no server that answers" not in other.whole_log(), "it kept the request until its own time was up"
+
+
+def test_commits_go_on_although_the_store_stays_slower_than_the_first_time_limit(start, name):
+    with contextlib.closing(Proxy(None)) as proxy:
+
+        def route(port):
+            proxy.target = lambda: ("127.0.0.1", port)
+            return proxy.port
+
+        cluster, _ = start(route=route, flags=("--set", f"offsets.commit.timeout.ms={PATIENCE_SECONDS * 1000}"))
+        proxy.delay_seconds = 2.1
+        with cluster.servers["b"].connect() as connection:
+            assert commit(connection, name, name, 7) == wire.NO_ERROR
 
 
 class Application:

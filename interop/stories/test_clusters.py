@@ -1,5 +1,6 @@
 """Servers that share a store: any of them may fail at any moment, and groups go on where they were."""
 
+import sys
 import threading
 import time
 
@@ -107,6 +108,19 @@ def test_offsets_survive_every_owner(cluster, name):
     for server in cluster.servers.values():
         # The last commit may have been written without an answer.
         assert wait_until(lambda one=server: offset_through(one, name)) - committer.acknowledged in (0, 1)
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux stops a single thread")
+def test_an_owner_whose_event_loop_hangs_is_replaced(cluster, name):
+    cluster.create_topic(name)
+    committer = Committer(cluster, name, name)
+    committer.wait_for_more()
+    committer.end()
+    hung = cluster.owner()
+    other = cluster.servers[min(cluster.servers.keys() - {hung})]
+    with cluster.hanging(hung):
+        assert wait_until(lambda: offset_through(other, name)) - committer.acknowledged in (0, 1)
+    assert wait_until(lambda: offset_through(cluster.servers[hung], name)) - committer.acknowledged in (0, 1)
 
 
 @pytest.mark.parametrize("client", ["java", "librdkafka", "franz-go", "kafka-python", "kafkajs"])

@@ -74,15 +74,7 @@ impl Channel {
 
     pub(crate) fn receive<T: DeserializeOwned>(&mut self) -> io::Result<T> {
         let until = Instant::now() + self.patience;
-        let mut length = [0; 4];
-        self.fill(&mut length, until)?;
-        let length = u32::from_be_bytes(length) as usize;
-        if length > MESSAGE_BYTES_MAX {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, format!("a message of {length} bytes")));
-        }
-        let mut json = vec![0; length];
-        self.fill(&mut json, until)?;
-        Ok(serde_json::from_slice(&json)?)
+        read_message(|into| self.fill(into, until))
     }
 
     fn fill(&mut self, mut rest: &mut [u8], until: Instant) -> io::Result<()> {
@@ -114,4 +106,19 @@ impl Channel {
         }
         Ok(())
     }
+}
+
+/// Reads one message. `fill` fills a buffer with the next bytes.
+pub(crate) fn read_message<T: DeserializeOwned>(
+    mut fill: impl FnMut(&mut [u8]) -> io::Result<()>,
+) -> io::Result<T> {
+    let mut length = [0; 4];
+    fill(&mut length)?;
+    let length = u32::from_be_bytes(length) as usize;
+    if length > MESSAGE_BYTES_MAX {
+        return Err(io::Error::new(io::ErrorKind::InvalidData, format!("a message of {length} bytes")));
+    }
+    let mut json = vec![0; length];
+    fill(&mut json)?;
+    Ok(serde_json::from_slice(&json)?)
 }

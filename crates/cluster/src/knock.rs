@@ -41,7 +41,7 @@ pub(crate) fn answer(shared: &Arc<Shared>) -> io::Result<()> {
         let (mut store, key) = ((shared.connect)(), key("knock", shared.me.run.0));
         loop {
             thread::sleep(LOOK_INTERVAL);
-            if shared.state().role == Role::Waiting {
+            if shared.state().claimed_role() == Role::Waiting {
                 continue;
             }
             let answered = read(&mut *store, &key).and_then(|found| {

@@ -20,6 +20,7 @@ mod succession;
 mod tests;
 mod warm;
 mod watch;
+mod watchdog;
 
 use std::io;
 use std::net::TcpListener;
@@ -74,7 +75,7 @@ pub struct JoinSettings {
 
 /// The part of this process that serves clients. Any thread calls it, and no call may wait.
 pub trait Server: Send + Sync {
-    /// [`Cluster::view`] may have changed.
+    /// [`Cluster::view`] may have changed. The server takes a step, and calls [`Cluster::note_step`].
     fn wake(&self);
 
     /// Another server forwards the frames of a client on this channel.
@@ -97,6 +98,8 @@ struct Shared {
     /// Counts the changes of the state.
     version: AtomicU64,
     changed: Condvar,
+    /// How often the watchdog has woken the server since its last step.
+    missed_calls: AtomicU64,
     server: OnceLock<Box<dyn Server>>,
 }
 
@@ -143,11 +146,13 @@ impl Cluster {
             state: Mutex::new(State { names, ..State::default() }),
             version: AtomicU64::new(1),
             changed: Condvar::new(),
+            missed_calls: AtomicU64::new(0),
             server: OnceLock::new(),
         });
         link::answer(&shared, links).map_err(JoinError::Link)?;
         succession::check_place(&shared)?;
         knock::answer(&shared).map_err(JoinError::Link)?;
+        watchdog::start(&shared).map_err(JoinError::Link)?;
         Ok(Self(shared))
     }
 
@@ -174,6 +179,11 @@ impl Cluster {
     /// Names the part of this process that serves clients. Only the first call counts.
     pub fn attach(&self, server: impl Server + 'static) {
         self.0.server.get_or_init(|| Box::new(server));
+    }
+
+    /// The attached server has taken a step. If it takes none for eight failover times, another server replaces it.
+    pub fn note_step(&self) {
+        self.0.missed_calls.store(0, Ordering::Relaxed);
     }
 
     /// A number above 0 that changes whenever [`Cluster::view`] does.
@@ -224,7 +234,8 @@ impl Cluster {
         self.0.change(|state| {
             let mut line = state.line(&self.0.me);
             line.sort_by_key(|member| member.run != successor.run);
-            state.handed_to = Some(line.clone());
+            (state.handed_to, state.handed_at) = (Some(line.clone()), state.progress.end());
+            state.successor = line.first().cloned();
             (state.role, state.successors) = (Role::Waiting, Some(line));
         });
     }
@@ -232,6 +243,29 @@ impl Cluster {
     /// This server will stop. It takes over no more, and the owner stops naming it to clients.
     pub fn leave(&self) {
         self.0.change(|state| state.is_leaving = true);
+    }
+}
+
+/// Reads these bytes as messages of each kind, and answers those that open a link. For fuzzing.
+///
+/// # Panics
+/// If it finds a bug.
+pub fn receive_any(bytes: &[u8]) {
+    fn all<T: serde::de::DeserializeOwned>(mut bytes: &[u8]) -> impl Iterator<Item = T> {
+        std::iter::from_fn(move || channel::read_message(|into| io::Read::read_exact(&mut bytes, into)).ok())
+    }
+    let watchers =
+        all(bytes).filter_map(|hello| if let Hello::Watch(one) = hello { Some(one) } else { None });
+    let members: Vec<_> = watchers.chain(all(bytes).flat_map(|beat: messages::Beat| beat.line)).collect();
+    let report =
+        all(bytes).last().unwrap_or(messages::Report { is_warm: true, is_leaving: false, probed: 0 });
+    let mut state = State::default();
+    for (link, member) in (0..).zip(&members) {
+        assert_eq!(Member::decode(&member.encode()).as_ref(), Some(member));
+        state.note_report(link, member, report);
+    }
+    if let Some(me) = members.first() {
+        assert!(state.beat(me).line.iter().all(|one| one.name != me.name));
     }
 }
 

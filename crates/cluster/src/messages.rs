@@ -36,6 +36,9 @@ pub(crate) struct Beat {
     pub(crate) line: Vec<Member>,
     /// The sender has given the journal up for the first in line.
     pub(crate) is_handing_over: bool,
+    /// In a hand-over, the volume and the place of the sender's next round.
+    #[serde(default)]
+    pub(crate) end: Option<(u64, u64)>,
     /// The format level of the cluster, if the sender knows it.
     pub(crate) format_level: Option<i16>,
     /// The number of a request to test the store.

@@ -5,6 +5,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use milepost_volumes::{JournalEnd, Progress};
+
 use crate::member::{Member, Run};
 use crate::messages::{Beat, Report, Role};
 
@@ -36,6 +38,8 @@ pub enum Cause {
 pub struct View {
     /// The owner of the journal, if it is another server that answers.
     pub owner: Option<Member>,
+    /// The other server that is taking over in a hand-over. It holds forwarded requests until it owns the journal.
+    pub successor: Option<Member>,
     /// The last owner that ended or became unreachable. It will answer no forwarded request.
     pub lost: Option<Run>,
     /// The servers that are ready to take over from this one, in the order in which they do.
@@ -50,10 +54,19 @@ pub struct View {
     pub expulsion: Option<String>,
 }
 
+impl View {
+    /// The server to which this one forwards its clients.
+    #[must_use]
+    pub fn destination(&self) -> Option<&Member> {
+        self.owner.as_ref().or(self.successor.as_ref())
+    }
+}
+
 #[derive(Default)]
 pub(crate) struct State {
     pub(crate) role: Role,
     pub(crate) owner: Option<Member>,
+    pub(crate) successor: Option<Member>,
     pub(crate) lost: Option<Run>,
     /// The links to this server, oldest first.
     pub(crate) links: BTreeMap<u64, (Member, Report)>,
@@ -64,11 +77,17 @@ pub(crate) struct State {
     pub(crate) successors: Option<Vec<Member>>,
     /// The same line, until this server takes over again.
     pub(crate) handed_to: Option<Vec<Member>>,
+    /// The end of the journal at the last hand-over of this server.
+    pub(crate) handed_at: Option<JournalEnd>,
+    /// The progress of this server's last ownership.
+    pub(crate) progress: Progress,
     pub(crate) format_level: Option<i16>,
     /// The number of tests of the store that this server has asked for.
     pub(crate) probes: u64,
     pub(crate) is_probing: bool,
     pub(crate) is_leaving: bool,
+    /// Whether the event loop hangs.
+    pub(crate) is_stuck: bool,
     pub(crate) expulsion: Option<String>,
     /// The newest folder with copies that this process created.
     pub(crate) cache: Option<PathBuf>,
@@ -78,7 +97,17 @@ pub(crate) struct State {
 
 impl State {
     pub(crate) fn lose_owner(&mut self) {
-        self.lost = self.owner.take().map(|owner| owner.run).or(self.lost);
+        self.lost = self.owner.take().or(self.successor.take()).map(|owner| owner.run).or(self.lost);
+    }
+
+    /// The role that other servers are told. A server that answers no client claims nothing.
+    pub(crate) fn claimed_role(&self) -> Role {
+        if self.is_stuck { Role::Waiting } else { self.role }
+    }
+
+    /// Whether this server must leave the journal to others.
+    pub(crate) fn stands_aside(&self) -> bool {
+        self.is_leaving || self.is_stuck
     }
 
     pub(crate) fn note_report(&mut self, link: u64, member: &Member, report: Report) {
@@ -107,9 +136,10 @@ impl State {
     pub(crate) fn beat(&self, me: &Member) -> Beat {
         Beat {
             run: me.run,
-            role: self.role,
+            role: self.claimed_role(),
             line: self.successors.clone().unwrap_or_else(|| self.line(me)),
             is_handing_over: self.successors.is_some(),
+            end: self.handed_to.as_ref().and(self.handed_at).map(|end| (end.volume, end.free)),
             format_level: self.format_level,
             probe: self.is_probing.then_some(self.probes),
         }
@@ -128,6 +158,7 @@ impl State {
     pub(crate) fn view(&self, me: &Member) -> View {
         View {
             owner: self.owner.clone(),
+            successor: self.successor.clone(),
             lost: self.lost,
             standbys: self.standbys(me),
             names: self.names.clone(),

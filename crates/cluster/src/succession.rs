@@ -7,7 +7,7 @@ use std::thread;
 use std::time::Duration;
 
 use milepost_storage::{AcquireError, Engine};
-use milepost_volumes::{Contender, find_owner};
+use milepost_volumes::{Contender, JournalEnd, find_owner};
 
 use crate::claims::JoinError;
 use crate::member::{Address, Member, Run};
@@ -22,14 +22,27 @@ const PAUSE: Duration = Duration::from_millis(200);
 
 pub(crate) fn open_engine(shared: &Shared) -> Result<Engine, AcquireError> {
     shared.set_role(Role::Waiting);
-    let warm = Warm::start(shared)?;
     let ahead = shared.state().successors.clone().unwrap_or_default();
-    let mut turn = Turn { shared, ahead, gone: Vec::new(), cause: Cause::Start, unreachable: None };
+    let mut turn = Turn {
+        shared,
+        ahead,
+        gone: Vec::new(),
+        cause: Cause::Start,
+        unreachable: None,
+        told: None,
+        tried: None,
+    };
+    if shared.state().is_leaving {
+        // It needs no copies, and their download would slow the store while clients wait for the successor.
+        turn.watch_those_ahead();
+    }
+    let warm = Warm::start(shared)?;
     loop {
-        let taken = turn.wait(&warm).and_then(|()| warm.take_over(&contender(shared)?));
+        let taken = turn.wait(&warm).and_then(|told| warm.take_over(&contender(shared)?, told));
         shared.set_role(if taken.is_ok() { Role::Owner } else { Role::Waiting });
         match taken {
-            Ok(engine) => {
+            Ok((engine, progress)) => {
+                shared.state().progress = progress;
                 tracing::info!("took the journal over, with epoch {}", engine.journal.epoch());
                 return Ok(engine);
             }
@@ -74,19 +87,27 @@ struct Turn<'s> {
     cause: Cause,
     /// The owner that lives although the last link to it failed.
     unreachable: Option<Run>,
+    /// The name of the owner that has just handed over to this server, and the end of its journal.
+    told: Option<(String, JournalEnd)>,
+    /// The last such end that this server has tried. After a failure there, it asks the store.
+    tried: Option<JournalEnd>,
 }
 
 impl Turn<'_> {
-    /// Returns when no other server owns the journal, as far as this one can tell.
-    fn wait(&mut self, warm: &Warm) -> Result<(), AcquireError> {
+    /// Returns when no other server owns the journal, as far as this one can tell. Returns its end if the owner has told it.
+    fn wait(&mut self, warm: &Warm) -> Result<Option<JournalEnd>, AcquireError> {
         let shared = self.shared;
         loop {
-            while !self.ahead.is_empty() {
-                let next = self.ahead.remove(0);
-                self.watch(&next, Claim::Ahead);
+            self.watch_those_ahead();
+            let stands_aside = shared.state().stands_aside();
+            if let Some((predecessor, end)) = self.told.take()
+                && !stands_aside
+                && self.tried.replace(end) != Some(end)
+            {
+                self.begin_takeover(Some(predecessor));
+                return Ok(Some(end));
             }
-            let is_leaving = shared.state().is_leaving;
-            if !self.gone.is_empty() && !is_leaving {
+            if !self.gone.is_empty() && !stands_aside {
                 // The servers behind this one wait for it from now on.
                 shared.set_role(Role::TakingOver);
             }
@@ -104,14 +125,24 @@ impl Turn<'_> {
                     shared.set_role(Role::Waiting);
                     self.watch(&member, Claim::Named);
                 }
-                None if is_leaving => thread::sleep(PAUSE),
+                None if stands_aside => thread::sleep(PAUSE),
                 None => {
-                    let predecessor = owner.map(|owner| owner.node);
-                    shared.change(|state| (state.cause, state.predecessor) = (self.cause, predecessor));
-                    shared.set_role(Role::TakingOver);
-                    return Ok(());
+                    self.begin_takeover(owner.map(|owner| owner.node));
+                    return Ok(None);
                 }
             }
+        }
+    }
+
+    fn begin_takeover(&self, predecessor: Option<String>) {
+        self.shared.change(|state| (state.cause, state.predecessor) = (self.cause, predecessor));
+        self.shared.set_role(Role::TakingOver);
+    }
+
+    fn watch_those_ahead(&mut self) {
+        while !self.ahead.is_empty() {
+            let next = self.ahead.remove(0);
+            self.watch(&next, Claim::Ahead);
         }
     }
 
@@ -134,9 +165,11 @@ impl Turn<'_> {
                 Err(failure) => tracing::debug!("cannot ask whether {} lives: {failure}", member.name),
             }
         };
-        let is_planned = matches!(end, End::HandedOver);
-        if is_planned {
-            shared.change(|state| state.owner = None);
+        let is_planned = matches!(end, End::HandedOver(_));
+        if let End::HandedOver(told) = end {
+            let other = watch.line.iter().flatten().next().filter(|first| first.run != shared.me.run);
+            self.told = told.filter(|_| other.is_none()).map(|end| (member.name.clone(), end));
+            shared.change(|state| (state.owner, state.successor) = (None, other.cloned()));
         } else {
             shared.change(State::lose_owner);
         }

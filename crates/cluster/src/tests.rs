@@ -95,11 +95,57 @@ fn the_named_successor_takes_over_and_all_others_follow_it() {
     a.begin_probe();
     wait_until("the tests of the store", || a.view().standbys.iter().all(|one| one.reaches_store));
     a.hand_over(c.me());
+    assert_eq!(a.view().destination(), Some(c.me()), "clients go there at once");
+    assert_eq!(a.0.state().beat(a.me()).end, Some((1, 1)));
     wait_for_turn(&a);
     assert_eq!(successor.join().unwrap().unwrap(), 2);
     assert_eq!((c.view().cause, c.view().predecessor.as_deref()), (Cause::HandOver, Some("a")));
     wait_until("the new links", || [&a, &b].iter().all(|one| one.view().owner.as_ref() == Some(c.me())));
     assert_eq!(b.view().lost, None, "its forwarded connections stay");
+}
+
+#[test]
+fn a_successor_asks_the_store_if_the_told_end_is_sealed() {
+    let world = World::new();
+    let [a, b] = ["a", "b"].map(|name| world.join(name));
+    let _first = a.open_engine().unwrap();
+    let old = a.0.state().progress.clone();
+    let _second = a.open_engine().unwrap();
+    a.0.state().progress = old;
+    let successor = follow(&b, &a);
+    a.hand_over(b.me());
+    assert_eq!(successor.join().unwrap().unwrap(), 3);
+}
+
+/// A server that takes only the steps that a test reports.
+struct Hanging;
+
+impl Server for Hanging {
+    fn wake(&self) {}
+
+    fn serve(&self, _: Client, _: Channel) {}
+}
+
+#[test]
+fn a_server_whose_event_loop_hangs_neither_keeps_nor_takes_the_journal() {
+    let world = World::new();
+    let [a, b, c] = ["a", "b", "c"].map(|name| world.join(name));
+    let _engine = a.open_engine().unwrap();
+    let healthy = follow(&c, &a);
+    let hang = |server: &Cluster| {
+        server.attach(Hanging);
+        (0..9).for_each(|_| watchdog::call(&server.0));
+    };
+    hang(&b);
+    wait_for_turn(&b);
+    wait_until("both links", || a.0.state().links.len() == 2);
+    assert_eq!(a.view().standbys.len(), 1);
+    hang(&a);
+    wait_until("the takeover", || healthy.is_finished());
+    assert_eq!((healthy.join().unwrap().unwrap(), c.view().cause), (2, Cause::Failure));
+    b.note_step();
+    watchdog::call(&b.0);
+    wait_until("the standby is back", || c.view().standbys.len() == 1);
 }
 
 #[test]

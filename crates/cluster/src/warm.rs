@@ -11,7 +11,7 @@ use milepost_storage::{
     AcquireError, Durability, Engine, FlushMode, LocalEngine, LocalSettings, RealFileSystem, SegmentStore,
 };
 use milepost_store::Store;
-use milepost_volumes::{Contender, Followed, Owner, Standby};
+use milepost_volumes::{Contender, Followed, JournalEnd, Owner, Progress, Standby};
 
 use crate::{Connect, Shared};
 
@@ -54,8 +54,12 @@ impl Warm {
     }
 
     /// See [`Standby::take_over`].
-    pub(crate) fn take_over(&self, contender: &Contender) -> Result<Engine, AcquireError> {
-        self.standby.take_over(&*self.connect, contender)
+    pub(crate) fn take_over(
+        &self,
+        contender: &Contender,
+        told: Option<JournalEnd>,
+    ) -> Result<(Engine, Progress), AcquireError> {
+        self.standby.take_over(&*self.connect, contender, told)
     }
 }
 

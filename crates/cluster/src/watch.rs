@@ -6,6 +6,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use milepost_volumes::JournalEnd;
+
 use crate::channel::Channel;
 use crate::claims::JoinError;
 use crate::member::{Member, Run};
@@ -21,8 +23,8 @@ const ATTEMPT_PAUSE: Duration = Duration::from_millis(5);
 /// Why a server is not watched any more.
 #[derive(Debug)]
 pub(crate) enum End {
-    /// It has given the journal up for the first in line.
-    HandedOver,
+    /// It has given the journal up for the first in line, and may have told where it ends.
+    HandedOver(Option<JournalEnd>),
     /// It says that it does not own the journal.
     Resigned,
     /// It closed the link, and then its port.
@@ -81,7 +83,9 @@ impl<'a> Watch<'a> {
                 self.note(&beat);
             }
             match beat.role {
-                Role::Waiting if beat.is_handing_over => return Ok(End::HandedOver),
+                Role::Waiting if beat.is_handing_over => {
+                    return Ok(End::HandedOver(beat.end.map(|(volume, free)| JournalEnd { volume, free })));
+                }
                 Role::Waiting if self.line.is_some() || expected_until <= Instant::now() => {
                     return Ok(End::Resigned);
                 }
@@ -93,7 +97,7 @@ impl<'a> Watch<'a> {
             }
             let (is_warm, probed) =
                 (self.shared.state().is_warm.load(Ordering::Relaxed), self.probed.load(Ordering::Relaxed));
-            let is_leaving = self.shared.state().is_leaving;
+            let is_leaving = self.shared.state().stands_aside();
             channel.send(&Report { is_warm, is_leaving, probed })?;
             beat = channel.receive()?;
         }
@@ -112,7 +116,7 @@ impl<'a> Watch<'a> {
         if beat.role == Role::Owner && shared.state().owner.as_ref() != Some(member) {
             tracing::info!("the server {} owns the journal; ready to take over from it", member.name);
             shared.change(|state| {
-                (state.owner, state.successors) = (Some(member.clone()), None);
+                (state.owner, state.successor, state.successors) = (Some(member.clone()), None, None);
                 state.lost.take_if(|lost| *lost == member.run);
             });
         }

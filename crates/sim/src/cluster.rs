@@ -2,7 +2,7 @@
 
 use milepost_storage::{AcquireError, Engine, MemoryDisk, MemoryEngine};
 use milepost_store::{SimulatedStore, Store};
-use milepost_volumes::{Contender, Followed, Standby, VolumeSettings};
+use milepost_volumes::{Contender, Followed, Progress, Standby, VolumeSettings};
 
 use crate::bugs::PlantedBug;
 use crate::check::{Checked, Violation};
@@ -24,6 +24,8 @@ pub(crate) struct Cluster {
     /// All servers but the owner.
     others: Vec<Other>,
     attempts: u128,
+    /// That of the last server that took over.
+    progress: Progress,
 }
 
 struct Other {
@@ -50,7 +52,7 @@ impl Cluster {
             ..VolumeSettings::default()
         };
         let others = (0..dice.index(SERVERS_MAX)).map(|_| Other::new(settings)).collect();
-        Self { store, settings, bug, dice, others, attempts: 0 }
+        Self { store, settings, bug, dice, others, attempts: 0, progress: Progress::default() }
     }
 
     /// Whether the cluster has a single server.
@@ -103,11 +105,19 @@ impl Cluster {
         self.attempts += 1;
         let node = format!("attempt {}", self.attempts);
         let contender = Contender { node, about: Vec::new().into(), attempt: self.attempts };
-        // Without a look, it is a server that has slept since its last one.
-        let looked =
-            if self.dice.chance(4) { Ok(None) } else { server.standby.find_owner(&mut *self.connect(None)) };
-        match looked.and_then(|_| server.standby.take_over(&|| self.connect(requests), &contender)) {
-            Ok(engine) => Ok(Some(engine)),
+        // In a hand-over, the owner tells one successor where the journal ends.
+        let told = std::mem::take(&mut self.progress).end();
+        // With neither that nor a look, it is a server that has slept since its last one.
+        let looked = if self.dice.chance(4) || told.is_some() {
+            Ok(None)
+        } else {
+            server.standby.find_owner(&mut *self.connect(None))
+        };
+        match looked.and_then(|_| server.standby.take_over(&|| self.connect(requests), &contender, told)) {
+            Ok((engine, progress)) => {
+                self.progress = progress;
+                Ok(Some(engine))
+            }
             Err(AcquireError::Owned { .. } | AcquireError::Io { .. }) => Ok(None),
             Err(error) => Err(Violation::new(format!("no takeover: {error}"))),
         }

@@ -3,11 +3,12 @@
 //! Both halves of the engine share the [`JournalCore`], because a checkpoint counts only when a round names it, and the checkpoint may be
 //! polled while nobody writes rounds.
 
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 
 use milepost_storage::{Entry, Journal, JournalState, ProofNumber, RoundNumber, Space, Waker};
 
 use crate::locked;
+use crate::takeover::JournalEnd;
 
 mod core;
 mod proofs;
@@ -15,6 +16,18 @@ mod sweep;
 mod trimming;
 
 pub(crate) use core::JournalCore;
+
+/// Shows how far an owner has written.
+#[derive(Clone, Default)]
+pub struct Progress(pub(crate) Weak<Mutex<JournalCore>>);
+
+impl Progress {
+    /// Where a successor can seal the journal. `None` while the owner writes, and without an engine.
+    #[must_use]
+    pub fn end(&self) -> Option<JournalEnd> {
+        self.0.upgrade().and_then(|core| locked(&core).end())
+    }
+}
 
 /// One half of the engine.
 pub(crate) struct VolumeJournal(Arc<Mutex<JournalCore>>);

@@ -33,8 +33,9 @@ use milepost_store::Store;
 
 pub use export::export;
 pub use import::{ImportError, import, require_new};
+pub use journal::Progress;
 pub use standby::{Followed, Standby};
-pub use takeover::{Owner, find_owner};
+pub use takeover::{JournalEnd, Owner, find_owner};
 
 use files::{FileCopies, Manifest, StoreSegments};
 use journal::{JournalCore, VolumeJournal};
@@ -74,6 +75,8 @@ pub(crate) enum Bug {
     NoProofNeeded,
     /// A contender seals the place behind the last object instead of the lowest free one.
     SealedBehindLast,
+    /// An owner tells its successor the place behind rounds that are still in flight.
+    UnsettledEndTold,
 }
 
 impl VolumeSettings {
@@ -121,7 +124,7 @@ pub fn take_over(
     contender: &Contender,
     settings: VolumeSettings,
 ) -> Result<Engine, AcquireError> {
-    Standby::new(cache, settings).take_over(connect, contender)
+    Standby::new(cache, settings).take_over(connect, contender, None).map(|(engine, _)| engine)
 }
 
 /// The engine of a server that has taken the journal over.
@@ -132,12 +135,14 @@ fn engine(
     taken: takeover::Taken,
     (manifest, checkpoint): (Manifest, Option<Vec<u8>>),
     copies: FileCopies,
-) -> Engine {
+) -> (Engine, Progress) {
     let replay = Replay::in_memory(taken.begins_at, taken.rounds.clone());
     let volume = taken.volume;
     let core = Arc::new(Mutex::new(JournalCore::new(connect(), contender, settings, taken)));
     let segments = StoreSegments::new(Arc::clone(&core), connect(), copies, manifest, volume, settings);
-    Engine { journal: Box::new(VolumeJournal::new(core)), segments: Box::new(segments), checkpoint, replay }
+    let progress = Progress(Arc::downgrade(&core));
+    let journal = Box::new(VolumeJournal::new(core));
+    (Engine { journal, segments: Box::new(segments), checkpoint, replay }, progress)
 }
 
 /// Decodes an object of the store with this content and a right checksum. For fuzzing: with a wrong one, nothing is decoded.

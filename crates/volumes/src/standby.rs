@@ -9,10 +9,11 @@ use milepost_storage::{AcquireError, Engine, RoundNumber, SegmentStore};
 use milepost_store::Store;
 
 use crate::files::{self, FileCopies, Manifest};
+use crate::journal::Progress;
 use crate::keys::{self, ObjectRef};
 use crate::object::Body;
 use crate::requests::Requests;
-use crate::takeover::{self, End, Head, Owner, Sealed};
+use crate::takeover::{self, End, Head, JournalEnd, Owner, Sealed};
 use crate::{Contender, VolumeSettings, locked};
 
 mod objects;
@@ -23,6 +24,8 @@ use objects::{Copying, ObjectCopies};
 const URGENT_PLACES: u64 = 12;
 /// How many places a look reads at most.
 const PLACES_MAX: u64 = 256;
+/// How many rounds a successor reads beside its seal. A warm one lacks fewer.
+const READS_AHEAD_MAX: u64 = 32;
 /// After this many looks that did not reach the end of the journal, listings are quicker.
 const LOOKS_MAX: usize = 8;
 
@@ -105,7 +108,8 @@ impl Standby {
         Requests(&mut Copying::new(store, &self.objects)).owner(head).map(Some)
     }
 
-    /// As [`crate::take_over`]. It seals the journal where this standby last saw its end, so call [`Standby::find_owner`] just before.
+    /// As [`crate::take_over`]. It seals the journal at the end that its owner has `told`. Otherwise it does where this standby last saw
+    /// the end, so call [`Standby::find_owner`] just before.
     ///
     /// # Errors
     /// Those of [`crate::take_over`]. The standby keeps its copies then.
@@ -116,11 +120,23 @@ impl Standby {
         &self,
         connect: &dyn Fn() -> Box<dyn Store>,
         contender: &Contender,
-    ) -> Result<Engine, AcquireError> {
+        told: Option<JournalEnd>,
+    ) -> Result<(Engine, Progress), AcquireError> {
         let mut store = connect();
         let copying = &mut Copying::new(&mut *store, &self.objects);
         let known = locked(&self.position).head.clone();
-        let head = if known.is_some() { known } else { Requests(copying).find_head()? };
+        let head = match told {
+            Some(JournalEnd { volume, free }) => {
+                // The last rounds arrive while the seal is on its way.
+                let copied = known.filter(|head| head.volume == volume).map_or(0, |head| head.written());
+                for number in copied.max(free.saturating_sub(READS_AHEAD_MAX))..free {
+                    copying.read_ahead(keys::object(volume, number));
+                }
+                Some(Head { volume, end: End::Open { free } })
+            }
+            None if known.is_some() => known,
+            None => Requests(copying).find_head()?,
+        };
         let taken = takeover::take_over(copying, head, contender, &self.settings)?;
         let loaded = files::load_manifest(copying, taken.checkpoint);
         let loaded = loaded.map_err(|error| takeover::unless_late(copying, taken.volume, error))?;

@@ -70,6 +70,15 @@ impl Head {
     }
 }
 
+/// The place of an owner's next round. All places before it have durable objects of that owner, so it is as good as a look at the store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct JournalEnd {
+    /// The number of the volume.
+    pub volume: u64,
+    /// The number of the place in it.
+    pub free: u64,
+}
+
 /// The last volume before the one that is opened, which may have no object but its seal.
 pub(crate) struct Sealed {
     pub(crate) volume: u64,

@@ -25,6 +25,8 @@ def steps(state):
     for i, (at, *a) in enumerate(nodes):
         if at != 'idle': yield to(i, ('idle',))                                     # it dies, or gives up
         if at == 'idle':
+            for other, *b in nodes:                                                 # a hand-over: an owner tells its next place, and may go on
+                if other == 'own' and b[1] and b[0] + 1 < VOLUMES: yield to(i, ('seal', b[0], b[1]))
             v = max(k[0] for k in s); n = free(s, v)
             if (v, n) in s: v, n = v + 1, 0                                         # closed: its successor has not opened yet
             if v + 1 < VOLUMES: yield to(i, ('seal', v, n))

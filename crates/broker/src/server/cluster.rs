@@ -66,6 +66,7 @@ impl Clustered {
 
     /// Exchanges the news between the node and the cluster. The driver calls this after each step.
     pub(super) fn exchange(&self, node: &mut Node) {
+        self.cluster.note_step();
         let version = self.cluster.version();
         if self.version.replace(version) != version {
             let view = self.cluster.view();

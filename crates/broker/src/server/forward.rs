@@ -210,10 +210,10 @@ impl Visit {
         }
     }
 
-    /// Waits until there is an owner.
+    /// Waits until there is an owner or a named successor. The handshakes with a successor run while it waits for the store.
     async fn find_way(&self) -> Way {
         loop {
-            let owner = self.clustered.view.borrow().owner.clone();
+            let owner = self.clustered.view.borrow().destination().cloned();
             match owner {
                 _ if self.clustered.is_serving.get() => return Way::Here,
                 Some(_) if self.origin == Origin::OtherServer => return Way::Back,
@@ -302,7 +302,7 @@ impl Visit {
 
     async fn open_channel(&self, owner: &Member) -> io::Result<Stream> {
         let _thread = self.clustered.threads.acquire().await.expect("the semaphore is never closed");
-        if self.clustered.view.borrow().owner.as_ref() != Some(owner) {
+        if self.clustered.view.borrow().destination() != Some(owner) {
             return Err(io::Error::other("it does not own the journal any more"));
         }
         let client = Client { login: self.login(), ..self.client.clone() };
@@ -316,7 +316,7 @@ impl Visit {
         let (clustered, idle) = (&self.clustered, Duration::from_millis(self.shared.idle_max_ms));
         // A machine that vanished closes no connection, so its clients would wait for long.
         let gone = async {
-            clustered.until(|| clustered.view.borrow().owner.as_ref() != Some(owner)).await;
+            clustered.until(|| clustered.view.borrow().destination() != Some(owner)).await;
             if clustered.view.borrow().lost != Some(owner.run) {
                 sleep(RETURN_TIME).await;
             }
@@ -329,7 +329,7 @@ impl Visit {
         let Relayed::Returned(login) = relayed else { return Ok(Next::Close) };
         (self.client.login, self.moved_at) = (login, Instant::now());
         // The link tells of the hand-over a moment later.
-        let told = clustered.until(|| clustered.view.borrow().owner.as_ref() != Some(owner));
+        let told = clustered.until(|| clustered.view.borrow().destination() != Some(owner));
         let _still_owner = timeout(RETRY_PAUSE, told).await;
         Ok(Next::FindOwner)
     }

@@ -108,6 +108,7 @@ impl Owner<'_> {
     /// After an error, this server goes on as before.
     async fn hand_over(&self, fits: impl Fn(&Standby) -> bool) -> Result<(), &'static str> {
         let successor = self.find_successor(fits).await.ok_or("no successor could write to the store")?;
+        tracing::info!("new requests wait for a hand-over");
         if !self.settle().await {
             self.shared.node.borrow_mut().end_pause();
             self.shared.work.notify_one();

@@ -11,7 +11,7 @@ use super::sweep::Sweep;
 use super::trimming::Trimming;
 use crate::keys::{self, ObjectRef};
 use crate::object::{Body, ENTRY_BYTES, Object};
-use crate::takeover::{ClosedVolume, Taken};
+use crate::takeover::{ClosedVolume, JournalEnd, Taken};
 use crate::{Contender, ROUNDS_IN_FLIGHT_MAX, VolumeSettings};
 
 /// No further round begins above this size, which three full rounds reach. On a slow store, more of them would all miss their time limit.
@@ -133,6 +133,15 @@ impl JournalCore {
 
     pub(crate) fn epoch(&self) -> u32 {
         self.epoch
+    }
+
+    /// The place of the next round, if everything before it is durable.
+    pub(crate) fn end(&self) -> Option<JournalEnd> {
+        let is_settled = self.writes.is_empty();
+        #[cfg(test)]
+        let is_settled = is_settled || self.settings.has_bug(crate::Bug::UnsettledEndTold);
+        (is_settled && !self.is_volume_full())
+            .then_some(JournalEnd { volume: self.volume, free: self.next_number })
     }
 
     pub(crate) fn set_waker(&mut self, waker: Waker) {

@@ -39,6 +39,8 @@ pub(super) struct Copying<'s> {
     copies: &'s Mutex<ObjectCopies>,
     read: BTreeSet<Key>,
     in_flight: BTreeMap<RequestId, Key>,
+    /// The reads in flight that nobody has asked for yet.
+    ahead: BTreeMap<Key, RequestId>,
     answered: Vec<Ended>,
     /// Counts down, away from the ids of the store.
     last_id: u64,
@@ -46,8 +48,15 @@ pub(super) struct Copying<'s> {
 
 impl<'s> Copying<'s> {
     pub(super) fn new(store: &'s mut dyn Store, copies: &'s Mutex<ObjectCopies>) -> Self {
-        let (read, in_flight, answered) = Default::default();
-        Self { store, copies, read, in_flight, answered, last_id: u64::MAX }
+        let (read, in_flight, ahead, answered) = Default::default();
+        Self { store, copies, read, in_flight, ahead, answered, last_id: u64::MAX }
+    }
+
+    /// Begins to copy an object that was written before. A later read of it shares this request.
+    pub(super) fn read_ahead(&mut self, key: Key) {
+        let id = self.store.begin(Request::Get { key: key.clone(), part: None });
+        self.in_flight.insert(id, key.clone());
+        self.ahead.insert(key, id);
     }
 
     /// Drops the copies before this key that this connection has not read. Manifests come before the journal.
@@ -64,7 +73,7 @@ impl Store for Copying<'_> {
         self.read.insert(key.clone());
         let copy = locked(self.copies).objects.get(&key).cloned();
         let Some(bytes) = copy else {
-            let id = self.store.begin(request);
+            let id = self.ahead.remove(&key).unwrap_or_else(|| self.store.begin(request));
             self.in_flight.insert(id, key);
             return id;
         };
@@ -77,6 +86,7 @@ impl Store for Copying<'_> {
     fn take_ended(&mut self) -> Vec<Ended> {
         let mut all = self.store.take_ended();
         for ended in &all {
+            self.ahead.retain(|_, id| *id != ended.id);
             // Damage on the way must not last.
             if let (Some(key), Ok(Reply::Found(bytes))) = (self.in_flight.remove(&ended.id), &ended.result)
                 && codec::is_intact(bytes)

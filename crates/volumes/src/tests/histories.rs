@@ -11,7 +11,7 @@ use milepost_storage::{
 };
 use milepost_store::{Ended, Request, RequestId, SimulatedStore, Store, StoreFaults, Waker};
 
-use crate::{Bug, Contender, Standby, VolumeSettings};
+use crate::{Bug, Contender, JournalEnd, Progress, Standby, VolumeSettings};
 
 const SERVERS: usize = 3;
 /// How often servers act in a history.
@@ -25,6 +25,7 @@ type Value = u64;
 /// A server that owns the journal, or believes so.
 struct Server {
     engine: milepost_storage::Engine,
+    progress: Progress,
     values: BTreeSet<Value>,
     submitted: BTreeMap<RoundNumber, Value>,
     durable: RoundNumber,
@@ -45,6 +46,8 @@ struct World {
     servers: [RefCell<Option<Server>>; SERVERS],
     /// The copies of the servers that wait. They may be of any age.
     standbys: [RefCell<Option<Standby>>; SERVERS],
+    /// The end that an owner told last. It may be of any age, and the owner may have written more.
+    told: Cell<Option<JournalEnd>>,
     acts: Cell<u32>,
     reads: Cell<u32>,
     fault: RefCell<Option<String>>,
@@ -131,23 +134,24 @@ impl World {
         let standby = self.standbys[index].take().unwrap_or_else(|| Standby::new(cache(), self.settings));
         let mut store = Interrupted(self.store.connect());
         match self.below(8) {
-            0 => return self.take_over(&standby),
-            1 => return standby.find_owner(&mut store).ok().and_then(|_| self.take_over(&standby)),
+            0 => return self.take_over(&standby, None),
+            1 => return standby.find_owner(&mut store).ok().and_then(|_| self.take_over(&standby, None)),
             // A failure only leaves the copies incomplete.
             2 => drop(standby.follow(&mut store)),
+            3 if self.told.get().is_some() => return self.take_over(&standby, self.told.take()),
             _ => {}
         }
         self.standbys[index].replace(Some(standby));
         None
     }
 
-    fn take_over(&self, standby: &Standby) -> Option<Server> {
+    fn take_over(&self, standby: &Standby, told: Option<JournalEnd>) -> Option<Server> {
         self.attempts.set(self.attempts.get() + 1);
         let attempt = self.attempts.get();
         let contender = Contender { node: format!("attempt {attempt}"), about: Default::default(), attempt };
         let connect = || Box::new(Interrupted(self.store.connect())) as Box<dyn Store>;
-        let mut engine = match standby.take_over(&connect, &contender) {
-            Ok(engine) => engine,
+        let (mut engine, progress) = match standby.take_over(&connect, &contender, told) {
+            Ok(taken) => taken,
             Err(AcquireError::Corrupt { place, reason }) => {
                 self.fault.borrow_mut().get_or_insert(format!("{place}: {reason}"));
                 return None;
@@ -169,7 +173,7 @@ impl World {
         }
         let durable = engine.journal.poll().durable().unwrap_or_default();
         let (submitted, reads) = Default::default();
-        Some(Server { engine, values, submitted, durable, reads, checkpoint: None })
+        Some(Server { engine, progress, values, submitted, durable, reads, checkpoint: None })
     }
 
     /// Lets a server do one thing. Returns whether it was fenced.
@@ -195,6 +199,7 @@ impl World {
                 server.engine.segments.begin_checkpoint(&[file], document);
                 server.checkpoint = Some(server.durable);
             }
+            4 => self.told.set(server.progress.end().or(self.told.get())),
             _ => {}
         }
         self.poll(server)
@@ -254,6 +259,7 @@ fn play(seed: u64, bug: Option<Bug>) -> Result<u32, String> {
         acknowledged: RefCell::default(),
         servers: Default::default(),
         standbys: Default::default(),
+        told: Cell::new(None),
         acts: Cell::new(0),
         reads: Cell::new(0),
         fault: RefCell::default(),
@@ -284,6 +290,7 @@ fn every_planted_bug_is_found() {
         Bug::SilenceIsSuccess,
         Bug::NoProofNeeded,
         Bug::SealedBehindLast,
+        Bug::UnsettledEndTold,
     ] {
         let finds = |seed| {
             // A bug may also show as a damaged volume, at which a server panics or refuses to start.

@@ -45,7 +45,7 @@ fn warm_up(storage: &Clocked, standby: &Standby) {
 fn succeed(storage: &Clocked, standby: &Standby) -> Engine {
     assert_eq!(standby.find_owner(&mut *storage.store.connect()).unwrap().unwrap().node, "node-1");
     let contender = Contender { node: "standby".to_owned(), about: Bytes::new(), attempt: 99 };
-    standby.take_over(&|| storage.store.connect(), &contender).unwrap()
+    standby.take_over(&|| storage.store.connect(), &contender, None).unwrap().0
 }
 
 fn read_local(engine: &mut Engine, name: &FileName, length: usize) -> Option<Vec<u8>> {
@@ -85,6 +85,28 @@ fn a_warm_takeover_takes_three_round_trips_and_downloads_no_internal_file() {
     assert_eq!(engine.journal.poll(), owner.journal.poll());
     assert_eq!(read_local(&mut engine, &offsets, 6).unwrap(), b"first!");
     assert_eq!(read_local(&mut engine, &records, 7), None);
+}
+
+#[test]
+fn a_successor_that_is_told_the_end_takes_two_round_trips_and_never_replaces_a_later_owner() {
+    let (mut storage, _, first) = fresh(VolumeSettings::default());
+    let [second, late] = [(); 2].map(|()| fresh(VolumeSettings::default()).2);
+    let store = storage.store.clone();
+    let take_over = |standby: &Standby, attempt, told| {
+        let contender = Contender { node: "standby".to_owned(), about: Bytes::new(), attempt };
+        standby.take_over(&|| store.connect(), &contender, told)
+    };
+    let (mut owner, progress) = take_over(&first, 97, None).unwrap();
+    warm_up(&storage, &second);
+    owner.journal.submit(Vec::new());
+    assert_eq!(progress.end(), None);
+    write_rounds(&mut storage, &mut owner, 20);
+    let began = store.now();
+    let (mut engine, _) = take_over(&second, 98, progress.end()).unwrap();
+    assert_eq!(store.now(), began + 2 * storage.faults.request_time);
+    assert_eq!(engine.journal.poll(), owner.journal.poll());
+    warm_up(&storage, &late);
+    assert!(matches!(take_over(&late, 99, progress.end()), Err(AcquireError::Owned { .. })));
 }
 
 #[test]
