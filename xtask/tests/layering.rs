@@ -84,7 +84,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         "fuzzing",
         &[
             "model", "wire", "batch", "records", "login", "groups", "metrics", "storage", "log", "broker",
-            "client", "admin", "volumes", "testing",
+            "client", "admin", "volumes", "cluster", "testing",
         ],
     ),
     ("xtask", &[]),

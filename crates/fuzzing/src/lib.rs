@@ -12,6 +12,7 @@ mod http_request;
 #[path = "../../cli/src/json_input.rs"]
 mod json_input;
 mod kafka_folder;
+mod link_messages;
 mod log;
 mod login;
 mod mutation;
@@ -51,7 +52,7 @@ pub struct Memory {
 }
 
 /// All targets.
-pub const TARGETS: [Target; 18] = [
+pub const TARGETS: [Target; 19] = [
     record_batches::TARGET,
     records::TARGET,
     log::CHECKPOINT,
@@ -69,6 +70,7 @@ pub const TARGETS: [Target; 18] = [
     topic_patterns::TARGET,
     broker_settings::TARGET,
     shared_store::TARGET,
+    link_messages::TARGET,
     aws_profile::TARGET,
 ];
 

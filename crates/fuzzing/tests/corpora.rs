@@ -139,6 +139,11 @@ fn broker_settings() {
 }
 
 #[test]
+fn link_messages() {
+    play_corpus("link_messages");
+}
+
+#[test]
 fn shared_store() {
     play_corpus("shared_store");
 }
