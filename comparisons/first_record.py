@@ -18,7 +18,7 @@ from types import SimpleNamespace
 
 import milepost
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer
-from confluent_kafka import Consumer, Producer
+from confluent_kafka import OFFSET_BEGINNING, OFFSET_INVALID, Consumer, Producer
 
 LIMIT_SECONDS = 120
 # An ApiVersions request of version 0.
@@ -70,19 +70,36 @@ def with_aiokafka(server):
     return asyncio.run(asyncio.wait_for(run(), LIMIT_SECONDS))
 
 
-def with_confluent_kafka(server):
-    address = {"bootstrap.servers": server.bootstrap_servers, "log_level": 3}
+def with_confluent_kafka(server, settings=None, **callbacks):
+    address = {"bootstrap.servers": server.bootstrap_servers, "log_level": 3, **(settings or {})}
     producer = Producer(address)
     producer.produce("orders", b"first")
     assert producer.flush(LIMIT_SECONDS) == 0
     with closing(Consumer({**address, "group.id": "billing", "auto.offset.reset": "earliest"})) as consumer:
-        consumer.subscribe(["orders"])
+        consumer.subscribe(["orders"], **callbacks)
         assert consumer.poll(LIMIT_SECONDS).value() == b"first"
         return time.monotonic()
 
 
+def begin_at_once(consumer, partitions):
+    partitions = consumer.committed(partitions)
+    for partition in partitions:
+        if partition.offset == OFFSET_INVALID:
+            partition.offset = OFFSET_BEGINNING
+    consumer.assign(partitions)
+
+
+def with_tuned_confluent_kafka(server):
+    """Avoids the timers of librdkafka that docs/testing.md describes."""
+    return with_confluent_kafka(server, {"reconnect.backoff.ms": 20, "retry.backoff.ms": 20}, on_assign=begin_at_once)
+
+
 # Each writes a record to a new topic, reads it in a new group, and returns the time of its arrival.
-CLIENTS = {"aiokafka": with_aiokafka, "confluent-kafka": with_confluent_kafka}
+CLIENTS = {
+    "aiokafka": with_aiokafka,
+    "confluent-kafka": with_confluent_kafka,
+    "confluent-kafka, tuned": with_tuned_confluent_kafka,
+}
 
 
 def memory_mb(server, kind):
