@@ -2,6 +2,7 @@
 
 import json
 import os
+import pathlib
 import shutil
 import tempfile
 import uuid
@@ -27,6 +28,8 @@ def pytest_addoption(parser):
     group.addoption("--kafka-beside", help="the xtask binary, which starts a real Kafka broker to compare with")
     group.addoption("--cli", help="the release binary of milepost, as a client")
     group.addoption("--packager", help="the xtask binary, which makes the packages")
+    group.addoption("--packages", help="a folder with finished packages, to test instead of new ones")
+    group.addoption("--brew", help="the program of a Homebrew in which a story may install and remove milepost")
     group.addoption("--java-class-path", help="the class path of the Java client programs")
     group.addoption("--javascript", help="the folder of the JavaScript client programs")
     group.addoption("--go", help="the folder of the Go client programs")
@@ -186,6 +189,8 @@ def shell(tools, server):
 @pytest.fixture(scope="session")
 def packages(pytestconfig, tmp_path_factory):
     """The folder of the packages with the binary under test."""
+    if finished := pytestconfig.getoption("--packages"):
+        return pathlib.Path(finished).resolve()
     folder = tmp_path_factory.getbasetemp()
     if hasattr(pytestconfig, "workerinput"):
         # All workers have folders below this one.

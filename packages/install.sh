@@ -30,7 +30,7 @@ install_milepost() {
     tar -xzf "$name.tar.gz"
     mkdir -p "$folder"
     # A running program cannot be overwritten, but replaced.
-    cp "$name/milepost" "$folder/.milepost.new"
+    cp "$name/bin/milepost" "$folder/.milepost.new"
     mv "$folder/.milepost.new" "$folder/milepost"
     echo "installed $("$folder/milepost" --version) in $folder"
     case ":$PATH:" in

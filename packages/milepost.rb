@@ -27,9 +27,8 @@ class Milepost < Formula
   end
 
   def install
-    bin.install "milepost"
-    generate_completions_from_executable(bin/"milepost", "completion")
-    system bin/"milepost", "man", "--folder", man1
+    bash_completion.install "share/bash-completion/completions/milepost"
+    prefix.install "bin", "share"
   end
 
   test do

@@ -26,10 +26,20 @@ jobs:
       - if: runner.os == 'macOS'
         run: brew install advancecomp
       - run: cargo xtask package
+      - uses: Homebrew/actions/setup-homebrew@main
+      - uses: actions/setup-python@v5
+        with:
+          python-version: "3.11"
+      - name: Install and use the formula, the wheel and the installer
+        working-directory: interop
+        run: |
+          brew=$(command -v brew)
+          python -m pip install --requirement requirements.txt
+          python -m pytest stories/test_packages.py -k "homebrew or wheel or installer" --packages=../target/packages --brew="$brew"
       - name: Keep one copy of the files that every platform writes, because all go into one folder
         if: matrix.runner != 'ubuntu-24.04'
         working-directory: target/packages
-        run: rm SHA256SUMS install.sh milepost.rb "milepost-${GITHUB_REF_NAME#v}.tgz"
+        run: rm SHA256SUMS install.sh milepost.rb milepost-flake.tar "milepost-${GITHUB_REF_NAME#v}.tgz"
       - uses: actions/upload-artifact@v4
         with:
           name: packages-${{ matrix.runner }}

@@ -49,6 +49,7 @@ def test_scripts_and_health_checks_for_kafkas_images_work(engine):
     assert shell("kafka-broker-api-versions --bootstrap-server localhost:9092")[0] == 0
     assert shell("kafka-broker-api-versions --bootstrap-server localhost:9093")[0] != 0
     assert shell("grep -q 'BEGIN CERTIFICATE' /etc/ssl/certs/ca-certificates.crt")[0] == 0
+    assert shell("cd /usr/share/doc/milepost && test -s LICENSE -a -s NOTICE -a -s THIRD-PARTY.txt")[0] == 0
     container.remove(force=True)
 
 

@@ -1,20 +1,28 @@
 """Each package is installed and used as a new user would, with the examples of its description."""
 
+import hashlib
 import os
+import pathlib
+import re
 import shutil
 import site
 import subprocess
 import sys
+import tarfile
 import tempfile
+import zipfile
+from contextlib import ExitStack
 
 import pytest
 
 from harness import packages as made
 from harness.packages import run
+from harness.page import BLOCK, DOCS
 
 pytestmark = pytest.mark.own_binary
 
 CHECKS = made.SOURCES.parent / "interop/packages"
+LICENCES = {"LICENSE", "NOTICE", "THIRD-PARTY.txt"}
 
 
 def one(packages, pattern):
@@ -60,6 +68,14 @@ def test_the_jar_brings_a_server_for_junit(packages, pytestconfig, tmp_path):
     run("javac", "-proc:none", "-cp", class_path, "-d", tmp_path, tmp_path / "OrdersTest.java", CHECKS / "ExtensionTest.java")
     launcher = ["org.junit.platform.console.ConsoleLauncher", "execute", "--scan-class-path", tmp_path]
     assert "4 tests successful" in run("java", "-cp", class_path, *launcher)
+
+
+def test_the_packages_for_languages_have_the_licences(packages):
+    for pattern in ("*.whl", "*.jar"):
+        with zipfile.ZipFile(one(packages, pattern)) as package:
+            assert LICENCES <= set(map(os.path.basename, package.namelist())), pattern
+    with tarfile.open(one(packages, "milepost-*-*-*.tgz")) as package:
+        assert LICENCES <= set(map(os.path.basename, package.getnames()))
 
 
 def test_the_installer_checks_what_it_downloads(packages, tmp_path):
@@ -113,3 +129,109 @@ def test_the_debian_package_has_manual_pages_and_licences(packages, tmp_path):
     assert run(tmp_path / "usr/bin/milepost", "test", "--", "echo", "works") == "works\n"
     assert (tmp_path / "usr/share/man/man1/milepost-group-reset.1.gz").exists()
     assert "Apache License" in (tmp_path / "usr/share/doc/milepost/copyright").read_text()
+
+
+def follow_the_page(tool, packages, folder, environment):
+    """Runs the commands for a tool in docs/install.md, in a folder that has the packages where a clone has them."""
+    (block,) = [text for _, text in BLOCK.findall((DOCS / "install.md").read_text()) if text.startswith(f"{tool} ")]
+    (folder / "target").mkdir()
+    (folder / "target/packages").symlink_to(packages)
+    return run("bash", "-ec", block, cwd=folder, env=environment)
+
+
+def check_installation(prefix, bash_folder):
+    assert run(prefix / "bin/milepost", "test", "--", "echo", "works") == "works\n"
+    assert ".TH" in (prefix / "share/man/man1/milepost-group-reset.1").read_text()
+    assert "milepost" in run("bash", "-ec", 'source "$0"; complete -p milepost', prefix / bash_folder / "milepost")
+    for script in ("zsh/site-functions/_milepost", "fish/vendor_completions.d/milepost.fish"):
+        assert "milepost" in (prefix / "share" / script).read_text()
+    assert set(os.listdir(prefix / "share/doc/milepost")) == LICENCES
+
+
+@pytest.fixture
+def nix(tmp_path):
+    """The environment of a new user of Nix, with an empty store and no binary cache."""
+    if not shutil.which("nix"):
+        pytest.skip("no Nix on this machine")
+    (tmp_path / "home").mkdir()
+    settings = ["experimental-features = nix-command flakes", "substituters =", "build-users-group ="]
+    # The builders get nothing from this machine, not even a shell.
+    settings += ["sandbox = true", "sandbox-paths ="]
+    return {
+        "PATH": os.environ["PATH"],
+        "HOME": str(tmp_path / "home"),
+        "NIX_CONFIG": "\n".join(settings),
+        **{f"NIX_{kind.upper()}_DIR": str(tmp_path / "nix" / kind) for kind in ("store", "state", "log", "conf")},
+    }
+
+
+def test_nix_runs_and_installs_the_flake(packages, nix, tmp_path):
+    assert re.search(r"^milepost \d", follow_the_page("nix", packages, tmp_path, nix), re.MULTILINE)
+    run("nix", "flake", "check", (packages / "milepost-flake.tar").as_uri(), env=nix)
+    profile = tmp_path / "home/.nix-profile"
+    check_installation(profile, "share/bash-completion/completions")
+    # Otherwise the garbage collector would remove the program.
+    assert "milepost-unpacked" in run("nix", "path-info", "--recursive", profile.resolve(), env=nix)
+
+
+def test_homebrew_installs_tests_and_removes_the_formula(packages, pytestconfig, tmp_path):
+    brew = pytestconfig.getoption("--brew")
+    if not brew:
+        pytest.skip("no --brew: this story needs Homebrew, and changes its installation")
+    environment = {**os.environ, "PATH": f"{os.path.dirname(brew)}{os.pathsep}{os.environ['PATH']}"}
+    prefix = pathlib.Path(run(brew, "--prefix").strip())
+    tap = pathlib.Path(run(brew, "--repository", "local/milepost").strip())
+    assert not tap.exists() and not (prefix / "opt/milepost").exists(), "this Homebrew has milepost already"
+    with ExitStack() as afterwards:
+        afterwards.callback(run, brew, "untap", "local/milepost")
+        afterwards.callback(run, brew, "uninstall", "--force", "local/milepost/milepost")
+        follow_the_page("brew", packages, tmp_path, environment)
+        check_installation(prefix, "etc/bash_completion.d")
+        assert "milepost test -- echo ok" in run(brew, "test", "local/milepost/milepost")
+    assert not os.path.lexists(prefix / "bin/milepost")
+
+
+# The name of each platform in its archive, in Nix, and in Homebrew.
+PLATFORMS = [
+    ("linux-x86_64", "x86_64-linux", ("linux", "intel")),
+    ("linux-aarch64", "aarch64-linux", ("linux", "arm")),
+    ("darwin-x86_64", "x86_64-darwin", ("macos", "intel")),
+    ("darwin-arm64", "aarch64-darwin", ("macos", "arm")),
+]
+
+
+@pytest.fixture
+def archives(pytestconfig, tmp_path):
+    """The archives of a finished release by their platforms. Each contains only a file with the name of its platform."""
+    version = run(pytestconfig.getoption("--cli"), "--version").split()[1]
+    release = tmp_path / "release"
+    release.mkdir()
+    paths = {platform: release / f"milepost-{version}-{platform}.tar.gz" for platform, _, _ in PLATFORMS}
+    for platform, path in paths.items():
+        with tarfile.open(path, "w:gz") as archive:
+            archive.addfile(tarfile.TarInfo(f"milepost/{platform}"))
+    run(pytestconfig.getoption("--packager"), "package", "--finish", "--folder", release)
+    return paths
+
+
+def test_the_formula_has_the_address_and_checksum_of_each_platform(archives):
+    for platform, _, (system, processor) in PLATFORMS:
+        archive = archives[platform]
+        formula = archive.with_name("milepost.rb").read_text()
+        found = re.search(rf'on_{system} do.*?on_{processor} do\s+url "(.*?)"\s+sha256 "(.*?)"', formula, re.DOTALL)
+        assert found.groups() == (archive.as_uri(), hashlib.sha256(archive.read_bytes()).hexdigest())
+
+
+def test_the_flake_takes_the_archive_of_each_platform_unless_it_is_damaged(archives, nix, tmp_path):
+    for platform, system, _ in PLATFORMS:
+        archive = archives[platform]
+        build = ["nix", "build", f"{archive.with_name('milepost-flake.tar').as_uri()}#packages.{system}.default"]
+        intact = archive.read_bytes()
+        archive.write_bytes(intact + b"!")
+        # Nix remembers a download by its address, even a damaged one.
+        other_cache = {**nix, "XDG_CACHE_HOME": str(tmp_path / "cache")}
+        refused = subprocess.run(build, cwd=tmp_path, env=other_cache, stderr=subprocess.PIPE, text=True)
+        assert refused.returncode != 0 and "hash mismatch" in refused.stderr, refused.stderr
+        archive.write_bytes(intact)
+        run(*build, cwd=tmp_path, env=nix)
+        assert (tmp_path / "result" / platform).exists()

@@ -61,6 +61,7 @@ impl Kit {
         or_skip(found_or_installed("kcat", "kcat", "-V"), "kcat", "the stories of kcat")?;
         let gnupg = found_or_installed("gnupg", "gpg-agent", "--version");
         or_skip(gnupg, "GnuPG (gpg, gpg-agent)", "the story that signs a release")?;
+        or_skip(found_or_installed("nix-bin", "nix", "--version"), "Nix (nix)", "the stories of the flake")?;
         let prometheus = found_or_installed("prometheus", "prometheus", "--version");
         or_skip(prometheus, "Prometheus (prometheus)", "the story of the metrics")?;
         let engine = found_or_installed("podman", "podman", "--version")

@@ -1,12 +1,12 @@
-//! The Debian package: the program, its manual pages and its completion for bash.
+//! The Debian package: the program, its manual pages and its completion for shells.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 
 use flate2::Compression;
 
-use super::{Release, VERSION, copy};
+use super::{Release, VERSION, copy, help, write_file};
 use crate::process::{self, TaskError};
 
 const DESCRIPTION: &str = "\
@@ -19,13 +19,12 @@ Kafka-compatible server, and command line for consumer groups
 pub(super) fn write(release: &Release<'_>) -> Result<PathBuf, TaskError> {
     let root = release.staging("debian")?;
     let program = copy(&release.program, root.join("usr/bin/milepost"))?;
-    let pages = root.join("usr/share/man/man1");
-    process::run(Command::new(&program).args(["man", "--folder"]).arg(&pages))?;
+    let share = root.join("usr/share");
+    help::write(&program, &share, "zsh/vendor-completions")?;
+    let pages = share.join(help::PAGES);
     let entries = fs::read_dir(&pages).map_err(TaskError::file(&pages))?;
     process::run(Command::new("gzip").args(["-9n", "--"]).args(entries.flatten().map(|entry| entry.path())))?;
-    let script = process::output(Command::new(&program).args(["completion", "bash"]))?;
-    write_file(&root.join("usr/share/bash-completion/completions/milepost"), &script)?;
-    write_file(&root.join("usr/share/doc/milepost/copyright"), &copyright(release)?)?;
+    write_file(&share.join("doc/milepost/copyright"), &copyright(release)?)?;
 
     let architecture = release.platform.debian;
     let control = format!(
@@ -49,11 +48,4 @@ fn copyright(release: &Release<'_>) -> Result<String, TaskError> {
     let read = |(_, path): (&str, PathBuf)| fs::read_to_string(&path).map_err(TaskError::file(&path));
     let texts = release.texts().into_iter().map(read).collect::<Result<Vec<_>, _>>()?;
     Ok(texts.join("\n"))
-}
-
-fn write_file(path: &Path, text: &str) -> Result<(), TaskError> {
-    if let Some(folder) = path.parent() {
-        fs::create_dir_all(folder).map_err(TaskError::file(folder))?;
-    }
-    fs::write(path, text).map_err(TaskError::file(path))
 }

@@ -1,16 +1,20 @@
-//! What refers to the packages of all platforms: the checksums with their signature, the installer, and the Homebrew formula.
+//! What refers to the packages of all platforms: the checksums with their signature, the installer, the Homebrew formula and
+//! the Nix flake.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use super::tree::{ROOT, Tree};
 use super::{SOURCES, VERSION, platform};
 use crate::process::{self, TaskError};
 use crate::workspace::Workspace;
 
 const CHECKSUMS: &str = "SHA256SUMS";
 const SIGNATURE: &str = "SHA256SUMS.asc";
+/// The time of the files in the flake, as in the store of Nix. A person who signs a release must get the same bytes again.
+const FLAKE_TIME_S: u64 = 1;
 
 /// Writes them into the folder with the packages. `url` is the address from which users will download them.
 pub(super) fn run(
@@ -34,13 +38,21 @@ pub(super) fn run(
         let sum = checksums.get(&archive).cloned().unwrap_or_else(|| "missing".to_owned());
         values.insert(format!("@SHA256 {}@", platform.archive), sum);
     }
-    for name in ["install.sh", "milepost.rb"] {
+    let filled = |name: &str| {
         let source = workspace.root.join(SOURCES).join(name);
         let template = fs::read_to_string(&source).map_err(TaskError::file(&source))?;
-        let text = values.iter().fold(template, |text, (name, value)| text.replace(name, value));
+        Ok::<_, TaskError>(
+            values.iter().fold(template, |text, (name, value)| text.replace(name, value)).into_bytes(),
+        )
+    };
+    for (name, bytes) in [
+        ("install.sh", filled("install.sh")?),
+        ("milepost.rb", filled("milepost.rb")?),
+        ("milepost-flake.tar", flake_archive(&filled("flake.nix")?)?),
+    ] {
         let path = folder.join(name);
-        fs::write(&path, &text).map_err(TaskError::file(&path))?;
-        checksums.insert(name.to_owned(), sha256(text.as_bytes()));
+        fs::write(&path, &bytes).map_err(TaskError::file(&path))?;
+        checksums.insert(name.to_owned(), sha256(&bytes));
     }
     let lines: String = checksums.iter().map(|(name, sum)| format!("{sum}  {name}\n")).collect();
     let list = folder.join(CHECKSUMS);
@@ -53,6 +65,14 @@ pub(super) fn run(
         )?;
     }
     Ok(())
+}
+
+/// Nix takes a flake from an address only as an archive with one folder.
+fn flake_archive(flake: &[u8]) -> Result<Vec<u8>, TaskError> {
+    let mut tree = Tree::new(Vec::new(), FLAKE_TIME_S);
+    tree.folder("milepost", 0o755, ROOT)?;
+    tree.bytes("milepost/flake.nix", 0o644, ROOT, flake)?;
+    tree.finish()
 }
 
 /// The checksum in hexadecimal digits.

@@ -6,6 +6,7 @@
 mod archive;
 mod debian;
 mod finish;
+mod help;
 mod image;
 mod jar;
 mod licences;
@@ -44,7 +45,7 @@ pub(crate) struct Options {
     /// Folder for the packages [default: target/packages]
     #[arg(long, value_name = "DIR")]
     folder: Option<PathBuf>,
-    /// Build nothing: write the checksums, the installer and the formula for the archives of all platforms in the folder
+    /// Build nothing: write the checksums, the installer, the formula and the flake for the archives of all platforms in the folder
     #[arg(long, conflicts_with = "program")]
     finish: bool,
     /// Address from which users will download the files [default: the folder itself]
@@ -107,7 +108,7 @@ pub(crate) fn run(options: &Options) -> Result<(), TaskError> {
             made.iter().try_for_each(|package| check_size(package))?;
         }
     }
-    steps.run("checksums, installer, formula", || {
+    steps.run("checksums, installer, formula, flake", || {
         finish::run(&workspace, &folder, &url, options.sign.as_deref())
     })?;
     steps.print();
@@ -178,6 +179,14 @@ impl Release<'_> {
         fs::create_dir_all(&folder).map_err(TaskError::file(&folder))?;
         Ok(folder)
     }
+}
+
+/// Writes a file. Folders on the way are created.
+fn write_file(path: &Path, text: &str) -> Result<(), TaskError> {
+    if let Some(folder) = path.parent() {
+        fs::create_dir_all(folder).map_err(TaskError::file(folder))?;
+    }
+    fs::write(path, text).map_err(TaskError::file(path))
 }
 
 /// Copies a file and returns the path of the copy. Folders on the way are created.
