@@ -26,7 +26,8 @@ const REQUESTS_MAX: usize = 50;
 /// A batch that was sent: partition, first sequence number, number of records.
 type Sent = (i32, i32, i32);
 
-/// A broker that leads all partitions of `t`. It reports each batch and answers with the results of `judge`.
+/// A broker that leads all partitions of `t`. It reports each batch and answers with the results of `judge` for every
+/// partition, also for one that the request does not name.
 fn play(stream: &mut TcpStream, tell: &Sender<Sent>, judge: fn(usize, i32) -> Vec<ErrorCode>) {
     let port = i32::from(stream.local_addr().unwrap().port());
     let mut requests = 0;
@@ -49,8 +50,9 @@ fn play(stream: &mut TcpStream, tell: &Sender<Sent>, judge: fn(usize, i32) -> Ve
                 for one in &request.topic_data[0].partition_data {
                     let (batch, _) = BatchView::parse(one.records.unwrap()).unwrap();
                     tell.send((one.index, batch.base_sequence().unwrap(), batch.record_count())).unwrap();
-                    for error_code in judge(requests, one.index) {
-                        let index = one.index;
+                }
+                for index in 0..PARTITIONS {
+                    for error_code in judge(requests, index) {
                         partition_responses.push(PartitionProduceResponse {
                             index,
                             error_code,

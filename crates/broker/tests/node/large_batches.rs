@@ -125,7 +125,8 @@ fn a_topic_that_is_deleted_between_two_steps_does_not_hold_up_the_answer() {
 fn the_node_opens_only_some_of_many_batches_whatever_they_contain() {
     let options = BatchOptions { codec: Codec::Gzip, ..BatchOptions::default() };
     let tiny = batch_with(options, &["x"]);
-    let mut broken = batch_with(options, &[&"x".repeat(600_000)]);
+    // One such batch fits the budget of a step, and three do not.
+    let mut broken = batch_with(options, &[&"x".repeat(100_000)]);
     // The checksum at the end of the stream is wrong, that of the batch is right.
     let checksum_at = broken.len() - 8;
     broken[checksum_at] ^= 1;

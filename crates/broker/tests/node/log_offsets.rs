@@ -95,6 +95,7 @@ fn special_times_and_the_versions_that_know_them() {
         }
     }
     assert_eq!(found(&mut broker, 11, &list("t", 0, -7)), unsupported);
+    assert_eq!(found(&mut broker, 6, &list("none", 0, MAX_TIMESTAMP)), unsupported, "an unknown topic");
     assert_eq!(found(&mut broker, 7, &list("t", 1, MAX_TIMESTAMP)), nothing, "an empty log");
 }
 

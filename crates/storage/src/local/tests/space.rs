@@ -115,6 +115,40 @@ fn a_device_that_reports_too_much_free_space_is_tried_rarely() {
 }
 
 #[test]
+fn a_spare_file_whose_name_finds_no_space_is_removed() {
+    for (operation, path) in [(Operation::Name, ".tmp"), (Operation::SyncDirectory, "journal")] {
+        let system = SimulatedFileSystem::new(1);
+        let mut engine = open(&system).unwrap();
+        while system.files().keys().any(|path| path.ends_with(".spare")) {
+            commit(&mut *engine.journal, vec![entry(1, 1, &[1; 10_000])]);
+        }
+        let names = || system.files().into_keys().collect::<Vec<_>>();
+        let before = names();
+        system.fail(operation, path, 0, io::ErrorKind::StorageFull);
+        assert_eq!(engine.journal.space(), Space::Full, "{operation:?}");
+        assert_eq!(names(), before, "{operation:?}");
+    }
+}
+
+#[test]
+fn a_trimmed_file_whose_new_name_finds_no_space_is_removed() {
+    let system = SimulatedFileSystem::new(1);
+    let mut engine = open(&system).unwrap();
+    let journal_files =
+        || system.files().into_keys().filter(|path| path.ends_with(".journal")).collect::<Vec<_>>();
+    while journal_files().len() < 3 {
+        commit(&mut *engine.journal, vec![entry(1, 1, &[1; 10_000])]);
+    }
+    // The first file is too small to be used again.
+    let second = journal_files().remove(1);
+    system.fail(Operation::Name, &second, 0, io::ErrorKind::StorageFull);
+    engine.journal.trim(RoundNumber(1000));
+    let state = engine.journal.poll();
+    assert!(!matches!(state, JournalState::Poisoned(_)), "{state:?}");
+    assert!(!journal_files().contains(&second));
+}
+
+#[test]
 fn the_reserve_makes_space_for_a_checkpoint_and_is_created_again() {
     let system = SimulatedFileSystem::new(1);
     let reserve = LocalSettings::small().reserve_bytes;
