@@ -183,6 +183,8 @@ impl<T: Traffic> Load<T> {
         self.drive(begin + time, until)?;
         let (time, shares) = (begin.elapsed(), stopwatch.shares());
         let tally = std::mem::take(&mut self.tally);
+        // Nothing is sent any more, and a timer in the past would keep a processor busy.
+        self.timers.clear();
         self.drive(Instant::now() + DRAIN_TIMEOUT, Until::Drained)?;
         Ok(Measured { tally, late: self.tally.requests(), time, shares })
     }
