@@ -1,11 +1,11 @@
 //! The LZ4 frame format, as Kafka uses it. Written frames have independent blocks of 64 KiB and no checksums. Block checksums
 //! and a content size are accepted. Linked blocks are refused, because Kafka's readers cannot decompress them.
 
-use std::io::{self, Read, Write};
+use std::io::{self, BufRead, Read, Write};
 
 use lz4_flex::frame::{BlockMode, BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
 
-use super::{Failure, read_bounded};
+use super::Failure;
 
 const MAGIC: [u8; 4] = 0x184D_2204_u32.to_le_bytes();
 /// The bit in the flags byte after the magic number that means independent blocks.
@@ -31,7 +31,20 @@ pub(super) fn decompress(input: &[u8], out: &mut Vec<u8>, max_bytes: usize) -> R
     if flags & INDEPENDENT_BLOCKS_BIT == 0 {
         return Err(Failure::Undecodable("LZ4 frames with linked blocks are not supported".to_owned()));
     }
-    read_bounded(FrameDecoder::new(EndIsError(input)), input.len(), out, max_bytes)
+    // Whole blocks are copied. `read_to_end` would clear the output first, and move it as it grows.
+    let mut decoder = FrameDecoder::new(EndIsError(input));
+    loop {
+        let block = decoder.fill_buf()?;
+        let block_bytes = block.len();
+        if block_bytes == 0 {
+            return Ok(());
+        }
+        if out.len() + block_bytes > max_bytes {
+            return Err(Failure::TooLarge);
+        }
+        out.extend_from_slice(block);
+        decoder.consume(block_bytes);
+    }
 }
 
 /// The largest block that the frame may have.
