@@ -61,7 +61,7 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         "group.consumer.assignment.interval.ms",
         Kind::Int { min: 0, max: INT_MAX },
         "1000",
-        "Minimum time between two assignments of a consumer group.",
+        "Minimum time between two assignments of a consumer group; at least 1 ms for each 100 members.",
     ),
     setting(
         "group.consumer.assignors",

@@ -4,7 +4,9 @@ mod range;
 mod uniform;
 mod uniform_mixed;
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 use std::sync::Arc;
 
 use milepost_model::{PartitionIndex, TopicId};
@@ -33,14 +35,18 @@ impl Assignor {
         }
     }
 
-    /// Returns the assignments in the order of the members. One that stays the same can be the value of the member itself.
-    pub(super) fn assign(self, members: &[Candidate], topics: &PartitionCounts) -> Vec<Arc<Assignment>> {
+    /// Returns the assignments in the order of the members. One that stays the same can be borrowed from its member.
+    pub(super) fn assign<'a>(
+        self,
+        members: &[Candidate<'a>],
+        topics: &PartitionCounts,
+    ) -> Vec<Cow<'a, Assignment>> {
         let assignments = match self {
             Self::Range => range::assign(members, topics),
             Self::Uniform if has_equal_subscriptions(members) => return uniform::assign(members, topics),
             Self::Uniform => uniform_mixed::assign(members, topics),
         };
-        assignments.into_iter().map(Arc::new).collect()
+        assignments.into_iter().map(Cow::Owned).collect()
     }
 }
 
@@ -49,18 +55,18 @@ pub(super) type PartitionCounts = BTreeMap<TopicId, i32>;
 
 /// A member, as an assignor sees it.
 #[derive(Clone, Debug)]
-pub(super) struct Candidate {
-    pub(super) member_id: Arc<str>,
-    pub(super) instance_id: Option<Arc<str>>,
+pub(super) struct Candidate<'a> {
+    pub(super) member_id: &'a Arc<str>,
+    pub(super) instance_id: Option<&'a str>,
     /// The existing topics that it subscribes to. Members with the same subscription share them.
-    pub(super) topics: Arc<BTreeSet<TopicId>>,
+    pub(super) topics: Rc<BTreeSet<TopicId>>,
     /// Its last target assignment.
-    pub(super) target: Arc<Assignment>,
+    pub(super) target: &'a Assignment,
 }
 
-fn has_equal_subscriptions(members: &[Candidate]) -> bool {
-    let is_equal = |one: &Candidate, other: &Candidate| {
-        Arc::ptr_eq(&one.topics, &other.topics) || one.topics == other.topics
+fn has_equal_subscriptions(members: &[Candidate<'_>]) -> bool {
+    let is_equal = |one: &Candidate<'_>, other: &Candidate<'_>| {
+        Rc::ptr_eq(&one.topics, &other.topics) || one.topics == other.topics
     };
     members.windows(2).all(|pair| is_equal(&pair[0], &pair[1]))
 }

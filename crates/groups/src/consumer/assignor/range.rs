@@ -8,11 +8,11 @@ use milepost_model::TopicId;
 use super::{Candidate, PartitionCounts, partitions_of};
 use crate::consumer::record::Assignment;
 
-pub(super) fn assign(members: &[Candidate], topics: &PartitionCounts) -> Vec<Assignment> {
+pub(super) fn assign(members: &[Candidate<'_>], topics: &PartitionCounts) -> Vec<Assignment> {
     let mut order: Vec<usize> = (0..members.len()).collect();
     order.sort_by_key(|&index| {
         let member = &members[index];
-        (member.instance_id.is_none(), member.instance_id.clone(), member.member_id.clone())
+        (member.instance_id.is_none(), member.instance_id, member.member_id)
     });
     let mut subscribers: BTreeMap<TopicId, Vec<usize>> = BTreeMap::new();
     for &index in &order {

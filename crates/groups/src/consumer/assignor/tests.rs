@@ -11,17 +11,34 @@ fn topic(number: u8) -> TopicId {
     TopicId([number; 16])
 }
 
-fn candidate(number: usize, topics: &BTreeSet<TopicId>, target: impl Into<Arc<Assignment>>) -> Candidate {
-    Candidate {
-        member_id: format!("m{number}").into(),
-        instance_id: None,
-        topics: Arc::new(topics.clone()),
-        target: target.into(),
-    }
+/// A candidate that owns its values.
+struct Member {
+    id: Arc<str>,
+    instance_id: Option<&'static str>,
+    topics: BTreeSet<TopicId>,
+    target: Assignment,
 }
 
-fn sizes(assignments: &[Arc<Assignment>]) -> Vec<usize> {
-    assignments.iter().map(|assignment| assignment.len()).collect()
+fn candidate(number: usize, topics: &BTreeSet<TopicId>, target: Assignment) -> Member {
+    Member { id: format!("m{number}").into(), instance_id: None, topics: topics.clone(), target }
+}
+
+fn assign(assignor: Assignor, members: &[Member], topics: &PartitionCounts) -> Vec<Assignment> {
+    let candidates = members.iter().map(|member| Candidate {
+        member_id: &member.id,
+        instance_id: member.instance_id,
+        topics: member.topics.clone().into(),
+        target: &member.target,
+    });
+    assignor
+        .assign(&candidates.collect::<Vec<_>>(), topics)
+        .into_iter()
+        .map(std::borrow::Cow::into_owned)
+        .collect()
+}
+
+fn sizes(assignments: &[Assignment]) -> Vec<usize> {
+    assignments.iter().map(Assignment::len).collect()
 }
 
 #[test]
@@ -29,8 +46,8 @@ fn range_cuts_each_topic_and_static_members_come_first() {
     let topics: PartitionCounts = [(topic(1), 5), (topic(2), 1)].into();
     let both: BTreeSet<TopicId> = topics.keys().copied().collect();
     let mut members: Vec<_> = (0..3).map(|number| candidate(number, &both, Assignment::default())).collect();
-    members[2].instance_id = Some("i".into());
-    let assignments = Assignor::Range.assign(&members, &topics);
+    members[2].instance_id = Some("i");
+    let assignments = assign(Assignor::Range, &members, &topics);
     let indexes = |assignment: &Assignment, number| {
         let partitions = assignment.0.get(&topic(number)).cloned().unwrap_or_default();
         partitions.into_iter().map(|partition| partition.0).collect::<Vec<_>>()
@@ -47,11 +64,11 @@ fn kafka_18688_uniform_moves_no_more_than_it_must() {
     let topics: PartitionCounts = [(topic(1), 7)].into();
     let subscription: BTreeSet<TopicId> = topics.keys().copied().collect();
     let one = [candidate(0, &subscription, Assignment::default())];
-    let all = Assignor::Uniform.assign(&one, &topics);
+    let all = assign(Assignor::Uniform, &one, &topics);
     assert_eq!(sizes(&all), [7]);
     let two =
         [candidate(0, &subscription, all[0].clone()), candidate(1, &subscription, Assignment::default())];
-    let halves = Assignor::Uniform.assign(&two, &topics);
+    let halves = assign(Assignor::Uniform, &two, &topics);
     assert_eq!(sizes(&halves), [4, 3]);
     let moved = halves[1].iter().filter(|place| !all[0].contains(place.0, place.1)).count();
     assert_eq!(moved, 0);
@@ -61,7 +78,7 @@ fn kafka_18688_uniform_moves_no_more_than_it_must() {
         .enumerate()
         .map(|(number, target)| candidate(number, &subscription, target.clone()))
         .collect();
-    assert_eq!(Assignor::Uniform.assign(&again, &topics), halves);
+    assert_eq!(assign(Assignor::Uniform, &again, &topics), halves);
 }
 
 /// The subscription of a member, and the partitions of its former target assignment by topic.
@@ -83,7 +100,7 @@ proptest! {
     #[test]
     fn everything_is_assigned_once_and_evenly((counts, members) in situations(), is_equal: bool, is_range: bool) {
         let mut taken = BTreeSet::new();
-        let members: Vec<Candidate> = members.iter().enumerate().map(|(number, (topics, had))| {
+        let members: Vec<Member> = members.iter().enumerate().map(|(number, (topics, had))| {
             let topics = if is_equal { &members[0].0 } else { topics };
             let topics: BTreeSet<TopicId> = topics.iter().filter(|id| counts.contains_key(id)).copied().collect();
             let exists = |place: &(TopicId, PartitionIndex)| counts.get(&place.0).is_some_and(|count| place.1.0 < *count);
@@ -92,7 +109,7 @@ proptest! {
             candidate(number, &topics, target)
         }).collect();
         let assignor = if is_range { Assignor::Range } else { Assignor::Uniform };
-        let assignments = assignor.assign(&members, &counts);
+        let assignments = assign(assignor, &members, &counts);
         prop_assert_eq!(assignments.len(), members.len());
         let mut owners: BTreeMap<(TopicId, PartitionIndex), usize> = BTreeMap::new();
         for (index, assignment) in assignments.iter().enumerate() {

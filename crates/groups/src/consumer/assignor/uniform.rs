@@ -2,27 +2,34 @@
 //! its own as that allows.
 //!
 //! A large group calls this for every member that joins. So members whose partitions stay the same cost next to nothing: their assignment
-//! is shared, not copied.
+//! is borrowed, not copied.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use milepost_model::{PartitionIndex, TopicId};
 
 use super::{Candidate, PartitionCounts};
 use crate::consumer::record::Assignment;
 
-pub(super) fn assign(members: &[Candidate], topics: &PartitionCounts) -> Vec<Arc<Assignment>> {
+pub(super) fn assign<'a>(members: &[Candidate<'a>], topics: &PartitionCounts) -> Vec<Cow<'a, Assignment>> {
     let Some(first) = members.first() else { return Vec::new() };
     let mut places = Places::new(&first.topics, topics);
-    let quotas = quotas(members, &first.topics, places.count());
-    let keep = |(member, quota): (&Candidate, &usize)| places.keep(&member.target, *quota);
-    let mut assignments: Vec<Arc<Assignment>> = members.iter().zip(&quotas).map(keep).collect();
+    let mut quotas = Quotas::new(places.count(), members.len());
+    let mut assignments = Vec::with_capacity(members.len());
+    let mut lacking = Vec::new();
+    for (index, member) in members.iter().enumerate() {
+        let quota = quotas.take(member);
+        let (kept, count) = places.keep(member.target, quota);
+        assignments.push(kept);
+        if count < quota {
+            lacking.push((index, quota - count));
+        }
+    }
     let mut free = places.free();
-    for (assignment, quota) in assignments.iter_mut().zip(quotas) {
-        let missing = quota - assignment.len();
+    for (index, missing) in lacking {
         for (topic, partition) in free.by_ref().take(missing) {
-            Arc::make_mut(assignment).insert(topic, partition);
+            assignments[index].to_mut().insert(topic, partition);
         }
     }
     assignments
@@ -41,8 +48,8 @@ impl Places {
         self.0.values().map(Vec::len).sum()
     }
 
-    /// Lets a member keep the first partitions of its own that exist and that no other member keeps.
-    fn keep(&mut self, own: &Arc<Assignment>, quota: usize) -> Arc<Assignment> {
+    /// Lets a member keep the first partitions of its own that exist and that no other member keeps. Returns them and their number.
+    fn keep<'a>(&mut self, own: &'a Assignment, quota: usize) -> (Cow<'a, Assignment>, usize) {
         // `None` as long as it keeps everything.
         let mut kept: Option<Assignment> = None;
         let mut count = 0;
@@ -54,7 +61,7 @@ impl Places {
                 kept = Some(own.iter().take(count).collect());
             }
         }
-        kept.map_or_else(|| Arc::clone(own), Arc::new)
+        (kept.map_or(Cow::Borrowed(own), Cow::Owned), count)
     }
 
     fn take(&mut self, topic: TopicId, partition: PartitionIndex) -> bool {
@@ -74,18 +81,25 @@ impl Places {
 
 /// How many partitions each member gets. Leftover partitions go first to members that already own more than the minimum, then to the last
 /// members, so that no member gives one up needlessly.
-fn quotas(members: &[Candidate], topics: &BTreeSet<TopicId>, partitions: usize) -> Vec<usize> {
-    let least = partitions / members.len();
-    let mut over = partitions % members.len();
-    let quota = |(index, member): (usize, &Candidate)| {
-        let own = member.target.0.iter().filter(|(topic, _)| topics.contains(topic));
-        let own: usize = own.map(|(_, partitions)| partitions.len()).sum();
-        let is_needed_by_the_rest = members.len() - index > over;
-        if over == 0 || (own <= least && is_needed_by_the_rest) {
-            return least;
-        }
-        over -= 1;
-        least + 1
-    };
-    members.iter().enumerate().map(quota).collect()
+struct Quotas {
+    least: usize,
+    leftover: usize,
+    members_left: usize,
+}
+
+impl Quotas {
+    fn new(partitions: usize, members: usize) -> Self {
+        Self { least: partitions / members, leftover: partitions % members, members_left: members }
+    }
+
+    /// The quota of the next member.
+    fn take(&mut self, member: &Candidate<'_>) -> usize {
+        let own = member.target.0.iter().filter(|(topic, _)| member.topics.contains(topic));
+        let own = own.map(|(_, partitions)| partitions.len());
+        let gets_more =
+            self.leftover > 0 && (self.members_left <= self.leftover || own.sum::<usize>() > self.least);
+        self.members_left -= 1;
+        self.leftover -= usize::from(gets_more);
+        self.least + usize::from(gets_more)
+    }
 }

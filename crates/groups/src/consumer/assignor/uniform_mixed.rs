@@ -11,7 +11,7 @@ use crate::consumer::record::Assignment;
 /// How often all topics are balanced again. Two passes are usually enough; Kafka has the same limit.
 const PASSES_MAX: usize = 16;
 
-pub(super) fn assign(members: &[Candidate], topics: &PartitionCounts) -> Vec<Assignment> {
+pub(super) fn assign(members: &[Candidate<'_>], topics: &PartitionCounts) -> Vec<Assignment> {
     let mut balance = Balance::new(members, topics);
     balance.keep(members);
     let order = balance.order(topics);
@@ -36,7 +36,7 @@ struct Balance {
 }
 
 impl Balance {
-    fn new(members: &[Candidate], topics: &PartitionCounts) -> Self {
+    fn new(members: &[Candidate<'_>], topics: &PartitionCounts) -> Self {
         let mut subscribers: BTreeMap<TopicId, Vec<usize>> = BTreeMap::new();
         for (index, member) in members.iter().enumerate() {
             let existing = member.topics.iter().filter(|topic| topics.contains_key(topic));
@@ -47,7 +47,7 @@ impl Balance {
     }
 
     /// Lets members keep the partitions that they subscribe to.
-    fn keep(&mut self, members: &[Candidate]) {
+    fn keep(&mut self, members: &[Candidate<'_>]) {
         for (index, member) in members.iter().enumerate() {
             for (topic, partition) in member.target.iter().filter(|(topic, _)| member.topics.contains(topic))
             {

@@ -21,7 +21,10 @@ struct Group {
 
 impl Group {
     fn new() -> Self {
-        let settings = GroupSettings { initial_rebalance_delay_ms: 0, ..GroupSettings::default() };
+        Self::with(GroupSettings { initial_rebalance_delay_ms: 0, ..GroupSettings::default() })
+    }
+
+    fn with(settings: GroupSettings) -> Self {
         let mut driven = Driven::new(settings);
         let topics = ClusterTopics::new(1, [("t".into(), TOPIC, MEMBERS.try_into().unwrap())]);
         driven.shard.on_metadata_changed(&topics.into());
@@ -85,6 +88,10 @@ struct Consumer {
 }
 
 impl Consumer {
+    fn new(number: usize) -> Self {
+        Self { id: format!("m{number:04}"), epoch: Epoch::JOINING, owned: Assignment::default() }
+    }
+
     fn send(&mut self, group: &mut Group, now: Now) {
         let joins = self.epoch == Epoch::JOINING;
         let heartbeat = ConsumerGroupHeartbeat {
@@ -113,12 +120,7 @@ impl Consumer {
 #[test]
 fn a_rebalance_of_the_consumer_protocol_costs_each_member_the_same() {
     let mut group = Group::new();
-    let consumer = |number| Consumer {
-        id: format!("m{number:04}"),
-        epoch: Epoch::JOINING,
-        owned: Assignment::default(),
-    };
-    let mut consumers: Vec<Consumer> = (0..MEMBERS).map(consumer).collect();
+    let mut consumers: Vec<Consumer> = (0..MEMBERS).map(Consumer::new).collect();
     // The first member gets all partitions. A second later the others get theirs, once it has given them up.
     for second in 0..5 {
         let now = later(second * 1_000);
@@ -134,4 +136,20 @@ fn a_rebalance_of_the_consumer_protocol_costs_each_member_the_same() {
     heartbeat.owned = Assignment::default();
     heartbeat.send(&mut group, later(6_000));
     assert_eq!(visits::take(), 0);
+}
+
+#[test]
+fn members_that_join_a_large_group_together_share_an_assignment_even_without_an_interval() {
+    let mut group =
+        Group::with(GroupSettings { consumer_assignment_interval_ms: 0, ..GroupSettings::default() });
+    let mut consumers: Vec<Consumer> = (0..MEMBERS).map(Consumer::new).collect();
+    let (first, others) = consumers.split_at_mut(100);
+    first.iter_mut().for_each(|consumer| consumer.send(&mut group, START));
+    visits::take();
+    others.iter_mut().for_each(|consumer| consumer.send(&mut group, START));
+    for _ in 0..3 {
+        consumers.iter_mut().for_each(|consumer| consumer.send(&mut group, later(10)));
+    }
+    group.assert_cost(visits::take());
+    assert!(consumers.iter().all(|consumer| consumer.owned.len() == 1));
 }
