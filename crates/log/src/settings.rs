@@ -52,7 +52,7 @@ pub const DEFAULT_MAX_CLEANED_KEYS: usize = 2 << 20;
 /// below 16 MiB or twice the size of its live records, whichever is larger.
 pub const DEFAULT_EARLY_CLEANING_BYTES: u64 = 8 << 20;
 
-/// The number of bytes that the cleaner processes for each byte that internal logs grow, so that they cannot outgrow it.
+/// The number of bytes that the cleaner processes for each byte that compacted logs grow, so that they cannot outgrow it.
 pub const CLEANING_PACE: usize = 4;
 
 /// The maximum number of bytes in one step of the cleaner.

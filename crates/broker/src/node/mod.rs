@@ -106,7 +106,7 @@ use crate::random::Random;
 /// The most journal rounds of one step, after which responses are sent.
 const ROUNDS_PER_STEP_MAX: usize = 4;
 /// About how many bytes of a log one step cleans, so that requests do not wait for it.
-const CLEAN_BYTES_PER_STEP: usize = 256 << 10;
+const CLEAN_BYTES_PER_STEP: usize = 16 << 10;
 /// How often the node checks whether a full disk has room again.
 const FULL_DISK_POLL_MS: u64 = 500;
 /// How often the node polls the storage when nothing happens.

@@ -18,6 +18,11 @@ use crate::planted_bug::PlantedBug;
 use crate::replacement::{Replacement, ReplacementStage};
 use crate::settings::{CLEANING_PACE, CleanupPolicy, LogKind, MAX_CLEANING_STEP_BYTES};
 
+/// A step does up to this much of the work that growth has caused. A large round causes more, which is spread over about
+/// [`CATCH_UP_STEPS`] steps.
+const USUAL_STEP_BYTES: usize = 512 << 10;
+const CATCH_UP_STEPS: usize = 32;
+
 /// The state of the cleaner.
 #[derive(Default)]
 pub(super) struct Cleaning {
@@ -26,8 +31,8 @@ pub(super) struct Cleaning {
     paused: Option<Pass>,
     /// Internal logs that have grown too large, and logs of which a cleaning was requested.
     early: VecDeque<TopicPartition>,
-    /// The number of bytes by which internal logs have grown since the last step.
-    grown_bytes: usize,
+    /// The bytes that the cleaner has to process to keep pace with the growth of compacted logs.
+    owed_bytes: usize,
     /// The partitions with segments that wait for a checkpoint, or for readers.
     replacing: BTreeSet<usize>,
     /// The search through all logs for the next pass.
@@ -62,7 +67,7 @@ impl Cleaning {
 }
 
 impl LogSet {
-    /// Processes about `budget_bytes` of the log that is being cleaned, more while internal logs grow quickly. Returns whether another
+    /// Processes about `budget_bytes` of the log that is being cleaned, more while compacted logs grow quickly. Returns whether another
     /// call would make progress at once. Otherwise call it again after a poll. Requests that wait should go first.
     pub fn clean(&mut self, now: Now, budget_bytes: usize) -> bool {
         if self.ended.is_some() || self.upkeep.checkpointing.is_stopping() {
@@ -77,12 +82,11 @@ impl LogSet {
             // A running pass continues on a full disk, because it delays the removal of segments.
             self.resume();
         }
-        let grown_bytes = std::mem::take(&mut self.upkeep.cleaning.grown_bytes);
+        let owed_bytes = std::mem::take(&mut self.upkeep.cleaning.owed_bytes);
         let Some(mut pass) = self.upkeep.cleaning.pass.take() else {
             return may_begin && self.upkeep.cleaning.search.is_under_way();
         };
-        let paced_bytes = grown_bytes.saturating_mul(CLEANING_PACE).min(MAX_CLEANING_STEP_BYTES);
-        let budget_bytes = budget_bytes.max(paced_bytes);
+        let budget_bytes = budget_bytes.max(paced_bytes(owed_bytes));
         let id = pass.id();
         let step = match self.online(id) {
             // The topic is no longer compacted. Segments that already wait for a checkpoint still replace the old ones.
@@ -104,6 +108,7 @@ impl LogSet {
                 false
             }
             Ok(PassProgress::More) => {
+                self.upkeep.cleaning.owed_bytes = owed_bytes.saturating_sub(budget_bytes);
                 self.upkeep.cleaning.pass = Some(pass);
                 true
             }
@@ -163,11 +168,12 @@ impl LogSet {
     /// Notes that a log has grown. An internal one may have to be cleaned early.
     pub(super) fn note_growth(&mut self, slot: usize, grown_bytes: usize) {
         let partition = self.partitions.at(slot);
-        if partition.kind() != LogKind::Internal {
+        if !partition.config().cleanup.compacts() {
             return;
         }
-        self.upkeep.cleaning.grown_bytes += grown_bytes;
-        let is_early = partition.config().cleanup == CleanupPolicy::Compact
+        self.upkeep.cleaning.owed_bytes += grown_bytes * CLEANING_PACE;
+        let is_early = partition.kind() == LogKind::Internal
+            && partition.config().cleanup == CleanupPolicy::Compact
             && partition.uncleanable().is_none()
             && is_early_due(partition, self.settings.early_cleaning_bytes);
         if is_early && !self.upkeep.cleaning.early.contains(&partition.id()) {
@@ -389,4 +395,25 @@ enum Early {
     Ready(Candidate),
     Later,
     No,
+}
+
+/// The part of the owed work that the next step does.
+fn paced_bytes(owed_bytes: usize) -> usize {
+    owed_bytes.min((owed_bytes / CATCH_UP_STEPS).clamp(USUAL_STEP_BYTES, MAX_CLEANING_STEP_BYTES))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_large_round_causes_no_long_step_but_steady_growth_is_matched() {
+        assert_eq!(paced_bytes(16 << 20), 512 << 10);
+        let (mut owed_bytes, each_step) = (0, 2 << 20);
+        for _ in 0..1_000 {
+            owed_bytes += each_step;
+            owed_bytes -= paced_bytes(owed_bytes);
+        }
+        assert!(owed_bytes < 32 * each_step, "{owed_bytes}");
+    }
 }
