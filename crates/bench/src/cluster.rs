@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use milepost_wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest, CreateTopicsResponse};
+use milepost_wire::messages::delete_topics::{DeleteTopicsRequest, DeleteTopicsResponse};
 use milepost_wire::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
 use milepost_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 use milepost_wire::messages::offset_fetch::{
@@ -36,6 +37,17 @@ pub(crate) fn create_topic(client: &mut Client, name: &str, partitions: u32) -> 
     match response.topics.first().map_or(ErrorCode::UnknownServerError, |topic| topic.error_code) {
         ErrorCode::None | ErrorCode::TopicAlreadyExists => Ok(()),
         code => Err(BenchError::Refused { what: format!("cannot create topic {name}"), code }),
+    }
+}
+
+/// Deletes a topic.
+pub(crate) fn delete_topic(client: &mut Client, name: &str) -> Result<(), BenchError> {
+    let version = client.version(ApiKey::DeleteTopics, 5)?;
+    let request = DeleteTopicsRequest { topic_names: vec![name], timeout_ms: 30_000, topics: Vec::new() };
+    let response: DeleteTopicsResponse<'_> = client.call(&request, version)?;
+    match response.responses.first().map_or(ErrorCode::UnknownServerError, |topic| topic.error_code) {
+        ErrorCode::None => Ok(()),
+        code => Err(BenchError::Refused { what: format!("cannot delete topic {name}"), code }),
     }
 }
 

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use milepost_measure::{DISK_WRITE_BYTES_MAX, Latencies, measure_disk};
+use milepost_measure::{DISK_WRITE_BYTES_MAX, Latencies, measure_appends, measure_disk};
 
 use crate::error::BenchError;
 use crate::report::{Report, Verdict, line};
@@ -20,16 +20,35 @@ pub(crate) struct Disk {
     /// Seconds to measure
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u64).range(1..=3600))]
     seconds: u64,
+    /// Measure appends without a sync instead, while another thread syncs the file
+    #[arg(long)]
+    appends: bool,
 }
 
 /// Measures and reports.
 pub(crate) fn run(disk: &Disk) -> Result<Report, BenchError> {
+    if disk.appends {
+        return run_appends(disk);
+    }
     let latencies = measure(&disk.folder, disk.bytes, Duration::from_secs(disk.seconds))?;
     let mut text = String::new();
     line(
         &mut text,
         "disk",
         &describe(&latencies, disk.bytes, mean_ms(&latencies, Duration::from_secs(disk.seconds))),
+    );
+    Ok(Report { text, verdict: Verdict::Complete })
+}
+
+fn run_appends(disk: &Disk) -> Result<Report, BenchError> {
+    let appends = measure_appends(&disk.folder, disk.bytes, Duration::from_secs(disk.seconds))
+        .map_err(|source| BenchError::Disk { folder: disk.folder.clone(), source })?;
+    let (bytes, [p50, p99, max]) = (disk.bytes, [50.0, 99.0, 100.0].map(|percent| appends.ms(percent)));
+    let mut text = String::new();
+    line(
+        &mut text,
+        "disk",
+        &format!("append of {bytes} bytes: p50 {p50:.3} ms   p99 {p99:.3} ms   max {max:.3} ms"),
     );
     Ok(Report { text, verdict: Verdict::Complete })
 }

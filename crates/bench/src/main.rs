@@ -60,6 +60,9 @@ enum Command {
     Failover(failover::Failover),
     /// Measure a cluster of three servers beside its store alone
     Store(speed::Speed),
+    /// Run the bare server of `compare`
+    #[command(hide = true)]
+    Bare(compare::bare::Bare),
 }
 
 fn main() -> ExitCode {
@@ -70,6 +73,7 @@ fn main() -> ExitCode {
         Command::Disk(disk) => disk::run(disk),
         Command::Compare(compare) => compare::run(compare),
         Command::Failover(flags) => failover::run(flags),
+        Command::Bare(flags) => compare::bare::run(flags),
         Command::Store(flags) => speed::run(flags),
     };
     match result.and_then(|report| {

@@ -248,6 +248,9 @@ fn a_disk_alone_is_measured() {
         bench(&["disk", "--folder", folder.path().to_str().unwrap(), "--seconds", "1", "--bytes", "5000"]);
     assert!(output.status.success(), "{output:?}");
     assert!(text(&output).contains("write of 5000 bytes + fdatasync: mean "));
+    let output = bench(&["disk", "--folder", folder.path().to_str().unwrap(), "--seconds=1", "--appends"]);
+    assert!(text(&output).contains("append of 9600 bytes: p50 "), "{output:?}");
+    assert_eq!(folder.path().read_dir().unwrap().count(), 0);
 }
 
 /// Waits until `compare` has started `stand_in.sh`. Returns its process id and the address that it was given.

@@ -1,7 +1,7 @@
 //! How long the disk takes to write and sync. No durable answer can be faster.
 
 use std::fs::File;
-use std::io;
+use std::io::{self, Write};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -20,8 +20,40 @@ pub const DISK_WRITE_BYTES_MAX: u64 = FILE_BYTES;
 /// # Errors
 /// Those of the operating system.
 pub fn measure_disk(folder: &Path, write_bytes: u64, time: Duration) -> io::Result<Latencies> {
+    with_file(folder, |path| measure_file(path, write_bytes, time))
+}
+
+/// Appends to a file in this folder about once a millisecond, while another thread syncs it twice a second. The event loop writes segment
+/// files like this, so its longest step takes at least as long as the longest append.
+///
+/// # Errors
+/// Those of the operating system.
+pub fn measure_appends(folder: &Path, write_bytes: u64, time: Duration) -> io::Result<Latencies> {
+    let buffer = vec![0xa5; usize::try_from(write_bytes).map_err(io::Error::other)?];
+    with_file(folder, |path| {
+        let file = File::create(path)?;
+        std::thread::scope(|scope| {
+            let syncing = scope.spawn(|| repeat(time, Duration::from_millis(500), || file.sync_data()));
+            let appends = repeat(time, Duration::from_millis(1), || (&file).write_all(&buffer));
+            syncing.join().expect("a sync does not panic").and(appends)
+        })
+    })
+}
+
+fn repeat(time: Duration, pause: Duration, call: impl Fn() -> io::Result<()>) -> io::Result<Latencies> {
+    let (mut latencies, begin) = (Latencies::default(), Instant::now());
+    while begin.elapsed() < time {
+        let called = Instant::now();
+        call()?;
+        latencies.add(called.elapsed());
+        std::thread::sleep(pause);
+    }
+    Ok(latencies)
+}
+
+fn with_file(folder: &Path, measure: impl FnOnce(&Path) -> io::Result<Latencies>) -> io::Result<Latencies> {
     let path = folder.join(FILE_NAME);
-    let measured = measure_file(&path, write_bytes, time);
+    let measured = measure(&path);
     let removed = std::fs::remove_file(&path);
     let latencies = measured?;
     removed?;

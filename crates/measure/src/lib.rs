@@ -11,7 +11,7 @@ mod sample;
 mod statistics;
 mod table;
 
-pub use disk::{DISK_WRITE_BYTES_MAX, measure_disk};
+pub use disk::{DISK_WRITE_BYTES_MAX, measure_appends, measure_disk};
 pub use document::{DiskFigures, Document, Entry, Figures, Outcome, Subject, SubjectFigures};
 pub use latencies::Latencies;
 pub use sample::{Metric, Sample};

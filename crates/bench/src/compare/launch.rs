@@ -25,6 +25,12 @@ pub(crate) enum Subject {
     KafkaFlushing,
     /// Another build of milepost, set with `--other-binary`
     OtherBuild,
+    /// milepost that leaves syncing to the operating system, as Kafka does
+    Unsynced,
+    /// milepost with 10 million offsets of a million groups, while it deletes a topic of 5,000 partitions
+    Large,
+    /// A server that only receives, syncs and sends: the limit of this machine. Not for rebalances, restart and memory
+    Bare,
 }
 
 impl milepost_measure::Subject for Subject {
@@ -36,6 +42,9 @@ impl milepost_measure::Subject for Subject {
             Self::Kafka => "Kafka",
             Self::KafkaFlushing => "flushing Kafka",
             Self::OtherBuild => "other build",
+            Self::Unsynced => "milepost without syncs",
+            Self::Large => "large milepost",
+            Self::Bare => "bare server",
         }
     }
 }
@@ -83,16 +92,24 @@ impl Launcher {
         flags: &[String],
     ) -> Result<Vec<String>, BenchError> {
         let data = folder.join("data").to_string_lossy().into_owned();
+        if subject == Subject::Bare {
+            let program = this_program()?.to_string_lossy().into_owned();
+            let start = [&program, "bare", "--file", &data, "--listen", address].map(str::to_owned);
+            return Ok([&start, flags].concat());
+        }
         let mut arguments = vec!["--data-dir".to_owned(), data, "--listen".to_owned(), address.to_owned()];
         let more = if subject == Subject::KafkaFlushing { &[FLUSHING][..] } else { &[] };
         for setting in SETTINGS.iter().chain(more) {
             arguments.extend(["--set".to_owned(), (*setting).to_owned()]);
         }
         arguments.extend_from_slice(flags);
+        if subject == Subject::Unsynced {
+            arguments.push("--durability=os".to_owned());
+        }
         let binary = match subject {
-            Subject::Milepost => Some(self.binary()?),
+            Subject::Milepost | Subject::Unsynced | Subject::Large => Some(self.binary()?),
             Subject::OtherBuild => Some(self.other_binary.as_deref().ok_or(BenchError::NoOtherBinary)?),
-            Subject::Kafka | Subject::KafkaFlushing => None,
+            Subject::Kafka | Subject::KafkaFlushing | Subject::Bare => None,
         };
         if let Some(binary) = binary {
             let start = [binary.to_string_lossy().into_owned(), "serve".to_owned()];
@@ -102,6 +119,11 @@ impl Launcher {
         command.args(["xtask", "kafka", "--print-command", "--jvm", "production"]).args(arguments);
         Ok(output(&mut command, "cargo xtask kafka")?.lines().map(str::to_owned).collect())
     }
+}
+
+/// The file of `bench` itself.
+pub(crate) fn this_program() -> Result<PathBuf, BenchError> {
+    std::env::current_exe().map_err(|source| BenchError::Run { program: "bench".to_owned(), source })
 }
 
 /// Builds the release binary of milepost.

@@ -3,7 +3,9 @@
 //! Each workload gets new servers with empty folders. In each round every server is measured once, and a ratio compares the
 //! figures of one round, so that a machine whose speed changes affects both sides.
 
+pub(crate) mod bare;
 pub(crate) mod clusters;
+mod large;
 mod launch;
 mod members;
 mod sample;
@@ -140,6 +142,9 @@ fn measure(
     for subject in &compare.servers {
         progress(workload, &format!("starting {}", subject.name()));
         let server = Server::start(launcher, *subject)?;
+        if *subject == Subject::Large {
+            large::fill(&server, Scale(compare.scale))?;
+        }
         let prepared = (workload.prepare)(&server, Scale(compare.scale))?;
         let samples = Vec::new();
         contestants.push(Contestant {
@@ -163,9 +168,7 @@ fn measure(
         progress(workload, &format!("round {} of {rounds}", round + 1));
         // Another server begins each round, so that none always runs in the wake of the same one.
         for turn in 0..count {
-            let contestant = &mut contestants[(round + turn) % count];
-            let time = Duration::from_secs(compare.seconds);
-            contestant.samples.push(contestant.workload.measure(&mut contestant.server, time)?);
+            contestants[(round + turn) % count].measure(compare, workload)?;
         }
     }
     let servers = contestants.into_iter();
@@ -175,6 +178,24 @@ fn measure(
 }
 
 impl Contestant {
+    /// Measures one round, and reports the steps that took too long in it.
+    fn measure(&mut self, compare: &Compare, workload: &Workload) -> Result<(), BenchError> {
+        let earlier_steps = self.server.long_steps().len();
+        let mut measure =
+            |server: &mut Server| self.workload.measure(server, Duration::from_secs(compare.seconds));
+        // A restart would end the connection that deletes the topic.
+        self.samples.push(match (self.subject, workload.rounds) {
+            (Subject::Large, Rounds::Warm) => {
+                large::while_deleting(&mut self.server, Scale(compare.scale), measure)?
+            }
+            _ => measure(&mut self.server)?,
+        });
+        for step in self.server.long_steps().iter().skip(earlier_steps) {
+            progress(workload, &format!("{}: {step}", self.subject.name()));
+        }
+        Ok(())
+    }
+
     /// Runs the workload until it no longer gets faster.
     fn warm_up(&mut self, longest: Duration) -> Result<(), BenchError> {
         const SLICE: Duration = Duration::from_secs(2);

@@ -11,7 +11,7 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::client::Client;
 use crate::cluster;
-use crate::compare::launch::{Launcher, Subject};
+use crate::compare::launch::{Launcher, Subject, this_program};
 use crate::error::BenchError;
 use crate::usage;
 
@@ -30,14 +30,37 @@ pub(crate) struct Server {
     command: String,
     address: String,
     pid: u32,
+    /// The real server behind a bare one. It ends with it.
+    _behind: Option<Box<Self>>,
 }
 
 impl Server {
     /// Starts a server with an empty folder, and waits until it accepts requests.
     pub(crate) fn start(launcher: &Launcher, subject: Subject) -> Result<Self, BenchError> {
-        let server = Self::launch(launcher, subject, free_address()?, &[], &[])?;
+        let server = match subject {
+            Subject::Bare => Self::launch_bare(launcher)?,
+            _ => Self::launch(launcher, subject, free_address()?, &[], &[])?,
+        };
         server.wait_until_ready()?;
         Ok(server)
+    }
+
+    fn launch_bare(launcher: &Launcher) -> Result<Self, BenchError> {
+        let address = free_address()?;
+        let advertised = format!("--set=advertised.listeners=PLAINTEXT://{address}");
+        let behind = Self::launch(launcher, Subject::Milepost, free_address()?, &[], &[advertised])?;
+        behind.wait_until_ready()?;
+        let bare =
+            Self::launch(launcher, Subject::Bare, address, &[], &[format!("--behind={}", behind.address)])?;
+        Ok(Self { _behind: Some(Box::new(behind)), ..bare })
+    }
+
+    /// The steps above 10 ms that milepost has logged so far.
+    pub(crate) fn long_steps(&self) -> Vec<String> {
+        let log = self.keeper.log();
+        log.lines()
+            .filter_map(|line| Some(line[line.find("all requests were delayed")?..].to_owned()))
+            .collect()
     }
 
     /// Starts a server with further environment variables (NAME=VALUE) and flags, and does not wait for it.
@@ -55,7 +78,7 @@ impl Server {
         }
         let command = arguments.iter().map(|one| quoted(one)).collect::<Vec<_>>().join(" ");
         let pid = keeper.run(&command)?;
-        Ok(Self { keeper, subject, command, address, pid })
+        Ok(Self { keeper, subject, command, address, pid, _behind: None })
     }
 
     /// Sends a signal to its process.
@@ -160,9 +183,12 @@ impl Keeper {
         Ok(line.trim_end().to_owned())
     }
 
+    fn log(&self) -> String {
+        String::from_utf8_lossy(&std::fs::read(self.folder.join("log")).unwrap_or_default()).into_owned()
+    }
+
     fn log_tail(&self) -> String {
-        let text = std::fs::read(self.folder.join("log")).unwrap_or_default();
-        let text = String::from_utf8_lossy(&text);
+        let text = self.log();
         let lines: Vec<&str> = text.lines().collect();
         lines[lines.len().saturating_sub(LOG_LINES)..].join("\n")
     }
@@ -196,9 +222,7 @@ fn quoted(argument: &str) -> String {
 /// The folder of the program that runs, for the servers' data: `target/release` has the disk that builds use, while the system's
 /// folder for temporary files may be in memory, where a sync costs nothing.
 pub(crate) fn default_folder() -> Result<PathBuf, BenchError> {
-    let program =
-        std::env::current_exe().map_err(|source| BenchError::Run { program: "bench".to_owned(), source })?;
-    Ok(program.parent().unwrap_or(Path::new(".")).to_owned())
+    Ok(this_program()?.parent().unwrap_or(Path::new(".")).to_owned())
 }
 
 #[cfg(test)]

@@ -20,6 +20,8 @@ const JOINING_PAUSE: Duration = Duration::from_millis(100);
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
 /// The pause between two commits of a member at work: the default of Kafka's consumers.
 const COMMIT_INTERVAL: Duration = Duration::from_secs(5);
+/// The generator's timers fire up to this much late, whatever the server does.
+const TIMER_RESOLUTION: Duration = Duration::from_millis(1);
 /// The session timeout. Members stay in their groups while another server is measured.
 const SESSION_TIMEOUT_MS: i32 = 1_800_000;
 /// How long a rebalance waits for a member.
@@ -124,8 +126,14 @@ impl<M: Member> Members<M> {
     }
 
     /// Schedules what a member does after a response, and counts the response.
-    fn follow(&mut self, sent: (Instant, usize, Action), reply: Reply, now: Instant, tally: &mut Tally) {
-        let (due, member, action) = sent;
+    fn follow(
+        &mut self,
+        sent: (Instant, usize, Action),
+        reply: Reply,
+        response: Arrived<'_>,
+        tally: &mut Tally,
+    ) {
+        let ((due, member, action), now) = (sent, response.now);
         match (self.phase, reply) {
             (_, Reply::Error(code)) => tally.add(Duration::ZERO, &Outcome::of(code)),
             (Phase::Leaving, _) => self.left += 1,
@@ -136,7 +144,8 @@ impl<M: Member> Members<M> {
             }
             (Phase::Working, Reply::Rest) if action == Action::Commit => {
                 // Counted from the time when it was due, so that a slow server cannot hide behind requests that were sent late.
-                tally.add(now.saturating_duration_since(due), &Outcome { units: 1, error: None });
+                let begin = response.sent.min(due + TIMER_RESOLUTION);
+                tally.add(now.saturating_duration_since(begin), &Outcome { units: 1, error: None });
                 self.schedule(due + COMMIT_INTERVAL, member, Action::Commit);
             }
             (Phase::Working, Reply::Rest) => self.schedule(due + HEARTBEAT_INTERVAL, member, action),
@@ -186,7 +195,7 @@ impl<M: Member> Traffic for Members<M> {
         let reply = member.response(action, response.frame)?;
         let after = member.settled_in();
         self.note_settled(before, after);
-        self.follow(sent, reply, response.now, tally);
+        self.follow(sent, reply, response, tally);
         Ok(())
     }
 
@@ -260,7 +269,7 @@ mod tests {
         assert_eq!(tally.requests(), 0, "a heartbeat does not count");
         exchange(&mut members, 0, late, &[1], &mut tally);
         assert_eq!(tally.requests(), 1);
-        assert!((tally.latency_ms(50.0) - 50.0).abs() < 0.1);
+        assert!((tally.latency_ms(50.0) - 49.0).abs() < 0.1);
         assert_eq!(members.request(0, 3, late, &mut Vec::new()), Ok(Next::At(now + HEARTBEAT_INTERVAL)));
     }
 }

@@ -67,7 +67,7 @@ fn prepare(server: &Server, connections: u32, partitions: u32) -> Prepared {
 const PREPARATION_LIMIT: Duration = Duration::from_secs(900);
 
 /// Sends this number of commits, the groups in turn.
-pub(super) fn commit(server: &Server, shape: Shape, commits: u64) -> Result<(), BenchError> {
+pub(crate) fn commit(server: &Server, shape: Shape, commits: u64) -> Result<(), BenchError> {
     let traffic = Committing::prepare(&mut Client::connect(server.address())?, shape)?;
     let mut load = Load::open(&traffic.addresses(), 1, Limited::new(traffic, commits))?;
     refuse_errors(&load.finish(PREPARATION_LIMIT)?)

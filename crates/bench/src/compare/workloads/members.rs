@@ -26,7 +26,7 @@ const JOINING_LIMIT: Duration = Duration::from_secs(300);
 pub(super) const WORKLOAD: Workload = Workload {
     name: "members",
     description: "10,000 members of as many groups commit every 5 s and send a heartbeat every 3 s, over 200 connections. \
-                  Latencies are those of commits, counted from when each was due.",
+                  Latencies are those of commits, counted from when each was sent, or from 1 ms after it was due.",
     target: Some("at most 20 % of a core; p99 at most 3 × that of the disk"),
     rounds: Rounds::Warm,
     prepare,

@@ -1,6 +1,6 @@
 //! The workloads of `compare`, one in a file.
 
-mod commits;
+pub(super) mod commits;
 mod members;
 mod memory;
 pub(super) mod offset_fetch;

@@ -1,0 +1,148 @@
+//! The responses of the bare server: copies of the real server's response to the first request of the same API and size.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::io::{self, Read, Write};
+use std::net::{SocketAddr, TcpStream};
+use std::time::{Duration, Instant};
+
+use milepost_batch::{BatchView, stamp};
+use milepost_model::{LeaderEpoch, Offset};
+use milepost_wire::messages::fetch::{FetchResponse, FetchableTopicResponse, PartitionData};
+use milepost_wire::{ApiKey, Reader, RequestBody, decode_header, decode_request, encode_response};
+use mio::Token;
+
+use super::LENGTH_BYTES;
+
+/// The most bytes of a partition that wait for a consumer. There are more only in workloads without consumers.
+const UNREAD_BYTES_MAX: usize = 1 << 20;
+/// How long a fetch waits for records, whatever it asks for.
+const FETCH_WAIT: Duration = Duration::from_millis(500);
+
+/// Known responses, and the records on their way from producers to consumers.
+pub(super) struct Responses {
+    behind: TcpStream,
+    known: BTreeMap<(i16, usize), Vec<u8>>,
+    /// Workloads have one topic.
+    partitions: BTreeMap<i32, Partition>,
+}
+
+#[derive(Default)]
+struct Partition {
+    unread: Vec<u8>,
+    end: Offset,
+    fetch: Option<Fetch>,
+}
+
+/// A fetch that waits for records.
+pub(super) struct Fetch {
+    pub(super) connection: Token,
+    partition: i32,
+    version: i16,
+    correlation_id: i32,
+    since: Instant,
+}
+
+impl Responses {
+    pub(super) fn new(behind: SocketAddr) -> io::Result<Self> {
+        Ok(Self { behind: TcpStream::connect(behind)?, known: BTreeMap::new(), partitions: BTreeMap::new() })
+    }
+
+    /// Appends the response to `out`, unless the request is a fetch, and the bytes that must be durable first to `journal`.
+    pub(super) fn answer(
+        &mut self,
+        connection: Token,
+        frame: &[u8],
+        journal: &mut Vec<u8>,
+        out: &mut Vec<u8>,
+    ) -> io::Result<()> {
+        let header = decode_header(&mut Reader::new(&frame[LENGTH_BYTES..])).map_err(invalid)?;
+        match header.api_key {
+            ApiKey::Fetch => return self.note_records(connection, frame),
+            ApiKey::Produce => {
+                self.note_records(connection, frame)?;
+                journal.extend_from_slice(frame);
+            }
+            ApiKey::OffsetCommit => journal.extend_from_slice(frame),
+            ApiKey::OffsetFetch | ApiKey::Heartbeat => {}
+            _ => return ask(&mut self.behind, frame).map(|response| out.extend(response)),
+        }
+        let response = match self.known.entry((header.api_key.code(), frame.len())) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(new) => new.insert(ask(&mut self.behind, frame)?),
+        };
+        let id = header.correlation_id.to_be_bytes();
+        response[LENGTH_BYTES..][..id.len()].copy_from_slice(&id);
+        out.extend_from_slice(response);
+        Ok(())
+    }
+
+    /// Keeps the batch of a producer, or lets a consumer wait for one.
+    fn note_records(&mut self, connection: Token, frame: &[u8]) -> io::Result<()> {
+        let (header, body) = decode_request(&frame[LENGTH_BYTES..]).map_err(invalid)?;
+        if let RequestBody::Produce(request) = &body {
+            for data in request.topic_data.iter().flat_map(|topic| &topic.partition_data) {
+                self.partitions.entry(data.index).or_default().append(data.records.unwrap_or_default())?;
+            }
+        }
+        if let RequestBody::Fetch(request) = &body {
+            let asked = request.topics.first().and_then(|topic| topic.partitions.first());
+            let partition = asked.ok_or_else(|| invalid("a fetch without partitions"))?.partition;
+            let (version, correlation_id) = (header.api_version, header.correlation_id);
+            let fetch = Fetch { connection, partition, version, correlation_id, since: Instant::now() };
+            self.partitions.entry(partition).or_default().fetch = Some(fetch);
+        }
+        Ok(())
+    }
+
+    /// How long the server may wait for requests. A timer costs time, so it runs only for fetches.
+    pub(super) fn timeout(&self) -> Option<Duration> {
+        self.partitions.values().any(|partition| partition.fetch.is_some()).then_some(FETCH_WAIT)
+    }
+
+    /// A fetch that has records, or has waited long enough.
+    pub(super) fn take_ready_fetch(&mut self) -> Option<Fetch> {
+        self.partitions.values_mut().find_map(|Partition { fetch, unread, .. }| {
+            fetch.take_if(|fetch| !unread.is_empty() || fetch.since.elapsed() >= FETCH_WAIT)
+        })
+    }
+
+    /// Appends the response with all unread records to `out`.
+    pub(super) fn answer_fetch(&mut self, fetch: &Fetch, out: &mut Vec<u8>) -> io::Result<()> {
+        let unread = &mut self.partitions.entry(fetch.partition).or_default().unread;
+        let partitions = vec![PartitionData { records: Some(unread), ..PartitionData::default() }];
+        let responses = vec![FetchableTopicResponse { partitions, ..FetchableTopicResponse::default() }];
+        let response = FetchResponse { responses, ..FetchResponse::default() };
+        encode_response(out, &response, fetch.version, fetch.correlation_id).map_err(invalid)?;
+        unread.clear();
+        Ok(())
+    }
+}
+
+impl Partition {
+    fn append(&mut self, batch: &[u8]) -> io::Result<()> {
+        let at = self.unread.len();
+        if at < UNREAD_BYTES_MAX {
+            let records = BatchView::parse(batch).map_err(invalid)?.0.record_count();
+            self.unread.extend_from_slice(batch);
+            stamp(&mut self.unread[at..], self.end, LeaderEpoch(0));
+            self.end = self.end.plus(i64::from(records));
+        }
+        Ok(())
+    }
+}
+
+/// The response of the real server, with its length.
+fn ask(behind: &mut TcpStream, frame: &[u8]) -> io::Result<Vec<u8>> {
+    behind.write_all(frame)?;
+    let mut length = [0; LENGTH_BYTES];
+    behind.read_exact(&mut length)?;
+    let mut response = length.to_vec();
+    response.resize(LENGTH_BYTES + u32::from_be_bytes(length) as usize, 0);
+    behind.read_exact(&mut response[LENGTH_BYTES..])?;
+    Ok(response)
+}
+
+fn invalid(error: impl std::fmt::Display) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, error.to_string())
+}
