@@ -135,8 +135,8 @@ fn copy(
         Source::Folder(from) => LocalEngine::copy(&view(from)?, &target, reader, tell)?,
         Source::Store(export) => export(NewFolder::begin(target, reader).map_err(CopyError::from)?, tell)?,
     };
-    let start = LocalEngine::open(Arc::new(view(to)?), settings_of_views(LossPolicy::Refuse));
-    let engine = start.map_err(CopyError::from)?.engine;
+    let opened = LocalEngine::open(Arc::new(view(to)?), settings_of_views(LossPolicy::Refuse));
+    let engine = opened.map_err(CopyError::from)?;
     let (logs, report) = LogSet::open(engine, LogSettings::default(), now)?;
     let folder = |id| logs.log(id).map_or_else(String::new, |log| log.directory().to_owned());
     let offline = report.offline.into_iter().map(|(id, reason)| (folder(id), reason)).collect();

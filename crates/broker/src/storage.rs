@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use milepost_log::{LogSettings, RecoveryReport, read_covered};
 use milepost_storage::{
-    AcquireError, Engine, FlushMode, FlushedBy, LocalEngine, LocalSettings, LossPolicy, raise_open_files_max,
+    AcquireError, Engine, FlushMode, LocalEngine, LocalSettings, LossPolicy, raise_open_files_max,
 };
 
 pub use milepost_storage::Durability;
@@ -53,16 +53,7 @@ pub fn open(folder: &DataFolder) -> Result<Engine, AcquireError> {
     if let Some(open_files_max) = raise_open_files_max() {
         tracing::debug!(open_files_max, "raised the limit of open files and connections");
     }
-    let start = LocalEngine::open_folder(&folder.path, settings)?;
-    let by = match start.flushed_by {
-        FlushedBy::Caller => "the main thread",
-        FlushedBy::Thread => "a separate thread",
-    };
-    match start.sync_time_us {
-        Some(micros) => tracing::debug!("{by} syncs the journal; one sync takes {micros} µs"),
-        None => tracing::debug!("{by} syncs the journal"),
-    }
-    Ok(start.engine)
+    LocalEngine::open_folder(&folder.path, settings)
 }
 
 /// The most memory that the cleaner needs for a key: 24 bytes, in a table that may be half empty.

@@ -127,7 +127,7 @@ fn offsets_batch(base: i64, group: &str, offset: i64) -> Vec<u8> {
 
 fn opened(folder: &Path) -> (LogSet, MetadataLog) {
     let local = LocalSettings { flush: FlushMode::Inline, ..LocalSettings::default() };
-    let engine = LocalEngine::open_folder(folder, local).unwrap().engine;
+    let engine = LocalEngine::open_folder(folder, local).unwrap();
     let (mut logs, report) =
         LogSet::open(engine, LogSettings::default(), SystemClock::default().now()).unwrap();
     assert_eq!((report.rounds_replayed, report.offline.len()), (0, 0), "the import stopped cleanly");
@@ -386,7 +386,7 @@ fn an_import_goes_on_where_it_was_interrupted() {
     assert!(matches!(error, ImportError::Damaged { .. }), "{error}");
     {
         let local = LocalSettings { flush: FlushMode::Inline, ..LocalSettings::default() };
-        let engine = LocalEngine::open_folder(target.path(), local).unwrap().engine;
+        let engine = LocalEngine::open_folder(target.path(), local).unwrap();
         let (logs, _) = LogSet::open(engine, LogSettings::default(), clock.now()).unwrap();
         let id = TopicPartition { topic: OFFSETS, partition: PartitionIndex(index) };
         let begun = logs.log(id).unwrap().log_end_offset();

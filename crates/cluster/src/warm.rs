@@ -128,7 +128,7 @@ fn create_cache(shared: &Shared) -> Result<Box<dyn SegmentStore>, AcquireError> 
         reserve_bytes: 0,
         ..LocalSettings::default()
     };
-    let segments = LocalEngine::open_folder(&folder, settings)?.engine.segments;
+    let segments = LocalEngine::open_folder(&folder, settings)?.segments;
     shared.state().cache = Some(folder);
     Ok(segments)
 }

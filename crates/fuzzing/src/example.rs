@@ -19,8 +19,8 @@ const PRODUCER: ProducerIdentity = ProducerIdentity { id: ProducerId(7), epoch: 
 pub(crate) fn data_folder() -> SimulatedFileSystem {
     let folder = SimulatedFileSystem::new(1);
     let settings = LocalSettings { read_covered: Some(read_covered), ..LocalSettings::small() };
-    let start = LocalEngine::open(Arc::new(folder.clone()), settings).expect("the folder is new");
-    write(start.engine);
+    let engine = LocalEngine::open(Arc::new(folder.clone()), settings).expect("the folder is new");
+    write(engine);
     folder
 }
 

@@ -80,8 +80,8 @@ fn parse_file(input: &[u8]) {
     let file = folder.open(path, OpenMode::Emptied).expect("the file exists");
     assert_eq!(file.write_at(&content, 0).ok(), Some(content.len()), "the disk has space");
     let settings = LocalSettings { read_covered: Some(read_covered), ..LocalSettings::small() };
-    if let Ok(start) = LocalEngine::open(Arc::new(folder), settings) {
-        read_everything(start.engine);
+    if let Ok(engine) = LocalEngine::open(Arc::new(folder), settings) {
+        read_everything(engine);
     }
 }
 

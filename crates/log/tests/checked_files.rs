@@ -15,7 +15,7 @@ use support::{START_MS, append, create, damages, now, settle, stop_cleanly, tran
 
 fn open(system: &SimulatedFileSystem) -> (LogSet, RecoveryReport) {
     let settings = LocalSettings { read_covered: Some(read_covered), ..LocalSettings::small() };
-    let engine = LocalEngine::open(Arc::new(system.clone()), settings).expect("opens").engine;
+    let engine = LocalEngine::open(Arc::new(system.clone()), settings).expect("opens");
     LogSet::open(engine, LogSettings::default(), now(0)).expect("opens")
 }
 

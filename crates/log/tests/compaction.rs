@@ -262,8 +262,7 @@ fn a_reader_that_pinned_the_log_keeps_its_segments() {
 #[test]
 fn an_unreadable_log_is_not_cleaned_and_is_reported() {
     let system = SimulatedFileSystem::new(3);
-    let engine =
-        || LocalEngine::open(std::sync::Arc::new(system.clone()), LocalSettings::small()).unwrap().engine;
+    let engine = || LocalEngine::open(std::sync::Arc::new(system.clone()), LocalSettings::small()).unwrap();
     let (mut set, _) = LogSet::open(engine(), settings(), now(0)).unwrap();
     let id = create(&mut set, 1, config());
     for round in 0..20 {
@@ -311,7 +310,7 @@ fn a_kept_record_may_be_further_above_its_source_than_an_index_entry_can_hold() 
 fn a_full_disk_during_a_pass_only_delays_the_cleaning() {
     let system = SimulatedFileSystem::new(3);
     let engine = LocalEngine::open(std::sync::Arc::new(system.clone()), LocalSettings::small()).unwrap();
-    let (mut set, _) = LogSet::open(engine.engine, settings(), now(0)).unwrap();
+    let (mut set, _) = LogSet::open(engine, settings(), now(0)).unwrap();
     let id = create(&mut set, 1, config());
     for round in 0..20 {
         put(&mut set, id, round, "key", Some("value"));
@@ -398,8 +397,7 @@ fn kafka_8335_no_empty_batches_of_coordinators_are_kept() {
 #[test]
 fn the_files_of_a_compacted_log_have_kafkas_format() {
     let system = SimulatedFileSystem::new(3);
-    let engine =
-        || LocalEngine::open(std::sync::Arc::new(system.clone()), LocalSettings::small()).unwrap().engine;
+    let engine = || LocalEngine::open(std::sync::Arc::new(system.clone()), LocalSettings::small()).unwrap();
     let (mut set, _) = LogSet::open(engine(), settings(), now(0)).unwrap();
     let config = PartitionConfig { segment_bytes: 2000, index_interval_bytes: 100, ..config() };
     let id = create(&mut set, 1, config);
@@ -444,6 +442,18 @@ fn an_internal_log_stays_within_its_bound_while_a_large_users_log_is_cleaned() {
     assert!(largest <= EARLY_BYTES * 8 / 5, "{largest} bytes");
     clean(&mut set, 5000);
     assert_eq!(content(&mut set, users).len(), 1000, "the large log was cleaned too");
+}
+
+#[test]
+fn the_cleaner_keeps_pace_with_a_users_log_however_small_its_steps_are() {
+    let (mut set, _) = open_with(&MemoryDisk::new(), settings());
+    let id = create(&mut set, 1, PartitionConfig { segment_bytes: 20_000, ..config() });
+    for round in 0..1_000 {
+        (0..10).for_each(|_| _ = put(&mut set, id, round * 1_000, "key", Some("value")));
+        set.clean(now(round * 1_000), 1);
+    }
+    let size_bytes = set.log(id).unwrap().size_bytes();
+    assert!(size_bytes < 200_000, "{size_bytes} of 760,000 bytes are left");
 }
 
 #[test]

@@ -16,8 +16,8 @@ fn id(number: i32) -> TopicPartition {
 /// Logs with this many partitions of one topic.
 fn with_partitions(system: &SimulatedFileSystem, count: i32, settings: LogSettings) -> LogSet {
     let local = LocalSettings { open_files: None, journal_file_bytes: 1 << 20, ..LocalSettings::small() };
-    let start = LocalEngine::open(Arc::new(system.clone()), local).expect("opens");
-    let (mut set, _) = LogSet::open(start.engine, settings, now(0)).expect("opens");
+    let engine = LocalEngine::open(Arc::new(system.clone()), local).expect("opens");
+    let (mut set, _) = LogSet::open(engine, settings, now(0)).expect("opens");
     for number in 0..count {
         let directory = format!("topic-{number}");
         set.create_partition(id(number), &directory, LogKind::User, PartitionConfig::default())

@@ -49,8 +49,7 @@ fn batches(mut bytes: &[u8]) -> Vec<Vec<u8>> {
 impl Rig {
     fn new(config: PartitionConfig) -> Self {
         let system = SimulatedFileSystem::new(1);
-        let engine =
-            LocalEngine::open(Arc::new(system.clone()), LocalSettings::small()).expect("opens").engine;
+        let engine = LocalEngine::open(Arc::new(system.clone()), LocalSettings::small()).expect("opens");
         // The clock follows the times at which Kafka wrote the batches.
         let planted_bug = Some(PlantedBug::ClockTrusted);
         let settings = LogSettings {

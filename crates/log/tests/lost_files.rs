@@ -9,7 +9,7 @@ use milepost_storage::{FileSystem, LocalEngine, LocalSettings, OpenMode, Simulat
 use support::{append, batch, create, now, partition, read_all, settle, stop_cleanly};
 
 fn open(system: &SimulatedFileSystem) -> LogSet {
-    let engine = LocalEngine::open(Arc::new(system.clone()), LocalSettings::small()).expect("opens").engine;
+    let engine = LocalEngine::open(Arc::new(system.clone()), LocalSettings::small()).expect("opens");
     let settings = LogSettings { max_unwritten_bytes: 0, ..LogSettings::default() };
     LogSet::open(engine, settings, now(0)).expect("opens").0
 }

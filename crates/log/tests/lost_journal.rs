@@ -14,7 +14,7 @@ use support::{append, batch, create, now, open, read_all, settle, stop_cleanly};
 
 fn engine(system: &SimulatedFileSystem, loss: LossPolicy) -> Result<Engine, AcquireError> {
     let settings = LocalSettings { loss, read_covered: Some(read_covered), ..LocalSettings::small() };
-    LocalEngine::open(Arc::new(system.clone()), settings).map(|start| start.engine)
+    LocalEngine::open(Arc::new(system.clone()), settings)
 }
 
 fn logs(engine: Engine) -> LogSet {

@@ -18,10 +18,10 @@ use support::dump::check_segment_files;
 use support::*;
 
 fn open_simulated(system: &SimulatedFileSystem) -> (LogSet, RecoveryReport) {
-    let start = LocalEngine::open(Arc::new(system.clone()), LocalSettings::small()).expect("opens");
+    let engine = LocalEngine::open(Arc::new(system.clone()), LocalSettings::small()).expect("opens");
     // The tests read the files, so nothing waits to be written.
     let settings = LogSettings { max_unwritten_bytes: 0, max_recent_bytes: 0, ..LogSettings::default() };
-    LogSet::open(start.engine, settings, now(0)).expect("opens")
+    LogSet::open(engine, settings, now(0)).expect("opens")
 }
 
 fn small_segments() -> PartitionConfig {
@@ -258,11 +258,11 @@ fn a_missing_file_holds_its_partition_offline() {
     }
     settle(&mut set, now(1));
     stop_cleanly(set, now(1));
-    let mut start = LocalEngine::open(Arc::new(system.clone()), LocalSettings::small()).expect("opens");
-    let files = start.engine.segments.list().expect("lists");
+    let mut engine = LocalEngine::open(Arc::new(system.clone()), LocalSettings::small()).expect("opens");
+    let files = engine.segments.list().expect("lists");
     let file = files.iter().find(|file| &*file.directory == "topic1-0").expect("has a file");
-    start.engine.segments.remove(file).expect("removes");
-    let (mut set, report) = LogSet::open(start.engine, LogSettings::default(), now(0)).expect("opens");
+    engine.segments.remove(file).expect("removes");
+    let (mut set, report) = LogSet::open(engine, LogSettings::default(), now(0)).expect("opens");
     assert_eq!(report.offline.len(), 1);
     assert!(matches!(append(&mut set, lost, &batch(&[b"b"])), Err(AppendError::Offline { .. })));
     assert_eq!(read_all(&mut set, kept).len(), 1);
@@ -472,8 +472,8 @@ fn the_reserve_gives_a_durable_round_space_in_its_segments() {
 #[test]
 fn a_batch_is_written_to_its_segment_after_a_second_or_for_a_checkpoint() {
     let system = SimulatedFileSystem::new(1);
-    let start = LocalEngine::open(Arc::new(system.clone()), LocalSettings::small()).expect("opens");
-    let (mut set, _) = LogSet::open(start.engine, LogSettings::default(), now(0)).expect("opens");
+    let engine = LocalEngine::open(Arc::new(system.clone()), LocalSettings::small()).expect("opens");
+    let (mut set, _) = LogSet::open(engine, LogSettings::default(), now(0)).expect("opens");
     let id = create(&mut set, 1, PartitionConfig::default());
     let in_file = || system.files().get("topic1-0/00000000000000000000.log").map_or(0, Vec::len);
     let one = batch(&[b"a"]);

@@ -397,8 +397,8 @@ fn the_abort_index_has_kafkas_format_and_is_removed_with_its_segment() {
     let system = SimulatedFileSystem::new(1);
     let open_simulated = || {
         let settings = LogSettings { max_unwritten_bytes: 0, max_recent_bytes: 0, ..LogSettings::default() };
-        let start = LocalEngine::open(std::sync::Arc::new(system.clone()), LocalSettings::small()).unwrap();
-        LogSet::open(start.engine, settings, now(0)).unwrap().0
+        let engine = LocalEngine::open(std::sync::Arc::new(system.clone()), LocalSettings::small()).unwrap();
+        LogSet::open(engine, settings, now(0)).unwrap().0
     };
     let index_files = || -> Vec<(String, Vec<u8>)> {
         let is_index = |(path, _): &(String, Vec<u8>)| path.ends_with(".txnindex");

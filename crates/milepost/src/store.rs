@@ -47,8 +47,8 @@ impl OffsetStore {
             read_covered: Some(read_covered),
             ..LocalSettings::default()
         };
-        let start = LocalEngine::open_folder(folder.as_ref(), settings)?;
-        Self::open_engine(start.engine, options, Surroundings::system())
+        let engine = LocalEngine::open_folder(folder.as_ref(), settings)?;
+        Self::open_engine(engine, options, Surroundings::system())
     }
 
     /// Opens a store on any storage engine, for example in memory or on a simulated disk. The engine determines the

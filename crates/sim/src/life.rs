@@ -210,10 +210,10 @@ impl Run {
         self.starts += 1;
         let system = Arc::new(self.system.clone());
         let settings = LocalSettings { read_covered: Some(read_covered), ..LocalSettings::small() };
-        let start = LocalEngine::open(system, settings).map_err(|error| error.to_string())?;
+        let engine = LocalEngine::open(system, settings).map_err(|error| error.to_string())?;
         let engine = match self.bug {
-            Some(bug) => bug.plant_in_engine(start.engine),
-            None => start.engine,
+            Some(bug) => bug.plant_in_engine(engine),
+            None => engine,
         };
         let engine = if self.is_slow {
             slowed(engine, Rng::new(self.seed, &format!("journal {}", self.starts)))

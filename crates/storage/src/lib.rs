@@ -35,8 +35,8 @@ pub use journal::{
     StreamId, TornTail, Waker,
 };
 pub use local::{
-    Copied, CopyError, Covered, DocumentReader, Durability, EngineState, FlushMode, FlushedBy, LocalEngine,
-    LocalSettings, LocalStart, LossPolicy, MAX_OPEN_FILES, NewFolder, ReadCovered, ReadFiles,
+    Copied, CopyError, Covered, DocumentReader, Durability, EngineState, FlushMode, LocalEngine,
+    LocalSettings, LossPolicy, MAX_OPEN_FILES, NewFolder, ReadCovered, ReadFiles,
 };
 pub use memory::{FileAccesses, MemoryDisk, MemoryEngine, Pace};
 pub use ownership::{OwnershipProof, ProofNumber, ProofRequest};

@@ -45,7 +45,6 @@ mod tests;
 mod writer;
 
 pub use copy::{Copied, CopyError, DocumentReader, ReadFiles};
-pub use flush::FlushedBy;
 pub use new_folder::{EngineState, NewFolder};
 pub use settings::{Covered, Durability, FlushMode, LocalSettings, LossPolicy, MAX_OPEN_FILES, ReadCovered};
 
@@ -57,16 +56,6 @@ use reader::JournalReader;
 use recovery::Recovered;
 use writer::Writer;
 
-/// An opened local engine.
-pub struct LocalStart {
-    /// Both halves, the checkpoint, and the rounds since.
-    pub engine: Engine,
-    /// Which thread writes and syncs the rounds.
-    pub flushed_by: FlushedBy,
-    /// The median duration of a small write and sync in microseconds, if it was measured.
-    pub sync_time_us: Option<u64>,
-}
-
 /// Opens data folders.
 pub struct LocalEngine;
 
@@ -75,7 +64,7 @@ impl LocalEngine {
     ///
     /// # Errors
     /// Those of [`LocalEngine::open`].
-    pub fn open_folder(path: &Path, settings: LocalSettings) -> Result<LocalStart, AcquireError> {
+    pub fn open_folder(path: &Path, settings: LocalSettings) -> Result<Engine, AcquireError> {
         let system = RealFileSystem::new(path);
         folder::refuse_others(&system)?;
         Self::open(Arc::new(system), settings)
@@ -123,7 +112,7 @@ impl LocalEngine {
     ///
     /// # Errors
     /// [`AcquireError`]. A read-only or full folder is `Io`, with the path.
-    pub fn open(system: Arc<dyn FileSystem>, settings: LocalSettings) -> Result<LocalStart, AcquireError> {
+    pub fn open(system: Arc<dyn FileSystem>, settings: LocalSettings) -> Result<Engine, AcquireError> {
         system.create_directory("").map_err(|error| io_error(&*system, "create folder", "", error))?;
         let first_lock = lock(&*system, LOCK)?;
         folder::check_format(&*system)?;
@@ -143,15 +132,8 @@ impl LocalEngine {
             Maintenance::start(Arc::clone(&core)).map_err(|error| failed("start a thread for", "", error))?,
         );
         maintenance.make_ready();
-        let choice = flush::choose(&core, &writer)
-            .map_err(|error| failed("measure the sync time in", JOURNAL, error))?;
-        let journal = journal::LocalJournal::start(
-            Arc::clone(&core),
-            Arc::clone(&maintenance),
-            writer,
-            choice.flushed_by,
-        )
-        .map_err(|error| failed("start a thread for", JOURNAL, error))?;
+        let journal = journal::LocalJournal::start(Arc::clone(&core), Arc::clone(&maintenance), writer)
+            .map_err(|error| failed("start a thread for", JOURNAL, error))?;
         let segments = segments::LocalSegments::new(Arc::clone(&core), maintenance);
         let reader = JournalReader::new(Arc::clone(&core.system), recovered.rounds);
         let replay = Replay {
@@ -159,8 +141,7 @@ impl LocalEngine {
             rounds: Box::new(reader),
             torn_tail: recovered.torn_tail,
         };
-        let engine = Engine { journal: Box::new(journal), segments: Box::new(segments), checkpoint, replay };
-        Ok(LocalStart { engine, flushed_by: choice.flushed_by, sync_time_us: choice.sync_time_us })
+        Ok(Engine { journal: Box::new(journal), segments: Box::new(segments), checkpoint, replay })
     }
 }
 

@@ -30,7 +30,7 @@ fn print(name: &str, latencies: &Latencies) {
 
 fn rounds(folder: &Path, flush: FlushMode) -> Latencies {
     let settings = LocalSettings { flush, ..LocalSettings::default() };
-    let mut engine = LocalEngine::open_folder(folder, settings).unwrap().engine;
+    let mut engine = LocalEngine::open_folder(folder, settings).unwrap();
     let payload = Bytes::from(vec![7; ROUND_BYTES]);
     let mut latencies = Latencies::default();
     for _ in 0..ROUNDS {

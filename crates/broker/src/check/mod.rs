@@ -173,8 +173,7 @@ fn open_engine(
     folder: &Arc<UnchangedFolder>,
     checked: &mut Checked,
 ) -> Result<Option<(Engine, Journal)>, CheckError> {
-    let open =
-        |loss| LocalEngine::open(Arc::clone(folder) as _, settings_of_views(loss)).map(|start| start.engine);
+    let open = |loss| LocalEngine::open(Arc::clone(folder) as _, settings_of_views(loss));
     let (mut engine, journal) = match open(LossPolicy::Refuse) {
         Ok(engine) => (engine, Journal::Complete),
         Err(AcquireError::Version { found, expected }) => {

@@ -60,7 +60,7 @@ fn start_and_stop(
     now: Now,
 ) -> Result<(Imported, WholeCheckpoint), Box<dyn std::error::Error>> {
     let open = || LocalEngine::open(Arc::clone(view) as _, settings_of_views(LossPolicy::Refuse));
-    let (mut logs, _) = LogSet::open(open()?.engine, LogSettings::default(), now)?;
+    let (mut logs, _) = LogSet::open(open()?, LogSettings::default(), now)?;
     let metadata = MetadataLog::load(&mut logs)?;
     let mut found =
         Imported { cluster_id: metadata.image().cluster_id().map(str::to_owned), ..Imported::default() };
@@ -85,7 +85,7 @@ fn start_and_stop(
         }
     }
     drop(logs);
-    let engine = open()?.engine;
+    let engine = open()?;
     let document = engine.checkpoint.ok_or("it has no data")?;
     let (covered, files) =
         read_covered(&document).zip(read_files(&document)).ok_or("its checkpoint cannot be read")?;

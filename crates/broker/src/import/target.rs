@@ -110,7 +110,7 @@ impl<'a> Target<'a> {
             least_epoch: u32::try_from(highest).expect("it is not negative") + 1,
             ..LocalSettings::default()
         };
-        let engine = LocalEngine::open_folder(folder, local)?.engine;
+        let engine = LocalEngine::open_folder(folder, local)?;
         let (mut logs, _) = LogSet::open(engine, log_settings(settings), clock())?;
         let metadata = MetadataLog::load(&mut logs)?;
         if metadata.image().topics().next().is_some() || metadata.image().cluster_id().is_some() {

@@ -17,7 +17,7 @@ use super::listen::{Entrance, RequestMax};
 use super::peers::Unproven;
 use super::receiving::Reservation;
 use super::transport::{Incoming, Outgoing, Stream};
-use super::{PanicGuard, Shared, checks};
+use super::{PanicGuard, Shared, checks, driver};
 use crate::node::{Admission, ConnectionId, Node, Session};
 
 /// The length before each frame.
@@ -260,8 +260,8 @@ async fn read(shared: &Rc<Shared>, sender: &Rc<Sender>, stream: &mut Stream) -> 
             return Ok(());
         }
         // Frames that were read already come first: the line may have been full when they arrived.
-        if admit_frames(shared, sender, buffer)? {
-            shared.work.notify_one();
+        if let admitted_bytes @ 1.. = admit_frames(shared, sender, buffer)? {
+            driver::note_admitted(shared, admitted_bytes);
             reservation = None;
             continue;
         }
@@ -392,8 +392,8 @@ async fn receive(
     }
 }
 
-/// Hands complete frames to the node while it takes them. Returns whether there were any.
-fn admit_frames(shared: &Rc<Shared>, sender: &Sender, buffer: &mut Vec<u8>) -> Result<bool, String> {
+/// Hands complete frames to the node while it takes them. Returns their size in bytes.
+fn admit_frames(shared: &Rc<Shared>, sender: &Sender, buffer: &mut Vec<u8>) -> Result<usize, String> {
     let mut used = 0;
     let mut is_held = false;
     let mut node = shared.node.borrow_mut();
@@ -420,7 +420,7 @@ fn admit_frames(shared: &Rc<Shared>, sender: &Sender, buffer: &mut Vec<u8>) -> R
     if buffer.capacity() > KEEP_BUFFER_BYTES && (buffer.is_empty() || is_held) {
         buffer.shrink_to(0);
     }
-    Ok(used > 0)
+    Ok(used)
 }
 
 fn request_name(frame: &[u8]) -> String {

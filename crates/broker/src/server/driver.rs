@@ -1,16 +1,22 @@
 //! The driver: lets all ready connections pass their frames to the node, takes one step of the node, and sends the ready responses.
 
+use std::pin::{Pin, pin};
 use std::rc::Rc;
+
+use tokio::time::Sleep;
 
 use super::{ServeError, Shared, audit, checks, monitoring, takeover};
 use crate::node::Phase;
 
 /// How long a stop waits for clients to read their last responses, in milliseconds.
 const STOP_FLUSH_MS: u64 = 2_000;
+/// Requests of this size get a step of their own. They take some hundred microseconds, about as long as a quick sync.
+const EARLY_STEP_BYTES: usize = 64 << 10;
 
 /// Runs until the node has stopped.
 pub(super) async fn drive(shared: &Rc<Shared>) -> Result<(), ServeError> {
     let mut was_open = false;
+    let mut timer = pin!(tokio::time::sleep(std::time::Duration::ZERO));
     loop {
         // The scheduler runs the tasks of all ready connections. Their requests then share one write to the disk.
         tokio::task::yield_now().await;
@@ -25,14 +31,7 @@ pub(super) async fn drive(shared: &Rc<Shared>) -> Result<(), ServeError> {
                 return Err(ServeError::Expelled(why.to_owned()));
             }
         }
-        takeover::dispose(shared);
-        checks::start(shared);
-        monitoring::deliver(shared);
-        audit::deliver(shared);
-        let started = shared.clock.monotonic();
-        send_ready(shared);
-        shared.long_steps.note(started, shared.clock.monotonic(), || "sending responses".to_owned());
-        shared.node.borrow_mut().note_sent(|| shared.clock.now());
+        deliver(shared);
         let is_open = shared.node.borrow().is_open();
         if !std::mem::replace(&mut was_open, is_open) && is_open {
             // Clients that connected before the first metadata was durable, or during a pause, are still waiting.
@@ -55,13 +54,38 @@ pub(super) async fn drive(shared: &Rc<Shared>) -> Result<(), ServeError> {
             shared.journal_lost.notify_one();
         }
         if !more {
-            wait(shared).await;
+            wait(shared, timer.as_mut()).await;
         }
     }
 }
 
+/// A connection has passed requests of this size to the node. If they are enough for a round, that begins now and not after all ready
+/// connections had their turn. So the disk, the clients and the event loop work at the same time.
+pub(super) fn note_admitted(shared: &Rc<Shared>, bytes: usize) {
+    shared.admitted_bytes.set(shared.admitted_bytes.get() + bytes);
+    // A store far away takes a fixed time and price for each round, so its rounds should be large.
+    if shared.admitted_bytes.get() >= EARLY_STEP_BYTES && shared.cluster.is_none() && !shared.panicked.get() {
+        step(shared);
+        deliver(shared);
+    }
+    shared.work.notify_one();
+}
+
+/// Passes on the results of a step.
+fn deliver(shared: &Rc<Shared>) {
+    takeover::dispose(shared);
+    checks::start(shared);
+    monitoring::deliver(shared);
+    audit::deliver(shared);
+    let started = shared.clock.monotonic();
+    send_ready(shared);
+    shared.long_steps.note(started, shared.clock.monotonic(), || "sending responses".to_owned());
+    shared.node.borrow_mut().note_sent(|| shared.clock.now());
+}
+
 /// Takes one step of the node, and measures the time of each part.
 fn step(shared: &Shared) -> bool {
+    shared.admitted_bytes.set(0);
     let now = shared.clock.now();
     let mut started = now.monotonic;
     shared.node.borrow_mut().step(now, &|| shared.clock.monotonic(), &mut |part| {
@@ -72,16 +96,18 @@ fn step(shared: &Shared) -> bool {
 }
 
 /// Waits until there is work, or a deadline of the node has passed.
-async fn wait(shared: &Rc<Shared>) {
+async fn wait(shared: &Rc<Shared>, mut timer: Pin<&mut Sleep>) {
     let deadline = shared.node.borrow().next_deadline();
-    match deadline {
-        None => shared.work.notified().await,
-        Some(at) => {
-            tokio::select! {
-                () = shared.work.notified() => {}
-                () = tokio::time::sleep_until(shared.clock.tokio_instant(at)) => {}
-            }
-        }
+    let Some(at) = deadline else { return shared.work.notified().await };
+    // Setting a timer costs a system call, and nearly every request moves the deadline. A timer that fires too early only costs a step.
+    let at = shared.clock.tokio_instant(at);
+    if timer.is_elapsed() || at < timer.deadline() {
+        timer.as_mut().reset(at);
+    }
+    tokio::select! {
+        biased;
+        () = shared.work.notified() => {}
+        () = timer => {}
     }
 }
 

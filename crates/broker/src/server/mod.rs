@@ -71,6 +71,8 @@ pub(crate) struct Shared {
     /// The keys of identity providers, for each listener whose clients have tokens.
     token_keys: Vec<Option<Rc<TokenKeys>>>,
     long_steps: LongSteps,
+    /// The size of the requests since the last step.
+    admitted_bytes: Cell<usize>,
     clock: SystemClock,
     /// Wakes the driver. The journal's thread uses it too.
     work: Arc<Notify>,
@@ -317,6 +319,7 @@ impl Bound {
             senders: RefCell::default(),
             checks: RefCell::default(),
             long_steps: LongSteps::default(),
+            admitted_bytes: Cell::new(0),
             clock,
             work: Arc::clone(&work),
             journal_lost: Notify::new(),

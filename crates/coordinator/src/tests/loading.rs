@@ -368,9 +368,9 @@ fn a_cancelled_load_unpins_the_log_for_the_cleaner() {
 #[test]
 fn a_shard_is_loaded_on_a_full_disk() {
     let system = SimulatedFileSystem::new(1);
-    let start = LocalEngine::open(Arc::new(system.clone()), LocalSettings::small()).unwrap();
+    let engine = LocalEngine::open(Arc::new(system.clone()), LocalSettings::small()).unwrap();
     let now = Now { monotonic: Instant(0), wall: Timestamp(1_700_000_000_000) };
-    let mut logs = LogSet::open(start.engine, LogSettings::default(), now).unwrap().0;
+    let mut logs = LogSet::open(engine, LogSettings::default(), now).unwrap().0;
     logs.create_partition(id(SHARD), "offsets-0", LogKind::Internal, PartitionConfig::default()).unwrap();
     let mut builder = BatchBuilder::new(BatchOptions::coordinator(None));
     builder.append(now.wall, Some(&record("a")), Some(&3_i64.to_be_bytes()), &[]).unwrap();

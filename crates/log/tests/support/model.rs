@@ -24,9 +24,7 @@ impl Disk {
             Self::Store(store) => store.open().map_err(|error| error.to_string()),
             Self::Simulated(system) => {
                 let settings = LocalSettings { read_covered: Some(read_covered), ..LocalSettings::small() };
-                LocalEngine::open(Arc::new(system.clone()), settings)
-                    .map(|start| start.engine)
-                    .map_err(|error| error.to_string())
+                LocalEngine::open(Arc::new(system.clone()), settings).map_err(|error| error.to_string())
             }
         }
     }

@@ -41,7 +41,7 @@ impl Random for Bytes {
 }
 
 fn engine(system: &SimulatedFileSystem) -> Engine {
-    LocalEngine::open(Arc::new(system.clone()), LocalSettings::small()).unwrap().engine
+    LocalEngine::open(Arc::new(system.clone()), LocalSettings::small()).unwrap()
 }
 
 fn now() -> Now {

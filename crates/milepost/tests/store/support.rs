@@ -15,9 +15,9 @@ pub(crate) fn open(system: &SimulatedFileSystem) -> OffsetStore {
 /// Uses small files and frequent checkpoints, so that short tests cover them.
 pub(crate) fn try_open(system: Arc<dyn FileSystem>) -> Result<OffsetStore, OpenError> {
     let settings = LocalSettings { read_covered: Some(milepost_log::read_covered), ..LocalSettings::small() };
-    let start = LocalEngine::open(system, settings)?;
+    let engine = LocalEngine::open(system, settings)?;
     let options = Options { checkpoint_journal_bytes: 8_000, timeout_ms: 20_000, ..Options::default() };
-    OffsetStore::open_engine(start.engine, &options, Surroundings::system())
+    OffsetStore::open_engine(engine, &options, Surroundings::system())
 }
 
 pub(crate) fn at(partition: i32, offset: i64) -> NextOffset {

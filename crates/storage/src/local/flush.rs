@@ -1,64 +1,90 @@
-//! Decides which thread syncs the rounds: the caller's if a sync is quick, else one of the journal. Measured once, at
-//! start.
+//! Decides for each round which thread writes and syncs it: the caller's if that will be quick, else the journal's (ADR 40).
 
-use std::io;
-use std::time::Instant;
+use std::time::Duration;
 
-use super::core::Core;
-use super::frame::{FRAME_ALIGNMENT_BYTES, HEADER_BLOCK_BYTES};
-use super::settings::{Durability, FlushMode};
-use super::writer::Writer;
-use crate::file_system::{Concurrency, write_all};
-
-/// The longest median sync that runs on the caller's thread. Above it, passing the round to another thread costs less
+/// The longest mean sync that runs on the caller's thread. Above it, passing the round to another thread costs less
 /// than the requests that would wait (measured: passing it takes 36 µs; a sync of 1 ms on the event loop cost 25 % of
 /// its commits).
-const LONGEST_INLINE_SYNC_US: u64 = 200;
-/// The number of syncs that are measured.
-const PROBES: usize = 9;
+const INLINE_SYNC_MAX: Duration = Duration::from_micros(500);
+/// The largest round that the caller's thread writes: a dozen commits. With more requests, the caller has work during the sync.
+const INLINE_BYTES_MAX: u64 = 2 << 10;
+/// About how many rounds the means cover.
+const ROUNDS_IN_MEAN: u32 = 16;
 
-/// The thread that writes and syncs rounds.
+/// The thread that writes and syncs a round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FlushedBy {
+pub(super) enum FlushedBy {
     /// The caller of [`crate::Journal::submit`], before it returns.
     Caller,
     /// The journal's thread.
     Thread,
 }
 
-/// The decision, and the measurement behind it.
-pub(super) struct Choice {
-    pub(super) flushed_by: FlushedBy,
-    pub(super) sync_time_us: Option<u64>,
+/// Whether a sync has the disk for itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Disk {
+    Idle,
+    /// The engine syncs or frees other files, or must begin a new journal file first.
+    Busy,
 }
 
-/// Decides by the settings, else by the device.
-pub(super) fn choose(core: &Core, writer: &Writer) -> io::Result<Choice> {
-    let by = |flushed_by| Ok(Choice { flushed_by, sync_time_us: None });
-    match (core.system.concurrency(), core.settings.flush, core.settings.durability) {
-        (Concurrency::Inline, ..) | (_, FlushMode::Inline, _) | (_, FlushMode::Auto, Durability::Os) => {
-            by(FlushedBy::Caller)
-        }
-        (_, FlushMode::Thread, _) => by(FlushedBy::Thread),
-        (_, FlushMode::Auto, Durability::Sync) => {
-            let median = measure(writer)?;
-            let flushed_by =
-                if median <= LONGEST_INLINE_SYNC_US { FlushedBy::Caller } else { FlushedBy::Thread };
-            Ok(Choice { flushed_by, sync_time_us: Some(median) })
+/// The mean size and time of recent rounds.
+#[derive(Debug, Default)]
+pub(super) struct RecentRounds {
+    mean_bytes: u64,
+    /// `None` before the first round.
+    mean_time: Option<Duration>,
+}
+
+impl RecentRounds {
+    /// A round of this size took this long, on either thread.
+    pub(super) fn note(&mut self, frame_bytes: u64, took: Duration) {
+        let earlier = ROUNDS_IN_MEAN - 1;
+        self.mean_bytes = (self.mean_bytes * u64::from(earlier) + frame_bytes) / u64::from(ROUNDS_IN_MEAN);
+        self.mean_time = Some((self.mean_time.unwrap_or(took) * earlier + took) / ROUNDS_IN_MEAN);
+    }
+
+    /// The thread for the next round.
+    pub(super) fn choose(&self, frame_bytes: u64, disk: Disk) -> FlushedBy {
+        let is_quick = self.mean_time.is_some_and(|time| time <= INLINE_SYNC_MAX);
+        if is_quick && disk == Disk::Idle && frame_bytes.max(self.mean_bytes) <= INLINE_BYTES_MAX {
+            FlushedBy::Caller
+        } else {
+            FlushedBy::Thread
         }
     }
 }
 
-/// The median duration of a write and sync. Uses the part of the header block that is never read.
-fn measure(writer: &Writer) -> io::Result<u64> {
-    let bytes = [0; HEADER_BLOCK_BYTES - FRAME_ALIGNMENT_BYTES];
-    let mut times = Vec::with_capacity(PROBES);
-    for _ in 0..PROBES {
-        let begin = Instant::now();
-        write_all(&*writer.file, &bytes, FRAME_ALIGNMENT_BYTES as u64)?;
-        writer.file.sync_data()?;
-        times.push(u64::try_from(begin.elapsed().as_micros()).unwrap_or(u64::MAX));
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const QUICK: Duration = Duration::from_micros(100);
+
+    #[test]
+    fn the_caller_syncs_only_small_rounds_on_a_disk_that_is_quick_and_idle() {
+        let mut recent = RecentRounds::default();
+        assert_eq!(recent.choose(512, Disk::Idle), FlushedBy::Thread, "the disk is unknown");
+        recent.note(512, QUICK);
+        assert_eq!(recent.choose(512, Disk::Idle), FlushedBy::Caller);
+        assert_eq!(recent.choose(512, Disk::Busy), FlushedBy::Thread);
+        assert_eq!(recent.choose(1 << 20, Disk::Idle), FlushedBy::Thread);
+        recent.note(1 << 20, QUICK);
+        assert_eq!(recent.choose(512, Disk::Idle), FlushedBy::Thread, "a small round between large ones");
     }
-    times.sort_unstable();
-    Ok(times[PROBES / 2])
+
+    #[test]
+    fn one_slow_sync_moves_rounds_to_the_thread_until_many_were_quick() {
+        let mut recent = RecentRounds::default();
+        recent.note(512, QUICK);
+        recent.note(512, Duration::from_millis(20));
+        let mut after_quick = |count| {
+            (0..count).for_each(|_| recent.note(512, QUICK));
+            recent.choose(512, Disk::Idle)
+        };
+        assert_eq!(
+            [0, 10, 100].map(&mut after_quick),
+            [FlushedBy::Thread, FlushedBy::Thread, FlushedBy::Caller]
+        );
+    }
 }

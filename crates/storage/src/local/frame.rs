@@ -132,6 +132,12 @@ pub(super) struct FramePlace {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct TooBig;
 
+/// The size of the frame of a round, with its padding.
+pub(super) fn frame_bytes(entries: &[Entry]) -> u64 {
+    let entries_bytes: usize = entries.iter().map(|entry| ENTRY_BYTES + entry.payload.len()).sum();
+    (FRAME_FIXED_BYTES + entries_bytes).next_multiple_of(FRAME_ALIGNMENT_BYTES) as u64
+}
+
 /// Writes the frame of a round to `into`, padded to the alignment, and returns its header CRC.
 pub(super) fn encode_frame(
     into: &mut Vec<u8>,
@@ -162,6 +168,7 @@ pub(super) fn encode_frame(
     into[crc_at..crc_at + 4].copy_from_slice(&crc.to_le_bytes());
     entries.iter().for_each(|entry| into.put_slice(&entry.payload));
     into.resize(into.len().next_multiple_of(FRAME_ALIGNMENT_BYTES), 0);
+    debug_assert_eq!(into.len() as u64, frame_bytes(entries));
     Ok(crc)
 }
 

@@ -1,15 +1,19 @@
 //! The local journal: passes rounds to the writer, on the caller's thread or on one of its own.
 
 use std::io;
-use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
+use std::time::Instant;
 
 use super::core::{Core, locked};
-use super::flush::FlushedBy;
+use super::flush::{Disk, FlushedBy, RecentRounds};
+use super::frame::frame_bytes;
 use super::maintenance::Maintenance;
+use super::settings::FlushMode;
 use super::space::SpaceAhead;
 use super::writer::Writer;
+use crate::file_system::Concurrency;
 use crate::{Entry, Journal, JournalState, ProofNumber, RoundNumber, Space, Waker};
 
 /// One round is in flight: a second one would only wait for the same disk. Entries that arrive meanwhile share the next sync.
@@ -18,55 +22,75 @@ const ROUNDS_IN_FLIGHT: usize = 1;
 /// The proof that every request gets. The lock on the folder proves the ownership at any time.
 const LOCKED: ProofNumber = ProofNumber(1);
 
-enum Flusher {
-    Caller(Box<Writer>),
-    Thread { rounds: Option<SyncSender<Vec<Entry>>>, thread: Option<JoinHandle<()>> },
+/// The writer and its recent rounds. Both threads use it, one round after the other.
+struct Flusher {
+    writer: Writer,
+    recent: RecentRounds,
+}
+
+/// The journal's thread, which ends when `rounds` is dropped.
+struct Thread {
+    rounds: SyncSender<Vec<Entry>>,
+    handle: JoinHandle<()>,
 }
 
 /// The local journal.
 pub(super) struct LocalJournal {
     core: Arc<Core>,
     maintenance: Arc<Maintenance>,
-    flusher: Flusher,
+    flusher: Arc<Mutex<Flusher>>,
+    /// `None` if the caller's thread writes all rounds.
+    thread: Option<Thread>,
     epoch: u32,
 }
 
 impl LocalJournal {
-    pub(super) fn start(
-        core: Arc<Core>,
-        maintenance: Arc<Maintenance>,
-        writer: Writer,
-        flushed_by: FlushedBy,
-    ) -> io::Result<Self> {
+    pub(super) fn start(core: Arc<Core>, maintenance: Arc<Maintenance>, writer: Writer) -> io::Result<Self> {
         let epoch = writer.epoch();
-        let flusher = match flushed_by {
-            FlushedBy::Caller => Flusher::Caller(Box::new(writer)),
-            FlushedBy::Thread => {
-                let (sender, receiver) = sync_channel(ROUNDS_IN_FLIGHT);
-                let shared = Arc::clone(&core);
-                let thread = std::thread::Builder::new()
+        let flusher = Arc::new(Mutex::new(Flusher { writer, recent: RecentRounds::default() }));
+        let thread = match (core.system.concurrency(), core.settings.flush) {
+            (Concurrency::Inline, _) | (_, FlushMode::Inline) => None,
+            (Concurrency::Threads, FlushMode::Thread | FlushMode::Auto) => {
+                let (rounds, receiver) = sync_channel(ROUNDS_IN_FLIGHT);
+                let (core, flusher) = (Arc::clone(&core), Arc::clone(&flusher));
+                let handle = std::thread::Builder::new()
                     .name("milepost-journal".into())
-                    .spawn(move || write_rounds(&shared, writer, &receiver))?;
-                Flusher::Thread { rounds: Some(sender), thread: Some(thread) }
+                    .spawn(move || write_rounds(&core, &flusher, &receiver))?;
+                Some(Thread { rounds, handle })
             }
         };
-        Ok(Self { core, maintenance, flusher, epoch })
+        Ok(Self { core, maintenance, flusher, thread, epoch })
+    }
+
+    fn choose(&self, entries: &[Entry]) -> FlushedBy {
+        match self.core.settings.flush {
+            FlushMode::Inline => FlushedBy::Caller,
+            FlushMode::Thread => FlushedBy::Thread,
+            FlushMode::Auto => {
+                let (frame_bytes, is_maintained) = (frame_bytes(entries), self.maintenance.is_busy());
+                let flusher = locked(&self.flusher);
+                let is_busy = is_maintained || !flusher.writer.has_room(frame_bytes);
+                flusher.recent.choose(frame_bytes, if is_busy { Disk::Busy } else { Disk::Idle })
+            }
+        }
     }
 }
 
-fn write_rounds(core: &Core, mut writer: Writer, rounds: &Receiver<Vec<Entry>>) {
+fn write_rounds(core: &Core, flusher: &Mutex<Flusher>, rounds: &Receiver<Vec<Entry>>) {
     while let Ok(entries) = rounds.recv() {
-        write_round(core, &mut writer, &entries);
+        write_round(core, flusher, &entries);
         drop(entries);
         core.wake_journal();
     }
 }
 
-fn write_round(core: &Core, writer: &mut Writer, entries: &[Entry]) {
+fn write_round(core: &Core, flusher: &Mutex<Flusher>, entries: &[Entry]) {
+    let (mut flusher, begin) = (locked(flusher), Instant::now());
     let written = match core.poisoned() {
-        None => writer.write_round(entries),
+        None => flusher.writer.write_round(entries),
         Some(reason) => Err(reason),
     };
+    flusher.recent.note(frame_bytes(entries), begin.elapsed());
     if let Err(reason) = written {
         core.poison(reason);
         locked(&core.progress).in_flight = false;
@@ -89,11 +113,10 @@ impl Journal for LocalJournal {
             progress.in_flight = true;
             progress.acknowledged.next()
         };
-        match &mut self.flusher {
-            Flusher::Caller(writer) => write_round(&self.core, writer, &entries),
-            Flusher::Thread { rounds, .. } => {
-                let sent = rounds.as_ref().map(|rounds| rounds.send(entries));
-                if !matches!(sent, Some(Ok(()))) {
+        match self.thread.as_ref().filter(|_| self.choose(&entries) == FlushedBy::Thread) {
+            None => write_round(&self.core, &self.flusher, &entries),
+            Some(thread) => {
+                if thread.rounds.send(entries).is_err() {
                     self.core.poison("the journal's thread has ended".into());
                     locked(&self.core.progress).in_flight = false;
                 }
@@ -149,12 +172,10 @@ impl Journal for LocalJournal {
 impl Drop for LocalJournal {
     fn drop(&mut self) {
         *locked(&self.core.journal_waker) = None;
-        if let Flusher::Thread { rounds, thread } = &mut self.flusher {
-            drop(rounds.take());
-            if let Some(thread) = thread.take() {
-                // The panic hook has reported a panic of the thread.
-                let _ended = thread.join();
-            }
+        if let Some(Thread { rounds, handle }) = self.thread.take() {
+            drop(rounds);
+            // The panic hook has reported a panic of the thread.
+            let _ended = handle.join();
         }
         *locked(&self.core.unsynced) = None;
     }

@@ -28,6 +28,8 @@ struct Work {
     make_reserve: bool,
     checkpoint: Option<CheckpointJob>,
     stop: bool,
+    /// The thread has tasks, or performs one.
+    is_busy: bool,
 }
 
 enum Task {
@@ -97,8 +99,16 @@ impl Maintenance {
         }
     }
 
+    /// Whether the other thread uses the disk, or is about to.
+    pub(super) fn is_busy(&self) -> bool {
+        locked(&self.queue.work).is_busy
+    }
+
     fn ask(&self, ask: impl FnOnce(&mut Work)) {
-        ask(&mut locked(&self.queue.work));
+        let mut work = locked(&self.queue.work);
+        ask(&mut work);
+        work.is_busy = self.thread.is_some();
+        drop(work);
         if self.thread.is_some() {
             self.queue.changed.notify_one();
             return;
@@ -180,6 +190,7 @@ fn work_until_stopped(core: &Core, queue: &TaskQueue) {
             if let Some(task) = work.next() {
                 break task;
             }
+            work.is_busy = false;
             work = queue.changed.wait(work).unwrap_or_else(PoisonError::into_inner);
         };
         drop(work);

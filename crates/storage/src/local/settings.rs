@@ -19,7 +19,7 @@ pub enum FlushMode {
     Inline,
     /// A thread of the journal.
     Thread,
-    /// The better one of the two for this device, by the duration of a sync at start.
+    /// The better one of the two for each round, by its size and the duration of recent syncs.
     #[default]
     Auto,
 }

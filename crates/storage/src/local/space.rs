@@ -11,8 +11,12 @@ use super::names::{JOURNAL, JournalName, RESERVE};
 use crate::Space;
 use crate::file_system::{FileHandle, OpenMode, fill_with_zeros, is_full};
 
-/// How many spare files are kept. Further ones are removed.
-const MAX_SPARES: usize = 2;
+/// How many spare files are kept; further ones are removed. A checkpoint frees four files or more at once, and a new file costs as much
+/// as the rounds in it, because it is filled with zeros first.
+const MAX_SPARES: usize = 8;
+/// The same on a device that has space for fewer than [`PLENTY_FILES`] journal files.
+const MAX_SPARES_IF_SCARCE: usize = 2;
+const PLENTY_FILES: u64 = 256;
 /// If the device has space but creating a file failed, the engine tries again after this many calls.
 const CALLS_BETWEEN_TRIES: u32 = 64;
 
@@ -169,9 +173,11 @@ impl Core {
 
     fn retire_one(&self, file: &LiveFile) -> io::Result<()> {
         let path = JournalName::Numbered(file.number).path();
+        let has_plenty = self.system.free_bytes().is_ok_and(|free| free / PLENTY_FILES >= file.size_bytes);
+        let max_spares = if has_plenty { MAX_SPARES } else { MAX_SPARES_IF_SCARCE };
         // A backup holds a lock on the files that it still reads. After a removal it can read on; new rounds would destroy the content.
         let keep = file.size_bytes == self.settings.journal_file_bytes
-            && locked(&self.spares).ready.len() < MAX_SPARES
+            && locked(&self.spares).ready.len() < max_spares
             && !self.system.is_locked(&path)?;
         let spare_path = JournalName::Spare(self.next_spare_number()).path();
         let renamed = if keep { self.system.rename(&path, &spare_path) } else { Ok(()) };

@@ -19,7 +19,7 @@ fn open(system: &SimulatedFileSystem) -> Result<Opened, AcquireError> {
 }
 
 fn open_with(system: &SimulatedFileSystem, settings: LocalSettings) -> Result<Opened, AcquireError> {
-    LocalEngine::open(Arc::new(system.clone()), settings).and_then(|start| Opened::read(start.engine))
+    LocalEngine::open(Arc::new(system.clone()), settings).and_then(Opened::read)
 }
 
 mod conformance {
@@ -27,7 +27,7 @@ mod conformance {
     fn fresh() -> impl crate::conformance::TestStorage {
         let system = SimulatedFileSystem::new(1);
         system.write_in_pieces();
-        move || LocalEngine::open(Arc::new(system.clone()), LocalSettings::small()).map(|start| start.engine)
+        move || LocalEngine::open(Arc::new(system.clone()), LocalSettings::small())
     }
     crate::engine_tests!(fresh);
     crate::tests_of_checks!(fresh => a_second_opener_is_refused);

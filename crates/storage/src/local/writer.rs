@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use super::core::{Core, LiveFile, locked};
-use super::frame::{FileHeader, FileIdentity, FramePlace, HEADER_BLOCK_BYTES, encode_frame};
+use super::frame::{FileHeader, FileIdentity, FramePlace, HEADER_BLOCK_BYTES, encode_frame, frame_bytes};
 use super::names::{JOURNAL, JournalName};
 use super::recovery::Recovered;
 use super::settings::Durability;
@@ -20,7 +20,7 @@ const MAX_KEPT_BUFFER_BYTES: usize = 4 << 20;
 /// Writes the journal, on the caller's thread or the journal's.
 pub(super) struct Writer {
     core: Arc<Core>,
-    pub(super) file: FileHandle,
+    file: FileHandle,
     identity: FileIdentity,
     at: u64,
     size_bytes: u64,
@@ -61,18 +61,21 @@ impl Writer {
         self.identity.epoch
     }
 
+    /// Whether a frame of this size fits the current file.
+    pub(super) fn has_room(&self, frame_bytes: u64) -> bool {
+        self.at + frame_bytes <= self.size_bytes
+    }
+
     /// Writes the next round and makes it as durable as the settings require. After an error, the writer must not be
     /// used again.
     pub(super) fn write_round(&mut self, entries: &[Entry]) -> Result<(), String> {
         let round = self.last_round + 1;
+        let frame_bytes = frame_bytes(entries);
+        if !self.has_room(frame_bytes) {
+            self.next_file(frame_bytes)
+                .map_err(|error| self.reason("create the journal file after", &error))?;
+        }
         let chain = self.encode(round, entries)?;
-        let chain = if self.at + self.buffer.len() as u64 > self.size_bytes {
-            self.next_file().map_err(|error| self.reason("create the journal file after", &error))?;
-            // The frame contains the number of its file.
-            self.encode(round, entries)?
-        } else {
-            chain
-        };
         write_all(&*self.file, &self.buffer, self.at).map_err(|error| self.reason("write", &error))?;
         if self.core.settings.durability == Durability::Sync {
             self.file.sync_data().map_err(|error| self.reason("sync", &error))?;
@@ -102,15 +105,15 @@ impl Writer {
             .map_err(|_| format!("round {round} has an entry of 4 GiB or more"))
     }
 
-    /// Starts a new file that is large enough for the buffer. Everything in the old file is durable first, so that the
+    /// Starts a new file that is large enough for a frame. Everything in the old file is durable first, so that the
     /// header of the new one can say so.
-    fn next_file(&mut self) -> io::Result<()> {
+    fn next_file(&mut self, frame_bytes: u64) -> io::Result<()> {
         if self.core.settings.durability == Durability::Os {
             self.file.sync_data()?;
             *locked(&self.core.unsynced) = None;
             locked(&self.core.progress).durable = self.last_round;
         }
-        let least_bytes = (HEADER_BLOCK_BYTES + self.buffer.len()) as u64;
+        let least_bytes = HEADER_BLOCK_BYTES as u64 + frame_bytes;
         let spare = self.core.take_spare(least_bytes, self.core.settings.journal_file_bytes)?;
         let header = FileHeader {
             number: self.identity.number + 1,

@@ -99,7 +99,7 @@ fn exported(store: &mut dyn Store) -> Result<Engine, CopyError> {
     let disk = Arc::new(SimulatedFileSystem::new(1));
     let reader = DocumentReader { covered: |_| None, files: |_| None };
     export(store, NewFolder::begin(Arc::clone(&disk) as _, reader)?, &mut |_| {})?;
-    Ok(LocalEngine::open(disk, LocalSettings::small())?.engine)
+    Ok(LocalEngine::open(disk, LocalSettings::small())?)
 }
 
 /// Compares the files with those of the checkpoint's step, and returns that step.

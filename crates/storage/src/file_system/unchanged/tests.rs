@@ -78,7 +78,7 @@ fn random_changes_have_the_same_effect_as_on_a_real_folder() {
 fn an_engine_starts_in_the_folder_and_leaves_no_trace() {
     let folder = tempfile::tempdir().unwrap();
     let open = |system: Arc<dyn FileSystem>| LocalEngine::open(system, LocalSettings::small());
-    let Engine { mut journal, .. } = open(Arc::new(RealFileSystem::new(folder.path()))).unwrap().engine;
+    let Engine { mut journal, .. } = open(Arc::new(RealFileSystem::new(folder.path()))).unwrap();
     crate::conformance::commit(&mut *journal, vec![crate::conformance::entry(1, 1, b"kept")]);
 
     let while_in_use = open(Arc::new(view(folder.path())));
@@ -87,7 +87,7 @@ fn an_engine_starts_in_the_folder_and_leaves_no_trace() {
 
     let before = content(&RealFileSystem::new(folder.path()));
     for _ in 0..2 {
-        let mut replay = open(Arc::new(view(folder.path()))).unwrap().engine.replay;
+        let mut replay = open(Arc::new(view(folder.path()))).unwrap().replay;
         assert_eq!(replay.rounds.read().unwrap().len(), 1);
     }
     assert!(content(&RealFileSystem::new(folder.path())) == before, "the folder changed");

@@ -39,7 +39,7 @@ const READER: DocumentReader = DocumentReader { covered, files };
 fn open_real(folder: &Path, durability: Durability) -> Opened {
     let settings = LocalSettings { read_covered: Some(covered), durability, ..LocalSettings::small() };
     let start = LocalEngine::open(Arc::new(RealFileSystem::new(folder)), settings);
-    start.and_then(|start| Opened::read(start.engine)).unwrap()
+    start.and_then(Opened::read).unwrap()
 }
 
 /// An engine, driven as by a server. Each round adds a byte to the newest segment file.

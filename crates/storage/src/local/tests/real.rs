@@ -9,7 +9,7 @@ use crate::{CheckpointState, JournalState};
 /// A new folder that the engine opens with these settings.
 fn folder(settings: LocalSettings) -> impl crate::conformance::TestStorage {
     let folder = tempfile::tempdir().unwrap();
-    move || LocalEngine::open_folder(&folder.path().join("a/b"), settings).map(|start| start.engine)
+    move || LocalEngine::open_folder(&folder.path().join("a/b"), settings)
 }
 
 mod flushed_by_the_caller {
@@ -37,9 +37,7 @@ mod with_default_settings {
 fn threads_call_the_wakers() {
     let folder = tempfile::tempdir().unwrap();
     let settings = LocalSettings { flush: FlushMode::Thread, ..LocalSettings::small() };
-    let start = LocalEngine::open_folder(folder.path(), settings).unwrap();
-    assert_eq!(start.flushed_by, FlushedBy::Thread);
-    let mut engine = start.engine;
+    let mut engine = LocalEngine::open_folder(folder.path(), settings).unwrap();
     let rounds = Arc::new(AtomicU32::new(0));
     let checkpoints = Arc::new(AtomicU32::new(0));
     let (round, checkpoint) = (Arc::clone(&rounds), Arc::clone(&checkpoints));
@@ -91,7 +89,7 @@ fn a_path_that_is_a_file_is_refused_with_its_name() {
 fn a_journal_whose_folder_was_removed_is_poisoned_with_the_reason() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("data");
-    let mut engine = LocalEngine::open_folder(&path, LocalSettings::small()).unwrap().engine;
+    let mut engine = LocalEngine::open_folder(&path, LocalSettings::small()).unwrap();
     // Wait until the maintenance has created its spare file, so that it creates none while the folder is removed.
     while !std::fs::read_dir(path.join("journal"))
         .unwrap()
@@ -110,15 +108,34 @@ fn a_journal_whose_folder_was_removed_is_poisoned_with_the_reason() {
     assert!(matches!(engine.journal.poll(), JournalState::Poisoned(_)));
 }
 
+/// Only the journal's thread calls the waker.
 #[test]
-fn a_first_start_is_quick() {
+fn large_rounds_never_keep_the_caller_waiting() {
     let folder = tempfile::tempdir().unwrap();
-    let begin = std::time::Instant::now();
-    let start = LocalEngine::open_folder(folder.path(), LocalSettings::default()).unwrap();
-    let took = begin.elapsed();
-    println!("first start {took:?}, sync {:?} us, {:?}", start.sync_time_us, start.flushed_by);
-    // The goal is a tenth of a second; a busy machine gets more before the test complains.
-    assert!(took.as_millis() < 2000, "{took:?}");
+    let settings = LocalSettings { durability: Durability::Os, ..LocalSettings::default() };
+    let mut engine = LocalEngine::open_folder(folder.path(), settings).unwrap();
+    let rounds = Arc::new(AtomicU32::new(0));
+    let round = Arc::clone(&rounds);
+    engine.journal.set_waker(Arc::new(move || _ = round.fetch_add(1, Ordering::SeqCst)));
+    for _ in 0..50 {
+        commit(&mut *engine.journal, vec![entry(1, 1, &[7; 4_000])]);
+    }
+    assert!(rounds.load(Ordering::SeqCst) >= 49, "only the last call may be missing");
+}
+
+#[test]
+fn rounds_stay_in_order_while_the_threads_take_turns() {
+    let folder = tempfile::tempdir().unwrap();
+    let settings =
+        LocalSettings { flush: FlushMode::Auto, durability: Durability::Os, ..LocalSettings::small() };
+    let open = || LocalEngine::open_folder(folder.path(), settings).unwrap();
+    let round =
+        |number: u8| vec![entry(1, 1, &vec![number; if number.is_multiple_of(5) { 3_000 } else { 10 }])];
+    let mut engine = open();
+    (0..250).for_each(|number| _ = commit(&mut *engine.journal, round(number)));
+    drop(engine);
+    let found = Opened::read(open()).unwrap().replay.rounds.into_iter().map(|round| round.entries);
+    assert!(found.eq((0..250).map(round)));
 }
 
 /// People delete lock files that look forgotten.
@@ -132,5 +149,5 @@ fn a_folder_without_its_lock_file_still_has_one_owner() {
         assert!(matches!(open(), Err(AcquireError::InUse { path }) if path.ends_with("milepost.format")));
     }
     drop(first);
-    assert_eq!(open().unwrap().engine.journal.epoch(), 2, "a refused start takes no epoch");
+    assert_eq!(open().unwrap().journal.epoch(), 2, "a refused start takes no epoch");
 }

@@ -376,6 +376,28 @@ fn a_round_costs_one_write_and_one_sync() {
     assert_eq!(after, (before.0 + 10, before.1 + 10, before.2 + 20));
 }
 
+/// A checkpoint follows after four journal files, and a fifth one fills while it runs.
+#[test]
+fn steady_writes_fill_no_new_files_with_zeros_unless_space_is_scarce() {
+    let file_bytes = LocalSettings::small().journal_file_bytes;
+    let writes_of_last_cycle = [None, Some(20 * file_bytes)].map(|capacity| {
+        let system = SimulatedFileSystem::new(1);
+        system.set_capacity(capacity);
+        let mut engine = open(&system).unwrap();
+        let mut before = 0;
+        for cycle in 1..=3 {
+            before = system.count(Operation::Write);
+            for _ in 0..5 {
+                assert_eq!(engine.journal.space(), Space::Ready);
+                commit(&mut *engine.journal, vec![entry(1, 1, &vec![1; 20 << 10])]);
+            }
+            engine.journal.trim(RoundNumber(5 * cycle));
+        }
+        system.count(Operation::Write) - before
+    });
+    assert_eq!(writes_of_last_cycle, [10, 13], "a header and a round for each file, and zeros for new ones");
+}
+
 #[test]
 fn a_read_only_folder_is_refused_with_its_name() {
     for (operation, path) in
