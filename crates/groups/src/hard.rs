@@ -125,6 +125,15 @@ impl Hard {
         self.topics.is_in_use(topic)
     }
 
+    /// The ids of all groups that may have offsets in these topics; `None` if a topic has many. Some of the groups may not exist.
+    pub(crate) fn few_groups_of<'a>(&self, topics: impl Iterator<Item = &'a str>) -> Option<BTreeSet<&str>> {
+        let mut ids = BTreeSet::new();
+        for topic in topics {
+            ids.extend(self.topics.users(topic)?.iter().map(|id| &**id));
+        }
+        Some(ids)
+    }
+
     /// The record that an answer about this group depends on. `None`: the group does not exist.
     pub(crate) fn depends_on_group(&self, group: Option<&HardGroup>) -> DependsOn {
         let position = group.map(|group| group.last_written).or(self.last_removal);
@@ -200,11 +209,12 @@ impl Hard {
             (Some(committed), Origin::Plain) => {
                 let Self { groups, ids, topics, census, .. } = self;
                 let offsets = &mut group_entry(groups, ids, census, &record.group, position).offsets;
-                let change = offsets.insert(&record.topic, topics, record.partition, position, &committed);
+                let name = || topics.share(&record.topic, &record.group);
+                let change = offsets.insert(&record.topic, name, record.partition, position, &committed);
                 census.offsets = census.offsets.saturating_add_signed(change);
             }
             (Some(committed), Origin::Transactional(producer)) => {
-                let topic = self.topics.share(&record.topic);
+                let topic = self.topics.share(&record.topic, &record.group);
                 let Self { groups, ids, census, .. } = self;
                 let group = group_entry(groups, ids, census, &record.group, position);
                 let id = Arc::clone(&group.id);
@@ -244,8 +254,8 @@ impl Hard {
             let newest = group.offsets.position(&key.topic, key.partition);
             if end == TransactionEnd::Commit && newest.is_none_or(|newest| pending.position > newest) {
                 let (position, committed) = (pending.position, &pending.committed);
-                let change =
-                    group.offsets.insert(&key.topic, &mut self.topics, key.partition, position, committed);
+                let name = || self.topics.share(&key.topic, &key.group);
+                let change = group.offsets.insert(&key.topic, name, key.partition, position, committed);
                 self.census.offsets = self.census.offsets.saturating_add_signed(change);
             }
             self.after_removal(position, &key.group);

@@ -1,5 +1,7 @@
 //! Walks through all groups of a shard, in bounded steps.
 
+use std::collections::BTreeSet;
+use std::ops::Bound;
 use std::sync::Arc;
 
 use milepost_model::Budget;
@@ -17,11 +19,25 @@ impl Walk {
     /// The next group, in the order of ids. `None`: the walk is complete, and the next one begins; or the budget is exceeded, and this
     /// one continues in the next step.
     pub(crate) fn next<'a>(&mut self, hard: &'a Hard, budget: &mut Budget<'_>) -> Option<&'a HardGroup> {
+        self.next_among(hard, None, budget)
+    }
+
+    /// The same, but only among the groups with these ids, if there is such a set.
+    pub(crate) fn next_among<'a>(
+        &mut self,
+        hard: &'a Hard,
+        ids: Option<&BTreeSet<&str>>,
+        budget: &mut Budget<'_>,
+    ) -> Option<&'a HardGroup> {
         if budget.is_exceeded() {
             // The caller will continue, so the walk must not end here, even if this was the last group.
             return None;
         }
-        let group = hard.next_group_id(self.last.as_ref()).and_then(|group_id| hard.group(&group_id));
+        let after = (self.last.as_deref().map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
+        let group = match ids {
+            Some(ids) => ids.range::<str, _>(after).find_map(|group_id| hard.group(group_id)),
+            None => hard.next_group_id(self.last.as_ref()).and_then(|group_id| hard.group(&group_id)),
+        };
         let Some(group) = group else {
             self.end();
             return None;

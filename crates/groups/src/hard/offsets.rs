@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use milepost_model::{LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId};
 
-use super::names::{TopicNames, is_same};
+use super::names::is_same;
 use crate::CommittedOffset;
 use crate::record::Detail;
 
@@ -113,7 +113,7 @@ impl GroupOffsets {
     pub(super) fn insert(
         &mut self,
         topic: &Arc<str>,
-        names: &mut TopicNames,
+        shared_name: impl FnOnce() -> Arc<str>,
         partition: PartitionIndex,
         position: Offset,
         committed: &CommittedOffset,
@@ -128,7 +128,7 @@ impl GroupOffsets {
             change += self.remove_if(topic, partition, |offsets| offsets.topic_id != topic_id);
             let key = (&**topic, topic_id);
             self.topics.binary_search_by(|offsets| offsets.list_key().cmp(&key)).unwrap_or_else(|place| {
-                let (topic, entries) = (names.share(topic), Vec::new());
+                let (topic, entries) = (shared_name(), Vec::new());
                 insert_tightly(&mut self.topics, place, TopicOffsets { topic, topic_id, entries });
                 place
             })

@@ -32,7 +32,8 @@ pub(crate) fn remove_offsets_of_topics(
         decision.soft.deletion_walk.end();
         return;
     }
-    while let Some(group) = decision.soft.deletion_walk.next(hard, budget) {
+    let few = hard.few_groups_of(deleted.keys().copied());
+    while let Some(group) = decision.soft.deletion_walk.next_among(hard, few.as_ref(), budget) {
         let partitions = partitions_in(hard, group, &deleted);
         budget.spend(partitions.len());
         decision.outcome.records.extend(tombstones_of(group, &partitions));

@@ -236,6 +236,12 @@ fn offsets_of_a_deleted_topic_are_removed_in_bounded_steps() {
     let mut nothing = Budget::new(0);
     let outcome = driven.shard.on_topics_deleted(START, &[deleted("other")], &mut nothing);
     assert!(outcome.records.is_empty() && !nothing.is_exceeded(), "no group needs a look");
+    for group in ["g7", "z"] {
+        let _ = driven.handle(START, commit(group, vec![to_commit("rare", 1)]));
+    }
+    let mut little = Budget::new(4);
+    let outcome = driven.shard.on_topics_deleted(START, &[deleted("rare")], &mut little);
+    assert!(driven.apply(outcome).records.len() == 2 && !little.is_exceeded(), "only its groups need a look");
     let mut steps = Vec::new();
     loop {
         let mut budget = Budget::default();
