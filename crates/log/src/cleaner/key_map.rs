@@ -60,10 +60,10 @@ impl KeyMap {
         Ok(())
     }
 
-    /// Whether a later record of the same key is known.
+    /// Whether a later record of the same key is known. The record must have been inserted, or lie before the first offset of the map.
     pub(crate) fn is_superseded(&self, key: &[u8], offset: Offset) -> bool {
-        if self.superseded.contains(offset) {
-            return true;
+        if self.superseded.reaches(offset) {
+            return self.superseded.contains(offset);
         }
         let hash = self.hash(key);
         self.tables[table_of(hash)].get(&hash).is_some_and(|last| *last > offset)
@@ -105,6 +105,16 @@ mod tests {
         assert!(!map.is_superseded(b"a", Offset(4)));
         assert!(!map.is_superseded(b"b", Offset(2)));
         assert!(!map.is_superseded(b"c", Offset(0)));
+    }
+
+    #[test]
+    fn records_outside_of_the_set_of_offsets_are_found_by_their_key() {
+        let (mut map, far) = (KeyMap::new(7, 2, Offset(10)), 1 << 40);
+        [10, far, far + 1].into_iter().for_each(|offset| map.insert(b"a", Offset(offset)).unwrap());
+        assert_eq!(
+            [9, 10, far, far + 1].map(|offset| map.is_superseded(b"a", Offset(offset))),
+            [true, true, true, false]
+        );
     }
 
     #[test]

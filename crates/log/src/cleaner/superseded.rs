@@ -34,6 +34,11 @@ impl Superseded {
         self.place(offset).is_some_and(|(word, bit)| self.words.get(word).is_some_and(|word| word & bit != 0))
     }
 
+    /// Whether the set would have this offset if it had been inserted.
+    pub(super) fn reaches(&self, offset: Offset) -> bool {
+        self.place(offset).is_some()
+    }
+
     /// Whether the range has offsets, and all of them are in the set.
     pub(super) fn covers(&self, offsets: Range<Offset>) -> bool {
         !offsets.is_empty() && (offsets.start.0..offsets.end.0).all(|offset| self.contains(Offset(offset)))
