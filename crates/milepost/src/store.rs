@@ -24,7 +24,7 @@ pub struct OffsetStore {
 
 impl OffsetStore {
     /// Opens a data folder and recovers it. Creates the folder if it does not exist. An incomplete write at the end of the
-    /// journal, which was never acknowledged, is truncated; [`OffsetStore::recovery`] reports it.
+    /// journal is truncated; [`OffsetStore::recovery`] reports it.
     ///
     /// # Errors
     /// [`OpenError`], for example when another process uses the folder.
