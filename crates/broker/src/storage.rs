@@ -3,11 +3,9 @@
 use std::path::PathBuf;
 
 use milepost_log::{LogSettings, RecoveryReport, read_covered};
-use milepost_storage::{
-    AcquireError, Engine, FlushMode, LocalEngine, LocalSettings, LossPolicy, raise_open_files_max,
-};
+use milepost_storage::{AcquireError, Engine, LocalEngine, LocalSettings, LossPolicy, raise_open_files_max};
 
-pub use milepost_storage::Durability;
+pub use milepost_storage::{Durability, FlushMode};
 
 use crate::config::{BrokerSettings, Source, broker_setting};
 
@@ -18,6 +16,8 @@ pub struct DataFolder {
     pub path: PathBuf,
     /// What an acknowledgement promises.
     pub durability: Durability,
+    /// Which thread writes the journal.
+    pub flush: FlushMode,
     /// Whether to start without damaged data that was acknowledged, if its partitions are not known.
     pub accept_loss: bool,
 }
@@ -46,6 +46,7 @@ pub fn open(folder: &DataFolder) -> Result<Engine, AcquireError> {
     let loss = if folder.accept_loss { LossPolicy::Accept } else { LossPolicy::Refuse };
     let settings = LocalSettings {
         durability: folder.durability,
+        flush: folder.flush,
         loss,
         read_covered: Some(read_covered),
         ..LocalSettings::default()

@@ -6,7 +6,7 @@ use std::time::{self, Duration, SystemTime, UNIX_EPOCH};
 use milepost_broker::config::{BrokerSettings, ListenerId};
 use milepost_broker::node::{Admission, Node, Phase, Principal, Session};
 use milepost_broker::random::Random;
-use milepost_broker::storage::{self, DataFolder, Durability};
+use milepost_broker::storage::{self, DataFolder, Durability, FlushMode};
 use milepost_model::{Instant, Now, Timestamp};
 use milepost_storage::{MemoryDisk, MemoryEngine, Space, Waker};
 
@@ -86,7 +86,9 @@ impl Broker {
                 // A reset removes the folder, so it must not be one that has other content.
                 std::fs::create_dir(&path)
                     .map_err(|error| Error::Failed(format!("cannot create {}: {error}", path.display())))?;
-                Disk::Folder(DataFolder { path, durability: Durability::Os, accept_loss: false })
+                // A step must complete its rounds, so that the clock can jump to the next deadline.
+                let flush = FlushMode::Inline;
+                Disk::Folder(DataFolder { path, durability: Durability::Os, flush, accept_loss: false })
             }
         };
         let clock = Clock { start: time::Instant::now(), ahead: Duration::ZERO, stopped_at: None };

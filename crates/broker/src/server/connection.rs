@@ -261,8 +261,8 @@ async fn read(shared: &Rc<Shared>, sender: &Rc<Sender>, stream: &mut Stream) -> 
         }
         // Frames that were read already come first: the line may have been full when they arrived.
         if let admitted_bytes @ 1.. = admit_frames(shared, sender, buffer)? {
-            driver::note_admitted(shared, admitted_bytes);
             reservation = None;
+            driver::note_admitted(shared, admitted_bytes).await;
             continue;
         }
         let announced_bytes = announced_length(buffer, sender.request_max(shared))?.unwrap_or(0);

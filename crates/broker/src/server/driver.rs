@@ -61,14 +61,16 @@ pub(super) async fn drive(shared: &Rc<Shared>) -> Result<(), ServeError> {
 
 /// A connection has passed requests of this size to the node. If they are enough for a round, that begins now and not after all ready
 /// connections had their turn. So the disk, the clients and the event loop work at the same time.
-pub(super) fn note_admitted(shared: &Rc<Shared>, bytes: usize) {
+pub(super) async fn note_admitted(shared: &Rc<Shared>, bytes: usize) {
+    shared.work.notify_one();
     shared.admitted_bytes.set(shared.admitted_bytes.get() + bytes);
     // A store far away takes a fixed time and price for each round, so its rounds should be large.
     if shared.admitted_bytes.get() >= EARLY_STEP_BYTES && shared.cluster.is_none() && !shared.panicked.get() {
         step(shared);
         deliver(shared);
+        // The step has made room for more requests of this connection. Without a pause, it could keep the thread for ever.
+        tokio::task::yield_now().await;
     }
-    shared.work.notify_one();
 }
 
 /// Passes on the results of a step.

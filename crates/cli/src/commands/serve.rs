@@ -204,6 +204,7 @@ fn serve_until_stopped(serve: &Serve) -> Result<(), Failure> {
     let mut settings = load_settings(serve)?;
     settings.notices.iter().for_each(|notice| tracing::warn!("{notice}"));
     let folder = DataFolder {
+        flush: storage::FlushMode::Auto,
         path: serve.data_dir.clone(),
         durability: serve.durability.into(),
         accept_loss: serve.accept_loss,
