@@ -27,6 +27,7 @@ def pytest_addoption(parser):
     group.addoption("--kafka", help="the xtask binary, which starts a real Kafka broker as the server under test")
     group.addoption("--kafka-beside", help="the xtask binary, which starts a real Kafka broker to compare with")
     group.addoption("--cli", help="the release binary of milepost, as a client")
+    group.addoption("--bench", help="the binary of the benchmarks")
     group.addoption("--packager", help="the xtask binary, which makes the packages")
     group.addoption("--packages", help="a folder with finished packages, to test instead of new ones")
     group.addoption("--brew", help="the program of a Homebrew in which a story may install and remove milepost")

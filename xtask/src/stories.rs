@@ -208,6 +208,11 @@ pub(crate) fn run(workspace: &Workspace, kit: &Kit, request: &Request<'_>) -> Re
     if store_server.exists() {
         command.arg("--store-server").arg(store_server);
     }
+    // The Rust tests have built it.
+    let bench = workspace.target.join("debug/bench");
+    if bench.exists() {
+        command.arg("--bench").arg(bench);
+    }
     // A partial run, or one against another server, gives no results for the tables of clients.
     if matches!(request.against, Server::Milepost) && request.pytest_arguments.is_empty() {
         let results = workspace.story_results();
