@@ -14,6 +14,8 @@ class Proxy:
         self.target = target
         self.sent = bytearray()
         self.delay_seconds = 0
+        # A request with these bytes never arrives.
+        self.lost = None
         self.listener = socket.create_server(("127.0.0.1", 0))
         self.port = self.listener.getsockname()[1]
         threading.Thread(target=self._accept, daemon=True).start()
@@ -33,6 +35,8 @@ class Proxy:
             while data := source.recv(CHUNK_BYTES):
                 if record is not None:
                     record.extend(data)
+                    if (lost := self.lost) and lost in data:
+                        continue
                 elif self.delay_seconds:
                     time.sleep(self.delay_seconds)
                 sink.sendall(data)

@@ -1,6 +1,5 @@
 """Planned changes of a cluster, and a store that is down: clients keep their connections, their identities and their groups."""
 
-import contextlib
 import itertools
 import json
 import os
@@ -29,6 +28,8 @@ PATIENT = ("--failover-ms", "30000")
 OUTAGE_SECONDS = int(os.environ.get("OUTAGE_SECONDS", 0))
 OLD = ["--max-format-level", "1"]
 SASL_HANDSHAKE, CREATE_ACLS, SASL_AUTHENTICATE = 17, 30, 36
+# The first bytes of a seal in the store.
+SEAL = b"MPob\x01\x03"
 GROUP_AUTHORIZATION_FAILED = 30
 
 
@@ -296,17 +297,40 @@ def test_without_the_store_the_owner_stays_or_stops_and_abandoned_requests_are_d
     assert "no server that answers" not in other.whole_log(), "it kept the request until its own time was up"
 
 
-def test_commits_go_on_although_the_store_stays_slower_than_the_first_time_limit(start, name):
-    with contextlib.closing(Proxy(None)) as proxy:
+@pytest.fixture
+def proxied(start):
+    """A cluster, its operator, and a proxy between its servers and its store."""
+    proxy = Proxy(None)
 
-        def route(port):
-            proxy.target = lambda: ("127.0.0.1", port)
-            return proxy.port
+    def route(port):
+        proxy.target = lambda: ("127.0.0.1", port)
+        return proxy.port
 
-        cluster, _ = start(route=route, flags=("--set", f"offsets.commit.timeout.ms={PATIENCE_SECONDS * 1000}"))
-        proxy.delay_seconds = 2.1
-        with cluster.servers["b"].connect() as connection:
-            assert commit(connection, name, name, 7) == wire.NO_ERROR
+    yield *start(route=route, flags=("--set", f"offsets.commit.timeout.ms={PATIENCE_SECONDS * 1000}")), proxy
+    proxy.close()
+
+
+def test_commits_go_on_although_the_store_stays_slower_than_the_first_time_limit(proxied, name):
+    cluster, _, proxy = proxied
+    proxy.delay_seconds = 2.1
+    with cluster.servers["b"].connect() as connection:
+        assert commit(connection, name, name, 7) == wire.NO_ERROR
+
+
+def test_connections_outlast_a_successor_that_ends_before_it_owns_the_journal(proxied, name):
+    cluster, operator, proxy = proxied
+    with cluster.servers["a"].connect() as direct, cluster.servers["c"].connect() as forwarded:
+        loads = [Load(lambda offset, one=one: commit(one, name, name, offset)) for one in (direct, forwarded)]
+        go_on(loads)
+        proxy.sent.clear()
+        proxy.lost = SEAL
+        operator.cli.start("cluster", "hand-over", "--to", "b", "--timeout", f"{PATIENCE_SECONDS}s")
+        wait_until(lambda: proxy.sent.count(SEAL) >= 2, "the successor did not repeat its seal")
+        cluster.servers["b"].kill()
+        proxy.lost = None
+        go_on(loads)
+        for load in loads:
+            load.end()
 
 
 class Application:

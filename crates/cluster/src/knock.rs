@@ -67,10 +67,11 @@ pub(crate) fn is_answered(store: &mut dyn Store, run: Run, patience: Duration) -
     let (key, begun) = (key("knock", run.0), Instant::now());
     let own = Bytes::from(random()?.to_string());
     let created = ask(store, Request::Create { key: key.clone(), bytes: own.clone() })?;
-    let until = Instant::now() + patience + begun.elapsed() * ANSWER_REQUESTS;
+    let took = begun.elapsed();
     // The knock of another server serves as well.
     let knock = if created == Reply::Created { Some(own) } else { read(store, &key)? };
     let knock = knock.ok_or_else(|| Failure { reason: "it refuses to create an object".to_owned() })?;
+    let until = begun + took + answer_time(patience, took, || write_time(store))?;
     loop {
         thread::sleep(POLL.min(until.saturating_duration_since(Instant::now())));
         let is_last = until <= Instant::now();
@@ -83,10 +84,38 @@ pub(crate) fn is_answered(store: &mut dyn Store, run: Run, patience: Duration) -
     }
 }
 
+/// How long the answer to a knock may take. A slow knock may only have waited for the end of an outage, so the store is measured again.
+fn answer_time(
+    patience: Duration,
+    knock: Duration,
+    measure: impl FnOnce() -> Result<Duration, Failure>,
+) -> Result<Duration, Failure> {
+    let request = if knock > patience { knock.min(measure()?) } else { knock };
+    Ok(patience + request * ANSWER_REQUESTS)
+}
+
+fn write_time(store: &mut dyn Store) -> Result<Duration, Failure> {
+    let begun = Instant::now();
+    probe(store).map(|()| begun.elapsed())
+}
+
 /// Tests whether this server can write to the store. A full store still answers reads.
 pub(crate) fn probe(store: &mut dyn Store) -> Result<(), Failure> {
     let key = key("probe", random()?);
     let created = ask(store, Request::Create { key: key.clone(), bytes: "probe".into() });
     ask(store, Request::Delete { key })?;
     created.map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_store_that_is_still_slow_gives_the_owner_more_time() {
+        let ms = Duration::from_millis;
+        assert_eq!(answer_time(ms(700), ms(50), || panic!("a quick knock is enough")), Ok(ms(850)));
+        assert_eq!(answer_time(ms(700), ms(15_000), || Ok(ms(100))), Ok(ms(1_000)));
+        assert_eq!(answer_time(ms(700), ms(3_000), || Ok(ms(6_000))), Ok(ms(9_700)));
+    }
 }

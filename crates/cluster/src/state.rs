@@ -38,7 +38,7 @@ pub enum Cause {
 pub struct View {
     /// The owner of the journal, if it is another server that answers.
     pub owner: Option<Member>,
-    /// The other server that is taking over in a hand-over. It holds forwarded requests until it owns the journal.
+    /// The other server that is taking over in a hand-over.
     pub successor: Option<Member>,
     /// The last owner that ended or became unreachable. It will answer no forwarded request.
     pub lost: Option<Run>,
@@ -55,7 +55,7 @@ pub struct View {
 }
 
 impl View {
-    /// The server to which this one forwards its clients.
+    /// The server to which this one opens channels for its clients.
     #[must_use]
     pub fn destination(&self) -> Option<&Member> {
         self.owner.as_ref().or(self.successor.as_ref())
@@ -97,7 +97,8 @@ pub(crate) struct State {
 
 impl State {
     pub(crate) fn lose_owner(&mut self) {
-        self.lost = self.owner.take().or(self.successor.take()).map(|owner| owner.run).or(self.lost);
+        self.successor = None;
+        self.lost = self.owner.take().map(|owner| owner.run).or(self.lost);
     }
 
     /// The role that other servers are told. A server that answers no client claims nothing.

@@ -95,7 +95,7 @@ fn the_named_successor_takes_over_and_all_others_follow_it() {
     a.begin_probe();
     wait_until("the tests of the store", || a.view().standbys.iter().all(|one| one.reaches_store));
     a.hand_over(c.me());
-    assert_eq!(a.view().destination(), Some(c.me()), "clients go there at once");
+    assert_eq!(a.view().destination(), Some(c.me()), "handshakes begin at once");
     assert_eq!(a.0.state().beat(a.me()).end, Some((1, 1)));
     wait_for_turn(&a);
     assert_eq!(successor.join().unwrap().unwrap(), 2);

@@ -194,7 +194,7 @@ impl Visit {
 
     /// Serves the connection as long as one server owns the journal.
     async fn with_next_owner(&mut self, stream: &mut Stream) -> io::Result<Next> {
-        if self.origin == Origin::Client && !self.until_needed(stream).await? {
+        if !self.until_needed(stream).await? {
             return Ok(Next::Close);
         }
         let way = tokio::select! {
@@ -210,7 +210,7 @@ impl Visit {
         }
     }
 
-    /// Waits until there is an owner or a named successor. The handshakes with a successor run while it waits for the store.
+    /// Waits until there is an owner. The handshake with a named successor runs while it waits for the store.
     async fn find_way(&self) -> Way {
         loop {
             let owner = self.clustered.view.borrow().destination().cloned();
@@ -218,7 +218,10 @@ impl Visit {
                 _ if self.clustered.is_serving.get() => return Way::Here,
                 Some(_) if self.origin == Origin::OtherServer => return Way::Back,
                 Some(owner) => match self.open_channel(&owner).await {
-                    Ok(channel) => return Way::To(Box::new(owner), channel),
+                    Ok(channel) if self.becomes_owner(&owner).await => {
+                        return Way::To(Box::new(owner), channel);
+                    }
+                    Ok(_) => {}
                     Err(error) => {
                         tracing::debug!("cannot forward a connection to {}: {error}", owner.name);
                         sleep(RETRY_PAUSE).await;
@@ -229,14 +232,23 @@ impl Visit {
         }
     }
 
-    /// Waits for a request, because a silent client needs no channel to the owner. `false`: none will come.
+    /// Waits for the end of a server's takeover. Requests stay here meanwhile, so that they outlast its failure.
+    async fn becomes_owner(&self, server: &Member) -> bool {
+        let view = &self.clustered.view;
+        self.clustered.until(|| view.borrow().successor.as_ref() != Some(server)).await;
+        view.borrow().owner.as_ref() == Some(server)
+    }
+
+    /// Waits for a request: a silent client needs no channel to the owner, and a silent channel may announce a hand-over to this server.
+    /// `false`: none will come.
     async fn until_needed(&self, stream: &mut Stream) -> io::Result<bool> {
         if !stream.unread.is_empty() {
             return Ok(true);
         }
         let idle = Duration::from_millis(self.shared.idle_max_ms);
         let must_log_in = self.entrance.request_max.is_some() && self.client.login.is_none();
-        let patience = if must_log_in { idle.min(CLIENT_TIME) } else { idle };
+        let patience =
+            if must_log_in && self.origin == Origin::Client { idle.min(CLIENT_TIME) } else { idle };
         tokio::select! {
             biased;
             () = self.clustered.until(|| self.clustered.is_serving.get()) => Ok(true),
@@ -316,7 +328,7 @@ impl Visit {
         let (clustered, idle) = (&self.clustered, Duration::from_millis(self.shared.idle_max_ms));
         // A machine that vanished closes no connection, so its clients would wait for long.
         let gone = async {
-            clustered.until(|| clustered.view.borrow().destination() != Some(owner)).await;
+            clustered.until(|| clustered.view.borrow().owner.as_ref() != Some(owner)).await;
             if clustered.view.borrow().lost != Some(owner.run) {
                 sleep(RETURN_TIME).await;
             }
@@ -329,7 +341,7 @@ impl Visit {
         let Relayed::Returned(login) = relayed else { return Ok(Next::Close) };
         (self.client.login, self.moved_at) = (login, Instant::now());
         // The link tells of the hand-over a moment later.
-        let told = clustered.until(|| clustered.view.borrow().destination() != Some(owner));
+        let told = clustered.until(|| clustered.view.borrow().owner.as_ref() != Some(owner));
         let _still_owner = timeout(RETRY_PAUSE, told).await;
         Ok(Next::FindOwner)
     }
