@@ -354,7 +354,8 @@ fn an_internal_log_stays_within_twice_its_live_bytes_whatever_its_settings() {
         for round in 0..rounds {
             for key in 0..written_keys {
                 put(&mut set, id, round, &format!("key{key}"), Some("value"));
-                set.clean(now(round), 10_000);
+                // The pace alone must keep the bound.
+                set.clean(now(round), 1);
                 largest = largest.max(set.log(id).unwrap().size_bytes());
             }
         }

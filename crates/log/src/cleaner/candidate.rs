@@ -8,6 +8,7 @@ use milepost_model::{Offset, SteadyTime};
 
 use crate::partition::PartitionLog;
 use crate::segment::{Segment, SegmentId};
+use crate::settings::CLEANING_PACE;
 
 /// The segments for a pass over a log.
 #[derive(Clone, Debug)]
@@ -23,6 +24,14 @@ pub(crate) struct Candidate {
 }
 
 impl Candidate {
+    /// The bytes that the pass processes for each byte that compacted logs grow.
+    ///
+    /// A log that is 40 % dirty has 1.67 times the size of its live records, and the pass reads 2.33 times that size. At twice the usual pace
+    /// it ends before the log has twice that size.
+    pub(crate) fn pace(&self) -> usize {
+        if self.dirty_ratio <= 0.5 { 2 * CLEANING_PACE } else { CLEANING_PACE }
+    }
+
     /// Whether a pass is due by the topic's settings.
     pub(crate) fn is_due(&self, partition: &PartitionLog) -> bool {
         self.is_overdue || self.dirty_ratio > partition.config().min_cleanable_dirty_ratio
@@ -74,9 +83,9 @@ pub(crate) fn candidate(partition: &PartitionLog, now: Option<SteadyTime>) -> Op
 /// Whether an internal log has enough dirty bytes to be cleaned before its settings require it.
 pub(crate) fn is_early_due(partition: &PartitionLog, early_cleaning_bytes: u64) -> bool {
     /// The dirty part of a large log must be at least this fraction, because each pass rewrites the rest as well.
-    const DIRTY_PART: u64 = 4;
+    const DIRTY_PERCENT: u64 = 40;
     let total_bytes = partition.size_bytes();
-    total_bytes >= early_cleaning_bytes && dirty_bytes(partition) >= total_bytes / DIRTY_PART
+    total_bytes >= early_cleaning_bytes && dirty_bytes(partition) >= total_bytes * DIRTY_PERCENT / 100
 }
 
 /// Whether most of the dirty bytes are in sealed segments. Then the last segment need not be sealed for a pass.

@@ -66,6 +66,8 @@ enum Stage {
 #[derive(Debug)]
 pub(crate) struct Pass {
     id: TopicPartition,
+    /// See [`Candidate::pace`].
+    pub(crate) pace: usize,
     sources: Vec<SegmentId>,
     map: KeyMap,
     /// The generation of the new segments, which none of the sources has.
@@ -84,6 +86,7 @@ impl Pass {
         let first_dirty = candidate.sources[source].base_offset;
         Self {
             id,
+            pace: candidate.pace(),
             map_end: first_dirty,
             generation: unused_generation(&candidate.sources),
             sources: candidate.sources,

@@ -171,7 +171,8 @@ impl LogSet {
         if !partition.config().cleanup.compacts() {
             return;
         }
-        self.upkeep.cleaning.owed_bytes += grown_bytes * CLEANING_PACE;
+        let pace = self.upkeep.cleaning.pass.as_ref().map_or(CLEANING_PACE, |pass| pass.pace);
+        self.upkeep.cleaning.owed_bytes += grown_bytes * pace;
         let is_early = partition.kind() == LogKind::Internal
             && partition.config().cleanup == CleanupPolicy::Compact
             && partition.uncleanable().is_none()
