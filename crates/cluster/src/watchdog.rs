@@ -1,6 +1,6 @@
 //! Notices an event loop that hangs. Other threads answer links and knocks, so the server would otherwise keep the journal for ever.
 //!
-//! The watchdog only changes what other servers are told. If the loop runs again, it is an owner that has slept.
+//! The watchdog only changes what other servers are told. If the loop runs again, the store fences it like any former owner.
 
 use std::io;
 use std::sync::Arc;

@@ -48,7 +48,7 @@ pub const CHECKPOINT_RETRY_MS: u64 = 1000;
 pub const DEFAULT_MAX_CLEANED_KEYS: usize = 2 << 20;
 
 /// The size at which a partition of an internal compacted log is rolled and cleaned, whatever `segment.bytes` and
-/// `min.cleanable.dirty.ratio` are; later whenever 40 % of it are dirty. Together with [`CLEANING_PACE`] this keeps the log
+/// `min.cleanable.dirty.ratio` are; later whenever 40 % of it is dirty. Together with [`CLEANING_PACE`] this keeps the log
 /// below 16 MiB or twice the size of its live records, whichever is larger.
 pub const DEFAULT_EARLY_CLEANING_BYTES: u64 = 8 << 20;
 

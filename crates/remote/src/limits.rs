@@ -1,5 +1,5 @@
-//! How long requests may take. A short limit repeats a lost request soon. But a store that is slower than a fixed limit would do all the
-//! work and never be heard, so the limit grows while requests are slow.
+//! How long requests may take. A short limit repeats a lost request soon. But with a fixed limit, every request to a slower store
+//! would fail, so the limit grows while requests are slow.
 
 use std::future::Future;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

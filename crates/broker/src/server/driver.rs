@@ -10,7 +10,7 @@ use crate::node::Phase;
 
 /// How long a stop waits for clients to read their last responses, in milliseconds.
 const STOP_FLUSH_MS: u64 = 2_000;
-/// Requests of this size get a step of their own. They take some hundred microseconds, about as long as a quick sync.
+/// Requests of this size get a step of their own. They take a few hundred microseconds, about as long as a quick sync.
 const EARLY_STEP_BYTES: usize = 64 << 10;
 
 /// Runs until the node has stopped.
