@@ -9,6 +9,8 @@ use crate::{Codec, Header, varint};
 /// The maximum size of the uncompressed records in a builder. With any codec, the compressed records still fit the 31-bit
 /// length of a batch.
 pub const MAX_BUILT_RECORDS_BYTES: usize = 1 << 30;
+/// Room for the header and a few committed offsets, so that most batches of a coordinator are allocated once.
+const FIRST_CAPACITY_BYTES: usize = 512;
 
 /// The record does not fit into the batch that is being built. The batch has not changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -56,10 +58,12 @@ impl BatchBuilder {
     /// An empty batch.
     #[must_use]
     pub fn new(options: BatchOptions) -> Self {
+        let mut bytes = Vec::with_capacity(FIRST_CAPACITY_BYTES);
+        bytes.resize(HEADER_BYTES, 0);
         Self {
             options,
             control: false,
-            bytes: vec![0; HEADER_BYTES],
+            bytes,
             count: 0,
             base_timestamp: None,
             max_timestamp: Timestamp(i64::from(NONE)),
@@ -85,6 +89,7 @@ impl BatchBuilder {
     ///
     /// # Errors
     /// [`BuilderFull`] when the records would take more than [`MAX_BUILT_RECORDS_BYTES`].
+    #[inline]
     pub fn append(
         &mut self,
         timestamp: Timestamp,
@@ -112,17 +117,17 @@ impl BatchBuilder {
         }
         self.base_timestamp.get_or_insert(timestamp);
         self.max_timestamp = if self.is_empty() { timestamp } else { self.max_timestamp.max(timestamp) };
-        let out = &mut self.bytes;
-        varint::put(out, body_bytes as i64);
-        out.push(0);
-        varint::put(out, timestamp_delta);
-        varint::put(out, i64::from(offset_delta));
-        put_nullable(out, key);
-        put_nullable(out, value);
-        varint::put(out, headers.len() as i64);
+        // Writing into a slice is quicker than growing the vector for each field.
+        let start = self.bytes.len();
+        self.bytes.resize(start + record_bytes(body_bytes), 0);
+        let out = varint::put(&mut self.bytes[start..], body_bytes as i64);
+        // The byte of the attributes stays 0.
+        let out = varint::put(&mut out[1..], timestamp_delta);
+        let out = varint::put(out, i64::from(offset_delta));
+        let out = put_nullable(put_nullable(out, key), value);
+        let mut out = varint::put(out, headers.len() as i64);
         for header in headers {
-            put_nullable(out, Some(header.key));
-            put_nullable(out, header.value);
+            out = put_nullable(put_nullable(out, Some(header.key)), header.value);
         }
         self.count += 1;
         Ok(())
@@ -243,6 +248,7 @@ fn body_bytes(
         + headers_bytes
 }
 
+#[inline]
 fn record_bytes(body_bytes: usize) -> usize {
     varint::size(body_bytes as i64) + body_bytes
 }
@@ -253,12 +259,9 @@ fn nullable_bytes(bytes: Option<&[u8]>) -> usize {
 }
 
 #[inline(always)]
-fn put_nullable(out: &mut Vec<u8>, bytes: Option<&[u8]>) {
-    match bytes {
-        None => varint::put(out, i64::from(NONE)),
-        Some(bytes) => {
-            varint::put(out, bytes.len() as i64);
-            out.extend_from_slice(bytes);
-        }
-    }
+fn put_nullable<'a>(out: &'a mut [u8], bytes: Option<&[u8]>) -> &'a mut [u8] {
+    let Some(bytes) = bytes else { return varint::put(out, i64::from(NONE)) };
+    let (place, rest) = varint::put(out, bytes.len() as i64).split_at_mut(bytes.len());
+    place.copy_from_slice(bytes);
+    rest
 }

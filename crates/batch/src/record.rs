@@ -98,6 +98,7 @@ pub struct Headers<'a> {
 
 impl<'a> Headers<'a> {
     /// Reads all headers once, so that iterating later cannot fail. `rest` must end with the last header.
+    #[inline(always)]
     fn check(count: u32, rest: &'a [u8]) -> Result<Self, Malformed> {
         let mut unread = rest;
         for _ in 0..count {
@@ -140,6 +141,7 @@ pub struct RecordIter<'r> {
 impl<'r> Iterator for RecordIter<'r> {
     type Item = Result<RecordView<'r>, BatchError>;
 
+    #[inline(always)]
     fn next(&mut self) -> Option<Self::Item> {
         if self.ended {
             return None;
@@ -164,6 +166,7 @@ impl<'r> Iterator for RecordIter<'r> {
 }
 
 impl<'r> RecordIter<'r> {
+    #[inline(always)]
     fn read(&mut self) -> Result<RecordView<'r>, Malformed> {
         let length = take_length(&mut self.rest)?.ok_or(Malformed::NegativeLength)?;
         let mut record = take_bytes(&mut self.rest, length)?;
@@ -195,6 +198,7 @@ impl<'r> RecordIter<'r> {
 }
 
 /// If the bytes end within a record although its length was available, the length is wrong.
+#[inline]
 fn inside(reason: Malformed) -> Malformed {
     match reason {
         Malformed::Ends => Malformed::LengthMismatch,
@@ -222,6 +226,7 @@ fn take_header<'a>(bytes: &mut &'a [u8]) -> Result<Header<'a>, Malformed> {
     Ok(Header { key, value })
 }
 
+#[inline]
 fn take_bytes<'a>(bytes: &mut &'a [u8], length: usize) -> Result<&'a [u8], Malformed> {
     let (taken, rest) = bytes.split_at_checked(length).ok_or(Malformed::Ends)?;
     *bytes = rest;

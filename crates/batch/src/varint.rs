@@ -51,15 +51,16 @@ fn take_unsigned(bytes: &mut &[u8], max_bytes: u32) -> Result<u64, Malformed> {
     Err(Malformed::Varint)
 }
 
-/// Appends a signed number of either width.
+/// Writes a signed number of either width to the beginning of `out`, which has room for it. Returns the rest.
 #[inline(always)]
-pub(crate) fn put(out: &mut Vec<u8>, value: i64) {
-    let mut rest = zigzag(value);
+pub(crate) fn put(out: &mut [u8], value: i64) -> &mut [u8] {
+    let (mut rest, mut at) = (zigzag(value), 0);
     while rest >= 0x80 {
-        out.push(rest as u8 | 0x80);
-        rest >>= 7;
+        out[at] = rest as u8 | 0x80;
+        (rest, at) = (rest >> 7, at + 1);
     }
-    out.push(rest as u8);
+    out[at] = rest as u8;
+    &mut out[at + 1..]
 }
 
 /// The number of bytes that [`put`] writes.
@@ -90,9 +91,8 @@ mod tests {
         for value in
             [0, -1, 1, 63, -64, 64, -65, 300, i64::from(i32::MAX), i64::from(i32::MIN), i64::MAX, i64::MIN]
         {
-            let mut bytes = Vec::new();
-            put(&mut bytes, value);
-            assert_eq!(bytes.len(), size(value), "{value}");
+            let mut bytes = vec![0; size(value)];
+            assert!(put(&mut bytes, value).is_empty(), "{value}");
             assert_eq!(take_varlong(&mut bytes.as_slice()), Ok(value));
             let narrow = take_varint(&mut bytes.as_slice());
             match i32::try_from(value) {

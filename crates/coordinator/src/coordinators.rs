@@ -323,14 +323,14 @@ impl<S: Shard> Coordinators<S> {
     /// When [`Coordinators::on_deadline`] has something to do next; in the past if there is more to do at once. Calling it
     /// earlier is harmless.
     pub fn next_deadline(&self) -> Option<Instant> {
-        self.deadlines.iter().flatten().min().copied()
+        Instant::earliest(&self.deadlines)
     }
 
     /// Does what is due in all shards, as far as the budget allows.
     pub fn on_deadline(&mut self, logs: &mut LogSet, now: Now, budget: &mut Budget<'_>) {
         budget.begin_next_work();
         let (first, count) = (self.first_due, self.shards.len());
-        for index in (first..first + count).map(|index| index % count) {
+        for index in (first..count).chain(0..first) {
             if self.deadlines[index].is_some_and(|deadline| deadline <= now.monotonic) {
                 self.shards[index].on_deadline(&mut self.out, logs, now, budget);
                 self.refresh_bookkeeping(index);

@@ -440,7 +440,7 @@ impl<S: Shard> ShardRuntime<S> {
             return None;
         }
         let deletion = self.deletions.has_pending().then(|| active.retry_at.unwrap_or_default());
-        [active.shard.next_deadline(), deletion, self.tickets.next_deadline()].into_iter().flatten().min()
+        Instant::earliest(&[active.shard.next_deadline(), deletion, self.tickets.next_deadline()])
     }
 
     /// Does what is due, as far as the budget allows: refuses requests that waited too long for the disk, removes what is

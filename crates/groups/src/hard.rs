@@ -111,8 +111,13 @@ impl Hard {
         let Some(group) = self.groups.get(group_id) else {
             return (group_id.into(), self.shared_topic(topic));
         };
-        let known = group.offsets_in(topic).first().map(|offsets| Arc::clone(offsets.topic()));
-        (Arc::clone(&group.id), known.unwrap_or_else(|| self.shared_topic(topic)))
+        (Arc::clone(&group.id), self.shared_topic_of(Some(group), topic))
+    }
+
+    /// As [`Hard::shared_topic`], without hashing the name if the group has it.
+    pub(crate) fn shared_topic_of(&self, group: Option<&HardGroup>, topic: &str) -> Arc<str> {
+        let known = group.and_then(|group| group.offsets_in(topic).first());
+        known.map_or_else(|| self.shared_topic(topic), |offsets| Arc::clone(offsets.topic()))
     }
 
     /// The shared copy of a topic's name. If it is not in use, a new one, which the replay of a record will share.
@@ -171,7 +176,7 @@ impl Hard {
     pub(crate) fn replay(&mut self, position: Offset, origin: Origin, record: Record) {
         match record {
             Record::Group(record) => self.replay_group(position, record),
-            Record::Offset(record) => self.replay_offset(position, origin, record),
+            Record::Offset(record) => self.replay_offset(position, origin, &record),
             Record::Consumer(record) => self.replay_consumer(position, record),
         }
     }
@@ -204,13 +209,14 @@ impl Hard {
         self.after_removal(position, &group_id);
     }
 
-    fn replay_offset(&mut self, position: Offset, origin: Origin, mut record: OffsetRecord) {
-        match (record.committed.take(), origin) {
+    #[inline(always)]
+    fn replay_offset(&mut self, position: Offset, origin: Origin, record: &OffsetRecord) {
+        match (&record.committed, origin) {
             (Some(committed), Origin::Plain) => {
                 let Self { groups, ids, topics, census, .. } = self;
                 let offsets = &mut group_entry(groups, ids, census, &record.group, position).offsets;
                 let name = || topics.share(&record.topic, &record.group);
-                let change = offsets.insert(&record.topic, name, record.partition, position, &committed);
+                let change = offsets.insert(&record.topic, name, record.partition, position, committed);
                 census.offsets = census.offsets.saturating_add_signed(change);
             }
             (Some(committed), Origin::Transactional(producer)) => {
@@ -218,11 +224,12 @@ impl Hard {
                 let Self { groups, ids, census, .. } = self;
                 let group = group_entry(groups, ids, census, &record.group, position);
                 let id = Arc::clone(&group.id);
-                if self.pending.insert(producer.id, id, topic, record.partition, position, committed) {
+                if self.pending.insert(producer.id, id, topic, record.partition, position, committed.clone())
+                {
                     group.pending_count += 1;
                 }
             }
-            (None, _) => self.replay_offset_tombstone(position, &record),
+            (None, _) => self.replay_offset_tombstone(position, record),
         }
     }
 
@@ -275,6 +282,7 @@ impl Hard {
     }
 }
 
+#[inline(always)]
 fn group_entry<'a>(
     groups: &'a mut GroupTable,
     ids: &mut BTreeSet<Arc<str>>,

@@ -123,8 +123,7 @@ impl Shard for Groups {
 
     fn next_deadline(&self) -> Option<Instant> {
         let listing = (!self.soft.listings.is_empty()).then(Instant::default);
-        let next =
-            [listing, self.soft.sweep.next_deadline(), self.soft.next_deadline()].into_iter().flatten().min();
+        let next = Instant::earliest(&[listing, self.soft.sweep.next_deadline(), self.soft.next_deadline()]);
         self.topics.pauses.outside(next?)
     }
 

@@ -1,6 +1,8 @@
 //! Identifiers and counters. One type each, so that a signature never holds two bare integers.
 
+use std::cmp::Ordering;
 use std::fmt;
+use std::hash::{Hash, Hasher};
 
 /// The offset of a record in a partition. Never negative.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -34,8 +36,29 @@ impl fmt::Display for PartitionIndex {
 }
 
 /// The identity of a topic. A topic that is deleted and created again gets a new one.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TopicId(pub [u8; 16]);
+
+// The order is that of the bytes. One number is quicker to compare and to hash, and each commit needs several lookups.
+impl Ord for TopicId {
+    #[inline]
+    fn cmp(&self, other: &Self) -> Ordering {
+        u128::from_be_bytes(self.0).cmp(&u128::from_be_bytes(other.0))
+    }
+}
+
+impl PartialOrd for TopicId {
+    #[inline]
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Hash for TopicId {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        state.write_u128(u128::from_le_bytes(self.0));
+    }
+}
 
 impl TopicId {
     /// "No topic", in formats whose field is not optional.

@@ -22,6 +22,18 @@ impl Instant {
     pub const fn ms_since(self, earlier: Self) -> u64 {
         self.0.saturating_sub(earlier.0) / 1000
     }
+
+    /// The earliest of those deadlines that are set. Every request causes several calls, so this has no branches.
+    #[must_use]
+    #[inline]
+    pub fn earliest(deadlines: &[Option<Self>]) -> Option<Self> {
+        let (mut earliest, mut is_set) = (u64::MAX, false);
+        for deadline in deadlines {
+            earliest = earliest.min(deadline.map_or(u64::MAX, |at| at.0));
+            is_set |= deadline.is_some();
+        }
+        is_set.then_some(Self(earliest))
+    }
 }
 
 /// Wall-clock time in milliseconds since the Unix epoch, for record timestamps and retention.

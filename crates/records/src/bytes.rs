@@ -219,14 +219,17 @@ fn length_or_null(length: i64, field: &'static str) -> Result<Option<usize>, Dec
     }
 }
 
+#[inline]
 pub(crate) fn put_i16(out: &mut Vec<u8>, value: i16) {
     out.extend_from_slice(&value.to_be_bytes());
 }
 
+#[inline]
 pub(crate) fn put_i32(out: &mut Vec<u8>, value: i32) {
     out.extend_from_slice(&value.to_be_bytes());
 }
 
+#[inline]
 pub(crate) fn put_i64(out: &mut Vec<u8>, value: i64) {
     out.extend_from_slice(&value.to_be_bytes());
 }
@@ -238,6 +241,18 @@ pub(crate) fn put_unsigned_varint(out: &mut Vec<u8>, mut value: u32) {
         value >>= 7;
     }
     out.push(value as u8);
+}
+
+/// Writes neighbouring fields that have `BYTES` bytes together. That is quicker than one after the other.
+#[inline(always)]
+pub(crate) fn put_all<const BYTES: usize>(out: &mut Vec<u8>, fields: &[&[u8]]) {
+    let (mut all, mut at) = ([0; BYTES], 0);
+    for field in fields {
+        all[at..at + field.len()].copy_from_slice(field);
+        at += field.len();
+    }
+    debug_assert_eq!(at, BYTES);
+    out.extend_from_slice(&all);
 }
 
 #[inline]

@@ -447,8 +447,9 @@ impl<'a, T: Field<'a>> Nullable<'a> for Vec<T> {
             return Err(DecodeError::ArrayTooLong);
         }
         // Elements may need about twenty times as much memory as their bytes. So the first allocation never exceeds the number of bytes
-        // that are left. It grows only as elements are decoded.
-        let mut elements = Self::with_capacity(count.min(reader.remaining() / size_of::<T>().max(1)));
+        // that are left, or one element. It grows only as elements are decoded.
+        let room = (reader.remaining() / size_of::<T>().max(1)).max(1);
+        let mut elements = Self::with_capacity(count.min(room));
         for read in 0..count {
             if read == elements.capacity() {
                 elements.reserve_exact((count - read).min(read.max(4)));

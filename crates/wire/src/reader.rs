@@ -51,6 +51,13 @@ impl<'a> Reader<'a> {
 
     /// A number of up to 32 bits: seven bits in each byte, the lowest first.
     pub(crate) fn unsigned_varint(&mut self) -> Result<u32, DecodeError> {
+        let [first @ 0..0x80, rest @ ..] = self.rest else { return self.long_varint() };
+        self.rest = rest;
+        Ok(u32::from(*first))
+    }
+
+    #[inline(never)]
+    fn long_varint(&mut self) -> Result<u32, DecodeError> {
         let mut value = 0_u32;
         for shift in (0..=28).step_by(7) {
             let [byte] = self.array()?;

@@ -112,6 +112,7 @@ macro_rules! structure {
                 len
             }
 
+            #[inline(always)]
             fn read(
                 reader: &mut $crate::reader::Reader<$life>,
                 shape: $crate::field::Shape,
@@ -138,6 +139,7 @@ macro_rules! structure {
                 Ok(value)
             }
 
+            #[inline]
             fn write(
                 &self,
                 out: &mut Vec<u8>,
@@ -149,7 +151,9 @@ macro_rules! structure {
                         $crate::field::Field::write(&self.$field, out, shape)?;
                     }
                 )*
-                if shape.flexible {
+                if shape.flexible $(&& tag_of!($($tag)?).is_none())* {
+                    out.push(0);
+                } else if shape.flexible {
                     #[allow(unused_mut)] // A structure without tagged fields.
                     let mut tagged = $crate::field::TaggedFields::default();
                     $(

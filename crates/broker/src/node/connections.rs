@@ -417,7 +417,7 @@ impl Connections {
 
     /// When the next request stops waiting for its proof, or the next connection can continue after a delay.
     pub(super) fn next_deadline(&self) -> Option<Instant> {
-        [self.proofs.next_deadline(), self.throttling.next_deadline()].into_iter().flatten().min()
+        Instant::earliest(&[self.proofs.next_deadline(), self.throttling.next_deadline()])
     }
 
     /// Answers a client that sends only the bytes of its login, in the same form.

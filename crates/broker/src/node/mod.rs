@@ -432,8 +432,7 @@ impl Node {
     pub fn next_deadline(&self) -> Option<Instant> {
         let connections = self.connections.borrow().next_deadline();
         let owned = self.ownership.as_ref().and_then(Ownership::next_deadline);
-        let others = [self.logins.next_deadline(), self.audit.next_deadline()];
-        [connections, owned].into_iter().chain(others).flatten().min()
+        Instant::earliest(&[connections, owned, self.logins.next_deadline(), self.audit.next_deadline()])
     }
 
     /// The connections that have new output or must be closed. May contain one several times.

@@ -149,7 +149,7 @@ impl Ownership {
             self.markers.next_deadline(),
             self.waits.next_deadline(),
         ];
-        deadlines.into_iter().flatten().min()
+        Instant::earliest(&deadlines)
     }
 }
 

@@ -103,7 +103,7 @@ impl ClassicSoft {
         let check = self.decided.as_ref().map(|decided| decided.check_at);
         let deadlines =
             [self.sessions.next_deadline(), self.pending_joins.next_deadline(), phase, unsynced, check];
-        deadlines.into_iter().flatten().min()
+        Instant::earliest(&deadlines)
     }
 
     /// Notes that the state depends on this record from now on.

@@ -102,7 +102,7 @@ impl ConsumerSoft {
             self.awaited.next_deadline(),
             self.resolution.as_ref().map(|resolution| resolution.at),
         ];
-        deadlines.into_iter().flatten().min()
+        Instant::earliest(&deadlines)
     }
 
     /// Takes out what is due.

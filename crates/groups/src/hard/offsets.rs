@@ -82,10 +82,15 @@ impl GroupOffsets {
         &self.topics[self.places_of(topic)]
     }
 
+    #[inline(always)]
     fn places_of(&self, topic: &str) -> Range<usize> {
-        if matches!(&self.topics[..], [only] if is_same(&only.topic, topic)) {
-            return 0..1;
+        match &self.topics[..] {
+            [only] if is_same(&only.topic, topic) => 0..1,
+            _ => self.search(topic),
         }
+    }
+
+    fn search(&self, topic: &str) -> Range<usize> {
         let first = self.topics.partition_point(|offsets| *offsets.topic < *topic);
         first
             ..first + self.topics[first..].iter().take_while(|offsets| is_same(&offsets.topic, topic)).count()
@@ -236,6 +241,7 @@ impl TopicOffsets {
     }
 
     /// Adds an entry, or replaces that of its partition. Returns whether there was none.
+    #[inline(always)]
     fn insert(&mut self, entry: OffsetEntry) -> bool {
         let found = self.find(entry.partition);
         match found {

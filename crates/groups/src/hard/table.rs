@@ -1,7 +1,6 @@
 //! The groups of a shard, by id.
 
 use std::hash::BuildHasher as _;
-use std::sync::Arc;
 
 use hashbrown::HashTable;
 use milepost_model::KeyedHash;
@@ -14,13 +13,14 @@ use super::names::is_same;
 pub(super) struct GroupTable {
     groups: HashTable<HardGroup>,
     hasher: KeyedHash,
-    /// The id that was written last, and its hash. The records of a commit follow each other, and hashing would take most of their time.
-    last: Option<(Arc<str>, u64)>,
+    /// The bucket that was written last, which may have another group by now. The records of a commit follow each other, and hashing
+    /// would take most of their time.
+    last: usize,
 }
 
 impl GroupTable {
     pub(super) fn new(hasher: KeyedHash) -> Self {
-        Self { groups: HashTable::new(), hasher, last: None }
+        Self { groups: HashTable::new(), hasher, last: 0 }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -28,40 +28,39 @@ impl GroupTable {
     }
 
     pub(super) fn get(&self, id: &str) -> Option<&HardGroup> {
-        self.groups.find(self.hash(id), |group| is_same(&group.id, id))
+        self.groups.get_bucket(self.bucket(id)?)
     }
 
-    pub(super) fn get_mut(&mut self, id: &Arc<str>) -> Option<&mut HardGroup> {
-        let hash = self.remember_hash(id);
-        self.groups.find_mut(hash, |group| is_same(&group.id, id))
+    pub(super) fn get_mut(&mut self, id: &str) -> Option<&mut HardGroup> {
+        self.last = self.bucket(id)?;
+        self.groups.get_bucket_mut(self.last)
     }
 
-    pub(super) fn get_or_insert_with(
-        &mut self,
-        id: &Arc<str>,
-        new: impl FnOnce() -> HardGroup,
-    ) -> &mut HardGroup {
-        let hash = self.remember_hash(id);
-        let hash_of = |group: &HardGroup| self.hasher.hash_one(&*group.id);
-        self.groups.entry(hash, |group| is_same(&group.id, id), hash_of).or_insert_with(new).into_mut()
+    #[inline(always)]
+    pub(super) fn get_or_insert_with(&mut self, id: &str, new: impl FnOnce() -> HardGroup) -> &mut HardGroup {
+        if !self.is_last(id) {
+            let hash_of = |group: &HardGroup| self.hasher.hash_one(&*group.id);
+            let entry = self.groups.entry(self.hasher.hash_one(id), |group| is_same(&group.id, id), hash_of);
+            self.last = entry.or_insert_with(new).bucket_index();
+        }
+        self.groups.get_bucket_mut(self.last).expect("the group was just found or inserted")
     }
 
     pub(super) fn remove(&mut self, id: &str) {
-        if let Ok(found) = self.groups.find_entry(self.hash(id), |group| is_same(&group.id, id)) {
+        if let Some(Ok(found)) = self.bucket(id).map(|bucket| self.groups.get_bucket_entry(bucket)) {
             found.remove();
         }
     }
 
-    fn last_hash(&self, id: &str) -> Option<u64> {
-        self.last.as_ref().filter(|(last, _)| is_same(last, id)).map(|(_, hash)| *hash)
+    #[inline(always)]
+    fn is_last(&self, id: &str) -> bool {
+        self.groups.get_bucket(self.last).is_some_and(|group| is_same(&group.id, id))
     }
 
-    fn hash(&self, id: &str) -> u64 {
-        self.last_hash(id).unwrap_or_else(|| self.hasher.hash_one(id))
-    }
-
-    fn remember_hash(&mut self, id: &Arc<str>) -> u64 {
-        self.last_hash(id)
-            .unwrap_or_else(|| self.last.insert((Arc::clone(id), self.hasher.hash_one(&**id))).1)
+    fn bucket(&self, id: &str) -> Option<usize> {
+        if self.is_last(id) {
+            return Some(self.last);
+        }
+        self.groups.find_bucket_index(self.hasher.hash_one(id), |group| is_same(&group.id, id))
     }
 }

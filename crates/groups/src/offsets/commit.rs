@@ -8,7 +8,7 @@ use milepost_records::MAX_STRING_BYTES;
 use crate::classic::{self, ClassicView};
 use crate::consumer::{self, ConsumerGroup};
 use crate::decision::Decision;
-use crate::hard::is_same;
+use crate::hard::{HardGroup, is_same};
 use crate::request::{MissingGroup, OffsetCommit, OffsetToCommit};
 use crate::view::GroupView;
 use crate::{CommittedOffset, GroupError, GroupState, Member, OffsetRecord, OffsetRefused, Record, Reply};
@@ -36,7 +36,7 @@ pub(crate) fn offset_commit(decision: &mut Decision<'_>, ticket: Ticket, request
     }
     let group = hard.map_or_else(|| request.group_id.into(), |hard| Arc::clone(hard.id()));
     let expire_timestamp = request.retention_ms.map(|retention_ms| decision.now.wall.plus_ms(retention_ms));
-    let refused = record_offsets(decision, &group, &request.offsets, expire_timestamp);
+    let refused = record_offsets(decision, hard, &group, &request.offsets, expire_timestamp);
     decision.answer(hard, ticket, Reply::OffsetCommit(Ok(refused)));
 }
 
@@ -99,6 +99,7 @@ fn check_classic<'a>(
 /// Records offsets. Returns those that are refused by themselves.
 pub(super) fn record_offsets(
     decision: &mut Decision<'_>,
+    hard: Option<&HardGroup>,
     group: &Arc<str>,
     offsets: &[OffsetToCommit<'_>],
     expire_timestamp: Option<Timestamp>,
@@ -114,7 +115,9 @@ pub(super) fn record_offsets(
         }
         let topic = match &topic {
             Some((name, shared)) if is_same(name, offset.topic) => Arc::clone(shared),
-            _ => Arc::clone(&topic.insert((offset.topic, decision.hard.shared_topic(offset.topic))).1),
+            _ => {
+                Arc::clone(&topic.insert((offset.topic, decision.hard.shared_topic_of(hard, offset.topic))).1)
+            }
         };
         decision.outcome.records.push(offset_record(group, topic, offset, now, expire_timestamp));
     }
@@ -155,6 +158,7 @@ pub(crate) fn offset_record(
     })
 }
 
+#[inline(always)]
 fn committed(
     offset: &OffsetToCommit<'_>,
     now: Timestamp,

@@ -26,7 +26,7 @@ pub(crate) fn txn_offset_commit(decision: &mut Decision<'_>, ticket: Ticket, req
         return;
     }
     let group = hard.map_or_else(|| request.group_id.into(), |hard| Arc::clone(hard.id()));
-    let refused = record_offsets(decision, &group, &request.offsets, None);
+    let refused = record_offsets(decision, hard, &group, &request.offsets, None);
     decision.outcome.origin = Origin::Transactional(request.producer);
     decision.answer(hard, ticket, Reply::TxnOffsetCommit(Ok(refused)));
 }

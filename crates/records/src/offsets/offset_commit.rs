@@ -2,7 +2,7 @@
 
 use milepost_model::{LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId};
 
-use crate::bytes::{Format, Reader, Tag, put_i16, put_i32, put_i64, put_string, put_unsigned_varint};
+use crate::bytes::{Format, Reader, Tag, put_all, put_i16, put_i32, put_i64, put_string};
 use crate::{DecodeError, EncodeError};
 
 pub(super) const LEGACY_TYPE: i16 = 0;
@@ -12,7 +12,7 @@ pub(super) const TYPE: i16 = 1;
 const VERSION_WITH_EXPIRY: i16 = 1;
 /// The version of every other value, written by Kafka since 4.1 and readable since KIP-915.
 const VERSION: i16 = 4;
-const TOPIC_ID_TAG: u32 = 0;
+const TOPIC_ID_TAG: u8 = 0;
 
 /// The group and the partition of a committed offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -38,6 +38,7 @@ impl<'a> OffsetCommitKey<'a> {
     ///
     /// # Errors
     /// [`EncodeError::TooLong`] if a name has more than [`crate::MAX_STRING_BYTES`].
+    #[inline]
     pub fn encode(&self, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         out.reserve(10 + self.group.len() + self.topic.len());
         put_i16(out, TYPE);
@@ -112,7 +113,7 @@ impl<'a> OffsetCommitValue<'a> {
         let mut topic_id = None;
         if format == Format::Flexible {
             reader.tagged_fields(|tag, field| {
-                if tag != TOPIC_ID_TAG {
+                if tag != u32::from(TOPIC_ID_TAG) {
                     return Ok(Tag::Unknown);
                 }
                 topic_id = Some(TopicId(field.array("topicId")?)).filter(|id| !id.is_zero());
@@ -126,6 +127,7 @@ impl<'a> OffsetCommitValue<'a> {
     ///
     /// # Errors
     /// [`EncodeError::TooLong`] if the metadata is too long.
+    #[inline]
     pub fn encode(&self, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         out.reserve(48 + self.metadata.len());
         if let Some(expire_timestamp) = self.expire_timestamp {
@@ -136,19 +138,17 @@ impl<'a> OffsetCommitValue<'a> {
             put_i64(out, expire_timestamp.0);
             return Ok(());
         }
-        put_i16(out, VERSION);
-        put_i64(out, self.offset.0);
-        put_i32(out, self.leader_epoch.map_or(-1, |epoch| epoch.0));
+        let leader_epoch = self.leader_epoch.map_or(-1, |epoch| epoch.0);
+        put_all::<14>(
+            out,
+            &[&VERSION.to_be_bytes(), &self.offset.0.to_be_bytes(), &leader_epoch.to_be_bytes()],
+        );
         put_string(out, Format::Flexible, self.metadata, "metadata")?;
-        put_i64(out, self.commit_timestamp.0);
+        let time = self.commit_timestamp.0.to_be_bytes();
+        // The number of tagged fields, and the tag and size of the only one, are varints of one byte.
         match self.topic_id.filter(|id| !id.is_zero()) {
-            None => put_unsigned_varint(out, 0),
-            Some(id) => {
-                put_unsigned_varint(out, 1);
-                put_unsigned_varint(out, TOPIC_ID_TAG);
-                put_unsigned_varint(out, 16);
-                out.extend_from_slice(&id.0);
-            }
+            None => put_all::<9>(out, &[&time, &[0]]),
+            Some(id) => put_all::<27>(out, &[&time, &[1, TOPIC_ID_TAG, 16], &id.0]),
         }
         Ok(())
     }
