@@ -10,6 +10,7 @@ use hashbrown::HashMap;
 use milepost_model::Offset;
 use siphasher::sip128::SipHasher13;
 
+use super::first_keys::FirstKeys;
 use super::superseded::Superseded;
 
 /// The map is full, and the key is not in it.
@@ -27,7 +28,8 @@ pub(crate) struct KeyMap {
     hasher: SipHasher13,
     max_keys: usize,
     keys: usize,
-    /// A byte of its hash decides which table has a key.
+    first: FirstKeys,
+    /// The other keys. A byte of its hash decides which table has a key.
     tables: Vec<Table>,
     superseded: Superseded,
 }
@@ -39,6 +41,7 @@ impl KeyMap {
             hasher: SipHasher13::new_with_key(&hash_key.to_le_bytes()),
             max_keys,
             keys: 0,
+            first: FirstKeys::default(),
             // The keys are hashes with a secret already, and the order of the tables is never used.
             tables: (0..TABLES).map(|_| HashMap::with_hasher(FixedState::with_seed(0))).collect(),
             superseded: Superseded::new(first),
@@ -47,15 +50,29 @@ impl KeyMap {
 
     /// Notes a key at an offset above all earlier ones.
     pub(crate) fn insert(&mut self, key: &[u8], offset: Offset) -> Result<(), Full> {
-        let hash = self.hash(key);
-        let table = &mut self.tables[table_of(hash)];
-        if self.keys >= self.max_keys && !table.contains_key(&hash) {
+        let last = if let Some(last) = self.first.expected(key) {
+            last
+        } else {
+            let hash = self.hash(key);
+            match self.first.seek(hash).or_else(|| self.tables[table_of(hash)].get_mut(&hash)) {
+                Some(last) => last,
+                None => return self.add(key, hash, offset),
+            }
+        };
+        let earlier = std::mem::replace(last, offset);
+        if earlier < offset {
+            self.superseded.insert(earlier);
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, key: &[u8], hash: [u64; 2], offset: Offset) -> Result<(), Full> {
+        if self.keys >= self.max_keys {
             return Err(Full);
         }
-        match table.insert(hash, offset) {
-            Some(earlier) if earlier < offset => self.superseded.insert(earlier),
-            Some(_) => {}
-            None => self.keys += 1,
+        self.keys += 1;
+        if !self.first.add(key, hash, offset) {
+            self.tables[table_of(hash)].insert(hash, offset);
         }
         Ok(())
     }
@@ -66,7 +83,10 @@ impl KeyMap {
             return self.superseded.contains(offset);
         }
         let hash = self.hash(key);
-        self.tables[table_of(hash)].get(&hash).is_some_and(|last| *last > offset)
+        self.first
+            .get(hash)
+            .or_else(|| self.tables[table_of(hash)].get(&hash))
+            .is_some_and(|last| *last > offset)
     }
 
     /// Whether each of these offsets is known to have a record that a later one has replaced.
@@ -115,6 +135,20 @@ mod tests {
             [9, 10, far, far + 1].map(|offset| map.is_superseded(b"a", Offset(offset))),
             [true, true, true, false]
         );
+    }
+
+    #[test]
+    fn keys_in_any_order_number_and_length_supersede_only_their_own_records() {
+        let key = |number: usize| number.to_be_bytes().repeat(if number.is_multiple_of(7) { 40 } else { 1 });
+        let numbers = (0..12_000).chain(0..100).chain((0..12_000).step_by(3)).chain((5_000..11_000).rev());
+        let records: Vec<_> = numbers.map(key).zip((1..).map(Offset)).collect();
+        let mut map = KeyMap::new(7, 12_000, Offset(1));
+        records.iter().for_each(|(key, offset)| map.insert(key, *offset).unwrap());
+        let last: std::collections::BTreeMap<_, _> = records.iter().cloned().collect();
+        for (key, offset) in &records {
+            assert_eq!(map.is_superseded(key, *offset), *offset < last[key], "{offset}");
+            assert!(map.is_superseded(key, Offset::ZERO), "a record of a clean segment");
+        }
     }
 
     #[test]

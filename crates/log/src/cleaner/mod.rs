@@ -10,9 +10,11 @@
 
 mod candidate;
 mod filter;
+mod first_keys;
 mod key_map;
 mod outputs;
 mod pass;
+mod stretches;
 mod superseded;
 mod transactions;
 

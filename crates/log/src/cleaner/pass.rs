@@ -8,6 +8,7 @@ use super::candidate::Candidate;
 use super::filter::Filter;
 use super::key_map::{Full, KeyMap};
 use super::outputs::Outputs;
+use super::stretches::Stretches;
 use super::transactions::{DataMet, PassedTransactions, Role};
 use crate::error::ReadError;
 use crate::partition::PartitionLog;
@@ -70,6 +71,7 @@ pub(crate) struct Pass {
     pub(crate) pace: usize,
     sources: Vec<SegmentId>,
     map: KeyMap,
+    stretches: Stretches,
     /// The generation of the new segments, which none of the sources has.
     generation: u32,
     /// The keys of all batches below this offset are in the map.
@@ -91,6 +93,7 @@ impl Pass {
             generation: unused_generation(&candidate.sources),
             sources: candidate.sources,
             map: KeyMap::new(hash_key, max_keys, first_dirty),
+            stretches: Stretches::default(),
             transactions: PassedTransactions::default(),
             stage: Stage::Mapping { source, position: 0 },
             decisions: Vec::new(),
@@ -102,8 +105,7 @@ impl Pass {
         self.id
     }
 
-    /// Processes about `budget_bytes` of one source, at least one batch. A step that has to wait for a download changes nothing and can
-    /// be repeated.
+    /// Processes about `budget_bytes` of one source, at least one batch. A step that has to wait for a download can be repeated.
     pub(crate) fn step(
         &mut self,
         partition: &mut PartitionLog,
@@ -121,6 +123,11 @@ impl Pass {
                 Ok(PassProgress::More)
             }
         }
+    }
+
+    /// Whether the pass has written all its segments.
+    pub(crate) fn is_written(&self) -> bool {
+        matches!(self.stage, Stage::Publishing { next } if next == self.sources.len())
     }
 
     /// Ends the pass early. Segments that already wait for a checkpoint stay with the partition.
@@ -151,8 +158,9 @@ impl Pass {
                 return self.end_mapping(partition, batch.base_offset());
             }
             self.map_end = batch.next_offset();
+            self.stretches.note(*source, *position, &batch);
+            *position += batch.size_bytes() as u64;
         }
-        *position += bytes.len() as u64;
         if bytes.is_empty() {
             (*source, *position) = (*source + 1, 0);
         }
@@ -225,6 +233,7 @@ impl Pass {
         if *position == 0 {
             self.transactions.learn(aborted_in(partition, store, segment)?);
         }
+        *position = self.stretches.skip(*source, *position, |offsets| self.map.are_all_superseded(offsets));
         let bytes = partition.read_segment(store, segment, *position, budget_bytes)?;
         let filter = Filter {
             map: &self.map,

@@ -41,7 +41,15 @@ impl Superseded {
 
     /// Whether the range has offsets, and all of them are in the set.
     pub(super) fn covers(&self, offsets: Range<Offset>) -> bool {
-        !offsets.is_empty() && (offsets.start.0..offsets.end.0).all(|offset| self.contains(Offset(offset)))
+        let ends = self.place(offsets.start).zip(self.place(offsets.end.plus(-1)));
+        let Some(((first, first_bit), (last, last_bit))) = ends.filter(|_| !offsets.is_empty()) else {
+            return false;
+        };
+        (first..=last).all(|index| {
+            let below = if index == first { first_bit - 1 } else { 0 };
+            let above = if index == last { !(last_bit | (last_bit - 1)) } else { 0 };
+            self.words.get(index).is_some_and(|word| word | below | above == u64::MAX)
+        })
     }
 
     fn place(&self, offset: Offset) -> Option<(usize, u64)> {

@@ -68,6 +68,11 @@ impl Checkpointing {
         self.wanted_for_replacement = !self.is_running();
     }
 
+    /// When to begin the checkpoint that the cleaner's segments wait for.
+    pub(super) fn next_for_replacement(&self) -> Option<Instant> {
+        self.wanted_for_replacement.then(|| self.retry_at.unwrap_or_default())
+    }
+
     pub(super) fn count_journal_bytes(&mut self, bytes: u64) {
         self.journal_bytes += bytes;
     }

@@ -22,6 +22,9 @@ use crate::settings::{CLEANING_PACE, CleanupPolicy, LogKind, MAX_CLEANING_STEP_B
 /// [`CATCH_UP_STEPS`] steps.
 const USUAL_STEP_BYTES: usize = 512 << 10;
 const CATCH_UP_STEPS: usize = 32;
+/// New segments exist beside the old ones until a checkpoint names them. No further pass begins while they are this many times as large as
+/// [`crate::LogSettings::checkpoint_journal_bytes`].
+const WRITTEN_CHECKPOINTS_MAX: u64 = 2;
 
 /// The state of the cleaner.
 #[derive(Default)]
@@ -29,6 +32,8 @@ pub(super) struct Cleaning {
     pass: Option<Pass>,
     /// A pass over a user's log that is interrupted by one over an internal log.
     paused: Option<Pass>,
+    /// Internal logs whose pass has written everything. The next pass need not wait for their checkpoint, which takes long under load.
+    written: Vec<TopicPartition>,
     /// Internal logs that have grown too large, and logs of which a cleaning was requested.
     early: VecDeque<TopicPartition>,
     /// The bytes that the cleaner has to process to keep pace with the growth of compacted logs.
@@ -74,6 +79,7 @@ impl LogSet {
             self.give_up_pass();
             return false;
         }
+        self.finish_written(now);
         let time = self.wall_clock(now).settled();
         let may_begin = self.rounds.space == Space::Ready && self.upkeep.leftovers.is_none();
         if may_begin {
@@ -113,15 +119,17 @@ impl LogSet {
                 true
             }
             Ok(PassProgress::Publishing) => {
-                self.upkeep.cleaning.pass = Some(pass);
                 self.upkeep.cleaning.replacing.extend(self.partitions.slot(id));
-                // A replacement that is durable waits for readers, not for another checkpoint.
-                let is_written = |it: &Replacement| it.stage == ReplacementStage::Written;
-                if self.log(id).and_then(PartitionLog::replacement).is_some_and(is_written) {
-                    self.upkeep.checkpointing.want_for_replacement();
-                }
+                self.request_checkpoint_for(id);
                 self.swap_too_early(id);
-                false
+                let is_internal = self.log(id).is_some_and(|log| log.kind() == LogKind::Internal);
+                let ends = is_internal && pass.is_written() && self.has_room_for_another_pass();
+                if ends {
+                    self.upkeep.cleaning.written.push(id);
+                } else {
+                    self.upkeep.cleaning.pass = Some(pass);
+                }
+                ends
             }
             Ok(PassProgress::Finished) => {
                 pass.discard(self.store.as_mut());
@@ -132,6 +140,33 @@ impl LogSet {
                 pass.discard(self.store.as_mut());
                 self.pass_failed(id, &error, now);
                 self.resume()
+            }
+        }
+    }
+
+    /// Requests the checkpoint that names the new segments of a log. Those that are durable wait for readers, not for another one.
+    fn request_checkpoint_for(&mut self, id: TopicPartition) {
+        let is_written = |it: &Replacement| it.stage == ReplacementStage::Written;
+        if self.log(id).and_then(PartitionLog::replacement).is_some_and(is_written) {
+            self.upkeep.checkpointing.want_for_replacement();
+        }
+    }
+
+    fn has_room_for_another_pass(&self) -> bool {
+        let slots = self.upkeep.cleaning.replacing.iter();
+        let added = slots.filter_map(|slot| self.partitions.at(*slot).replacement()).flat_map(|it| &it.added);
+        let added_bytes: u64 = added.map(|segment| segment.durable().log_bytes).sum();
+        added_bytes / WRITTEN_CHECKPOINTS_MAX < self.settings.checkpoint_journal_bytes
+    }
+
+    /// Finishes the passes whose last segments have replaced the old ones.
+    fn finish_written(&mut self, now: Now) {
+        for id in std::mem::take(&mut self.upkeep.cleaning.written) {
+            if self.log(id).is_some_and(|log| log.offline().is_none() && log.replacement().is_some()) {
+                self.request_checkpoint_for(id);
+                self.upkeep.cleaning.written.push(id);
+            } else {
+                self.finish_pass(id, now);
             }
         }
     }

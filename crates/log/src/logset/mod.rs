@@ -490,7 +490,8 @@ impl LogSet {
         if goes_on {
             Some(Instant::default())
         } else {
-            self.next_write().into_iter().chain(self.next_round_at()).min()
+            let checkpoint = self.upkeep.checkpointing.next_for_replacement();
+            Instant::earliest(&[self.next_write(), self.next_round_at(), checkpoint])
         }
     }
 
