@@ -7,8 +7,7 @@ use std::thread::JoinHandle;
 use std::time::Instant;
 
 use super::core::{Core, locked};
-use super::flush::{Disk, FlushedBy, RecentRounds};
-use super::frame::frame_bytes;
+use super::flush::{Disk, FlushedBy, RecentRounds, RoundSize};
 use super::maintenance::Maintenance;
 use super::settings::FlushMode;
 use super::space::SpaceAhead;
@@ -67,10 +66,10 @@ impl LocalJournal {
             FlushMode::Inline => FlushedBy::Caller,
             FlushMode::Thread => FlushedBy::Thread,
             FlushMode::Auto => {
-                let (frame_bytes, is_maintained) = (frame_bytes(entries), self.maintenance.is_busy());
+                let (size, is_maintained) = (RoundSize::of(entries), self.maintenance.is_busy());
                 let flusher = locked(&self.flusher);
-                let is_busy = is_maintained || !flusher.writer.has_room(frame_bytes);
-                flusher.recent.choose(frame_bytes, if is_busy { Disk::Busy } else { Disk::Idle })
+                let is_busy = is_maintained || !flusher.writer.has_room(size.frame_bytes);
+                flusher.recent.choose(size, if is_busy { Disk::Busy } else { Disk::Idle })
             }
         }
     }
@@ -90,7 +89,7 @@ fn write_round(core: &Core, flusher: &Mutex<Flusher>, entries: &[Entry]) {
         None => flusher.writer.write_round(entries),
         Some(reason) => Err(reason),
     };
-    flusher.recent.note(frame_bytes(entries), begin.elapsed());
+    flusher.recent.note(RoundSize::of(entries), begin.elapsed());
     if let Err(reason) = written {
         core.poison(reason);
         locked(&core.progress).in_flight = false;

@@ -13,7 +13,7 @@ use crate::file_system::{FileHandle, OpenMode, fill_with_zeros, is_full};
 
 /// How many spare files are kept; further ones are removed. A checkpoint frees four files or more at once, and a new file costs as much
 /// as the rounds in it, because it is filled with zeros first.
-const MAX_SPARES: usize = 8;
+const MAX_SPARES: usize = 16;
 /// The same on a device that has space for fewer than [`PLENTY_FILES`] journal files.
 const MAX_SPARES_IF_SCARCE: usize = 2;
 const PLENTY_FILES: u64 = 256;
