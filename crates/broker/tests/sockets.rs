@@ -166,6 +166,7 @@ fn the_server_on_real_sockets() {
     large_compressed_batches_keep_their_place(&mut early);
     nonsense_ends_its_own_connection_only(port, &mut early);
     a_client_that_does_not_read_gets_everything_later(port, &mut early);
+    one_record_answers_more_fetches_than_a_step_can_send(port, &mut early);
     a_bug_ends_the_server_and_not_only_its_connection();
     let other_servers = [a_server_takes_a_lost_journal_over_again(), each_listener_names_its_own_address()];
 
@@ -336,5 +337,23 @@ fn a_client_that_does_not_read_gets_everything_later(port: u16, other: &mut Conn
         assert_eq!(correlation_id, expected);
         let records = response.responses[0].partitions[0].records.expect("never null");
         assert!(records.len() >= 1_000_000, "at least the first batch");
+    }
+}
+
+fn one_record_answers_more_fetches_than_a_step_can_send(port: u16, producer: &mut Connection) {
+    create_topic(producer, "popular");
+    let mut fetch = fetch_request(i32::MAX, 0);
+    fetch.topics[0].topic = "popular";
+    let mut consumers: Vec<_> = (0..300).map(|_| Connection::open(port)).collect();
+    for consumer in &mut consumers {
+        consumer.ask(0, &ApiVersionsRequest::default());
+        consumer.send(12, &fetch);
+    }
+    // This takes more than ten steps. An idle server takes fewer before the test times out.
+    let mut builder = BatchBuilder::new(BatchOptions::default());
+    builder.append(Timestamp(0), None, Some(&vec![b'x'; 200_000]), &[]).expect("one record");
+    producer.ask(9, &produce_request("popular", &builder.build(Offset(0))));
+    for mut consumer in consumers.into_iter().rev() {
+        assert!(consumer.receive().expect("an answer").len() > 200_000);
     }
 }

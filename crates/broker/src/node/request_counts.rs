@@ -10,8 +10,8 @@ use super::RequestKey;
 pub struct RequestCounts {
     /// The API.
     pub api: ApiKey,
-    /// How long requests took, from their admission until their answer was sent. It also counts requests that get no answer, such
-    /// as Produce with `acks=0`.
+    /// How long requests took, from their admission until their answer was sent or queued for sending. It also counts requests that get
+    /// no answer, such as Produce with `acks=0`.
     pub latency: Latencies,
     /// How long answers told clients to wait because of a limit. For a request that gets no answer, it is how long the server reads
     /// nothing from the client. Answers without such a delay are not included.
@@ -75,7 +75,7 @@ impl RequestCounters {
         !self.answered.is_empty()
     }
 
-    /// All written answers have been sent by now.
+    /// All written answers have been sent by now, or are in the driver's queue.
     pub(super) fn note_sent(&mut self, now: Instant) {
         let mut answered = std::mem::take(&mut self.answered);
         for (api, admitted) in answered.drain(..) {

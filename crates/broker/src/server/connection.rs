@@ -103,13 +103,14 @@ impl Sender {
         self.active.set(Instant::now());
     }
 
-    /// Takes the node's output for this connection and sends as much as the socket takes now.
-    pub(super) fn send(&self, node: &mut Node) {
+    /// Takes the node's output for this connection and sends as much as the socket takes now. Returns that size in bytes.
+    pub(super) fn send(&self, node: &mut Node) -> usize {
         if node.has_ended(self.id) {
             *self.unsent.borrow_mut() = Vec::new();
             self.close();
-            return;
+            return 0;
         }
+        let mut sent_bytes = 0;
         loop {
             // What the socket does not take yet stays with the node, which bounds it.
             if self.unsent.borrow().is_empty() {
@@ -121,10 +122,11 @@ impl Sender {
                 }
                 break;
             }
-            if self.push().is_err() {
+            let Ok(count) = self.push() else {
                 self.close();
                 break;
-            }
+            };
+            sent_bytes += count;
             if !self.unsent.borrow().is_empty() {
                 self.blocked.notify_one();
                 break;
@@ -135,6 +137,7 @@ impl Sender {
             node.note_unaccepted(self.id, unaccepted_bytes);
         }
         self.wake_reader();
+        sent_bytes
     }
 
     /// The node may take more of this connection's requests than before.
@@ -142,17 +145,17 @@ impl Sender {
         self.resume.notify_one();
     }
 
-    fn push(&self) -> io::Result<()> {
+    fn push(&self) -> io::Result<usize> {
         let mut unsent = self.unsent.borrow_mut();
         let mut sent = 0;
         let result = loop {
             if sent == unsent.len() {
-                break Ok(());
+                break Ok(sent);
             }
             match self.outgoing.try_write(&unsent[sent..]) {
                 Ok(0) => break Err(io::ErrorKind::WriteZero.into()),
                 Ok(count) => sent += count,
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => break Ok(()),
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => break Ok(sent),
                 Err(error) => break Err(error),
             }
         };
@@ -164,7 +167,9 @@ impl Sender {
             if unsent.capacity() > KEEP_BUFFER_BYTES {
                 *unsent = Vec::new();
             }
-            self.drained.notify_waiters();
+            if self.unaccepted_bytes.get() > 0 {
+                self.drained.notify_waiters();
+            }
         }
         result
     }
@@ -213,9 +218,11 @@ pub(super) fn register(
 pub(super) async fn serve(shared: &Rc<Shared>, sender: &Rc<Sender>, stream: &mut Stream, peer: SocketAddr) {
     if let Err(reason) = read(shared, sender, stream).await {
         tracing::info!("closing the connection from {peer}: {reason}");
-        // What was answered before goes out: the client may still want it.
-        sender.send(&mut shared.node.borrow_mut());
+        // Requests before the invalid one need a step.
+        shared.work.notify_one();
     }
+    // The client may still want the responses that are ready.
+    sender.send(&mut shared.node.borrow_mut());
     if shared.node.borrow().has_ended(sender.id) {
         tracing::warn!(
             "closing the connection from {peer}: it does not read its answers, which fill queued.max.request.bytes"
@@ -360,12 +367,14 @@ async fn receive(
     tokio::pin!(overdue);
     loop {
         tokio::select! {
-            ready = incoming.readable() => ready.map_err(|error| error.to_string())?,
-            () = sender.ended.notified() => return Ok(false),
+            // The deadlines for a login and a large request come first, so that a client cannot escape them by sending all the time.
+            biased;
             () = login_overdue(sender) => return Err(late_login()),
             () = &mut overdue => {
                 return Err("the client sent a large request too slowly while others waited for memory".to_owned());
             }
+            ready = incoming.readable() => ready.map_err(|error| error.to_string())?,
+            () = sender.ended.notified() => return Ok(false),
             () = idle.elapsed(sender) => {
                 if shared.node.borrow().owes_answers(sender.id) {
                     sender.note_active();
@@ -373,6 +382,9 @@ async fn receive(
                 }
                 return Err(format!("idle for longer than connections.max.idle.ms ({} ms)", shared.idle_max_ms));
             }
+        }
+        if sender.closed.get() {
+            return Ok(false);
         }
         // Only now, so that a connection that says nothing holds no buffer.
         buffer.reserve(READ_BYTES);
@@ -414,8 +426,6 @@ fn admit_frames(shared: &Rc<Shared>, sender: &Sender, buffer: &mut Vec<u8>) -> R
         }
         sender.note_login(&node);
     }
-    drop(node);
-    checks::start(shared);
     buffer.drain(..used);
     if buffer.capacity() > KEEP_BUFFER_BYTES && (buffer.is_empty() || is_held) {
         buffer.shrink_to(0);
@@ -450,45 +460,4 @@ fn complete_length(bytes: &[u8], max: RequestMax) -> Result<Option<usize>, Strin
 }
 
 #[cfg(test)]
-mod tests {
-    use tokio::net::{TcpListener, TcpStream};
-
-    use super::*;
-
-    /// A connection of a client that reads and sends nothing.
-    async fn silent() -> (Sender, TcpStream) {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
-        let (stream, _) = listener.accept().await.unwrap();
-        let outgoing = super::super::transport::plaintext(stream).outgoing;
-        (Sender::new(ConnectionId(1), outgoing), client)
-    }
-
-    /// The server reads nothing from a connection while it opens a large batch, which may take longer than a connection can be idle.
-    #[tokio::test]
-    async fn a_connection_is_not_idle_while_the_server_does_not_read_from_it() {
-        let (sender, _client) = silent().await;
-        let (opened, accepts) = (sender.active.get(), Cell::new(false));
-        sender.wake_reader();
-        until_accepted(&sender, u64::from(u32::MAX), || accepts.replace(true)).await.unwrap();
-        assert!(sender.active.get() > opened);
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_client_that_does_not_log_in_is_disconnected() {
-        let (sender, _client) = silent().await;
-        let request_max = RequestMax { bytes: 1, setting: "sasl.server.max.receive.size" };
-        sender.before_login.set(Some(BeforeLogin { request_max, until: Instant::now() + CLIENT_TIME }));
-        let why = until_accepted(&sender, u64::from(u32::MAX), || false).await.unwrap_err();
-        assert_eq!(why, "the client did not log in within 30s");
-    }
-
-    #[tokio::test]
-    async fn an_answer_ends_the_idle_time_of_a_connection() {
-        let (sender, _client) = silent().await;
-        let opened = sender.active.get();
-        sender.unsent.borrow_mut().extend(b"answer");
-        sender.push().unwrap();
-        assert!(sender.active.get() > opened);
-    }
-}
+mod tests;

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use tokio::time::Sleep;
 
-use super::{ServeError, Shared, audit, checks, monitoring, takeover};
+use super::{PanicGuard, ServeError, Shared, audit, checks, monitoring, takeover};
 use crate::node::Phase;
 
 /// How long a stop waits for clients to read their last responses, in milliseconds.
@@ -14,7 +14,18 @@ const STOP_FLUSH_MS: u64 = 2_000;
 const EARLY_STEP_BYTES: usize = 64 << 10;
 
 /// Runs until the node has stopped.
-pub(super) async fn drive(shared: &Rc<Shared>) -> Result<(), ServeError> {
+///
+/// The driver is a task like those of the connections, so it gets its turn after all that are ready. As the main future, it would interrupt
+/// them after a fixed number.
+pub(super) async fn run(shared: Rc<Shared>) -> Result<(), ServeError> {
+    let driver = tokio::task::spawn_local(async move {
+        let _guard = PanicGuard(Rc::clone(&shared));
+        drive(&shared).await
+    });
+    driver.await.unwrap_or(Err(ServeError::Panicked))
+}
+
+async fn drive(shared: &Rc<Shared>) -> Result<(), ServeError> {
     let mut was_open = false;
     let mut timer = pin!(tokio::time::sleep(std::time::Duration::ZERO));
     loop {
@@ -25,10 +36,11 @@ pub(super) async fn drive(shared: &Rc<Shared>) -> Result<(), ServeError> {
         }
         let more = step(shared);
         if let Some(clustered) = &shared.cluster {
-            let mut node = shared.node.borrow_mut();
-            clustered.exchange(&mut node);
-            if let Some(why) = node.expulsion() {
-                return Err(ServeError::Expelled(why.to_owned()));
+            clustered.exchange(&mut shared.node.borrow_mut());
+            let expulsion = shared.node.borrow().expulsion().map(str::to_owned);
+            if let Some(why) = expulsion {
+                send_rest(shared);
+                return Err(ServeError::Expelled(why));
             }
         }
         deliver(shared);
@@ -40,10 +52,12 @@ pub(super) async fn drive(shared: &Rc<Shared>) -> Result<(), ServeError> {
         let phase = shared.node.borrow().phase();
         match phase {
             Phase::Failed(reason) => {
+                send_rest(shared);
                 audit::finish(shared);
                 return Err(ServeError::Poisoned(reason));
             }
             Phase::Stopped => {
+                send_rest(shared);
                 flush_all(shared).await;
                 audit::finish(shared);
                 return Ok(());
@@ -53,7 +67,7 @@ pub(super) async fn drive(shared: &Rc<Shared>) -> Result<(), ServeError> {
         if shared.node.borrow().needs_journal() {
             shared.journal_lost.notify_one();
         }
-        if !more {
+        if !more && shared.to_send.borrow().is_empty() {
             wait(shared, timer.as_mut()).await;
         }
     }
@@ -113,17 +127,20 @@ async fn wait(shared: &Rc<Shared>, mut timer: Pin<&mut Sleep>) {
     }
 }
 
-/// Sends the ready responses, with one write for each connection.
-fn send_ready(shared: &Rc<Shared>) {
-    let ready = shared.node.borrow_mut().take_with_output();
-    if ready.is_empty() {
-        return;
-    }
-    let senders = shared.senders.borrow();
-    for id in ready {
-        if let Some(sender) = senders.get(&id) {
-            sender.send(&mut shared.node.borrow_mut());
-        }
+/// Sends the ready responses, with one write for each connection. If there are many, later steps send the rest.
+fn send_ready(shared: &Shared) {
+    let (mut node, senders) = (shared.node.borrow_mut(), shared.senders.borrow());
+    let ready = node.take_with_output();
+    shared
+        .to_send
+        .borrow_mut()
+        .serve(ready, |id| senders.get(&id).map_or(0, |sender| sender.send(&mut node)));
+}
+
+/// Sends the responses that wait for a step, because none will follow.
+fn send_rest(shared: &Shared) {
+    while !shared.to_send.borrow().is_empty() {
+        send_ready(shared);
     }
 }
 

@@ -1,7 +1,7 @@
 //! Runs the [`Node`] on real sockets: one tokio runtime on one thread, clocks and signals.
 //!
 //! Each connection has a task that reads frames and passes them to the node. The driver lets all ready connections do this, takes one
-//! step of the node, and then sends all ready responses with one write for each connection. This module decides nothing about Kafka,
+//! step of the node, and then sends the ready responses with one write for each connection. This module decides nothing about Kafka,
 //! and does not access the disk.
 
 mod accept;
@@ -22,18 +22,20 @@ mod peers;
 mod random;
 mod receiving;
 mod relay;
+mod sending;
 mod takeover;
 mod tls;
 mod tokens;
 mod transport;
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use foldhash::fast::FixedState;
+use hashbrown::HashMap;
 use milepost_cluster::Cluster;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -58,13 +60,15 @@ use long_steps::LongSteps;
 use monitoring::{MetricsWanted, Monitored};
 use peers::Peers;
 use receiving::Receiving;
+use sending::SendQueue;
 use tls::Tls;
 use tokens::TokenKeys;
 
 /// The state that all tasks of a server share. They run on one thread, so a `RefCell` is enough. No task keeps a borrow while it awaits.
 pub(crate) struct Shared {
     node: RefCell<Node>,
-    senders: RefCell<BTreeMap<ConnectionId, Rc<Sender>>>,
+    senders: RefCell<HashMap<ConnectionId, Rc<Sender>, FixedState>>,
+    to_send: RefCell<SendQueue>,
     checks: RefCell<CheckLanes>,
     receiving: Receiving,
     handshakes: Handshakes,
@@ -317,6 +321,7 @@ impl Bound {
             token_keys: self.token_keys,
             node: RefCell::new(node),
             senders: RefCell::default(),
+            to_send: RefCell::default(),
             checks: RefCell::default(),
             long_steps: LongSteps::default(),
             admitted_bytes: Cell::new(0),
@@ -357,7 +362,7 @@ impl Bound {
             if let Some(signals) = self.signals {
                 tokio::task::spawn_local(stop_on_signal(Rc::clone(&shared), signals));
             }
-            driver::drive(&shared).await
+            driver::run(shared).await
         });
         drop(local);
         // Do not wait for the threads that check batches. This may take seconds, and nobody needs the results.

@@ -97,11 +97,13 @@ impl Incoming {
 
     /// Waits until there may be something to read.
     pub(super) async fn readable(&self) -> io::Result<()> {
-        match self {
-            Self::Plaintext(stream) => stream.readable().await,
-            Self::Tls(stream) if stream.has_unread.get() => Ok(()),
-            Self::Tls(stream) => stream.socket.readable().await,
-        }
+        let socket = match self {
+            Self::Plaintext(stream) => stream.as_ref(),
+            Self::Tls(stream) if stream.has_unread.get() => return Ok(()),
+            Self::Tls(stream) => &stream.socket,
+        };
+        // Only one task reads. `TcpStream::readable` allows several, and takes longer.
+        std::future::poll_fn(|context| socket.poll_read_ready(context)).await
     }
 
     /// Reads once to the end of the buffer, without waiting. Returns `None` if there is nothing yet, and 0 at the end.

@@ -1,0 +1,42 @@
+//! The waits of one connection.
+
+use tokio::net::{TcpListener, TcpStream};
+
+use super::*;
+
+/// A connection of a client that reads and sends nothing.
+async fn silent() -> (Sender, TcpStream) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+    let (stream, _) = listener.accept().await.unwrap();
+    let outgoing = super::super::transport::plaintext(stream).outgoing;
+    (Sender::new(ConnectionId(1), outgoing), client)
+}
+
+/// The server reads nothing from a connection while it opens a large batch, which may take longer than a connection can be idle.
+#[tokio::test]
+async fn a_connection_is_not_idle_while_the_server_does_not_read_from_it() {
+    let (sender, _client) = silent().await;
+    let (opened, accepts) = (sender.active.get(), Cell::new(false));
+    sender.wake_reader();
+    until_accepted(&sender, u64::from(u32::MAX), || accepts.replace(true)).await.unwrap();
+    assert!(sender.active.get() > opened);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_that_does_not_log_in_is_disconnected() {
+    let (sender, _client) = silent().await;
+    let request_max = RequestMax { bytes: 1, setting: "sasl.server.max.receive.size" };
+    sender.before_login.set(Some(BeforeLogin { request_max, until: Instant::now() + CLIENT_TIME }));
+    let why = until_accepted(&sender, u64::from(u32::MAX), || false).await.unwrap_err();
+    assert_eq!(why, "the client did not log in within 30s");
+}
+
+#[tokio::test]
+async fn an_answer_ends_the_idle_time_of_a_connection() {
+    let (sender, _client) = silent().await;
+    let opened = sender.active.get();
+    sender.unsent.borrow_mut().extend(b"answer");
+    sender.push().unwrap();
+    assert!(sender.active.get() > opened);
+}
