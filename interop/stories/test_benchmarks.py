@@ -12,7 +12,12 @@ pytestmark = pytest.mark.own_binary
 
 @pytest.mark.parametrize(
     ("server", "workloads"),
-    [("bare", "commits-1,offset-fetch,members,tail-1"), ("large", "commits-1"), ("unsynced", "tail-1")],
+    [
+        ("bare", "commits-1,offset-fetch,members,tail-1"),
+        ("bare-appending", "tail-1"),
+        ("large", "commits-1"),
+        ("unsynced", "tail-1"),
+    ],
 )
 def test_compare(pytestconfig, tmp_path, server, workloads):
     program = pytestconfig.getoption("--bench")

@@ -35,6 +35,8 @@ pub enum Metric {
     ServerCpuUsPerRequest,
     /// Processor time of the server for something that happens once.
     ServerCpuMs,
+    /// The same for the load generator. It has one thread, so no server can take less time than this.
+    GeneratorCpuMs,
     /// Physical memory at the end.
     MemoryMb,
 }
@@ -58,6 +60,7 @@ impl Metric {
             Self::CpuUsPerCommit => "CPU per commit, µs",
             Self::ServerCpuUsPerRequest => "server CPU per request, µs",
             Self::ServerCpuMs => "server CPU, ms",
+            Self::GeneratorCpuMs => "generator CPU, ms",
             Self::MemoryMb => "memory, MB",
         }
     }

@@ -31,6 +31,8 @@ pub(crate) enum Subject {
     Large,
     /// A server that only receives, syncs and sends: the limit of this machine. Not for rebalances, restart and memory
     Bare,
+    /// The same with a file that grows: the limit for a server that keeps records
+    BareAppending,
 }
 
 impl milepost_measure::Subject for Subject {
@@ -45,6 +47,7 @@ impl milepost_measure::Subject for Subject {
             Self::Unsynced => "milepost without syncs",
             Self::Large => "large milepost",
             Self::Bare => "bare server",
+            Self::BareAppending => "appending bare server",
         }
     }
 }
@@ -92,9 +95,10 @@ impl Launcher {
         flags: &[String],
     ) -> Result<Vec<String>, BenchError> {
         let data = folder.join("data").to_string_lossy().into_owned();
-        if subject == Subject::Bare {
+        if let Subject::Bare | Subject::BareAppending = subject {
+            let writing = if subject == Subject::Bare { "--writing=overwrite" } else { "--writing=append" };
             let program = this_program()?.to_string_lossy().into_owned();
-            let start = [&program, "bare", "--file", &data, "--listen", address].map(str::to_owned);
+            let start = [&program, "bare", writing, "--file", &data, "--listen", address].map(str::to_owned);
             return Ok([&start, flags].concat());
         }
         let mut arguments = vec!["--data-dir".to_owned(), data, "--listen".to_owned(), address.to_owned()];
@@ -109,7 +113,7 @@ impl Launcher {
         let binary = match subject {
             Subject::Milepost | Subject::Unsynced | Subject::Large => Some(self.binary()?),
             Subject::OtherBuild => Some(self.other_binary.as_deref().ok_or(BenchError::NoOtherBinary)?),
-            Subject::Kafka | Subject::KafkaFlushing | Subject::Bare => None,
+            Subject::Kafka | Subject::KafkaFlushing | Subject::Bare | Subject::BareAppending => None,
         };
         if let Some(binary) = binary {
             let start = [binary.to_string_lossy().into_owned(), "serve".to_owned()];

@@ -38,20 +38,19 @@ impl Server {
     /// Starts a server with an empty folder, and waits until it accepts requests.
     pub(crate) fn start(launcher: &Launcher, subject: Subject) -> Result<Self, BenchError> {
         let server = match subject {
-            Subject::Bare => Self::launch_bare(launcher)?,
+            Subject::Bare | Subject::BareAppending => Self::launch_bare(launcher, subject)?,
             _ => Self::launch(launcher, subject, free_address()?, &[], &[])?,
         };
         server.wait_until_ready()?;
         Ok(server)
     }
 
-    fn launch_bare(launcher: &Launcher) -> Result<Self, BenchError> {
+    fn launch_bare(launcher: &Launcher, subject: Subject) -> Result<Self, BenchError> {
         let address = free_address()?;
         let advertised = format!("--set=advertised.listeners=PLAINTEXT://{address}");
         let behind = Self::launch(launcher, Subject::Milepost, free_address()?, &[], &[advertised])?;
         behind.wait_until_ready()?;
-        let bare =
-            Self::launch(launcher, Subject::Bare, address, &[], &[format!("--behind={}", behind.address)])?;
+        let bare = Self::launch(launcher, subject, address, &[], &[format!("--behind={}", behind.address)])?;
         Ok(Self { _behind: Some(Box::new(behind)), ..bare })
     }
 

@@ -26,6 +26,8 @@ const EVENTS: usize = 1024;
 const READ_BYTES: usize = 256 << 10;
 /// The size of the file that is written again and again.
 const FILE_BYTES: usize = 16 << 20;
+/// The size of the writes that fill it. After larger ones, Linux needs more time for a small sync.
+const ZERO_WRITE_BYTES: usize = 256 << 10;
 /// The length before each frame.
 const LENGTH_BYTES: usize = 4;
 
@@ -41,6 +43,17 @@ pub(crate) struct Bare {
     /// File to create and write
     #[arg(long)]
     file: PathBuf,
+    /// How the file is written
+    #[arg(long, value_enum, default_value_t = Writing::Overwrite)]
+    writing: Writing,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+enum Writing {
+    /// Write over the same blocks again and again, so that a sync writes no metadata
+    Overwrite,
+    /// Let the file grow, as a server must that keeps records
+    Append,
 }
 
 /// Serves until the process is killed.
@@ -49,7 +62,7 @@ pub(crate) fn run(bare: &Bare) -> Result<Report, BenchError> {
 }
 
 fn serve(bare: &Bare) -> io::Result<Report> {
-    let mut journal = Journal::create(&bare.file)?;
+    let mut journal = Journal::create(&bare.file, bare.writing)?;
     let mut responses = Responses::new(bare.behind)?;
     let (mut poll, mut listener) = (Poll::new()?, TcpListener::bind(bare.listen)?);
     poll.registry().register(&mut listener, LISTENER, Interest::READABLE)?;
@@ -99,26 +112,27 @@ fn if_ready<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     }
 }
 
-/// A file whose blocks exist, so that a sync writes no metadata.
 struct Journal {
+    writing: Writing,
     file: File,
     at: usize,
     unsynced: Vec<u8>,
 }
 
 impl Journal {
-    fn create(path: &Path) -> io::Result<Self> {
+    fn create(path: &Path, writing: Writing) -> io::Result<Self> {
         let file = File::create_new(path)?;
-        file.write_all_at(&vec![0; FILE_BYTES], 0)?;
+        let zeros = vec![0; ZERO_WRITE_BYTES];
+        (0..FILE_BYTES).step_by(zeros.len()).try_for_each(|at| file.write_all_at(&zeros, at as u64))?;
         file.sync_all()?;
-        Ok(Self { file, at: 0, unsynced: Vec::new() })
+        Ok(Self { writing, file, at: 0, unsynced: Vec::new() })
     }
 
     fn sync(&mut self) -> io::Result<()> {
         if self.unsynced.is_empty() {
             return Ok(());
         }
-        if self.at + self.unsynced.len() > FILE_BYTES {
+        if self.writing == Writing::Overwrite && self.at + self.unsynced.len() > FILE_BYTES {
             self.at = 0;
         }
         self.file.write_all_at(&self.unsynced, self.at as u64)?;

@@ -78,6 +78,7 @@ impl<M: Member> Measure for Rebalancing<M> {
         let figures = BTreeMap::from([
             (Metric::TimeMs, measured.time.as_secs_f64() * 1000.0),
             (Metric::ServerCpuMs, cpu.as_secs_f64() * 1000.0),
+            (Metric::GeneratorCpuMs, measured.shares.busy * measured.time.as_secs_f64() * 1000.0),
             (Metric::MemoryMb, server.memory_bytes()? as f64 / 1e6),
         ]);
         // Members that stay would expire while something else is measured.
