@@ -31,7 +31,7 @@ pub(crate) enum Subject {
     Large,
     /// A server that only receives, syncs and sends: the limit of this machine. Not for rebalances, restart and memory
     Bare,
-    /// The same with a file that grows: the limit for a server that keeps records
+    /// The same with a file that grows, so that it keeps the records
     BareAppending,
 }
 

@@ -10,7 +10,7 @@ use crate::Entry;
 /// its commits).
 const INLINE_SYNC_MAX: Duration = Duration::from_micros(500);
 /// The caller's thread writes rounds with at most this size for each entry: commits, and other small requests. Passing those to another
-/// thread takes a fifth of their processor time. With larger entries, the caller writes segment files during the sync.
+/// thread takes up to a fifth of their processor time. With larger entries, the caller writes segment files during the sync.
 const INLINE_ENTRY_BYTES_MAX: u64 = 2 << 10;
 /// At most this many entries are counted. So the caller's thread writes at most 48 KiB, or a few hundred commits.
 const INLINE_ENTRIES_MAX: u64 = 24;

@@ -52,7 +52,7 @@ pub(crate) struct Bare {
 enum Writing {
     /// Write over the same blocks again and again, so that a sync writes no metadata
     Overwrite,
-    /// Let the file grow, as a server must that keeps records
+    /// Let the file grow, so that it keeps the records
     Append,
 }
 
