@@ -17,6 +17,7 @@ pub(crate) struct Candidate {
     pub(crate) sources: Vec<SegmentId>,
     /// The number of clean ones.
     pub(crate) clean_count: usize,
+    pub(crate) clean_bytes: u64,
     /// The dirty share of their bytes.
     pub(crate) dirty_ratio: f64,
     /// A record has not been compacted within the maximum lag.
@@ -75,6 +76,7 @@ pub(crate) fn candidate(partition: &PartitionLog, now: Option<SteadyTime>) -> Op
     Some(Candidate {
         sources: sources.iter().map(|segment| segment.id()).collect(),
         clean_count,
+        clean_bytes,
         dirty_ratio: share(dirty_bytes, clean_bytes + dirty_bytes),
         is_overdue,
     })

@@ -39,6 +39,11 @@ impl FirstKeys {
         self.by_hash.get(&hash).map(|place| &self.keys[*place].1)
     }
 
+    /// The hashes of the keys, in any order.
+    pub(super) fn hashes(&self) -> impl ExactSizeIterator<Item = [u64; 2]> {
+        self.by_hash.keys().copied()
+    }
+
     /// Adds a new key. Returns `false` if there is no room for it.
     pub(super) fn add(&mut self, key: &[u8], hash: [u64; 2], offset: Offset) -> bool {
         let has_room = self.keys.len() < KEYS_MAX && key.len() <= KEY_BYTES_MAX;

@@ -94,6 +94,11 @@ impl KeyMap {
         self.superseded.covers(offsets)
     }
 
+    /// The hashes of all keys, in any order; `None` if [`FirstKeys`] had no room for some.
+    pub(super) fn few_keys(&self) -> Option<impl ExactSizeIterator<Item = [u64; 2]>> {
+        Some(self.first.hashes()).filter(|hashes| hashes.len() == self.keys)
+    }
+
     fn hash(&self, key: &[u8]) -> [u64; 2] {
         let hash = self.hasher.hash(key);
         [hash.h1, hash.h2]

@@ -3,7 +3,8 @@
 //! A pass maps the keys of the dirty segments to their last offsets, and then rewrites all segments up to there, group by group.
 //! The new segments exist beside the old ones until a checkpoint that names them is durable. Then they replace the old ones, whose
 //! files are removed. After a crash either the old or the new ones exist, and no journal entry is needed. [`candidate`] chooses the
-//! segments, [`filter`] the records that are kept, and [`transactions`] follows the transactions of a log.
+//! segments, [`filter`] the records that are kept, and [`transactions`] follows the transactions of a log. A pass over an internal log
+//! may skip its [`idle`] part.
 //!
 //! The cleaner never changes the last segment, nor anything that is not durable or above the last stable offset. It never removes
 //! what it cannot read. A reader of the whole log finds the same final value of each key before and after.
@@ -11,6 +12,7 @@
 mod candidate;
 mod filter;
 mod first_keys;
+mod idle;
 mod key_map;
 mod outputs;
 mod pass;
@@ -19,4 +21,5 @@ mod superseded;
 mod transactions;
 
 pub(crate) use candidate::{Candidate, candidate, is_early_due, sealed_share_is_enough};
+pub(crate) use idle::IdlePart;
 pub(crate) use pass::{Pass, PassError, PassProgress};

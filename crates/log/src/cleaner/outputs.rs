@@ -18,6 +18,8 @@ pub(super) struct Outputs {
     generation: u32,
     /// Batches from here on were not cleaned. Their segments get generation 0.
     clean_end: Offset,
+    /// No segment gets offsets on both sides of this one.
+    split: Offset,
     /// The base offset of the first source, and the times of creation and of the last append of the newest one.
     base: Offset,
     created: Timestamp,
@@ -40,12 +42,22 @@ impl Outputs {
             directory,
             generation,
             clean_end,
+            split: base,
             base,
             created,
             appended_at,
             segments: Vec::new(),
             unwritten: Vec::new(),
         }
+    }
+
+    /// Keeps the records below this offset in segments of their own. All other segments begin at or above it.
+    pub(super) fn split_at(&mut self, offset: Offset) {
+        self.split = offset;
+    }
+
+    fn is_across_split(&self, base: Offset, batch: &BatchView<'_>) -> bool {
+        base < self.split && self.split <= batch.base_offset()
     }
 
     /// Adds a batch, and its entry in the abort index.
@@ -82,9 +94,10 @@ impl Outputs {
     }
 
     /// The base offset for a new segment with this first batch. The first segment of a group begins where its sources did, unless the
-    /// batch is so far above that an index entry could not hold the distance. That happens if all old keys were written again.
+    /// batch is so far above that an index entry could not hold the distance, or is above the split. That happens if all old keys were written again.
     fn next_base(&self, batch: &BatchView<'_>, is_clean: bool) -> Offset {
-        let is_in_reach = i32::try_from(batch.last_offset().0 - self.base.0).is_ok();
+        let is_in_reach = i32::try_from(batch.last_offset().0 - self.base.0).is_ok()
+            && !self.is_across_split(self.base, batch);
         if self.segments.is_empty() && is_clean && is_in_reach { self.base } else { batch.base_offset() }
     }
 
@@ -95,6 +108,7 @@ impl Outputs {
         end_bytes > config.segment_bytes.min(MAX_SEGMENT_BYTES)
             || segment.is_index_full(config.segment_index_bytes)
             || segment.relative(batch.last_offset()).is_none()
+            || self.is_across_split(segment.base_offset(), batch)
             || was_clean != (batch.base_offset() < self.clean_end)
     }
 

@@ -1,11 +1,12 @@
 //! One pass over one log, a step at a time.
 
 use milepost_batch::{BatchError, BatchView};
-use milepost_model::{Offset, SteadyTime, Timestamp, TopicPartition};
+use milepost_model::{Instant, Offset, SteadyTime, Timestamp, TopicPartition};
 use milepost_storage::{SegmentStore, StoreError};
 
 use super::candidate::Candidate;
 use super::filter::Filter;
+use super::idle::IdlePart;
 use super::key_map::{Full, KeyMap};
 use super::outputs::Outputs;
 use super::stretches::Stretches;
@@ -13,7 +14,7 @@ use super::transactions::{DataMet, PassedTransactions, Role};
 use crate::error::ReadError;
 use crate::partition::PartitionLog;
 use crate::segment::{Segment, SegmentId};
-use crate::settings::MAX_SEGMENT_BYTES;
+use crate::settings::{LogKind, LogSettings, MAX_SEGMENT_BYTES};
 use crate::transactions::AbortEntry;
 
 /// Why a pass ended early. The log is unchanged.
@@ -69,30 +70,46 @@ pub(crate) struct Pass {
     id: TopicPartition,
     /// See [`Candidate::pace`].
     pub(crate) pace: usize,
+    began: Instant,
     sources: Vec<SegmentId>,
+    /// The end and the size of the clean sources.
+    first_dirty: Offset,
+    clean_bytes: u64,
+    /// That of the previous pass until the keys are mapped, then that of this one.
+    idle: Option<IdlePart>,
     map: KeyMap,
     stretches: Stretches,
     /// The generation of the new segments, which none of the sources has.
     generation: u32,
     /// The keys of all batches below this offset are in the map.
     map_end: Offset,
-    /// The transactions up to the current position. Each stage goes through the log from its beginning.
+    /// The transactions up to the current position. Each stage begins anew.
     transactions: PassedTransactions,
     stage: Stage,
     decisions: Vec<bool>,
 }
 
 impl Pass {
-    pub(crate) fn new(id: TopicPartition, candidate: Candidate, hash_key: u128, max_keys: usize) -> Self {
+    pub(crate) fn new(
+        id: TopicPartition,
+        candidate: Candidate,
+        idle: Option<IdlePart>,
+        settings: &LogSettings,
+        now: Instant,
+    ) -> Self {
         let source = candidate.clean_count;
         let first_dirty = candidate.sources[source].base_offset;
         Self {
             id,
             pace: candidate.pace(),
+            began: now,
+            first_dirty,
+            clean_bytes: candidate.clean_bytes,
+            idle,
             map_end: first_dirty,
             generation: unused_generation(&candidate.sources),
             sources: candidate.sources,
-            map: KeyMap::new(hash_key, max_keys, first_dirty),
+            map: KeyMap::new(settings.hash_key, settings.max_cleaned_keys, first_dirty),
             stretches: Stretches::default(),
             transactions: PassedTransactions::default(),
             stage: Stage::Mapping { source, position: 0 },
@@ -128,6 +145,11 @@ impl Pass {
     /// Whether the pass has written all its segments.
     pub(crate) fn is_written(&self) -> bool {
         matches!(self.stage, Stage::Publishing { next } if next == self.sources.len())
+    }
+
+    /// The idle part for the next pass, once this one has written all its segments.
+    pub(crate) fn take_idle_part(&mut self) -> Option<IdlePart> {
+        if self.is_written() { self.idle.take() } else { None }
     }
 
     /// Ends the pass early. Segments that already wait for a checkpoint stay with the partition.
@@ -185,6 +207,18 @@ impl Pass {
     }
 
     fn begin_rewriting(&mut self, partition: &PartitionLog) {
+        // A requested cleaning must remove all that it can.
+        let may_skip = partition.kind() == LogKind::Internal && !partition.is_cleaning_wanted();
+        if let Some(idle) =
+            self.idle.as_ref().filter(|idle| may_skip && idle.can_be_skipped(&self.map, self.began))
+        {
+            self.transactions = idle.transactions.clone();
+            let first = self.sources.partition_point(|source| source.base_offset < idle.end);
+            return self.begin_group(partition, first);
+        }
+        self.idle = may_skip
+            .then(|| IdlePart::new(&self.map, self.first_dirty, self.clean_bytes, self.began))
+            .flatten();
         self.transactions = PassedTransactions::default();
         self.begin_group(partition, 0);
     }
@@ -208,7 +242,10 @@ impl Pass {
         }
         let base = self.sources[first].base_offset;
         let directory = partition.shared_directory().clone();
-        let outputs = Outputs::new(directory, self.generation, self.map_end, base, created, appended_at);
+        let mut outputs = Outputs::new(directory, self.generation, self.map_end, base, created, appended_at);
+        if let Some(idle) = &self.idle {
+            outputs.split_at(idle.end);
+        }
         self.stage = Stage::Rewriting { source: first, position: 0, group: first..end, outputs };
     }
 
@@ -231,6 +268,9 @@ impl Pass {
         }
         let segment = self.sources[*source];
         if *position == 0 {
+            if let Some(idle) = self.idle.as_mut().filter(|idle| idle.end == segment.base_offset) {
+                idle.transactions = self.transactions.clone();
+            }
             self.transactions.learn(aborted_in(partition, store, segment)?);
         }
         *position = self.stretches.skip(*source, *position, |offsets| self.map.are_all_superseded(offsets));
@@ -266,7 +306,7 @@ impl Pass {
     }
 }
 
-/// The smallest generation that none of these has. Nearly always 1 or 2, because a complete pass leaves only its own.
+/// The smallest generation that none of these has. It stays small, because a full pass leaves only its own.
 fn unused_generation(sources: &[SegmentId]) -> u32 {
     (1..).find(|generation| sources.iter().all(|source| source.generation != *generation)).unwrap_or(u32::MAX)
 }

@@ -1,7 +1,8 @@
 //! The transactions that a pass goes through: which batches belong to an aborted one, and whether a marker is still needed.
 //!
-//! A pass reads the log from its first segment on. So if it found no data of a transaction before the marker, there is none left,
-//! and readers do not need the marker. A transaction can span many segments and groups.
+//! A pass reads the log from its first segment on, or knows the transactions of the part that it skips. So if it found no data of a
+//! transaction before the marker, there is none left, and readers do not need the marker. A transaction can span many segments and
+//! groups.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,7 +32,7 @@ pub(super) enum DataMet {
 }
 
 /// The transactions of one pass.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct PassedTransactions {
     /// Aborted transactions before their markers, by producer and first offset, and whether data of them was found. All of them have
     /// records in the current source, so the abort indexes of a few segments bound their number.

@@ -2,7 +2,7 @@
 //!
 //! Segments are never replaced while a reader has pinned the log. No pass begins on a full disk.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use milepost_model::{Budget, Instant, Now, SteadyTime, Sweep, TopicPartition};
 use milepost_storage::Space;
@@ -10,7 +10,7 @@ use milepost_storage::Space;
 use super::LogSet;
 use super::removal::Removal;
 use crate::cleaner::{
-    Candidate, Pass, PassError, PassProgress, candidate, is_early_due, sealed_share_is_enough,
+    Candidate, IdlePart, Pass, PassError, PassProgress, candidate, is_early_due, sealed_share_is_enough,
 };
 use crate::error::ReadError;
 use crate::partition::PartitionLog;
@@ -40,6 +40,8 @@ pub(super) struct Cleaning {
     owed_bytes: usize,
     /// The partitions with segments that wait for a checkpoint, or for readers.
     replacing: BTreeSet<usize>,
+    /// The idle parts of internal logs, between their passes.
+    idle: BTreeMap<TopicPartition, IdlePart>,
     /// The search through all logs for the next pass.
     search: Sweep<usize>,
     /// The due log with the largest dirty share that the search has found so far.
@@ -120,6 +122,7 @@ impl LogSet {
             }
             Ok(PassProgress::Publishing) => {
                 self.upkeep.cleaning.replacing.extend(self.partitions.slot(id));
+                self.upkeep.cleaning.idle.extend(pass.take_idle_part().map(|idle| (id, idle)));
                 self.request_checkpoint_for(id);
                 self.swap_too_early(id);
                 let is_internal = self.log(id).is_some_and(|log| log.kind() == LogKind::Internal);
@@ -230,6 +233,7 @@ impl LogSet {
     pub(super) fn give_up_pass_over(&mut self, id: TopicPartition) {
         let is_over = |pass: &mut Pass| pass.id() == id;
         let cleaning = &mut self.upkeep.cleaning;
+        cleaning.idle.remove(&id);
         for pass in [cleaning.pass.take_if(is_over), cleaning.paused.take_if(is_over)].into_iter().flatten() {
             pass.discard(self.store.as_mut());
         }
@@ -275,7 +279,7 @@ impl LogSet {
         self.upkeep.cleaning.look_again(now);
         // The log may have changed since the search found it.
         if let Some(candidate) = self.log(id).and_then(|partition| candidate(partition, time)) {
-            self.start(id, candidate);
+            self.start(id, candidate, now);
         }
     }
 
@@ -303,7 +307,7 @@ impl LogSet {
             let Some(id) = self.upkeep.cleaning.early.pop_front() else { break };
             match self.early_candidate(id, now, time) {
                 Early::Ready(candidate) => {
-                    self.start(id, candidate);
+                    self.start(id, candidate, now);
                     return true;
                 }
                 Early::Later => self.upkeep.cleaning.early.push_back(id),
@@ -313,10 +317,10 @@ impl LogSet {
         false
     }
 
-    fn start(&mut self, id: TopicPartition, candidate: Candidate) {
+    fn start(&mut self, id: TopicPartition, candidate: Candidate, now: Now) {
         tracing::debug!(partition = %id, segments = candidate.sources.len(), "compacting a log");
-        let (hash_key, max_keys) = (self.settings.hash_key, self.settings.max_cleaned_keys);
-        self.upkeep.cleaning.pass = Some(Pass::new(id, candidate, hash_key, max_keys));
+        let idle = self.upkeep.cleaning.idle.remove(&id);
+        self.upkeep.cleaning.pass = Some(Pass::new(id, candidate, idle, &self.settings, now.monotonic));
     }
 
     fn early_candidate(&mut self, id: TopicPartition, now: Now, time: Option<SteadyTime>) -> Early {
