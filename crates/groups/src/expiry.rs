@@ -15,6 +15,9 @@ use crate::view::GroupView;
 use crate::walk::SweptGroup;
 use crate::{CommittedOffset, GroupState};
 
+/// A step looks at this many offsets of a group even beyond its budget. Reading the subscriptions of a large group can take all its time.
+const OFFSETS_PER_STEP_MIN: usize = 250;
+
 /// Begins the sweep that is due, or continues the current one.
 pub(crate) fn sweep_if_due(decision: &mut Decision<'_>, clock: WallClock, budget: &mut Budget<'_>) {
     let interval_ms = decision.settings.offsets_retention_check_interval_ms;
@@ -63,8 +66,8 @@ fn expire_group(
     let retention_ms = decision.settings.offsets_retention_ms;
     let mut expired = Vec::new();
     let mut next = None;
-    for (offsets, partition, committed) in group.offsets_back_from(first) {
-        if !budget.take() {
+    for (seen, (offsets, partition, committed)) in group.offsets_back_from(first).enumerate() {
+        if !budget.take() && seen >= OFFSETS_PER_STEP_MIN {
             next = Some(offsets.key(partition));
             break;
         }

@@ -1,9 +1,11 @@
 //! The search for expired offsets costs a bounded number of looks at entries in each step, also within one group.
 
+use milepost_model::{Budget, ClockWatch, PartitionIndex, Shard};
+
 use super::{Driven, START, commit, later, load, to_commit};
 use crate::decision::GroupOutcome;
 use crate::request::DeleteGroups;
-use crate::{GroupSettings, Record, Request};
+use crate::{GroupSettings, OffsetToCommit, Record, Request};
 
 #[test]
 fn a_sweep_continues_within_a_group_with_many_offsets() {
@@ -50,4 +52,19 @@ fn a_sweep_continues_after_a_group_that_was_deleted_meanwhile() {
     driven.step(now);
     assert_eq!(driven.shard.group_count(), 0, "b has expired");
     assert!(!driven.has_due_work(now));
+}
+
+#[test]
+fn a_sweep_advances_even_if_a_group_takes_the_whole_budget_before_its_first_offset() {
+    let mut driven = Driven::new(GroupSettings::default());
+    load(&mut driven.shard);
+    let offset = |index| OffsetToCommit { partition: PartitionIndex(index), ..to_commit("t", 1) };
+    let _ = driven.handle(START, commit("g", (0..1_000).map(offset).collect()));
+    let now = later(8 * 86_400_000);
+    for _step in 0..4 {
+        let outcome =
+            driven.shard.on_deadline(now, ClockWatch::of_new_data(START).look(now), &mut Budget::new(1));
+        let _ = driven.apply(outcome);
+    }
+    assert_eq!(driven.shard.offset_count(), 0);
 }
