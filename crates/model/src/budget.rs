@@ -4,8 +4,10 @@ use crate::Instant;
 
 /// How many entries one step may look at. At a few microseconds each, a step stays below 10 ms.
 const ENTRIES_PER_STEP: usize = 1_000;
-/// How long one step may look at entries, in milliseconds. It may end earlier, with the entries.
-const MS_PER_STEP: u64 = 5;
+/// How long one step may look at entries, in microseconds: about as long as a commit takes on a quick disk, and longer on a busy server. It
+/// may end earlier, with the entries.
+const STEP_US_MIN: u64 = 300;
+const STEP_US_MAX: u64 = 4_000;
 /// How many entries each kind of work gets in a step in which the others have used everything.
 const ENTRIES_AT_LEAST: usize = 25;
 
@@ -16,11 +18,16 @@ const ENTRIES_AT_LEAST: usize = 25;
 pub struct Budget<'a> {
     left: usize,
     is_exceeded: bool,
+    /// An earlier kind of work has exceeded the budget.
+    was_exceeded: bool,
+    /// When the clock was read last.
+    used_at: Option<Instant>,
     time: Option<TimeLimit<'a>>,
 }
 
 struct TimeLimit<'a> {
     clock: &'a dyn Fn() -> Instant,
+    limit_us: u64,
     /// `None` until the work begins.
     ends_at: Option<Instant>,
 }
@@ -36,13 +43,17 @@ impl<'a> Budget<'a> {
     /// Creates a budget of this number of entries, without a limit in time.
     #[must_use]
     pub const fn new(entries: usize) -> Self {
-        Self { left: entries, is_exceeded: false, time: None }
+        Self { left: entries, is_exceeded: false, was_exceeded: false, used_at: None, time: None }
     }
 
     /// The budget of one step. The time begins with the first entry. With a clock that stands still, only the entries count.
+    ///
+    /// `waited_us`: how long the work that the last step left has waited for requests and the disk. It gets as much time, within bounds,
+    /// so that it also advances on a busy server.
     #[must_use]
-    pub fn of_step(clock: &'a dyn Fn() -> Instant) -> Self {
-        Self { time: Some(TimeLimit { clock, ends_at: None }), ..Self::new(ENTRIES_PER_STEP) }
+    pub fn of_step(clock: &'a dyn Fn() -> Instant, waited_us: u64) -> Self {
+        let limit_us = waited_us.clamp(STEP_US_MIN, STEP_US_MAX);
+        Self { time: Some(TimeLimit { clock, limit_us, ends_at: None }), ..Self::new(ENTRIES_PER_STEP) }
     }
 
     /// Takes one entry from the budget. If this returns `false`, nothing is left: keep the entry for the next step.
@@ -67,17 +78,34 @@ impl<'a> Budget<'a> {
         self.is_exceeded
     }
 
+    /// Whether any kind of work has exceeded the budget.
+    #[must_use]
+    pub const fn has_left_work(&self) -> bool {
+        self.is_exceeded || self.was_exceeded
+    }
+
+    /// Since when work waits for the next step, if any does and the budget has a clock.
+    #[must_use]
+    pub fn work_left_at(&self) -> Option<Instant> {
+        self.used_at.filter(|_| self.has_left_work())
+    }
+
     /// Begins another kind of work. It gets a few entries even if the others have used everything, so that none waits for ever.
     pub fn begin_next_work(&mut self) {
-        if self.is_exceeded {
-            *self = Self::new(ENTRIES_AT_LEAST);
+        if self.is_exceeded || (self.used_at.is_some() && self.is_late()) {
+            *self = Self {
+                was_exceeded: self.has_left_work(),
+                used_at: self.used_at,
+                ..Self::new(ENTRIES_AT_LEAST)
+            };
         }
     }
 
     fn is_late(&mut self) -> bool {
         let Some(time) = &mut self.time else { return false };
         let now = (time.clock)();
-        *time.ends_at.get_or_insert(now.plus_ms(MS_PER_STEP)) <= now
+        self.used_at = Some(now);
+        *time.ends_at.get_or_insert(Instant(now.0.saturating_add(time.limit_us))) <= now
     }
 }
 
@@ -109,14 +137,29 @@ mod tests {
     fn entries_that_take_long_exceed_the_budget_by_their_time() {
         let now = Cell::new(Instant(0).plus_ms(1_000));
         let clock = || now.get();
-        let mut budget = Budget::of_step(&clock);
-        // Whatever the step did before does not count.
-        now.set(now.get().plus_ms(50));
+        for (waited_us, limit_us) in [(0, 300), (2_000, 2_000), (50_000, 4_000)] {
+            let mut budget = Budget::of_step(&clock, waited_us);
+            // Whatever the step did before does not count.
+            let taken = [50_000, limit_us - 1, 1].map(|us| {
+                now.set(Instant(now.get().0 + us));
+                budget.take()
+            });
+            assert_eq!((taken, budget.is_exceeded()), ([true, true, false], true));
+        }
+    }
+
+    #[test]
+    fn work_gets_its_entries_also_if_the_time_has_ended_unnoticed() {
+        let now = Cell::new(Instant(0));
+        let clock = || now.get();
+        let mut budget = Budget::of_step(&clock, 0);
         assert!(budget.take());
-        now.set(now.get().plus_ms(MS_PER_STEP - 1));
-        assert!(budget.take());
-        now.set(now.get().plus_ms(1));
-        assert!(!budget.take() && budget.is_exceeded());
+        now.set(Instant(1_000));
+        budget.begin_next_work();
+        assert!((0..ENTRIES_AT_LEAST).all(|_| budget.take()));
+        assert_eq!(budget.work_left_at(), None);
+        assert!(!budget.take());
+        assert_eq!(budget.work_left_at(), Some(Instant(1_000)));
     }
 
     #[test]
@@ -125,6 +168,7 @@ mod tests {
         budget.begin_next_work();
         assert!(budget.take() && !budget.take());
         budget.begin_next_work();
+        assert!(budget.has_left_work() && !budget.is_exceeded());
         assert!((0..ENTRIES_AT_LEAST).all(|_| budget.take()));
         assert!(!budget.take());
     }

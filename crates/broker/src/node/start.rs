@@ -77,6 +77,7 @@ impl Node {
             collecting: None,
             phase: Phase::Running,
             stopping: Stopping::Draining,
+            work_left_at: None,
             disposal: Disposal::default(),
             audit: audit.unwrap_or_default(),
             settings,

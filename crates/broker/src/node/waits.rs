@@ -177,6 +177,7 @@ impl Node {
             collecting: _,
             phase: _,
             stopping: _,
+            work_left_at: _,
             disposal: _,
             start_values: _,
             audit: _,

@@ -33,3 +33,15 @@ fn the_logs_of_a_large_topic_are_created_and_deleted_in_bounded_steps() {
         assert!(counts.windows(2).all(|pair| pair[0].abs_diff(pair[1]) <= PER_STEP_MAX), "{counts:?}");
     }
 }
+
+#[test]
+fn responses_do_not_wait_for_further_rounds_of_a_large_topic() {
+    let mut node = testing::started();
+    testing::write(&mut node, testing::topic("large", PARTITIONS));
+    let durable = |node: &Node| node.ownership.as_ref().unwrap().logs.durable_round();
+    for _step in 0..2 {
+        let before = durable(&node);
+        assert!(testing::step(&mut node));
+        assert_eq!(durable(&node), before.next());
+    }
+}
