@@ -24,6 +24,17 @@ pub(crate) fn hash_key(random: &mut dyn Random) -> u128 {
 
 /// A UUID in its hyphenated text form, as Kafka appends it to the names of classic members to make their ids.
 pub(crate) fn hyphenated(uuid: TopicId) -> String {
-    let hex: String = uuid.0.iter().map(|byte| format!("{byte:02x}")).collect();
-    format!("{}-{}-{}-{}-{}", &hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..])
+    let hex = format!("{:032x}", u128::from_be_bytes(uuid.0));
+    [&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_uuid_keeps_its_leading_zeros() {
+        let uuid = TopicId(0x0001_0203_0405_4607_8809_0a0b_0c0d_0eff_u128.to_be_bytes());
+        assert_eq!(hyphenated(uuid), "00010203-0405-4607-8809-0a0b0c0d0eff");
+    }
 }

@@ -66,7 +66,7 @@ pub struct JoinGroup<'a> {
     pub session_timeout_ms: i32,
     /// How long the group waits for the member when it rebalances; `None`: the session timeout.
     pub rebalance_timeout_ms: Option<i32>,
-    /// A fresh UUID. It is the end of a new member id.
+    /// A fresh UUID, if the member has no id. It is the end of a new member id.
     pub member_id_suffix: &'a str,
     /// The same in Kafka's own text form. It is the whole id of a new member of a consumer group.
     pub bare_member_id: &'a str,

@@ -76,12 +76,8 @@ impl fmt::Display for TopicId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
         let bits = u128::from_be_bytes(self.0);
-        for index in 0..22 {
-            let shift = 122 - 6 * index;
-            let sextet = if shift >= 0 { bits >> shift } else { bits << -shift };
-            write!(f, "{}", char::from(ALPHABET[(sextet & 63) as usize]))?;
-        }
-        Ok(())
+        let text: [u8; 22] = std::array::from_fn(|index| ALPHABET[(bits << (6 * index) >> 122) as usize]);
+        f.write_str(std::str::from_utf8(&text).expect("the alphabet is ASCII"))
     }
 }
 

@@ -50,11 +50,8 @@ fn ask(
     }
     let visible_topics = access.visible_topics();
     let is_given_an_id = context.key.version < OWN_MEMBER_ID_FROM && step == HeartbeatStep::Join;
-    let new_id = node.new_uuid().to_string();
-    let member_id = match request.member_id {
-        "" if is_given_an_id => &new_id,
-        named => named,
-    };
+    let new_id = (is_given_an_id && request.member_id.is_empty()).then(|| node.new_uuid().to_string());
+    let member_id = new_id.as_deref().unwrap_or(request.member_id);
     let owned = request.topic_partitions.as_ref().map(|topics| {
         let partitions = topics.iter().flat_map(|topic| {
             topic.partitions.iter().map(|partition| (topic.topic_id, PartitionIndex(*partition)))

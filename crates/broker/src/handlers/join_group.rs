@@ -31,8 +31,8 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &JoinGroupR
         }
     };
     let visible_topics = access.visible_topics();
-    let uuid = node.new_uuid();
-    let (suffix, bare_id) = (random::hyphenated(uuid), uuid.to_string());
+    let uuid = request.member_id.is_empty().then(|| node.new_uuid());
+    let (suffix, bare_id) = uuid.map(|uuid| (random::hyphenated(uuid), uuid.to_string())).unwrap_or_default();
     let join = group.ask(|group_id| {
         Request::JoinGroup(JoinGroup {
             group_id,
