@@ -20,7 +20,24 @@ pub(crate) fn decode(
     key: Option<&[u8]>,
     value: Option<&[u8]>,
 ) -> Result<Option<Record>, Corrupt> {
-    match offsets::Record::decode(key, value).map_err(|error| Corrupt(error.to_string()))? {
+    // The records of a commit follow each other.
+    if let Some((group, topic, partition)) = key.and_then(OffsetCommitKey::split)
+        && let Some(value) = value
+        && let Some((group, topic)) = hard.names_of_last_group(group, topic)
+    {
+        let committed = Some(committed_offset(&OffsetCommitValue::decode(value).map_err(corrupt)?));
+        return Ok(Some(Record::Offset(OffsetRecord { group, topic, partition, committed })));
+    }
+    decode_any(hard, key, value)
+}
+
+fn corrupt(error: impl std::fmt::Display) -> Corrupt {
+    Corrupt(error.to_string())
+}
+
+#[inline(never)]
+fn decode_any(hard: &Hard, key: Option<&[u8]>, value: Option<&[u8]>) -> Result<Option<Record>, Corrupt> {
+    match offsets::Record::decode(key, value).map_err(corrupt)? {
         offsets::Record::OffsetCommit { key, value } => {
             let (group, topic) = hard.shared_names(key.group, key.topic);
             let committed = value.map(|value| committed_offset(&value));
@@ -39,12 +56,15 @@ pub(crate) fn decode(
     }
 }
 
+#[inline(always)]
 fn committed_offset(value: &OffsetCommitValue<'_>) -> CommittedOffset {
-    CommittedOffset::new(value.offset, value.commit_timestamp)
+    let committed = CommittedOffset::new(value.offset, value.commit_timestamp)
         .with_leader_epoch(value.leader_epoch)
-        .with_topic_id(value.topic_id)
-        .with_metadata(value.metadata)
-        .with_expire_timestamp(value.expire_timestamp)
+        .with_topic_id(value.topic_id);
+    if value.metadata.is_empty() && value.expire_timestamp.is_none() {
+        return committed;
+    }
+    committed.with_metadata(value.metadata).with_expire_timestamp(value.expire_timestamp)
 }
 
 fn classic_group(value: &GroupMetadataValue<'_>) -> ClassicGroup {

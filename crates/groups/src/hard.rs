@@ -39,6 +39,8 @@ pub(crate) struct Hard {
     groups: GroupTable,
     /// The ids of all groups, in order, so that a search can continue after any of them.
     ids: BTreeSet<Arc<str>>,
+    /// The ids of the groups with members. A load begins their sessions, and need not look at the others.
+    with_members: BTreeSet<Arc<str>>,
     pending: Pending,
     topics: TopicNames,
     /// The numbers of groups and offsets, according to the records.
@@ -51,6 +53,8 @@ pub(crate) struct Hard {
 #[derive(Debug)]
 pub(crate) struct HardGroup {
     id: Arc<str>,
+    /// A table that grows moves all its groups in one step. Hashing their ids again would take most of that time.
+    id_hash: u64,
     classic: Option<Arc<ClassicGroup>>,
     consumer: Option<Box<ConsumerGroup>>,
     offsets: GroupOffsets,
@@ -66,6 +70,7 @@ impl Hard {
         Self {
             groups: GroupTable::new(hash),
             ids: BTreeSet::new(),
+            with_members: BTreeSet::new(),
             pending: Pending::default(),
             topics: TopicNames::new(hash),
             census: GroupCensus::default(),
@@ -80,6 +85,11 @@ impl Hard {
     /// Every group's id, in order.
     pub(crate) fn group_ids(&self) -> Vec<Arc<str>> {
         self.ids.iter().cloned().collect()
+    }
+
+    /// The ids of the groups with members.
+    pub(crate) fn groups_with_members(&self) -> &BTreeSet<Arc<str>> {
+        &self.with_members
     }
 
     /// The id of the first group after `last`.
@@ -112,6 +122,13 @@ impl Hard {
             return (group_id.into(), self.shared_topic(topic));
         };
         (Arc::clone(&group.id), self.shared_topic_of(Some(group), topic))
+    }
+
+    /// The shared copies of these names, if this group was used last and has offsets in the topic.
+    pub(crate) fn names_of_last_group(&self, group_id: &[u8], topic: &[u8]) -> Option<(Arc<str>, Arc<str>)> {
+        let group = self.groups.last().filter(|group| group.id.as_bytes() == group_id)?;
+        let index = group.topics().binary_search_by(|offsets| offsets.topic().as_bytes().cmp(topic)).ok()?;
+        Some((Arc::clone(&group.id), Arc::clone(group.topics()[index].topic())))
     }
 
     /// As [`Hard::shared_topic`], without hashing the name if the group has it.
@@ -189,6 +206,7 @@ impl Hard {
             group.classic = record.classic;
             group.members_written = position;
             census.move_group(before, group.recorded_kind());
+            note_members(&mut self.with_members, group);
         }
         self.after_removal(position, &record.group);
     }
@@ -206,6 +224,7 @@ impl Hard {
             group.consumer = None;
         }
         census.move_group(before, group.recorded_kind());
+        note_members(&mut self.with_members, group);
         self.after_removal(position, &group_id);
     }
 
@@ -282,6 +301,14 @@ impl Hard {
     }
 }
 
+fn note_members(with_members: &mut BTreeSet<Arc<str>>, group: &HardGroup) {
+    if group.recorded_kind().1 == GroupState::Empty {
+        with_members.remove(&group.id);
+    } else {
+        with_members.insert(Arc::clone(&group.id));
+    }
+}
+
 #[inline(always)]
 fn group_entry<'a>(
     groups: &'a mut GroupTable,
@@ -290,9 +317,9 @@ fn group_entry<'a>(
     group_id: &Arc<str>,
     position: Offset,
 ) -> &'a mut HardGroup {
-    let group = groups.get_or_insert_with(group_id, || {
+    let group = groups.get_or_insert_with(group_id, |id_hash| {
         ids.insert(Arc::clone(group_id));
-        let group = HardGroup::new(Arc::clone(group_id));
+        let group = HardGroup::new(Arc::clone(group_id), id_hash);
         census.add_group(group.recorded_kind());
         group
     });
@@ -301,9 +328,10 @@ fn group_entry<'a>(
 }
 
 impl HardGroup {
-    fn new(id: Arc<str>) -> Self {
+    fn new(id: Arc<str>, id_hash: u64) -> Self {
         Self {
             id,
+            id_hash,
             classic: None,
             consumer: None,
             offsets: GroupOffsets::default(),

@@ -151,7 +151,9 @@ impl Shard for Groups {
     fn on_loaded(&mut self, now: Now, budget: &mut Budget<'_>) -> GroupOutcome {
         let mut decision = self.begin(now);
         let hard = decision.hard;
-        while let Some(group) = decision.soft.session_walk.next(hard, budget) {
+        while let Some(group) =
+            decision.soft.session_walk.next_among(hard, Some(hard.groups_with_members()), budget)
+        {
             match group.consumer() {
                 Some(consumer) => consumer::on_loaded(&mut decision, group, consumer),
                 None => classic::on_loaded(&mut decision, group),

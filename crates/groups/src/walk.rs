@@ -1,5 +1,6 @@
 //! Walks through all groups of a shard, in bounded steps.
 
+use std::borrow::Borrow;
 use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::sync::Arc;
@@ -18,15 +19,11 @@ pub(crate) struct Walk {
 impl Walk {
     /// The next group, in the order of ids. `None`: the walk is complete, and the next one begins; or the budget is exceeded, and this
     /// one continues in the next step.
-    pub(crate) fn next<'a>(&mut self, hard: &'a Hard, budget: &mut Budget<'_>) -> Option<&'a HardGroup> {
-        self.next_among(hard, None, budget)
-    }
-
-    /// The same, but only among the groups with these ids, if there is such a set.
+    /// If there is a set of ids, the walk visits only those groups.
     pub(crate) fn next_among<'a>(
         &mut self,
         hard: &'a Hard,
-        ids: Option<&BTreeSet<&str>>,
+        ids: Option<&BTreeSet<impl Borrow<str> + Ord>>,
         budget: &mut Budget<'_>,
     ) -> Option<&'a HardGroup> {
         if budget.is_exceeded() {
@@ -35,7 +32,7 @@ impl Walk {
         }
         let after = (self.last.as_deref().map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
         let group = match ids {
-            Some(ids) => ids.range::<str, _>(after).find_map(|group_id| hard.group(group_id)),
+            Some(ids) => ids.range::<str, _>(after).find_map(|group_id| hard.group(group_id.borrow())),
             None => hard.next_group_id(self.last.as_ref()).and_then(|group_id| hard.group(&group_id)),
         };
         let Some(group) = group else {

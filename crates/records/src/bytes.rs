@@ -109,10 +109,15 @@ impl<'a> Reader<'a> {
     }
 
     fn text(&mut self, length: usize, field: &'static str) -> Result<&'a str, DecodeError> {
+        if length == 0 {
+            // Nearly all committed offsets have empty metadata.
+            return Ok("");
+        }
         let bytes = self.take(length, field)?;
         std::str::from_utf8(bytes).map_err(|_| DecodeError::InvalidUtf8(field))
     }
 
+    #[inline]
     pub(crate) fn nullable_string(
         &mut self,
         format: Format,
@@ -125,6 +130,7 @@ impl<'a> Reader<'a> {
         length.map(|length| self.text(length, field)).transpose()
     }
 
+    #[inline]
     pub(crate) fn string(&mut self, format: Format, field: &'static str) -> Result<&'a str, DecodeError> {
         self.nullable_string(format, field)?.ok_or(DecodeError::InvalidLength(field))
     }
@@ -167,6 +173,7 @@ impl<'a> Reader<'a> {
         }
     }
 
+    #[inline]
     fn compact_length(&mut self, field: &'static str) -> Result<Option<usize>, DecodeError> {
         Ok(self.unsigned_varint(field)?.checked_sub(1).map(|length| length as usize))
     }

@@ -126,3 +126,23 @@ fn names_that_are_known_are_shared() {
     assert!(std::sync::Arc::ptr_eq(&record.group, group.id()));
     assert!(std::sync::Arc::ptr_eq(&record.topic, group.topics()[0].topic()));
 }
+
+#[test]
+fn the_result_does_not_depend_on_the_previous_record() {
+    let record = offset(Some(CommittedOffset::new(Offset(42), Timestamp(5))));
+    let value = encoded(&record).value.unwrap();
+    let [empty, mut knowing] = [0, 0].map(|key| Hard::new(milepost_model::KeyedHash::new(key)));
+    knowing.replay(Offset(0), Origin::Plain, record);
+    let mut keys = vec![OFFSET_KEY.to_vec(), [OFFSET_KEY, b"x"].concat()];
+    for at in 0..OFFSET_KEY.len() {
+        keys.push(OFFSET_KEY[..at].to_vec());
+        keys.extend(
+            [0, 1, 2, b'x', 0xff].map(|byte| [&OFFSET_KEY[..at], &[byte], &OFFSET_KEY[at + 1..]].concat()),
+        );
+    }
+    for key in keys {
+        for value in [Some(&value[..]), Some(&value[..9]), None] {
+            assert_eq!(decode(&knowing, Some(&key), value), decode(&empty, Some(&key), value), "{key:?}");
+        }
+    }
+}

@@ -180,10 +180,10 @@ impl GroupOffsets {
     }
 }
 
-/// Inserts an element into a vector that grows by an eighth. Doubling would waste up to half of the memory.
+/// Inserts an element into a vector that grows by an eighth, or by two. Doubling would waste up to half of the memory.
 fn insert_tightly<T>(elements: &mut Vec<T>, index: usize, element: T) {
     if elements.len() == elements.capacity() {
-        elements.reserve_exact(elements.len() / 8 + 1);
+        elements.reserve_exact((elements.len() / 8 + 1).max(elements.len().min(2)));
     }
     elements.insert(index, element);
 }

@@ -1,5 +1,6 @@
 //! The groups of a shard, by id.
 
+use std::cell::Cell;
 use std::hash::BuildHasher as _;
 
 use hashbrown::HashTable;
@@ -13,14 +14,14 @@ use super::names::is_same;
 pub(super) struct GroupTable {
     groups: HashTable<HardGroup>,
     hasher: KeyedHash,
-    /// The bucket that was written last, which may have another group by now. The records of a commit follow each other, and hashing
-    /// would take most of their time.
-    last: usize,
+    /// The bucket that was used last, which may have another group by now. A request and each of its records look up the same group,
+    /// and hashing would take most of their time.
+    last: Cell<usize>,
 }
 
 impl GroupTable {
     pub(super) fn new(hasher: KeyedHash) -> Self {
-        Self { groups: HashTable::new(), hasher, last: 0 }
+        Self { groups: HashTable::new(), hasher, last: Cell::new(0) }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -32,18 +33,27 @@ impl GroupTable {
     }
 
     pub(super) fn get_mut(&mut self, id: &str) -> Option<&mut HardGroup> {
-        self.last = self.bucket(id)?;
-        self.groups.get_bucket_mut(self.last)
+        self.groups.get_bucket_mut(self.bucket(id)?)
     }
 
+    /// Some group, usually the one that was used last.
+    pub(super) fn last(&self) -> Option<&HardGroup> {
+        self.groups.get_bucket(self.last.get())
+    }
+
+    /// `new` gets the hash of the id.
     #[inline(always)]
-    pub(super) fn get_or_insert_with(&mut self, id: &str, new: impl FnOnce() -> HardGroup) -> &mut HardGroup {
+    pub(super) fn get_or_insert_with(
+        &mut self,
+        id: &str,
+        new: impl FnOnce(u64) -> HardGroup,
+    ) -> &mut HardGroup {
         if !self.is_last(id) {
-            let hash_of = |group: &HardGroup| self.hasher.hash_one(&*group.id);
-            let entry = self.groups.entry(self.hasher.hash_one(id), |group| is_same(&group.id, id), hash_of);
-            self.last = entry.or_insert_with(new).bucket_index();
+            let hash = self.hasher.hash_one(id);
+            let entry = self.groups.entry(hash, |group| is_same(&group.id, id), |group| group.id_hash);
+            self.last.set(entry.or_insert_with(|| new(hash)).bucket_index());
         }
-        self.groups.get_bucket_mut(self.last).expect("the group was just found or inserted")
+        self.groups.get_bucket_mut(self.last.get()).expect("the group was just found or inserted")
     }
 
     pub(super) fn remove(&mut self, id: &str) {
@@ -54,13 +64,15 @@ impl GroupTable {
 
     #[inline(always)]
     fn is_last(&self, id: &str) -> bool {
-        self.groups.get_bucket(self.last).is_some_and(|group| is_same(&group.id, id))
+        self.last().is_some_and(|group| is_same(&group.id, id))
     }
 
     fn bucket(&self, id: &str) -> Option<usize> {
         if self.is_last(id) {
-            return Some(self.last);
+            return Some(self.last.get());
         }
-        self.groups.find_bucket_index(self.hasher.hash_one(id), |group| is_same(&group.id, id))
+        self.groups
+            .find_bucket_index(self.hasher.hash_one(id), |group| is_same(&group.id, id))
+            .inspect(|found| self.last.set(*found))
     }
 }

@@ -34,6 +34,20 @@ impl<'a> OffsetCommitKey<'a> {
         })
     }
 
+    /// The group, the topic and the partition in a key of type 1; `None` for all other bytes. The names may be invalid UTF-8. For a caller
+    /// that expects certain names, a comparison is quicker than that check.
+    #[must_use]
+    #[inline]
+    pub fn split(key: &'a [u8]) -> Option<(&'a [u8], &'a [u8], PartitionIndex)> {
+        let name = |bytes: &'a [u8]| {
+            let (length, rest) = bytes.split_first_chunk()?;
+            rest.split_at_checked(usize::try_from(i16::from_be_bytes(*length)).ok()?)
+        };
+        let (group, rest) = name(key.strip_prefix(&TYPE.to_be_bytes())?)?;
+        let (topic, rest) = name(rest)?;
+        Some((group, topic, PartitionIndex(i32::from_be_bytes(rest.try_into().ok()?))))
+    }
+
     /// Appends the bytes of the key, always as type 1.
     ///
     /// # Errors
@@ -98,6 +112,7 @@ impl<'a> OffsetCommitValue<'a> {
         Ok(value)
     }
 
+    #[inline(always)]
     fn read(reader: &mut Reader<'a>, version: i16) -> Result<Self, DecodeError> {
         let format = if version >= 4 { Format::Flexible } else { Format::Plain };
         let offset = Offset(reader.i64("offset")?);

@@ -3,7 +3,7 @@
 
 use milepost_model::{Generation, Now, PartitionIndex, Shard, Ticket, TopicId};
 
-use super::{Driven, START, join, later};
+use super::{Driven, START, commit, join, later, load, to_commit};
 use crate::{
     Assignment, ClusterTopics, ConsumerGroupHeartbeat, ConsumerHeartbeat, Epoch, GroupSettings, Heartbeat,
     HeartbeatStep, JoinGroup, MemberAssignment, Reply, Request, SyncGroup, VisibleTopics, visits,
@@ -152,4 +152,13 @@ fn members_that_join_a_large_group_together_share_an_assignment_even_without_an_
     }
     group.assert_cost(visits::take());
     assert!(consumers.iter().all(|consumer| consumer.owned.len() == 1));
+}
+
+#[test]
+fn a_load_does_not_look_for_sessions_in_groups_without_members() {
+    let mut driven = Driven::new(GroupSettings::default());
+    for number in 0..5_000 {
+        let _ = driven.handle(START, commit(&format!("g{number}"), vec![to_commit("t", 1)]));
+    }
+    assert_eq!(load(&mut driven.shard), 1);
 }
