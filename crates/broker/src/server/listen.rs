@@ -4,6 +4,9 @@ use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
+use socket2::SockRef;
+use tokio::net::{TcpListener, ToSocketAddrs};
+
 use super::tls::Tls;
 use crate::config::{Listener, ListenerId};
 
@@ -39,6 +42,14 @@ impl Entrance {
     }
 }
 
+/// Listens with the longest queue of new connections that the system allows. Tokio asks for 128, and a client that finds the queue full
+/// waits a second before it tries again.
+pub(super) async fn bind(address: impl ToSocketAddrs) -> io::Result<TcpListener> {
+    let socket = TcpListener::bind(address).await?;
+    SockRef::from(&socket).listen(i32::MAX)?;
+    Ok(socket)
+}
+
 /// The time between two attempts.
 const PAUSE: Duration = Duration::from_millis(50);
 /// The number of attempts after the first one. Together they take one second.
@@ -64,6 +75,17 @@ pub(super) fn retry_while_in_use<L>(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn many_clients_can_connect_before_the_server_accepts_one() {
+        let allowed = std::fs::read_to_string("/proc/sys/net/core/somaxconn").unwrap();
+        let socket = bind("127.0.0.1:0").await.unwrap();
+        for _client in 0..allowed.trim().parse::<u32>().unwrap().min(300) {
+            std::net::TcpStream::connect_timeout(&socket.local_addr().unwrap(), Duration::from_secs(20))
+                .unwrap();
+        }
+    }
 
     /// Listens on a port that is in use during the first `attempts_in_use` attempts. Returns the result and the time that this took.
     fn listen(attempts_in_use: u32, otherwise: io::Result<()>) -> (Result<(), io::ErrorKind>, Duration) {

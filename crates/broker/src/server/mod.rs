@@ -231,7 +231,7 @@ impl Bound {
     fn bind(&mut self, listener: &Listener) -> Result<(), ServeError> {
         let address = &listener.address;
         let fail = |source| cannot_listen(address, source);
-        let bind = || self.runtime.block_on(TcpListener::bind((address.host.as_str(), address.port)));
+        let bind = || self.runtime.block_on(listen::bind((address.host.as_str(), address.port)));
         let socket = listen::retry_while_in_use(bind, std::thread::sleep).map_err(fail)?;
         let port = socket.local_addr().map_err(fail)?.port();
         let tls = listener.security.tls.as_ref().map(Tls::new).transpose();
