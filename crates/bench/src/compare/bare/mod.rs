@@ -4,6 +4,7 @@
 //! It reads requests, writes those that change something over an existing file, syncs once for all of them, and sends responses that it has
 //! prepared. It checks nothing and keeps nothing. A real server behind it answers the requests that prepare a workload.
 
+mod rebalance;
 mod responses;
 
 use std::fs::File;
@@ -67,7 +68,7 @@ fn serve(bare: &Bare) -> io::Result<Report> {
     let (mut poll, mut listener) = (Poll::new()?, TcpListener::bind(bare.listen)?);
     poll.registry().register(&mut listener, LISTENER, Interest::READABLE)?;
     let (mut events, mut buffer) = (Events::with_capacity(EVENTS), vec![0; READ_BYTES]);
-    let (mut connections, mut waiting) = (Vec::<Connection>::new(), Vec::new());
+    let (mut connections, mut waiting) = (Vec::<Option<Connection>>::new(), Vec::new());
     loop {
         poll.poll(&mut events, responses.timeout())?;
         for event in &events {
@@ -75,7 +76,9 @@ fn serve(bare: &Bare) -> io::Result<Report> {
                 accept(&listener, &poll, &mut connections)?;
                 continue;
             }
-            let connection = &mut connections[event.token().0];
+            let place = &mut connections[event.token().0];
+            place.take_if(|_| event.is_read_closed());
+            let Some(connection) = place else { continue };
             let unsynced_bytes = journal.unsynced.len();
             connection.read(&mut buffer)?;
             connection.answer(event.token(), &mut responses, &mut journal)?;
@@ -87,20 +90,22 @@ fn serve(bare: &Bare) -> io::Result<Report> {
         }
         journal.sync()?;
         while let Some(fetch) = responses.take_ready_fetch() {
-            let connection = &mut connections[fetch.connection.0];
+            let Some(connection) = &mut connections[fetch.connection.0] else { continue };
             responses.answer_fetch(&fetch, &mut connection.output)?;
             connection.flush()?;
         }
-        waiting.drain(..).try_for_each(|token| connections[token.0].flush())?;
+        waiting
+            .drain(..)
+            .try_for_each(|token| connections[token.0].as_mut().map_or(Ok(()), Connection::flush))?;
     }
 }
 
-fn accept(listener: &TcpListener, poll: &Poll, connections: &mut Vec<Connection>) -> io::Result<()> {
+fn accept(listener: &TcpListener, poll: &Poll, connections: &mut Vec<Option<Connection>>) -> io::Result<()> {
     while let Some((mut stream, _)) = if_ready(listener.accept())? {
         stream.set_nodelay(true)?;
         let interest = Interest::READABLE | Interest::WRITABLE;
         poll.registry().register(&mut stream, Token(connections.len()), interest)?;
-        connections.push(Connection { stream, input: Vec::new(), output: Vec::new() });
+        connections.push(Some(Connection { stream, input: Vec::new(), output: Vec::new() }));
     }
     Ok(())
 }

@@ -12,7 +12,7 @@ use milepost_wire::messages::fetch::{FetchResponse, FetchableTopicResponse, Part
 use milepost_wire::{ApiKey, Reader, RequestBody, decode_header, decode_request, encode_response};
 use mio::Token;
 
-use super::LENGTH_BYTES;
+use super::{LENGTH_BYTES, rebalance};
 
 /// The most bytes of a partition that wait for a consumer. There are more only in workloads without consumers.
 const UNREAD_BYTES_MAX: usize = 1 << 20;
@@ -65,7 +65,7 @@ impl Responses {
             }
             ApiKey::OffsetCommit => journal.extend_from_slice(frame),
             ApiKey::OffsetFetch | ApiKey::Heartbeat => {}
-            _ => return ask(&mut self.behind, frame).map(|response| out.extend(response)),
+            _ => return self.answer_other(frame, out),
         }
         let response = match self.known.entry((header.api_key.code(), frame.len())) {
             Entry::Occupied(known) => known.into_mut(),
@@ -75,6 +75,14 @@ impl Responses {
         response[LENGTH_BYTES..][..id.len()].copy_from_slice(&id);
         out.extend_from_slice(response);
         Ok(())
+    }
+
+    fn answer_other(&mut self, frame: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
+        let (header, body) = decode_request(&frame[LENGTH_BYTES..]).map_err(invalid)?;
+        match rebalance::answer(&header, &body, out) {
+            Some(encoded) => encoded.map_err(invalid),
+            None => ask(&mut self.behind, frame).map(|response| out.extend(response)),
+        }
     }
 
     /// Keeps the batch of a producer, or lets a consumer wait for one.

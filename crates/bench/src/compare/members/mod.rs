@@ -14,6 +14,8 @@ use milepost_wire::{DecodeError, EncodeError, ErrorCode};
 use crate::load::{Arrived, Next, Traffic};
 use crate::tally::{Outcome, Tally};
 
+/// The beginning of the ids of groups whose rebalance is measured.
+pub(crate) const REBALANCING_GROUP: &str = "bench-rebalance";
 /// The pause between two heartbeats of a member that waits for the others to join.
 const JOINING_PAUSE: Duration = Duration::from_millis(100);
 /// The pause between two heartbeats of a member at work: the default of Kafka's consumers.

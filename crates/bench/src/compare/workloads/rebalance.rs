@@ -10,7 +10,7 @@ use crate::client::Client;
 use crate::cluster;
 use crate::compare::members::classic::Classic;
 use crate::compare::members::consumer::Consumer;
-use crate::compare::members::{Member, Members, Phase};
+use crate::compare::members::{Member, Members, Phase, REBALANCING_GROUP};
 use crate::compare::sample::refuse_errors;
 use crate::compare::server::Server;
 use crate::compare::workloads::{Measure, Prepared, Rounds, Scale, Workload};
@@ -65,7 +65,7 @@ fn prepare<M: Member + 'static>(server: &Server, scale: Scale, new_member: NewMe
 impl<M: Member> Measure for Rebalancing<M> {
     fn measure(&mut self, server: &mut Server, _: Duration) -> Result<Sample, BenchError> {
         self.groups += 1;
-        let group: Rc<str> = format!("bench-rebalance-{}", self.groups).into();
+        let group: Rc<str> = format!("{REBALANCING_GROUP}-{}", self.groups).into();
         cluster::coordinators(&mut Client::connect(server.address())?, &[group.to_string()])?;
         let members = (0..self.members).map(|index| (self.new_member)(&group, &self.topic, index)).collect();
         let count = self.members as usize;
