@@ -171,14 +171,18 @@ fn the_server_on_real_sockets() {
     let other_servers = [a_server_takes_a_lost_journal_over_again(), each_listener_names_its_own_address()];
 
     // A stop answers who waits, and ends.
-    let mut waiting = Connection::open(port);
-    waiting.send(12, &fetch_request(i32::MAX, 5));
+    // Their responses take more steps than the stop.
+    let mut fetch = FetchRequest { min_bytes: 1 << 20, ..fetch_request(i32::MAX, 0) };
+    fetch.topics[0].topic = "popular";
+    let waiting = waiting_consumers(port, &fetch);
     early.ask(0, &ApiVersionsRequest::default());
     let killed = std::process::Command::new("kill").args(["-TERM", &std::process::id().to_string()]).status();
     assert!(killed.expect("kill is there").success());
-    let frame = waiting.receive().expect("the stop answers it");
-    let (_, response) = read::<FetchResponse<'_>>(&frame, 12);
-    assert_eq!(response.responses[0].partitions[0].high_watermark, 5);
+    for mut consumer in waiting {
+        let frame = consumer.receive().expect("the stop answers it");
+        let (_, response) = read::<FetchResponse<'_>>(&frame, 12);
+        assert_eq!(response.responses[0].partitions[0].high_watermark, 1);
+    }
     for server in other_servers.into_iter().chain([server]) {
         server.join().expect("no panic").expect("a graceful stop");
     }
@@ -344,11 +348,7 @@ fn one_record_answers_more_fetches_than_a_step_can_send(port: u16, producer: &mu
     create_topic(producer, "popular");
     let mut fetch = fetch_request(i32::MAX, 0);
     fetch.topics[0].topic = "popular";
-    let mut consumers: Vec<_> = (0..300).map(|_| Connection::open(port)).collect();
-    for consumer in &mut consumers {
-        consumer.ask(0, &ApiVersionsRequest::default());
-        consumer.send(12, &fetch);
-    }
+    let consumers = waiting_consumers(port, &fetch);
     // This takes more than ten steps. An idle server takes fewer before the test times out.
     let mut builder = BatchBuilder::new(BatchOptions::default());
     builder.append(Timestamp(0), None, Some(&vec![b'x'; 200_000]), &[]).expect("one record");
@@ -356,4 +356,13 @@ fn one_record_answers_more_fetches_than_a_step_can_send(port: u16, producer: &mu
     for mut consumer in consumers.into_iter().rev() {
         assert!(consumer.receive().expect("an answer").len() > 200_000);
     }
+}
+
+fn waiting_consumers(port: u16, fetch: &FetchRequest<'_>) -> Vec<Connection> {
+    let mut consumers: Vec<_> = (0..300).map(|_| Connection::open(port)).collect();
+    for consumer in &mut consumers {
+        consumer.ask(0, &ApiVersionsRequest::default());
+        consumer.send(12, fetch);
+    }
+    consumers
 }

@@ -27,7 +27,7 @@ use milepost_storage::FileName;
 use crate::leader_epochs::{EpochStart, LeaderEpochs};
 use crate::producer_state::{ActiveProducer, ProducerStates};
 use crate::replacement::Replacement;
-use crate::runs::{Pending, Run};
+use crate::runs::{Pending, Run, RunMemory};
 use crate::segment::{BatchShape, BatchTimes, Extent, Segment, SegmentId};
 use crate::settings::{LogKind, PartitionConfig};
 
@@ -59,6 +59,8 @@ pub struct PartitionLog {
     /// The epoch of the current ownership, which new batches get.
     leader_epoch: LeaderEpoch,
     pending: VecDeque<Pending>,
+    /// Only for internal logs, whose number is small.
+    run_memory: RunMemory,
     /// The number of changes, such as a higher log start, in submitted rounds that are not durable yet.
     changes_in_flight: usize,
     /// Whether the partition is in one of the lanes for the next round.
@@ -109,6 +111,7 @@ impl PartitionLog {
             epochs: LeaderEpochs::default(),
             leader_epoch: LeaderEpoch::default(),
             pending: VecDeque::new(),
+            run_memory: RunMemory::default(),
             changes_in_flight: 0,
             is_in_lane: false,
             is_created: false,

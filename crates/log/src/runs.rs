@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use milepost_model::Offset;
 use milepost_storage::Entry;
 
@@ -17,11 +17,36 @@ pub(crate) struct PendingRun {
     pub(crate) opens_segment: bool,
     /// The position of the run in the segment's `.log` file.
     pub(crate) position: u64,
-    pub(crate) batches: Vec<u8>,
+    pub(crate) batches: BytesMut,
     /// The segment after the run.
     pub(crate) end: Extent,
     /// The first offset of the run, and the one after its last.
     pub(crate) offsets: Range<Offset>,
+}
+
+/// The memory that consecutive small runs of a log share. A run of committed offsets often has only one, and stays in memory for a second.
+#[derive(Debug, Default)]
+pub(crate) struct RunMemory {
+    /// The rest of the last block.
+    unused: BytesMut,
+}
+
+impl RunMemory {
+    const BLOCK_BYTES: usize = 4 << 10;
+    /// Larger runs would leave too much of a block unused.
+    const SMALL_BYTES: usize = Self::BLOCK_BYTES / 4;
+
+    /// An empty buffer with this capacity.
+    pub(crate) fn allocate(&mut self, bytes: usize) -> BytesMut {
+        if bytes > Self::SMALL_BYTES {
+            return BytesMut::with_capacity(bytes);
+        }
+        if bytes > self.unused.capacity() {
+            self.unused = BytesMut::with_capacity(Self::BLOCK_BYTES);
+        }
+        let rest = self.unused.split_off(bytes);
+        std::mem::replace(&mut self.unused, rest)
+    }
 }
 
 /// How a partition changes when a journal entry without batches becomes durable.
@@ -88,7 +113,7 @@ impl From<PendingRun> for Run {
             segment: run.segment,
             opens_segment: run.opens_segment,
             position: run.position,
-            batches: run.batches.into(),
+            batches: run.batches.freeze(),
             end: run.end,
             offsets: run.offsets,
         }

@@ -112,7 +112,7 @@ macro_rules! structure {
                 len
             }
 
-            #[inline(always)]
+            #[inline]
             fn read(
                 reader: &mut $crate::reader::Reader<$life>,
                 shape: $crate::field::Shape,

@@ -137,8 +137,8 @@ impl Node {
     pub(super) fn release_group_answers(&mut self, now: Now) -> bool {
         let Some(owned) = &mut self.ownership else { return false };
         let answers = owned.coordinators.drain_answers();
-        let answered = answers.filter_map(|(ticket, answer)| owned.waits.groups.answered(ticket, answer));
-        let answered: Vec<_> = answered.collect();
+        let mut answered = Vec::with_capacity(answers.len());
+        answered.extend(answers.filter_map(|(ticket, answer)| owned.waits.groups.answered(ticket, answer)));
         let is_some = !answered.is_empty();
         for (wait, results) in answered {
             self.finish_group_wait(now, wait, results);

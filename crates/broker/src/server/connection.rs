@@ -5,6 +5,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::rc::Rc;
+use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use milepost_wire::ApiKey;
@@ -26,6 +27,9 @@ const LENGTH_BYTES: usize = 4;
 const TLS_HANDSHAKE: [u8; 2] = [0x16, 3];
 /// How much is asked of the socket at once. A larger frame grows its buffer as its bytes arrive.
 const READ_BYTES: usize = 64 * 1024;
+/// The buffer of a connection until a read ends within a frame. Small buffers share pages of memory. The number is a prime, so that a stream
+/// of equal frames does not fill it exactly each time.
+const FIRST_READ_BYTES: usize = 509;
 /// A buffer that grew beyond this for one large frame is given back when it is empty or its connection has to wait.
 const KEEP_BUFFER_BYTES: usize = 256 * 1024;
 
@@ -49,7 +53,7 @@ pub(super) struct Sender {
     /// Wakes the reader when the node takes more.
     resume: Notify,
     /// Wakes the reader when the connection ends.
-    ended: Notify,
+    reader: RefCell<Waker>,
     drained: Notify,
     closed: Cell<bool>,
     /// When bytes last went in either direction.
@@ -67,7 +71,7 @@ impl Sender {
             unaccepted_bytes: Cell::new(0),
             blocked: Notify::new(),
             resume: Notify::new(),
-            ended: Notify::new(),
+            reader: RefCell::new(Waker::noop().clone()),
             drained: Notify::new(),
             closed: Cell::new(false),
             active: Cell::new(Instant::now()),
@@ -179,9 +183,17 @@ impl Sender {
             self.outgoing.finish();
         }
         self.resume.notify_one();
-        self.ended.notify_one();
+        self.reader.borrow().wake_by_ref();
         self.blocked.notify_one();
         self.drained.notify_waiters();
+    }
+
+    /// Resolves when the connection has ended. Only the reader waits for this, once for each request. A `Notify` would take a lock each time.
+    fn ended(&self) -> impl Future<Output = ()> {
+        std::future::poll_fn(|context| {
+            self.reader.borrow_mut().clone_from(context.waker());
+            if self.closed.get() { Poll::Ready(()) } else { Poll::Pending }
+        })
     }
 
     /// Resolves when everything is sent or the connection is gone.
@@ -267,7 +279,9 @@ async fn read(shared: &Rc<Shared>, sender: &Rc<Sender>, stream: &mut Stream) -> 
             return Ok(());
         }
         // Frames that were read already come first: the line may have been full when they arrived.
-        if let admitted_bytes @ 1.. = admit_frames(shared, sender, buffer)? {
+        if !buffer.is_empty()
+            && let admitted_bytes @ 1.. = admit_frames(shared, sender, buffer)?
+        {
             reservation = None;
             driver::note_admitted(shared, admitted_bytes).await;
             continue;
@@ -276,7 +290,7 @@ async fn read(shared: &Rc<Shared>, sender: &Rc<Sender>, stream: &mut Stream) -> 
         if announced_bytes > READ_BYTES && reservation.is_none() {
             tokio::select! {
                 granted = shared.receiving.reserve(announced_bytes) => reservation = Some(granted),
-                () = sender.ended.notified() => return Ok(()),
+                () = sender.ended() => return Ok(()),
             }
             sender.note_active();
         }
@@ -369,12 +383,12 @@ async fn receive(
         tokio::select! {
             // The deadlines for a login and a large request come first, so that a client cannot escape them by sending all the time.
             biased;
-            () = login_overdue(sender) => return Err(late_login()),
-            () = &mut overdue => {
+            () = login_overdue(sender), if sender.before_login.get().is_some() => return Err(late_login()),
+            () = &mut overdue, if reservation.is_some() => {
                 return Err("the client sent a large request too slowly while others waited for memory".to_owned());
             }
             ready = incoming.readable() => ready.map_err(|error| error.to_string())?,
-            () = sender.ended.notified() => return Ok(false),
+            () = sender.ended() => return Ok(false),
             () = idle.elapsed(sender) => {
                 if shared.node.borrow().owes_answers(sender.id) {
                     sender.note_active();
@@ -387,8 +401,8 @@ async fn receive(
             return Ok(false);
         }
         // Only now, so that a connection that says nothing holds no buffer.
-        buffer.reserve(READ_BYTES);
         let was_empty = buffer.is_empty();
+        buffer.reserve(if was_empty { FIRST_READ_BYTES } else { READ_BYTES });
         match incoming.read_now(buffer).await {
             None => {}
             Some(Ok(0)) if was_empty => return Ok(false),

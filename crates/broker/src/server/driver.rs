@@ -34,6 +34,8 @@ async fn drive(shared: &Rc<Shared>) -> Result<(), ServeError> {
         if shared.panicked.get() {
             return Err(ServeError::Panicked);
         }
+        // This step does the work of all notifications so far. One that stayed would cause another step, which finds nothing.
+        pin!(shared.work.notified()).enable();
         let more = step(shared);
         if let Some(clustered) = &shared.cluster {
             clustered.exchange(&mut shared.node.borrow_mut());

@@ -197,7 +197,12 @@ impl LogSet {
     }
 
     fn select_within_bounds(&mut self) -> Selection {
-        let mut selection = Selection::default();
+        let partitions = self.rounds.lanes.iter().map(VecDeque::len).sum();
+        let mut selection = Selection {
+            entries: Vec::with_capacity(partitions),
+            completions: Vec::with_capacity(partitions),
+            bytes: 0,
+        };
         let whole = self.settings.max_round_bytes;
         if std::mem::take(&mut self.rounds.users_waited) {
             // Internal logs may fill every round. After one round without users' runs, one of them comes first.
@@ -275,6 +280,7 @@ impl LogSet {
     }
 
     fn complete_round(&mut self, round: InFlight, advanced: &mut Vec<TopicPartition>) {
+        advanced.reserve(round.completions.len());
         for (slot, completion) in round.completions {
             self.describe(slot);
             let partition = self.partitions.at_mut(slot);

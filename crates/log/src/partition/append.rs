@@ -1,5 +1,6 @@
 //! Appending to one partition: check the batch and its producer, begin a new segment if necessary, set the offset, accept.
 
+use bytes::BytesMut;
 use milepost_batch::{BatchView, HeaderChange, Marker, TimestampType, ValidBatch, build_marker};
 use milepost_model::{LeaderEpoch, Now, Offset, ProducerIdentity, Timestamp};
 
@@ -10,7 +11,7 @@ use crate::leader_epochs::LeaderEpochs;
 use crate::producer_state::{BelongsTo, ProducerCheck, ProducerStep};
 use crate::runs::{Pending, PendingRun};
 use crate::segment::{BatchTimes, Extent, SegmentId};
-use crate::settings::{AppendOrigin, MAX_SEGMENT_BYTES, MarkerEpoch};
+use crate::settings::{AppendOrigin, LogKind, MAX_SEGMENT_BYTES, MarkerEpoch};
 
 /// The result of an append. It is acknowledged when the high watermark is above `last_offset`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -247,7 +248,10 @@ impl PartitionLog {
                     segment: SegmentId { base_offset, generation: 0 },
                     opens_segment,
                     position: 0,
-                    batches: Vec::with_capacity(batch.size_bytes()),
+                    batches: match self.kind {
+                        LogKind::Internal => self.run_memory.allocate(batch.size_bytes()),
+                        LogKind::User => BytesMut::with_capacity(batch.size_bytes()),
+                    },
                     end: Extent::default(),
                     offsets: base_offset..base_offset,
                 }
