@@ -94,8 +94,9 @@ impl LogSet {
         let Some(mut pass) = self.upkeep.cleaning.pass.take() else {
             return may_begin && self.upkeep.cleaning.search.is_under_way();
         };
-        let budget_bytes = budget_bytes.max(paced_bytes(owed_bytes));
         let id = pass.id();
+        let kind = self.log(id).map_or(LogKind::User, PartitionLog::kind);
+        let budget_bytes = budget_bytes.max(paced_bytes(owed_bytes, kind));
         let step = match self.online(id) {
             // The topic is no longer compacted. Segments that already wait for a checkpoint still replace the old ones.
             Ok((partition, _)) if !partition.config().cleanup.compacts() => Ok(PassProgress::Finished),
@@ -125,8 +126,7 @@ impl LogSet {
                 self.upkeep.cleaning.idle.extend(pass.take_idle_part().map(|idle| (id, idle)));
                 self.request_checkpoint_for(id);
                 self.swap_too_early(id);
-                let is_internal = self.log(id).is_some_and(|log| log.kind() == LogKind::Internal);
-                let ends = is_internal && pass.is_written() && self.has_room_for_another_pass();
+                let ends = kind == LogKind::Internal && pass.is_written() && self.has_room_for_another_pass();
                 if ends {
                     self.upkeep.cleaning.written.push(id);
                 } else {
@@ -438,8 +438,13 @@ enum Early {
 }
 
 /// The part of the owed work that the next step does.
-fn paced_bytes(owed_bytes: usize) -> usize {
-    owed_bytes.min((owed_bytes / CATCH_UP_STEPS).clamp(USUAL_STEP_BYTES, MAX_CLEANING_STEP_BYTES))
+fn paced_bytes(owed_bytes: usize, kind: LogKind) -> usize {
+    let max_bytes = match kind {
+        // Their records are small, so a megabyte takes up to 2.5 ms.
+        LogKind::Internal => MAX_CLEANING_STEP_BYTES / 2,
+        LogKind::User => MAX_CLEANING_STEP_BYTES,
+    };
+    owed_bytes.min((owed_bytes / CATCH_UP_STEPS).clamp(USUAL_STEP_BYTES, max_bytes))
 }
 
 #[cfg(test)]
@@ -448,11 +453,14 @@ mod tests {
 
     #[test]
     fn one_large_round_causes_no_long_step_but_steady_growth_is_matched() {
-        assert_eq!(paced_bytes(16 << 20), 512 << 10);
+        assert_eq!(
+            [16 << 20, 1 << 30].map(|owed| paced_bytes(owed, LogKind::Internal)),
+            [512 << 10, 2 << 20]
+        );
         let (mut owed_bytes, each_step) = (0, 2 << 20);
         for _ in 0..1_000 {
             owed_bytes += each_step;
-            owed_bytes -= paced_bytes(owed_bytes);
+            owed_bytes -= paced_bytes(owed_bytes, LogKind::Internal);
         }
         assert!(owed_bytes < 32 * each_step, "{owed_bytes}");
     }
