@@ -12,7 +12,7 @@ pub const DEFAULT_MAX_ROUND_BYTES: u64 = 4 << 20;
 pub const MAX_RUN_BYTES: u64 = 1 << 20;
 
 /// A partition writes its waiting runs to its segment file when they have this many bytes.
-pub const WRITE_BEHIND_BYTES: u64 = 16 << 10;
+pub const WRITE_BEHIND_BYTES: u64 = 64 << 10;
 
 /// The next poll writes waiting runs when those of all partitions have this many bytes together. Above twice this size, none waits for
 /// a poll. That is far below the space that is kept free on the disk for the segments of a round.

@@ -211,9 +211,11 @@ pub(crate) fn read_whole(file: &dyn File, limit_bytes: u64) -> io::Result<Vec<u8
     Ok(bytes)
 }
 
-/// How many bytes [`fill_with_zeros`] writes and syncs at once: so few that the sync of a round does not wait long
+/// How many bytes [`fill_with_zeros`] syncs at once: so few that the sync of a round does not wait long
 /// behind it.
-const ZERO_CHUNK_BYTES: u64 = 1 << 20;
+const ZERO_SYNC_BYTES: u64 = 1 << 20;
+/// How many it writes at once. Linux caches a larger write as one unit, and then needs more time for each small sync within it.
+const ZERO_WRITE_BYTES: u64 = 64 << 10;
 
 /// Writes zeros up to `length_bytes` and syncs them. The device has then allocated the space, and later syncs of the
 /// content change no metadata.
@@ -221,13 +223,15 @@ const ZERO_CHUNK_BYTES: u64 = 1 << 20;
 /// # Errors
 /// Those of the system, above all that the device is full.
 pub(crate) fn fill_with_zeros(file: &dyn File, length_bytes: u64) -> io::Result<()> {
-    let zeros = vec![0; usize::try_from(ZERO_CHUNK_BYTES.min(length_bytes)).expect("a megabyte")];
+    let zeros = vec![0; usize::try_from(ZERO_WRITE_BYTES.min(length_bytes)).expect("below a megabyte")];
     let mut at = 0;
     while at < length_bytes {
-        let count = (length_bytes - at).min(ZERO_CHUNK_BYTES);
-        write_all(file, &zeros[..usize::try_from(count).expect("not above a megabyte")], at)?;
-        file.sync_data()?;
+        let count = (length_bytes - at).min(ZERO_WRITE_BYTES);
+        write_all(file, &zeros[..usize::try_from(count).expect("below a megabyte")], at)?;
         at += count;
+        if at == length_bytes || at.is_multiple_of(ZERO_SYNC_BYTES) {
+            file.sync_data()?;
+        }
     }
     Ok(())
 }
