@@ -43,6 +43,8 @@ fn idle_records_are_read_again_only_when_another_key_appears() {
     let disk = MemoryDisk::new();
     let (mut set, _) = open_with(&disk, settings());
     let id = log_with_idle_keys(&mut set, LogKind::Internal, 1 << 20);
+    // The first pass may find the records in memory, where its reads are not counted.
+    pass(&mut set, id, 1);
     let is_full_pass = |number: &i64| {
         let before = disk.file_accesses().read_bytes;
         pass(&mut set, id, *number);
@@ -51,7 +53,7 @@ fn idle_records_are_read_again_only_when_another_key_appears() {
         }
         disk.file_accesses().read_bytes - before > IDLE_KEYS * IDLE_VALUE_BYTES as u64 / 2
     };
-    assert_eq!(Vec::from_iter((1..10).filter(is_full_pass)), [1, 2, 6]);
+    assert_eq!(Vec::from_iter((2..10).filter(is_full_pass)), [2, 6]);
 }
 
 #[test]
