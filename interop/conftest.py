@@ -58,7 +58,8 @@ def pytest_collection_modifyitems(config, items):
 
 def pytest_terminal_summary(terminalreporter, config):
     path = config.getoption("--counts")
-    if path:
+    # A worker knows only its own stories.
+    if path and not hasattr(config, "workerinput"):
         stats = terminalreporter.stats
         count = lambda *kinds: sum(len(stats.get(kind, [])) for kind in kinds)
         counts = {"passed": count("passed"), "failed": count("failed", "error"), "skipped": count("skipped")}
@@ -237,7 +238,8 @@ def pytest_runtest_makereport(item, call):
     if report.failed:
         for fixture in ("own_server", "server"):
             one = item.funcargs.get(fixture)
-            if one is not None and os.path.exists(one.log_path):
+            # A story may have a parameter of the same name.
+            if isinstance(one, servers.Server) and os.path.exists(one.log_path):
                 report.sections.append((f"log of the server ({one.bootstrap})", one.log_tail()))
         for number, member in enumerate(item.funcargs["clients"].members if "clients" in item.funcargs else []):
             report.sections.append((f"log of client {number}", member.log_tail()))

@@ -52,6 +52,9 @@ pub(crate) enum Server {
 /// What a release binary may have. Packages for other languages contain it.
 const RELEASE_BYTES_MAX: u64 = 20_000_000;
 
+/// The exit code of pytest if it ran all tests and some failed.
+const PYTEST_TESTS_FAILED: i32 = 1;
+
 /// One run of the stories.
 pub(crate) struct Request<'a> {
     /// How many cycles the long stories run.
@@ -220,10 +223,15 @@ pub(crate) fn run(workspace: &Workspace, kit: &Kit, request: &Request<'_>) -> Re
         command.arg("--results").arg(results);
     }
     command.args(request.pytest_arguments);
-    match process::run(&mut command) {
-        // pytest also exits with a failure if a story failed; the counts distinguish that from a broken run.
-        Ok(()) | Err(TaskError::Failed { .. }) => Counts::read(&counts_file),
-        Err(error) => Err(error),
+    check_complete(process::run(&mut command))?;
+    Counts::read(&counts_file)
+}
+
+/// An error unless pytest ran all stories. After a crash, the counts cover only some of them.
+fn check_complete(outcome: Result<(), TaskError>) -> Result<(), TaskError> {
+    match outcome {
+        Err(TaskError::Failed { status, .. }) if status.code() == Some(PYTEST_TESTS_FAILED) => Ok(()),
+        other => other,
     }
 }
 
@@ -235,4 +243,16 @@ fn story_files(folder: &Path) -> Result<usize, TaskError> {
     let entries = fs::read_dir(folder).map_err(TaskError::file(folder))?;
     let names = entries.flatten().map(|entry| entry.file_name());
     Ok(names.filter(|name| name.to_string_lossy().starts_with("test_")).count())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_crash_of_pytest_is_an_error_but_failed_stories_are_counted() {
+        let exits = ["exit 0", "exit 1", "exit 3", "kill -9 $$"];
+        let outcomes = exits.map(|exit| check_complete(process::run(Command::new("sh").args(["-c", exit]))));
+        assert_eq!(outcomes.map(|outcome| outcome.is_ok()), [true, true, false, false]);
+    }
 }

@@ -25,7 +25,8 @@ pub(crate) fn run(options: &Options) -> Result<(), TaskError> {
     // `steps` records the outcomes.
     let _ = steps.run("set-up of the stores", || interop::set_up_stores(&workspace));
     let _ = steps.run("Rust tests", || {
-        process::run(workspace.cargo().args(["test", "--workspace"]).env("TEST_TIER", options.tier.name()))
+        let arguments = ["test", "--workspace", "--no-fail-fast"];
+        process::run(workspace.cargo().args(arguments).env("TEST_TIER", options.tier.name()))
     });
     let binary = steps.run("binary for the stories", || match options.tier {
         // A release build would take a fifth of the time that continuous integration has.
