@@ -5,6 +5,7 @@ use std::rc::Rc;
 
 use tokio::time::Sleep;
 
+use super::long_steps::StepParts;
 use super::{PanicGuard, ServeError, Shared, audit, checks, monitoring, takeover};
 use crate::node::Phase;
 
@@ -105,12 +106,10 @@ fn deliver(shared: &Rc<Shared>) {
 fn step(shared: &Shared) -> bool {
     shared.admitted_bytes.set(0);
     let now = shared.clock.now();
-    let mut started = now.monotonic;
-    shared.node.borrow_mut().step(now, &|| shared.clock.monotonic(), &mut |part| {
-        let ended = shared.clock.monotonic();
-        shared.long_steps.note(started, ended, || part.to_owned());
-        started = ended;
-    })
+    let (clock, mut parts) = (|| shared.clock.monotonic(), StepParts::new(now.monotonic));
+    let more = shared.node.borrow_mut().step(now, &clock, &mut |part| parts.note(part, clock()));
+    shared.long_steps.note(now.monotonic, parts.ended(), || parts.to_string());
+    more
 }
 
 /// Waits until there is work, or a deadline of the node has passed.

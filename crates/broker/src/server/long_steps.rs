@@ -1,6 +1,7 @@
 //! Reports work that kept the only thread of the event loop from everything else, by the name of that work.
 
 use std::cell::Cell;
+use std::fmt;
 use std::time::Duration;
 
 use milepost_model::Instant;
@@ -66,6 +67,42 @@ impl LongSteps {
     }
 }
 
+/// The parts of one step of the node. It displays as the name of the longest one.
+pub(super) struct StepParts {
+    started: Instant,
+    ended: Instant,
+    longest: &'static str,
+    longest_us: u64,
+}
+
+impl StepParts {
+    pub(super) fn new(started: Instant) -> Self {
+        Self { started, ended: started, longest: "a step", longest_us: 0 }
+    }
+
+    /// The next part has ended.
+    pub(super) fn note(&mut self, name: &'static str, ended: Instant) {
+        let took_us = ended.us_since(std::mem::replace(&mut self.ended, ended));
+        if took_us > self.longest_us {
+            (self.longest, self.longest_us) = (name, took_us);
+        }
+    }
+
+    /// When the last part ended.
+    pub(super) fn ended(&self) -> Instant {
+        self.ended
+    }
+}
+
+impl fmt::Display for StepParts {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (self.ended.us_since(self.started) - self.longest_us) / 1_000 {
+            0 => f.write_str(self.longest),
+            others_ms => write!(f, "{} and {others_ms} ms of other work", self.longest),
+        }
+    }
+}
+
 /// The processor time that this thread has used.
 fn processor_time() -> Duration {
     clock_gettime(ClockId::ThreadCPUTime).try_into().expect("a used time is not negative")
@@ -92,6 +129,21 @@ mod tests {
         assert_eq!([report(21, 1_000), report(1_000, 1_020)], [None, None]);
         let more = "all requests were delayed for 30 ms by compaction (2 more delays since the last report)";
         assert_eq!(report(1_020, 1_050).as_deref(), Some(more));
+    }
+
+    #[test]
+    fn short_parts_add_up_to_a_long_step_that_has_the_name_of_the_longest() {
+        let at = |ms| Instant(0).plus_ms(ms);
+        let mut parts = StepParts::new(at(100));
+        parts.note("deadlines", at(104));
+        assert_eq!(parts.to_string(), "deadlines");
+        parts.note("compaction", at(112));
+        parts.note("stopping", at(115));
+        let (used, name) = (|| Duration::from_millis(15), || parts.to_string());
+        assert_eq!(
+            LongSteps::default().report(at(100), parts.ended(), used, name).as_deref(),
+            Some("all requests were delayed for 15 ms by compaction and 7 ms of other work")
+        );
     }
 
     #[test]
