@@ -47,6 +47,16 @@ impl RunMemory {
         let rest = self.unused.split_off(bytes);
         std::mem::replace(&mut self.unused, rest)
     }
+
+    /// Makes room for more bytes in a buffer from [`RunMemory::allocate`]. By itself, a small one would grow to the size of a block.
+    pub(crate) fn reserve(&mut self, buffer: &mut BytesMut, more_bytes: usize) {
+        let bytes = buffer.len() + more_bytes;
+        if buffer.capacity() < bytes && buffer.len() <= Self::SMALL_BYTES {
+            let mut larger = self.allocate(bytes.max(2 * buffer.len()));
+            larger.extend_from_slice(buffer);
+            *buffer = larger;
+        }
+    }
 }
 
 /// How a partition changes when a journal entry without batches becomes durable.
@@ -117,5 +127,23 @@ impl From<PendingRun> for Run {
             end: run.end,
             offsets: run.offsets,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_growing_run_has_at_most_twice_the_memory_that_it_needs() {
+        let (mut memory, mut expected) = (RunMemory::default(), Vec::new());
+        let mut buffer = memory.allocate(100);
+        for byte in 0..50 {
+            memory.reserve(&mut buffer, 100);
+            buffer.extend_from_slice(&[byte; 100]);
+            expected.extend_from_slice(&[byte; 100]);
+            assert!(buffer.capacity() <= 2 * buffer.len(), "{} for {}", buffer.capacity(), buffer.len());
+        }
+        assert_eq!(buffer, expected);
     }
 }

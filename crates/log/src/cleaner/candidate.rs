@@ -84,7 +84,7 @@ pub(crate) fn candidate(partition: &PartitionLog, now: Option<SteadyTime>) -> Op
 
 /// Whether an internal log has enough dirty bytes to be cleaned before its settings require it.
 pub(crate) fn is_early_due(partition: &PartitionLog, early_cleaning_bytes: u64) -> bool {
-    /// The dirty part of a large log must be at least this percentage, because each pass rewrites the rest as well.
+    /// The dirty part of a large log must be at least this percentage, because a full pass rewrites the rest as well.
     const DIRTY_PERCENT: u64 = 40;
     let total_bytes = partition.size_bytes();
     total_bytes >= early_cleaning_bytes && dirty_bytes(partition) >= total_bytes * DIRTY_PERCENT / 100

@@ -258,6 +258,9 @@ impl PartitionLog {
             }
         };
         let start = run.batches.len();
+        if self.kind == LogKind::Internal {
+            self.run_memory.reserve(&mut run.batches, batch.size_bytes());
+        }
         run.batches.extend_from_slice(batch.bytes());
         valid.stamp(&mut run.batches[start..], base_offset, place.epoch);
         let (stamped, _) =
