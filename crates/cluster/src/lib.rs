@@ -123,6 +123,8 @@ impl Cluster {
         let names = claims::names(&mut *connect())?;
         let links =
             TcpListener::bind((settings.link_host.as_str(), settings.link_port)).map_err(JoinError::Link)?;
+        // After a hand-over, each forwarded client connects at once. The default queue has 128 places, and the others would wait a second.
+        socket2::SockRef::from(&links).listen(i32::MAX).map_err(JoinError::Link)?;
         let port = links.local_addr().map_err(JoinError::Link)?.port();
         let link = Address { listener: String::new(), host: settings.advertised_host, port };
         let me = Member {
