@@ -152,3 +152,15 @@ fn each_step_of_the_cleaner_looks_at_some_logs() {
     }
     assert!(support::cleaning::content(&mut set, dirty).len() < 10);
 }
+
+#[test]
+fn restarts_without_writes_do_not_pile_up_journal_files() {
+    let system = SimulatedFileSystem::new(1);
+    stop_cleanly(with_partitions(&system, 1, LogSettings::default()), now(0));
+    for _ in 0..5 {
+        let set = with_partitions(&system, 0, LogSettings::default());
+        assert!(set.log(id(0)).is_some());
+        assert_eq!(system.files().keys().filter(|path| path.ends_with(".journal")).count(), 1);
+        stop_cleanly(set, now(0));
+    }
+}

@@ -106,6 +106,8 @@ impl LogSet {
         for slot in set.partitions.slots() {
             set.queue_removal_below_log_start(slot);
         }
+        // Each start begins a journal file. Without this, the files would pile up until something is written, and each start would read them.
+        set.rounds.journal.trim(covered.next());
         if report.rounds_replayed > 0 || may_miss_timestamps {
             set.begin_checkpoint();
             set.collect_content(&mut Budget::default());
