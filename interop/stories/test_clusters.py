@@ -1,5 +1,6 @@
 """Servers that share a store: any of them may fail at any moment, and groups go on where they were."""
 
+import resource
 import sys
 import threading
 import time
@@ -147,3 +148,10 @@ def test_a_group_goes_on_when_the_owner_is_killed(client, cluster, clients, name
             return None
 
     assert wait_until(committed) == 50
+
+
+def test_a_server_of_a_cluster_raises_its_limit_of_open_files(cluster):
+    server = cluster.new("d")
+    server.wrapper = ["prlimit", "--nofile=256:1024", *server.wrapper]
+    server.join()
+    assert resource.prlimit(server.process.pid, resource.RLIMIT_NOFILE) == (1024, 1024)

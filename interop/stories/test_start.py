@@ -25,6 +25,8 @@ def test_the_server_tries_a_port_in_use_again(new_server, tmp_path):
 def test_the_server_raises_its_limit_of_open_files(new_server):
     server = new_server(wrapper=["prlimit", "--nofile=256:1024"]).start()
     assert resource.prlimit(server.process.pid, resource.RLIMIT_NOFILE) == (1024, 1024)
+    # Linux would stop the event loop each time that it doubles this table.
+    assert "FDSize:\t1024\n" in pathlib.Path(f"/proc/{server.process.pid}/status").read_text()
 
 
 def test_the_log_warns_that_a_damaged_last_write_may_have_been_acknowledged(own_server, name):

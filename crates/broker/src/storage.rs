@@ -3,7 +3,9 @@
 use std::path::PathBuf;
 
 use milepost_log::{LogSettings, RecoveryReport, read_covered};
-use milepost_storage::{AcquireError, Engine, LocalEngine, LocalSettings, LossPolicy, raise_open_files_max};
+use milepost_storage::{
+    AcquireError, Engine, LocalEngine, LocalSettings, LossPolicy, grow_descriptor_table, raise_open_files_max,
+};
 
 pub use milepost_storage::{Durability, FlushMode};
 
@@ -51,10 +53,17 @@ pub fn open(folder: &DataFolder) -> Result<Engine, AcquireError> {
         read_covered: Some(read_covered),
         ..LocalSettings::default()
     };
-    if let Some(open_files_max) = raise_open_files_max() {
-        tracing::debug!(open_files_max, "raised the limit of open files and connections");
-    }
+    raise_open_files_max();
     LocalEngine::open_folder(&folder.path, settings)
+}
+
+/// Prepares the process of a server for many connections and files. Call it before the first thread starts.
+pub fn prepare_for_many_files() {
+    let Some(open_files_max) = raise_open_files_max() else { return };
+    tracing::debug!(open_files_max, "raised the limit of open files and connections");
+    if let Err(error) = grow_descriptor_table(open_files_max) {
+        tracing::debug!(%error, "cannot allocate the table of open files in advance");
+    }
 }
 
 /// The most memory that the cleaner needs for a key: 24 bytes, in a table that may be half empty.

@@ -25,7 +25,7 @@ mod segments;
 #[cfg(any(test, feature = "simulated"))]
 mod simulated_store;
 
-pub use file_system::real::{RealFileSystem, raise_open_files_max};
+pub use file_system::real::{RealFileSystem, grow_descriptor_table, raise_open_files_max};
 #[cfg(any(test, feature = "simulated"))]
 pub use file_system::simulated::{Bugs, Operation, SECTOR_BYTES, SimulatedFileSystem};
 pub use file_system::unchanged::UnchangedFolder;

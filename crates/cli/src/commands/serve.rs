@@ -201,6 +201,7 @@ fn log_targets(filter: &str) -> Result<Targets, String> {
 }
 
 fn serve_until_stopped(serve: &Serve) -> Result<(), Failure> {
+    storage::prepare_for_many_files();
     let mut settings = load_settings(serve)?;
     settings.notices.iter().for_each(|notice| tracing::warn!("{notice}"));
     let folder = DataFolder {

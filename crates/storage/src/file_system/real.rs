@@ -16,6 +16,8 @@ use super::{Concurrency, File, FileHandle, FileSystem, Listed, LockGuard, OpenMo
 /// every step.
 const FREE_SPACE_VALID_FOR: Duration = Duration::from_secs(1);
 const FREE_SPACE_VALID_FOR_BYTES: u64 = 1 << 20;
+/// The most open files for which the kernel's table is allocated in advance. Each takes 8 bytes.
+const DESCRIPTOR_TABLE_MAX: i32 = 1 << 16;
 
 /// Raises the number of files that the process may have open to the maximum that the system allows, and returns it.
 /// Most systems start with a much lower number, for programs that use `select`. A server calls this once; a library
@@ -27,6 +29,18 @@ pub fn raise_open_files_max() -> Option<u64> {
         let _refused = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit });
     }
     getrlimit(Resource::Nofile).current
+}
+
+/// Lets the kernel allocate its table for `count` open files, or 65,536 at most. Call it before the first thread
+/// starts: later, Linux stops the caller for 10 ms or more each time the table doubles.
+///
+/// # Errors
+/// Those of the system. The table then grows when it must.
+pub fn grow_descriptor_table(count: u64) -> io::Result<()> {
+    let highest = i32::try_from(count).unwrap_or(i32::MAX).min(DESCRIPTOR_TABLE_MAX) - 1;
+    // The table never shrinks.
+    drop(rustix::io::fcntl_dupfd_cloexec(io::stderr(), highest)?);
+    Ok(())
 }
 
 /// The folder at a path.
