@@ -109,10 +109,10 @@ impl<T> DurableWaits<T> {
         complete
     }
 
-    /// Takes the values whose time is up.
-    pub(super) fn expired(&mut self, now: Instant) -> Vec<T> {
-        let due: Vec<u64> = self.by_deadline.range(..=(now, u64::MAX)).map(|(_, id)| *id).collect();
-        due.into_iter().filter_map(|id| self.take(id)).collect()
+    /// Takes the first value whose time is up.
+    pub(super) fn take_expired(&mut self, now: Instant) -> Option<T> {
+        let (_, id) = *self.by_deadline.first().filter(|(deadline, _)| *deadline <= now)?;
+        self.take(id)
     }
 
     /// Takes all values.
@@ -164,8 +164,8 @@ mod tests {
     fn a_value_whose_time_is_up_waits_for_nothing() {
         let mut waits = DurableWaits::default();
         waits.park(Edge::End, &[(partition(0), Offset(0))], LATE, "late");
-        assert!(waits.expired(Instant(999)).is_empty());
-        assert_eq!(waits.expired(LATE), ["late"]);
+        assert_eq!(waits.take_expired(Instant(999)), None);
+        assert_eq!(waits.take_expired(LATE), Some("late"));
         assert!(waits.advance(partition(0), Edge::End, Offset(1)).is_empty());
     }
 }

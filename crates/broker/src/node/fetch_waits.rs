@@ -1,14 +1,28 @@
 //! Fetches that wait for more records, and the sessions that remember what consumers fetch.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use milepost_log::LogSet;
-use milepost_model::{Instant, TopicPartition};
+use milepost_model::{Budget, Instant, TopicPartition};
 use milepost_wire::ErrorCode;
 
 use super::Node;
 use super::request::{ConnectionId, RequestKey};
 use crate::fetch_sessions::{Seen, SessionId, SessionPartition, TopicKeys, Update, Updated};
+
+/// A fetch costs one entry of a budget, and another for each so many of its partitions.
+const PARTITIONS_PER_ENTRY: usize = 4;
+
+/// Why a fetch is woken. Of two reasons, the greater one counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum WakeReason {
+    /// A partition has grown. The fetch reads only if it may find enough.
+    Growth,
+    /// Old records have arrived. Only a read can tell their size.
+    Download,
+    /// A partition is deleted. The fetch waits no longer.
+    Deletion,
+}
 
 /// Whether a fetch that finds too little may wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,6 +52,11 @@ pub(crate) struct FetchWait {
 }
 
 impl FetchWait {
+    /// The entries of a budget that its partitions cost.
+    pub(super) fn partition_entries(&self) -> usize {
+        self.partitions.len() / PARTITIONS_PER_ENTRY
+    }
+
     pub(crate) fn read_again(self, node: &mut Node, patience: Patience) {
         self.fetch.read_again(node, self.key, self.deadline, patience);
     }
@@ -53,6 +72,10 @@ pub(super) struct FetchWaits {
     by_connection: BTreeSet<(ConnectionId, u64)>,
     /// At most one for each session: a later request replaces an earlier one.
     by_session: BTreeMap<SessionId, u64>,
+    /// The woken fetches that wait for their turn.
+    woken: BTreeMap<u64, WakeReason>,
+    /// The same in the order in which they were woken, and perhaps some that have ended since.
+    turns: VecDeque<u64>,
 }
 
 impl FetchWaits {
@@ -70,21 +93,24 @@ impl FetchWaits {
         self.waits.insert(self.next, wait);
     }
 
-    /// The fetches that watch one of these partitions, each once.
-    pub(super) fn watching_any(&self, partitions: &[TopicPartition]) -> BTreeSet<u64> {
+    /// Queues the fetches that watch one of these partitions, each once.
+    pub(super) fn wake(&mut self, partitions: &[TopicPartition], why: WakeReason) {
         let of = |partition| self.by_partition.range((partition, 0)..=(partition, u64::MAX));
-        partitions.iter().flat_map(|partition| of(*partition)).map(|(_, id)| *id).collect()
+        for (_, id) in partitions.iter().flat_map(|partition| of(*partition)) {
+            let known = self.woken.entry(*id).or_insert_with(|| {
+                self.turns.push_back(*id);
+                why
+            });
+            *known = why.max(*known);
+        }
     }
 
-    pub(super) fn get(&self, id: u64) -> Option<&FetchWait> {
-        self.waits.get(&id)
-    }
-
-    /// Takes the fetches that watch this partition.
-    pub(super) fn watching(&mut self, partition: TopicPartition) -> Vec<FetchWait> {
-        let all = (partition, 0)..=(partition, u64::MAX);
-        let ids: Vec<u64> = self.by_partition.range(all).map(|(_, id)| *id).collect();
-        ids.into_iter().filter_map(|id| self.take(id)).collect()
+    /// The fetch that was woken first, if the budget allows another.
+    fn next_woken(&mut self, budget: &mut Budget<'_>) -> Option<(u64, WakeReason)> {
+        while self.turns.pop_front_if(|id| !self.woken.contains_key(id)).is_some() {}
+        let id = self.turns.pop_front_if(|_| budget.take())?;
+        budget.spend(self.waits.get(&id)?.partition_entries());
+        self.woken.remove_entry(&id)
     }
 
     /// The fetch that waits in this session.
@@ -98,10 +124,10 @@ impl FetchWaits {
         self.take(id)
     }
 
-    /// Takes the fetches whose time is up.
-    pub(super) fn expired(&mut self, now: Instant) -> Vec<FetchWait> {
-        let due: Vec<u64> = self.by_deadline.range(..=(now, u64::MAX)).map(|(_, id)| *id).collect();
-        due.into_iter().filter_map(|id| self.take(id)).collect()
+    /// Takes the first fetch whose time is up.
+    pub(super) fn take_expired(&mut self, now: Instant) -> Option<FetchWait> {
+        let (_, id) = *self.by_deadline.first().filter(|(deadline, _)| *deadline <= now)?;
+        self.take(id)
     }
 
     /// Takes all of them.
@@ -121,8 +147,9 @@ impl FetchWaits {
         self.by_deadline.first().map(|(deadline, _)| *deadline)
     }
 
-    pub(super) fn take(&mut self, id: u64) -> Option<FetchWait> {
+    fn take(&mut self, id: u64) -> Option<FetchWait> {
         let wait = self.waits.remove(&id)?;
+        self.woken.remove(&id);
         self.by_deadline.remove(&(wait.deadline, id));
         self.by_connection.remove(&(wait.key.connection, id));
         if let Some(session) = wait.session {
@@ -161,21 +188,26 @@ impl Node {
         self.ownership.as_mut().map(|owned| &mut owned.waits.fetches)
     }
 
-    /// Answers the fetches that wait for one of these partitions, if they have enough now. Reads only for those.
-    pub(super) fn look_again(&mut self, grown: &[TopicPartition]) {
-        let watching = self.ownership.as_ref().map(|owned| owned.waits.fetches.watching_any(grown));
-        for id in watching.into_iter().flatten() {
-            if self.may_be_enough(id)
+    /// Answers the woken fetches that have enough now, as far as the budget allows. The others wait on.
+    pub(super) fn continue_woken(&mut self, budget: &mut Budget<'_>) {
+        if self.fetches_mut().is_none_or(|fetches| fetches.turns.is_empty()) {
+            return;
+        }
+        budget.begin_next_work();
+        while let Some((id, why)) = self.fetches_mut().and_then(|fetches| fetches.next_woken(budget)) {
+            if (why != WakeReason::Growth || self.may_be_enough(id))
                 && let Some(wait) = self.fetches_mut().and_then(|fetches| fetches.take(id))
             {
-                wait.read_again(self, Patience::UntilDeadline);
+                let patience =
+                    if why == WakeReason::Deletion { Patience::None } else { Patience::UntilDeadline };
+                wait.read_again(self, patience);
             }
         }
     }
 
     fn may_be_enough(&self, id: u64) -> bool {
         let Some(owned) = &self.ownership else { return false };
-        let wait = owned.waits.fetches.get(id);
+        let wait = owned.waits.fetches.waits.get(&id);
         wait.is_some_and(|wait| wait.fetch.may_be_enough(self, &owned.logs, &wait.key))
     }
 

@@ -2,10 +2,10 @@
 //!
 //! Its connection is held meanwhile, so at most one request of each connection waits, and the order stays.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use milepost_coordinator::{Coordinators, ShardStatus};
-use milepost_model::{Instant, Now, PartitionIndex};
+use milepost_model::{Budget, Instant, Now, PartitionIndex};
 use milepost_wire::RequestBody;
 
 use super::Node;
@@ -28,6 +28,8 @@ pub(super) struct LoadWaits {
     /// `None` if requests do not wait.
     until: Option<Instant>,
     waiting: BTreeMap<Needed, Vec<HeldFrame>>,
+    /// Requests that wait only for the budget of a step.
+    released: VecDeque<HeldFrame>,
 }
 
 impl LoadWaits {
@@ -35,17 +37,31 @@ impl LoadWaits {
         self.until = Some(now.plus_ms(LOAD_WAIT_MS));
     }
 
+    /// Released requests are due at any time.
     pub(super) fn next_deadline(&self) -> Option<Instant> {
-        self.until.filter(|_| !self.waiting.is_empty())
+        if self.released.is_empty() {
+            self.until.filter(|_| !self.waiting.is_empty())
+        } else {
+            Some(Instant(0))
+        }
     }
 
-    pub(super) fn take_expired(&mut self, now: Instant) -> Vec<HeldFrame> {
-        if self.until.is_some_and(|until| until <= now) { self.take_all() } else { Vec::new() }
+    /// Takes the request that was released first.
+    pub(super) fn take_released(&mut self) -> Option<HeldFrame> {
+        self.released.pop_front()
+    }
+
+    /// Releases all requests if the time is up.
+    pub(super) fn end_if_due(&mut self, now: Instant) {
+        if self.until.is_some_and(|until| until <= now) {
+            self.released = self.take_all().into();
+        }
     }
 
     /// No request waits from now on.
     pub(super) fn take_all(&mut self) -> Vec<HeldFrame> {
-        std::mem::take(self).waiting.into_values().flatten().collect()
+        let Self { until: _, waiting, released } = std::mem::take(self);
+        released.into_iter().chain(waiting.into_values().flatten()).collect()
     }
 }
 
@@ -88,16 +104,15 @@ impl Node {
         })
     }
 
-    /// Begins the requests whose shards are loaded.
-    pub(super) fn release_loaded(&mut self, now: Now) {
+    /// Begins the requests whose shards are loaded, as far as the budget allows.
+    pub(super) fn release_loaded(&mut self, now: Now, budget: &mut Budget<'_>) {
         let Some(owned) = &self.ownership else { return };
         let needs = owned.waits.loads.waiting.keys().copied();
         let loaded: Vec<_> = needs.filter(|needed| !self.is_loading(*needed)).collect();
-        for needed in loaded {
-            let requests =
-                self.ownership.as_mut().and_then(|owned| owned.waits.loads.waiting.remove(&needed));
-            requests.iter().flatten().for_each(|request| self.end_load_wait(now, request));
-        }
+        let Some(owned) = self.ownership.as_mut().filter(|_| !loaded.is_empty()) else { return };
+        let LoadWaits { waiting, released, .. } = &mut owned.waits.loads;
+        released.extend(loaded.iter().filter_map(|needed| waiting.remove(needed)).flatten());
+        self.end_due_waits(now, budget);
     }
 
     /// Begins a request that has waited, unless its client is gone: that may have sent a newer one on another connection.

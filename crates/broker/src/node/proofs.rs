@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_log::ProofNumber;
-use milepost_model::{Instant, Now};
+use milepost_model::{Budget, Instant, Now};
 use milepost_wire::{ApiKey, ErrorCode};
 
 use super::Node;
@@ -170,11 +170,11 @@ impl ProofWaits {
         taken.filter_map(|(request, response)| Some((request, response?))).collect()
     }
 
-    /// Takes the requests that have a response and whose time is up.
-    fn take_expired(&mut self, now: Instant) -> Vec<HeldFrame> {
-        let expired = self.by_deadline.iter().take_while(|(deadline, _)| *deadline <= now);
-        let expired: Vec<Place> = expired.map(|(_, place)| *place).collect();
-        expired.into_iter().filter_map(|place| self.take(place)).map(|(request, _)| request).collect()
+    /// Takes the first request that has a response and whose time is up, if the budget allows another.
+    fn take_expired(&mut self, now: Instant, budget: &mut Budget<'_>) -> Option<HeldFrame> {
+        let (_, place) =
+            *self.by_deadline.first().filter(|(deadline, _)| *deadline <= now && budget.take())?;
+        self.take(place).map(|(request, _)| request)
     }
 
     /// Takes the requests that have a response. The others wait no longer.
@@ -218,22 +218,22 @@ impl Node {
         }
     }
 
-    /// Refuses the requests whose proof is not given in time.
-    pub(super) fn expire_unproven(&mut self, now: Now) {
-        let expired = self.connections.get_mut().proofs().take_expired(now.monotonic);
-        self.refuse_unproven(now, &expired);
-    }
-
-    /// Handles requests again, as a node that does not own the journal.
-    pub(super) fn refuse_unproven(&mut self, now: Now, requests: &[HeldFrame]) {
-        if requests.is_empty() {
+    /// Refuses the requests whose proof is not given in time, as far as the budget allows.
+    pub(super) fn expire_unproven(&mut self, now: Now, budget: &mut Budget<'_>) {
+        if self.connections.get_mut().proofs().is_empty() {
             return;
         }
-        let owned = self.ownership.take();
-        for request in requests {
-            let handled = request.begin(self, now);
-            self.handled_later(request.key.connection, handled);
+        budget.begin_next_work();
+        while let Some(request) = self.connections.get_mut().proofs().take_expired(now.monotonic, budget) {
+            self.refuse_unproven(now, &request);
         }
+    }
+
+    /// Handles a request again, as a node that does not own the journal.
+    pub(super) fn refuse_unproven(&mut self, now: Now, request: &HeldFrame) {
+        let owned = self.ownership.take();
+        let handled = request.begin(self, now);
+        self.handled_later(request.key.connection, handled);
         self.ownership = owned;
     }
 }

@@ -4,8 +4,7 @@ use milepost_log::Ended;
 use milepost_metadata::MetadataChange;
 use milepost_model::{Budget, DeletedTopic, Instant, Now, OffsetsWithoutTopicId, TopicPartition};
 
-use super::disk_waits::GivenUp;
-use super::fetch_waits::Patience;
+use super::fetch_waits::WakeReason;
 use super::{Edge, Node};
 
 /// Counts the sweeps for expired data that the coordinators skipped because of the clock, to log each once.
@@ -25,17 +24,25 @@ impl SkippedSweeps {
     }
 }
 
+/// The budgets of one step.
+pub(super) struct Budgets<'a> {
+    /// For work that no client waits for.
+    pub(super) upkeep: Budget<'a>,
+    /// For requests whose wait has ended.
+    pub(super) waits: Budget<'a>,
+}
+
 impl Node {
     /// Handles what the storage has completed.
     pub(super) fn complete(
         &mut self,
         now: Now,
         clock: &dyn Fn() -> Instant,
-        budget: &mut Budget<'_>,
+        budgets: &mut Budgets<'_>,
         done: &mut dyn FnMut(&'static str),
     ) {
         let Some(owned) = &mut self.ownership else { return };
-        let progress = owned.logs.poll_within(now, budget);
+        let progress = owned.logs.poll_within(now, &mut budgets.upkeep);
         owned.round_times.note_polled(&owned.logs, clock);
         done("writing segments and checkpoints");
         match progress.ended {
@@ -47,32 +54,29 @@ impl Node {
             }
         }
         self.resume_downloaded(&progress.downloaded);
-        done("answering requests");
         if progress.advanced.is_empty() {
-            return;
+            self.continue_woken(&mut budgets.waits);
+            return done("answering requests");
         }
-        self.apply_metadata(now, budget);
+        done("answering requests");
+        self.apply_metadata(now, &mut budgets.upkeep);
         done("changes of topics");
         for partition in &progress.advanced {
             self.release_partition(now, *partition);
         }
-        self.look_again(&progress.advanced);
         if let Some(owned) = &mut self.ownership {
+            owned.waits.fetches.wake(&progress.advanced, WakeReason::Growth);
             owned.release_coordinators(&progress.advanced);
         }
+        self.continue_woken(&mut budgets.waits);
         self.release_answers(now);
         done("answering requests");
     }
 
-    /// Continues the fetches and the loading coordinators that waited for a download of old records.
+    /// Wakes the fetches and the loading coordinators that waited for a download of old records.
     fn resume_downloaded(&mut self, downloaded: &[TopicPartition]) {
-        for partition in downloaded {
-            let fetches = self.ownership.as_mut().map(|owned| owned.waits.fetches.watching(*partition));
-            for wait in fetches.into_iter().flatten() {
-                wait.read_again(self, Patience::UntilDeadline);
-            }
-        }
         let Some(owned) = &mut self.ownership else { return };
+        owned.waits.fetches.wake(downloaded, WakeReason::Download);
         owned.coordinators.on_downloaded(downloaded);
         if let Some(transactions) = &mut owned.transactions {
             transactions.on_downloaded(downloaded);
@@ -134,10 +138,10 @@ impl Node {
     }
 
     /// Does what is due: ends the waits whose time is up, and lets the coordinators act.
-    pub(super) fn expire(&mut self, now: Now, budget: &mut Budget<'_>, done: &mut dyn FnMut(&'static str)) {
-        let expired = self.ownership.as_mut().map(|owned| owned.waits.take_expired(now.monotonic));
-        expired.into_iter().flatten().for_each(|one| self.give_up(now, one, GivenUp::TimedOut));
-        self.expire_unproven(now);
+    pub(super) fn expire(&mut self, now: Now, budgets: &mut Budgets<'_>, done: &mut dyn FnMut(&'static str)) {
+        let Budgets { upkeep: budget, waits } = budgets;
+        self.end_due_waits(now, waits);
+        self.expire_unproven(now, waits);
         done("answering requests");
         if let Some(owned) = &mut self.ownership {
             owned.expire_groups(now, budget);

@@ -5,10 +5,14 @@ use milepost_storage::Space;
 
 use super::opening::OpenedLogs;
 use super::ownership::Ownership;
+use super::release::Budgets;
 use super::{Node, Phase};
 
 /// The most journal rounds of one step, after which responses are sent.
 const ROUNDS_PER_STEP_MAX: usize = 4;
+/// For how long a step continues requests whose wait has ended, in microseconds. Clients wait for that, so it gets the most that a
+/// [`Budget`] allows.
+const WAITS_PER_STEP_US: u64 = 4_000;
 /// About how many bytes of a log one step cleans, so that requests do not wait for it.
 const CLEAN_BYTES_PER_STEP: usize = 16 << 10;
 /// How often the node checks whether a full disk has room again.
@@ -21,8 +25,8 @@ const STOP_POLL_MS: u64 = 10;
 impl Node {
     /// Does everything that can be done now. Returns whether another step would do more at once.
     ///
-    /// Work that no client waits for shares one budget, and the next step continues what exceeds it. `clock` tells how long this work
-    /// has taken. With a clock that stands still, steps depend only on their input.
+    /// Work that no client waits for shares one budget, and requests whose wait has ended share another. The next step continues what
+    /// exceeds them. `clock` tells how long the work has taken. With a clock that stands still, steps depend only on their input.
     ///
     /// The node calls `done` after each part of the step, with the name of that part, so that the driver can find out what takes long.
     pub fn step(
@@ -32,7 +36,10 @@ impl Node {
         done: &mut dyn FnMut(&'static str),
     ) -> bool {
         drop(self.take_disposal());
-        let mut budget = Budget::of_step(clock, self.waited_us(now));
+        let mut budgets = Budgets {
+            upkeep: Budget::of_step(clock, self.waited_us(now)),
+            waits: Budget::of_step(clock, WAITS_PER_STEP_US),
+        };
         self.connections.get_mut().note_sent(|| now.monotonic);
         self.connections.get_mut().set_now(now.monotonic);
         self.audit.set_now(now);
@@ -42,28 +49,28 @@ impl Node {
         });
         self.connections.get_mut().begin_step(held_bytes);
         if self.opening.is_some() {
-            if let Err(error) = self.continue_opening(now, &mut budget) {
+            if let Err(error) = self.continue_opening(now, &mut budgets.upkeep) {
                 tracing::error!("cannot lead the partitions of the journal: {error}");
             }
             done("loading the metadata");
         }
         self.refuse_due_logins(now.monotonic);
-        self.complete(now, clock, &mut budget, done);
+        self.complete(now, clock, &mut budgets, done);
         for _ in 0..ROUNDS_PER_STEP_MAX {
             if matches!(self.phase, Phase::Failed(_) | Phase::Stopped) {
                 return false;
             }
-            if !self.begin_round(now, clock, &mut budget, done) {
+            if !self.begin_round(now, clock, &mut budgets, done) {
                 break;
             }
             // An engine that works inline is done already; the others call the waker later.
-            self.complete(now, clock, &mut budget, done);
-            if budget.has_left_work() {
+            self.complete(now, clock, &mut budgets, done);
+            if budgets.upkeep.has_left_work() || budgets.waits.has_left_work() {
                 // That work would fill further rounds, while the responses of this one wait.
                 break;
             }
         }
-        self.work_left_at = budget.work_left_at();
+        self.work_left_at = budgets.upkeep.work_left_at();
         if self.has_metrics_to_collect() {
             self.continue_collecting(now, clock);
             done("collecting metrics");
@@ -86,6 +93,7 @@ impl Node {
         owned.next_poll = now.monotonic.plus_ms(pause_ms);
         cleans_on
             || collects_on
+            || budgets.waits.has_left_work()
             || owned.has_load_work()
             || owned.has_due_coordinators(now)
             || owned.has_open_batches()
@@ -106,19 +114,20 @@ impl Node {
         &mut self,
         now: Now,
         clock: &dyn Fn() -> Instant,
-        budget: &mut Budget<'_>,
+        budgets: &mut Budgets<'_>,
         done: &mut dyn FnMut(&'static str),
     ) -> bool {
-        self.expire(now, budget, done);
-        self.update_topic_logs(now, budget);
+        self.expire(now, budgets, done);
+        self.update_topic_logs(now, &mut budgets.upkeep);
         done("creating and deleting logs");
         let Some(owned) = &mut self.ownership else {
             self.begin_waiting(now);
             return false;
         };
-        owned.load_step(now, self.settings.offsets_load_buffer_bytes, budget);
+        owned.load_step(now, self.settings.offsets_load_buffer_bytes, &mut budgets.upkeep);
         done("loading coordinators");
-        self.release_loaded(now);
+        self.continue_woken(&mut budgets.waits);
+        self.release_loaded(now, &mut budgets.waits);
         self.release_answers(now);
         done("answering requests");
         if let Some(owned) = &mut self.ownership {

@@ -11,7 +11,6 @@ use milepost_storage::Space;
 
 use super::Node;
 use super::durable_waits::Edge;
-use super::fetch_waits::Patience;
 use super::ownership::Ownership;
 use super::topic_logs::{TopicLogs, log_config};
 use crate::config::Values;
@@ -124,9 +123,8 @@ impl Node {
     fn delete_log(&mut self, now: Now, partition: TopicPartition) {
         let Some(owned) = &mut self.ownership else { return };
         owned.logs.delete_partition(partition);
-        let (complete, fetches) = owned.waits.forget_partition(partition);
+        let complete = owned.waits.forget_partition(partition);
         complete.into_iter().for_each(|wait| wait.finish(self, now));
-        fetches.into_iter().for_each(|wait| wait.read_again(self, Patience::None));
         self.forget_markers(now, partition);
     }
 }

@@ -17,7 +17,7 @@ use milepost_transactions::{
 };
 use milepost_wire::RequestBody;
 
-use super::request::{Context, Handled, HeldFrame};
+use super::request::{ConnectionId, Context, Handled, HeldFrame};
 use super::transactions::TransactionResult;
 use super::{Node, Phase};
 use crate::access::TransactionalIdPermit;
@@ -69,25 +69,31 @@ pub(crate) struct HeldRequest {
     give_up_at: Instant,
 }
 
-/// Requests whose producer's last transaction is not complete. At most one for each connection.
+/// Requests whose producer's last transaction is not complete, by their deadlines. At most one for each connection.
 #[derive(Default)]
-pub(crate) struct HeldRequests(Vec<Rc<HeldRequest>>);
+pub(crate) struct HeldRequests(BTreeMap<(Instant, ConnectionId), Rc<HeldRequest>>);
 
 impl HeldRequests {
-    pub(super) fn next_deadline(&self) -> Option<Instant> {
-        self.0.iter().map(|held| held.give_up_at).min()
+    fn add(&mut self, held: Rc<HeldRequest>) {
+        self.0.insert((held.give_up_at, held.request.key.connection), held);
     }
 
-    pub(super) fn take_expired(&mut self, now: Instant) -> Vec<Rc<HeldRequest>> {
-        self.take(|held| held.give_up_at <= now)
+    pub(super) fn next_deadline(&self) -> Option<Instant> {
+        self.0.values().next().map(|held| held.give_up_at)
+    }
+
+    /// Takes the first request whose time is up.
+    pub(super) fn take_expired(&mut self, now: Instant) -> Option<Rc<HeldRequest>> {
+        let first = self.0.first_entry().filter(|first| first.get().give_up_at <= now)?;
+        Some(first.remove())
     }
 
     pub(super) fn take_all(&mut self) -> Vec<Rc<HeldRequest>> {
-        std::mem::take(&mut self.0)
+        std::mem::take(&mut self.0).into_values().collect()
     }
 
     fn take(&mut self, is_wanted: impl Fn(&HeldRequest) -> bool) -> Vec<Rc<HeldRequest>> {
-        self.0.extract_if(.., |held| is_wanted(held)).collect()
+        self.0.extract_if(.., |_, held| is_wanted(held)).map(|(_, held)| held).collect()
     }
 }
 
@@ -162,7 +168,7 @@ impl Node {
             matches!(result, Ok(Reply::AddPartitions(Err(TransactionError::ConcurrentTransactions))));
         let waits_on = is_concurrent && now.monotonic < held.give_up_at && self.phase == Phase::Running;
         match &mut self.ownership {
-            Some(owned) if waits_on => owned.waits.held.0.push(held),
+            Some(owned) if waits_on => owned.waits.held.add(held),
             _ => self.resume(now, &held, result),
         }
     }

@@ -11,7 +11,7 @@
 use std::rc::Rc;
 
 use milepost_groups::Reply as GroupsReply;
-use milepost_model::{Instant, Now, TopicPartition};
+use milepost_model::{Budget, Instant, Now, TopicPartition};
 use milepost_transactions::Reply as TransactionsReply;
 
 use super::Node;
@@ -19,7 +19,7 @@ use super::batch_checks::{CheckWaits, HeldProduce};
 use super::coordinator_waits::CoordinatorWaits;
 use super::disk_waits::{DurableWait, GivenUp, Which};
 use super::durable_waits::DurableWaits;
-use super::fetch_waits::{FetchWait, FetchWaits, Patience};
+use super::fetch_waits::{FetchWait, FetchWaits, Patience, WakeReason};
 use super::group_waits::{GroupResults, GroupWait};
 use super::load_waits::LoadWaits;
 use super::logins::FailedLogin;
@@ -100,14 +100,27 @@ impl Waits {
         taken
     }
 
-    /// Takes the requests whose time is up.
-    pub(super) fn take_expired(&mut self, now: Instant) -> Vec<Unanswered> {
+    /// Takes a request whose time is up, if the budget allows another.
+    fn take_due(&mut self, now: Instant, budget: &mut Budget<'_>) -> Option<Unanswered> {
+        if !(self.is_due(now) && budget.take()) {
+            return None;
+        }
         // Another thread always finishes checks, and coordinators have deadlines of their own.
         let Self { loads, held, checks: _, disk, groups: _, transactions: _, fetches } = self;
-        let held = held.take_expired(now).into_iter().map(Unanswered::Held);
-        let disk = disk.expired(now).into_iter().map(Unanswered::Disk);
-        let loads = loads.take_expired(now).into_iter().map(Unanswered::Load);
-        loads.chain(held).chain(disk).chain(fetches.expired(now).into_iter().map(Unanswered::Fetch)).collect()
+        loads
+            .take_released()
+            .map(Unanswered::Load)
+            .or_else(|| held.take_expired(now).map(Unanswered::Held))
+            .or_else(|| disk.take_expired(now).map(Unanswered::Disk))
+            .or_else(|| {
+                let fetch = fetches.take_expired(now)?;
+                budget.spend(fetch.partition_entries());
+                Some(Unanswered::Fetch(fetch))
+            })
+    }
+
+    fn is_due(&self, now: Instant) -> bool {
+        self.next_deadline().is_some_and(|deadline| deadline <= now)
     }
 
     /// Whether requests wait only for other clients, once all records are durable.
@@ -128,20 +141,33 @@ impl Waits {
             .min()
     }
 
-    /// A partition is deleted. Returns the requests that waited for it and now wait for nothing else.
-    pub(super) fn forget_partition(
-        &mut self,
-        partition: TopicPartition,
-    ) -> (Vec<Box<dyn DurableWait>>, Vec<FetchWait>) {
+    /// A partition is deleted. Wakes its fetches, and returns the other requests that waited for it and now wait for nothing else.
+    pub(super) fn forget_partition(&mut self, partition: TopicPartition) -> Vec<Box<dyn DurableWait>> {
         // The others are refused when they continue and do not find the partition.
         let Self { loads: _, held: _, checks: _, disk, groups: _, transactions: _, fetches } = self;
         let refuse =
             |wait: &mut Box<dyn DurableWait>| wait.refuse(Which::In(partition), GivenUp::TopicDeleted);
-        (disk.forget_partition(partition, refuse), fetches.watching(partition))
+        fetches.wake(&[partition], WakeReason::Deletion);
+        disk.forget_partition(partition, refuse)
     }
 }
 
 impl Node {
+    /// Ends the waits whose time is up, as far as the budget allows. The others stay due.
+    pub(super) fn end_due_waits(&mut self, now: Now, budget: &mut Budget<'_>) {
+        let Some(owned) = &mut self.ownership else { return };
+        owned.waits.loads.end_if_due(now.monotonic);
+        if !owned.waits.is_due(now.monotonic) {
+            return;
+        }
+        budget.begin_next_work();
+        while let Some(due) =
+            self.ownership.as_mut().and_then(|owned| owned.waits.take_due(now.monotonic, budget))
+        {
+            self.give_up(now, due, GivenUp::TimedOut);
+        }
+    }
+
     /// Ends every wait: responds to all requests that have begun, and then begins those that waited for them. Returns whether there were
     /// any. They may have written something, or wait themselves.
     pub(super) fn end_all(&mut self, now: Now, mut end: End<'_>) -> bool {
@@ -213,7 +239,7 @@ impl Node {
             Unanswered::Transaction(wait, results) => self.finish_transaction_wait(now, wait, results),
             // It gets the records that there are.
             Unanswered::Fetch(wait) => wait.read_again(self, Patience::None),
-            Unanswered::Unproven(request) => self.refuse_unproven(now, &[request]),
+            Unanswered::Unproven(request) => self.refuse_unproven(now, &request),
             Unanswered::FailedLogin(login) => self.refuse_login(login),
             // The client tries again when the connection ends. It would not after an error.
             Unanswered::UncheckedLogin(key) => {

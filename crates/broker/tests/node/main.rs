@@ -30,6 +30,7 @@ mod lasting;
 mod left_behind;
 mod log_offsets;
 mod logging_in;
+mod many_waits;
 mod members;
 mod membership;
 mod metrics;

@@ -23,11 +23,11 @@ fn server(id: i32, state: ServerState, format_level_max: Option<i16>) -> Server 
     Server { id, name: format!("s{id}"), state, format_level_max, ..Server::default() }
 }
 
-fn me(format_level_max: i16) -> Server {
+pub(crate) fn me(format_level_max: i16) -> Server {
     server(1, ServerState::Owner, Some(format_level_max))
 }
 
-fn founded(level: i16, settings: &[&str]) -> Broker {
+pub(crate) fn founded(level: i16, settings: &[&str]) -> Broker {
     let mut broker = Broker::founding(me(level), settings);
     broker.create_topic("t", 1);
     broker
