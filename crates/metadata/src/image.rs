@@ -14,6 +14,9 @@ use crate::format_level::{FORMAT_LEVEL_MAX, FORMAT_LEVEL_MIN, TAKEOVERS_FROM_LEV
 mod acl_record;
 #[cfg(test)]
 mod tests;
+mod undo;
+
+pub(crate) use undo::Undo;
 
 /// A topic.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use milepost_log::{AppendError, AppendOrigin, CleanupPolicy, LogSet, PartitionCo
 use milepost_model::{DeletedTopic, Now, Offset, PartitionIndex, TopicId, TopicPartition, UntilDurable};
 use milepost_records::EncodeError;
 
-use crate::image::{ClientEntity, InvalidRecord, MetadataChange, MetadataImage, MetadataRecord};
+use crate::image::{ClientEntity, InvalidRecord, MetadataChange, MetadataImage, MetadataRecord, Undo};
 
 #[cfg(test)]
 mod tests;
@@ -155,28 +155,32 @@ impl MetadataLog {
         if self.pending.len() >= MAX_PENDING_PROPOSALS {
             return Err(ProposeError::Busy);
         }
-        let appended = self.try_propose(logs, &records, now);
-        match appended {
+        let mut undos = Vec::new();
+        match self.try_propose(logs, &records, now, &mut undos) {
             Ok(last_offset) => {
                 self.pending.hold(last_offset, records);
                 Ok(last_offset)
             }
             Err(error) => {
-                self.withdraw();
+                undos.into_iter().rev().for_each(|undo| self.proposed.undo(undo));
                 Err(error)
             }
         }
     }
 
+    /// Adds to `undos` what takes each replayed record back.
     fn try_propose(
         &mut self,
         logs: &mut LogSet,
         records: &[MetadataRecord],
         now: Now,
+        undos: &mut Vec<Undo>,
     ) -> Result<Offset, ProposeError> {
         let mut batch = BatchBuilder::new(BatchOptions::coordinator(None));
         for record in records {
+            let undo = self.proposed.undo_of(record);
             self.proposed.replay(record)?;
+            undos.push(undo);
             if record.format_level() > self.proposed.format_level() {
                 return Err(InvalidRecord::LevelForbids(self.proposed.format_level()).into());
             }
@@ -192,14 +196,6 @@ impl MetadataLog {
         }
         let appended = logs.append(METADATA_PARTITION, &batch.build(end), AppendOrigin::Coordinator, now)?;
         Ok(appended.last_offset)
-    }
-
-    /// Rebuilds the proposed image without the refused proposal.
-    fn withdraw(&mut self) {
-        self.proposed = self.image.clone();
-        for record in self.pending.iter().flatten() {
-            self.proposed.replay(record).expect("it followed when it was proposed");
-        }
     }
 
     /// Applies the records that became durable, in order, and returns the changes.

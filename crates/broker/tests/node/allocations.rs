@@ -1,10 +1,12 @@
-//! How many allocations a commit takes in the whole node, from its frame to its response. Such counts do not depend on the machine.
+//! How many allocations a request takes in the whole node, from its frame to its response. Such counts do not depend on the machine.
 
 use milepost_broker::node::Admission;
-use milepost_wire::encode_request;
+use milepost_storage::Space;
+use milepost_wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest, CreateTopicsResponse};
 use milepost_wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
+use milepost_wire::{ErrorCode, encode_request};
 
 use crate::harness::Broker;
 
@@ -46,4 +48,31 @@ fn a_commit_takes_few_allocations() {
     println!("{per_commit} allocations for each commit");
     assert!(per_commit < ALLOCATIONS_MAX, "{per_commit} allocations for each commit");
     assert_eq!(broker.counters().group_counts.offset_commits, 4 * COMMITS as u64);
+}
+
+/// Asks for topics with these numbers in their names. Returns the code of the last.
+fn create_topics(broker: &mut Broker, numbers: std::ops::Range<usize>) -> ErrorCode {
+    let names: Vec<_> = numbers.map(|number| format!("topic-{number}")).collect();
+    let topic =
+        |name| CreatableTopic { name, num_partitions: 1, replication_factor: 1, ..CreatableTopic::default() };
+    let topics = names.iter().map(String::as_str).map(topic).collect();
+    let frame = broker.ask(7, &CreateTopicsRequest { topics, ..CreateTopicsRequest::default() });
+    frame.read::<CreateTopicsResponse<'_>>().topics.last().expect("some were asked for").error_code
+}
+
+/// Asserts that the work takes about as many allocations among a thousand things as among ten. `count` gets their number.
+fn assert_independent_of_size(count: impl Fn(usize) -> u64) {
+    let [few, many] = [10, 1_000].map(count);
+    assert!(many < few * 3 / 2, "{few} allocations among few, {many} among many");
+}
+
+#[test]
+fn refusing_topics_on_a_full_disk_does_not_copy_the_existing_ones() {
+    assert_independent_of_size(|existing| {
+        let mut broker = Broker::start(&[]);
+        assert_eq!(create_topics(&mut broker, 0..existing), ErrorCode::None);
+        broker.set_space(Space::Full);
+        let refuse = || assert_eq!(create_topics(&mut broker, 5_000..5_020), ErrorCode::KafkaStorageError);
+        allocation_counter::measure(refuse).count_total
+    });
 }

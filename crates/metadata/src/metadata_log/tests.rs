@@ -1,13 +1,17 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use milepost_access::{Acl, AclOperation, Operation, PatternType, Permission, ResourceType};
 use milepost_batch::{BatchBuilder, BatchOptions};
 use milepost_log::{AppendError, AppendOrigin, LogSet, LogSettings};
-use milepost_model::{Now, Offset, ProducerId, TopicId};
+use milepost_model::{LeaderEpoch, Now, Offset, ProducerId, Secret, TopicId};
 use milepost_storage::{MemoryDisk, MemoryEngine, Pace, Space};
 
 use super::{METADATA_PARTITION, MetadataLog, ProposeError};
-use crate::{InvalidRecord, LoadError, MetadataChange, MetadataLoad, MetadataRecord, Topic};
+use crate::{
+    BrokerConfigs, ClientEntity, ClientQuotas, GroupConfigs, InvalidRecord, LoadError, MetadataChange,
+    MetadataLoad, MetadataRecord, ScramCredential, Takeover, Topic,
+};
 
 const NOW: Now = Now { monotonic: milepost_model::Instant(0), wall: milepost_model::Timestamp(1000) };
 
@@ -109,6 +113,83 @@ fn a_refused_proposal_leaves_no_trace() {
     metadata.propose(&mut logs, vec![create(2, "b")], NOW).unwrap();
     round(&mut logs);
     assert_eq!(metadata.on_durable(&logs).len(), 2);
+}
+
+fn acl() -> Arc<Acl> {
+    Arc::new(Acl {
+        resource_type: ResourceType::Topic,
+        name: "orders".to_owned(),
+        pattern_type: PatternType::Prefixed,
+        principal: "User:alice".to_owned(),
+        host: "*".to_owned(),
+        operation: AclOperation::One(Operation::Read),
+        permission: Permission::Allow,
+    })
+}
+
+/// Records of each kind that creates or changes something. They differ with `number`.
+fn changes(number: u8) -> Vec<MetadataRecord> {
+    let (configs, secret) = (BTreeMap::from([("key".to_owned(), number.to_string())]), Secret::new([number]));
+    let takeover = Takeover {
+        epoch: LeaderEpoch(number.into()),
+        time: NOW.wall,
+        server: String::new(),
+        cause: String::new(),
+    };
+    let credential = ScramCredential {
+        user: "u".to_owned(),
+        mechanism: 1,
+        iterations: 4096,
+        salt: Vec::new(),
+        stored_key: secret.clone(),
+        server_key: secret.clone(),
+    };
+    vec![
+        MetadataRecord::Topic(
+            Topic { partition_count: number.into(), ..Topic::clone(&topic(1, "a.b")) }.into(),
+        ),
+        MetadataRecord::ClusterId("ours".to_owned()),
+        MetadataRecord::ProducerIdBlock { next_producer_id: ProducerId(number.into()) },
+        MetadataRecord::GroupConfigs(GroupConfigs { group: "g".to_owned(), configs: configs.clone() }.into()),
+        MetadataRecord::BrokerConfigs(
+            BrokerConfigs { broker: String::new(), configs: configs.clone() }.into(),
+        ),
+        MetadataRecord::ClientQuotas(
+            ClientQuotas { entity: ClientEntity::default(), limits: configs }.into(),
+        ),
+        MetadataRecord::Acl(acl()),
+        MetadataRecord::ScramCredential(credential.into()),
+        MetadataRecord::LoginSecret(secret),
+        MetadataRecord::FormatLevel(2),
+        MetadataRecord::Takeovers(vec![takeover]),
+    ]
+}
+
+#[test]
+fn a_refused_proposal_takes_back_records_of_every_kind() {
+    let disk = MemoryDisk::new();
+    let mut logs = open(&disk);
+    let mut metadata = MetadataLog::load(&mut logs).unwrap();
+    let deletions = vec![
+        MetadataRecord::TopicDeletion(TopicId([1; 16])),
+        create(2, "a.b"),
+        MetadataRecord::AclDeletion(acl()),
+        MetadataRecord::ScramCredentialDeletion { user: "u".to_owned(), mechanism: 1 },
+    ];
+    for (present, mut refused) in
+        [(Vec::new(), changes(1)), (changes(1), changes(2)), (Vec::new(), deletions)]
+    {
+        metadata.propose(&mut logs, present, NOW).unwrap();
+        round(&mut logs);
+        metadata.on_durable(&logs);
+        refused.push(MetadataRecord::FormatLevel(99));
+        let error = metadata.propose(&mut logs, refused, NOW).unwrap_err();
+        assert!(matches!(error, ProposeError::Invalid(InvalidRecord::LevelUnknown(99))), "{error}");
+        assert_eq!(metadata.proposed, metadata.image);
+        assert!(
+            !metadata.is_pending("a.b") && !metadata.is_group_pending("g") && !metadata.is_broker_pending("")
+        );
+    }
 }
 
 #[test]
