@@ -2,7 +2,7 @@
 
 use milepost_batch::{BatchError, BatchView};
 use milepost_log::{AppendError, FirstBatch, IsolationLevel, LogKind, LogSet, ReadError};
-use milepost_model::{DeletedTopic, Offset, OffsetsWithoutTopicId};
+use milepost_model::{Budget, DeletedTopic, Offset, OffsetsWithoutTopicId};
 
 use crate::image::{InvalidRecord, MetadataChange, MetadataImage, MetadataRecord};
 use crate::metadata_log::{METADATA_DIRECTORY, METADATA_PARTITION, MetadataLog, bounds, config};
@@ -55,18 +55,26 @@ pub struct MetadataLoad {
     deleted: Vec<DeletedTopic>,
     /// The offset of the next record.
     next: Offset,
+    /// The batches that were read last, and the size of those among them that are replayed.
+    batches: Vec<u8>,
+    replayed_bytes: usize,
+    awaits_download: bool,
 }
 
 impl MetadataLoad {
-    /// Replays the records that are local. Returns the log when it is complete, and `None` while a download is running. The waker of
-    /// the logs tells when to call this again. In a new data folder, this creates the partition.
+    /// Replays whole batches, as far as they are local and the budget allows; a record is one entry. Returns the log when it is complete.
+    /// In a new data folder, this creates the partition.
     ///
     /// Do not poll the logs before the log is complete: until the topics are known, all partitions have default settings, and the
     /// default retention would delete records.
     ///
     /// # Errors
     /// [`LoadError`].
-    pub fn step(&mut self, logs: &mut LogSet) -> Result<Option<MetadataLog>, LoadError> {
+    pub fn step(
+        &mut self,
+        logs: &mut LogSet,
+        budget: &mut Budget<'_>,
+    ) -> Result<Option<MetadataLog>, LoadError> {
         let Some(log) = logs.log(METADATA_PARTITION) else {
             logs.create_partition(METADATA_PARTITION, METADATA_DIRECTORY, LogKind::Internal, config())
                 .map_err(LoadError::Create)?;
@@ -79,29 +87,53 @@ impl MetadataLoad {
         let (start, end) = bounds(logs);
         self.next = self.next.max(start);
         while self.next < end {
-            let (from, first) = (self.next, FirstBatch::AlwaysWhole);
-            let isolation = IsolationLevel::ReadUncommitted;
-            let bytes = match logs.read(METADATA_PARTITION, from, LOAD_READ_BYTES, first, isolation) {
-                Err(ReadError::NotLocal) => return Ok(None),
-                read => read.map_err(|source| LoadError::Read { offset: from, source })?,
-            };
-            self.replay(&bytes)?;
-            if self.next <= from {
-                return Err(damaged(from, "missing batch before the end of the log"));
+            if self.replayed_bytes == self.batches.len() {
+                self.read(logs)?;
+            }
+            if self.awaits_download || !self.replay(budget)? {
+                return Ok(None);
             }
         }
         let Self { image, deleted, .. } = std::mem::take(self);
         Ok(Some(MetadataLog::loaded(image, deleted)))
     }
 
-    fn replay(&mut self, mut batches: &[u8]) -> Result<(), LoadError> {
-        while !batches.is_empty() {
-            let (batch, rest) = BatchView::parse(batches).map_err(|error| damaged(self.next, error))?;
+    /// Whether the last step ended at records that are being downloaded. The waker of the logs then tells when to take the next one.
+    #[must_use]
+    pub fn awaits_download(&self) -> bool {
+        self.awaits_download
+    }
+
+    fn read(&mut self, logs: &mut LogSet) -> Result<(), LoadError> {
+        let (from, first) = (self.next, FirstBatch::AlwaysWhole);
+        let read =
+            logs.read(METADATA_PARTITION, from, LOAD_READ_BYTES, first, IsolationLevel::ReadUncommitted);
+        self.awaits_download = matches!(read, Err(ReadError::NotLocal));
+        if self.awaits_download {
+            return Ok(());
+        }
+        let bytes = read.map_err(|source| LoadError::Read { offset: from, source })?;
+        // `replay` reports a batch that cannot be parsed.
+        if bytes.is_empty() || BatchView::parse(&bytes).is_ok_and(|(batch, _)| batch.next_offset() <= from) {
+            return Err(damaged(from, "missing batch before the end of the log"));
+        }
+        (self.batches, self.replayed_bytes) = (bytes.into(), 0);
+        Ok(())
+    }
+
+    /// Replays the batches that were read. Returns whether the budget allowed all of them.
+    fn replay(&mut self, budget: &mut Budget<'_>) -> Result<bool, LoadError> {
+        let batches = std::mem::take(&mut self.batches);
+        while self.replayed_bytes < batches.len() && budget.take() {
+            let rest = &batches[self.replayed_bytes..];
+            let (batch, _) = BatchView::parse(rest).map_err(|error| damaged(self.next, error))?;
             self.replay_batch(batch)?;
             self.next = self.next.max(batch.next_offset());
-            batches = rest;
+            self.replayed_bytes += batch.size_bytes();
+            budget.spend(usize::try_from(batch.record_count()).unwrap_or(0).saturating_sub(1));
         }
-        Ok(())
+        self.batches = batches;
+        Ok(self.replayed_bytes == self.batches.len())
     }
 
     fn replay_batch(&mut self, batch: BatchView<'_>) -> Result<(), LoadError> {
@@ -135,7 +167,7 @@ impl MetadataLog {
     /// [`LoadError`].
     pub fn load(logs: &mut LogSet) -> Result<Self, LoadError> {
         let mut load = MetadataLoad::default();
-        let loaded = load.step(logs)?;
+        let loaded = load.step(logs, &mut Budget::new(usize::MAX))?;
         loaded.ok_or(LoadError::Read { offset: load.next, source: ReadError::NotLocal })
     }
 }

@@ -124,7 +124,7 @@ impl OpenedLogs {
         budget: &mut Budget<'_>,
     ) -> Result<bool, LoadError> {
         if self.metadata.is_none() {
-            self.metadata = self.load.step(&mut self.logs)?;
+            self.metadata = self.load.step(&mut self.logs, budget)?;
             let topics = self.metadata.iter().flat_map(|metadata| metadata.image().topics());
             self.unconfigured = topics.map(|topic| (topic.id, 0)).collect();
         }
@@ -151,7 +151,7 @@ impl OpenedLogs {
 
     /// Whether the next call to [`OpenedLogs::prepare`] makes progress without a download.
     pub(super) fn can_continue(&self) -> bool {
-        self.metadata.is_some()
+        !self.load.awaits_download()
     }
 
     /// The logs, the metadata, and the topics that lack logs. `None` before [`OpenedLogs::prepare`] has loaded the metadata.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use milepost_access::{Acl, AclOperation, Operation, PatternType, Permission, ResourceType};
 use milepost_batch::{BatchBuilder, BatchOptions};
 use milepost_log::{AppendError, AppendOrigin, LogSet, LogSettings};
-use milepost_model::{LeaderEpoch, Now, Offset, ProducerId, Secret, TopicId};
+use milepost_model::{Budget, LeaderEpoch, Now, Offset, ProducerId, Secret, TopicId};
 use milepost_storage::{MemoryDisk, MemoryEngine, Pace, Space};
 
 use super::{METADATA_PARTITION, MetadataLog, ProposeError};
@@ -232,10 +232,14 @@ fn the_log_is_complete_when_its_files_are_downloaded() {
     let mut load = MetadataLoad::default();
     let mut downloads = 0;
     let loaded = loop {
-        if let Some(loaded) = load.step(&mut logs).unwrap() {
+        if let Some(loaded) = load.step(&mut logs, &mut Budget::default()).unwrap() {
             break loaded;
         }
-        assert!(load.step(&mut logs).unwrap().is_none(), "the download is still running");
+        assert!(
+            load.step(&mut logs, &mut Budget::default()).unwrap().is_none(),
+            "the download is still running"
+        );
+        assert!(load.awaits_download());
         disk.complete_downloads();
         downloads += 1;
         assert!(downloads < 10, "it waits for ever");

@@ -1,6 +1,7 @@
 use std::collections::BTreeMap;
 
 use milepost_metadata::{MetadataRecord, Topic};
+use milepost_model::ProducerId;
 use milepost_storage::{MemoryDisk, MemoryEngine};
 
 use super::*;
@@ -52,4 +53,26 @@ fn another_thread_gives_the_logs_their_settings() {
     let opener = testing::started().log_opener();
     let (opened, _) = opener.open(MemoryEngine::open(&disk).unwrap(), NOW).unwrap();
     assert_eq!(configured(&opened.logs), 3_000);
+}
+
+#[test]
+fn a_node_replays_its_metadata_in_bounded_steps() {
+    const RECORDS: i64 = 5_000;
+    let disk = MemoryDisk::new();
+    let mut writer = testing::started_on(&disk);
+    for number in 1..=RECORDS {
+        testing::write(&mut writer, MetadataRecord::ProducerIdBlock { next_producer_id: ProducerId(number) });
+        if number % 1_000 == 0 {
+            testing::settle(&mut writer);
+        }
+    }
+    drop(writer);
+    let (logs, _) = LogSet::open(MemoryEngine::open(&disk).unwrap(), LogSettings::default(), NOW).unwrap();
+    let mut node = testing::started();
+    node.acquire_logs(OpenedLogs::new(logs, 1), NOW).unwrap();
+    for _ in 0..3 {
+        assert!(testing::step(&mut node) && !node.is_owner(), "a step replays about a thousand records");
+    }
+    testing::settle(&mut node);
+    assert_eq!(node.image().next_producer_id(), ProducerId(RECORDS));
 }
