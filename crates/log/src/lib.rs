@@ -21,6 +21,7 @@ mod replacement;
 mod runs;
 mod segment;
 mod settings;
+mod time_search;
 mod transactions;
 
 pub use client_batch::{BatchCheck, BatchRules};
@@ -39,6 +40,7 @@ pub use settings::{
     MAX_SEGMENT_BYTES, MAX_UNSYNCED_SEALED_SEGMENTS, MarkerEpoch, PRODUCER_EXPIRY_CHECK_MS, PartitionConfig,
     WRITE_BEHIND_BYTES, WRITE_BEHIND_MS,
 };
+pub use time_search::{Searched, TimeSearch, TimeTarget};
 pub use transactions::AbortedTransaction;
 
 pub use milepost_storage::{Device, ProofNumber, Space};

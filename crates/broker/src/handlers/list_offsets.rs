@@ -4,17 +4,17 @@
 
 use std::collections::BTreeSet;
 
-use milepost_log::IsolationLevel;
+use milepost_log::{IsolationLevel, TimeTarget};
 use milepost_model::{LeaderEpoch, Offset, Timestamp};
-use milepost_wire::ErrorCode;
 use milepost_wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse,
     ListOffsetsTopicResponse,
 };
+use milepost_wire::{ErrorCode, RequestBody};
 
 use super::{Context, Handled};
 use crate::errors;
-use crate::node::Node;
+use crate::node::{Node, TimeSearches};
 
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
@@ -26,6 +26,17 @@ const EARLIEST_PENDING_UPLOAD: i64 = -6;
 type Found = Option<(Offset, Option<Timestamp>, Option<LeaderEpoch>)>;
 
 pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &ListOffsetsRequest<'_>) -> Handled {
+    continue_with(node, context, request, TimeSearches::default());
+    Ok(())
+}
+
+/// Looks all partitions up, with the permissions that the client has now. Responds unless other threads have to search batches first.
+fn continue_with(
+    node: &mut Node,
+    context: Context<'_>,
+    request: &ListOffsetsRequest<'_>,
+    mut searches: TimeSearches,
+) {
     let repeated = repeated(request);
     let isolation_level = super::isolation_level(request.isolation_level);
     let topics = request
@@ -36,7 +47,7 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &ListOffset
                 let result = if repeated.contains(&(topic.name, asked.partition_index)) {
                     Err(ErrorCode::InvalidRequest)
                 } else {
-                    look_up(node, context, isolation_level, topic.name, asked)
+                    look_up(node, context, isolation_level, topic.name, asked, &mut searches)
                 };
                 response(asked.partition_index, result)
             };
@@ -46,9 +57,16 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &ListOffset
             }
         })
         .collect();
-    let response = ListOffsetsResponse { topics, ..ListOffsetsResponse::default() };
-    node.respond(context.key, &response);
-    Ok(())
+    if searches.are_complete() {
+        return node.respond(context.key, &ListOffsetsResponse { topics, ..ListOffsetsResponse::default() });
+    }
+    node.search_large_batches(context, searches, |node, context, body, searches| {
+        let RequestBody::ListOffsets(request) = body else {
+            unreachable!("the same frame was a ListOffsets")
+        };
+        continue_with(node, context, &request, searches);
+        Ok(())
+    });
 }
 
 fn repeated<'a>(request: &ListOffsetsRequest<'a>) -> BTreeSet<(&'a str, i32)> {
@@ -66,6 +84,7 @@ fn look_up(
     isolation_level: IsolationLevel,
     name: &str,
     asked: &ListOffsetsPartition,
+    searches: &mut TimeSearches,
 ) -> Result<Found, ErrorCode> {
     if !knows_timestamp(context.key.version, asked.timestamp) {
         return Err(ErrorCode::UnsupportedVersion);
@@ -83,13 +102,13 @@ fn look_up(
             Some((log.log_start_offset(), None, log.epoch_at(log.log_start_offset())))
         }
         MAX_TIMESTAMP => {
-            let newest = node.offset_of_max_timestamp(&partition)?;
+            let newest = node.search_by_time(&partition, TimeTarget::Largest, searches)?;
             newest.map(|(offset, time, epoch)| (offset, Some(time), Some(epoch)))
         }
         // LATEST_TIERED, EARLIEST_PENDING_UPLOAD: there is no tiered storage.
         time if time < 0 => None,
         time => {
-            let first = node.offset_for_timestamp(&partition, Timestamp(time))?;
+            let first = node.search_by_time(&partition, TimeTarget::AtLeast(Timestamp(time)), searches)?;
             first
                 .filter(|(offset, ..)| *offset < end)
                 .map(|(offset, time, epoch)| (offset, Some(time), Some(epoch)))

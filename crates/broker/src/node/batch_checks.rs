@@ -4,14 +4,16 @@
 //! the others it holds the request, and its driver runs the checks on any thread ([`Node::take_checks`], [`Node::finish_checks`]).
 //! An append never opens a batch. The result of a check is valid for the rules that the check started with; if they change before
 //! the append, the batch is checked again.
+//!
+//! The batches in which a ListOffsets searches by time (`time_searches`) share that budget and those threads.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use milepost_batch::BatchView;
-use milepost_log::{BatchCheck, BatchRules};
-use milepost_model::Now;
+use milepost_log::{BatchCheck, BatchRules, ReadError, Searched, TimeSearch};
+use milepost_model::{Now, TopicPartition};
 use milepost_wire::{ErrorCode, RequestBody, decode_request};
 
 use super::Node;
@@ -30,19 +32,52 @@ const HELD_BYTES_MAX: usize = 32 << 20;
 /// The results of checks, by the position of the batch in the request.
 pub(crate) type Checked = BTreeMap<usize, BatchCheck>;
 
-/// The checks of one Produce that take long. The request waits for them.
+/// The results of the work of other threads: checks for a Produce, searches for a ListOffsets.
+#[derive(Debug, Default)]
+pub(super) struct Done {
+    checked: Checked,
+    pub(super) searched: Vec<(TopicPartition, Result<Searched, ReadError>)>,
+}
+
+/// The checks of one Produce, or the searches of one ListOffsets, that take long. The request waits for them.
 #[derive(Debug)]
 pub struct BatchChecks {
     connection: ConnectionId,
     frame: Arc<[u8]>,
     /// In the order of the request.
     pending: VecDeque<(usize, BatchRules)>,
-    done: Checked,
+    searches: Vec<(TopicPartition, TimeSearch)>,
+    done: Done,
     results: ResultsMemory,
     is_large: bool,
 }
 
-/// The memory that the results of checks hold: for one request, and in a total that all threads share.
+/// One call of [`BatchChecks::run`].
+struct Run {
+    budget_ns: usize,
+    /// The next batch takes longer than a whole run should.
+    is_large: bool,
+}
+
+impl Run {
+    /// Opens the next batch, in one of two ways. `None`: it is left to the next run.
+    fn open<T>(
+        &mut self,
+        large: impl FnOnce() -> T,
+        if_short: impl FnOnce(&mut usize) -> Option<T>,
+    ) -> Option<T> {
+        if std::mem::take(&mut self.is_large) {
+            self.budget_ns = 0;
+            return Some(large());
+        }
+        let is_first = self.budget_ns == RUN_BUDGET_NS;
+        let result = if_short(&mut self.budget_ns);
+        self.is_large = is_first && result.is_none();
+        result
+    }
+}
+
+/// The memory that the results of checks and the batches of searches hold: for one request, and in a total that all threads share.
 #[derive(Debug)]
 struct ResultsMemory {
     bytes: usize,
@@ -64,7 +99,7 @@ impl Drop for ResultsMemory {
 
 /// The requests that wait for their checks, at most one for each connection.
 pub(super) struct CheckWaits {
-    held: BTreeMap<ConnectionId, HeldProduce>,
+    held: BTreeMap<ConnectionId, HeldForChecks>,
     /// Checks that the driver has not taken yet.
     wanted: Vec<BatchChecks>,
     /// What is left of [`STEP_BUDGET_NS`].
@@ -72,11 +107,11 @@ pub(super) struct CheckWaits {
     results_bytes: Arc<AtomicUsize>,
 }
 
-/// Continues a Produce with the results of its checks, or refuses the batches that are not written.
-type Resume = Box<dyn FnOnce(&mut Node, Context<'_>, RequestBody<'_>, Result<Checked, ErrorCode>) -> Handled>;
+/// Continues a request with the results, or refuses what is left of it.
+type Resume = Box<dyn FnOnce(&mut Node, Context<'_>, RequestBody<'_>, Result<Done, ErrorCode>) -> Handled>;
 
-/// A Produce that waits for its checks.
-pub(super) struct HeldProduce {
+/// A request that waits for its checks.
+pub(super) struct HeldForChecks {
     frame: HeldFrame,
     resume: Resume,
     answer: Answer,
@@ -132,14 +167,19 @@ impl CheckWaits {
         self.budget_ns = STEP_BUDGET_NS;
     }
 
+    /// Searches a batch if the budget of the step allows it.
+    pub(super) fn search_if_short(&mut self, search: &TimeSearch) -> Option<Result<Searched, ReadError>> {
+        search.run_if_short(&mut self.budget_ns)
+    }
+
     /// The memory that the results of all checks hold.
     pub(super) fn results_bytes(&self) -> usize {
         self.results_bytes.load(Ordering::Relaxed)
     }
 
     /// The request that waits for the checks of this frame.
-    fn take(&mut self, connection: ConnectionId, frame: &Arc<[u8]>) -> Option<HeldProduce> {
-        let is_same = |held: &HeldProduce| Arc::ptr_eq(held.frame.frame(), frame);
+    fn take(&mut self, connection: ConnectionId, frame: &Arc<[u8]>) -> Option<HeldForChecks> {
+        let is_same = |held: &HeldForChecks| Arc::ptr_eq(held.frame.frame(), frame);
         self.held.get(&connection).is_some_and(is_same).then(|| self.held.remove(&connection))?
     }
 
@@ -148,7 +188,7 @@ impl CheckWaits {
     }
 
     /// Takes all requests. Their checks are of no use any more.
-    pub(super) fn take_all(&mut self) -> Vec<HeldProduce> {
+    pub(super) fn take_all(&mut self) -> Vec<HeldForChecks> {
         self.wanted.clear();
         std::mem::take(&mut self.held).into_values().collect()
     }
@@ -178,27 +218,36 @@ impl BatchChecks {
 
     /// Runs some of the checks. Returns whether the request can continue; if not, another run is needed.
     pub fn run(&mut self) -> bool {
+        let mut run = Run { budget_ns: RUN_BUDGET_NS, is_large: self.is_large };
+        let can_continue =
+            if self.searches.is_empty() { self.check(&mut run) } else { self.search(&mut run) };
+        self.is_large = run.is_large;
+        can_continue
+    }
+
+    fn search(&mut self, run: &mut Run) -> bool {
+        while let Some((id, search)) = self.searches.last() {
+            let Some(result) = run.open(|| search.run(), |ns| search.run_if_short(ns)) else { return false };
+            self.done.searched.push((*id, result));
+            self.searches.pop();
+        }
+        true
+    }
+
+    fn check(&mut self, run: &mut Run) -> bool {
         let frame = Arc::clone(&self.frame);
         let Ok((_, RequestBody::Produce(request))) = decode_request(&frame) else { return true };
         let batches: Vec<_> = request.topic_data.iter().flat_map(|topic| &topic.partition_data).collect();
-        let mut budget_ns = RUN_BUDGET_NS;
         while let Some((position, rules)) = self.pending.front().copied()
             && self.results.bytes <= HELD_BYTES_MAX
         {
             let Some(batch) = batches.get(position).and_then(|data| batch(data.records)) else { return true };
-            let is_first = budget_ns == RUN_BUDGET_NS;
-            let check = if std::mem::take(&mut self.is_large) {
-                budget_ns = 0;
-                rules.check(&batch)
-            } else if let Some(check) = rules.check_if_short(&batch, &mut budget_ns) {
-                check
-            } else {
-                self.is_large = is_first;
+            let Some(check) = run.open(|| rules.check(&batch), |ns| rules.check_if_short(&batch, ns)) else {
                 return false;
             };
             self.pending.pop_front();
             self.results.add(check.held_bytes());
-            self.done.insert(position, check);
+            self.done.checked.insert(position, check);
         }
         true
     }
@@ -228,16 +277,42 @@ impl Node {
         resume: impl FnOnce(&mut Self, Context<'_>, RequestBody<'_>, Result<Checked, ErrorCode>) -> Handled
         + 'static,
     ) {
-        let owned = self.ownership.as_mut().expect("only an owner has a log to check batches for");
+        let resume: Resume =
+            Box::new(|node, context, body, done| resume(node, context, body, done.map(|done| done.checked)));
+        let checks = self.hold_for_checks(context, answer, resume);
+        (checks.pending, checks.done.checked) = (pending, done);
+    }
+
+    /// Holds a ListOffsets until other threads have searched these batches, and continues it with `resume`.
+    pub(super) fn hold_for_searches(
+        &mut self,
+        context: Context<'_>,
+        searches: Vec<(TopicPartition, TimeSearch)>,
+        resume: impl FnOnce(&mut Self, Context<'_>, RequestBody<'_>, Result<Done, ErrorCode>) -> Handled + 'static,
+    ) {
+        let checks = self.hold_for_checks(context, Answer::Expected, Box::new(resume));
+        checks.results.add(searches.iter().map(|(_, search)| search.held_bytes()).sum());
+        checks.searches = searches;
+    }
+
+    /// Holds a request. The caller adds its work to the result.
+    fn hold_for_checks(&mut self, context: Context<'_>, answer: Answer, resume: Resume) -> &mut BatchChecks {
+        let owned = self.ownership.as_mut().expect("only an owner has a log to open batches for");
         let waits = &mut owned.waits.checks;
         let connection = context.key.connection;
-        let held = HeldProduce { frame: HeldFrame::new(context), resume: Box::new(resume), answer };
-        let results = ResultsMemory { bytes: 0, total_bytes: Arc::clone(&waits.results_bytes) };
-        let frame = Arc::clone(held.frame.frame());
-        let checks = BatchChecks { connection, frame, pending, done, results, is_large: false };
+        let held = HeldForChecks { frame: HeldFrame::new(context), resume, answer };
+        let checks = BatchChecks {
+            connection,
+            frame: Arc::clone(held.frame.frame()),
+            pending: VecDeque::new(),
+            searches: Vec::new(),
+            done: Done::default(),
+            results: ResultsMemory { bytes: 0, total_bytes: Arc::clone(&waits.results_bytes) },
+            is_large: false,
+        };
         self.connections.get_mut().hold(connection);
         waits.held.insert(connection, held);
-        waits.wanted.push(checks);
+        waits.wanted.push_mut(checks)
     }
 
     /// The checks that requests have begun to wait for since the last call. The driver calls [`BatchChecks::run`] on any thread until
@@ -261,15 +336,15 @@ impl Node {
         // If there is no such request, the node has given it up or its client has disconnected.
         let waits = self.ownership.as_mut().map(|owned| &mut owned.waits.checks);
         let Some(held) = waits.and_then(|waits| waits.take(checks.connection, &checks.frame)) else { return };
-        self.resume_produce(now, held, Ok(checks.done));
+        self.resume_checked(now, held, Ok(checks.done));
     }
 
-    fn resume_produce(&mut self, now: Now, held: HeldProduce, checked: Result<Checked, ErrorCode>) {
-        let HeldProduce { frame, resume, .. } = held;
+    fn resume_checked(&mut self, now: Now, held: HeldForChecks, done: Result<Done, ErrorCode>) {
+        let HeldForChecks { frame, resume, .. } = held;
         let connection = frame.key.connection;
         self.connections.get_mut().resume(connection);
         let decoded = frame.decode(now);
-        let handled = decoded.and_then(|(context, body)| resume(self, context, body, checked));
+        let handled = decoded.and_then(|(context, body)| resume(self, context, body, done));
         self.handled_later(connection, handled);
     }
 
@@ -292,14 +367,14 @@ impl Node {
         any
     }
 
-    /// Refuses the batches of a Produce that are not written.
-    pub(super) fn give_up_checks(&mut self, now: Now, produce: HeldProduce, why: GivenUp) {
+    /// Refuses the batches that are not written or searched.
+    pub(super) fn give_up_checks(&mut self, now: Now, held: HeldForChecks, why: GivenUp) {
         let code = if why == GivenUp::Fenced {
             ErrorCode::NotLeaderOrFollower
         } else {
             ErrorCode::KafkaStorageError
         };
-        self.resume_produce(now, produce, Err(code));
+        self.resume_checked(now, held, Err(code));
     }
 }
 

@@ -47,6 +47,7 @@ mod step;
 #[cfg(test)]
 mod testing;
 mod throttling;
+mod time_searches;
 mod token_checks;
 mod topic_changes;
 mod topic_logs;
@@ -90,6 +91,7 @@ use ownership::{LastKnown, Ownership};
 pub use request::{Admission, ConnectionId};
 pub(crate) use request::{CloseConnection, Context, Handled, RequestKey};
 pub use request_counts::RequestCounts;
+pub(crate) use time_searches::TimeSearches;
 pub use token_checks::TokenCheck;
 pub(crate) use topics::NewTopic;
 pub(crate) use transactions::{TransactionResult, TransactionResults};

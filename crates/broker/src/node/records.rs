@@ -8,15 +8,12 @@ use milepost_log::{
     MarkerEpoch, PartitionLog, ReadError,
 };
 use milepost_metadata::METADATA_PARTITION;
-use milepost_model::{LeaderEpoch, Now, Offset, PartitionIndex, ProducerIdentity, Timestamp, TopicPartition};
+use milepost_model::{LeaderEpoch, Now, Offset, PartitionIndex, ProducerIdentity, TopicPartition};
 use milepost_wire::ErrorCode;
 
 use super::Node;
 use crate::access::{ClusterPermit, PermittedPartition, TopicPermit};
 use crate::{errors, placement};
-
-/// The position of a record, its timestamp and leader epoch.
-pub(crate) type StampedOffset = (Offset, Timestamp, LeaderEpoch);
 
 impl Node {
     /// The epoch in which this node leads its partitions.
@@ -76,31 +73,6 @@ impl Node {
     ) -> Result<Vec<AbortedTransaction>, ReadError> {
         let owned = self.ownership.as_mut().ok_or(ReadError::UnknownPartition)?;
         owned.logs.aborted_transactions(partition.id(), from, to)
-    }
-
-    /// The first record that is not older than `timestamp`.
-    ///
-    /// # Errors
-    /// What keeps the log from being read.
-    pub(crate) fn offset_for_timestamp(
-        &mut self,
-        partition: &PermittedPartition<'_>,
-        timestamp: Timestamp,
-    ) -> Result<Option<StampedOffset>, ErrorCode> {
-        let found = self.logs_mut()?.offset_for_timestamp(partition.id(), timestamp);
-        found.map_err(|error| errors::of_read(&error))
-    }
-
-    /// The first record with the largest timestamp.
-    ///
-    /// # Errors
-    /// What keeps the log from being read.
-    pub(crate) fn offset_of_max_timestamp(
-        &mut self,
-        partition: &PermittedPartition<'_>,
-    ) -> Result<Option<StampedOffset>, ErrorCode> {
-        let found = self.logs_mut()?.offset_of_max_timestamp(partition.id());
-        found.map_err(|error| errors::of_read(&error))
     }
 
     /// Deletes the records before an offset, once that is durable.

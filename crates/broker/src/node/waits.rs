@@ -15,7 +15,7 @@ use milepost_model::{Budget, Instant, Now, TopicPartition};
 use milepost_transactions::Reply as TransactionsReply;
 
 use super::Node;
-use super::batch_checks::{CheckWaits, HeldProduce};
+use super::batch_checks::{CheckWaits, HeldForChecks};
 use super::coordinator_waits::CoordinatorWaits;
 use super::disk_waits::{DurableWait, GivenUp, Which};
 use super::durable_waits::DurableWaits;
@@ -34,7 +34,7 @@ pub(super) struct Waits {
     pub(super) loads: LoadWaits,
     /// Requests of a transaction, until the producer's last transaction is complete.
     pub(super) held: HeldRequests,
-    /// Produce requests whose batches are being opened.
+    /// Produce and ListOffsets requests whose batches are being opened.
     pub(super) checks: CheckWaits,
     /// Requests whose response is sent when something is durable, and producers that wait for a producer id.
     pub(super) disk: DurableWaits<Box<dyn DurableWait>>,
@@ -50,7 +50,7 @@ pub(super) struct Waits {
 pub(super) enum Unanswered {
     Load(HeldFrame),
     Held(Rc<HeldRequest>),
-    Checks(HeldProduce),
+    Checks(HeldForChecks),
     Disk(Box<dyn DurableWait>),
     Group(GroupWait, GroupResults),
     Transaction(TransactionWait, TransactionResults),
@@ -230,7 +230,7 @@ impl Node {
         match unanswered {
             Unanswered::Load(request) => self.end_load_wait(now, &request),
             Unanswered::Held(held) => self.give_up_held(now, &held),
-            Unanswered::Checks(produce) => self.give_up_checks(now, produce, why),
+            Unanswered::Checks(held) => self.give_up_checks(now, held, why),
             Unanswered::Disk(mut wait) => {
                 wait.refuse(Which::All, why);
                 wait.finish(self, now);

@@ -135,7 +135,7 @@ async fn run(shared: Rc<Shared>, mut checks: BatchChecks, kind: LaneKind) {
         Ok((true, checks)) => {
             let now = shared.clock.now();
             shared.node.borrow_mut().finish_checks(now, checks);
-            let work = || "appending large batches".to_owned();
+            let work = || "requests with large batches".to_owned();
             shared.long_steps.note(now.monotonic, shared.clock.monotonic(), work);
             // The requests behind it on its connection need not wait for the next step.
             if let Some(sender) = shared.senders.borrow().get(&connection) {

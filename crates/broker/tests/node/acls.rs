@@ -30,6 +30,7 @@ const CLUSTER: i8 = 4;
 const MATCH: i8 = 2;
 pub(crate) const LITERAL: i8 = 3;
 pub(crate) const PREFIXED: i8 = 4;
+pub(crate) const ALL: i8 = 2;
 pub(crate) const READ: i8 = 3;
 pub(crate) const WRITE: i8 = 4;
 const ALTER: i8 = 7;

@@ -40,6 +40,7 @@ mod ownership;
 mod producing;
 mod proofs;
 mod quotas;
+mod time_searches;
 mod topics;
 mod transacting;
 mod transaction_admin;

@@ -22,6 +22,7 @@ mod removal;
 mod retention;
 mod round;
 mod sealed;
+mod time_searches;
 mod write_behind;
 
 use std::collections::VecDeque;
@@ -30,7 +31,7 @@ use bytes::Bytes;
 use milepost_batch::Marker;
 use milepost_model::{
     Budget, CLOCK_SETTLES_MS, ClockWatch, Instant, LeaderEpoch, Now, Offset, ProducerIdentity, Sweep,
-    Timestamp, TopicPartition, TransactionEnd, WallClock,
+    TopicPartition, TransactionEnd, WallClock,
 };
 use milepost_storage::{Device, ProofNumber, RoundNumber, SegmentStore, Space, Waker};
 
@@ -368,33 +369,6 @@ impl LogSet {
         // Kafka's clients rely on this order.
         aborted.sort_by_key(|transaction| transaction.first_offset);
         Ok(aborted)
-    }
-
-    /// Finds the first record whose timestamp is at least `timestamp`. Returns its offset, timestamp and leader epoch.
-    ///
-    /// # Errors
-    /// [`ReadError`].
-    pub fn offset_for_timestamp(
-        &mut self,
-        id: TopicPartition,
-        timestamp: Timestamp,
-    ) -> Result<Option<(Offset, Timestamp, LeaderEpoch)>, ReadError> {
-        let (partition, store) = self.online(id)?;
-        let result = partition.offset_for_timestamp(store, timestamp);
-        self.after_read(id, result)
-    }
-
-    /// Finds the first record with the largest timestamp of the log (KIP-734). Returns its offset, timestamp and leader epoch.
-    ///
-    /// # Errors
-    /// [`ReadError`].
-    pub fn offset_of_max_timestamp(
-        &mut self,
-        id: TopicPartition,
-    ) -> Result<Option<(Offset, Timestamp, LeaderEpoch)>, ReadError> {
-        let (partition, store) = self.online(id)?;
-        let result = partition.offset_of_max_timestamp(store);
-        self.after_read(id, result)
     }
 
     /// See [`PartitionLog::end_offset_for_epoch`].

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use milepost_batch::BatchView;
-use milepost_model::{LeaderEpoch, Offset, Timestamp};
+use milepost_model::{Offset, Timestamp};
 use milepost_storage::{SegmentStore, StoreError};
 
 use super::PartitionLog;
@@ -12,6 +12,7 @@ use super::segment_reader::{SegmentReader, TimestampSurvey};
 use crate::error::ReadError;
 use crate::segment::{FileKind, Segment, SegmentId, TimestampCoverage};
 use crate::settings::{FirstBatch, IsolationLevel};
+use crate::time_search::{TimeSearch, TimeTarget};
 use crate::transactions::AbortEntry;
 
 impl PartitionLog {
@@ -183,13 +184,16 @@ impl PartitionLog {
         result
     }
 
-    /// See [`crate::LogSet::offset_for_timestamp`].
-    pub(crate) fn offset_for_timestamp(
+    /// The first batch from `first_offset` on that may have a record whose timestamp is at least `timestamp`.
+    pub(crate) fn search_at_least(
         &mut self,
         store: &mut dyn SegmentStore,
         timestamp: Timestamp,
-    ) -> Result<Option<(Offset, Timestamp, LeaderEpoch)>, ReadError> {
-        for index in 0..self.segments.len() {
+        first_offset: Offset,
+    ) -> Result<Option<TimeSearch>, ReadError> {
+        let first_offset = first_offset.max(self.log_start);
+        let after = self.segments.partition_point(|segment| segment.base_offset() <= first_offset);
+        for index in after.saturating_sub(1)..self.segments.len() {
             let known = self.segments[index].durable();
             if known.timestamp_coverage != TimestampCoverage::Unread
                 && known.max_timestamp.is_none_or(|(max, _)| max < timestamp)
@@ -199,19 +203,18 @@ impl PartitionLog {
             let at_or_before = self.with_files(index, |segment, directory| {
                 segment.offset_at_or_before(store, directory, timestamp)
             })?;
-            let log_start = self.log_start;
-            let from = at_or_before.max(log_start);
+            let from = at_or_before.max(first_offset);
             let start = self.position_at_or_before(store, index, from)?;
             let reader = self.reader(store, index, start)?;
             let mut position = reader.seek(start, from)?;
             while let Some(at) = position.filter(|at| *at < reader.end) {
                 let bytes = reader.batch(at)?;
                 let (batch, _) = BatchView::parse(&bytes).map_err(|error| reader.corrupt(at, &error))?;
-                let is_wanted = |time: Timestamp, offset: Offset| time >= timestamp && offset >= log_start;
-                if (batch.max_timestamp() >= timestamp || batch.hides_timestamps())
-                    && let Some(found) = reader.first_record(at, &batch, is_wanted)?
-                {
-                    return Ok(Some(found));
+                // Damaged offsets may decrease, and the search must not return to a batch.
+                let is_ahead = batch.last_offset() >= first_offset;
+                if is_ahead && (batch.max_timestamp() >= timestamp || batch.hides_timestamps()) {
+                    let target = TimeTarget::AtLeast(timestamp);
+                    return Ok(Some(reader.search(at, bytes, target, (first_offset, timestamp))));
                 }
                 position = Some(at + bytes.len() as u64);
             }
@@ -224,11 +227,11 @@ impl PartitionLog {
         self.segments.iter().filter_map(|segment| Some(segment.accepted().max_timestamp?.0)).max()
     }
 
-    /// See [`crate::LogSet::offset_of_max_timestamp`].
-    pub(crate) fn offset_of_max_timestamp(
+    /// The first batch with the largest timestamp of the log.
+    pub(crate) fn search_largest(
         &mut self,
         store: &mut dyn SegmentStore,
-    ) -> Result<Option<(Offset, Timestamp, LeaderEpoch)>, ReadError> {
+    ) -> Result<Option<TimeSearch>, ReadError> {
         let mut largest: Option<(usize, Timestamp, Offset)> = None;
         for (index, segment) in self.segments.iter().enumerate() {
             if let Some((timestamp, offset)) = segment.durable().max_timestamp
@@ -242,8 +245,7 @@ impl PartitionLog {
         let reader = self.reader(store, index, start)?;
         let Some(position) = reader.seek(start, offset)? else { return Ok(None) };
         let bytes = reader.batch(position)?;
-        let (batch, _) = BatchView::parse(&bytes).map_err(|error| reader.corrupt(position, &error))?;
-        reader.first_record(position, &batch, |time, _| time == timestamp)
+        Ok(Some(reader.search(position, bytes, TimeTarget::Largest, (Offset::ZERO, timestamp))))
     }
 
     /// The timestamps of a segment that an earlier version wrote; `None` if the headers of all its batches have timestamps.

@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use milepost_batch::{BatchError, BatchView, HEADER_BYTES, hides_timestamps, named_timestamp};
-use milepost_model::{LeaderEpoch, Offset, Timestamp};
+use milepost_batch::{BatchView, HEADER_BYTES, hides_timestamps, named_timestamp};
+use milepost_model::{Offset, Timestamp};
 use milepost_storage::{FileId, SegmentStore};
 
 use super::tail::Tail;
@@ -15,6 +15,7 @@ use crate::error::ReadError;
 use crate::index::TimeEntry;
 use crate::segment::{FileKind, SegmentId};
 use crate::settings::FirstBatch;
+use crate::time_search::{TimeSearch, TimeTarget};
 
 /// How much of a segment is read at once to find the batch with an offset: about the distance of two index entries.
 const SCAN_BYTES: usize = 8192;
@@ -233,22 +234,16 @@ impl SegmentReader<'_> {
         Ok(Skip { last_offset: long.saturating_add(i64::from(delta)), size_bytes })
     }
 
-    /// The first record of a batch that matches: its offset, timestamp and leader epoch.
-    pub(super) fn first_record(
+    /// The search in the batch at `position`.
+    pub(super) fn search(
         &self,
         position: u64,
-        batch: &BatchView<'_>,
-        is_wanted: impl Fn(Timestamp, Offset) -> bool,
-    ) -> Result<Option<(Offset, Timestamp, LeaderEpoch)>, ReadError> {
-        let corrupt = |error: BatchError| self.corrupt(position, &error);
-        let records = batch.records().map_err(corrupt)?;
-        for record in &records {
-            let record = record.map_err(corrupt)?;
-            if is_wanted(record.timestamp, record.offset) {
-                return Ok(Some((record.offset, record.timestamp, batch.leader_epoch())));
-            }
-        }
-        Ok(None)
+        batch: Bytes,
+        target: TimeTarget,
+        (first_offset, timestamp_min): (Offset, Timestamp),
+    ) -> TimeSearch {
+        let (directory, segment) = (Arc::clone(&self.directory), self.segment);
+        TimeSearch { batch, target, first_offset, timestamp_min, directory, segment, position }
     }
 
     pub(super) fn corrupt(&self, position: u64, reason: &dyn std::fmt::Display) -> ReadError {
