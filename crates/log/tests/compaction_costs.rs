@@ -2,8 +2,9 @@
 
 mod support;
 
+use milepost_batch::{BatchBuilder, BatchOptions, Codec};
 use milepost_log::{LogKind, LogSet, LogSettings, PartitionConfig};
-use milepost_model::TopicPartition;
+use milepost_model::{Offset, TopicPartition};
 use milepost_storage::{MemoryDisk, Pace};
 use support::cleaning::{clean, compact_now, config, content, put, settings};
 use support::*;
@@ -47,6 +48,28 @@ fn replaced_records_are_read_once_and_a_rare_key_between_them_is_kept() {
     assert!(read_bytes < log_bytes * 5 / 4, "{read_bytes} bytes were read of {log_bytes}");
     let kept: Vec<_> = content(&mut set, id).into_iter().map(|(offset, ..)| offset).collect();
     assert_eq!(kept, [1500, 3997, 3998, 3999]);
+}
+
+#[test]
+fn a_step_opens_one_batch_whose_records_are_larger_than_its_budget() {
+    const BATCHES: usize = 20;
+    let disk = MemoryDisk::new();
+    let (mut set, _) = open_with(&disk, settings());
+    let (id, value) = (internal(&mut set, 1), vec![b'x'; 100_000]);
+    for number in 0..BATCHES {
+        let mut builder = BatchBuilder::new(BatchOptions { codec: Codec::Gzip, ..BatchOptions::default() });
+        builder.append(now(0).wall, Some(format!("own{number}").as_bytes()), Some(&value), &[]).unwrap();
+        builder.append(now(0).wall, Some(b"shared"), Some(b"v"), &[]).unwrap();
+        append(&mut set, id, &builder.build(Offset::ZERO)).unwrap();
+    }
+    set.request_cleaning(id, now(1));
+    settle(&mut set, now(1));
+    assert!(set.log(id).unwrap().size_bytes() < 16 << 10, "one step reads all of them");
+    let steps = (0..1_000).take_while(|_| set.clean(now(1), 16 << 10)).count();
+    assert!(steps >= 2 * BATCHES, "{steps} steps to note the keys and to rewrite the batches");
+    clean(&mut set, 1);
+    let kept: Vec<_> = content(&mut set, id).into_iter().map(|(offset, ..)| offset).collect();
+    assert_eq!(kept, (0..40).step_by(2).chain([39]).collect::<Vec<i64>>());
 }
 
 #[test]

@@ -26,7 +26,8 @@ pub(super) struct Filter<'a> {
 }
 
 impl Filter<'_> {
-    /// The batch without the removed records; `None` if the whole batch is removed. `decisions` is reused memory.
+    /// The batch without the removed records; `None` if the whole batch is removed. `decisions` is reused memory. The size of
+    /// the records is added to `opened_bytes` if they are read.
     ///
     /// A batch without records is kept if it is the last one of its producer. Otherwise a reader that rebuilds the producers from the
     /// log could not check the next sequence number. The last batch below the last stable offset is also kept, because readers of
@@ -39,6 +40,7 @@ impl Filter<'_> {
         batch: &BatchView<'b>,
         role: Role,
         decisions: &mut Vec<bool>,
+        opened_bytes: &mut usize,
     ) -> Result<Option<Cow<'b, [u8]>>, BatchError> {
         let stays_as_it_is = matches!(role, Role::OtherControl | Role::Marker(DataMet::Some));
         if batch.base_offset() >= self.map_end || stays_as_it_is {
@@ -49,13 +51,17 @@ impl Filter<'_> {
         }
         let mut needs_horizon = false;
         decisions.clear();
-        for record in &batch.records()? {
+        let records = batch.records()?;
+        *opened_bytes += records.size_bytes();
+        for record in &records {
             let record = record?;
             let keep = self.keeps(&record, role, batch.delete_horizon());
             // A marker without data is removed after some time, like a tombstone.
             needs_horizon |= keep && (record.value.is_none() || role == Role::Marker(DataMet::None));
             decisions.push(keep);
         }
+        // `retain_records` opens the batch again.
+        drop(records);
         if !decisions.contains(&true) && !self.must_stay(batch) {
             return Ok(None);
         }

@@ -87,6 +87,8 @@ pub(crate) struct Pass {
     transactions: PassedTransactions,
     stage: Stage,
     decisions: Vec<bool>,
+    /// The bytes that a step has read and left to the next one.
+    pub(crate) postponed_bytes: usize,
 }
 
 impl Pass {
@@ -114,6 +116,7 @@ impl Pass {
             transactions: PassedTransactions::default(),
             stage: Stage::Mapping { source, position: 0 },
             decisions: Vec::new(),
+            postponed_bytes: 0,
         }
     }
 
@@ -122,7 +125,8 @@ impl Pass {
         self.id
     }
 
-    /// Processes about `budget_bytes` of one source, at least one batch. A step that has to wait for a download can be repeated.
+    /// Processes about `budget_bytes` of one source, at least one batch. Compressed batches count with the size of their records. A step
+    /// that has to wait for a download can be repeated.
     pub(crate) fn step(
         &mut self,
         partition: &mut PartitionLog,
@@ -171,18 +175,21 @@ impl Pass {
             self.transactions.learn(aborted_in(partition, store, segment)?);
         }
         let bytes = partition.read_segment(store, segment, *position, budget_bytes)?;
-        let mut rest = &bytes[..];
-        while !rest.is_empty() {
+        let (mut rest, mut opened_bytes) = (&bytes[..], 0);
+        while !rest.is_empty() && opened_bytes <= budget_bytes {
             let batch;
             (batch, rest) = next_batch(rest, segment, self.map_end)?;
             let (role, _) = self.transactions.pass(&batch).map_err(|reason| at(&batch, segment, reason))?;
-            if role == Role::Records && note_keys(&mut self.map, &batch, segment)? == Noted::UntilFull {
+            if role == Role::Records
+                && note_keys(&mut self.map, &batch, segment, &mut opened_bytes)? == Noted::UntilFull
+            {
                 return self.end_mapping(partition, batch.base_offset());
             }
             self.map_end = batch.next_offset();
             self.stretches.note(*source, *position, &batch);
             *position += batch.size_bytes() as u64;
         }
+        self.postponed_bytes = rest.len();
         if bytes.is_empty() {
             (*source, *position) = (*source + 1, 0);
         }
@@ -284,13 +291,15 @@ impl Pass {
             now,
             delete_retention_ms: partition.config().delete_retention_ms,
         };
-        let mut rest = &bytes[..];
-        while !rest.is_empty() {
+        let (mut rest, mut opened_bytes) = (&bytes[..], 0);
+        while !rest.is_empty() && opened_bytes <= budget_bytes {
             let batch;
             (batch, rest) = next_batch(rest, segment, segment.base_offset)?;
             let bad = |reason| at(&batch, segment, reason);
             let (role, aborted) = self.transactions.pass(&batch).map_err(bad)?;
-            if let Some(kept) = filter.apply(&batch, role, &mut self.decisions).map_err(bad)? {
+            if let Some(kept) =
+                filter.apply(&batch, role, &mut self.decisions, &mut opened_bytes).map_err(bad)?
+            {
                 let (kept, _) = BatchView::parse(&kept).map_err(bad)?;
                 // Without data of the transaction, readers have nothing to skip.
                 let told = aborted.filter(|_| role == Role::Marker(DataMet::Some));
@@ -298,7 +307,8 @@ impl Pass {
             }
         }
         outputs.write(store)?;
-        *position += bytes.len() as u64;
+        self.postponed_bytes = rest.len();
+        *position += (bytes.len() - rest.len()) as u64;
         if bytes.is_empty() {
             (*source, *position) = (*source + 1, 0);
         }
@@ -317,8 +327,15 @@ enum Noted {
     UntilFull,
 }
 
-fn note_keys(map: &mut KeyMap, batch: &BatchView<'_>, segment: SegmentId) -> Result<Noted, PassError> {
-    for record in &batch.records().map_err(|reason| at(batch, segment, reason))? {
+fn note_keys(
+    map: &mut KeyMap,
+    batch: &BatchView<'_>,
+    segment: SegmentId,
+    opened_bytes: &mut usize,
+) -> Result<Noted, PassError> {
+    let records = batch.records().map_err(|reason| at(batch, segment, reason))?;
+    *opened_bytes += records.size_bytes();
+    for record in &records {
         let record = record.map_err(|reason| at(batch, segment, reason))?;
         if let Some(key) = record.key
             && map.insert(key, record.offset) == Err(Full)

@@ -117,7 +117,8 @@ impl LogSet {
                 false
             }
             Ok(PassProgress::More) => {
-                self.upkeep.cleaning.owed_bytes = owed_bytes.saturating_sub(budget_bytes);
+                let done_bytes = budget_bytes.saturating_sub(std::mem::take(&mut pass.postponed_bytes));
+                self.upkeep.cleaning.owed_bytes = owed_bytes.saturating_sub(done_bytes);
                 self.upkeep.cleaning.pass = Some(pass);
                 true
             }
