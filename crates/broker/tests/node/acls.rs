@@ -17,6 +17,9 @@ use milepost_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, M
 use milepost_wire::{ApiKey, ErrorCode};
 
 use crate::harness::{Broker, Client, all_versions, batch, operations};
+use crate::transacting::{
+    self, decide, init, produced, transactional_batch, transactional_produce, with_transactions,
+};
 
 /// Without it there are no rules.
 pub(crate) const AUTHORIZER: &str =
@@ -27,6 +30,7 @@ const ANY: i8 = 1;
 const TOPIC: i8 = 2;
 const GROUP: i8 = 3;
 const CLUSTER: i8 = 4;
+const TRANSACTIONAL_ID: i8 = 5;
 const MATCH: i8 = 2;
 pub(crate) const LITERAL: i8 = 3;
 pub(crate) const PREFIXED: i8 = 4;
@@ -332,6 +336,63 @@ fn a_fetch_session_belongs_to_its_principal_and_checks_every_request() {
     let frame = broker.ask_on(alice, 12, &FetchRequest { session_epoch: 2, ..next });
     let response: FetchResponse<'_> = frame.read();
     assert_eq!(response.responses[0].partitions[0].error_code, ErrorCode::TopicAuthorizationFailed);
+}
+
+#[test]
+fn a_fetch_that_has_waited_needs_its_permission_again() {
+    let mut broker = start();
+    create(&mut broker, vec![rule(), AclCreation { principal: "User:bob", ..rule() }]);
+    let clients = ["alice", "bob"].map(|name| broker.connect_as(Principal::user(name)));
+    for client in clients {
+        broker.send(client, 12, &FetchRequest { max_wait_ms: 500, min_bytes: 1, ..fetch(0, -1, 1) });
+    }
+    create(&mut broker, vec![AclCreation { permission_type: DENY, ..rule() }]);
+    assert!(clients.iter().all(|client| broker.answer(*client).is_none()), "they wait for a record");
+    broker.produce("orders", 0, &batch(&["secret"])).expect("superusers may do everything");
+    let results = clients.map(|client| {
+        let frame = broker.answer(client).expect("the record wakes it");
+        let response: FetchResponse<'_> = frame.read();
+        let data = &response.responses[0].partitions[0];
+        (data.error_code, data.records.is_some_and(|records| !records.is_empty()))
+    });
+    assert_eq!(results, [(ErrorCode::TopicAuthorizationFailed, false), (ErrorCode::None, true)]);
+}
+
+/// The Produce waits for the markers of the transaction before.
+#[test]
+fn a_transactional_produce_that_has_waited_needs_its_permissions_again() {
+    let write = |resource_type, resource_name| AclCreation {
+        resource_type,
+        resource_name,
+        operation: WRITE,
+        ..rule()
+    };
+    let cases = [
+        (write(TOPIC, "other"), Ok(2)),
+        (write(TOPIC, "t"), Err(ErrorCode::TopicAuthorizationFailed)),
+        (write(TRANSACTIONAL_ID, "a"), Err(ErrorCode::TransactionalIdAuthorizationFailed)),
+    ];
+    for (denied, result) in cases {
+        let mut broker = with_transactions(&[AUTHORIZER, "super.users=User:ANONYMOUS"]);
+        create(&mut broker, vec![write(TOPIC, "t"), write(TRANSACTIONAL_ID, "a")]);
+        let producer = init(&mut broker, 5, "a").expect("a producer");
+        transacting::produce(&mut broker, 12, producer, (0, 0), "x").expect("it is added");
+        let next = decide(&mut broker, producer, true);
+        let (root, alice) = (broker.main(), broker.connect_as(Principal::user("alice")));
+        let bytes = transactional_batch(next, 0, &["y"]);
+        broker.send(alice, 12, &transactional_produce(next, "t", 0, &bytes));
+        broker.settle();
+        assert!(broker.answer(alice).is_none() && !broker.accepts_more(alice), "it is held");
+        broker.send(
+            root,
+            3,
+            &CreateAclsRequest { creations: vec![AclCreation { permission_type: DENY, ..denied }] },
+        );
+        broker.disk.set_pace(Pace::AtOnce);
+        broker.disk.complete();
+        broker.settle();
+        assert_eq!(produced(&broker.answer(alice).expect("the markers are there").read()), result);
+    }
 }
 
 /// The member's epoch, and the topics of its assignment if the answer has one.
