@@ -23,6 +23,7 @@ mod segment;
 mod settings;
 mod time_search;
 mod transactions;
+mod visits;
 
 pub use client_batch::{BatchCheck, BatchRules};
 pub use error::{AppendError, Ended, OpenError, ReadError};

@@ -379,7 +379,14 @@ impl PartitionLog {
 
     /// The index of a segment, which is nearly always one of the last.
     pub(crate) fn segment_index(&self, id: SegmentId) -> Option<usize> {
-        self.segments.iter().rposition(|segment| segment.id() == id)
+        // Most callers want the last one.
+        if self.segments.back()?.id() == id {
+            return Some(self.segments.len() - 1);
+        }
+        let end = self.segments.partition_point(|segment| segment.base_offset() <= id.base_offset);
+        let mut same_base =
+            (0..end).rev().take_while(|index| self.segments[*index].base_offset() == id.base_offset);
+        same_base.find(|index| self.segments[*index].id() == id)
     }
 
     /// Begins a segment and seals the one before.

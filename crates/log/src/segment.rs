@@ -153,11 +153,12 @@ impl Segment {
     }
 
     pub(crate) fn id(&self) -> SegmentId {
+        crate::visits::count();
         self.id
     }
 
     pub(crate) fn base_offset(&self) -> Offset {
-        self.id.base_offset
+        self.id().base_offset
     }
 
     /// When this process first saw the segment; `segment.ms` counts from here if the first batch has no timestamp.
@@ -413,6 +414,7 @@ impl Segment {
 
     /// The open files.
     pub(crate) fn open_files(&self) -> impl Iterator<Item = FileId> {
+        crate::visits::count();
         self.files.iter().filter_map(|file| file.id)
     }
 

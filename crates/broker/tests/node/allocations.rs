@@ -3,12 +3,13 @@
 use milepost_broker::node::Admission;
 use milepost_storage::Space;
 use milepost_wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest, CreateTopicsResponse};
+use milepost_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use milepost_wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
 use milepost_wire::{ErrorCode, encode_request};
 
-use crate::harness::Broker;
+use crate::harness::{Broker, batch};
 
 /// Commits of one step, each of one partition.
 const COMMITS: usize = 100;
@@ -74,5 +75,46 @@ fn refusing_topics_on_a_full_disk_does_not_copy_the_existing_ones() {
         broker.set_space(Space::Full);
         let refuse = || assert_eq!(create_topics(&mut broker, 5_000..5_020), ErrorCode::KafkaStorageError);
         allocation_counter::measure(refuse).count_total
+    });
+}
+
+#[test]
+fn a_new_topic_does_not_copy_the_existing_ones() {
+    assert_independent_of_size(|existing| {
+        let mut broker = Broker::start(&[]);
+        assert_eq!(create_topics(&mut broker, 0..existing), ErrorCode::None);
+        let create = || assert_eq!(create_topics(&mut broker, 5_000..5_001), ErrorCode::None);
+        allocation_counter::measure(create).count_total
+    });
+}
+
+#[test]
+fn a_record_does_not_make_a_fetch_that_waits_for_more_read_its_partitions() {
+    assert_independent_of_size(|count| {
+        let (mut broker, count) = (Broker::start(&[]), i32::try_from(count).expect("a small number"));
+        broker.create_topic("t", count);
+        let (consumer, record) = (broker.connect(), batch(&["a"]));
+        let asked = |partition| FetchPartition {
+            partition,
+            partition_max_bytes: 1 << 20,
+            ..FetchPartition::default()
+        };
+        let topics = vec![FetchTopic {
+            topic: "t",
+            partitions: (0..count).map(asked).collect(),
+            ..FetchTopic::default()
+        }];
+        let min_bytes = i32::try_from(11 * record.len()).expect("a small number");
+        broker.send(
+            consumer,
+            12,
+            &FetchRequest { max_wait_ms: 500, min_bytes, topics, ..FetchRequest::default() },
+        );
+        let mut produce = |index| assert_eq!(broker.produce("t", index, &record).err(), None);
+        let allocations = allocation_counter::measure(|| (0..10).for_each(&mut produce)).count_total;
+        assert!(broker.answer(consumer).is_none(), "one record is missing");
+        broker.produce("t", count - 1, &record).expect("a good batch");
+        assert!(broker.answer(consumer).is_some());
+        allocations
     });
 }

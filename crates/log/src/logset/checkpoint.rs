@@ -1,6 +1,8 @@
 //! Checkpoints: a document describes every partition as of the last durable round, the files that it names are synced, and the
 //! journal up to that round is no longer needed. Later rounds may be in flight all the time.
 
+use std::collections::BTreeSet;
+
 use milepost_model::{Instant, Now};
 use milepost_storage::{CheckpointState, FileId, RoundNumber, Space};
 
@@ -189,11 +191,35 @@ impl LogSet {
             let partition = self.partitions.at_mut(slot);
             partition.advance_replacement(ReplacementStage::InCheckpoint, ReplacementStage::Written);
         }
-        for (slot, id) in failed.synced {
-            let partition = self.partitions.used_mut(slot);
-            let mut segments = partition.into_iter().flat_map(PartitionLog::all_segments_mut);
-            segments.find(|segment| segment.id() == id).into_iter().for_each(Segment::mark_dirty);
+        let synced: BTreeSet<_> = failed.synced.into_iter().collect();
+        for slot in synced.iter().map(|(slot, _)| *slot).collect::<BTreeSet<_>>() {
+            let segments =
+                self.partitions.used_mut(slot).into_iter().flat_map(PartitionLog::all_segments_mut);
+            segments.filter(|segment| synced.contains(&(slot, segment.id()))).for_each(Segment::mark_dirty);
         }
         self.store.release_reserve();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::logset::testing::{ID, NOW, with_segments};
+    use crate::visits;
+
+    #[test]
+    fn a_failed_checkpoint_looks_at_each_segment_once() {
+        const SEGMENTS: usize = 300;
+        let mut set = with_segments(SEGMENTS);
+        let dirty = |set: &LogSet| set.log(ID).unwrap().segments().iter().filter(|it| it.is_dirty()).count();
+        set.request_checkpoint();
+        while set.upkeep.checkpointing.running.is_none() {
+            set.poll(NOW);
+        }
+        assert_eq!(dirty(&set), 0);
+        visits::take();
+        set.checkpoint_failed(NOW, "a test");
+        assert_eq!(visits::take(), SEGMENTS);
+        assert_eq!(dirty(&set), SEGMENTS, "the next checkpoint syncs them again");
     }
 }

@@ -22,6 +22,8 @@ mod removal;
 mod retention;
 mod round;
 mod sealed;
+#[cfg(test)]
+mod testing;
 mod time_searches;
 mod write_behind;
 

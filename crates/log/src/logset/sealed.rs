@@ -63,3 +63,27 @@ impl LogSet {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use milepost_model::Offset;
+
+    use crate::logset::testing::{ID, NOW, with_segments};
+    use crate::settings::{FirstBatch, IsolationLevel};
+    use crate::visits;
+
+    /// The reads open more segments than may stay open, so they also close some.
+    #[test]
+    fn a_read_looks_at_few_of_many_sealed_segments() {
+        let mut set = with_segments(2_000);
+        set.request_checkpoint();
+        (0..100).for_each(|_| _ = set.poll(NOW));
+        for offset in 0..4_000 {
+            visits::take();
+            let read =
+                set.read(ID, Offset(offset), 1, FirstBatch::AlwaysWhole, IsolationLevel::ReadUncommitted);
+            let visits = visits::take();
+            assert!(!read.unwrap().is_empty() && visits < 100, "{visits} visits for offset {offset}");
+        }
+    }
+}
