@@ -122,9 +122,9 @@ impl ChangeResult for Altered {
 
 /// Whether a request takes effect or is only checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Effect {
-    Applied,
-    OnlyChecked,
+pub(crate) enum ChangeMode {
+    Apply,
+    ValidateOnly,
 }
 
 /// Checks every resource and writes the changes. Returns the result for each, and the position of the last record: the response
@@ -132,7 +132,7 @@ pub(crate) enum Effect {
 pub(crate) fn alter(
     node: &mut Node,
     context: Context<'_>,
-    effect: Effect,
+    mode: ChangeMode,
     unnamed: Unnamed,
     resources: &[ResourceChange<'_>],
 ) -> (Vec<Altered>, Option<Offset>) {
@@ -147,7 +147,7 @@ pub(crate) fn alter(
         let result = if repeated.contains(&identity(resource)) {
             Err(invalid_request("Each resource must appear at most once."))
         } else {
-            alter_one(node, context, effect, unnamed, resource, &mut last)
+            alter_one(node, context, mode, unnamed, resource, &mut last)
         };
         altered.push(Altered {
             resource_type: resource.resource_type,
@@ -169,7 +169,7 @@ fn invalid_config(why: impl Into<std::borrow::Cow<'static, str>>) -> Refusal {
 fn alter_one(
     node: &mut Node,
     context: Context<'_>,
-    effect: Effect,
+    mode: ChangeMode,
     unnamed: Unnamed,
     resource: &ResourceChange<'_>,
     last: &mut Option<Offset>,
@@ -178,8 +178,8 @@ fn alter_one(
     check_values(resource)?;
     // The permission comes before everything that depends on the state of the resource.
     match ResourceType::from_code(resource.resource_type) {
-        Some(ResourceType::Topic) => alter_topic(node, context, effect, unnamed, resource, last),
-        Some(ResourceType::Broker) => alter_broker(node, context, effect, unnamed, resource, last),
+        Some(ResourceType::Topic) => alter_topic(node, context, mode, unnamed, resource, last),
+        Some(ResourceType::Broker) => alter_broker(node, context, mode, unnamed, resource, last),
         Some(ResourceType::BrokerLogger) => {
             node.access(context.key).cluster()?;
             let why = "Log levels cannot be changed while the broker runs; set them when it starts.";
@@ -189,7 +189,7 @@ fn alter_one(
             node.access(context.key).cluster()?;
             Err(invalid_request("This broker does not support client metrics."))
         }
-        Some(ResourceType::Group) => alter_group(node, context, effect, unnamed, resource, last),
+        Some(ResourceType::Group) => alter_group(node, context, mode, unnamed, resource, last),
         None => Err(invalid_request(format!("Unknown resource type {}", resource.resource_type))),
     }
 }
@@ -222,7 +222,7 @@ fn check_values(resource: &ResourceChange<'_>) -> Result<(), Refusal> {
 fn alter_broker(
     node: &mut Node,
     context: Context<'_>,
-    effect: Effect,
+    mode: ChangeMode,
     unnamed: Unnamed,
     resource: &ResourceChange<'_>,
     last: &mut Option<Offset>,
@@ -244,7 +244,7 @@ fn alter_broker(
     let mut new = changed.iter().filter(|(name, value)| own.get(*name) != Some(value));
     new.try_for_each(|(name, _)| node.check_scope_of_change(broker, name)).map_err(invalid_request)?;
     node.check_broker_change(broker, &changed).map_err(|error| invalid_request(error.to_string()))?;
-    if effect == Effect::OnlyChecked {
+    if mode == ChangeMode::ValidateOnly {
         return Ok(());
     }
     // Also if nothing changes: the response must not overtake an earlier change that is not durable.
@@ -258,7 +258,7 @@ fn alter_broker(
 fn alter_topic(
     node: &mut Node,
     context: Context<'_>,
-    effect: Effect,
+    mode: ChangeMode,
     unnamed: Unnamed,
     resource: &ResourceChange<'_>,
     last: &mut Option<Offset>,
@@ -283,7 +283,7 @@ fn alter_topic(
         return Err(Refusal::with_message(ErrorCode::UnknownTopicOrPartition, why));
     };
     check_offsets_are_kept(&topic, &TopicSettings::new(&changed, values))?;
-    if effect == Effect::OnlyChecked {
+    if mode == ChangeMode::ValidateOnly {
         return Ok(());
     }
     // Also if nothing changes: the response must not overtake an earlier change that is not durable.
@@ -300,7 +300,7 @@ const GROUPS_WITH_CONFIGS_MAX: usize = 100_000;
 fn alter_group(
     node: &mut Node,
     context: Context<'_>,
-    effect: Effect,
+    mode: ChangeMode,
     unnamed: Unnamed,
     resource: &ResourceChange<'_>,
     last: &mut Option<Offset>,
@@ -318,7 +318,7 @@ fn alter_group(
             "Too many groups have their own configs; the limit is {GROUPS_WITH_CONFIGS_MAX}"
         )));
     }
-    if effect == Effect::OnlyChecked {
+    if mode == ChangeMode::ValidateOnly {
         return Ok(());
     }
     node.check_group_not_changing(&group)?;

@@ -6,7 +6,7 @@ use milepost_wire::messages::alter_configs::{
 };
 
 use super::{Context, Handled};
-use crate::config_changes::{self, Altered, Effect, Operation, ResourceChange, SettingChange, Unnamed};
+use crate::config_changes::{self, Altered, ChangeMode, Operation, ResourceChange, SettingChange, Unnamed};
 use crate::node::{Node, RequestKey};
 
 pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &AlterConfigsRequest<'_>) -> Handled {
@@ -27,8 +27,8 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &AlterConfi
                 .collect(),
         })
         .collect();
-    let effect = if request.validate_only { Effect::OnlyChecked } else { Effect::Applied };
-    let (altered, last) = config_changes::alter(node, context, effect, Unnamed::Reset, &resources);
+    let mode = if request.validate_only { ChangeMode::ValidateOnly } else { ChangeMode::Apply };
+    let (altered, last) = config_changes::alter(node, context, mode, Unnamed::Reset, &resources);
     node.finish_changes(context, last, context.default_disk_deadline(), altered, finish);
     Ok(())
 }

@@ -6,7 +6,7 @@ use milepost_wire::messages::incremental_alter_configs::{
 };
 
 use super::{Context, Handled};
-use crate::config_changes::{self, Altered, Effect, Operation, ResourceChange, SettingChange, Unnamed};
+use crate::config_changes::{self, Altered, ChangeMode, Operation, ResourceChange, SettingChange, Unnamed};
 use crate::node::{Node, RequestKey};
 
 pub(crate) fn handle(
@@ -31,8 +31,8 @@ pub(crate) fn handle(
                 .collect(),
         })
         .collect();
-    let effect = if request.validate_only { Effect::OnlyChecked } else { Effect::Applied };
-    let (altered, last) = config_changes::alter(node, context, effect, Unnamed::Keep, &resources);
+    let mode = if request.validate_only { ChangeMode::ValidateOnly } else { ChangeMode::Apply };
+    let (altered, last) = config_changes::alter(node, context, mode, Unnamed::Keep, &resources);
     node.finish_changes(context, last, context.default_disk_deadline(), altered, finish);
     Ok(())
 }

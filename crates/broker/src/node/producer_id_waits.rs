@@ -9,11 +9,11 @@ use super::request::DISK_WAIT_MS;
 use crate::producer_ids::BLOCK_LENGTH;
 
 /// Continues with the id. `None`: the server cannot reserve any now.
-type IdTaker = Box<dyn FnOnce(&mut Node, Now, Option<ProducerId>)>;
+type ProducerIdWaiter = Box<dyn FnOnce(&mut Node, Now, Option<ProducerId>)>;
 
 /// Waits until a block of ids is reserved.
 struct Reservation {
-    taker: IdTaker,
+    waiter: ProducerIdWaiter,
     is_given_up: bool,
 }
 
@@ -24,36 +24,36 @@ impl DurableWait for Reservation {
 
     fn finish(self: Box<Self>, node: &mut Node, now: Now) {
         if self.is_given_up {
-            (self.taker)(node, now, None);
+            (self.waiter)(node, now, None);
         } else {
-            node.give_producer_id(now, self.taker);
+            node.give_producer_id(now, self.waiter);
         }
     }
 }
 
 impl Node {
-    /// Takes the next producer id, at once or when a further block is reserved. `taker` gets `None` if the server cannot reserve any now.
+    /// Takes the next producer id, at once or when a further block is reserved. `waiter` gets `None` if the server cannot reserve any now.
     pub(crate) fn take_producer_id(
         &mut self,
         now: Now,
-        taker: impl FnOnce(&mut Self, Now, Option<ProducerId>) + 'static,
+        waiter: impl FnOnce(&mut Self, Now, Option<ProducerId>) + 'static,
     ) {
-        self.give_producer_id(now, Box::new(taker));
+        self.give_producer_id(now, Box::new(waiter));
     }
 
-    fn give_producer_id(&mut self, now: Now, taker: IdTaker) {
-        let Some(owned) = &mut self.ownership else { return taker(self, now, None) };
+    fn give_producer_id(&mut self, now: Now, waiter: ProducerIdWaiter) {
+        let Some(owned) = &mut self.ownership else { return waiter(self, now, None) };
         if let Some(id) = owned.producer_ids.take() {
-            return taker(self, now, Some(id));
+            return waiter(self, now, Some(id));
         }
         let reserving = owned.producer_ids.reserving();
         match reserving.or_else(|| self.reserve_producer_ids(now)) {
             Some(record) => {
                 let deadline = now.monotonic.plus_ms(DISK_WAIT_MS);
-                let reservation = Reservation { taker, is_given_up: false };
+                let reservation = Reservation { waiter, is_given_up: false };
                 self.wait_for_metadata(record, deadline, Box::new(reservation));
             }
-            None => taker(self, now, None),
+            None => waiter(self, now, None),
         }
     }
 
