@@ -313,7 +313,7 @@ fn alter_group(
     }
     check_group_configs(&changed, &node.settings().values).map_err(invalid_config)?;
     let is_new = own.is_empty() && !changed.is_empty();
-    if is_new && node.groups_with_configs_count() >= GROUPS_WITH_CONFIGS_MAX {
+    if is_new && node.groups_with_configs_count(&group) >= GROUPS_WITH_CONFIGS_MAX {
         return Err(invalid_request(format!(
             "Too many groups have their own configs; the limit is {GROUPS_WITH_CONFIGS_MAX}"
         )));

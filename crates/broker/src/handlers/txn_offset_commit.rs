@@ -5,7 +5,7 @@
 
 use milepost_coordinator::Refusal;
 use milepost_groups::{GroupError, Reply, Request, TxnOffsetCommit};
-use milepost_model::{Generation, PartitionIndex, ProducerEpoch, ProducerId, ProducerIdentity};
+use milepost_model::{Generation, ProducerEpoch, ProducerId, ProducerIdentity};
 use milepost_transactions::TransactionError;
 use milepost_wire::messages::txn_offset_commit::{
     TxnOffsetCommitRequest, TxnOffsetCommitResponse, TxnOffsetCommitResponsePartition,
@@ -16,7 +16,7 @@ use milepost_wire::{ErrorCode, RequestBody};
 pub(crate) use super::commits::Asked;
 use super::commits::{self, NamedBy, PartitionToCommit, ResolvedTopics, TopicToCommit};
 use super::{Context, Handled};
-use crate::access::TransactionalIdPermit;
+use crate::access::{GroupPermit, TransactionalIdPermit};
 use crate::errors;
 use crate::node::{GroupResult, Node, RequestKey, ToVerify, Unverified, Verdicts, Verification};
 use crate::topics::OFFSETS_TOPIC;
@@ -82,7 +82,7 @@ fn commit(
         }
         Some(Ok(())) => {}
         None => {
-            if let Some(asked) = to_verify(node, version, request, (transactional_id, shard)) {
+            if let Some(asked) = to_verify(node, version, request, (transactional_id, &group)) {
                 return node.hold(context, asked, resume);
             }
         }
@@ -110,15 +110,15 @@ fn to_verify(
     node: &Node,
     version: i16,
     request: &TxnOffsetCommitRequest<'_>,
-    (transactional_id, shard): (TransactionalIdPermit<'_>, PartitionIndex),
+    (transactional_id, group): (TransactionalIdPermit<'_>, &GroupPermit<'_>),
 ) -> Option<ToVerify> {
     let verification = if version >= ADDING_FROM { Verification::Add } else { Verification::Verify };
-    let is_open = node.has_open_transaction(shard, producer(request))?;
+    let is_open = node.has_open_transaction(group, producer(request))?;
     let is_wanted = verification == Verification::Add || node.settings().verifies_partitions;
     if is_open || !is_wanted || request.group_id.is_empty() {
         return None;
     }
-    let partitions = vec![(OFFSETS_TOPIC.to_owned(), shard)];
+    let partitions = vec![(OFFSETS_TOPIC.to_owned(), node.shard_of(group.id()))];
     Some(ToVerify::new(&transactional_id, producer(request), verification, partitions))
 }
 

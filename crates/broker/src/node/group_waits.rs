@@ -9,7 +9,6 @@ use super::Node;
 use super::coordinator_waits::{Answered, Answers, single};
 use super::request::RequestKey;
 use crate::access::{GroupPermit, GroupRequest};
-use crate::topics::{self, OFFSETS_TOPIC};
 
 /// The answer of a coordinator, or of the runtime instead.
 pub(crate) type GroupResult = Answered<Reply>;
@@ -53,16 +52,14 @@ impl Node {
         self.ownership.as_ref()?.coordinators.failures().next()
     }
 
-    /// Whether a producer's transaction includes offsets in this partition of `__consumer_offsets`. `None`: the partition has no log
-    /// yet.
+    /// Whether a producer's transaction includes offsets in the group's partition of `__consumer_offsets`. `None`: the partition has no
+    /// log yet.
     pub(crate) fn has_open_transaction(
         &self,
-        shard: PartitionIndex,
+        group: &GroupPermit<'_>,
         producer: ProducerIdentity,
     ) -> Option<bool> {
-        let owned = self.ownership.as_ref()?;
-        let offsets = owned.metadata.image().topic(OFFSETS_TOPIC)?;
-        let log = owned.logs.log(topics::partition(offsets, shard.0)?)?;
+        let log = self.ownership.as_ref()?.logs.log(self.partition_of_group(group)?)?;
         Some(log.ongoing_transaction(producer).is_some())
     }
 

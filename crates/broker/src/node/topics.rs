@@ -185,8 +185,8 @@ impl Node {
         self.image().group_configs().map(|set| set.group.as_str())
     }
 
-    /// How many groups have settings of their own.
-    pub(crate) fn groups_with_configs_count(&self) -> usize {
+    /// How many groups have settings of their own, for a client that wants to add those of a group.
+    pub(crate) fn groups_with_configs_count(&self, _: &GroupPermit<'_>) -> usize {
         self.image().group_configs().count()
     }
 
