@@ -30,6 +30,11 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its disk left"
+      - alert: MilepostMemoryFull
+        expr: milepost_memory_full == 1
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} refuses new groups, topics and producers because its memory is full"
       - alert: MilepostPartitionOffline
         expr: kafka_controller_kafkacontroller_offlinepartitionscount > 0
         for: 1m

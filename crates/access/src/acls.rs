@@ -144,10 +144,10 @@ impl Acls {
         possible.filter(|acl| filter.selects(acl))
     }
 
-    /// Whether there is room for more ACLs below [`Acls::BYTES_MAX`].
+    /// Whether there is room for more ACLs below `max_bytes`, which is at most [`Acls::BYTES_MAX`].
     #[must_use]
-    pub fn have_room_for<'a>(&self, more: impl IntoIterator<Item = &'a Acl>) -> bool {
-        self.size_bytes + more.into_iter().map(size_bytes).sum::<usize>() <= Self::BYTES_MAX
+    pub fn have_room_for<'a>(&self, more: impl IntoIterator<Item = &'a Acl>, max_bytes: usize) -> bool {
+        self.size_bytes + more.into_iter().map(size_bytes).sum::<usize>() <= max_bytes
     }
 
     /// What the rules say about a client and a resource.

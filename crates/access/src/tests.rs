@@ -246,7 +246,7 @@ fn what_cannot_be_a_rule_is_refused_with_the_reason() {
 fn the_memory_of_all_rules_is_counted_back() {
     let rule = acl("User:alice", Permission::Allow, AclOperation::All, "orders");
     let mut acls = store(std::slice::from_ref(&rule));
-    let fits = |acls: &Acls, count| acls.have_room_for(std::iter::repeat_n(&rule, count));
+    let fits = |acls: &Acls, count| acls.have_room_for(std::iter::repeat_n(&rule, count), Acls::BYTES_MAX);
     let most = (100_000..).step_by(1000).take_while(|count| fits(&acls, *count)).count();
     assert!((1..1000).contains(&most), "there is room for 100,000 rules and not for a million");
     assert!(acls.remove(&rule));

@@ -91,6 +91,9 @@ pub(crate) fn of_group(error: GroupError) -> ErrorCode {
         GroupError::InvalidRegularExpression => ErrorCode::InvalidRegularExpression,
         GroupError::UnsupportedVersion => ErrorCode::UnsupportedVersion,
         GroupError::UnstableOffsetCommit => ErrorCode::UnstableOffsetCommit,
+        GroupError::NoMemoryForMember => ErrorCode::GroupMaxSizeReached,
+        // Clients report this code. After COORDINATOR_NOT_AVAILABLE they would drop the connection that carries their heartbeats.
+        GroupError::NoMemoryForOffset => ErrorCode::InvalidCommitOffsetSize,
     }
 }
 
@@ -107,6 +110,8 @@ pub(crate) fn of_transaction(error: TransactionError) -> ErrorCode {
         TransactionError::InvalidTransactionState => ErrorCode::InvalidTxnState,
         TransactionError::TransactionAbortable => ErrorCode::TransactionAbortable,
         TransactionError::TransactionalIdNotFound => ErrorCode::TransactionalIdNotFound,
+        // As for a full disk: the producer tries again.
+        TransactionError::NoMemory => ErrorCode::CoordinatorNotAvailable,
         TransactionError::ProducerIdRequired => {
             unreachable!("the handlers of what needs a producer id take one and ask again")
         }

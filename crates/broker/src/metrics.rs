@@ -11,6 +11,7 @@ use milepost_groups::{GroupState, GroupType};
 use milepost_metrics::{
     KAFKA_METRICS, Label, Metric, PROCESS_METRICS, Page, Value, write_kafka, write_process,
 };
+use milepost_model::Room;
 use milepost_storage::Space;
 use milepost_wire::ApiKey;
 
@@ -62,6 +63,21 @@ const DISK_SIZE: Metric =
     Metric::gauge("milepost_disk_size_bytes", &[], "Size of the disk with the data folder.");
 const DISK_FREE: Metric =
     Metric::gauge("milepost_disk_free_bytes", &[], "Free space on the disk with the data folder.");
+const MEMORY_LIMIT: Metric = Metric::gauge(
+    "milepost_memory_limit_bytes",
+    &["part"],
+    "The most memory that each part of the server takes. The part state is what clients store.",
+);
+const MEMORY_STATE: Metric = Metric::gauge(
+    "milepost_memory_state_bytes",
+    &["of"],
+    "Estimated memory of what clients store: groups, transactions, topics or producers.",
+);
+const MEMORY_FULL: Metric = Metric::gauge(
+    "milepost_memory_full",
+    &[],
+    "1 while the server refuses new groups, offsets, topics and producers because its memory is full.",
+);
 const COMMITS: Metric =
     Metric::counter("milepost_offset_commits_total", &[], "Offsets that groups committed.");
 const FENCED: Metric = Metric::counter(
@@ -182,6 +198,9 @@ const SERVER_METRICS: &[Metric] = &[
     DISK_FULL,
     DISK_SIZE,
     DISK_FREE,
+    MEMORY_LIMIT,
+    MEMORY_STATE,
+    MEMORY_FULL,
     COMMITS,
     FENCED,
     EXPIRED,
@@ -227,6 +246,7 @@ pub(crate) fn write(page: &mut Page<'_>, metrics: Option<&Metrics>, started: Sys
     let Some(metrics) = metrics else { return Ok(()) };
     write_requests(page, &metrics.counters)?;
     write_storage(page, &metrics.counters)?;
+    write_memory(page, &metrics.counters)?;
     write_groups(page, &metrics.counters)?;
     write_transactions(page, &metrics.counters)?;
     write_cluster(page, metrics.counters.cluster.as_ref())?;
@@ -286,6 +306,20 @@ fn write_storage(page: &mut Page<'_>, counters: &Counters) -> fmt::Result {
     let usable_bytes = device.and_then(|device| device.usable_bytes);
     page.write(&DISK_SIZE, total_bytes.map(|bytes| ([], bytes.into())))?;
     page.write(&DISK_FREE, usable_bytes.map(|bytes| ([], bytes.into())))
+}
+
+fn write_memory(page: &mut Page<'_>, counters: &Counters) -> fmt::Result {
+    let (limits, stored) = (&counters.memory_limits, &counters.stored);
+    let parts = limits.of_buffers().into_iter().chain(limits.state_bytes.map(|bytes| ("state", bytes)));
+    page.write(&MEMORY_LIMIT, parts.map(|(part, bytes)| ([part.into()], bytes.into())))?;
+    let state = [
+        ("groups", stored.groups_bytes),
+        ("transactions", stored.transactions_bytes),
+        ("topics", stored.topics_bytes),
+        ("producers", stored.producers_bytes),
+    ];
+    write_each(page, &MEMORY_STATE, state.map(|(of, bytes)| (of, bytes as u64)))?;
+    page.write_one(&MEMORY_FULL, counters.room != Room::Plenty)
 }
 
 fn write_cluster(page: &mut Page<'_>, cluster: Option<&ClusterCounts>) -> fmt::Result {

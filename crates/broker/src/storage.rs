@@ -77,7 +77,8 @@ pub fn log_settings(settings: &BrokerSettings) -> LogSettings {
         producer_id_expiration_ms: settings.producer_expiration_ms,
         retention_check_interval_ms: settings.retention_check_interval_ms,
         cleaner_backoff_ms: settings.cleaner_backoff_ms,
-        max_cleaned_keys: settings.cleaner_buffer_bytes / CLEANED_KEY_BYTES_MAX,
+        max_cleaned_keys: settings.memory.cleaner_bytes / CLEANED_KEY_BYTES_MAX,
+        max_recent_bytes: settings.memory.recent_records_bytes as u64,
         ..LogSettings::default()
     }
 }

@@ -11,7 +11,7 @@ use milepost_batch::Marker;
 use milepost_log::{AppendError, LogSet, MarkerEpoch};
 use milepost_model::{
     Budget, DeletedTopic, Instant, Latencies, LeaderEpoch, Now, Offset, PartitionIndex, ProducerIdentity,
-    Shard, Ticket, TopicId, TopicPartition, partition_for,
+    Room, Shard, Ticket, TopicId, TopicPartition, partition_for,
 };
 
 use crate::load::LoadProgress;
@@ -48,6 +48,11 @@ pub struct Coordinators<S: Shard> {
     is_dirty: Vec<bool>,
     out: Output<S>,
     load_time: Latencies,
+    /// The size of each shard after its last call.
+    sizes_bytes: Vec<usize>,
+    /// Their sum.
+    size_bytes: usize,
+    room: Room,
 }
 
 impl<S: Shard> Coordinators<S> {
@@ -75,6 +80,9 @@ impl<S: Shard> Coordinators<S> {
             is_dirty: vec![false; count],
             out: Output::default(),
             load_time: Latencies::default(),
+            sizes_bytes: vec![0; count],
+            size_bytes: 0,
+            room: Room::Plenty,
         }
     }
 
@@ -129,6 +137,16 @@ impl<S: Shard> Coordinators<S> {
     /// How long loads took (Kafka's `partition-load-time`).
     pub fn load_time(&self) -> &Latencies {
         &self.load_time
+    }
+
+    /// About how much memory all shards take.
+    pub fn size_bytes(&self) -> usize {
+        self.size_bytes
+    }
+
+    /// Sets the memory that is left for the next requests.
+    pub fn set_room(&mut self, room: Room) {
+        self.room = room;
     }
 
     /// Begins to serve a partition: its log is loaded, after those that are being loaded already. This process leads the partition
@@ -218,6 +236,7 @@ impl<S: Shard> Coordinators<S> {
             self.out.answers.push((ticket, Answer::Refused(Refusal::NotCoordinator)));
             return;
         };
+        self.shards[index].set_room(self.room);
         self.shards[index].submit(&mut self.out, logs, now, ticket, request);
         self.refresh_bookkeeping(index);
         self.prefer(partition);
@@ -372,6 +391,8 @@ impl<S: Shard> Coordinators<S> {
     fn refresh_bookkeeping(&mut self, index: usize) {
         let shard = &self.shards[index];
         self.deadlines[index] = shard.next_deadline();
+        self.size_bytes -= std::mem::replace(&mut self.sizes_bytes[index], shard.size_bytes());
+        self.size_bytes += self.sizes_bytes[index];
         if shard.has_open_batch() && !self.is_dirty[index] {
             self.is_dirty[index] = true;
             self.dirty.push(index);

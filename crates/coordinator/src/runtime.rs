@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use milepost_log::{LogSet, Space};
 use milepost_model::{
-    Budget, Counts, DependsOn, Instant, LeaderEpoch, Now, Offset, Origin, Outcome, Shard, Ticket,
+    Budget, Counts, DependsOn, Instant, LeaderEpoch, Now, Offset, Origin, Outcome, Room, Shard, Ticket,
     TopicPartition, UntilDurable,
 };
 
@@ -117,6 +117,22 @@ impl<S: Shard> ShardRuntime<S> {
     /// The size and duration of the last load; `None` before the first is complete.
     pub fn loaded(&self) -> Option<Loaded> {
         self.loaded
+    }
+
+    /// About how much memory the shard takes, also while it is being loaded.
+    pub(crate) fn size_bytes(&self) -> usize {
+        match &self.state {
+            State::Loading(load) => load.shard.size_bytes(),
+            State::Active(active) => active.shard.size_bytes(),
+            State::Unloaded | State::Failed(_) => 0,
+        }
+    }
+
+    /// Passes the memory that is left to a shard that serves requests.
+    pub(crate) fn set_room(&mut self, room: Room) {
+        if let State::Active(active) = &mut self.state {
+            active.shard.set_room(room);
+        }
     }
 
     /// Whether [`ShardRuntime::flush`] has something to append.

@@ -24,6 +24,7 @@ mod reconcile;
 mod record;
 mod regex;
 mod resolution;
+mod sizes;
 mod soft;
 mod state;
 mod subscription;

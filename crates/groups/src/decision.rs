@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use milepost_model::{Atomicity, NoEffect, Now, Outcome, Ticket};
+use milepost_model::{Atomicity, NoEffect, Now, Outcome, Room, Ticket};
 
 use crate::classic::{ClassicSoft, ClassicView};
 use crate::consumer::ClusterTopics;
 use crate::hard::{Hard, HardGroup};
 use crate::soft::Soft;
 use crate::view::GroupView;
-use crate::{ClassicGroup, GroupCounts, GroupRecord, GroupSettings, Record, Reply};
+use crate::{ClassicGroup, GroupCounts, GroupError, GroupRecord, GroupSettings, Record, Reply};
 
 /// What a shard of groups decides.
 pub(crate) type GroupOutcome = Outcome<Record, Reply, NoEffect, GroupCounts>;
@@ -19,6 +19,7 @@ pub(crate) struct Decision<'a> {
     pub(crate) now: Now,
     pub(crate) settings: &'a GroupSettings,
     pub(crate) topics: &'a ClusterTopics,
+    pub(crate) room: Room,
     pub(crate) hard: &'a Hard,
     pub(crate) soft: &'a mut Soft,
     /// Its counts lack those that follow from the records.
@@ -33,7 +34,7 @@ impl<'a> Decision<'a> {
         hard: &'a Hard,
         soft: &'a mut Soft,
     ) -> Self {
-        Self { now, settings, topics, hard, soft, outcome: Outcome::nothing() }
+        Self { now, settings, topics, room: Room::Plenty, hard, soft, outcome: Outcome::nothing() }
     }
 
     /// Answers with something about this group. The answer depends on the last record about it.
@@ -66,6 +67,16 @@ impl<'a> Decision<'a> {
     /// A group of either kind as it is now.
     pub(crate) fn view<'b>(&'b self, group: &'b HardGroup) -> GroupView<'b> {
         GroupView::new(group, self.soft.classic(group.id()))
+    }
+
+    /// Checks whether the server has memory for another member of this group.
+    pub(crate) fn check_memory_for_member(&self, group_id: &str) -> Result<(), GroupError> {
+        match self.room {
+            Room::Plenty => Ok(()),
+            // A consumer that restarts is a new member.
+            Room::Reserve if self.hard.group(group_id).is_some() => Ok(()),
+            Room::Reserve | Room::Exhausted => Err(GroupError::NoMemoryForMember),
+        }
     }
 
     /// The session timeout of a group's members that use the consumer protocol.

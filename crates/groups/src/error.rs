@@ -69,6 +69,12 @@ pub enum GroupError {
     /// An open transaction may change this offset.
     #[error("a transaction that commits this offset is still open")]
     UnstableOffsetCommit,
+    /// The server has no room for another group, or for another member.
+    #[error("the server has no memory for another group or member; see milepost.memory.max.bytes")]
+    NoMemoryForMember,
+    /// The server has no room for the offset of another partition, or for longer metadata.
+    #[error("the server has no memory for the offset; see milepost.memory.max.bytes")]
+    NoMemoryForOffset,
 }
 
 /// An offset of a commit that was not stored.

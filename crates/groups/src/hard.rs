@@ -25,6 +25,7 @@ use milepost_model::{
 use crate::consumer::{ConsumerGroup, ConsumerRecord};
 use crate::{
     ClassicGroup, CommittedOffset, GroupCensus, GroupRecord, GroupState, GroupType, OffsetRecord, Record,
+    sizes,
 };
 use names::TopicNames;
 pub(crate) use names::is_same;
@@ -45,6 +46,8 @@ pub(crate) struct Hard {
     topics: TopicNames,
     /// The numbers of groups and offsets, according to the records.
     census: GroupCensus,
+    /// About how much memory the groups and their committed offsets take.
+    size_bytes: usize,
     /// The last record that removed a group. Answers about groups that do not exist depend on it.
     last_removal: Option<Offset>,
 }
@@ -74,6 +77,7 @@ impl Hard {
             pending: Pending::default(),
             topics: TopicNames::new(hash),
             census: GroupCensus::default(),
+            size_bytes: 0,
             last_removal: None,
         }
     }
@@ -101,6 +105,11 @@ impl Hard {
     /// The numbers of groups and offsets. They do not say which classic groups are rebalancing.
     pub(crate) fn census(&self) -> &GroupCensus {
         &self.census
+    }
+
+    /// About how much memory all of it takes.
+    pub(crate) fn size_bytes(&self) -> usize {
+        self.size_bytes + self.pending.size_bytes()
     }
 
     pub(crate) fn group_count(&self) -> usize {
@@ -200,10 +209,12 @@ impl Hard {
 
     fn replay_group(&mut self, position: Offset, record: GroupRecord) {
         if record.classic.is_some() || self.groups.get(&record.group).is_some() {
-            let Self { groups, ids, census, .. } = self;
-            let group = group_entry(groups, ids, census, &record.group, position);
+            let Self { groups, ids, census, size_bytes, .. } = self;
+            let group = group_entry(groups, ids, census, size_bytes, &record.group, position);
             let before = group.recorded_kind();
+            *size_bytes -= group.members_bytes();
             group.classic = record.classic;
+            *size_bytes += group.members_bytes();
             group.members_written = position;
             census.move_group(before, group.recorded_kind());
             note_members(&mut self.with_members, group);
@@ -214,15 +225,17 @@ impl Hard {
     /// A tombstone for a value that does not exist changes nothing (KAFKA-17306).
     fn replay_consumer(&mut self, position: Offset, record: ConsumerRecord) {
         let ConsumerRecord { group: group_id, change } = record;
-        let Self { groups, ids, census, .. } = self;
-        let group = group_entry(groups, ids, census, &group_id, position);
+        let Self { groups, ids, census, size_bytes, .. } = self;
+        let group = group_entry(groups, ids, census, size_bytes, &group_id, position);
         let before = group.recorded_kind();
         group.members_written = position;
+        *size_bytes -= group.members_bytes();
         let consumer = group.consumer.get_or_insert_default();
         consumer.apply(change);
         if consumer.is_gone() {
             group.consumer = None;
         }
+        *size_bytes += group.members_bytes();
         census.move_group(before, group.recorded_kind());
         note_members(&mut self.with_members, group);
         self.after_removal(position, &group_id);
@@ -232,16 +245,18 @@ impl Hard {
     fn replay_offset(&mut self, position: Offset, origin: Origin, record: &OffsetRecord) {
         match (&record.committed, origin) {
             (Some(committed), Origin::Plain) => {
-                let Self { groups, ids, topics, census, .. } = self;
-                let offsets = &mut group_entry(groups, ids, census, &record.group, position).offsets;
+                let Self { groups, ids, topics, census, size_bytes, .. } = self;
+                let offsets =
+                    &mut group_entry(groups, ids, census, size_bytes, &record.group, position).offsets;
                 let name = || topics.share(&record.topic, &record.group);
-                let change = offsets.insert(&record.topic, name, record.partition, position, committed);
+                let change =
+                    offsets.insert(&record.topic, name, record.partition, position, committed, size_bytes);
                 census.offsets = census.offsets.saturating_add_signed(change);
             }
             (Some(committed), Origin::Transactional(producer)) => {
                 let topic = self.topics.share(&record.topic, &record.group);
-                let Self { groups, ids, census, .. } = self;
-                let group = group_entry(groups, ids, census, &record.group, position);
+                let Self { groups, ids, census, size_bytes, .. } = self;
+                let group = group_entry(groups, ids, census, size_bytes, &record.group, position);
                 let id = Arc::clone(&group.id);
                 if self.pending.insert(producer.id, id, topic, record.partition, position, committed.clone())
                 {
@@ -256,7 +271,7 @@ impl Hard {
     fn replay_offset_tombstone(&mut self, position: Offset, record: &OffsetRecord) {
         if let Some(group) = self.groups.get_mut(&record.group) {
             group.last_written = position;
-            let change = group.offsets.remove(&record.topic, record.partition);
+            let change = group.offsets.remove(&record.topic, record.partition, &mut self.size_bytes);
             self.census.offsets = self.census.offsets.saturating_add_signed(change);
             if group.pending_count > 0 {
                 group.pending_count -= self.pending.remove_all(&group.id, &record.topic, record.partition);
@@ -281,7 +296,9 @@ impl Hard {
             if end == TransactionEnd::Commit && newest.is_none_or(|newest| pending.position > newest) {
                 let (position, committed) = (pending.position, &pending.committed);
                 let name = || self.topics.share(&key.topic, &key.group);
-                let change = group.offsets.insert(&key.topic, name, key.partition, position, committed);
+                let size_bytes = &mut self.size_bytes;
+                let change =
+                    group.offsets.insert(&key.topic, name, key.partition, position, committed, size_bytes);
                 self.census.offsets = self.census.offsets.saturating_add_signed(change);
             }
             self.after_removal(position, &key.group);
@@ -292,6 +309,7 @@ impl Hard {
     fn after_removal(&mut self, position: Offset, group_id: &str) {
         if let Some(gone) = self.groups.get(group_id).filter(|group| group.is_gone()) {
             self.census.remove_group(gone.recorded_kind());
+            self.size_bytes -= sizes::GROUP_BYTES + group_id.len();
             self.groups.remove(group_id);
             self.ids.remove(group_id);
         }
@@ -314,6 +332,7 @@ fn group_entry<'a>(
     groups: &'a mut GroupTable,
     ids: &mut BTreeSet<Arc<str>>,
     census: &mut GroupCensus,
+    size_bytes: &mut usize,
     group_id: &Arc<str>,
     position: Offset,
 ) -> &'a mut HardGroup {
@@ -321,6 +340,7 @@ fn group_entry<'a>(
         ids.insert(Arc::clone(group_id));
         let group = HardGroup::new(Arc::clone(group_id), id_hash);
         census.add_group(group.recorded_kind());
+        *size_bytes += sizes::GROUP_BYTES + group_id.len();
         group
     });
     group.last_written = position;
@@ -339,6 +359,12 @@ impl HardGroup {
             last_written: Offset::ZERO,
             members_written: Offset::ZERO,
         }
+    }
+
+    /// About how much memory its state as a classic or a consumer group takes.
+    fn members_bytes(&self) -> usize {
+        self.classic.as_deref().map_or(0, sizes::classic_group)
+            + self.consumer().map_or(0, ConsumerGroup::size_bytes)
     }
 
     fn is_gone(&self) -> bool {

@@ -39,6 +39,7 @@ mod schedule;
 mod settings;
 mod shard;
 mod shared_map;
+mod sizes;
 mod soft;
 mod tombstones;
 mod view;

@@ -177,6 +177,10 @@ impl fmt::Debug for CommittedOffset {
 }
 
 impl Detail {
+    pub(crate) fn metadata_bytes(&self) -> usize {
+        self.metadata.len()
+    }
+
     fn shared(metadata: &str, expire_timestamp: Option<Timestamp>) -> Option<Arc<Self>> {
         if metadata.is_empty() && expire_timestamp.is_none() {
             return None;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use milepost_model::{
     Atomicity, Budget, Corrupt, DeletedTopic, Encoded, Instant, KeyedHash, NoEffect, Now, Offset, Origin,
-    ProducerIdentity, Shard, Ticket, TransactionEnd, WallClock,
+    ProducerIdentity, Room, Shard, Ticket, TransactionEnd, WallClock,
 };
 
 use crate::consumer::{ClusterTopics, ConsumerGroup};
@@ -28,6 +28,7 @@ pub use inspect::MemberClient;
 pub struct Groups {
     settings: GroupSettings,
     topics: Arc<ClusterTopics>,
+    room: Room,
     hard: Hard,
     soft: Soft,
 }
@@ -38,7 +39,13 @@ impl Groups {
     #[must_use]
     pub fn new(settings: GroupSettings, hash_key: u128) -> Self {
         let hash = KeyedHash::new(hash_key);
-        Self { settings, topics: Arc::default(), hard: Hard::new(hash), soft: Soft::new(hash) }
+        Self {
+            settings,
+            topics: Arc::default(),
+            room: Room::Plenty,
+            hard: Hard::new(hash),
+            soft: Soft::new(hash),
+        }
     }
 
     /// The number of groups.
@@ -68,7 +75,8 @@ impl Groups {
 
     fn begin(&mut self, now: Now) -> Decision<'_> {
         let now = Now { monotonic: self.topics.pauses.inside(now.monotonic), ..now };
-        Decision::new(now, &self.settings, &self.topics, &self.hard, &mut self.soft)
+        let decision = Decision::new(now, &self.settings, &self.topics, &self.hard, &mut self.soft);
+        Decision { room: self.room, ..decision }
     }
 }
 
@@ -167,6 +175,14 @@ impl Shard for Groups {
 
     fn forget(&mut self, ticket: Ticket) {
         self.soft.forget(ticket);
+    }
+
+    fn size_bytes(&self) -> usize {
+        self.hard.size_bytes() + self.soft.size_bytes()
+    }
+
+    fn set_room(&mut self, room: Room) {
+        self.room = room;
     }
 }
 

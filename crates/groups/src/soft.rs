@@ -20,6 +20,8 @@ use crate::{ListGroups, ListedGroup};
 #[derive(Debug)]
 pub(crate) struct Soft {
     classic: HashMap<Arc<str>, ClassicSoft, KeyedHash>,
+    /// About how much memory they take. A member that waits in a rebalance is in no record yet.
+    classic_bytes: usize,
     consumers: HashMap<Arc<str>, ConsumerSoft, KeyedHash>,
     /// The classic groups that are rebalancing. No record says so.
     rebalancing: HashSet<Arc<str>, KeyedHash>,
@@ -48,6 +50,7 @@ impl Soft {
     pub(crate) fn new(hash: KeyedHash) -> Self {
         Self {
             classic: HashMap::with_hasher(hash),
+            classic_bytes: 0,
             consumers: HashMap::with_hasher(hash),
             rebalancing: HashSet::with_hasher(hash),
             schedule: Schedule::new(hash),
@@ -57,6 +60,11 @@ impl Soft {
             deletion_walk: Walk::default(),
             session_walk: Walk::default(),
         }
+    }
+
+    /// About how much memory the classic groups take. Consumer groups count their sessions with their members.
+    pub(crate) fn size_bytes(&self) -> usize {
+        self.classic_bytes
     }
 
     /// The soft state of a classic group.
@@ -76,6 +84,7 @@ impl Soft {
         let classic = hard.and_then(HardGroup::classic);
         if let Some(group) = self.classic.remove(group_id) {
             self.rebalancing.remove(group_id);
+            self.classic_bytes -= group.size_bytes();
             return group.checked(classic, now);
         }
         let id = hard.map_or_else(|| group_id.into(), |hard| Arc::clone(hard.id()));
@@ -92,7 +101,9 @@ impl Soft {
             self.rebalancing.insert(Arc::clone(&group.id));
         }
         if !group.is_empty() {
-            self.classic.insert(Arc::clone(&group.id), group);
+            self.classic_bytes += group.size_bytes();
+            let replaced = self.classic.insert(Arc::clone(&group.id), group);
+            self.classic_bytes -= replaced.map_or(0, |replaced| replaced.size_bytes());
         }
     }
 

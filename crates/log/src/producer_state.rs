@@ -21,6 +21,11 @@ use crate::transactions::{AbortEntry, OpenTransactions};
 /// maximum number of requests that an idempotent producer has in flight.
 pub const DUPLICATE_WINDOW: usize = 5;
 
+/// The memory of a producer in one partition. A producer that has written one batch takes a third of this, but the log cannot refuse
+/// its later ones: the list of its steps grows to twice the duplicate window, and its capacity to the next power of two.
+pub(crate) const PRODUCER_BYTES: usize =
+    64 + (2 * DUPLICATE_WINDOW).next_power_of_two() * size_of::<ProducerStep>();
+
 /// A batch or a marker of a producer, and the state of the producer after it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ProducerStep {
@@ -359,7 +364,7 @@ impl ProducerStates {
         }
     }
 
-    #[cfg(test)]
+    /// The number of producers.
     pub(crate) fn len(&self) -> usize {
         self.steps.len()
     }

@@ -14,6 +14,7 @@ use crate::format_level::{FORMAT_LEVEL_MAX, FORMAT_LEVEL_MIN, TAKEOVERS_FROM_LEV
 mod acl_record;
 #[cfg(test)]
 mod tests;
+mod topic_size;
 mod undo;
 
 pub(crate) use undo::Undo;
@@ -367,6 +368,8 @@ pub enum MetadataChange {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MetadataImage {
     topics: BTreeMap<TopicId, Arc<Topic>>,
+    /// The sum of [`Topic::size_bytes`].
+    pub(crate) topics_bytes: usize,
     ids: BTreeMap<String, TopicId>,
     /// Names with a dot or an underscore, by their [`metric_name`].
     metric_names: BTreeMap<String, BTreeSet<String>>,
@@ -387,6 +390,7 @@ impl Default for MetadataImage {
     fn default() -> Self {
         Self {
             topics: BTreeMap::new(),
+            topics_bytes: 0,
             ids: BTreeMap::new(),
             metric_names: BTreeMap::new(),
             cluster_id: None,
@@ -499,6 +503,7 @@ impl MetadataImage {
             MetadataRecord::Topic(topic) => self.replay_topic(topic).map(Some),
             MetadataRecord::TopicDeletion(id) => Ok(self.topics.remove(id).map(|topic| {
                 self.forget_name(&topic.name);
+                self.topics_bytes -= topic.size_bytes();
                 MetadataChange::TopicDeleted(topic)
             })),
             MetadataRecord::ClusterId(id) => self.replay_cluster_id(id),
@@ -597,6 +602,8 @@ impl MetadataImage {
         if let Some(metric_name) = metric_name(&topic.name) {
             self.metric_names.entry(metric_name).or_default().insert(topic.name.clone());
         }
+        self.topics_bytes += topic.size_bytes();
+        self.topics_bytes -= self.topics.get(&topic.id).map_or(0, |before| before.size_bytes());
         Ok(match self.topics.insert(topic.id, Arc::clone(topic)) {
             Some(before) => MetadataChange::TopicChanged { before, after: Arc::clone(topic) },
             None => MetadataChange::TopicCreated(Arc::clone(topic)),

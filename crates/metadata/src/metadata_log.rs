@@ -83,6 +83,12 @@ impl MetadataLog {
         &self.image
     }
 
+    /// About how much memory the topics take when all pending proposals are durable.
+    #[must_use]
+    pub fn topics_bytes(&self) -> usize {
+        self.proposed.topics_bytes
+    }
+
     /// Whether a topic of this name is being created, changed or deleted.
     #[must_use]
     pub fn is_pending(&self, name: &str) -> bool {

@@ -10,6 +10,7 @@ mod keyed_hash;
 mod latencies;
 mod listings;
 mod partition;
+mod room;
 mod secret;
 mod shard;
 mod sweep;
@@ -26,6 +27,7 @@ pub use keyed_hash::KeyedHash;
 pub use latencies::Latencies;
 pub use listings::Listings;
 pub use partition::partition_for;
+pub use room::Room;
 pub use secret::{Secret, SecretBytes};
 pub use shard::{
     Atomicity, Corrupt, Counts, DeletedTopic, DependsOn, Encoded, NoEffect, OffsetsWithoutTopicId, Origin,

@@ -266,6 +266,12 @@ pub trait Shard {
 
     /// Forgets a ticket that the runtime has refused, because the records of its request could not be written.
     fn forget(&mut self, ticket: Ticket);
+
+    /// About how much memory the state takes. The runtime asks after every call, so this must only read counters.
+    fn size_bytes(&self) -> usize;
+
+    /// Passes the memory that is left for the next requests. It must have no influence on a replay.
+    fn set_room(&mut self, room: crate::Room);
 }
 
 #[cfg(test)]

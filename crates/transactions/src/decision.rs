@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use milepost_model::{Atomicity, LeaderEpoch, Now, Outcome, Ticket};
+use milepost_model::{Atomicity, LeaderEpoch, Now, Outcome, Room, Ticket};
 
 use crate::hard::{Hard, HardTransaction};
 use crate::soft::Soft;
@@ -16,6 +16,7 @@ pub(crate) struct Decision<'a> {
     pub(crate) now: Now,
     pub(crate) settings: &'a TransactionSettings,
     pub(crate) coordinator_epoch: LeaderEpoch,
+    pub(crate) room: Room,
     pub(crate) hard: &'a Hard,
     pub(crate) soft: &'a mut Soft,
     pub(crate) outcome: TransactionOutcome,

@@ -12,6 +12,13 @@ use milepost_model::{DependsOn, Offset};
 
 use crate::{Record, Transaction, TransactionState};
 
+/// The memory of a transactional id beside its name, with its entries in the tables.
+const TRANSACTIONAL_ID_BYTES: usize = 280;
+/// The first node of the set of a transaction's partitions.
+const PARTITIONS_BYTES: usize = 290;
+/// A partition in that set, beside the name of its topic.
+const PARTITION_BYTES: usize = 64;
+
 /// The state in the log. Everything is ordered by transactional id, so that a search can continue after any of them.
 /// Ordered maps also need no secret against clients that choose names whose hashes collide.
 #[derive(Debug, Default)]
@@ -23,6 +30,8 @@ pub(crate) struct Hard {
     prepared: BTreeSet<Arc<str>>,
     /// The last tombstone. An answer about a missing transactional id depends on it.
     last_removal: Option<Offset>,
+    /// About how much memory all transactional ids take.
+    size_bytes: usize,
 }
 
 /// The state of one transactional id in the log.
@@ -62,6 +71,10 @@ impl Hard {
         self.transactions.len()
     }
 
+    pub(crate) fn size_bytes(&self) -> usize {
+        self.size_bytes
+    }
+
     /// The shared copy of a transactional id if it exists, otherwise a new one.
     pub(crate) fn shared_id(&self, transactional_id: &str) -> Arc<str> {
         self.transaction(transactional_id)
@@ -80,7 +93,8 @@ impl Hard {
         self.ongoing.remove(&transactional_id);
         self.prepared.remove(&transactional_id);
         let Some(transaction) = transaction else {
-            self.transactions.remove(&transactional_id);
+            self.size_bytes -=
+                self.transactions.remove(&transactional_id).map_or(0, |gone| gone.size_bytes());
             self.last_removal = Some(position);
             return;
         };
@@ -91,7 +105,8 @@ impl Hard {
             TransactionState::Empty | TransactionState::Complete(_) => {}
         }
         let hard = HardTransaction { id: Arc::clone(&id), transaction, last_written: position };
-        self.transactions.insert(id, hard);
+        self.size_bytes += hard.size_bytes();
+        self.size_bytes -= self.transactions.insert(id, hard).map_or(0, |before| before.size_bytes());
     }
 
     /// The whole state as text: equal texts mean equal states. Positions are missing, because answers wait for them but they are
@@ -113,6 +128,13 @@ fn after(last: Option<&Arc<str>>) -> (Bound<&str>, Bound<&str>) {
 }
 
 impl HardTransaction {
+    fn size_bytes(&self) -> usize {
+        let partitions = &self.transaction.partitions;
+        let set_bytes = if partitions.is_empty() { 0 } else { PARTITIONS_BYTES };
+        let entries_bytes: usize = partitions.iter().map(|one| PARTITION_BYTES + one.topic.len()).sum();
+        TRANSACTIONAL_ID_BYTES + self.id.len() + set_bytes + entries_bytes
+    }
+
     pub(crate) fn id(&self) -> &Arc<str> {
         &self.id
     }

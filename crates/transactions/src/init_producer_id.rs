@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use milepost_model::{ProducerEpoch, ProducerIdentity, Ticket, TransactionEnd};
+use milepost_model::{ProducerEpoch, ProducerIdentity, Room, Ticket, TransactionEnd};
 
 use crate::decision::Decision;
 use crate::hard::HardTransaction;
@@ -92,6 +92,9 @@ fn create(
     request: &InitProducerId<'_>,
     timeout_ms: i32,
 ) -> Result<ProducerIdentity, TransactionError> {
+    if decision.room != Room::Plenty {
+        return Err(TransactionError::NoMemory);
+    }
     let id = request.fresh_producer_id.ok_or(TransactionError::ProducerIdRequired)?;
     let producer = ProducerIdentity { id, epoch: FIRST_EPOCH };
     let transactional_id: Arc<str> = request.transactional_id.into();

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use milepost_model::{
     Atomicity, Budget, Corrupt, DeletedTopic, Encoded, Instant, LeaderEpoch, Now, Offset, Origin, Outcome,
-    ProducerIdentity, Shard, Ticket, TransactionEnd, WallClock,
+    ProducerIdentity, Room, Shard, Ticket, TransactionEnd, WallClock,
 };
 
 use crate::decision::{Decision, TransactionOutcome};
@@ -23,6 +23,7 @@ mod tests;
 pub struct Transactions {
     settings: TransactionSettings,
     coordinator_epoch: LeaderEpoch,
+    room: Room,
     hard: Hard,
     soft: Soft,
 }
@@ -31,7 +32,7 @@ impl Transactions {
     /// An empty shard. `coordinator_epoch` is the leader epoch of the partition; it goes into markers.
     #[must_use]
     pub fn new(settings: TransactionSettings, coordinator_epoch: LeaderEpoch) -> Self {
-        Self { settings, coordinator_epoch, hard: Hard::default(), soft: Soft::default() }
+        Self { settings, coordinator_epoch, room: Room::Plenty, hard: Hard::default(), soft: Soft::default() }
     }
 
     /// How many transactional ids exist.
@@ -51,6 +52,7 @@ impl Transactions {
             now,
             settings: &self.settings,
             coordinator_epoch: self.coordinator_epoch,
+            room: self.room,
             hard: &self.hard,
             soft: &mut self.soft,
             outcome: Outcome::nothing(),
@@ -73,6 +75,14 @@ impl Shard for Transactions {
 
     fn encode(&self, record: &Record, into: &mut Encoded) {
         codec::encode(&self.settings, record, into);
+    }
+
+    fn size_bytes(&self) -> usize {
+        self.hard.size_bytes()
+    }
+
+    fn set_room(&mut self, room: Room) {
+        self.room = room;
     }
 
     fn handle(&mut self, now: Now, ticket: Ticket, request: Request<'_>) -> TransactionOutcome {

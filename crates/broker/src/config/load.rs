@@ -7,6 +7,7 @@ use super::error::{ConfigError, HIDDEN};
 use super::kind::Kind;
 use super::listener_settings::{LISTENER_SETTINGS, PREFIX};
 use super::lookup::broker_setting;
+use super::memory;
 use super::reported::{Given, ReportedSetting, reported_setting};
 use super::setting::Setting;
 use super::settings::BROKER_SETTINGS;
@@ -125,6 +126,12 @@ impl Loader {
         let (name, value) =
             said.split_once('=').ok_or_else(|| ConfigError::NotAPair { said: said.to_owned() })?;
         self.set(name.trim(), value.trim().to_owned(), Source::Flag, "on the command line")
+    }
+
+    /// Reads how much memory the machine or the container has. Without this call, the server has no ceiling unless one is set.
+    pub fn machine(&mut self) {
+        // Which of the files exist depends on the system.
+        self.values.machine_bytes = memory::machine_bytes(|path| std::fs::read_to_string(path).ok());
     }
 
     /// The settings in force.

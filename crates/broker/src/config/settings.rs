@@ -331,6 +331,12 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         "Maximum number of commits per second of each group. Above it, the server tells the group's members to wait. This setting does not exist in Kafka.",
     ),
     setting(
+        "milepost.memory.max.bytes",
+        Kind::Long { min: -1, max: i64::MAX },
+        "-1",
+        "Maximum memory in bytes of the whole server. Near it, the server refuses new groups, offsets, topics and producers. -1 means three quarters of the memory of the machine or container on Linux, and no limit elsewhere. This setting does not exist in Kafka.",
+    ),
+    setting(
         "milepost.metrics.listen",
         Kind::Text,
         "",
@@ -493,12 +499,7 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         "false",
         "Whether producers can use transactions without a timeout (KIP-939). Not supported.",
     ),
-    setting(
-        "transactional.id.expiration.ms",
-        COUNT,
-        "604800000",
-        "How long to keep an unused transactional id.",
-    ),
+    setting("transactional.id.expiration.ms", COUNT, "604800000", "How long to keep an unused id."),
 ];
 
 #[cfg(test)]

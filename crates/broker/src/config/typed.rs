@@ -11,6 +11,7 @@ use super::connections::{ConnectionLimits, limit};
 use super::error::ConfigError;
 use super::listeners::{Listener, Listeners};
 use super::lookup::broker_setting;
+use super::memory::MemoryLimits;
 use super::monitoring::MonitoringSettings;
 use super::value::{Source, Values};
 use crate::random::Random;
@@ -57,6 +58,8 @@ pub struct BrokerSettings {
     /// Half of the memory that all clients together can make the server hold. One half is for large requests that are being received,
     /// the other for everything that the node holds.
     pub half_queued_max_bytes: usize,
+    /// The most memory that each part of the server takes.
+    pub memory: MemoryLimits,
     /// How many connections the server accepts.
     pub connections: ConnectionLimits,
     /// The port for monitoring systems.
@@ -79,8 +82,6 @@ pub struct BrokerSettings {
     pub retention_check_interval_ms: u64,
     /// How often the server looks for logs that need compaction.
     pub cleaner_backoff_ms: u64,
-    /// Memory for the keys of one pass of compaction.
-    pub cleaner_buffer_bytes: usize,
     /// How long the server remembers an idle producer.
     pub producer_expiration_ms: i64,
     /// The settings of the group coordinator.
@@ -115,7 +116,9 @@ impl BrokerSettings {
     /// [`ConfigError`] where values contradict each other or an address cannot be read.
     pub fn from_values(values: Values) -> Result<Self, ConfigError> {
         let listeners = Listeners::read(&values, host_name)?;
-        Self::with_listeners(values, listeners)
+        let settings = Self::with_listeners(values, listeners)?;
+        settings.memory.check(&settings.values)?;
+        Ok(settings)
     }
 
     /// These settings with other values. The listeners stay as they are, because they cannot change.
@@ -142,6 +145,7 @@ impl BrokerSettings {
             });
         }
         check_consumer_groups(&int)?;
+        let memory = MemoryLimits::read(&values);
         Ok(Self {
             listeners: listeners.all,
             authorizer: authorizer(text)?,
@@ -169,7 +173,8 @@ impl BrokerSettings {
             },
             offsets_commit_timeout_ms: ms("offsets.commit.timeout.ms"),
             request_max_bytes: size("socket.request.max.bytes"),
-            half_queued_max_bytes: size("queued.max.request.bytes") / 2,
+            half_queued_max_bytes: memory.requests_bytes / 2,
+            memory,
             connections: ConnectionLimits::read(&text)?,
             monitoring: MonitoringSettings::read(&text)?,
             audit: AuditSettings::read(&text),
@@ -182,7 +187,6 @@ impl BrokerSettings {
             store_write_interval_ms: ms("milepost.store.write.interval.ms"),
             retention_check_interval_ms: ms("log.retention.check.interval.ms"),
             cleaner_backoff_ms: ms("log.cleaner.backoff.ms"),
-            cleaner_buffer_bytes: size("log.cleaner.dedupe.buffer.size"),
             producer_expiration_ms: number("producer.id.expiration.ms"),
             groups: group_settings(&values),
             notices: listeners.notices,

@@ -35,6 +35,8 @@ pub struct Values {
     set: BTreeMap<&'static str, Scopes>,
     /// The changes since the server was started.
     changed: Changes,
+    /// The memory that the process may use, if it is known.
+    pub(super) machine_bytes: Option<usize>,
 }
 
 impl fmt::Debug for Values {
@@ -93,7 +95,7 @@ impl Values {
 
     /// These values with other changes instead of the earlier ones.
     pub(super) fn changed_to(&self, changed: Changes) -> Self {
-        Self { set: self.set.clone(), changed }
+        Self { set: self.set.clone(), changed, machine_bytes: self.machine_bytes }
     }
 
     /// The value that was set for a listener alone.

@@ -22,8 +22,6 @@ mod tests;
 
 /// The maximum size of one session: about 18,000 partitions. A client that fetches more gets a full response every time.
 const SESSION_BYTES_MAX: usize = 4 << 20;
-/// The maximum size of all sessions together.
-pub(crate) const ALL_BYTES_MAX: usize = 64 << 20;
 /// How long a session must have been idle, or must have existed, before a new one can replace it. Kafka has the same value.
 const EVICTION_MS: u64 = 120_000;
 /// The epoch of the first incremental request of a session.
@@ -62,6 +60,8 @@ pub(crate) enum Updated {
 #[derive(Debug)]
 pub(crate) struct FetchSessions {
     slots_max: usize,
+    /// The maximum size of all sessions together.
+    max_bytes: usize,
     sessions: BTreeMap<SessionId, Session>,
     by_use: BTreeSet<(Instant, SessionId)>,
     /// The approximate size of all sessions.
@@ -69,9 +69,9 @@ pub(crate) struct FetchSessions {
 }
 
 impl FetchSessions {
-    /// Creates an empty set for at most `slots_max` sessions.
-    pub(crate) fn new(slots_max: usize) -> Self {
-        Self { slots_max, sessions: BTreeMap::new(), by_use: BTreeSet::new(), size_bytes: 0 }
+    /// Creates an empty set for at most `slots_max` sessions, which take at most `max_bytes` together.
+    pub(crate) fn new(slots_max: usize, max_bytes: usize) -> Self {
+        Self { slots_max, max_bytes, sessions: BTreeMap::new(), by_use: BTreeSet::new(), size_bytes: 0 }
     }
 
     /// Begins a session with the result of its first request, if there is room. `numbers` returns random numbers, of which the first free
@@ -129,7 +129,7 @@ impl FetchSessions {
             self.remove(update.id);
             return Ok(Updated::Closed);
         }
-        if after > SESSION_BYTES_MAX || self.size_bytes > ALL_BYTES_MAX {
+        if after > SESSION_BYTES_MAX || self.size_bytes > self.max_bytes {
             self.remove(update.id);
             return Err(ErrorCode::FetchSessionIdNotFound);
         }
@@ -174,7 +174,7 @@ impl FetchSessions {
             self.remove(id);
         }
         // With a limit of 0 there is still no room.
-        self.sessions.len() < self.slots_max && self.size_bytes + session.size_bytes() <= ALL_BYTES_MAX
+        self.sessions.len() < self.slots_max && self.size_bytes + session.size_bytes() <= self.max_bytes
     }
 
     fn evictable(&self, now: Instant, size: usize) -> Option<SessionId> {

@@ -7,6 +7,8 @@ use milepost_wire::messages::fetch::FetchPartition;
 
 use super::*;
 
+const ALL_BYTES_MAX: usize = 64 << 20;
+
 /// What a partition of these topics takes.
 const SIZE_BYTES: usize = 202;
 
@@ -46,7 +48,7 @@ fn update(id: SessionId, epoch: i32) -> Update<'static> {
 
 #[test]
 fn the_turn_of_a_request_is_checked() {
-    let mut sessions = FetchSessions::new(10);
+    let mut sessions = FetchSessions::new(10, ALL_BYTES_MAX);
     let id = create(&mut sessions, 0, 2).expect("there is room");
     let now = Instant(0);
     let unknown = update(SessionId(id.0 + 1), 1);
@@ -67,7 +69,7 @@ fn the_turn_of_a_request_is_checked() {
 
 #[test]
 fn a_session_belongs_to_the_principal_that_began_it() {
-    let mut sessions = FetchSessions::new(10);
+    let mut sessions = FetchSessions::new(10, ALL_BYTES_MAX);
     let id = create(&mut sessions, 0, 2).expect("there is room");
     assert!(sessions.is_of(id, &Principal::default()));
     assert!(!sessions.is_of(id, &Principal::user("alice")));
@@ -82,7 +84,7 @@ fn epochs_go_round() {
 
 #[test]
 fn who_makes_room() {
-    let mut sessions = FetchSessions::new(2);
+    let mut sessions = FetchSessions::new(2, ALL_BYTES_MAX);
     let small = create(&mut sessions, 0, 1).expect("there is room");
     let large = create(&mut sessions, 50_000, 5).expect("there is room");
     assert_eq!(create(&mut sessions, 120_000, 9), None, "both are young and in use");
@@ -95,12 +97,12 @@ fn who_makes_room() {
     let newest = create(&mut sessions, 170_001, 1).expect("the idle one makes room");
     assert!(newest == large || sessions.partitions(large).count() == 0);
     assert_eq!(sessions.size_bytes, 3 * SIZE_BYTES);
-    assert_eq!(create(&mut FetchSessions::new(0), 0, 1), None, "no slots, no sessions");
+    assert_eq!(create(&mut FetchSessions::new(0, ALL_BYTES_MAX), 0, 1), None, "no slots, no sessions");
 }
 
 #[test]
 fn a_session_is_bounded_when_it_begins_and_while_it_grows() {
-    let mut sessions = FetchSessions::new(10);
+    let mut sessions = FetchSessions::new(10, ALL_BYTES_MAX);
     let max = i32::try_from(SESSION_BYTES_MAX / SIZE_BYTES).unwrap();
     assert_eq!(create(&mut sessions, 0, max + 1), None);
     let id = create(&mut sessions, 0, max).expect("there is room");
@@ -112,7 +114,7 @@ fn a_session_is_bounded_when_it_begins_and_while_it_grows() {
 
 #[test]
 fn all_sessions_together_are_bounded() {
-    let mut sessions = FetchSessions::new(usize::MAX);
+    let mut sessions = FetchSessions::new(usize::MAX, ALL_BYTES_MAX);
     let max = i32::try_from(SESSION_BYTES_MAX / SIZE_BYTES).unwrap();
     let mut next = 0;
     let mut create = || {
@@ -127,7 +129,7 @@ fn all_sessions_together_are_bounded() {
 
 #[test]
 fn long_names_take_more_room() {
-    let mut sessions = FetchSessions::new(10);
+    let mut sessions = FetchSessions::new(10, ALL_BYTES_MAX);
     let name = TopicKey::Name("x".repeat(30_000).into());
     let partition = SessionPartition { topic: name, asked: asked(0, 0) };
     let many = (0..SESSION_BYTES_MAX / 30_000 + 1).map(|index| {
@@ -189,7 +191,7 @@ fn model_answer(line: &mut Vec<Known>, seen: &[Seen]) -> Vec<bool> {
 fn a_session_answers_as_the_model_does() {
     for seed in 0..300 {
         let mut numbers = Numbers(seed);
-        let mut sessions = FetchSessions::new(1);
+        let mut sessions = FetchSessions::new(1, ALL_BYTES_MAX);
         let mut line: Vec<Known> = Vec::new();
         let mut first = Vec::new();
         for _ in 0..=numbers.below(6) {

@@ -34,7 +34,7 @@ fn create(
     let present = node.proposed_acls(&permit)?;
     let valid = asked.iter().filter_map(|acl| acl.as_ref().ok());
     let new: Vec<_> = valid.filter(|acl| !present.contains(acl)).cloned().collect();
-    if !present.have_room_for(new.iter().map(|acl| &**acl)) {
+    if !present.have_room_for(new.iter().map(|acl| &**acl), node.settings().memory.acls_bytes) {
         return Err(Refusal::with_message(ErrorCode::InvalidRequest, "there are too many ACLs"));
     }
     let last = node.create_acls(&permit, new, context.now)?;

@@ -174,6 +174,8 @@ fn create_missing<'k>(
                 written
                     .push((TopicPartition { topic, partition: PartitionIndex(partition_count - 1) }, record));
             }
+            // The memory is full. The node logs that at a bounded rate.
+            Err(refusal) if refusal.code == ErrorCode::PolicyViolation => break,
             Err(refusal) => {
                 // The others would fail for the same reason.
                 let why = refusal.message.unwrap_or_default();

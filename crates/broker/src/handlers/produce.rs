@@ -263,6 +263,9 @@ fn may_write<'k>(
         return Err(ErrorCode::InvalidTopicException.into());
     }
     transactional::check_first_sequence(node, version, &partition, &batch)?;
+    if let Some(producer) = batch.producer() {
+        node.check_memory_for_producer(&partition, producer.id)?;
+    }
     Ok((partition, batch))
 }
 

@@ -127,7 +127,9 @@ impl Node {
         let other = if broker == ALL_BROKERS { self.start_values.broker.as_str() } else { ALL_BROKERS };
         let others = self.image().configs_of_broker(other).map(|set| set.configs.clone()).unwrap_or_default();
         let (own, of_all) = if broker == ALL_BROKERS { (&others, configs) } else { (configs, &others) };
-        self.settings.with_values(self.start_values.changed(own, of_all)).map(|_| ())
+        let changed = self.settings.with_values(self.start_values.changed(own, of_all))?;
+        // `with_values` does not check this: durable changes must also apply after a start with a lower ceiling.
+        changed.memory.check(&changed.values)
     }
 
     /// Refuses to change the settings while an earlier change is not durable.

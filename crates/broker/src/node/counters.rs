@@ -2,11 +2,12 @@
 
 use milepost_coordinator::{Coordinators, PartitionStates, ShardRuntime};
 use milepost_groups::{GroupCensus, GroupCounts};
-use milepost_model::Latencies;
+use milepost_model::{Latencies, Room};
 use milepost_storage::{Device, Space};
 use milepost_transactions::TransactionCounts;
 
-use super::{ClusterCounts, LoginCounts, Node, RequestCounts};
+use super::{ClusterCounts, LoginCounts, Node, RequestCounts, StoredState};
+use crate::config::MemoryLimits;
 
 /// What was counted since the start, and what exists now.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -35,6 +36,12 @@ pub struct Counters {
     pub transaction_counts: TransactionCounts,
     /// How many groups exist, by protocol and state, and how many committed offsets.
     pub census: GroupCensus,
+    /// The memory of the stored state.
+    pub stored: StoredState,
+    /// The memory that is left for it.
+    pub room: Room,
+    /// The most memory that each part of the server takes.
+    pub memory_limits: MemoryLimits,
     /// `None` without a cluster.
     pub cluster: Option<ClusterCounts>,
     /// The storage; `None` while another server owns the journal.
@@ -61,6 +68,9 @@ impl Node {
             logins: self.logins.counts,
             dropped_audit_events: self.audit.dropped(),
             cluster: self.cluster_counts(),
+            stored: self.stored_state(),
+            room: self.room(),
+            memory_limits: self.settings.memory,
             ..Counters::default()
         };
         let Some(owned) = &self.ownership else { return of_process };

@@ -119,10 +119,12 @@ impl Node {
             self.waive_proof(key);
             return respond(self, now, key, parts.map(|_| Err(Refusal::Loading)).collect());
         }
+        let room = self.room();
         let Some(owned) = self.ownership.as_mut().filter(|_| parts.len() > 0) else {
             let refused = parts.map(|_| Err(Refusal::NotCoordinator)).collect();
             return respond(self, now, key, refused);
         };
+        owned.coordinators.set_room(room);
         let wait = GroupWait::Client(key.clone(), respond);
         let tickets = owned.waits.groups.open(wait, parts.len());
         for (ticket, (shard, request)) in tickets.zip(parts) {

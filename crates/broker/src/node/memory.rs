@@ -4,7 +4,7 @@
 //! stays in the sockets, so clients wait. A client that has read all its answers can always send a small one: otherwise others could stop
 //! its heartbeats. If unread answers fill the memory, the connections with the most of them end.
 //!
-//! What clients cannot fill has limits of its own. `docs/limits.md` adds them up.
+//! This is one part of the memory of the server. `config/memory.rs` has the others.
 
 /// The largest request that a connection without unanswered requests can always send.
 pub(super) const SMALL_REQUEST_BYTES: usize = 64 << 10;
@@ -80,38 +80,7 @@ impl Ceiling {
 
 #[cfg(test)]
 mod tests {
-    use milepost_access::Acls;
-    use milepost_log::DEFAULT_MAX_RECENT_BYTES;
-
     use super::*;
-    use crate::config::BROKER_SETTINGS;
-    use crate::fetch_sessions;
-
-    const LIMITS: &str = include_str!("../../../../docs/limits.md");
-
-    #[test]
-    fn the_documentation_adds_up_the_limits_of_all_parts() {
-        let default = |name: &str| {
-            let setting = BROKER_SETTINGS.iter().find(|setting| setting.name == name);
-            setting.unwrap().default.parse::<usize>().unwrap()
-        };
-        let parts = [
-            ("`queued.max.request.bytes`", default("queued.max.request.bytes")),
-            ("`log.cleaner.dedupe.buffer.size`", default("log.cleaner.dedupe.buffer.size")),
-            ("fixed", fetch_sessions::ALL_BYTES_MAX),
-            ("fixed", Acls::BYTES_MAX),
-            ("fixed", usize::try_from(DEFAULT_MAX_RECENT_BYTES).unwrap()),
-        ];
-        let rows = LIMITS.lines().skip_while(|line| *line != "| part | limit | default |").skip(2);
-        let rows: Vec<_> = rows.take_while(|line| line.starts_with('|')).collect();
-        let expected = parts.map(|(limit, bytes)| format!("| {limit} | {} MiB |", bytes >> 20));
-        assert_eq!(rows.len(), expected.len());
-        for (row, end) in rows.iter().zip(&expected) {
-            assert!(row.ends_with(end), "{row:?} should end with {end:?}");
-        }
-        let sum: usize = parts.iter().map(|(_, bytes)| bytes >> 20).sum();
-        assert!(LIMITS.contains(&format!("add up to {sum} MiB")), "the sum is {sum} MiB");
-    }
 
     #[test]
     fn a_full_server_has_room_again_when_a_quarter_is_free() {

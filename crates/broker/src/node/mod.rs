@@ -44,6 +44,7 @@ mod request_counts;
 mod round_times;
 mod start;
 mod step;
+mod stored_state;
 #[cfg(test)]
 mod testing;
 mod throttling;
@@ -91,6 +92,8 @@ use ownership::{LastKnown, Ownership};
 pub use request::{Admission, ConnectionId};
 pub(crate) use request::{CloseConnection, Context, Handled, RequestKey};
 pub use request_counts::RequestCounts;
+use stored_state::RoomLog;
+pub use stored_state::StoredState;
 pub(crate) use time_searches::TimeSearches;
 pub use token_checks::TokenCheck;
 pub(crate) use topics::NewTopic;
@@ -157,6 +160,7 @@ pub struct Node {
     stopping: Stopping,
     /// When the budget of the last step ended, if it was too small for the work.
     work_left_at: Option<Instant>,
+    room_log: RoomLog,
     disposal: Disposal,
     audit: Audit,
 }

@@ -22,7 +22,7 @@ use super::release::SkippedSweeps;
 use super::round_times::RoundTimes;
 use super::topic_logs::TopicLogs;
 use super::waits::Waits;
-use super::{Audit, Connections, Node, Phase, Stopping};
+use super::{Audit, Connections, Node, Phase, RoomLog, Stopping};
 use crate::access::Authorizer;
 use crate::config::{BrokerSettings, Source, broker_setting};
 use crate::fetch_sessions::FetchSessions;
@@ -78,6 +78,7 @@ impl Node {
             phase: Phase::Running,
             stopping: Stopping::Draining,
             work_left_at: None,
+            room_log: RoomLog::default(),
             disposal: Disposal::default(),
             audit: audit.unwrap_or_default(),
             settings,
@@ -152,7 +153,10 @@ impl Node {
             transactions: None,
             markers: MarkerWrites::default(),
             waits: Waits::default(),
-            fetch_sessions: FetchSessions::new(self.settings.fetch_sessions_max),
+            fetch_sessions: FetchSessions::new(
+                self.settings.fetch_sessions_max,
+                self.settings.memory.fetch_sessions_bytes,
+            ),
             producer_ids: ProducerIds::default(),
             skipped_offset_sweeps: SkippedSweeps::default(),
             skipped_transaction_sweeps: SkippedSweeps::default(),

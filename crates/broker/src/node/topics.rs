@@ -134,6 +134,7 @@ impl Node {
             is_internal: false,
             configs: new.configs,
         };
+        self.check_memory_for_topic(now.monotonic, topic.size_bytes())?;
         Ok((id, self.propose(MetadataRecord::Topic(Arc::new(topic)), now)?))
     }
 
@@ -163,6 +164,13 @@ impl Node {
         self.check_not_changing(topic)?;
         let mut changed = Topic::clone(topic);
         change(&mut changed);
+        // A change of the settings is never refused: a shorter retention may be what an administrator needs now.
+        if changed.partition_count > topic.partition_count {
+            self.check_memory_for_topic(
+                now.monotonic,
+                changed.size_bytes().saturating_sub(topic.size_bytes()),
+            )?;
+        }
         self.propose(MetadataRecord::Topic(Arc::new(changed)), now)
     }
 

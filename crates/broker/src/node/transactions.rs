@@ -124,6 +124,7 @@ impl Node {
         wait: TransactionWait,
         parts: Vec<(Shard<'_>, Request<'_>)>,
     ) {
+        let room = self.room();
         let owned = self.ownership.as_mut().filter(|_| !parts.is_empty());
         let Some((logs, waits, coordinators)) =
             owned.and_then(|owned| Some((&mut owned.logs, &mut owned.waits, owned.transactions.as_mut()?)))
@@ -131,6 +132,7 @@ impl Node {
             let refused = parts.iter().map(|_| Err(Refusal::NotCoordinator)).collect();
             return self.finish_transaction_wait(now, wait, refused);
         };
+        coordinators.set_room(room);
         let tickets = waits.transactions.open(wait, parts.len());
         for (ticket, (shard, request)) in tickets.zip(parts) {
             let partition = match shard {

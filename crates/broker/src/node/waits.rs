@@ -208,6 +208,7 @@ impl Node {
             start_values: _,
             audit: _,
             membership: _,
+            room_log: _,
         } = self;
         let mut taken = match end {
             End::Stop => ownership.as_mut().map(|owned| owned.waits.take_next()).unwrap_or_default(),

@@ -626,6 +626,17 @@ impl Broker {
         started.map(drop).map_err(|error| error.to_string())
     }
 
+    /// Kills the node, and starts it again with these settings instead of its own.
+    pub(crate) fn kill_and_set(&mut self, settings: &[&str]) {
+        self.settings = Self::new(settings, self.has_tail).settings;
+        self.kill();
+    }
+
+    /// Takes the node away. Its disk stays.
+    pub(crate) fn take_node(&mut self) -> Node {
+        self.node.take().expect("the node runs")
+    }
+
     /// Starts again after [`Broker::stop`].
     pub(crate) fn start_again(&mut self) {
         self.node = None;

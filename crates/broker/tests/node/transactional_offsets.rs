@@ -15,7 +15,7 @@ use milepost_wire::{ApiKey, ErrorCode};
 use crate::harness::{Broker, all_versions};
 use crate::transacting::{Producer, add_offsets, decide, end, init, with_transactions};
 
-fn commit<'a>(
+pub(crate) fn commit<'a>(
     producer: Producer,
     group_id: &'a str,
     topic: (&'a str, TopicId),
@@ -40,7 +40,7 @@ fn commit<'a>(
     }
 }
 
-fn code(broker: &mut Broker, version: i16, request: &TxnOffsetCommitRequest<'_>) -> ErrorCode {
+pub(crate) fn code(broker: &mut Broker, version: i16, request: &TxnOffsetCommitRequest<'_>) -> ErrorCode {
     let frame = broker.ask(version, request);
     frame.read::<TxnOffsetCommitResponse<'_>>().topics[0].partitions[0].error_code
 }

@@ -263,6 +263,7 @@ fn serve_node(bound: Bound, node: Node, clock: SystemClock, open: OpenEngine) ->
 
 fn load_settings(serve: &Serve) -> Result<BrokerSettings, Failure> {
     let mut loader = Loader::default();
+    loader.machine();
     match &serve.config {
         Some(file) if file.extension().is_some_and(|extension| extension == "properties") => {
             loader.properties(file, server_properties(file).map_err(Failure::Configuration)?)?;

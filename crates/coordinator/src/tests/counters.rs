@@ -113,6 +113,12 @@ impl Shard for Counters {
     type Counts = Sets;
     type Metadata = u32;
 
+    fn size_bytes(&self) -> usize {
+        self.hard.counters.len()
+    }
+
+    fn set_room(&mut self, _: milepost_model::Room) {}
+
     fn decode(&self, key: Option<&[u8]>, value: Option<&[u8]>) -> Result<Option<Set>, Corrupt> {
         let corrupt = || Corrupt("not a counter".to_owned());
         let (record_type, name) = key.and_then(<[u8]>::split_first).ok_or_else(corrupt)?;

@@ -73,11 +73,11 @@ fn join_checked(
         return Join::refused(GroupError::UnknownMemberId, member_id);
     }
     let view = ClassicView::new(hard.and_then(HardGroup::classic), Some(group));
-    if !has_room(decision, &view, request) {
+    if let Err(error) = check_room(decision, &view, request) {
         if let Some(member_id) = member_id {
             drop_member(decision, hard, group, &member_id);
         }
-        return Join::refused(GroupError::GroupMaxSizeReached, None);
+        return Join::refused(error, None);
     }
     if !has_common_protocol(&view, group, request) {
         return Join::refused(GroupError::InconsistentGroupProtocol, member_id);
@@ -101,18 +101,27 @@ fn has_common_protocol(view: &ClassicView<'_>, group: &ClassicSoft, request: &Jo
         && request.protocols.iter().any(|protocol| group.sessions.is_common(protocol.name))
 }
 
-/// Whether `group.max.size` allows the member. During the join phase only waiting members count, so that a group that was too large
-/// shrinks. A member that is in the group already takes no further place (KAFKA-20601).
-fn has_room(decision: &Decision<'_>, view: &ClassicView<'_>, request: &JoinGroup<'_>) -> bool {
+/// Checks `group.max.size` and the memory of the server. During the join phase only waiting members count, so that a group that was too
+/// large shrinks. A member that is in the group already takes no further place (KAFKA-20601).
+fn check_room(
+    decision: &Decision<'_>,
+    view: &ClassicView<'_>,
+    request: &JoinGroup<'_>,
+) -> Result<(), GroupError> {
     let max_size = decision.settings.max_size;
     let by_id = request.member_id.and_then(|member_id| view.member(member_id));
     let known = by_id.or_else(|| request.group_instance_id.and_then(|instance| view.static_member(instance)));
-    match view.state() {
+    let has_place = match view.state() {
         GroupState::Empty => true,
         GroupState::PreparingRebalance => {
             known.is_some_and(|member| view.is_waiting(&member.member_id)) || view.joined_count() < max_size
         }
         _ => known.is_some() || view.member_count() < max_size,
+    };
+    match known {
+        _ if !has_place => Err(GroupError::GroupMaxSizeReached),
+        Some(_) => Ok(()),
+        None => decision.check_memory_for_member(request.group_id),
     }
 }
 

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use milepost_model::{Instant, Now};
 
-use crate::ClassicGroup;
 use crate::deadlines::Deadlines;
 use crate::request::{JoinGroup, JoinProtocol};
+use crate::{ClassicGroup, sizes};
 
 /// One protocol that a member supports.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,6 +23,8 @@ pub(crate) struct Sessions {
     members: Deadlines<Arc<str>, Arc<[Protocol]>>,
     /// How many members support each protocol.
     support: BTreeMap<Arc<str>, usize>,
+    /// About how much memory the protocols of all members take.
+    protocols_bytes: usize,
 }
 
 impl Sessions {
@@ -40,6 +42,11 @@ impl Sessions {
 
     pub(crate) fn len(&self) -> usize {
         self.members.len()
+    }
+
+    /// About how much memory the sessions take.
+    pub(crate) fn size_bytes(&self) -> usize {
+        self.len() * sizes::SESSION_BYTES + self.protocols_bytes
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -76,12 +83,14 @@ impl Sessions {
     }
 
     fn add_support(&mut self, protocols: &[Protocol]) {
+        self.protocols_bytes += size_bytes(protocols);
         for name in names(protocols) {
             *self.support.entry(Arc::clone(name)).or_default() += 1;
         }
     }
 
     fn forget_support(&mut self, protocols: &[Protocol]) {
+        self.protocols_bytes -= size_bytes(protocols);
         for name in names(protocols) {
             if let Some(count) = self.support.get_mut(name) {
                 *count -= 1;
@@ -132,6 +141,10 @@ impl Sessions {
         };
         known.len() == protocols.len() && known.iter().zip(protocols).all(is_same)
     }
+}
+
+fn size_bytes(protocols: &[Protocol]) -> usize {
+    protocols.iter().map(|protocol| sizes::protocol(&protocol.name, &protocol.metadata)).sum()
 }
 
 /// The names of protocols, each once.

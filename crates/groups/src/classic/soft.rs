@@ -9,7 +9,7 @@ use super::rebalance::{Phase, Rebalance};
 use super::sessions::Sessions;
 use crate::deadlines::Deadlines;
 use crate::settings::RECORD_CHECK_MS;
-use crate::{ClassicGroup, Member};
+use crate::{ClassicGroup, Member, sizes};
 
 /// The soft state of a classic group.
 #[derive(Debug)]
@@ -72,6 +72,13 @@ impl ClassicSoft {
     /// Drops a rebalance that did not begin, because the request changed nothing about the membership.
     pub(crate) fn drop_settled_rebalance(&mut self) {
         self.rebalance.take_if(|rebalance| matches!(rebalance.phase, Phase::Settled));
+    }
+
+    /// About how much memory it takes.
+    pub(crate) fn size_bytes(&self) -> usize {
+        sizes::CLASSIC_SOFT_BYTES
+            + self.sessions.size_bytes()
+            + self.pending_joins.len() * sizes::PENDING_JOIN_BYTES
     }
 
     /// Whether there is nothing to remember.

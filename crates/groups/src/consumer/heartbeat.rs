@@ -113,7 +113,7 @@ pub(crate) fn is_checked(decision: &Decision<'_>, group_id: &str) -> bool {
     checked == Some(decision.topics.version())
 }
 
-/// Checks `group.consumer.max.size`. A member of the group takes no further place, nor does one that replaces a static member
+/// Checks `group.consumer.max.size` and the memory of the server. A member of the group takes no further place, nor does one that replaces a static member
 /// (KAFKA-20601).
 pub(crate) fn check_room(
     decision: &Decision<'_>,
@@ -123,8 +123,10 @@ pub(crate) fn check_room(
 ) -> Result<(), GroupError> {
     let is_there = draft.member(member_id).is_some()
         || instance_id.is_some_and(|instance| draft.static_member(instance).is_some());
-    if is_there || draft.members().len() < decision.settings.consumer_max_size {
+    if is_there {
         Ok(())
+    } else if draft.members().len() < decision.settings.consumer_max_size {
+        decision.check_memory_for_member(draft.group_id())
     } else {
         Err(GroupError::GroupMaxSizeReached)
     }

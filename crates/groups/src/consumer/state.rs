@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use milepost_model::{PartitionIndex, TopicId};
 
-use super::Assignor;
 use super::index::Index;
 use super::record::{
     Assignment, ConsumerChange, ConsumerMember, CurrentAssignment, Epoch, GroupEpoch, ResolvedRegex,
     TargetEpoch,
 };
 use super::topics::ClusterTopics;
+use super::{Assignor, sizes};
 use crate::shared_map::SharedMap;
 use crate::{GroupSettings, GroupState};
 
@@ -27,6 +27,8 @@ pub(crate) struct ConsumerGroup {
     currents: SharedMap<Arc<str>, Arc<CurrentAssignment>>,
     regexes: SharedMap<Arc<str>, Arc<ResolvedRegex>>,
     index: Index,
+    /// About how much memory the entries of the four maps take.
+    entries_bytes: usize,
 }
 
 impl ConsumerGroup {
@@ -44,10 +46,12 @@ impl ConsumerGroup {
                 if let Some(member) = &member {
                     self.index.add_member(&id, member);
                 }
-                set(&mut self.members, Arc::clone(&id), member);
+                set(&mut self.members, Arc::clone(&id), member, &mut self.entries_bytes, sizes::member);
                 self.reconciled_epoch(&id).iter().for_each(|epoch| self.index.reconciled.add(epoch));
             }
-            ConsumerChange::Target(id, target) => set(&mut self.targets, id, target),
+            ConsumerChange::Target(id, target) => {
+                set(&mut self.targets, id, target, &mut self.entries_bytes, sizes::target);
+            }
             ConsumerChange::Current(id, current) => {
                 self.reconciled_epoch(&id).iter().for_each(|epoch| self.index.reconciled.remove(epoch));
                 if let Some(before) = self.currents.get(&id) {
@@ -56,10 +60,12 @@ impl ConsumerGroup {
                 if let Some(current) = &current {
                     self.index.add_assignment(current);
                 }
-                set(&mut self.currents, Arc::clone(&id), current);
+                set(&mut self.currents, Arc::clone(&id), current, &mut self.entries_bytes, sizes::current);
                 self.reconciled_epoch(&id).iter().for_each(|epoch| self.index.reconciled.add(epoch));
             }
-            ConsumerChange::Regex(regex, resolved) => set(&mut self.regexes, regex, resolved),
+            ConsumerChange::Regex(regex, resolved) => {
+                set(&mut self.regexes, regex, resolved, &mut self.entries_bytes, sizes::regex);
+            }
         }
     }
 
@@ -70,6 +76,11 @@ impl ConsumerGroup {
             Some(current) => current.reconciled_epoch(),
             None => CurrentAssignment::default().reconciled_epoch(),
         }
+    }
+
+    /// About how much memory it takes, with the sessions of its members.
+    pub(crate) fn size_bytes(&self) -> usize {
+        sizes::GROUP_BYTES + self.entries_bytes + self.old_topics.as_ref().map_or(0, |topics| topics.len())
     }
 
     /// Whether no record says anything about it.
@@ -235,7 +246,16 @@ impl ConsumerGroup {
     }
 }
 
-fn set<T>(entries: &mut SharedMap<Arc<str>, Arc<T>>, key: Arc<str>, value: Option<Arc<T>>) {
+/// Sets or removes an entry, and keeps `size_bytes` up to date.
+fn set<T>(
+    entries: &mut SharedMap<Arc<str>, Arc<T>>,
+    key: Arc<str>,
+    value: Option<Arc<T>>,
+    size_bytes: &mut usize,
+    size: fn(&str, &T) -> usize,
+) {
+    *size_bytes += value.as_ref().map_or(0, |value| size(&key, value));
+    *size_bytes -= entries.get(&key).map_or(0, |before| size(&key, before));
     match value {
         Some(value) => entries.insert(key, value),
         None => entries.remove(&key),

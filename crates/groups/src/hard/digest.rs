@@ -2,12 +2,15 @@
 
 use std::fmt::Write;
 
-use super::{Hard, HardGroup};
+use super::pending::PendingOffset;
+use super::{Hard, HardGroup, TopicOffsets};
+use crate::sizes;
 
 impl Hard {
     /// The whole state in a fixed order: equal texts mean equal states. The positions of the last records are left out. Answers wait for
     /// them, and compaction may remove them.
     pub(crate) fn describe(&self) -> String {
+        debug_assert_eq!(self.size_bytes(), self.count_bytes(), "the counters of memory have drifted");
         let mut text = String::new();
         for group_id in self.group_ids() {
             if let Some(group) = self.group(&group_id) {
@@ -26,6 +29,18 @@ impl Hard {
             }
         }
         text
+    }
+
+    /// What [`Hard::size_bytes`] must be, from a visit of everything.
+    fn count_bytes(&self) -> usize {
+        let groups = self.ids.iter().filter_map(|group_id| self.group(group_id)).map(|group| {
+            let offsets_bytes: usize = group.topics().iter().map(TopicOffsets::size_bytes).sum();
+            sizes::GROUP_BYTES + group.id.len() + group.members_bytes() + offsets_bytes
+        });
+        let pending = self.pending.producers().values().map(|offsets| {
+            sizes::PENDING_PRODUCER_BYTES + offsets.values().map(PendingOffset::size_bytes).sum::<usize>()
+        });
+        groups.chain(pending).sum()
     }
 }
 

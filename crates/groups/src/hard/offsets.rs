@@ -9,8 +9,8 @@ use std::sync::Arc;
 use milepost_model::{LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId};
 
 use super::names::is_same;
-use crate::CommittedOffset;
 use crate::record::Detail;
+use crate::{CommittedOffset, sizes};
 
 /// All committed offsets of a group.
 #[derive(Debug, Default)]
@@ -113,8 +113,8 @@ impl GroupOffsets {
         self.find(topic, partition).map(|(_, entry)| entry.position)
     }
 
-    /// Stores a committed offset. A topic that is new to the group gets its name from the shared ones. Returns the change of the number
-    /// of offsets.
+    /// Stores a committed offset. A topic that is new to the group gets its name from the shared ones. Keeps `size_bytes` up to date,
+    /// and returns the change of the number of offsets.
     pub(super) fn insert(
         &mut self,
         topic: &Arc<str>,
@@ -122,6 +122,7 @@ impl GroupOffsets {
         partition: PartitionIndex,
         position: Offset,
         committed: &CommittedOffset,
+        size_bytes: &mut usize,
     ) -> i64 {
         let mut change = 0;
         let topic_id = committed.topic_id().unwrap_or(TopicId::ZERO);
@@ -130,28 +131,32 @@ impl GroupOffsets {
             places.start
         } else {
             // The partition may have an offset of a former topic with this name.
-            change += self.remove_if(topic, partition, |offsets| offsets.topic_id != topic_id);
+            change += self.remove_if(topic, partition, size_bytes, |offsets| offsets.topic_id != topic_id);
             let key = (&**topic, topic_id);
             self.topics.binary_search_by(|offsets| offsets.list_key().cmp(&key)).unwrap_or_else(|place| {
                 let (topic, entries) = (shared_name(), Vec::new());
                 insert_tightly(&mut self.topics, place, TopicOffsets { topic, topic_id, entries });
+                *size_bytes += sizes::OFFSET_LIST_BYTES;
                 place
             })
         };
-        let is_new = self.topics[index].insert(OffsetEntry {
+        let entry = OffsetEntry {
             partition,
             leader_epoch: committed.leader_epoch().map_or(-1, |epoch| epoch.0),
             position,
             offset: committed.offset(),
             commit_timestamp: committed.commit_timestamp(),
             detail: committed.detail().cloned(),
-        });
-        change + i64::from(is_new)
+        };
+        *size_bytes += entry.size_bytes();
+        let before = self.topics[index].insert(entry);
+        *size_bytes -= before.as_ref().map_or(0, OffsetEntry::size_bytes);
+        change + i64::from(before.is_none())
     }
 
     /// Removes the committed offset of a partition. Returns the change of the number of offsets.
-    pub(super) fn remove(&mut self, topic: &str, partition: PartitionIndex) -> i64 {
-        self.remove_if(topic, partition, |_| true)
+    pub(super) fn remove(&mut self, topic: &str, partition: PartitionIndex, size_bytes: &mut usize) -> i64 {
+        self.remove_if(topic, partition, size_bytes, |_| true)
     }
 
     /// Removes a partition from those lists of a topic for which this holds. Returns the change of the number of offsets.
@@ -159,6 +164,7 @@ impl GroupOffsets {
         &mut self,
         topic: &str,
         partition: PartitionIndex,
+        size_bytes: &mut usize,
         holds: impl Fn(&TopicOffsets) -> bool,
     ) -> i64 {
         let mut change = 0;
@@ -167,11 +173,12 @@ impl GroupOffsets {
             if holds(offsets)
                 && let Ok(found) = offsets.find(partition)
             {
-                offsets.entries.remove(found);
+                *size_bytes -= offsets.entries.remove(found).size_bytes();
                 change -= 1;
             }
             if offsets.entries.is_empty() {
                 self.topics.remove(index);
+                *size_bytes -= sizes::OFFSET_LIST_BYTES;
             } else {
                 index += 1;
             }
@@ -188,7 +195,20 @@ fn insert_tightly<T>(elements: &mut Vec<T>, index: usize, element: T) {
     elements.insert(index, element);
 }
 
+impl OffsetEntry {
+    #[inline(always)]
+    fn size_bytes(&self) -> usize {
+        sizes::OFFSET_BYTES
+            + self.detail.as_ref().map_or(0, |detail| sizes::DETAIL_BYTES + detail.metadata_bytes())
+    }
+}
+
 impl TopicOffsets {
+    /// About how much memory the list takes. This visits all entries.
+    pub(super) fn size_bytes(&self) -> usize {
+        sizes::OFFSET_LIST_BYTES + self.entries.iter().map(OffsetEntry::size_bytes).sum::<usize>()
+    }
+
     pub(crate) fn topic(&self) -> &Arc<str> {
         &self.topic
     }
@@ -240,15 +260,16 @@ impl TopicOffsets {
             .with_detail(entry.detail.clone())
     }
 
-    /// Adds an entry, or replaces that of its partition. Returns whether there was none.
+    /// Adds an entry, or replaces that of its partition. Returns the replaced one.
     #[inline(always)]
-    fn insert(&mut self, entry: OffsetEntry) -> bool {
-        let found = self.find(entry.partition);
-        match found {
-            Ok(found) => self.entries[found] = entry,
-            Err(place) => insert_tightly(&mut self.entries, place, entry),
+    fn insert(&mut self, entry: OffsetEntry) -> Option<OffsetEntry> {
+        match self.find(entry.partition) {
+            Ok(found) => Some(std::mem::replace(&mut self.entries[found], entry)),
+            Err(place) => {
+                insert_tightly(&mut self.entries, place, entry);
+                None
+            }
         }
-        found.is_err()
     }
 
     fn find(&self, partition: PartitionIndex) -> Result<usize, usize> {

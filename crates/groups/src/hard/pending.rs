@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use milepost_model::{Offset, PartitionIndex, ProducerId};
 
-use crate::CommittedOffset;
+use crate::{CommittedOffset, sizes};
 
 /// A partition of a group.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -32,9 +32,22 @@ pub(super) struct Pending {
     producers: BTreeMap<ProducerId, OffsetsOfProducer>,
     /// The producers that have an offset for a key. No list is empty.
     holders: BTreeMap<Key, Vec<ProducerId>>,
+    /// About how much memory the offsets take.
+    offsets_bytes: usize,
+}
+
+impl PendingOffset {
+    pub(super) fn size_bytes(&self) -> usize {
+        sizes::pending_offset(&self.committed)
+    }
 }
 
 impl Pending {
+    /// About how much memory all of this takes.
+    pub(super) fn size_bytes(&self) -> usize {
+        self.offsets_bytes + self.producers.len() * sizes::PENDING_PRODUCER_BYTES
+    }
+
     /// Adds a pending offset, or replaces the producer's earlier one. `true`: there was none.
     pub(super) fn insert(
         &mut self,
@@ -47,11 +60,13 @@ impl Pending {
     ) -> bool {
         let key = Key { group, topic, partition };
         let pending = PendingOffset { position, committed };
-        let is_new = self.producers.entry(producer).or_default().insert(key.clone(), pending).is_none();
-        if is_new {
-            self.holders.entry(key).or_default().push(producer);
+        self.offsets_bytes += pending.size_bytes();
+        let before = self.producers.entry(producer).or_default().insert(key.clone(), pending);
+        match &before {
+            Some(before) => self.offsets_bytes -= before.size_bytes(),
+            None => self.holders.entry(key).or_default().push(producer),
         }
-        is_new
+        before.is_none()
     }
 
     pub(super) fn has(&self, group: &Arc<str>, topic: &str, partition: PartitionIndex) -> bool {
@@ -90,7 +105,7 @@ impl Pending {
         let Some(holders) = self.holders.remove(&key) else { return 0 };
         for producer in &holders {
             if let Some(offsets) = self.producers.get_mut(producer) {
-                offsets.remove(&key);
+                self.offsets_bytes -= offsets.remove(&key).map_or(0, |gone| gone.size_bytes());
                 if offsets.is_empty() {
                     self.producers.remove(producer);
                 }
@@ -102,7 +117,8 @@ impl Pending {
     /// Removes the offsets of a producer whose transaction has ended.
     pub(super) fn take_producer(&mut self, producer: ProducerId) -> OffsetsOfProducer {
         let offsets = self.producers.remove(&producer).unwrap_or_default();
-        for key in offsets.keys() {
+        for (key, pending) in &offsets {
+            self.offsets_bytes -= pending.size_bytes();
             if let Some(holders) = self.holders.get_mut(key) {
                 holders.retain(|holder| *holder != producer);
                 if holders.is_empty() {

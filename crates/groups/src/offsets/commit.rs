@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use milepost_model::{Ticket, Timestamp};
+use milepost_model::{Room, Ticket, Timestamp};
 use milepost_records::MAX_STRING_BYTES;
 
 use crate::classic::{self, ClassicView};
@@ -10,6 +10,7 @@ use crate::consumer::{self, ConsumerGroup};
 use crate::decision::Decision;
 use crate::hard::{HardGroup, is_same};
 use crate::request::{MissingGroup, OffsetCommit, OffsetToCommit};
+use crate::settings::SHORT_METADATA_BYTES;
 use crate::view::GroupView;
 use crate::{CommittedOffset, GroupError, GroupState, Member, OffsetRecord, OffsetRefused, Record, Reply};
 
@@ -113,6 +114,10 @@ pub(super) fn record_offsets(
             refused.push(OffsetRefused { index, error });
             continue;
         }
+        if decision.room != Room::Plenty && !has_memory(decision.room, hard, offset) {
+            refused.push(OffsetRefused { index, error: GroupError::NoMemoryForOffset });
+            continue;
+        }
         let topic = match &topic {
             Some((name, shared)) if is_same(name, offset.topic) => Arc::clone(shared),
             _ => {
@@ -122,6 +127,15 @@ pub(super) fn record_offsets(
         decision.outcome.records.push(offset_record(group, topic, offset, now, expire_timestamp));
     }
     refused
+}
+
+/// Whether a server that is short of memory stores the offset: it must replace one. Longer metadata needs the reserve.
+#[cold]
+fn has_memory(room: Room, hard: Option<&HardGroup>, offset: &OffsetToCommit<'_>) -> bool {
+    let before = hard.and_then(|group| group.committed(offset.topic, offset.partition));
+    before.is_some_and(|before| {
+        room != Room::Exhausted || offset.metadata.len() <= before.metadata().len().max(SHORT_METADATA_BYTES)
+    })
 }
 
 /// Checks whether a record can hold the offset.

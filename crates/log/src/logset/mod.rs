@@ -273,11 +273,11 @@ impl LogSet {
         if origin == AppendOrigin::Client && self.rounds.pending_bytes > self.settings.max_pending_bytes {
             return Err(AppendError::Overloaded);
         }
-        let partition = self.partitions.at_mut(slot);
-        let (appended, size_bytes) = partition.append(batch, origin, checking, context)?;
+        let (appended, size_bytes) =
+            self.partitions.change_producers(slot, |log| log.append(batch, origin, checking, context))?;
         if !appended.duplicate {
             self.rounds.pending_bytes += size_bytes as u64;
-            self.rounds.enter_lane(slot, partition);
+            self.rounds.enter_lane(slot, self.partitions.at_mut(slot));
         }
         Ok(appended)
     }
@@ -298,14 +298,15 @@ impl LogSet {
     ) -> Result<Appended, AppendError> {
         let context = self.append_context(now);
         let slot = self.appendable(id)?;
-        let partition = self.partitions.at_mut(slot);
         let always_commits = self.settings.has_bug(PlantedBug::OffsetsAlwaysCommitted)
-            && partition.kind() == LogKind::Internal;
+            && self.partitions.at(slot).kind() == LogKind::Internal;
         let end = if always_commits { TransactionEnd::Commit } else { marker.end };
         let marker = Marker { end, ..marker };
-        let (appended, size_bytes) = partition.append_marker(producer, marker, rule, context)?;
+        let (appended, size_bytes) = self
+            .partitions
+            .change_producers(slot, |log| log.append_marker(producer, marker, rule, context))?;
         self.rounds.pending_bytes += size_bytes as u64;
-        self.rounds.enter_lane(slot, partition);
+        self.rounds.enter_lane(slot, self.partitions.at_mut(slot));
         Ok(appended)
     }
 

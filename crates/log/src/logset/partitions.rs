@@ -21,6 +21,8 @@ pub(super) struct Partitions {
     by_id: HashMap<TopicPartition, usize, FixedState>,
     /// Folders that exist or may still exist, with the slot of the partition that uses it.
     directories: BTreeMap<Arc<str>, Option<usize>>,
+    /// The producers of all slots.
+    producer_count: usize,
 }
 
 impl Default for Partitions {
@@ -30,6 +32,7 @@ impl Default for Partitions {
             free_slots: Vec::new(),
             by_id: HashMap::with_hasher(FixedState::with_seed(TABLE_SEED)),
             directories: BTreeMap::new(),
+            producer_count: 0,
         }
     }
 }
@@ -73,6 +76,23 @@ impl Partitions {
         self.slots[slot].as_mut().expect("only used slots are named")
     }
 
+    /// Changes a partition in a way that may add or remove producers.
+    pub(super) fn change_producers<T>(
+        &mut self,
+        slot: usize,
+        change: impl FnOnce(&mut PartitionLog) -> T,
+    ) -> T {
+        let before = self.at(slot).producers().len();
+        let result = change(self.at_mut(slot));
+        self.producer_count = self.producer_count + self.at(slot).producers().len() - before;
+        result
+    }
+
+    /// The number of producers. One that writes to several partitions counts in each.
+    pub(super) fn producer_count(&self) -> usize {
+        self.producer_count
+    }
+
     /// The partition in a slot; `None` if the slot is free.
     pub(super) fn used(&self, slot: usize) -> Option<&PartitionLog> {
         self.slots[slot].as_ref()
@@ -102,6 +122,7 @@ impl Partitions {
     /// Adds a partition and returns its slot.
     pub(super) fn insert(&mut self, partition: PartitionLog) -> usize {
         let (id, directory) = (partition.id(), partition.shared_directory().clone());
+        self.producer_count += partition.producers().len();
         let slot = match self.free_slots.pop() {
             Some(slot) => {
                 self.slots[slot] = Some(partition);
@@ -126,6 +147,7 @@ impl Partitions {
     pub(super) fn free(&mut self, slot: usize) -> PartitionLog {
         let partition = self.slots[slot].take().expect("only used slots are named");
         self.free_slots.push(slot);
+        self.producer_count -= partition.producers().len();
         self.directories.insert(partition.shared_directory().clone(), None);
         partition
     }

@@ -4,6 +4,7 @@ use milepost_model::{Budget, Now, ProducerId, SweepStep};
 
 use super::partitions::Partitions;
 use super::{LogSet, PRODUCER_EXPIRY_CHECK_MS};
+use crate::producer_state::PRODUCER_BYTES;
 
 /// A place in the sweep through all producers of all partitions.
 #[derive(Clone, Copy, Debug)]
@@ -26,6 +27,12 @@ impl Place {
 }
 
 impl LogSet {
+    /// About how much memory the producers of all partitions take.
+    #[must_use]
+    pub fn producers_bytes(&self) -> usize {
+        self.partitions.producer_count() * PRODUCER_BYTES
+    }
+
     pub(super) fn expire_producers(&mut self, now: Now, budget: &mut Budget<'_>) {
         budget.begin_next_work();
         let time = self.wall_clock(now).settled();
@@ -36,7 +43,8 @@ impl LogSet {
         };
         while let Some(Place { slot, producer }) = sweep.next(budget, |last| Place::after(last, partitions)) {
             if let Some(producer) = producer {
-                partitions.at_mut(slot).expire_producer(producer, time, settings.producer_id_expiration_ms);
+                let expiration_ms = settings.producer_id_expiration_ms;
+                partitions.change_producers(slot, |log| log.expire_producer(producer, time, expiration_ms));
             }
         }
     }

@@ -1,8 +1,5 @@
 //! Passwords that came to light, and servers that clients could make read files, load classes or call addresses.
 
-use std::io::{self, Write};
-use std::sync::{Arc, Mutex, PoisonError};
-
 use milepost_broker::config::Loader;
 use milepost_broker::node::Principal;
 use milepost_wire::ErrorCode;
@@ -15,6 +12,7 @@ use milepost_wire::messages::incremental_alter_configs::IncrementalAlterConfigsR
 use crate::acls;
 use crate::altering_configs::{BROKER, SET, TOPIC, incremental, resource};
 use crate::harness::{Broker, Client};
+use crate::logged::log_of;
 use crate::logging_in::{alter, authenticate, challenge, handshake, log_in, proof, start, upsertion};
 
 /// Sets one setting of a resource. Returns the error and its message.
@@ -83,33 +81,11 @@ fn cve_2025_27817_no_client_chooses_the_identity_provider() {
     }
 }
 
-/// A log that the test can read.
-#[derive(Clone, Default)]
-struct Log(Arc<Mutex<Vec<u8>>>);
-
-impl Write for Log {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).extend(bytes);
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
-
 const SALTED: [u8; 32] = *b"0123456789abcdefghijklmnopqrstuv";
 
 /// The whole log of a server on which a user gets a password, and users log in.
 fn log_of_logins() -> String {
-    let log = Log::default();
-    let writer = log.clone();
-    let subscriber = tracing_subscriber::fmt()
-        .with_max_level(tracing::Level::TRACE)
-        .with_ansi(false)
-        .with_writer(move || writer.clone())
-        .finish();
-    tracing::subscriber::with_default(subscriber, || {
+    log_of(|| {
         let mut broker = start(&[]);
         let admin = log_in(&mut broker);
         let upsertions = vec![upsertion("bob", &SALTED)];
@@ -119,9 +95,7 @@ fn log_of_logins() -> String {
         let client = broker.connect();
         handshake(&mut broker, client, "PLAIN");
         authenticate(&mut broker, client, b"\0alice\0mistyped").expect_err("the password is wrong");
-    });
-    let log = log.0.lock().unwrap_or_else(PoisonError::into_inner);
-    String::from_utf8_lossy(&log).into_owned()
+    })
 }
 
 /// Kafka's log had passwords, salts and keys at the level DEBUG.

@@ -1,0 +1,129 @@
+//! The memory of what clients store: groups, offsets, transactional ids, topics and producers (ADR 50).
+//!
+//! Each crate counts its own state. The node adds the counters up before a request, and passes the [`Room`] that is left to the code that
+//! decides on it. A load never asks, so a server starts with any amount of state.
+
+use milepost_coordinator::Coordinators;
+use milepost_log::PartitionLog;
+use milepost_model::{Instant, ProducerId, Room};
+use milepost_wire::ErrorCode;
+
+use super::Node;
+use crate::access::PermittedPartition;
+use crate::errors::Refusal;
+
+/// One of this many parts of the limit is the reserve for existing groups.
+const RESERVE_PARTS: usize = 8;
+/// The shortest time between two lines in the log. A server at its limit can cross it with every request.
+const LOG_INTERVAL_MS: u64 = 60_000;
+
+/// About how much memory the stored state takes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct StoredState {
+    /// Groups with their members and offsets.
+    pub groups_bytes: usize,
+    /// Transactional ids.
+    pub transactions_bytes: usize,
+    /// Topics with their partitions.
+    pub topics_bytes: usize,
+    /// The producers of all partitions.
+    pub producers_bytes: usize,
+}
+
+impl StoredState {
+    /// The sum.
+    #[must_use]
+    pub fn total_bytes(&self) -> usize {
+        self.groups_bytes + self.transactions_bytes + self.topics_bytes + self.producers_bytes
+    }
+}
+
+/// What the log has said about the memory.
+#[derive(Debug, Default)]
+pub(super) struct RoomLog {
+    said: Room,
+    quiet_until: Instant,
+}
+
+impl Node {
+    pub(super) fn stored_state(&self) -> StoredState {
+        let Some(owned) = &self.ownership else { return StoredState::default() };
+        StoredState {
+            groups_bytes: owned.coordinators.size_bytes(),
+            transactions_bytes: owned.transactions.as_ref().map_or(0, Coordinators::size_bytes),
+            topics_bytes: owned.metadata.topics_bytes(),
+            producers_bytes: owned.logs.producers_bytes(),
+        }
+    }
+
+    /// The memory that is left.
+    pub(super) fn room(&self) -> Room {
+        self.room_after(0)
+    }
+
+    fn room_after(&self, more_bytes: usize) -> Room {
+        let Some(max_bytes) = self.settings.memory.state_bytes else { return Room::Plenty };
+        match self.stored_state().total_bytes() + more_bytes {
+            bytes if bytes >= max_bytes => Room::Exhausted,
+            bytes if bytes >= max_bytes - max_bytes / RESERVE_PARTS => Room::Reserve,
+            _ => Room::Plenty,
+        }
+    }
+
+    /// Checks whether topics or partitions of this size fit. One request can ask for thousands of partitions, so it is not enough that
+    /// some room is left.
+    ///
+    /// # Errors
+    /// POLICY_VIOLATION.
+    pub(super) fn check_memory_for_topic(&mut self, now: Instant, more_bytes: usize) -> Result<(), Refusal> {
+        if self.room_after(more_bytes) == Room::Plenty {
+            return Ok(());
+        }
+        // A producer whose topic is not created automatically does not learn why.
+        self.log_room(now, self.room().max(Room::Reserve));
+        let why = "the server has no memory for these partitions; see milepost.memory.max.bytes";
+        Err(Refusal::with_message(ErrorCode::PolicyViolation, why))
+    }
+
+    /// Checks whether a partition can remember this producer. Clients can invent producer ids, so InitProducerId cannot decide that.
+    ///
+    /// # Errors
+    /// KAFKA_STORAGE_ERROR, as for a full disk. Producers try again.
+    pub(crate) fn check_memory_for_producer(
+        &self,
+        partition: &PermittedPartition<'_>,
+        producer: ProducerId,
+    ) -> Result<(), Refusal> {
+        let is_new = |log: &PartitionLog| !log.knows_producer(producer);
+        if self.room() == Room::Plenty || !self.log(partition).is_ok_and(is_new) {
+            return Ok(());
+        }
+        let why = "the server has no memory for another producer; see milepost.memory.max.bytes";
+        Err(Refusal::with_message(ErrorCode::KafkaStorageError, why))
+    }
+
+    /// Logs what the server refuses, if that has changed.
+    pub(super) fn log_room(&mut self, now: Instant, room: Room) {
+        if room == self.room_log.said || now < self.room_log.quiet_until || !self.is_owner() {
+            return;
+        }
+        self.room_log = RoomLog { said: room, quiet_until: now.plus_ms(LOG_INTERVAL_MS) };
+        let refused = match room {
+            Room::Plenty => return tracing::info!("the server has free memory again: accepting new state"),
+            Room::Reserve => "new groups, offsets, topics, producers and transactional ids",
+            Room::Exhausted => {
+                "new groups, members, offsets, topics, producers, transactional ids and longer metadata"
+            }
+        };
+        let StoredState { groups_bytes, transactions_bytes, topics_bytes, producers_bytes } =
+            self.stored_state();
+        tracing::warn!(
+            groups_bytes,
+            transactions_bytes,
+            topics_bytes,
+            producers_bytes,
+            limit_bytes = self.settings.memory.state_bytes,
+            "the memory is full: refusing {refused}; delete some, or raise milepost.memory.max.bytes"
+        );
+    }
+}

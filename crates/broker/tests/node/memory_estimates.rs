@@ -1,0 +1,83 @@
+//! The estimates of the stored state are close to what the allocator counts. Such counts do not depend on the machine.
+
+use milepost_wire::ErrorCode;
+
+use crate::consumer_groups::{beat, joining};
+use crate::harness::{Broker, batch, numbered_batch};
+use crate::members::{AT_ONCE, join_alone};
+use crate::memory_ceiling::commit;
+use crate::{transacting, transactional_offsets};
+
+/// What an allocator needs beside each block, on average: a header, and the rounding to 16 bytes.
+const OVERHEAD_BYTES: i64 = 12;
+/// How many things of a kind each case creates.
+const COUNT: usize = 300;
+
+/// Creates the thing with this number.
+type Create = fn(&mut Broker, usize);
+
+/// The estimate, and the memory that is freed with the node.
+fn sizes(create: Create, count: usize) -> (f64, f64) {
+    let mut broker = transacting::with_transactions(&[AT_ONCE, "group.consumer.assignment.interval.ms=0"]);
+    broker.create_topic("wide", 50);
+    for number in 1..=count {
+        create(&mut broker, number);
+        if number.is_multiple_of(100) {
+            // The records reach their segment files, so the lists of unwritten ones are equally long in all runs.
+            broker.pass_ms(1_100);
+        }
+    }
+    let estimate = broker.counters().stored.total_bytes();
+    let node = broker.take_node();
+    let freed = allocation_counter::measure(move || drop(node));
+    (estimate as f64, -(freed.bytes_current + freed.count_current * OVERHEAD_BYTES) as f64)
+}
+
+fn name(number: usize) -> String {
+    format!("some-name-{number:06}")
+}
+
+fn begin_transaction(broker: &mut Broker, number: usize) {
+    let producer = transacting::init(broker, 4, name(number).leak()).expect("there is no ceiling");
+    assert_eq!(transacting::add_offsets(broker, 3, producer, "g"), ErrorCode::None);
+    let pending = transactional_offsets::commit(producer, "g", ("wide", Default::default()), 7);
+    assert_eq!(transactional_offsets::code(broker, 3, &pending), ErrorCode::None);
+}
+
+const CASES: &[(&str, Create)] = &[
+    ("a group with one offset", |broker, number| drop(commit(broker, &name(number), 1, ""))),
+    ("a group with 50 offsets", |broker, number| drop(commit(broker, &name(number), 50, ""))),
+    ("10 offsets with metadata", |broker, number| drop(commit(broker, &name(number), 10, &"m".repeat(200)))),
+    ("a classic group", |broker, number| drop(join_alone(broker, &name(number)))),
+    ("a consumer group", |broker, number| _ = beat(broker, 1, &joining(&name(number), "m", "t"))),
+    ("a consumer of 50 partitions", |broker, number| {
+        _ = beat(broker, 1, &joining(&name(number), "m", "wide"));
+    }),
+    ("a member", |broker, number| _ = beat(broker, 1, &joining(&name(number / 10), &name(number), "t"))),
+    ("a transactional id", |broker, number| _ = transacting::init(broker, 4, name(number).leak())),
+    ("an open transaction", begin_transaction),
+    ("a topic with records", |broker, number| {
+        broker.create_topic(&name(number), 2);
+        (0..2).for_each(|index| assert!(broker.produce(&name(number), index, &batch(&["a"])).is_ok()));
+    }),
+    ("a busy producer", |broker, number| {
+        for sequence in 0..10 {
+            assert!(broker.produce("t", 0, &numbered_batch(number as i64, 0, sequence, &["a"])).is_ok());
+        }
+    }),
+];
+
+#[test]
+fn the_estimates_are_close_to_the_allocated_memory() {
+    let mut far = Vec::new();
+    for (what, create) in CASES {
+        // The difference of two runs leaves out the buffers.
+        let (few, many) = (sizes(*create, COUNT), sizes(*create, 2 * COUNT));
+        let (estimate, real) = ((many.0 - few.0) / COUNT as f64, (many.1 - few.1) / COUNT as f64);
+        println!("{what}: {real:.0} bytes, estimated as {estimate:.0}");
+        if !(0.75..1.5).contains(&(estimate / real)) {
+            far.push(what);
+        }
+    }
+    assert!(far.is_empty(), "{far:?}");
+}
