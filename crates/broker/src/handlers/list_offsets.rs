@@ -2,7 +2,7 @@
 //!
 //! "No such record" is a success with offset −1. That number exists only here.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_log::{IsolationLevel, TimeTarget};
 use milepost_model::{LeaderEpoch, Offset, Timestamp};
@@ -23,59 +23,82 @@ const EARLIEST_LOCAL: i64 = -4;
 const LATEST_TIERED: i64 = -5;
 const EARLIEST_PENDING_UPLOAD: i64 = -6;
 
+/// From the first partition that waits for another thread, the handler looks at this many, so that their batches are searched together.
+const PARTITIONS_AHEAD_MAX: usize = 256;
+
 type Found = Option<(Offset, Option<Timestamp>, Option<LeaderEpoch>)>;
 
+/// How far a request has come.
+struct Progress {
+    /// The positions of partitions that the request names more than once.
+    repeated: BTreeSet<usize>,
+    /// The responses for its first partitions.
+    done: Vec<ListOffsetsPartitionResponse>,
+}
+
 pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &ListOffsetsRequest<'_>) -> Handled {
-    continue_with(node, context, request, TimeSearches::default());
+    let progress = Progress { repeated: repeated(request), done: Vec::new() };
+    continue_with(node, context, request, progress, TimeSearches::default());
     Ok(())
 }
 
-/// Looks all partitions up, with the permissions that the client has now. Responds unless other threads have to search batches first.
+/// Looks the remaining partitions up, with the permissions that the client has now. Responds unless other threads have to search batches
+/// first.
 fn continue_with(
     node: &mut Node,
     context: Context<'_>,
     request: &ListOffsetsRequest<'_>,
+    mut progress: Progress,
     mut searches: TimeSearches,
 ) {
-    let repeated = repeated(request);
     let isolation_level = super::isolation_level(request.isolation_level);
-    let topics = request
-        .topics
-        .iter()
-        .map(|topic| {
-            let mut one = |asked: &ListOffsetsPartition| {
-                let result = if repeated.contains(&(topic.name, asked.partition_index)) {
-                    Err(ErrorCode::InvalidRequest)
-                } else {
-                    look_up(node, context, isolation_level, topic.name, asked, &mut searches)
-                };
-                response(asked.partition_index, result)
-            };
-            ListOffsetsTopicResponse {
-                name: topic.name,
-                partitions: topic.partitions.iter().map(&mut one).collect(),
-            }
-        })
-        .collect();
+    for (position, (name, asked)) in partitions(request).enumerate().skip(progress.done.len()) {
+        if position == progress.done.len() + PARTITIONS_AHEAD_MAX {
+            break;
+        }
+        let result = if progress.repeated.contains(&position) {
+            Err(ErrorCode::InvalidRequest)
+        } else {
+            look_up(node, context, isolation_level, name, asked, &mut searches)
+        };
+        if searches.are_complete() {
+            progress.done.push(response(asked.partition_index, result));
+        }
+    }
     if searches.are_complete() {
-        return node.respond(context.key, &ListOffsetsResponse { topics, ..ListOffsetsResponse::default() });
+        let mut done = progress.done.into_iter();
+        let topics = request.topics.iter().map(|topic| ListOffsetsTopicResponse {
+            name: topic.name,
+            partitions: done.by_ref().take(topic.partitions.len()).collect(),
+        });
+        let response = ListOffsetsResponse { topics: topics.collect(), ..ListOffsetsResponse::default() };
+        return node.respond(context.key, &response);
     }
     node.search_large_batches(context, searches, |node, context, body, searches| {
         let RequestBody::ListOffsets(request) = body else {
             unreachable!("the same frame was a ListOffsets")
         };
-        continue_with(node, context, &request, searches);
+        continue_with(node, context, &request, progress, searches);
         Ok(())
     });
 }
 
-fn repeated<'a>(request: &ListOffsetsRequest<'a>) -> BTreeSet<(&'a str, i32)> {
-    let mut seen = BTreeSet::new();
-    let all = request
-        .topics
-        .iter()
-        .flat_map(|topic| topic.partitions.iter().map(|p| (topic.name, p.partition_index)));
-    all.filter(|partition| !seen.insert(*partition)).collect()
+/// All partitions of a request, each with the name of its topic.
+fn partitions<'a>(
+    request: &'a ListOffsetsRequest<'_>,
+) -> impl Iterator<Item = (&'a str, &'a ListOffsetsPartition)> {
+    request.topics.iter().flat_map(|topic| topic.partitions.iter().map(|asked| (topic.name, asked)))
+}
+
+fn repeated(request: &ListOffsetsRequest<'_>) -> BTreeSet<usize> {
+    let (mut first_positions, mut repeated) = (BTreeMap::new(), BTreeSet::new());
+    for (position, (name, asked)) in partitions(request).enumerate() {
+        let first = *first_positions.entry((name, asked.partition_index)).or_insert(position);
+        if first != position {
+            repeated.extend([first, position]);
+        }
+    }
+    repeated
 }
 
 fn look_up(
@@ -102,13 +125,14 @@ fn look_up(
             Some((log.log_start_offset(), None, log.epoch_at(log.log_start_offset())))
         }
         MAX_TIMESTAMP => {
-            let newest = node.search_by_time(&partition, TimeTarget::Largest, searches)?;
+            let newest = node.search_by_time(context.key, &partition, TimeTarget::Largest, searches)?;
             newest.map(|(offset, time, epoch)| (offset, Some(time), Some(epoch)))
         }
         // LATEST_TIERED, EARLIEST_PENDING_UPLOAD: there is no tiered storage.
         time if time < 0 => None,
         time => {
-            let first = node.search_by_time(&partition, TimeTarget::AtLeast(Timestamp(time)), searches)?;
+            let first =
+                node.search_by_time(context.key, &partition, TimeTarget::AtLeast(Timestamp(time)), searches)?;
             first
                 .filter(|(offset, ..)| *offset < end)
                 .map(|(offset, time, epoch)| (offset, Some(time), Some(epoch)))

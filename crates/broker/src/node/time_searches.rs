@@ -7,12 +7,12 @@ use milepost_model::{LeaderEpoch, Offset, Timestamp, TopicPartition};
 use milepost_wire::{ErrorCode, RequestBody};
 
 use super::Node;
-use super::request::{Context, Handled};
+use super::request::{Context, Handled, RequestKey};
 use crate::access::PermittedPartition;
 use crate::errors;
 
-/// A request reads batches for other threads until it has this many, or this size. It reads the next ones when those are searched.
-const PENDING_BATCHES_MAX: usize = 256;
+/// A request reads batches for other threads until they have this size, or fill the memory for answers. It reads the next ones when
+/// those are searched.
 const PENDING_BYTES_MAX: usize = 4 << 20;
 
 /// The position of a record, its timestamp and leader epoch.
@@ -48,10 +48,13 @@ impl Node {
     /// What keeps the log from being read.
     pub(crate) fn search_by_time(
         &mut self,
+        key: &RequestKey,
         partition: &PermittedPartition<'_>,
         target: TimeTarget,
         searches: &mut TimeSearches,
     ) -> Result<Option<StampedOffset>, ErrorCode> {
+        // Every request may have one batch.
+        let pending_bytes_max = self.answer_room(key).clamp(1, PENDING_BYTES_MAX);
         let owned = self.ownership.as_mut().ok_or(ErrorCode::NotLeaderOrFollower)?;
         let id = partition.id();
         loop {
@@ -63,7 +66,7 @@ impl Node {
             if let Some(code) = searches.refusal {
                 return Err(code);
             }
-            if searches.pending.len() >= PENDING_BATCHES_MAX || searches.pending_bytes >= PENDING_BYTES_MAX {
+            if searches.pending_bytes >= pending_bytes_max {
                 return Ok(None);
             }
             let result = match owned.logs.search_by_time(id, target, from) {

@@ -100,6 +100,27 @@ fn a_request_for_many_large_batches_reads_only_some_at_once() {
 }
 
 #[test]
+fn a_request_reads_fewer_batches_at_once_if_the_memory_is_scarce() {
+    let mut broker = with_batch(12, &batch_at(Codec::None, 1_000_000, &[10, 20]));
+    broker.kill_and_set(&["queued.max.request.bytes=3000000"]);
+    broker.hold_checks();
+    let (turns, offsets) = search(&mut broker, &list(12, START_MS + 20));
+    assert!(turns >= 6, "{turns}");
+    assert_eq!(offsets, [Ok(1); 12]);
+}
+
+#[test]
+fn partitions_far_behind_a_large_batch_get_their_responses_in_order() {
+    let mut broker = with_batch(1, &batch_at(Codec::Zstd, LARGE_BYTES, &[10, 20]));
+    let mut request = list(600, START_MS + 20);
+    request.topics[0].partitions[599].partition_index = 1;
+    let mut expected = vec![Err(ErrorCode::UnknownTopicOrPartition); 600];
+    (expected[0], expected[1], expected[599]) =
+        (Ok(1), Err(ErrorCode::InvalidRequest), Err(ErrorCode::InvalidRequest));
+    assert_eq!(search(&mut broker, &request), (1, expected));
+}
+
+#[test]
 fn a_search_continues_behind_a_large_batch_whose_match_is_deleted() {
     let mut broker = with_batch(1, &batch_at(Codec::Zstd, LARGE_BYTES, &[50, 10]));
     broker.produce("ordered", 0, &batch_at(Codec::None, 1, &[20, 60])).expect("a good batch");
