@@ -66,7 +66,7 @@ const DISK_FREE: Metric =
 const MEMORY_LIMIT: Metric = Metric::gauge(
     "milepost_memory_limit_bytes",
     &["part"],
-    "The most memory that each part of the server takes. The part state is what clients store.",
+    "The most memory that each part of the server takes. The part \"state\" is what clients store.",
 );
 const MEMORY_STATE: Metric = Metric::gauge(
     "milepost_memory_state_bytes",

@@ -499,7 +499,7 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         "false",
         "Whether producers can use transactions without a timeout (KIP-939). Not supported.",
     ),
-    setting("transactional.id.expiration.ms", COUNT, "604800000", "How long to keep an unused id."),
+    setting("transactional.id.expiration.ms", COUNT, "604800000", "Lifetime of an unused transactional id."),
 ];
 
 #[cfg(test)]

@@ -98,7 +98,7 @@ fn grow(
         }
     }
     if validate_only {
-        return Ok(());
+        return node.plan_change(&topic, context.now, |topic| topic.partition_count = asked.count).map(drop);
     }
     let record = node.change_topic(&topic, context.now, |topic| topic.partition_count = asked.count)?;
     let last = TopicPartition { topic: topic.id, partition: PartitionIndex(asked.count - 1) };

@@ -83,10 +83,10 @@ fn create(
 ) -> Result<Topic, Refusal> {
     let configs = configs(&node.settings().values, topic)?;
     let partitions = partition_count(node, topic)?;
-    if validate_only {
-        return Ok(Topic { id: node.new_uuid(), partitions, configs });
-    }
     let new = NewTopic { partition_count: partitions, configs: configs.clone() };
+    if validate_only {
+        return Ok(Topic { id: node.plan_topic(&name, new, context.now)?.id, partitions, configs });
+    }
     let (id, position) = node.create_topic(&name, new, context.now)?;
     written.push((TopicPartition { topic: id, partition: PartitionIndex(partitions - 1) }, position));
     Ok(Topic { id, partitions, configs })

@@ -141,7 +141,7 @@ fn finish(node: &mut Node, key: &RequestKey, asked: &Asked, result: GroupResult)
         Ok(Reply::TxnOffsetCommit(Ok(refused))) => {
             let mut refused = refused.into_iter().peekable();
             respond(node, key, asked, |index| match refused.next_if(|refused| refused.index == index) {
-                Some(refused) => errors::of_group(refused.error),
+                Some(refused) => of_group(key.version, refused.error),
                 None => ErrorCode::None,
             });
         }
@@ -162,6 +162,9 @@ fn of_group(version: i16, error: GroupError) -> ErrorCode {
         GroupError::StaleMemberEpoch | GroupError::GroupIdNotFound if version < TOPIC_IDS_FROM => {
             ErrorCode::IllegalGeneration
         }
+        // The code of OffsetCommit would be fatal for a transactional producer.
+        GroupError::NoMemoryForOffset if version < LOADING_FROM => ErrorCode::CoordinatorNotAvailable,
+        GroupError::NoMemoryForOffset => ErrorCode::CoordinatorLoadInProgress,
         error => errors::of_group(error),
     }
 }

@@ -71,7 +71,7 @@ impl Node {
             }
         }
         self.work_left_at = budgets.upkeep.work_left_at();
-        self.log_room(now.monotonic, self.room());
+        self.log_room(now.monotonic);
         if self.has_metrics_to_collect() {
             self.continue_collecting(now, clock);
             done("collecting metrics");

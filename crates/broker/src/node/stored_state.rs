@@ -43,6 +43,8 @@ impl StoredState {
 pub(super) struct RoomLog {
     said: Room,
     quiet_until: Instant,
+    /// The same for refused topics.
+    topics_quiet_until: Instant,
 }
 
 impl Node {
@@ -80,7 +82,10 @@ impl Node {
             return Ok(());
         }
         // A producer whose topic is not created automatically does not learn why.
-        self.log_room(now, self.room().max(Room::Reserve));
+        if now >= self.room_log.topics_quiet_until {
+            self.room_log.topics_quiet_until = now.plus_ms(LOG_INTERVAL_MS);
+            tracing::warn!(more_bytes, "refused partitions that do not fit into milepost.memory.max.bytes");
+        }
         let why = "the server has no memory for these partitions; see milepost.memory.max.bytes";
         Err(Refusal::with_message(ErrorCode::PolicyViolation, why))
     }
@@ -88,7 +93,7 @@ impl Node {
     /// Checks whether a partition can remember this producer. Clients can invent producer ids, so InitProducerId cannot decide that.
     ///
     /// # Errors
-    /// KAFKA_STORAGE_ERROR, as for a full disk. Producers try again.
+    /// POLICY_VIOLATION. After a code that producers retry, a later batch could find room first and overtake this one.
     pub(crate) fn check_memory_for_producer(
         &self,
         partition: &PermittedPartition<'_>,
@@ -99,15 +104,16 @@ impl Node {
             return Ok(());
         }
         let why = "the server has no memory for another producer; see milepost.memory.max.bytes";
-        Err(Refusal::with_message(ErrorCode::KafkaStorageError, why))
+        Err(Refusal::with_message(ErrorCode::PolicyViolation, why))
     }
 
     /// Logs what the server refuses, if that has changed.
-    pub(super) fn log_room(&mut self, now: Instant, room: Room) {
+    pub(super) fn log_room(&mut self, now: Instant) {
+        let room = self.room();
         if room == self.room_log.said || now < self.room_log.quiet_until || !self.is_owner() {
             return;
         }
-        self.room_log = RoomLog { said: room, quiet_until: now.plus_ms(LOG_INTERVAL_MS) };
+        (self.room_log.said, self.room_log.quiet_until) = (room, now.plus_ms(LOG_INTERVAL_MS));
         let refused = match room {
             Room::Plenty => return tracing::info!("the server has free memory again: accepting new state"),
             Room::Reserve => "new groups, offsets, topics, producers and transactional ids",
@@ -123,7 +129,7 @@ impl Node {
             topics_bytes,
             producers_bytes,
             limit_bytes = self.settings.memory.state_bytes,
-            "the memory is full: refusing {refused}; delete some, or raise milepost.memory.max.bytes"
+            "the memory is full: refusing {refused}; delete groups or topics, or raise milepost.memory.max.bytes"
         );
     }
 }

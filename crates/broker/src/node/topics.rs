@@ -125,9 +125,22 @@ impl Node {
         new: NewTopic,
         now: Now,
     ) -> Result<(TopicId, Offset), Refusal> {
-        let id = self.new_uuid();
+        let topic = self.plan_topic(permit, new, now)?;
+        Ok((topic.id, self.propose(MetadataRecord::Topic(Arc::new(topic)), now)?))
+    }
+
+    /// The topic that [`Node::create_topic`] would write.
+    ///
+    /// # Errors
+    /// A refusal if it does not fit into the memory.
+    pub(crate) fn plan_topic(
+        &mut self,
+        permit: &NewTopicPermit<'_>,
+        new: NewTopic,
+        now: Now,
+    ) -> Result<Topic, Refusal> {
         let topic = Topic {
-            id,
+            id: self.new_uuid(),
             name: permit.name().to_owned(),
             partition_count: new.partition_count,
             replication_factor: 1,
@@ -135,7 +148,7 @@ impl Node {
             configs: new.configs,
         };
         self.check_memory_for_topic(now.monotonic, topic.size_bytes())?;
-        Ok((id, self.propose(MetadataRecord::Topic(Arc::new(topic)), now)?))
+        Ok(topic)
     }
 
     /// Refuses to change a topic while an earlier change of it is not durable, because a crash could undo the state on which
@@ -162,6 +175,20 @@ impl Node {
         change: impl FnOnce(&mut Topic),
     ) -> Result<Offset, Refusal> {
         self.check_not_changing(topic)?;
+        let changed = self.plan_change(topic, now, change)?;
+        self.propose(MetadataRecord::Topic(Arc::new(changed)), now)
+    }
+
+    /// The topic that [`Node::change_topic`] would write.
+    ///
+    /// # Errors
+    /// A refusal if new partitions do not fit into the memory.
+    pub(crate) fn plan_change(
+        &mut self,
+        topic: &PermittedTopic<'_>,
+        now: Now,
+        change: impl FnOnce(&mut Topic),
+    ) -> Result<Topic, Refusal> {
         let mut changed = Topic::clone(topic);
         change(&mut changed);
         // A change of the settings is never refused: a shorter retention may be what an administrator needs now.
@@ -171,7 +198,7 @@ impl Node {
                 changed.size_bytes().saturating_sub(topic.size_bytes()),
             )?;
         }
-        self.propose(MetadataRecord::Topic(Arc::new(changed)), now)
+        Ok(changed)
     }
 
     /// Writes that a topic is deleted. Returns the record's position.

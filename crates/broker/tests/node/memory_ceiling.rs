@@ -88,7 +88,7 @@ const ALL_REFUSED: [ErrorCode; 8] = [
     GroupMaxSizeReached,
     PolicyViolation,
     PolicyViolation,
-    ErrorCode::KafkaStorageError,
+    PolicyViolation,
     ErrorCode::CoordinatorNotAvailable,
 ];
 
@@ -158,7 +158,8 @@ fn a_full_server_refuses_what_is_new_and_accepts_it_after_deletions() {
         assert!(broker.counters().stored.total_bytes() < 100_000);
     });
     let lines: Vec<_> = log.lines().filter(|line| line.contains("stored_state")).collect();
-    let [full, free] = lines[..] else { panic!("{lines:#?}") };
+    let [full, topic, free] = lines[..] else { panic!("{lines:#?}") };
+    assert!(topic.contains("refused partitions"), "{topic}");
     assert!(full.contains("WARN") && full.contains("raise milepost.memory.max.bytes"), "{full}");
     assert!(free.contains("free memory again"), "{free}");
 }
@@ -222,10 +223,30 @@ fn members_count_before_a_record_has_them() {
 
 #[test]
 fn partitions_that_do_not_fit_are_refused_although_there_is_room() {
-    log_of(|| {
+    let log = log_of(|| {
         let mut broker = Broker::start(&[SMALLEST]);
         assert_eq!(create_topic(&mut broker, "huge", 10_000), PolicyViolation);
         assert_eq!(create_topic(&mut broker, "huge", 10), OK);
+        let topics = vec![CreatePartitionsTopic { name: "huge", count: 10_000, assignments: None }];
+        let checked =
+            broker.ask(3, &CreatePartitionsRequest { topics, validate_only: true, ..Default::default() });
+        assert_eq!(checked.read::<CreatePartitionsResponse<'_>>().results[0].error_code, PolicyViolation);
+    });
+    assert!(log.contains("refused partitions") && !log.contains("the memory is full"), "{log}");
+}
+
+#[test]
+fn a_transaction_that_commits_a_new_offset_gets_a_code_that_is_not_fatal() {
+    log_of(|| {
+        let (mut broker, _) = Residents::arrive(SMALLEST);
+        fill(&mut broker);
+        let producer = transacting::init(&mut broker, 4, "old").expect("the transactional id exists");
+        assert_eq!(transacting::add_offsets(&mut broker, 3, producer, "simple"), OK);
+        let pending = transactional_offsets::commit(producer, "simple", ("t", Default::default()), 7);
+        assert_eq!(
+            transactional_offsets::code(&mut broker, 3, &pending),
+            ErrorCode::CoordinatorLoadInProgress
+        );
     });
 }
 
