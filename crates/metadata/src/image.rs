@@ -10,6 +10,7 @@ use milepost_records::metadata::{self as records, Config, Takeover};
 
 use crate::credentials::{Credentials, ScramCredential};
 use crate::format_level::{FORMAT_LEVEL_MAX, FORMAT_LEVEL_MIN, TAKEOVERS_FROM_LEVEL};
+use crate::known_time::KNOWN_TIME_KEY;
 
 mod acl_record;
 #[cfg(test)]
@@ -494,7 +495,8 @@ impl MetadataImage {
         self.next_producer_id
     }
 
-    /// Applies a record. Returns `None` if it changed nothing (the deletion of a topic that compaction has removed).
+    /// Applies a record. Returns `None` if nobody has to react: to the known time, or to the deletion of a topic that compaction has
+    /// removed.
     ///
     /// # Errors
     /// [`InvalidRecord`]. The image does not change then.
@@ -529,7 +531,7 @@ impl MetadataImage {
             }
             MetadataRecord::BrokerConfigs(set) => {
                 self.brokers.insert(set.broker.clone(), Arc::clone(set));
-                Ok(Some(MetadataChange::BrokerConfigsChanged))
+                Ok((set.broker != KNOWN_TIME_KEY).then_some(MetadataChange::BrokerConfigsChanged))
             }
             MetadataRecord::ClientQuotas(quotas) if quotas.limits.is_empty() => {
                 let removed = self.quotas.remove(&quotas.entity);

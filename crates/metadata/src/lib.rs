@@ -1,5 +1,5 @@
-//! The metadata log: the topics, the cluster's id, the settings of groups, the ACLs, the credentials of users, the limits of clients, and
-//! the producer ids handed out so far.
+//! The metadata log: the topics, the cluster's id, the settings of groups, the ACLs, the credentials of users, the limits of clients, the
+//! producer ids handed out so far, and the known time.
 //!
 //! It is an internal, compacted log with a replay of its own. [`MetadataImage`] is the state that its records describe,
 //! without I/O. [`MetadataLog`] writes proposals to the log and keeps the image of the durable records. Requests see only
@@ -12,6 +12,7 @@ mod credentials;
 mod first_records;
 mod format_level;
 mod image;
+mod known_time;
 mod load;
 mod metadata_log;
 

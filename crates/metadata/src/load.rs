@@ -78,7 +78,7 @@ impl MetadataLoad {
         let Some(log) = logs.log(METADATA_PARTITION) else {
             logs.create_partition(METADATA_PARTITION, METADATA_DIRECTORY, LogKind::Internal, config())
                 .map_err(LoadError::Create)?;
-            return Ok(Some(MetadataLog::default()));
+            return Ok(Some(MetadataLog::loaded(MetadataImage::default(), Vec::new(), logs)));
         };
         if let Some(reason) = log.offline() {
             return Err(LoadError::Offline { reason: reason.to_owned() });
@@ -95,7 +95,7 @@ impl MetadataLoad {
             }
         }
         let Self { image, deleted, .. } = std::mem::take(self);
-        Ok(Some(MetadataLog::loaded(image, deleted)))
+        Ok(Some(MetadataLog::loaded(image, deleted, logs)))
     }
 
     /// Whether the last step ended at records that are being downloaded. The waker of the logs then tells when to take the next one.

@@ -4,11 +4,16 @@ use std::sync::Arc;
 
 use milepost_access::Acls;
 use milepost_batch::{BatchBuilder, BatchOptions, BuilderFull};
-use milepost_log::{AppendError, AppendOrigin, CleanupPolicy, LogSet, PartitionConfig};
-use milepost_model::{DeletedTopic, Now, Offset, PartitionIndex, TopicId, TopicPartition, UntilDurable};
+use milepost_log::{AppendError, AppendOrigin, CleanupPolicy, LogSet, PartitionConfig, Space};
+use milepost_model::{
+    DeletedTopic, KnownTime, Now, Offset, PartitionIndex, TopicId, TopicPartition, UntilDurable,
+};
 use milepost_records::EncodeError;
 
-use crate::image::{ClientEntity, InvalidRecord, MetadataChange, MetadataImage, MetadataRecord, Undo};
+use crate::image::{
+    BrokerConfigs, ClientEntity, InvalidRecord, MetadataChange, MetadataImage, MetadataRecord, Undo,
+};
+use crate::known_time::{self, KNOWN_TIME_KEY};
 
 #[cfg(test)]
 mod tests;
@@ -62,12 +67,36 @@ pub struct MetadataLog {
     pending: UntilDurable<Vec<MetadataRecord>>,
     /// Topics whose deletion was in the log at the start.
     deleted_before: Vec<DeletedTopic>,
+    /// The known time that was proposed last, or with which this ownership began.
+    stored_time: Option<KnownTime>,
 }
 
 impl MetadataLog {
-    /// The log after [`crate::MetadataLoad`] has replayed it.
-    pub(crate) fn loaded(image: MetadataImage, deleted_before: Vec<DeletedTopic>) -> Self {
-        Self { proposed: image.clone(), image, pending: UntilDurable::default(), deleted_before }
+    /// The log after [`crate::MetadataLoad`] has replayed it. The logs continue with its known time.
+    pub(crate) fn loaded(image: MetadataImage, deleted_before: Vec<DeletedTopic>, logs: &mut LogSet) -> Self {
+        let stored = image.configs_of_broker(KNOWN_TIME_KEY);
+        let stored_time =
+            Some(logs.resume_time(stored.and_then(|set| known_time::from_settings(&set.configs))));
+        Self { proposed: image.clone(), image, pending: UntilDurable::default(), deleted_before, stored_time }
+    }
+
+    /// Proposes the known time if it has changed much: when a suspicion of the wall clock begins or ends, and about once an hour. Call it
+    /// in each step before anything else is written, so that it shares the round of the first records of a wrong clock, unless that is full.
+    pub fn store_time(&mut self, logs: &mut LogSet, now: Now) {
+        let Some((time, stored)) = logs.known_time(now).zip(self.stored_time) else { return };
+        let is_writable = || {
+            logs.ended().is_none()
+                && logs.space() == Space::Ready
+                && self.pending.len() < MAX_PENDING_PROPOSALS
+        };
+        if !time.must_replace(stored) || !is_writable() {
+            return;
+        }
+        self.stored_time = Some(time);
+        let set = BrokerConfigs { broker: KNOWN_TIME_KEY.to_owned(), configs: known_time::to_settings(time) };
+        if let Err(error) = self.propose(logs, vec![MetadataRecord::BrokerConfigs(Arc::new(set))], now) {
+            tracing::warn!("cannot store the time, trying again within an hour: {error}");
+        }
     }
 
     /// Returns the topics whose deletion was in the log at the start. Data about them may remain if a crash came before it was

@@ -83,6 +83,7 @@ impl Engine {
     pub(crate) fn run(&mut self, calls: Vec<Call>) {
         let now = (self.clock)();
         self.complete(now);
+        self.metadata.store_time(&mut self.logs, now);
         for _ in 0..LOAD_STEPS_PER_RUN_MAX {
             if self.logs.ended().is_some() {
                 break;

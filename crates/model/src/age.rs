@@ -2,7 +2,7 @@
 //! been steady for a while.
 //!
 //! [`ClockWatch`] compares the wall clock with the monotonic clock. Only it creates a [`SteadyTime`], and every deletion by age
-//! requires one.
+//! requires one. Its [`KnownTime`] outlasts the process, so that the next one can judge its own clock.
 
 use crate::{Instant, Now, Timestamp};
 
@@ -11,13 +11,16 @@ use crate::{Instant, Now, Timestamp};
 /// after a start or a jump deletes nothing.
 pub const CLOCK_SETTLES_MS: u64 = 900_000;
 
-/// How long the wall clock is suspicious after a start at which it was far ahead of the newest record, in milliseconds. Either nothing
-/// was written for a long time, or the clock is wrong, perhaps on another machine than before. A person gets a day to notice that.
-/// Meanwhile only the time since the newest record counts, as far as this process has measured it.
+/// How long servers must run with a wall clock that is far ahead of the known time before they accept it, in milliseconds. Either the
+/// server was off for a long time, or the clock is wrong, perhaps on another machine than before. A person gets a day to notice that.
+/// Meanwhile only the time that servers have measured counts.
 pub const SUSPICION_MS: u64 = 86_400_000;
 
-/// The most milliseconds by which the wall clock may be ahead of the newest record at a start.
+/// The most milliseconds by which the wall clock may be ahead of the known time.
 const MAX_GAP_MS: i64 = 86_400_000;
+
+/// By how many milliseconds the stored time may differ from the known one. After a crash they count towards [`MAX_GAP_MS`].
+const MAX_UNSTORED_MS: u64 = 3_600_000;
 
 /// The most milliseconds by which the clocks may drift apart within a [`WINDOW_MS`]. A daemon that corrects a clock slowly stays
 /// below it.
@@ -25,6 +28,72 @@ const MAX_DRIFT_MS: u128 = 10_000;
 
 /// The time between two comparisons, in milliseconds.
 const WINDOW_MS: u64 = 60_000;
+
+/// What is known of the time without trust in the present wall clock. Each owner of the data stores it for the next one. Timestamps
+/// of records cannot replace it, because they come from the clocks in question.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct KnownTime {
+    /// A time that has certainly come: the last one of an accepted clock, and what servers have measured since.
+    pub certain: Timestamp,
+    /// Set while the wall clock is far ahead of that time.
+    pub suspicion: Option<Suspicion>,
+}
+
+/// A period in which all wall clocks were far ahead of the time that has certainly come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Suspicion {
+    /// The smallest lead of any of these clocks. Only this much is accepted in the end, so a clock that comes late gains nothing.
+    pub ahead_ms: i64,
+    /// How long servers have run in this period.
+    pub running_ms: u64,
+}
+
+impl KnownTime {
+    /// Without a suspicion.
+    const fn at(certain: Timestamp) -> Self {
+        Self { certain, suspicion: None }
+    }
+
+    /// Whether this differs so much from the stored value that the next owner must know it.
+    #[must_use]
+    pub fn must_replace(self, stored: Self) -> bool {
+        let has_other_suspicion = match (self.suspicion, stored.suspicion) {
+            (None, None) => false,
+            // So each process that runs long enough to delete anything also shortens the suspicion.
+            (Some(present), Some(stored)) => {
+                present.running_ms.abs_diff(stored.running_ms) >= CLOCK_SETTLES_MS
+                    || present.ahead_ms.abs_diff(stored.ahead_ms) >= MAX_UNSTORED_MS
+            }
+            _ => true,
+        };
+        has_other_suspicion || self.certain.0.abs_diff(stored.certain.0) >= MAX_UNSTORED_MS
+    }
+
+    /// Adds time that the monotonic clock has measured.
+    fn pass_ms(&mut self, ms: u64) {
+        self.certain = Timestamp(self.certain.0.saturating_add_unsigned(ms));
+        if let Some(suspicion) = &mut self.suspicion {
+            suspicion.running_ms = suspicion.running_ms.saturating_add(ms);
+        }
+    }
+
+    /// Begins, continues or ends the suspicion of a wall clock that has been steady for `steady_ms`.
+    fn judge(&mut self, wall: Timestamp, steady_ms: u64) {
+        let mut earlier = self.suspicion.take();
+        if let Some(over) = earlier.take_if(|suspicion| suspicion.running_ms >= SUSPICION_MS) {
+            self.certain = self.certain.plus_ms(over.ahead_ms);
+        }
+        let ahead_ms = wall.0.saturating_sub(self.certain.0);
+        if ahead_ms > MAX_GAP_MS {
+            let Suspicion { ahead_ms: least_ms, running_ms } =
+                earlier.unwrap_or(Suspicion { ahead_ms, running_ms: 0 });
+            self.suspicion = Some(Suspicion { ahead_ms: least_ms.min(ahead_ms), running_ms });
+        } else if ahead_ms < 0 || steady_ms >= CLOCK_SETTLES_MS {
+            // A clock that is behind counts at once: what is written under it looks old to a correct clock.
+            self.certain = wall;
+        }
+    }
+}
 
 /// Compares the wall clock with the monotonic one. There is one watch for each process, because only a running process can notice
 /// that the clock was changed.
@@ -34,39 +103,49 @@ pub struct ClockWatch {
     compared: Now,
     /// Since when the clock has been steady; `None`: since before the oldest data.
     steady_since: Option<Instant>,
-    /// The start of the process, and the newest record that it found.
-    found: Option<(Instant, Timestamp)>,
+    /// The known time, and the moment for which it holds. Without one, no clock is suspicious.
+    known: Option<(Instant, KnownTime)>,
 }
 
 impl ClockWatch {
-    /// For the data of an earlier process, perhaps on another machine, whose newest record has this timestamp.
+    /// For the data of an earlier process, perhaps on another machine. `newest` is the last timestamp that a server has written. It
+    /// counts as the known time unless [`ClockWatch::resume`] gets a stored one.
     #[must_use]
     pub fn of_old_data(now: Now, newest: Option<Timestamp>) -> Self {
-        let found = newest.map(|newest| (now.monotonic, newest));
-        Self { compared: now, steady_since: Some(now.monotonic), found }
+        let known = newest.map(|newest| (now.monotonic, KnownTime::at(newest)));
+        Self { compared: now, steady_since: Some(now.monotonic), known }
     }
 
     /// For data that this process creates.
     #[must_use]
     pub const fn of_new_data(now: Now) -> Self {
-        Self { compared: now, steady_since: None, found: None }
+        Self { compared: now, steady_since: None, known: None }
     }
 
-    /// Whether the wall clock is so far ahead of the newest record found at the start that it may be wrong. After [`SUSPICION_MS`] it
-    /// is accepted.
+    /// Continues with the time that an earlier process has stored, if one has. Returns the time with which this one begins. Call it
+    /// before the first [`ClockWatch::look`].
+    pub fn resume(&mut self, stored: Option<KnownTime>) -> KnownTime {
+        let known = stored.or(self.known_time()).unwrap_or(KnownTime::at(self.compared.wall));
+        self.known = Some((self.compared.monotonic, known));
+        known
+    }
+
+    /// The known time at the last look.
     #[must_use]
-    pub fn is_suspicious(&self, now: Now) -> bool {
-        self.certain_time(now).is_some()
+    pub fn known_time(&self) -> Option<KnownTime> {
+        self.known.map(|(_, known)| known)
     }
 
-    /// While the wall clock is suspicious: the time that has certainly come, which is that of the newest record and the duration of
-    /// this process.
-    fn certain_time(&self, now: Now) -> Option<Timestamp> {
-        let (start, newest) = self.found?;
-        let running_ms = now.monotonic.ms_since(start);
-        let certain = Timestamp(newest.0.saturating_add_unsigned(running_ms));
-        let is_suspicious = running_ms < SUSPICION_MS && now.wall > certain.plus_ms(MAX_GAP_MS);
-        is_suspicious.then_some(certain)
+    /// Whether the wall clock was so far ahead of the known time at the last look that it may be wrong. After [`SUSPICION_MS`] it is
+    /// accepted.
+    #[must_use]
+    pub fn is_suspicious(&self) -> bool {
+        self.certain_time().is_some()
+    }
+
+    /// The time that has certainly come, while the wall clock is suspicious.
+    fn certain_time(&self) -> Option<Timestamp> {
+        self.known_time().filter(|known| known.suspicion.is_some()).map(|known| known.certain)
     }
 
     /// Whether the wall clock was changed since the last comparison.
@@ -85,7 +164,14 @@ impl ClockWatch {
             self.compared = now;
         }
         let steady_ms = self.steady_since.map_or(u64::MAX, |since| now.monotonic.ms_since(since));
-        WallClock { time: now.wall, steady_ms, certain_time: self.certain_time(now) }
+        if let Some((at, known)) = &mut self.known {
+            // Only whole milliseconds move `at`, so that frequent looks lose no time.
+            let passed_ms = now.monotonic.ms_since(*at);
+            *at = at.plus_ms(passed_ms);
+            known.pass_ms(passed_ms);
+            known.judge(now.wall, steady_ms);
+        }
+        WallClock { time: now.wall, steady_ms, certain_time: self.certain_time() }
     }
 }
 
@@ -185,6 +271,7 @@ mod tests {
         const HOUR_MS: i64 = 3_600_000;
         let newest = START.wall.plus_ms(-8 * DAY_MS);
         let mut watch = ClockWatch::of_old_data(START, Some(newest));
+        watch.look(START);
         let mut corrected = watch;
         for hour in 1..24 {
             let clock = watch.look(later(hour * HOUR_MS.cast_unsigned(), 0));
@@ -198,6 +285,19 @@ mod tests {
         assert_eq!(accepted.ms_since(newest), 9 * DAY_MS);
         assert_eq!(corrected.look(later(1_000, -8 * DAY_MS)).settled(), None, "it has just been changed");
         assert!(corrected.look(later(1_000 + CLOCK_SETTLES_MS, -8 * DAY_MS)).settled().is_some());
+    }
+
+    #[test]
+    fn a_clock_that_comes_at_the_end_of_a_suspicion_gets_a_day_of_its_own() {
+        let suspicion = Some(Suspicion { ahead_ms: 2 * DAY_MS, running_ms: SUSPICION_MS - 1 });
+        let certain = START.wall.plus_ms(-30 * DAY_MS);
+        let mut watch = ClockWatch::of_old_data(START, None);
+        watch.resume(Some(KnownTime { certain, suspicion }));
+        watch.look(START);
+        let time = watch.look(later(CLOCK_SETTLES_MS, 0)).settled().expect("it is steady");
+        assert_eq!(time.ms_since(certain), 2 * DAY_MS + CLOCK_SETTLES_MS.cast_signed());
+        let time = watch.look(later(CLOCK_SETTLES_MS + SUSPICION_MS, 0)).settled().expect("it is steady");
+        assert!(time.has_reached(START.wall));
     }
 
     #[test]

@@ -17,7 +17,7 @@ mod sweep;
 mod time;
 mod until_durable;
 
-pub use age::{CLOCK_SETTLES_MS, ClockWatch, SUSPICION_MS, SteadyTime, WallClock};
+pub use age::{CLOCK_SETTLES_MS, ClockWatch, KnownTime, SUSPICION_MS, SteadyTime, Suspicion, WallClock};
 pub use budget::Budget;
 pub use ids::{
     Generation, LeaderEpoch, NotATopicId, Offset, PartitionIndex, ProducerEpoch, ProducerId,

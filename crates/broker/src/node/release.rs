@@ -5,7 +5,7 @@ use milepost_metadata::MetadataChange;
 use milepost_model::{Budget, DeletedTopic, Instant, Now, OffsetsWithoutTopicId, TopicPartition};
 
 use super::fetch_waits::WakeReason;
-use super::{Edge, Node};
+use super::{Edge, Node, Phase};
 
 /// Counts the sweeps for expired data that the coordinators skipped because of the clock, to log each once.
 #[derive(Debug, Default)]
@@ -144,6 +144,10 @@ impl Node {
         self.expire_unproven(now, waits);
         done("answering requests");
         if let Some(owned) = &mut self.ownership {
+            // A stop and a hand-over wait until nothing is written any more.
+            if self.phase == Phase::Running && !self.membership.is_paused {
+                owned.metadata.store_time(&mut owned.logs, now);
+            }
             owned.expire_groups(now, budget);
             done("deadlines of groups");
             owned.expire_transactions(now, budget);

@@ -139,6 +139,7 @@ impl Node {
         self.check_format_level(metadata.image())?;
         self.use_values(self.start_values.with_changes(metadata.image()));
         logs.update_settings(&self.present_log_settings());
+        metadata.store_time(&mut logs, now);
         metadata.remove_orphans(&mut logs);
         let offsets = offsets_topic(&metadata, &self.settings, self.random.as_mut())?;
         let mut coordinators = self.offsets_coordinators(&mut logs, &metadata, &offsets);

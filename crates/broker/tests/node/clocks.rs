@@ -1,5 +1,8 @@
 //! A wall clock that is set wrong for a while deletes nothing, and what is too old still goes.
 
+use milepost_batch::{BatchBuilder, BatchOptions};
+use milepost_broker::node::{Server, ServerState};
+use milepost_model::Offset;
 use milepost_wire::ErrorCode;
 use milepost_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
 use milepost_wire::messages::offset_commit::{
@@ -17,7 +20,10 @@ const EIGHT_DAYS_MS: i64 = 8 * 86_400_000;
 
 /// A broker with one record and one committed offset.
 fn with_data() -> Broker {
-    let mut broker = Broker::start(&[]);
+    filled(Broker::start(&[]))
+}
+
+fn filled(mut broker: Broker) -> Broker {
     broker.create_topic("t", 1);
     assert_eq!(broker.produce("t", 0, &batch(&["a"])), Ok(0));
     commit(&mut broker, "g");
@@ -95,13 +101,101 @@ fn a_server_that_was_off_for_a_week_deletes_what_is_too_old_after_a_day() {
 
 /// Its clock is suspicious at each start, and it never runs for a whole day.
 #[test]
-fn a_server_that_runs_for_an_hour_a_week_deletes_what_is_too_old() {
+fn a_server_that_runs_for_some_hours_a_week_deletes_what_is_too_old_after_a_day_of_work() {
     let mut broker = with_data();
-    for expected in [(true, true), (false, false)] {
+    for is_kept in [true, true, true, false] {
         broker.set_wall_clock_ahead_ms(EIGHT_DAYS_MS);
         broker.kill();
-        pass_minutes(&mut broker, 60);
-        assert_eq!(present(&mut broker), expected);
+        pass_minutes(&mut broker, 7 * 60);
+        assert_eq!(present(&mut broker), (is_kept, is_kept));
         commit(&mut broker, "another");
     }
+}
+
+#[test]
+fn a_second_start_with_the_same_wrong_clock_deletes_nothing_before_the_day_is_over() {
+    let mut broker = with_data();
+    broker.stop();
+    broker.set_wall_clock_ahead_ms(EIGHT_DAYS_MS);
+    broker.start_again();
+    commit(&mut broker, "another");
+    pass_minutes(&mut broker, 12 * 60);
+    broker.stop();
+    broker.start_again();
+    pass_minutes(&mut broker, 11 * 60);
+    assert_eq!(present(&mut broker), (true, true));
+    pass_minutes(&mut broker, 60 + 21);
+    assert_eq!(present(&mut broker), (false, false));
+}
+
+/// No checkpoint was written before the crash.
+#[test]
+fn a_crash_right_after_a_jump_does_not_make_the_clock_trusted() {
+    let mut broker = with_data();
+    broker.set_wall_clock_ahead_ms(EIGHT_DAYS_MS);
+    commit(&mut broker, "another");
+    broker.kill();
+    pass_minutes(&mut broker, 60);
+    assert_eq!(present(&mut broker), (true, true));
+}
+
+#[test]
+fn takeovers_by_servers_with_other_clocks_delete_nothing() {
+    // The lowest level has no record of takeovers, and must have the known time too.
+    for level in [1, 2] {
+        let server = |id| Server {
+            id,
+            name: format!("s{id}"),
+            state: ServerState::Owner,
+            format_level_max: Some(level),
+            ..Server::default()
+        };
+        let mut broker = filled(Broker::founding(server(1), &[]));
+        for (id, ahead_ms) in [(2, EIGHT_DAYS_MS), (3, 0), (4, EIGHT_DAYS_MS), (2, -EIGHT_DAYS_MS)] {
+            broker.set_wall_clock_ahead_ms(ahead_ms);
+            broker.replace_with(server(id), &[]).unwrap();
+            commit(&mut broker, "another");
+            pass_minutes(&mut broker, 60);
+            assert_eq!(present(&mut broker), (true, true), "level {level}, server {id}");
+        }
+    }
+}
+
+#[test]
+fn an_offset_committed_under_a_clock_that_is_behind_survives_its_correction() {
+    let mut broker = with_data();
+    broker.set_wall_clock_ahead_ms(-EIGHT_DAYS_MS);
+    commit(&mut broker, "g");
+    broker.set_wall_clock_ahead_ms(EIGHT_DAYS_MS);
+    broker.kill();
+    pass_minutes(&mut broker, 60);
+    assert_eq!(present(&mut broker), (true, true));
+}
+
+/// The folder has no stored time yet, like one of an earlier version.
+#[test]
+fn a_producer_cannot_make_a_wrong_clock_trusted() {
+    let mut broker = filled(Broker::start(&["log.message.timestamp.after.max.ms=9223372036854775807"]));
+    broker.create_topic("future", 1);
+    let mut builder = BatchBuilder::new(BatchOptions::default());
+    builder.append(broker.now().wall.plus_ms(EIGHT_DAYS_MS), None, Some(b"a"), &[]).unwrap();
+    assert_eq!(broker.produce("future", 0, &builder.build(Offset(0))), Ok(0));
+    broker.set_wall_clock_ahead_ms(EIGHT_DAYS_MS);
+    broker.kill();
+    pass_minutes(&mut broker, 60);
+    assert_eq!(present(&mut broker), (true, true));
+}
+
+/// Otherwise the time since its last record would count only a day after the start.
+#[test]
+fn an_idle_server_with_a_correct_clock_deletes_on_time_after_a_restart() {
+    let mut broker = with_data();
+    for _ in 0..7 * 24 - 1 {
+        broker.pass_ms(60 * MINUTE_MS);
+    }
+    broker.kill();
+    pass_minutes(&mut broker, 30);
+    assert_eq!(present(&mut broker), (true, true));
+    pass_minutes(&mut broker, 60);
+    assert_eq!(present(&mut broker), (false, false));
 }

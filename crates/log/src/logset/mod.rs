@@ -10,6 +10,7 @@ mod check;
 mod checkpoint;
 mod checkpoint_content;
 mod cleaning;
+mod clock;
 mod document;
 mod downloads;
 mod entries;
@@ -32,8 +33,8 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use milepost_batch::Marker;
 use milepost_model::{
-    Budget, CLOCK_SETTLES_MS, ClockWatch, Instant, LeaderEpoch, Now, Offset, ProducerIdentity, Sweep,
-    TopicPartition, TransactionEnd, WallClock,
+    Budget, ClockWatch, Instant, LeaderEpoch, Now, Offset, ProducerIdentity, Sweep, TopicPartition,
+    TransactionEnd,
 };
 use milepost_storage::{Device, ProofNumber, RoundNumber, SegmentStore, Space, Waker};
 
@@ -100,6 +101,8 @@ struct Upkeep {
     open_sealed: VecDeque<(TopicPartition, SegmentId)>,
     /// Decides whether anything may be deleted by age.
     clock: ClockWatch,
+    /// Whether the log has warned of the present suspicion of the clock.
+    is_clock_suspicious: bool,
     /// The search for producers that have written nothing for long.
     producer_expiry: Sweep<producer_expiry::Place>,
     /// The search for segments past their retention.
@@ -122,6 +125,7 @@ impl Upkeep {
             leftovers: None,
             open_sealed: VecDeque::new(),
             clock: ClockWatch::of_new_data(now),
+            is_clock_suspicious: false,
             producer_expiry,
             retention,
         }
@@ -504,20 +508,6 @@ impl LogSet {
         advanced.sort_unstable();
         advanced.dedup();
         Progress { advanced, downloaded, ended: self.ended.clone() }
-    }
-
-    /// The wall clock, and whether it can be trusted. Everything in this process that deletes by age uses this.
-    pub fn wall_clock(&mut self, now: Now) -> WallClock {
-        if self.upkeep.clock.has_jumped(now) {
-            tracing::warn!(
-                minutes = CLOCK_SETTLES_MS / 60_000,
-                "the wall clock was changed: nothing is deleted by age until it has been steady for a while"
-            );
-        }
-        if self.settings.has_bug(PlantedBug::ClockTrusted) {
-            self.upkeep.clock = ClockWatch::of_new_data(now);
-        }
-        self.upkeep.clock.look(now)
     }
 
     /// Checks whether the disk has space, and logs a change.

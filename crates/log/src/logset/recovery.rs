@@ -10,7 +10,7 @@ mod restore;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use milepost_model::{Budget, ClockWatch, Now, SUSPICION_MS, TopicPartition};
+use milepost_model::{Budget, ClockWatch, Now, TopicPartition};
 use milepost_storage::{Engine, FileName, Replay, TornTail};
 
 use super::checkpoint::Checkpointing;
@@ -21,7 +21,7 @@ use super::{LogSet, Upkeep};
 use crate::error::OpenError;
 use crate::partition::{PartitionImage, PartitionLog};
 use crate::planted_bug::PlantedBug;
-use crate::settings::LogSettings;
+use crate::settings::{LogKind, LogSettings};
 
 use images::{Recovered, read_images, read_steps};
 
@@ -93,15 +93,10 @@ impl LogSet {
         }
         report.partitions = set.partitions.len();
         if report.partitions > 0 {
-            let newest = set.partitions.iter().filter_map(PartitionLog::newest_timestamp).max();
+            // Producers choose the timestamps in the other logs.
+            let internal = set.partitions.iter().filter(|partition| partition.kind() == LogKind::Internal);
+            let newest = internal.filter_map(PartitionLog::newest_timestamp).max();
             set.upkeep.clock = ClockWatch::of_old_data(now, newest);
-            if set.upkeep.clock.is_suspicious(now) {
-                tracing::warn!(
-                    hours = SUSPICION_MS / 3_600_000,
-                    "the wall clock is far ahead of the newest record: the server was off for a long time, or the clock is wrong. \
-                     For some hours, the time during which the server was off does not count for deletions by age"
-                );
-            }
         }
         for slot in set.partitions.slots() {
             set.queue_removal_below_log_start(slot);

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot continue may panic, in its helpers too")]
 
+mod clocks;
 mod compaction;
 mod crashes;
 mod fencing;
