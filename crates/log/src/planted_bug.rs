@@ -13,6 +13,8 @@ pub enum PlantedBug {
     SegmentsReplacedEarly,
     /// Records are deleted by age although the wall clock was just set.
     ClockTrusted,
+    /// A new owner ignores the stored time and trusts the newest record, which a wrong clock may have written.
+    StoredTimeIgnored,
     /// Readers of committed records do not learn which transactions were aborted.
     AbortedTransactionsForgotten,
     /// The markers in internal topics always commit, so that a restart finds the offsets of aborted transactions committed.

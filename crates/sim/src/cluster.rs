@@ -55,6 +55,11 @@ impl Cluster {
         Self { store, settings, bug, dice, others, attempts: 0, progress: Progress::default() }
     }
 
+    /// The number of servers.
+    pub(crate) fn size(&self) -> usize {
+        self.others.len() + 1
+    }
+
     /// Whether the cluster has a single server.
     pub(crate) fn is_alone(&self) -> bool {
         self.others.is_empty()

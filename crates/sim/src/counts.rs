@@ -51,10 +51,14 @@ pub struct Counts {
     pub warm_takeovers: u64,
     /// Servers that died during their takeover.
     pub contenders_died: u64,
+    /// Takeovers by a server whose wall clock differs from that of the owner before it.
+    pub takeovers_with_other_clock: u64,
+    /// Pauses of a cluster after which its wall clocks counted as steady.
+    pub long_pauses: u64,
 }
 
 impl Counts {
-    fn all(&mut self) -> [&mut u64; 24] {
+    fn all(&mut self) -> [&mut u64; 26] {
         [
             &mut self.batches_repeated,
             &mut self.member_commits,
@@ -80,6 +84,8 @@ impl Counts {
             &mut self.outages,
             &mut self.warm_takeovers,
             &mut self.contenders_died,
+            &mut self.takeovers_with_other_clock,
+            &mut self.long_pauses,
         ]
     }
 

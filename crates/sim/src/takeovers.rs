@@ -1,4 +1,5 @@
-//! A run of a cluster: rounds take 50 ms, requests fail for a while, and servers take over from each other.
+//! A run of a cluster: rounds take 50 ms, requests fail for a while, and servers take over from each other. In half of the runs
+//! each server has a wall clock of its own.
 
 use std::fmt::Display;
 use std::time::Duration;
@@ -10,13 +11,14 @@ use milepost_store::{SimulatedStore, StoreFaults};
 
 use crate::bugs::PlantedBug;
 use crate::check::{Checked, Violation, promise};
+use crate::client::Server;
 use crate::cluster::Cluster;
 use crate::rng::Rng;
 use crate::run::Report;
 use crate::servers::{NEVER_MS, Servers};
 use crate::storage::Storage;
 use crate::verify::Completion;
-use crate::world::World;
+use crate::world::{Successor, World};
 
 /// How long the store usually takes for a request.
 const REQUEST_TIME: Duration = Duration::from_millis(50);
@@ -68,10 +70,18 @@ pub(crate) fn play(seed: u64, bug: Option<PlantedBug>) -> Result<Report, Violati
     let store = SimulatedStore::new(seed, faults);
     let mut world = World::new(seed, Storage::Store(store.clone()));
     world.has_large_records = false;
-    let mut servers = Servers::choose(seed, &mut dice, NEVER_MS)?;
+    let has_own_clocks = world.dice.clock.chance(2);
+    // Offsets expire only if the clocks cannot be trusted. Otherwise empty groups would expire at any time, which the model does not know.
+    let mut servers = Servers::choose(seed, &mut dice, if has_own_clocks { 50 } else { NEVER_MS })?;
+    if let Some(bug) = bug {
+        servers.plant(bug);
+    }
     servers.logs.round_interval_ms = dice.pick(&[0, 50]);
     servers.logs.checkpoint_rounds = dice.pick(&[5, 1_000]);
     let cluster = Cluster::new(seed, store.clone(), bug);
+    if has_own_clocks {
+        world.give_own_clocks(cluster.size());
+    }
     let mut run = Run { bug, servers, cluster, store, faults, world, starts: 0 };
     run.play().map_err(|violation| run.world.explain(violation))?;
     Ok(Report::new(&run.world, run.starts))
@@ -82,6 +92,7 @@ impl Run {
         self.take_over(Takeover::AfterKill)?;
         for _ in 0..2 + self.world.dice.faults.below(3) {
             self.serve_clients()?;
+            self.perhaps_pause()?;
             let takeover = self.world.dice.faults.pick(&[
                 Takeover::AfterKill,
                 Takeover::ByNewServer,
@@ -93,10 +104,20 @@ impl Run {
         self.serve_clients()?;
         self.store.configure(self.faults);
         self.world.calm_down()?;
+        self.perhaps_pause()?;
         self.take_over(Takeover::AfterKill)?;
         self.world.disconnect_all();
         self.world.note_files();
         Ok(())
+    }
+
+    /// Lets the owner delete what its clock makes too old. The check after the next takeover finds it missing.
+    fn perhaps_pause(&mut self) -> Checked {
+        if !self.world.has_own_clocks() || self.world.dice.clock.chance(2) {
+            return Ok(());
+        }
+        self.store.configure(self.faults);
+        self.world.pause_until_clocks_settle()
     }
 
     fn take_over(&mut self, takeover: Takeover) -> Checked {
@@ -108,16 +129,27 @@ impl Run {
         match (takeover, replaced) {
             (Takeover::AfterKill, _) => {
                 self.world.disconnect_all();
+                let is_first = self.starts == 0;
+                if !is_first {
+                    self.world.move_owner(Successor::Any);
+                }
                 self.world.node = Some(self.start()?);
+                // The clock of the first owner counts as steady at once, so empty groups would expire.
+                if is_first && self.world.has_own_clocks() {
+                    self.world.set_clock_of_owner();
+                }
                 self.world.connect_all();
             }
             (Takeover::ByReplacedServer, Some(mut node)) => {
+                self.world.move_owner(Successor::Replaced);
                 let engine = self.open()?;
-                let report = node.acquire(engine, self.world.now()).map_err(does_not_start)?;
+                let report =
+                    node.acquire(engine, self.world.now_of(Server::Owner)).map_err(does_not_start)?;
                 self.check_start(&report)?;
                 self.world.take_over(node);
             }
             (Takeover::ByNewServer | Takeover::ByReplacedServer, _) => {
+                self.world.move_owner(Successor::NotTheOwner);
                 let node = self.start()?;
                 self.world.take_over(node);
             }
@@ -143,7 +175,7 @@ impl Run {
 
     fn start(&mut self) -> Checked<Node> {
         let engine = self.open()?;
-        let started = self.servers.start(engine, self.starts, self.world.now());
+        let started = self.servers.start(engine, self.starts, self.world.now_of(Server::Owner));
         let (node, report) = started.map_err(does_not_start)?;
         self.check_start(&report)?;
         Ok(node)
@@ -197,6 +229,9 @@ impl Run {
     }
 
     fn pass_time(&mut self) {
+        if self.world.has_own_clocks() && self.world.dice.clock.chance(50) {
+            self.world.set_some_clock();
+        }
         let schedule = &mut self.world.dice.schedule;
         let ms = if schedule.chance(200) { PAUSE_MS } else { schedule.below(STEP_MS) };
         // After a pause, a read may have waited too long for its proof of ownership.

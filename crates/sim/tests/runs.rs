@@ -129,6 +129,11 @@ fn a_wall_clock_trusted_after_a_jump_is_noticed() {
 }
 
 #[test]
+fn a_wrong_clock_that_is_trusted_after_a_takeover_is_noticed() {
+    assert_noticed(PlantedBug::Log(LogBug::StoredTimeIgnored));
+}
+
+#[test]
 fn forgotten_aborted_transactions_are_noticed() {
     assert_noticed(PlantedBug::Log(LogBug::AbortedTransactionsForgotten));
 }

@@ -33,7 +33,7 @@ impl LogSet {
     /// Continues with the time that an earlier owner has stored, if one has. Returns the time with which this one begins. Call it before
     /// the first poll.
     pub fn resume_time(&mut self, stored: Option<KnownTime>) -> KnownTime {
-        self.upkeep.clock.resume(stored)
+        self.upkeep.clock.resume(stored.filter(|_| !self.settings.has_bug(PlantedBug::StoredTimeIgnored)))
     }
 
     /// What the next owner should know of the time; `None` for new logs before [`LogSet::resume_time`].

@@ -26,6 +26,11 @@ impl Generations {
         self.groups.get(&group)?.recorded
     }
 
+    /// The coordinators may have removed empty groups, whose generations then begin again.
+    pub(crate) fn groups_may_be_removed(&mut self) {
+        self.groups.clear();
+    }
+
     /// JoinGroup returned this generation. `floor` is the result of [`Generations::recorded`] when the request was sent.
     /// `keeps_leader`: no member can have got a new id within the generation.
     pub(crate) fn joined(

@@ -3,6 +3,7 @@
 mod committing;
 mod consumers;
 mod fetching_offsets;
+mod machines;
 mod members;
 mod producing;
 mod reading;
@@ -29,9 +30,11 @@ use crate::storage::Storage;
 use crate::trace::Trace;
 use consumers::Protocol;
 use fetching_offsets::FetchedOffsets;
+use machines::Machines;
 
 pub(crate) use consumers::{Beat, CONSUMER_TIMEOUT_MS, Consumer};
 pub(crate) use fetching_offsets::Question;
+pub(crate) use machines::Successor;
 pub(crate) use members::Member;
 pub(crate) use producing::Producer;
 pub(crate) use reading::{Isolation, LogEnd, Position, Reading};
@@ -103,6 +106,7 @@ pub(crate) struct World {
     pub(crate) fetched_offsets: FetchedOffsets,
     monotonic_us: u64,
     wall_ms: i64,
+    machines: Machines,
     /// Time since the run began. This clock runs through restarts and never jumps.
     elapsed_ms: u64,
     clients: Vec<Client>,
@@ -163,6 +167,7 @@ impl World {
             has_large_records: true,
             monotonic_us: 0,
             wall_ms: START_MS,
+            machines: Machines::default(),
             elapsed_ms: 0,
             clients: (0..CLIENTS).map(|_| Client::default()).collect(),
             producers: (0..PRODUCERS).map(|at| Producer::new(FIRST_PRODUCER + at)).collect(),
@@ -176,6 +181,7 @@ impl World {
         }
     }
 
+    /// The clocks of the clients, and of a server on a disk.
     pub(crate) fn now(&self) -> Now {
         Now { monotonic: Instant(self.monotonic_us), wall: Timestamp(self.wall_ms) }
     }
@@ -324,7 +330,7 @@ impl World {
             Server::Owner => self.member_sends(client),
             Server::Replaced => self.sent_too_late(&asked),
         }
-        let now = self.now();
+        let now = self.now_of(server);
         let name = format!("client-{client}");
         self.note(|| format!("at {} µs {name} asks the {server:?} {asked:?}", now.monotonic.0));
         let correlation_id = self.clients[client].asks(version, asked);
@@ -340,7 +346,7 @@ impl World {
 
     /// Lets the node work, and adds its file system operations to the trace. Returns whether another step would do more.
     pub(crate) fn step(&mut self) -> bool {
-        let now = self.now();
+        let now = self.now_of(Server::Owner);
         let goes_on = self.node().step(now, &|| now.monotonic, &mut |_| {}) | self.node().run_checks(now);
         self.storage.note(&mut self.trace);
         goes_on

@@ -57,7 +57,7 @@ impl World {
 
     /// Lets the replaced server work, if there is one.
     pub(crate) fn step_replaced(&mut self) {
-        let now = self.now();
+        let now = self.now_of(Server::Replaced);
         if let Some(node) = &mut self.replaced {
             node.step(now, &|| now.monotonic, &mut |_| {});
             node.run_checks(now);
