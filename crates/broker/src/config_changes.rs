@@ -15,6 +15,7 @@ use crate::config::{
 };
 use crate::errors::Refusal;
 use crate::node::{ChangeResult, Context, Node};
+use crate::planted_bug::PlantedBug;
 use crate::topics;
 
 /// The kinds of resources that have settings.
@@ -271,6 +272,8 @@ fn alter_topic(
     let own = present.as_ref().map(|topic| topic.configs.clone()).unwrap_or_default();
     let values = &node.settings().values;
     let present_list = |name: &str| find_list(name).map(|list| TopicSettings::new(&own, values).get(list));
+    let unnamed =
+        if node.settings().planted.is(PlantedBug::OtherSettingReset) { Unnamed::Reset } else { unnamed };
     let changed = apply(&own, unnamed, &resource.settings, present_list)?;
     if resource.name.is_empty() {
         return Err(invalid_request("Default topic resources are not allowed."));

@@ -18,6 +18,7 @@ pub mod import;
 pub mod metrics;
 pub mod node;
 mod placement;
+mod planted_bug;
 mod producer_ids;
 mod quotas;
 pub mod random;
@@ -26,4 +27,7 @@ pub mod server;
 pub mod storage;
 mod topics;
 
+pub use planted_bug::Planted;
+#[cfg(feature = "planted-bugs")]
+pub use planted_bug::PlantedBug;
 pub use topics::OFFSETS_TOPIC;

@@ -13,6 +13,8 @@ pub enum PlantedBug {
     EpochsRepeated,
     /// The generations of a consumer group that becomes a classic group begin again at 1.
     GenerationsRepeated,
+    /// The coordinator does not wait until a member of a consumer group has given up its partitions.
+    RevocationNotAwaited,
 }
 
 /// The planted bug of a coordinator. By default there is none.

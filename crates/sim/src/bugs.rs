@@ -4,6 +4,7 @@ mod early_journal;
 mod hasty_journal;
 
 use milepost_broker::config::BrokerSettings;
+use milepost_broker::{Planted as PlantedInBroker, PlantedBug as BrokerBug};
 use milepost_groups::{Planted, PlantedBug as GroupBug};
 use milepost_log::{LogSettings, PlantedBug as LogBug};
 use milepost_storage::{Bugs, Engine, SimulatedFileSystem};
@@ -20,11 +21,8 @@ pub enum PlantedBug {
     NoSync,
     /// The disk ignores syncs of folders.
     NoDirectorySync,
-    /// The coordinator does not wait until a consumer has given up its partitions. (Consumers report them as given up while
-    /// they still read them.)
-    RevocationNotAwaited,
-    /// A change of one setting of a topic also resets another one. (The administrator requests that.)
-    OtherSettingReset,
+    /// The node has a bug of its own.
+    Broker(BrokerBug),
     /// The coordinators of groups have a bug of their own.
     Groups(GroupBug),
     /// The logs have a bug of their own.
@@ -75,6 +73,7 @@ impl PlantedBug {
     pub(crate) fn plant_in_settings(self, settings: &mut BrokerSettings, logs: &mut LogSettings) {
         match self {
             Self::Log(bug) => logs.planted_bug = Some(bug),
+            Self::Broker(bug) => settings.planted = PlantedInBroker(Some(bug)),
             Self::Groups(bug) => settings.groups.planted = Planted(Some(bug)),
             _ => {}
         }

@@ -103,7 +103,6 @@ pub(crate) fn play(seed: u64, bug: Option<PlantedBug>) -> Result<Report, Violati
         servers.logs.max_round_bytes = servers.logs.max_round_bytes.min(20_000);
         world.has_large_records = false;
     }
-    world.bug = bug;
     let mut run = Run {
         seed,
         bug,

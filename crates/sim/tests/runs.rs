@@ -8,7 +8,7 @@ use std::env;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Instant;
 
-use milepost_sim::{Counts, FarJournalBug, GroupBug, LogBug, PlantedBug, Report, StoreBug, run};
+use milepost_sim::{BrokerBug, Counts, FarJournalBug, GroupBug, LogBug, PlantedBug, Report, StoreBug, run};
 
 /// Seeds of a full run, and of an ordinary one.
 const FULL_SEEDS: u64 = 1000;
@@ -89,120 +89,129 @@ fn nothing_acknowledged_is_lost_and_nothing_half_is_there() {
     assert!(count < ORDINARY_SEEDS || counts.all_happened(), "{counts:?}");
 }
 
-/// The first seed that notices the bug, and the broken promise.
-fn first_notice(bug: PlantedBug) -> Option<(u64, String)> {
-    (0..BUG_SEEDS).find_map(|seed| {
-        let why = play(seed, Some(bug)).err()?;
-        Some((seed, why.lines().last().unwrap_or_default().to_owned()))
-    })
-}
-
-fn assert_noticed(bug: PlantedBug) {
-    let notice = first_notice(bug);
-    eprintln!("{bug:?}: {notice:?}");
-    assert!(notice.is_some(), "{bug:?} is not noticed within {BUG_SEEDS} seeds");
+/// Fails unless the bug breaks the promise whose violation has these words. A panic or another violation does not count: it would not show
+/// that the model checks this promise.
+fn assert_noticed(bug: PlantedBug, words: &str) {
+    let mut others = Vec::new();
+    for seed in 0..BUG_SEEDS {
+        match catch_unwind(|| run(seed, Some(bug))) {
+            Ok(Ok(_)) => {}
+            Ok(Err(violation)) if violation.what.contains(words) => {
+                return eprintln!("{bug:?}: seed {seed}: {}", violation.what);
+            }
+            Ok(Err(violation)) => others.push((seed, violation.what)),
+            Err(_) => others.push((seed, "a panic".to_owned())),
+        }
+    }
+    panic!("{bug:?} causes no \"{words}\" within {BUG_SEEDS} seeds; other failures: {others:#?}");
 }
 
 #[test]
 fn an_answer_before_its_sync_is_noticed() {
-    assert_noticed(PlantedBug::AnswerBeforeSync);
+    assert_noticed(PlantedBug::AnswerBeforeSync, "which was acknowledged or seen");
 }
 
 #[test]
 fn a_sync_that_does_nothing_is_noticed() {
-    assert_noticed(PlantedBug::NoSync);
+    assert_noticed(PlantedBug::NoSync, "acknowledged data is damaged");
 }
 
 #[test]
 fn a_folder_sync_that_does_nothing_is_noticed() {
-    assert_noticed(PlantedBug::NoDirectorySync);
+    assert_noticed(PlantedBug::NoDirectorySync, "was created and is gone");
 }
 
 #[test]
 fn a_segment_trusted_above_its_checkpoint_is_noticed() {
-    assert_noticed(PlantedBug::Log(LogBug::SegmentsTrusted));
+    assert_noticed(PlantedBug::Log(LogBug::SegmentsTrusted), "the checksum at");
 }
 
 #[test]
 fn a_wall_clock_trusted_after_a_jump_is_noticed() {
-    assert_noticed(PlantedBug::Log(LogBug::ClockTrusted));
+    assert_noticed(PlantedBug::Log(LogBug::ClockTrusted), "is out of range, and");
 }
 
 #[test]
 fn a_wrong_clock_that_is_trusted_after_a_takeover_is_noticed() {
-    assert_noticed(PlantedBug::Log(LogBug::StoredTimeIgnored));
+    assert_noticed(PlantedBug::Log(LogBug::StoredTimeIgnored), "OffsetFetch returns no offset");
 }
 
 #[test]
 fn forgotten_aborted_transactions_are_noticed() {
-    assert_noticed(PlantedBug::Log(LogBug::AbortedTransactionsForgotten));
+    assert_noticed(
+        PlantedBug::Log(LogBug::AbortedTransactionsForgotten),
+        "its producer never asked for that",
+    );
 }
 
 #[test]
 fn committed_offsets_of_aborted_transactions_are_noticed() {
-    assert_noticed(PlantedBug::Log(LogBug::OffsetsAlwaysCommitted));
+    assert_noticed(PlantedBug::Log(LogBug::OffsetsAlwaysCommitted), "its producer never asked for that");
 }
 
 #[test]
 fn deleted_records_that_come_back_are_noticed() {
-    assert_noticed(PlantedBug::Log(LogBug::DeletionsNotWritten));
+    assert_noticed(PlantedBug::Log(LogBug::DeletionsNotWritten), "and no client deleted records");
 }
 
 #[test]
 fn compacted_segments_that_replace_others_too_early_are_noticed() {
-    assert_noticed(PlantedBug::Log(LogBug::SegmentsReplacedEarly));
+    assert_noticed(PlantedBug::Log(LogBug::SegmentsReplacedEarly), "partitions are offline");
 }
 
 #[test]
 fn an_answer_before_its_round_is_in_the_store_is_noticed() {
-    assert_noticed(PlantedBug::FarJournal(FarJournalBug::RoundNotAwaited));
+    assert_noticed(
+        PlantedBug::FarJournal(FarJournalBug::RoundNotAwaited),
+        "exists, and was deleted or never created",
+    );
 }
 
 #[test]
 fn a_refused_round_that_is_acknowledged_is_noticed() {
-    assert_noticed(PlantedBug::FarJournal(FarJournalBug::ErrorIgnored));
+    assert_noticed(PlantedBug::FarJournal(FarJournalBug::ErrorIgnored), "was refused or lost, and is in");
 }
 
 #[test]
 fn a_replaced_owner_that_answers_from_its_memory_is_noticed() {
-    assert_noticed(PlantedBug::FarJournal(FarJournalBug::ProofInvented));
+    assert_noticed(PlantedBug::FarJournal(FarJournalBug::ProofInvented), "got after the takeover");
 }
 
 #[test]
 fn a_replaced_owner_that_acknowledges_writes_is_noticed() {
-    assert_noticed(PlantedBug::FarJournal(FarJournalBug::TakeoverIgnored));
+    assert_noticed(PlantedBug::FarJournal(FarJournalBug::TakeoverIgnored), "got after the takeover");
 }
 
 #[test]
 fn wrong_answers_of_a_store_are_noticed() {
     for bug in [StoreBug::SilenceIsSuccess, StoreBug::ConditionIgnored, StoreBug::FailureIsMissing] {
-        assert_noticed(PlantedBug::Store(bug));
+        assert_noticed(PlantedBug::Store(bug), "acknowledged data is damaged");
     }
 }
 
 #[test]
 fn a_partition_assigned_before_it_is_revoked_is_noticed() {
-    assert_noticed(PlantedBug::RevocationNotAwaited);
+    assert_noticed(PlantedBug::Groups(GroupBug::RevocationNotAwaited), "still owns it");
 }
 
 #[test]
 fn partitions_that_an_upgrade_takes_from_their_consumers_are_noticed() {
-    assert_noticed(PlantedBug::Groups(GroupBug::AssignmentsForgotten));
+    assert_noticed(PlantedBug::Groups(GroupBug::AssignmentsForgotten), "still owns it");
 }
 
 #[test]
 fn epochs_that_return_after_an_upgrade_are_noticed() {
-    assert_noticed(PlantedBug::Groups(GroupBug::EpochsRepeated));
+    assert_noticed(PlantedBug::Groups(GroupBug::EpochsRepeated), "joins with epoch");
 }
 
 #[test]
 fn generations_that_return_after_a_downgrade_are_noticed() {
-    assert_noticed(PlantedBug::Groups(GroupBug::GenerationsRepeated));
+    assert_noticed(PlantedBug::Groups(GroupBug::GenerationsRepeated), "goes back from");
 }
 
 #[test]
 fn a_change_of_settings_that_resets_others_is_noticed() {
-    assert_noticed(PlantedBug::OtherSettingReset);
+    assert_noticed(PlantedBug::Broker(BrokerBug::OtherSettingReset), "after a start, and not one of");
 }
 
 #[test]

@@ -14,6 +14,7 @@ use super::lookup::broker_setting;
 use super::memory::MemoryLimits;
 use super::monitoring::MonitoringSettings;
 use super::value::{Source, Values};
+use crate::planted_bug::Planted;
 use crate::random::Random;
 
 /// The values of all broker settings.
@@ -90,6 +91,8 @@ pub struct BrokerSettings {
     pub notices: Vec<String>,
     /// Users that the server creates when it starts, unless they exist.
     pub first_users: Vec<NewUser>,
+    /// The bug that a test has planted.
+    pub planted: Planted,
 }
 
 impl BrokerSettings {
@@ -191,6 +194,7 @@ impl BrokerSettings {
             groups: group_settings(&values),
             notices: listeners.notices,
             first_users: Vec::new(),
+            planted: Planted::default(),
             values,
         })
     }

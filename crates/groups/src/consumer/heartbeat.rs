@@ -82,7 +82,7 @@ pub(crate) fn check_heartbeat<'a>(
     }
     target::update_target(decision, &mut draft);
     let how = if changed.subscription { SubscriptionChange::Changed } else { SubscriptionChange::AsBefore };
-    let current = reconcile::reconcile(&mut draft, topics, &member_id, how, request.owned.as_ref())?;
+    let current = reconcile::reconcile(&mut draft, decision, &member_id, how, request.owned.as_ref())?;
     Ok(AcceptedHeartbeat { draft, member_id, before, current })
 }
 

@@ -8,9 +8,10 @@ use milepost_model::TopicId;
 use milepost_records::offsets::consumer_group::MemberState;
 
 use super::record::{Assignment, ConsumerChange, CurrentAssignment, Epoch, OwnedPartitions};
-use super::topics::ClusterTopics;
 use super::{ConsumerGroup, Draft};
 use crate::GroupError;
+use crate::decision::Decision;
+use crate::planted_bug::{Planted, PlantedBug};
 
 /// The partitions that a member says it owns; `None`: it does not say.
 pub(crate) type Reported<'a> = Option<&'a Assignment>;
@@ -25,7 +26,7 @@ pub(crate) enum SubscriptionChange {
 /// Moves the member as far as possible, and records that. Returns its assignment afterwards.
 pub(crate) fn reconcile(
     draft: &mut Draft<'_>,
-    topics: &ClusterTopics,
+    decision: &Decision<'_>,
     member_id: &Arc<str>,
     subscription: SubscriptionChange,
     reported: Reported<'_>,
@@ -35,7 +36,7 @@ pub(crate) fn reconcile(
     if subscription == SubscriptionChange::AsBefore && current.is_reconciled_to(target) {
         return Ok(current);
     }
-    let next = Reconciliation::new(draft, topics, member_id, &current, reported).next(subscription)?;
+    let next = Reconciliation::new(draft, decision, member_id, &current, reported).next(subscription)?;
     if next == *current {
         return Ok(current);
     }
@@ -52,18 +53,20 @@ struct Reconciliation<'a> {
     target: Assignment,
     subscribed: BTreeSet<TopicId>,
     reported: Reported<'a>,
+    planted: Planted,
 }
 
 impl<'a> Reconciliation<'a> {
     fn new(
         group: &'a ConsumerGroup,
-        topics: &ClusterTopics,
+        decision: &Decision<'_>,
         member_id: &str,
         current: &'a CurrentAssignment,
         reported: Reported<'a>,
     ) -> Self {
         let member = group.member(member_id);
-        let subscribed = member.map(|member| topics.ids(group.topics_of(member))).unwrap_or_default();
+        let subscribed =
+            member.map(|member| decision.topics.ids(group.topics_of(member))).unwrap_or_default();
         let target = group.target(member_id).into_iter().flat_map(|target| target.iter());
         Self {
             group,
@@ -72,6 +75,7 @@ impl<'a> Reconciliation<'a> {
             target: target.filter(|(topic, _)| subscribed.contains(topic)).collect(),
             subscribed,
             reported,
+            planted: decision.settings.planted,
         }
     }
 
@@ -98,6 +102,9 @@ impl<'a> Reconciliation<'a> {
 
     /// Whether the member may still read some of these partitions. It may if it does not say what it owns.
     fn still_owns(&self, partitions: &OwnedPartitions) -> bool {
+        if self.planted.is(PlantedBug::RevocationNotAwaited) {
+            return false;
+        }
         self.reported.is_none_or(|reported| {
             partitions.iter().any(|(topic, partition, _)| reported.contains(topic, partition))
         })

@@ -11,8 +11,7 @@ use super::downgrade::{self, AfterDowngrade};
 use super::{MigrationPolicy, classic_protocol_bytes};
 use crate::classic::{self, CONSUMER};
 use crate::consumer::{
-    self, Changed, ClassicMember, ClusterTopics, ConsumerGroup, ConsumerMember, Draft, Epoch,
-    SubscriptionChange,
+    self, Changed, ClassicMember, ConsumerGroup, ConsumerMember, Draft, Epoch, SubscriptionChange,
 };
 use crate::decision::Decision;
 use crate::hard::HardGroup;
@@ -110,7 +109,7 @@ fn join(
         join_and_downgrade(decision, group, hard, draft, &member_id, changed, &subscription)?
     } else {
         consumer::update_target(decision, &mut draft);
-        let epoch = reconcile(&mut draft, topics, &member_id, changed, &subscription)?;
+        let epoch = reconcile(&mut draft, decision, &member_id, changed, &subscription)?;
         set_deadlines(decision, &draft, request, &member_id);
         consumer::note_topics_checked(decision, &draft, &request.visible_topics);
         decision.outcome.records.extend(draft.into_records());
@@ -167,14 +166,14 @@ fn updated(
 /// Moves the member towards its target assignment. Returns the epoch that it reaches.
 fn reconcile(
     draft: &mut Draft<'_>,
-    topics: &ClusterTopics,
+    decision: &Decision<'_>,
     member_id: &Arc<str>,
     changed: Changed,
     subscription: &Subscription<'_>,
 ) -> Result<Epoch, GroupError> {
-    let owned = classic_protocol_bytes::partitions(&subscription.owned, topics);
+    let owned = classic_protocol_bytes::partitions(&subscription.owned, decision.topics);
     let how = if changed.subscription { SubscriptionChange::Changed } else { SubscriptionChange::AsBefore };
-    let current = consumer::reconcile(draft, topics, member_id, how, Some(&owned))?;
+    let current = consumer::reconcile(draft, decision, member_id, how, Some(&owned))?;
     Ok(current.epoch)
 }
 
@@ -192,7 +191,7 @@ fn join_and_downgrade(
     let (epoch, then) = if draft.target_epoch().epoch < draft.epoch() {
         (draft.current(member_id).epoch, AfterDowngrade::Rebalance)
     } else {
-        let epoch = reconcile(&mut draft, decision.topics, member_id, changed, subscription)?;
+        let epoch = reconcile(&mut draft, decision, member_id, changed, subscription)?;
         (epoch, AfterDowngrade::Stay)
     };
     downgrade::downgrade(decision, hard, draft, &[], group.epoch(), then);

@@ -20,7 +20,6 @@ use milepost_wire::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatRes
 use milepost_wire::messages::leave_group::LeaveGroupResponse;
 use milepost_wire::{ErrorCode, Request, Response, decode_response, encode_request};
 
-use crate::bugs::PlantedBug;
 use crate::check::{Checked, Violation, promise};
 use crate::client::{Asked, Client, IN_FLIGHT, Pending, Server};
 use crate::counts::Counts;
@@ -118,8 +117,6 @@ pub(crate) struct World {
     migrating_protocol: Protocol,
     /// Whether the consumers do most of what happens, so that their group can become stable between two changes of its protocol.
     pub(crate) favours_consumers: bool,
-    /// Clients play some of the planted bugs.
-    pub(crate) bug: Option<PlantedBug>,
     events: VecDeque<String>,
 }
 
@@ -176,7 +173,6 @@ impl World {
             consumers: (0..CONSUMERS).map(|at| Consumer::new(FIRST_CONSUMER + at)).collect(),
             migrating_protocol: Protocol::Classic,
             favours_consumers: false,
-            bug: None,
             events: VecDeque::new(),
         }
     }

@@ -13,17 +13,15 @@ use milepost_wire::messages::incremental_alter_configs::{
 };
 
 use super::{ADMIN, World};
-use crate::bugs::PlantedBug;
 use crate::check::{Checked, Violation, promise};
 use crate::client::Asked;
 use crate::oracle::{Cleanup, Fate, PartitionKey, SettingsChange};
 
 /// DeleteRecords: all durable records.
 const EVERYTHING: i64 = -1;
-/// IncrementalAlterConfigs: a topic, and the operations that set a value and remove it.
+/// IncrementalAlterConfigs: a topic, and the operation that sets a value.
 const TOPIC: i8 = 2;
 const SET: i8 = 0;
-const DELETE: i8 = 1;
 /// DescribeConfigs: the topic has a value of its own.
 const SET_ON_THE_TOPIC: i8 = 1;
 const PATIENCE_MS: i32 = i32::MAX;
@@ -103,10 +101,7 @@ impl World {
         let Some(PartitionKey { topic, .. }) = self.some_partition() else { return Ok(()) };
         let (name, value, cleanup) = self.dice.content.pick(&CHANGES);
         let topic_name = self.oracle.topics.get(topic).name.clone();
-        let mut configs = vec![AlterableConfig { name, config_operation: SET, value: Some(value) }];
-        if self.bug == Some(PlantedBug::OtherSettingReset) && name != CHANGES[0].0 {
-            configs.push(AlterableConfig { name: CHANGES[0].0, config_operation: DELETE, value: None });
-        }
+        let configs = vec![AlterableConfig { name, config_operation: SET, value: Some(value) }];
         let resource = AlterConfigsResource { resource_type: TOPIC, resource_name: &topic_name, configs };
         let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
         self.oracle.logs.cleanup_sent(topic, cleanup);

@@ -13,7 +13,6 @@ use milepost_wire::messages::leave_group::{LeaveGroupRequest, MemberIdentity};
 use milepost_wire::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
 
 use super::{Beat, CONSUMER_TIMEOUT_MS, Membership, Protocol, Stage};
-use crate::bugs::PlantedBug;
 use crate::check::Checked;
 use crate::client::Asked;
 use crate::oracle::PartitionKey;
@@ -50,11 +49,7 @@ impl World {
         }
         let asked = self.beat(index, Membership::ConsumerHeartbeat);
         let consumer = self.consumers[index].clone();
-        let reported: Vec<_> = if self.bug == Some(PlantedBug::RevocationNotAwaited) {
-            consumer.owned.intersection(&consumer.assigned).copied().collect()
-        } else {
-            consumer.owned.iter().copied().collect()
-        };
+        let reported: Vec<_> = consumer.owned.iter().copied().collect();
         let names = topic_names();
         let request = ConsumerGroupHeartbeatRequest {
             group_id: &group_name(MIGRATING_GROUP),
