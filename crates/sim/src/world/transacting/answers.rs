@@ -270,7 +270,7 @@ impl World {
             | ErrorCode::TransactionAbortable
             | ErrorCode::InvalidTxnState => {
                 promise!(
-                    self.may_have_lost_transaction(sent.transactor),
+                    sent.is_fenced || self.may_have_lost_transaction(sent.transactor),
                     "{sent:?}: {code}, and nothing can have ended the transaction"
                 );
                 Ok(Reaction::Stop)
