@@ -60,7 +60,7 @@ pub(super) fn downgrade(
 ) {
     let staying = draft.members().iter().filter(|(id, _)| !leaving.contains(id));
     let members: Vec<_> =
-        staying.filter_map(|(id, member)| downgraded(decision, &draft, id, member)).collect();
+        staying.filter_map(|(id, member)| downgraded(decision, &draft, id, member, then)).collect();
     let tombstones = draft.tombstones();
     let group_id = Arc::clone(draft.group_id());
     let records = &mut decision.outcome.records;
@@ -93,13 +93,23 @@ fn downgraded(
     group: &ConsumerGroup,
     member_id: &Arc<str>,
     member: &ConsumerMember,
+    then: AfterDowngrade,
 ) -> Option<DowngradedMember> {
     let classic = member.classic.as_ref()?;
-    let target = group.target(member_id).cloned().unwrap_or_default();
+    let assignment = match then {
+        // Kafka records the target here too. An upgrade before the end of the rebalance then takes partitions for free that the
+        // member still reads.
+        AfterDowngrade::Rebalance => {
+            let current = group.current(member_id);
+            let held = current.assigned.iter().chain(current.pending_revocation.iter());
+            Arc::new(held.map(|(topic, partition, _)| (topic, partition)).collect())
+        }
+        AfterDowngrade::Stay => group.target(member_id).cloned().unwrap_or_default(),
+    };
     let protocol = |(name, metadata): &(Arc<str>, Arc<[u8]>)| DowngradedProtocol {
         name: Arc::clone(name),
         metadata: Arc::clone(metadata),
-        assignment: classic_protocol_bytes::encode(&target, decision.topics, metadata),
+        assignment: classic_protocol_bytes::encode(&assignment, decision.topics, metadata),
     };
     let protocols = classic.protocols.iter().map(protocol).collect();
     let member = Member {
