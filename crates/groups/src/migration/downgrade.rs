@@ -43,7 +43,7 @@ pub(super) fn is_due_by_replacement(
 /// Whether a group rebalances at once after its downgrade.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum AfterDowngrade {
-    /// The members that left had partitions for the others.
+    /// The members that left had partitions for the others, or partitions are still moving.
     Rebalance,
     /// Every member has its target assignment.
     Stay,
@@ -60,7 +60,7 @@ pub(super) fn downgrade(
 ) {
     let staying = draft.members().iter().filter(|(id, _)| !leaving.contains(id));
     let members: Vec<_> =
-        staying.filter_map(|(id, member)| downgraded(decision, &draft, id, member, then)).collect();
+        staying.filter_map(|(id, member)| downgraded(decision, &draft, id, member)).collect();
     let tombstones = draft.tombstones();
     let group_id = Arc::clone(draft.group_id());
     let records = &mut decision.outcome.records;
@@ -93,19 +93,10 @@ fn downgraded(
     group: &ConsumerGroup,
     member_id: &Arc<str>,
     member: &ConsumerMember,
-    then: AfterDowngrade,
 ) -> Option<DowngradedMember> {
     let classic = member.classic.as_ref()?;
-    let assignment = match then {
-        // Kafka records the target here too. An upgrade before the end of the rebalance then takes partitions for free that the
-        // member still reads.
-        AfterDowngrade::Rebalance => {
-            let current = group.current(member_id);
-            let held = current.assigned.iter().chain(current.pending_revocation.iter());
-            Arc::new(held.map(|(topic, partition, _)| (topic, partition)).collect())
-        }
-        AfterDowngrade::Stay => group.target(member_id).cloned().unwrap_or_default(),
-    };
+    // Kafka records the target. An upgrade before the end of the rebalance would then treat partitions as free that the member still reads.
+    let assignment = group.current(member_id).held().collect();
     let protocol = |(name, metadata): &(Arc<str>, Arc<[u8]>)| DowngradedProtocol {
         name: Arc::clone(name),
         metadata: Arc::clone(metadata),

@@ -192,7 +192,9 @@ fn join_and_downgrade(
         (draft.current(member_id).epoch, AfterDowngrade::Rebalance)
     } else {
         let epoch = reconcile(&mut draft, decision, member_id, changed, subscription)?;
-        (epoch, AfterDowngrade::Stay)
+        let target = draft.target_epoch().epoch;
+        let is_settled = draft.members().iter().all(|(id, _)| draft.current(id).is_reconciled_to(target));
+        (epoch, if is_settled { AfterDowngrade::Stay } else { AfterDowngrade::Rebalance })
     };
     downgrade::downgrade(decision, hard, draft, &[], group.epoch(), then);
     Ok(epoch)
