@@ -42,7 +42,7 @@ pub struct KnownTime {
 /// A period in which all wall clocks were far ahead of the time that has certainly come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Suspicion {
-    /// The smallest lead of any of these clocks. Only this much is accepted in the end, so a clock that comes late gains nothing.
+    /// The smallest lead of any of these clocks. Only this much is accepted in the end, so a clock that appears near the end gains nothing.
     pub ahead_ms: i64,
     /// How long servers have run in this period.
     pub running_ms: u64,
@@ -191,13 +191,13 @@ impl WallClock {
     #[must_use]
     pub fn settled(self) -> Option<SteadyTime> {
         let steady = self.steady_for(CLOCK_SETTLES_MS)?;
-        Some(self.certain_time.map_or(steady, |at_least| SteadyTime { at_least, at_most: None }))
+        Some(self.certain_time.map_or(steady, |at_least| SteadyTime { at_least, ..steady }))
     }
 
     /// The time, if the clock has been steady for at least `ms` milliseconds. For work that must not wait as long as a deletion.
     #[must_use]
     pub fn steady_for(self, ms: u64) -> Option<SteadyTime> {
-        let time = SteadyTime { at_least: self.time, at_most: Some(self.time) };
+        let time = SteadyTime { at_least: self.time, at_most: self.time };
         (self.steady_ms >= ms).then_some(time)
     }
 }
@@ -207,8 +207,8 @@ impl WallClock {
 pub struct SteadyTime {
     /// It is not earlier.
     at_least: Timestamp,
-    /// It is not later; `None` if that is not known.
-    at_most: Option<Timestamp>,
+    /// It is not later.
+    at_most: Timestamp,
 }
 
 impl SteadyTime {
@@ -224,10 +224,11 @@ impl SteadyTime {
         self.at_least.0 >= time.0
     }
 
-    /// The time `ms` milliseconds later; `None` while a lasting deadline could be wrong.
+    /// The time `ms` milliseconds later, or a later one. A suspicious clock counts here, because a late deadline only delays a deletion.
+    /// Otherwise a laptop, whose clock is suspicious after most nights, would keep its tombstones for ever.
     #[must_use]
-    pub fn plus_ms(self, ms: i64) -> Option<Timestamp> {
-        self.at_most.map(|time| time.plus_ms(ms))
+    pub fn plus_ms(self, ms: i64) -> Timestamp {
+        self.at_most.plus_ms(ms)
     }
 }
 
@@ -277,7 +278,7 @@ mod tests {
             let clock = watch.look(later(hour * HOUR_MS.cast_unsigned(), 0));
             let time = clock.settled().expect("it is steady");
             assert_eq!(time.ms_since(newest), hour.cast_signed() * HOUR_MS, "only what was measured counts");
-            assert_eq!(time.plus_ms(1), None);
+            assert_eq!(time.plus_ms(1), START.wall.plus_ms(hour.cast_signed() * HOUR_MS + 1));
             let steady = clock.steady_for(HOUR_MS.cast_unsigned()).expect("it is steady");
             assert_eq!(steady.ms_since(newest), 8 * DAY_MS + hour.cast_signed() * HOUR_MS);
         }

@@ -68,7 +68,7 @@ impl Filter<'_> {
         let new_horizon = self
             .now
             .filter(|_| needs_horizon && batch.delete_horizon().is_none())
-            .and_then(|now| now.plus_ms(self.delete_retention_ms));
+            .map(|now| now.plus_ms(self.delete_retention_ms));
         if !decisions.contains(&false) && new_horizon.is_none() {
             return Ok(Some(Cow::Borrowed(batch.bytes())));
         }
