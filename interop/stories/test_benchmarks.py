@@ -31,6 +31,7 @@ def test_compare(pytestconfig, tmp_path, server, workloads):
         if "try a larger --seconds" not in done.stderr and "requests of the load failed" not in done.stderr:
             break
     assert done.returncode == 0, done.stderr
-    medians = {one["name"]: one["servers"][server]["figures"]["p50_ms"]["median"] for one in json.loads(done.stdout)["workloads"]}
-    assert list(medians) == workloads.split(",") and all(medians.values())
+    figures = {one["name"]: one["servers"][server]["figures"] for one in json.loads(done.stdout)["workloads"]}
+    times = {name: one.get("p50_ms") or one["time_ms"] for name, one in figures.items()}
+    assert list(times) == workloads.split(",") and all(time["median"] for time in times.values())
     assert not list(tmp_path.iterdir())
