@@ -13,7 +13,7 @@ pytestmark = pytest.mark.own_binary
 @pytest.mark.parametrize(
     ("server", "workloads"),
     [
-        ("bare", "commits-1,offset-fetch,members,tail-1,rebalance-classic"),
+        ("bare", "commits-1,offset-fetch,members,rebalance-classic,tail-1"),
         ("bare-appending", "tail-1"),
         ("large", "commits-1"),
         ("unsynced", "tail-1"),
