@@ -1,6 +1,6 @@
 //! About how much memory the parts of a group take, with their entries in tables and the overhead of the allocator.
 //!
-//! A size depends only on the value, so whoever adds a value to a counter can subtract it later. The constants are measured: the tests of
+//! A size depends only on the value, so the code that adds it to a counter can subtract it later. The constants are measured: the tests of
 //! the broker compare the sums with what the allocator counts.
 
 use crate::{ClassicGroup, CommittedOffset, Member};

@@ -10,7 +10,7 @@ use super::Node;
 use super::request::{ConnectionId, RequestKey};
 use crate::fetch_sessions::{Seen, SessionId, SessionPartition, TopicKeys, Update, Updated};
 
-/// A fetch costs one entry of a budget, and another for each so many of its partitions.
+/// A fetch costs one entry of a budget, and one more for this many partitions.
 const PARTITIONS_PER_ENTRY: usize = 4;
 
 /// Why a fetch is woken. Of two reasons, the greater one counts.
