@@ -95,7 +95,9 @@ def test_a_group_without_members(shell, name):
     assert state == [name, shell.server.bootstrap, "(1)", "-", "Empty", "0"]
 
 
-def test_all_groups(shell, name):
+def test_all_groups(tools, own_server, name):
+    # The tool prints no table if it cannot describe one of the groups, and other stories leave all kinds of them.
+    shell = Shell(tools, own_server)
     shell.create(name)
     shell.type_records(name, "one")
     for group in (f"{name}-a", f"{name}-b"):
