@@ -49,6 +49,13 @@ impl<'a> Records<'a> {
         }
     }
 
+    /// The largest timestamp of the records that can be read; `None` if they have none.
+    #[must_use]
+    pub fn largest_timestamp(&self) -> Option<Timestamp> {
+        let timestamps = self.iter().map_while(Result::ok).map(|record| record.timestamp);
+        timestamps.max().filter(|timestamp| *timestamp >= Timestamp(0))
+    }
+
     /// The size of the uncompressed records, in bytes.
     #[must_use]
     pub fn size_bytes(&self) -> usize {

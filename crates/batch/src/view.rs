@@ -146,9 +146,7 @@ impl<'a> BatchView<'a> {
         if !self.hides_timestamps() {
             return Some(self.max_timestamp()).filter(|timestamp| *timestamp >= Timestamp(0));
         }
-        let records = self.records().ok()?;
-        let timestamps = records.iter().map_while(Result::ok).map(|record| record.timestamp);
-        timestamps.max().filter(|timestamp| *timestamp >= Timestamp(0))
+        self.records().ok()?.largest_timestamp()
     }
 
     /// Whether the batch is compressed and its header has no timestamp. Then only the records have their timestamps.

@@ -25,6 +25,7 @@ mod time_search;
 mod transactions;
 mod visits;
 
+pub use cleaner::CleaningJob;
 pub use client_batch::{BatchCheck, BatchRules};
 pub use error::{AppendError, Ended, OpenError, ReadError};
 pub use leader_epochs::EpochStart;

@@ -15,7 +15,7 @@ mod segment_reader;
 mod tail;
 mod write;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use milepost_batch::BatchView;
@@ -434,8 +434,9 @@ impl PartitionLog {
 
     /// Takes segments out of the log. The caller removes their files.
     pub(crate) fn take_segments(&mut self, ids: &[SegmentId]) -> RemovedSegments {
+        let taken: BTreeSet<_> = ids.iter().collect();
         let (segments, kept): (Vec<_>, Vec<_>) =
-            std::mem::take(&mut self.segments).into_iter().partition(|segment| ids.contains(&segment.id()));
+            std::mem::take(&mut self.segments).into_iter().partition(|segment| taken.contains(&segment.id()));
         self.segments = kept.into();
         self.size_bytes -= segments.iter().map(|segment| segment.durable().log_bytes).sum::<u64>();
         self.next_read = None;
@@ -462,7 +463,7 @@ impl PartitionLog {
         let after = self
             .segments
             .iter()
-            .filter(move |segment| !is_before(segment) && !removed.contains(&segment.id()));
+            .filter(move |segment| !is_before(segment) && removed.binary_search(&segment.id()).is_err());
         before.chain(added).chain(after)
     }
 }

@@ -5,7 +5,7 @@ use crate::segment::{Segment, SegmentId};
 /// New segments that replace old ones when a checkpoint names them.
 #[derive(Debug)]
 pub(crate) struct Replacement {
-    /// The old ones, neighbours in the log.
+    /// The old ones, neighbours in the log, sorted.
     pub(crate) removed: Vec<SegmentId>,
     /// The new ones, in order; none if no record was kept.
     pub(crate) added: Vec<Segment>,

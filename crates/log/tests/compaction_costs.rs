@@ -3,7 +3,7 @@
 mod support;
 
 use milepost_batch::{BatchBuilder, BatchOptions, Codec};
-use milepost_log::{LogKind, LogSet, LogSettings, PartitionConfig};
+use milepost_log::{AppendOrigin, LogKind, LogSet, LogSettings, MAX_CLEANING_STEP_BYTES, PartitionConfig};
 use milepost_model::{Offset, TopicPartition};
 use milepost_storage::{MemoryDisk, Pace};
 use support::cleaning::{clean, compact_now, config, content, put, settings};
@@ -66,10 +66,89 @@ fn a_step_opens_one_batch_whose_records_are_larger_than_its_budget() {
     settle(&mut set, now(1));
     assert!(set.log(id).unwrap().size_bytes() < 16 << 10, "one step reads all of them");
     let steps = (0..1_000).take_while(|_| set.clean(now(1), 16 << 10)).count();
-    assert!(steps >= 2 * BATCHES, "{steps} steps to note the keys and to rewrite the batches");
+    assert!(steps > BATCHES * 3 / 2, "{steps} steps to note the keys, and jobs to rewrite the batches");
     clean(&mut set, 1);
     let kept: Vec<_> = content(&mut set, id).into_iter().map(|(offset, ..)| offset).collect();
     assert_eq!(kept, (0..40).step_by(2).chain([39]).collect::<Vec<i64>>());
+}
+
+/// A commit of 1,000 partitions by this group. A record has about 60 bytes.
+fn commit(group: usize) -> Vec<u8> {
+    let mut builder = BatchBuilder::new(BatchOptions::default());
+    for partition in 0..1_000 {
+        let key = format!("group-{group:08}-topic-{partition:06}");
+        builder.append(now(0).wall, Some(key.as_bytes()), Some(&[0; 24]), &[]).expect("fits");
+    }
+    builder.build(Offset::ZERO)
+}
+
+/// The most batches that a step reads if it may read as much as any.
+fn batches_per_step(batches: impl Iterator<Item = Vec<u8>>) -> u64 {
+    let disk = MemoryDisk::new();
+    let settings = LogSettings { max_unwritten_bytes: 0, max_recent_bytes: 0, ..settings() };
+    let (mut set, _) = open_with(&disk, settings);
+    let id = internal(&mut set, 1);
+    set.configure(id, LogKind::Internal, PartitionConfig { segment_bytes: 100 << 20, ..config() });
+    let batch_bytes =
+        batches.map(|batch| append(&mut set, id, &batch).map(|_| batch.len()).expect("appends"));
+    let batch_bytes = batch_bytes.max().expect("some batches") as u64;
+    set.request_cleaning(id, now(1));
+    settle(&mut set, now(1));
+    let (mut read_max, mut goes_on) = (0, true);
+    while goes_on {
+        let before = disk.file_accesses().read_bytes;
+        goes_on = set.clean_briefly(now(1), MAX_CLEANING_STEP_BYTES);
+        read_max = read_max.max(disk.file_accesses().read_bytes - before);
+    }
+    clean(&mut set, 1);
+    assert!(!set.log(id).expect("is there").is_cleaning_wanted());
+    read_max / batch_bytes
+}
+
+#[test]
+fn a_step_takes_fewer_bytes_the_more_their_records_cost() {
+    let large_records = batches_per_step((0..60).map(|_| batch(&[&[0; 60_000]])));
+    let same_keys = batches_per_step((0..60).map(|_| commit(0)));
+    let new_keys = batches_per_step((0..60).map(commit));
+    assert!((20..35).contains(&large_records), "{large_records}");
+    assert!((12..20).contains(&same_keys), "{same_keys} thousand records");
+    assert!((4..10).contains(&new_keys), "{new_keys} thousand records");
+}
+
+/// The largest size of a log while these groups commit in turn, and the number of extra steps that the cleaner asks for.
+fn under_load(groups: usize, commits_per_round: usize, rounds: usize) -> (u64, usize) {
+    let (mut set, _) = open_with(&MemoryDisk::new(), LogSettings::default());
+    let id = internal(&mut set, 1);
+    set.configure(id, LogKind::Internal, PartitionConfig { segment_bytes: 100 << 20, ..config() });
+    let commits: Vec<_> = (0..groups).map(commit).collect();
+    let (mut commits, mut largest, mut extra_steps) = (commits.iter().cycle(), 0, 0);
+    for _ in 0..rounds {
+        for commit in commits.by_ref().take(commits_per_round) {
+            set.append(id, commit, AppendOrigin::Client, now(0)).expect("appends");
+        }
+        settle(&mut set, now(0));
+        set.clean_briefly(now(0), 16 << 10);
+        while set.is_cleaning_behind() {
+            set.clean_briefly(now(0), 16 << 10);
+            extra_steps += 1;
+        }
+        largest = largest.max(set.log(id).expect("is there").size_bytes());
+    }
+    (largest, extra_steps)
+}
+
+#[test]
+fn one_step_for_each_round_keeps_pace_with_the_rounds_of_a_busy_server() {
+    // A server begins a round after 64 KiB of requests. These write 48 MB.
+    let (largest, extra_steps) = under_load(2, 4, 200);
+    assert!(largest < 16 << 20 && extra_steps == 0, "{largest} bytes, {extra_steps} extra steps");
+}
+
+#[test]
+fn extra_steps_keep_pace_with_rounds_that_are_larger_than_a_step() {
+    // These write 144 MB.
+    let (largest, extra_steps) = under_load(2, 60, 40);
+    assert!(largest < 80 << 20 && extra_steps > 0, "{largest} bytes, {extra_steps} extra steps");
 }
 
 #[test]

@@ -172,6 +172,9 @@ impl Engine {
             }
         }
         self.cleans_on = self.logs.clean(now, CLEAN_STEP_BYTES);
+        while self.logs.is_cleaning_behind() {
+            self.cleans_on = self.logs.clean(now, CLEAN_STEP_BYTES);
+        }
         let logs = &self.logs;
         let open = std::mem::take(&mut self.compacting).into_iter();
         self.compacting = open.filter_map(|compacting| compacting.answer_if_done(logs)).collect();

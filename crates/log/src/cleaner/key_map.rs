@@ -21,7 +21,39 @@ pub(crate) struct Full;
 /// step of the cleaner.
 const TABLES: usize = 256;
 
+/// How many keys the tables that one step frees have room for: about 2 MiB.
+const FREED_KEYS_PER_STEP: usize = 64 << 10;
+
 type Table = HashMap<[u64; 2], Offset, FixedState>;
+
+/// What takes time in a map, beyond the comparison with the expected key.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct MapWork {
+    pub(super) lookups: usize,
+    /// The tables fill evenly, so they all grow at about the same time.
+    pub(super) moved_keys: usize,
+}
+
+/// The tables of passes that have ended. The system takes many milliseconds to take back 100 MB, so they are freed in steps.
+#[derive(Default)]
+pub(crate) struct SpentMaps(Vec<Table>);
+
+impl SpentMaps {
+    pub(super) fn add(&mut self, map: KeyMap) {
+        self.0.extend(map.tables.into_iter().filter(|table| table.capacity() > 0));
+    }
+
+    /// Frees some tables. Returns whether more are left.
+    pub(crate) fn free_some(&mut self) -> bool {
+        let mut freed_keys = 0;
+        while freed_keys < FREED_KEYS_PER_STEP
+            && let Some(table) = self.0.pop()
+        {
+            freed_keys += table.capacity();
+        }
+        !self.0.is_empty()
+    }
+}
 
 /// Keys and the last offset at which each was seen.
 pub(crate) struct KeyMap {
@@ -32,6 +64,7 @@ pub(crate) struct KeyMap {
     /// The other keys. A byte of its hash decides which table has a key.
     tables: Vec<Table>,
     superseded: Superseded,
+    work: MapWork,
 }
 
 impl KeyMap {
@@ -45,6 +78,7 @@ impl KeyMap {
             // The keys are hashes with a secret already, and the order of the tables is never used.
             tables: (0..TABLES).map(|_| HashMap::with_hasher(FixedState::with_seed(0))).collect(),
             superseded: Superseded::new(first),
+            work: MapWork::default(),
         }
     }
 
@@ -54,6 +88,7 @@ impl KeyMap {
             last
         } else {
             let hash = self.hash(key);
+            self.work.lookups += 1;
             match self.first.seek(hash).or_else(|| self.tables[table_of(hash)].get_mut(&hash)) {
                 Some(last) => last,
                 None => return self.add(key, hash, offset),
@@ -72,9 +107,23 @@ impl KeyMap {
         }
         self.keys += 1;
         if !self.first.add(key, hash, offset) {
-            self.tables[table_of(hash)].insert(hash, offset);
+            let table = &mut self.tables[table_of(hash)];
+            if table.len() == table.capacity() {
+                self.work.moved_keys += table.len();
+            }
+            table.insert(hash, offset);
         }
         Ok(())
+    }
+
+    /// The work of the insertions since the last call.
+    pub(super) fn take_work(&mut self) -> MapWork {
+        std::mem::take(&mut self.work)
+    }
+
+    /// Whether [`KeyMap::is_superseded`] has to look up the key for some of these offsets.
+    pub(super) fn needs_key(&self, offsets: Range<Offset>) -> bool {
+        !(self.superseded.reaches(offsets.start) && self.superseded.reaches(offsets.end))
     }
 
     /// Whether a later record of the same key is known. The record must have been inserted, or lie before the first offset of the map.
@@ -171,5 +220,18 @@ mod tests {
         }
         assert_eq!(map.keys, 100_000);
         assert!((100..1000).contains(&moved_max), "one insertion moved {moved_max} keys");
+        let work = map.take_work();
+        assert_eq!(work.lookups, 100_000);
+        assert!((80_000..200_000).contains(&work.moved_keys), "{work:?}");
+    }
+
+    #[test]
+    fn a_large_map_is_freed_in_several_steps() {
+        let mut map = KeyMap::new(7, usize::MAX, Offset::ZERO);
+        map.tables.iter_mut().for_each(|table| table.reserve(8_000));
+        let mut spent = SpentMaps::default();
+        spent.add(map);
+        let steps = std::iter::repeat_with(|| spent.free_some()).take_while(|more| *more).count();
+        assert!((30..100).contains(&steps), "{steps}");
     }
 }

@@ -65,6 +65,7 @@ impl Outputs {
         &mut self,
         store: &mut dyn SegmentStore,
         batch: &BatchView<'_>,
+        largest_timestamp: Option<Timestamp>,
         aborted: Option<AbortEntry>,
         config: &PartitionConfig,
     ) -> Result<(), StoreError> {
@@ -80,8 +81,7 @@ impl Outputs {
         let segment = self.segments.last_mut().expect("one was just made if there was none");
         let shape = BatchShape {
             last_offset: batch.last_offset(),
-            // The header of a batch without records has the largest timestamp of the removed ones. Ignore it.
-            max_timestamp: if batch.record_count() > 0 { batch.largest_timestamp() } else { None },
+            max_timestamp: largest_timestamp,
             size_bytes: batch.size_bytes() as u64,
             appended_at: self.appended_at,
         };

@@ -1,16 +1,21 @@
 //! One pass over one log, a step at a time.
 
+use std::sync::{Arc, Weak};
+
+use bytes::Bytes;
 use milepost_batch::{BatchError, BatchView};
 use milepost_model::{Instant, Offset, SteadyTime, Timestamp, TopicPartition};
 use milepost_storage::{SegmentStore, StoreError};
 
 use super::candidate::Candidate;
-use super::filter::Filter;
+use super::effort::{Effort, Unprocessed};
+use super::filter::{Filter, Standing};
 use super::idle::IdlePart;
-use super::key_map::{Full, KeyMap};
+use super::key_map::{KeyMap, SpentMaps};
 use super::outputs::Outputs;
 use super::stretches::Stretches;
 use super::transactions::{DataMet, PassedTransactions, Role};
+use super::work::{CleaningJob, Queued, Task, Work};
 use crate::error::ReadError;
 use crate::partition::PartitionLog;
 use crate::segment::{Segment, SegmentId};
@@ -32,6 +37,9 @@ pub(crate) enum PassError {
     /// One batch has more keys than a pass remembers.
     #[error("the batch at offset {0} has more keys than the cleaner can remember")]
     TooManyKeys(Offset),
+    /// The thread that ran a job has panicked.
+    #[error("the work on a large batch was not finished")]
+    JobLost,
     /// A new file cannot be written.
     #[error(transparent)]
     Store(#[from] StoreError),
@@ -51,7 +59,25 @@ pub(crate) enum PassProgress {
     More,
     /// New segments wait for a checkpoint, and for readers that need the old ones.
     Publishing,
+    /// A job has the map and some batches.
+    AwaitingJob,
     Finished,
+}
+
+/// Where the map and the batches of a pass are.
+#[derive(Debug)]
+enum Place {
+    Here(Box<Work>),
+    /// In a job that nobody has taken yet.
+    Offered(Box<Work>),
+    /// In the job with this ticket.
+    Away(Weak<()>),
+}
+
+impl Place {
+    fn take(&mut self) -> Self {
+        std::mem::replace(self, Self::Away(Weak::new()))
+    }
 }
 
 #[derive(Debug)]
@@ -77,18 +103,15 @@ pub(crate) struct Pass {
     clean_bytes: u64,
     /// That of the previous pass until the keys are mapped, then that of this one.
     idle: Option<IdlePart>,
-    map: KeyMap,
+    work: Place,
     stretches: Stretches,
     /// The generation of the new segments, which none of the sources has.
     generation: u32,
-    /// The keys of all batches below this offset are in the map.
+    /// The keys of all batches below this offset are in the map, or wait for it.
     map_end: Offset,
     /// The transactions up to the current position. Each stage begins anew.
     transactions: PassedTransactions,
     stage: Stage,
-    decisions: Vec<bool>,
-    /// The bytes that a step has read and left to the next one.
-    pub(crate) postponed_bytes: usize,
 }
 
 impl Pass {
@@ -101,6 +124,7 @@ impl Pass {
     ) -> Self {
         let source = candidate.clean_count;
         let first_dirty = candidate.sources[source].base_offset;
+        let map = KeyMap::new(settings.hash_key, settings.max_cleaned_keys, first_dirty);
         Self {
             id,
             pace: candidate.pace(),
@@ -111,12 +135,10 @@ impl Pass {
             map_end: first_dirty,
             generation: unused_generation(&candidate.sources),
             sources: candidate.sources,
-            map: KeyMap::new(settings.hash_key, settings.max_cleaned_keys, first_dirty),
+            work: Place::Here(Box::new(Work::new(map))),
             stretches: Stretches::default(),
             transactions: PassedTransactions::default(),
             stage: Stage::Mapping { source, position: 0 },
-            decisions: Vec::new(),
-            postponed_bytes: 0,
         }
     }
 
@@ -125,18 +147,28 @@ impl Pass {
         self.id
     }
 
-    /// Processes about `budget_bytes` of one source, at least one batch. Compressed batches count with the size of their records. A step
-    /// that has to wait for a download can be repeated.
+    /// Processes batches of one source until the effort is spent. A step that has to wait for a download can be repeated.
     pub(crate) fn step(
         &mut self,
         partition: &mut PartitionLog,
         store: &mut dyn SegmentStore,
         now: Option<SteadyTime>,
-        budget_bytes: usize,
+        effort: &mut Effort,
     ) -> Result<PassProgress, PassError> {
         match self.stage {
-            Stage::Mapping { .. } => self.map_some(partition, store, budget_bytes),
-            Stage::Rewriting { .. } => self.rewrite_some(partition, store, now, budget_bytes),
+            Stage::Mapping { .. } | Stage::Rewriting { .. } => match self.work.take() {
+                Place::Here(mut work) => {
+                    let progress = self.work_on(&mut work, partition, store, now, effort);
+                    let needs_job = matches!(progress, Ok(PassProgress::AwaitingJob));
+                    self.work = if needs_job { Place::Offered(work) } else { Place::Here(work) };
+                    progress
+                }
+                Place::Away(ticket) if ticket.strong_count() == 0 => Err(PassError::JobLost),
+                elsewhere => {
+                    self.work = elsewhere;
+                    Ok(PassProgress::AwaitingJob)
+                }
+            },
             Stage::Publishing { .. } if partition.replacement().is_some() => Ok(PassProgress::Publishing),
             Stage::Publishing { next } if next == self.sources.len() => Ok(PassProgress::Finished),
             Stage::Publishing { next } => {
@@ -156,51 +188,203 @@ impl Pass {
         if self.is_written() { self.idle.take() } else { None }
     }
 
-    /// Ends the pass early. Segments that already wait for a checkpoint stay with the partition.
-    pub(crate) fn discard(self, store: &mut dyn SegmentStore) {
+    /// The job that the pass waits for, unless it was taken.
+    pub(crate) fn take_job(&mut self) -> Option<CleaningJob> {
+        match self.work.take() {
+            Place::Offered(work) => {
+                let ticket = Arc::new(());
+                self.work = Place::Away(Arc::downgrade(&ticket));
+                Some(CleaningJob { work, ticket })
+            }
+            other => {
+                self.work = other;
+                None
+            }
+        }
+    }
+
+    /// Gives a job back to the one of these passes that waits for it. If none does, its pass has ended.
+    pub(crate) fn finish_job<'a>(
+        mut passes: impl Iterator<Item = &'a mut Self>,
+        job: CleaningJob,
+        spent: &mut SpentMaps,
+    ) {
+        let ticket = Arc::downgrade(&job.ticket);
+        match passes.find(|pass| matches!(&pass.work, Place::Away(awaited) if awaited.ptr_eq(&ticket))) {
+            Some(pass) => pass.work = Place::Here(job.work),
+            None => spent.add(job.work.map),
+        }
+    }
+
+    /// Ends the pass. Segments that already wait for a checkpoint stay with the partition, and the other new ones are removed.
+    pub(crate) fn discard(self, store: &mut dyn SegmentStore, spent: &mut SpentMaps) {
         if let Stage::Rewriting { outputs, .. } = self.stage {
             outputs.discard(store);
         }
+        if let Place::Here(work) | Place::Offered(work) = self.work {
+            spent.add(work.map);
+        }
     }
 
-    fn map_some(
+    /// Continues with the batches that the last step or a job has left, and reads more.
+    fn work_on(
         &mut self,
+        work: &mut Work,
         partition: &mut PartitionLog,
         store: &mut dyn SegmentStore,
-        budget_bytes: usize,
+        now: Option<SteadyTime>,
+        effort: &mut Effort,
     ) -> Result<PassProgress, PassError> {
-        let Stage::Mapping { source, position } = &mut self.stage else { return Ok(PassProgress::More) };
+        if let Stage::Rewriting { source, group, outputs, .. } = &mut self.stage
+            && *source == group.end
+        {
+            let added = outputs.finish(store)?;
+            partition.offer_replacement(self.sources[group.clone()].to_vec(), added);
+            self.stage = Stage::Publishing { next: group.end };
+            return Ok(PassProgress::Publishing);
+        }
+        let (Stage::Mapping { source, .. } | Stage::Rewriting { source, .. }) = self.stage else {
+            return Ok(PassProgress::More);
+        };
+        let segment = self.sources[source];
+        loop {
+            work.run(effort);
+            self.write_kept(work, partition, store, segment, effort)?;
+            match work.stop.take() {
+                None => {}
+                Some((_, Unprocessed::TooLong)) => return Ok(PassProgress::AwaitingJob),
+                Some((end, Unprocessed::MapFull)) => {
+                    work.queue.clear();
+                    return self.end_mapping(&work.map, partition, end);
+                }
+                Some((at, Unprocessed::Unreadable(reason))) => {
+                    return Err(PassError::Batch { at, segment: segment.base_offset, reason });
+                }
+            }
+            // The queue is empty unless the effort is spent.
+            let Some(max_bytes) = effort.next_read_bytes() else { return Ok(PassProgress::More) };
+            let bytes = self.read(&work.map, partition, store, max_bytes)?;
+            if bytes.is_empty() {
+                self.end_source(&work.map, partition);
+                return Ok(PassProgress::More);
+            }
+            self.queue(work, &bytes, partition, now, effort)?;
+        }
+    }
+
+    /// The next batches of the current source; none at its end.
+    fn read(
+        &mut self,
+        map: &KeyMap,
+        partition: &mut PartitionLog,
+        store: &mut dyn SegmentStore,
+        max_bytes: usize,
+    ) -> Result<Bytes, PassError> {
+        let is_rewriting = matches!(self.stage, Stage::Rewriting { .. });
+        let (Stage::Mapping { source, position } | Stage::Rewriting { source, position, .. }) =
+            &mut self.stage
+        else {
+            return Ok(Bytes::new());
+        };
         let segment = self.sources[*source];
         if *position == 0 {
+            if let Some(idle) =
+                self.idle.as_mut().filter(|idle| is_rewriting && idle.end == segment.base_offset)
+            {
+                idle.transactions = self.transactions.clone();
+            }
             self.transactions.learn(aborted_in(partition, store, segment)?);
         }
-        let bytes = partition.read_segment(store, segment, *position, budget_bytes)?;
-        let (mut rest, mut opened_bytes) = (&bytes[..], 0);
-        while !rest.is_empty() && opened_bytes <= budget_bytes {
-            let batch;
-            (batch, rest) = next_batch(rest, segment, self.map_end)?;
-            let (role, _) = self.transactions.pass(&batch).map_err(|reason| at(&batch, segment, reason))?;
-            if role == Role::Records
-                && note_keys(&mut self.map, &batch, segment, &mut opened_bytes)? == Noted::UntilFull
-            {
-                return self.end_mapping(partition, batch.base_offset());
-            }
-            self.map_end = batch.next_offset();
-            self.stretches.note(*source, *position, &batch);
-            *position += batch.size_bytes() as u64;
+        if is_rewriting {
+            *position = self.stretches.skip(*source, *position, |offsets| map.are_all_superseded(offsets));
         }
-        self.postponed_bytes = rest.len();
-        if bytes.is_empty() {
+        Ok(partition.read_segment(store, segment, *position, max_bytes)?)
+    }
+
+    fn end_source(&mut self, map: &KeyMap, partition: &PartitionLog) {
+        if let Stage::Mapping { source, position } | Stage::Rewriting { source, position, .. } =
+            &mut self.stage
+        {
             (*source, *position) = (*source + 1, 0);
         }
-        if *source == self.sources.len() {
-            self.begin_rewriting(partition);
+        if matches!(self.stage, Stage::Mapping { source, .. } if source == self.sources.len()) {
+            self.begin_rewriting(map, partition);
         }
-        Ok(PassProgress::More)
+    }
+
+    /// Goes past the batches of a read, and queues each with all that the work on its records has to know about the log.
+    fn queue(
+        &mut self,
+        work: &mut Work,
+        bytes: &Bytes,
+        partition: &PartitionLog,
+        now: Option<SteadyTime>,
+        effort: &mut Effort,
+    ) -> Result<(), PassError> {
+        let is_mapping = matches!(self.stage, Stage::Mapping { .. });
+        let (Stage::Mapping { source, position } | Stage::Rewriting { source, position, .. }) =
+            &mut self.stage
+        else {
+            return Ok(());
+        };
+        let (segment, stable_end) = (self.sources[*source], partition.last_stable_offset());
+        let delete_retention_ms = partition.config().delete_retention_ms;
+        let filter = Filter { map_end: self.map_end, now, delete_retention_ms };
+        let mut rest = &bytes[..];
+        while !rest.is_empty() {
+            let batch;
+            (batch, rest) =
+                next_batch(rest, segment, if is_mapping { self.map_end } else { segment.base_offset })?;
+            effort.note_read(&batch);
+            let (role, aborted) =
+                self.transactions.pass(&batch).map_err(|reason| at(&batch, segment, reason))?;
+            let task = if is_mapping {
+                self.map_end = batch.next_offset();
+                self.stretches.note(*source, *position, &batch);
+                (role == Role::Records).then_some(Task::NoteKeys)
+            } else {
+                // Without data of the transaction, readers have nothing to skip.
+                let told = aborted.filter(|_| role == Role::Marker(DataMet::Some));
+                Some(Task::Filter(filter, Standing::of(&batch, role, partition, stable_end), told))
+            };
+            *position += batch.size_bytes() as u64;
+            if let Some(task) = task {
+                let base_offset = batch.base_offset();
+                work.queue.push_back(Queued { base_offset, batch: bytes.slice_ref(batch.bytes()), task });
+            }
+        }
+        Ok(())
+    }
+
+    fn write_kept(
+        &mut self,
+        work: &mut Work,
+        partition: &PartitionLog,
+        store: &mut dyn SegmentStore,
+        source: SegmentId,
+        effort: &mut Effort,
+    ) -> Result<(), PassError> {
+        let Stage::Rewriting { outputs, .. } = &mut self.stage else { return Ok(()) };
+        let segment = source.base_offset;
+        for kept in work.kept.drain(..) {
+            let (batch, _) = BatchView::parse(&kept.batch).map_err(|reason| PassError::Batch {
+                at: segment,
+                segment,
+                reason,
+            })?;
+            effort.note_written(&batch);
+            outputs.push(store, &batch, kept.largest_timestamp, kept.aborted, partition.config())?;
+        }
+        Ok(outputs.write(store)?)
     }
 
     /// The map is full. Batches from `end` on wait for another pass.
-    fn end_mapping(&mut self, partition: &PartitionLog, end: Offset) -> Result<PassProgress, PassError> {
+    fn end_mapping(
+        &mut self,
+        map: &KeyMap,
+        partition: &PartitionLog,
+        end: Offset,
+    ) -> Result<PassProgress, PassError> {
         let Stage::Mapping { source, .. } = self.stage else { return Ok(PassProgress::More) };
         self.map_end = end;
         let first_dirty = self.sources.iter().position(|segment| segment.generation == 0);
@@ -209,30 +393,29 @@ impl Pass {
         }
         let is_untouched = end <= self.sources[source].base_offset;
         self.sources.truncate(if is_untouched { source } else { source + 1 });
-        self.begin_rewriting(partition);
+        self.begin_rewriting(map, partition);
         Ok(PassProgress::More)
     }
 
-    fn begin_rewriting(&mut self, partition: &PartitionLog) {
+    fn begin_rewriting(&mut self, map: &KeyMap, partition: &PartitionLog) {
         // A requested cleaning must remove all that it can.
         let may_skip = partition.kind() == LogKind::Internal && !partition.is_cleaning_wanted();
-        if let Some(idle) =
-            self.idle.as_ref().filter(|idle| may_skip && idle.can_be_skipped(&self.map, self.began))
+        if let Some(idle) = self.idle.as_ref().filter(|idle| may_skip && idle.can_be_skipped(map, self.began))
         {
             self.transactions = idle.transactions.clone();
             let first = self.sources.partition_point(|source| source.base_offset < idle.end);
             return self.begin_group(partition, first);
         }
-        self.idle = may_skip
-            .then(|| IdlePart::new(&self.map, self.first_dirty, self.clean_bytes, self.began))
-            .flatten();
+        self.idle =
+            may_skip.then(|| IdlePart::new(map, self.first_dirty, self.clean_bytes, self.began)).flatten();
         self.transactions = PassedTransactions::default();
         self.begin_group(partition, 0);
     }
 
     /// Begins to rewrite a group: the sources from `first` on that have about the size of one segment together.
     fn begin_group(&mut self, partition: &PartitionLog, first: usize) {
-        let found = |source: &SegmentId| partition.segments().iter().find(|segment| segment.id() == *source);
+        let found =
+            |source: &SegmentId| partition.segment_index(*source).map(|index| &partition.segments()[index]);
         let limit = partition.config().segment_bytes.min(MAX_SEGMENT_BYTES);
         let (mut bytes, mut created, mut appended_at) = (0, Timestamp(0), None);
         let mut end = first;
@@ -255,95 +438,11 @@ impl Pass {
         }
         self.stage = Stage::Rewriting { source: first, position: 0, group: first..end, outputs };
     }
-
-    fn rewrite_some(
-        &mut self,
-        partition: &mut PartitionLog,
-        store: &mut dyn SegmentStore,
-        now: Option<SteadyTime>,
-        budget_bytes: usize,
-    ) -> Result<PassProgress, PassError> {
-        let Stage::Rewriting { source, position, group, outputs } = &mut self.stage else {
-            return Ok(PassProgress::More);
-        };
-        if *source == group.end {
-            let added = outputs.finish(store)?;
-            let removed = self.sources[group.clone()].to_vec();
-            partition.offer_replacement(removed, added);
-            self.stage = Stage::Publishing { next: group.end };
-            return Ok(PassProgress::Publishing);
-        }
-        let segment = self.sources[*source];
-        if *position == 0 {
-            if let Some(idle) = self.idle.as_mut().filter(|idle| idle.end == segment.base_offset) {
-                idle.transactions = self.transactions.clone();
-            }
-            self.transactions.learn(aborted_in(partition, store, segment)?);
-        }
-        *position = self.stretches.skip(*source, *position, |offsets| self.map.are_all_superseded(offsets));
-        let bytes = partition.read_segment(store, segment, *position, budget_bytes)?;
-        let filter = Filter {
-            map: &self.map,
-            map_end: self.map_end,
-            producers: partition.producers(),
-            durable_end: partition.high_watermark(),
-            stable_end: partition.last_stable_offset(),
-            now,
-            delete_retention_ms: partition.config().delete_retention_ms,
-        };
-        let (mut rest, mut opened_bytes) = (&bytes[..], 0);
-        while !rest.is_empty() && opened_bytes <= budget_bytes {
-            let batch;
-            (batch, rest) = next_batch(rest, segment, segment.base_offset)?;
-            let bad = |reason| at(&batch, segment, reason);
-            let (role, aborted) = self.transactions.pass(&batch).map_err(bad)?;
-            if let Some(kept) =
-                filter.apply(&batch, role, &mut self.decisions, &mut opened_bytes).map_err(bad)?
-            {
-                let (kept, _) = BatchView::parse(&kept).map_err(bad)?;
-                // Without data of the transaction, readers have nothing to skip.
-                let told = aborted.filter(|_| role == Role::Marker(DataMet::Some));
-                outputs.push(store, &kept, told, partition.config())?;
-            }
-        }
-        outputs.write(store)?;
-        self.postponed_bytes = rest.len();
-        *position += (bytes.len() - rest.len()) as u64;
-        if bytes.is_empty() {
-            (*source, *position) = (*source + 1, 0);
-        }
-        Ok(PassProgress::More)
-    }
 }
 
 /// The smallest generation that none of these has. It stays small, because a full pass leaves only its own.
 fn unused_generation(sources: &[SegmentId]) -> u32 {
     (1..).find(|generation| sources.iter().all(|source| source.generation != *generation)).unwrap_or(u32::MAX)
-}
-
-#[derive(PartialEq, Eq)]
-enum Noted {
-    All,
-    UntilFull,
-}
-
-fn note_keys(
-    map: &mut KeyMap,
-    batch: &BatchView<'_>,
-    segment: SegmentId,
-    opened_bytes: &mut usize,
-) -> Result<Noted, PassError> {
-    let records = batch.records().map_err(|reason| at(batch, segment, reason))?;
-    *opened_bytes += records.size_bytes();
-    for record in &records {
-        let record = record.map_err(|reason| at(batch, segment, reason))?;
-        if let Some(key) = record.key
-            && map.insert(key, record.offset) == Err(Full)
-        {
-            return Ok(Noted::UntilFull);
-        }
-    }
-    Ok(Noted::All)
 }
 
 /// The aborted transactions with records in a segment. Their markers may be in later ones.

@@ -10,7 +10,8 @@ use milepost_storage::Space;
 use super::LogSet;
 use super::removal::Removal;
 use crate::cleaner::{
-    Candidate, IdlePart, Pass, PassError, PassProgress, candidate, is_early_due, sealed_share_is_enough,
+    Candidate, CleaningJob, Effort, IdlePart, Pass, PassError, PassProgress, SpentMaps, candidate,
+    is_early_due, sealed_share_is_enough,
 };
 use crate::error::ReadError;
 use crate::partition::PartitionLog;
@@ -22,6 +23,8 @@ use crate::settings::{CLEANING_PACE, CleanupPolicy, LogKind, MAX_CLEANING_STEP_B
 /// [`CATCH_UP_STEPS`] steps.
 const USUAL_STEP_BYTES: usize = 512 << 10;
 const CATCH_UP_STEPS: usize = 32;
+/// With more work than this left, the cleaner is behind. The largest round causes half as much.
+const OWED_BYTES_MAX: usize = 64 << 20;
 /// New segments exist beside the old ones until a checkpoint names them. No further pass begins while they are this many times as large as
 /// [`crate::LogSettings::checkpoint_journal_bytes`].
 const WRITTEN_CHECKPOINTS_MAX: u64 = 2;
@@ -38,6 +41,9 @@ pub(super) struct Cleaning {
     early: VecDeque<TopicPartition>,
     /// The bytes that the cleaner has to process to keep pace with the growth of compacted logs.
     owed_bytes: usize,
+    /// The last step left more than [`OWED_BYTES_MAX`], and the next one could continue at once.
+    is_behind: bool,
+    spent: SpentMaps,
     /// The partitions with segments that wait for a checkpoint, or for readers.
     replacing: BTreeSet<usize>,
     /// The idle parts of internal logs, between their passes.
@@ -74,9 +80,46 @@ impl Cleaning {
 }
 
 impl LogSet {
-    /// Processes about `budget_bytes` of the log that is being cleaned, more while compacted logs grow quickly. Returns whether another
-    /// call would make progress at once. Otherwise call it again after a poll. Requests that wait should go first.
+    /// As [`LogSet::clean_briefly`], for an owner without other threads: this call also runs the job, however long that takes.
     pub fn clean(&mut self, now: Now, budget_bytes: usize) -> bool {
+        let goes_on = self.clean_briefly(now, budget_bytes);
+        let Some(mut job) = self.take_cleaning_job() else { return goes_on };
+        job.run();
+        self.finish_cleaning_job(job);
+        true
+    }
+
+    /// Processes about `budget_bytes` of the log that is being cleaned, more while compacted logs grow quickly, but for at most about 2 ms.
+    /// A batch that takes longer is left to a job ([`LogSet::take_cleaning_job`]). Returns whether another call would make progress at
+    /// once. Otherwise call it again after a poll or a job. Requests that wait should go first.
+    pub fn clean_briefly(&mut self, now: Now, budget_bytes: usize) -> bool {
+        let goes_on = self.continue_cleaning(now, budget_bytes);
+        let cleaning = &mut self.upkeep.cleaning;
+        cleaning.is_behind = goes_on && cleaning.owed_bytes > OWED_BYTES_MAX;
+        cleaning.spent.free_some() || goes_on
+    }
+
+    /// Whether compacted logs have grown faster than the steps of the cleaner could follow. Then it needs more steps for each round.
+    #[must_use]
+    pub fn is_cleaning_behind(&self) -> bool {
+        self.upkeep.cleaning.is_behind
+    }
+
+    /// A job that a pass waits for. Call [`CleaningJob::run`] on any thread, and then [`LogSet::finish_cleaning_job`]. A log whose job is
+    /// dropped instead is not cleaned until the next start.
+    #[must_use]
+    pub fn take_cleaning_job(&mut self) -> Option<CleaningJob> {
+        let Cleaning { pass, paused, .. } = &mut self.upkeep.cleaning;
+        pass.iter_mut().chain(paused).find_map(Pass::take_job)
+    }
+
+    /// Lets the pass continue that waits for this job. Ignores the job if that pass has ended meanwhile, or belongs to other logs.
+    pub fn finish_cleaning_job(&mut self, job: CleaningJob) {
+        let Cleaning { pass, paused, spent, .. } = &mut self.upkeep.cleaning;
+        Pass::finish_job(pass.iter_mut().chain(paused), job, spent);
+    }
+
+    fn continue_cleaning(&mut self, now: Now, budget_bytes: usize) -> bool {
         if self.ended.is_some() || self.upkeep.checkpointing.is_stopping() {
             self.give_up_pass();
             return false;
@@ -96,11 +139,11 @@ impl LogSet {
         };
         let id = pass.id();
         let kind = self.log(id).map_or(LogKind::User, PartitionLog::kind);
-        let budget_bytes = budget_bytes.max(paced_bytes(owed_bytes, kind));
+        let mut effort = Effort::of_step(budget_bytes.max(paced_bytes(owed_bytes)), kind);
         let step = match self.online(id) {
             // The topic is no longer compacted. Segments that already wait for a checkpoint still replace the old ones.
             Ok((partition, _)) if !partition.config().cleanup.compacts() => Ok(PassProgress::Finished),
-            Ok((partition, store)) => pass.step(partition, store, time, budget_bytes),
+            Ok((partition, store)) => pass.step(partition, store, time, &mut effort),
             Err(gone) => Err(gone.into()),
         };
         let step = match step {
@@ -111,14 +154,13 @@ impl LogSet {
             }
         };
         match step {
-            // The next call after the download repeats the step.
-            Err(PassError::Read(ReadError::NotLocal)) => {
+            // The next call after the download or the job continues.
+            Err(PassError::Read(ReadError::NotLocal)) | Ok(PassProgress::AwaitingJob) => {
                 self.upkeep.cleaning.pass = Some(pass);
                 false
             }
             Ok(PassProgress::More) => {
-                let done_bytes = budget_bytes.saturating_sub(std::mem::take(&mut pass.postponed_bytes));
-                self.upkeep.cleaning.owed_bytes = owed_bytes.saturating_sub(done_bytes);
+                self.upkeep.cleaning.owed_bytes = owed_bytes.saturating_sub(effort.read_bytes());
                 self.upkeep.cleaning.pass = Some(pass);
                 true
             }
@@ -130,22 +172,27 @@ impl LogSet {
                 let ends = kind == LogKind::Internal && pass.is_written() && self.has_room_for_another_pass();
                 if ends {
                     self.upkeep.cleaning.written.push(id);
+                    self.discard(pass);
                 } else {
                     self.upkeep.cleaning.pass = Some(pass);
                 }
                 ends
             }
             Ok(PassProgress::Finished) => {
-                pass.discard(self.store.as_mut());
+                self.discard(pass);
                 self.finish_pass(id, now);
                 self.resume()
             }
             Err(error) => {
-                pass.discard(self.store.as_mut());
+                self.discard(pass);
                 self.pass_failed(id, &error, now);
                 self.resume()
             }
         }
+    }
+
+    fn discard(&mut self, pass: Pass) {
+        pass.discard(self.store.as_mut(), &mut self.upkeep.cleaning.spent);
     }
 
     /// Requests the checkpoint that names the new segments of a log. Those that are durable wait for readers, not for another one.
@@ -226,7 +273,7 @@ impl LogSet {
         for pass in
             [self.upkeep.cleaning.pass.take(), self.upkeep.cleaning.paused.take()].into_iter().flatten()
         {
-            pass.discard(self.store.as_mut());
+            self.discard(pass);
         }
     }
 
@@ -236,7 +283,7 @@ impl LogSet {
         let cleaning = &mut self.upkeep.cleaning;
         cleaning.idle.remove(&id);
         for pass in [cleaning.pass.take_if(is_over), cleaning.paused.take_if(is_over)].into_iter().flatten() {
-            pass.discard(self.store.as_mut());
+            self.discard(pass);
         }
     }
 
@@ -439,29 +486,42 @@ enum Early {
 }
 
 /// The part of the owed work that the next step does.
-fn paced_bytes(owed_bytes: usize, kind: LogKind) -> usize {
-    let max_bytes = match kind {
-        // Their records are small, so a megabyte takes up to 2.5 ms.
-        LogKind::Internal => MAX_CLEANING_STEP_BYTES / 2,
-        LogKind::User => MAX_CLEANING_STEP_BYTES,
-    };
-    owed_bytes.min((owed_bytes / CATCH_UP_STEPS).clamp(USUAL_STEP_BYTES, max_bytes))
+fn paced_bytes(owed_bytes: usize) -> usize {
+    owed_bytes.min((owed_bytes / CATCH_UP_STEPS).clamp(USUAL_STEP_BYTES, MAX_CLEANING_STEP_BYTES))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::logset::testing::{ID, NOW, with_segments};
+    use crate::settings::PartitionConfig;
+    use crate::visits;
+
+    #[test]
+    fn no_step_of_a_pass_visits_each_segment_for_each_other_one() {
+        const SEGMENTS: usize = 500;
+        let mut set = with_segments(SEGMENTS);
+        let config = PartitionConfig { cleanup: CleanupPolicy::Compact, ..PartitionConfig::default() };
+        set.configure(ID, LogKind::User, config);
+        set.request_cleaning(ID, NOW);
+        for _ in 0..10 * SEGMENTS {
+            visits::take();
+            set.clean(NOW, 16 << 10);
+            let visits = visits::take();
+            assert!(visits < 20 * SEGMENTS, "{visits} visits");
+            set.begin_round(NOW);
+            set.poll(NOW);
+        }
+        assert!(set.log(ID).unwrap().segments().len() <= 2, "the pass has ended");
+    }
 
     #[test]
     fn one_large_round_causes_no_long_step_but_steady_growth_is_matched() {
-        assert_eq!(
-            [16 << 20, 1 << 30].map(|owed| paced_bytes(owed, LogKind::Internal)),
-            [512 << 10, 2 << 20]
-        );
+        assert_eq!([16 << 20, 1 << 30].map(paced_bytes), [512 << 10, 4 << 20]);
         let (mut owed_bytes, each_step) = (0, 2 << 20);
         for _ in 0..1_000 {
             owed_bytes += each_step;
-            owed_bytes -= paced_bytes(owed_bytes, LogKind::Internal);
+            owed_bytes -= paced_bytes(owed_bytes);
         }
         assert!(owed_bytes < 32 * each_step, "{owed_bytes}");
     }

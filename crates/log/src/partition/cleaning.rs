@@ -26,8 +26,9 @@ impl PartitionLog {
     }
 
     /// Keeps new segments of the cleaner until a checkpoint names them.
-    pub(crate) fn offer_replacement(&mut self, removed: Vec<SegmentId>, added: Vec<Segment>) {
+    pub(crate) fn offer_replacement(&mut self, mut removed: Vec<SegmentId>, added: Vec<Segment>) {
         assert!(self.replacement.is_none(), "one replacement at a time");
+        removed.sort_unstable();
         self.replacement = Some(Replacement { removed, added, stage: ReplacementStage::Written });
     }
 
