@@ -6,7 +6,7 @@ use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milepost_batch::{BatchBuilder, BatchOptions, Codec};
+use milepost_batch::{BatchBuilder, BatchOptions, BatchView, Codec};
 use milepost_broker::config::{Listener, Loader};
 use milepost_broker::node::Node;
 use milepost_broker::random::Random;
@@ -168,7 +168,11 @@ fn the_server_on_real_sockets() {
     a_client_that_does_not_read_gets_everything_later(port, &mut early);
     one_record_answers_more_fetches_than_a_step_can_send(port, &mut early);
     a_bug_ends_the_server_and_not_only_its_connection();
-    let other_servers = [a_server_takes_a_lost_journal_over_again(), each_listener_names_its_own_address()];
+    let other_servers = [
+        a_server_takes_a_lost_journal_over_again(),
+        each_listener_names_its_own_address(),
+        other_threads_compact_large_batches(),
+    ];
 
     // A stop answers who waits, and ends.
     // Their responses take more steps than the stop.
@@ -221,6 +225,36 @@ fn a_server_takes_a_lost_journal_over_again() -> Served {
         std::thread::sleep(Duration::from_millis(50));
     }
     server
+}
+
+/// More jobs of the cleaner than it has threads, one after the other.
+fn other_threads_compact_large_batches() -> Served {
+    const FLAGS: [&str; 4] = [
+        "listeners=127.0.0.1:0",
+        "log.cleanup.policy=compact",
+        "log.segment.bytes=1048576",
+        "log.cleaner.backoff.ms=10",
+    ];
+    let (listeners, server) = serve_at(&MemoryDisk::new(), SystemRandom, &FLAGS);
+    let mut connection = Connection::open(listeners[0].address.port);
+    create_topic(&mut connection, "t");
+    // The last batch begins a new segment.
+    for (codec, value_bytes) in [(Codec::Zstd, 12 << 20); 3].into_iter().chain([(Codec::None, 600_000); 2]) {
+        let mut builder = BatchBuilder::new(BatchOptions { codec, ..BatchOptions::default() });
+        let now = SystemClock::default().now().wall;
+        builder.append(now, Some(b"key"), Some(&vec![0; value_bytes]), &[]).expect("one record");
+        connection.ask(9, &produce_request("t", &builder.build(Offset::ZERO)));
+    }
+    let begun = std::time::Instant::now();
+    loop {
+        // It waits for more bytes than there are.
+        let frame = connection.ask(12, &FetchRequest { min_bytes: 8 << 20, ..fetch_request(20, 0) });
+        let records = read::<FetchResponse<'_>>(&frame, 12).1.responses[0].partitions[0].records;
+        if BatchView::parse(records.expect("records")).expect("a batch").0.base_offset() == Offset(3) {
+            return server;
+        }
+        assert!(begun.elapsed() < PATIENCE, "the log is not compacted");
+    }
 }
 
 /// Three listeners at ports that the system picks: one is advertised at that port, one somewhere else, and one not at all.

@@ -356,13 +356,18 @@ impl Node {
         self.connections.get_mut().close(connection);
     }
 
-    /// Runs all checks in this thread, for a driver that has no others. Returns whether there were any.
+    /// Runs all checks and the jobs of the cleaner in this thread, for a driver that has no others. Returns whether there were any.
     pub fn run_checks(&mut self, now: Now) -> bool {
         let mut any = false;
         for mut checks in self.take_checks() {
             any = true;
             while !checks.run() {}
             self.finish_checks(now, checks);
+        }
+        while let Some(mut job) = self.take_cleaning_job() {
+            any = true;
+            job.run();
+            self.finish_cleaning_job(job);
         }
         any
     }

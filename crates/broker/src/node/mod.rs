@@ -15,6 +15,7 @@ mod acls;
 mod audit;
 mod batch_checks;
 mod broker_configs;
+mod cleaning;
 mod cluster_topics;
 mod collecting;
 mod connections;

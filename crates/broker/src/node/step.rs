@@ -13,8 +13,6 @@ const ROUNDS_PER_STEP_MAX: usize = 4;
 /// For how long a step continues requests whose wait has ended, in microseconds. Clients wait for that, so it gets the most that a
 /// [`Budget`] allows.
 const WAITS_PER_STEP_US: u64 = 4_000;
-/// About how many bytes of a log one step cleans, so that requests do not wait for it.
-const CLEAN_BYTES_PER_STEP: usize = 16 << 10;
 /// How often the node checks whether a full disk has room again.
 const FULL_DISK_POLL_MS: u64 = 500;
 /// How often the node polls the storage when nothing happens.
@@ -76,9 +74,7 @@ impl Node {
             self.continue_collecting(now, clock);
             done("collecting metrics");
         }
-        // Clients wait for a load, but nobody waits for the cleaner.
-        let loaded = self.ownership.as_mut().filter(|owned| !owned.has_load_work());
-        let cleans_on = loaded.is_some_and(|owned| owned.logs.clean(now, CLEAN_BYTES_PER_STEP));
+        let cleans_on = self.clean(now);
         done("compaction");
         self.continue_stop(now);
         done("stopping");

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use tokio::time::Sleep;
 
 use super::long_steps::StepParts;
-use super::{PanicGuard, ServeError, Shared, audit, checks, monitoring, takeover};
+use super::{PanicGuard, ServeError, Shared, audit, checks, cleaning, monitoring, takeover};
 use crate::node::Phase;
 
 /// How long a stop waits for clients to read their last responses, in milliseconds.
@@ -81,19 +81,25 @@ async fn drive(shared: &Rc<Shared>) -> Result<(), ServeError> {
 pub(super) async fn note_admitted(shared: &Rc<Shared>, bytes: usize) {
     shared.work.notify_one();
     shared.admitted_bytes.set(shared.admitted_bytes.get() + bytes);
+    if shared.admitted_bytes.get() < EARLY_STEP_BYTES {
+        return;
+    }
+    shared.admitted_bytes.set(0);
     // A store far away takes a fixed time and price for each round, so its rounds should be large.
-    if shared.admitted_bytes.get() >= EARLY_STEP_BYTES && shared.cluster.is_none() && !shared.panicked.get() {
+    if shared.cluster.is_none() && !shared.panicked.get() {
         step(shared);
         deliver(shared);
         // The step has made room for more requests of this connection. Without a pause, it could keep the thread for ever.
         tokio::task::yield_now().await;
     }
+    cleaning::catch_up(shared).await;
 }
 
 /// Passes on the results of a step.
 fn deliver(shared: &Rc<Shared>) {
     takeover::dispose(shared);
     checks::start(shared);
+    cleaning::start(shared);
     monitoring::deliver(shared);
     audit::deliver(shared);
     let started = shared.clock.monotonic();

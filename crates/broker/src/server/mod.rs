@@ -8,6 +8,7 @@ mod accept;
 mod admission;
 mod audit;
 mod checks;
+mod cleaning;
 mod clock;
 mod cluster;
 mod connection;
@@ -70,6 +71,8 @@ pub(crate) struct Shared {
     senders: RefCell<HashMap<ConnectionId, Rc<Sender>, FixedState>>,
     to_send: RefCell<SendQueue>,
     checks: RefCell<CheckLanes>,
+    /// How many jobs of the log cleaner other threads are running.
+    cleaning_jobs: Cell<usize>,
     receiving: Receiving,
     handshakes: Handshakes,
     /// The keys of identity providers, for each listener whose clients have tokens.
@@ -205,6 +208,7 @@ impl Bound {
             // Each listener fetches its keys once at a time.
             .max_blocking_threads(
                 checks::THREADS_MAX
+                    + cleaning::THREADS_MAX
                     + handshake::THREADS_MAX
                     + takeover::THREADS_MAX
                     + cluster::THREADS_MAX
@@ -325,6 +329,7 @@ impl Bound {
             checks: RefCell::default(),
             long_steps: LongSteps::default(),
             admitted_bytes: Cell::new(0),
+            cleaning_jobs: Cell::new(0),
             clock,
             work: Arc::clone(&work),
             journal_lost: Notify::new(),

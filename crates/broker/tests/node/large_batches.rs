@@ -1,16 +1,19 @@
 //! Batches that take long to open: the node leaves them to its driver, and serves everybody else meanwhile.
 
-use milepost_batch::{BatchOptions, Codec};
+use milepost_batch::{BatchBuilder, BatchOptions, BatchView, Codec};
 use milepost_broker::node::{BatchChecks, Phase};
+use milepost_model::Offset;
 use milepost_storage::Pace;
 use milepost_wire::messages::api_versions::ApiVersionsRequest;
 use milepost_wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use milepost_wire::messages::delete_topics::DeleteTopicsRequest;
+use milepost_wire::messages::fetch::FetchResponse;
 use milepost_wire::messages::produce::{PartitionProduceData, ProduceRequest, ProduceResponse};
 use milepost_wire::{ErrorCode, Request};
 
 use crate::altering_configs::{Change, SET, TOPIC, change, incremental, resource};
 use crate::harness::{Broker, Client, batch, batch_with, produce_request};
+use crate::ownership::fetch;
 use crate::transacting::{
     committed_values, end, init, transactional_batch_with, transactional_produce, with_transactions,
 };
@@ -280,4 +283,31 @@ fn a_large_batch_of_a_transaction_is_opened_before_its_partition_is_verified() {
     assert_eq!(produced(&mut broker, client), [Ok(0)]);
     end(&mut broker, 5, producer, true).expect("it ends");
     assert_eq!(committed_values(&mut broker, 0), [value]);
+}
+
+#[test]
+fn the_node_leaves_the_compaction_of_a_large_batch_to_its_driver() {
+    let mut broker = Broker::start(&["log.cleanup.policy=compact", "log.segment.bytes=1048576"]);
+    broker.create_topic("t", 1);
+    // The last batch begins a new segment.
+    for (codec, value_bytes) in [(Codec::Zstd, LARGE_BYTES), (Codec::None, 600_000), (Codec::None, 600_000)] {
+        let mut builder = BatchBuilder::new(BatchOptions { codec, ..BatchOptions::default() });
+        builder.append(broker.now().wall, Some(b"key"), Some(&vec![0; value_bytes]), &[]).unwrap();
+        broker.produce("t", 0, &builder.build(Offset::ZERO)).unwrap();
+    }
+    let first_offset = |broker: &mut Broker| {
+        let frame = broker.ask(11, &fetch(0, 0));
+        let records = frame.read::<FetchResponse<'_>>().responses[0].partitions[0].records.unwrap();
+        BatchView::parse(records).unwrap().0.base_offset()
+    };
+    broker.hold_checks();
+    broker.pass_ms(60_000);
+    let mut job = broker.node().take_cleaning_job().expect("a job");
+    assert_eq!(first_offset(&mut broker), Offset(0));
+    job.run();
+    broker.node().finish_cleaning_job(job);
+    broker.settle();
+    // This step finds the checkpoint durable.
+    broker.step();
+    assert_eq!(first_offset(&mut broker), Offset(1));
 }
