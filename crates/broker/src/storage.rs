@@ -54,7 +54,7 @@ pub fn open(folder: &DataFolder) -> Result<Engine, AcquireError> {
         ..LocalSettings::default()
     };
     raise_open_files_max();
-    LocalEngine::open_folder(&folder.path, settings)
+    LocalEngine::open_folder(&folder.path, settings.with_write_queue())
 }
 
 /// Prepares the process of a server for many connections and files. Call it before the first thread starts.

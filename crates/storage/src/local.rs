@@ -42,6 +42,7 @@ mod settings;
 mod space;
 #[cfg(test)]
 mod tests;
+mod write_queue;
 mod writer;
 
 pub use copy::{Copied, CopyError, DocumentReader, ReadFiles};
@@ -134,7 +135,8 @@ impl LocalEngine {
         maintenance.make_ready();
         let journal = journal::LocalJournal::start(Arc::clone(&core), Arc::clone(&maintenance), writer)
             .map_err(|error| failed("start a thread for", JOURNAL, error))?;
-        let segments = segments::LocalSegments::new(Arc::clone(&core), maintenance);
+        let segments = segments::LocalSegments::start(Arc::clone(&core), maintenance)
+            .map_err(|error| failed("start a thread for", "", error))?;
         let reader = JournalReader::new(Arc::clone(&core.system), recovered.rounds);
         let replay = Replay {
             begins_at: recovered.begins_at,

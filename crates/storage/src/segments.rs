@@ -113,10 +113,11 @@ pub trait SegmentStore: Send {
     /// [`StoreError::Missing`] if it does not exist or is shorter.
     fn open(&mut self, name: &FileName, length_bytes: u64) -> Result<FileId, StoreError>;
 
-    /// Writes at `at`. Visible to [`SegmentStore::read`] and to outside readers at once, durable later.
+    /// Writes at `at`. Visible to [`SegmentStore::read`] at once, to outside readers soon, and durable later.
     ///
     /// # Errors
-    /// [`StoreError::Full`] or [`StoreError::Io`].
+    /// [`StoreError::Full`] or [`StoreError::Io`]. An engine may also keep the bytes in memory and meet the error later. Then further writes and
+    /// checkpoints fail, and reads still return the bytes.
     fn write(&mut self, file: FileId, at: u64, bytes: &[u8]) -> Result<(), StoreError>;
 
     /// Reads up to `into.len()` bytes at `at`; fewer only at the file's end. The result of the newest

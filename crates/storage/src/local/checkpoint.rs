@@ -16,7 +16,7 @@ use super::{io_error, place};
 use crate::file_system::{
     FileHandle, FileSystem, OpenMode, is_full, is_out_of_descriptors, read_whole, write_all,
 };
-use crate::{AcquireError, CheckpointState};
+use crate::{AcquireError, CheckpointState, StoreError};
 
 const MAGIC: [u8; 8] = *b"MILEPCKP";
 const FORMAT_VERSION: u32 = 1;
@@ -26,6 +26,8 @@ const MAX_DOCUMENT_BYTES: u64 = 1 << 30;
 
 /// What a checkpoint makes durable.
 pub(super) struct CheckpointJob {
+    /// The queued writes with lower numbers belong to the files.
+    pub(super) writes_below: u64,
     /// Their paths, with handles where they are open.
     pub(super) files: Vec<(Arc<str>, Option<FileHandle>)>,
     pub(super) directories: BTreeSet<String>,
@@ -127,6 +129,14 @@ impl Failure {
         if may_pass { Self::Passing(reason) } else { Self::Broken(reason) }
     }
 
+    /// For a queued write. On a full device it stays in the queue.
+    fn of_write(error: StoreError) -> Self {
+        match error {
+            StoreError::Full => Self::Passing(error.to_string()),
+            other => Self::Broken(other.to_string()),
+        }
+    }
+
     /// For the sync of segment files. After a failure the system may treat the lost pages as clean, so a later sync
     /// would succeed and prove nothing, even if the device was only full.
     fn of_content(core: &Core, action: &str, path: &str, error: &io::Error) -> Self {
@@ -140,8 +150,9 @@ fn reason(core: &Core, action: &str, path: &str, error: &io::Error) -> String {
 
 /// Performs the checkpoint, and stores the result in [`Core::checkpoint`].
 pub(super) fn perform(core: &Core, job: CheckpointJob) {
-    let CheckpointJob { files, directories, document } = job;
-    let outcome = make(core, files, &directories, &document);
+    let CheckpointJob { writes_below, files, directories, document } = job;
+    let written = core.finish_writes(writes_below).map_err(Failure::of_write);
+    let outcome = written.and_then(|()| make(core, files, &directories, &document));
     let state = match outcome {
         Ok(()) => CheckpointState::Done,
         Err(Failure::Passing(reason)) => {

@@ -8,8 +8,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::settings::LocalSettings;
 use super::space::{Reserve, Spares};
-use crate::file_system::{FileHandle, FileSystem, LockGuard};
-use crate::{CheckpointState, RoundNumber, Waker};
+use super::write_queue::WriteQueue;
+use crate::file_system::{FileHandle, FileSystem, LockGuard, is_full};
+use crate::{CheckpointState, RoundNumber, StoreError, Waker};
 
 /// The distance in bytes between the marks of [`Progress`], which tell how many bytes a trim leaves.
 const MARK_BYTES: u64 = 64 * 1024;
@@ -80,6 +81,7 @@ pub(super) struct Core {
     pub(super) spares: Mutex<Spares>,
     pub(super) reserve: Mutex<Reserve>,
     pub(super) checkpoint: Mutex<CheckpointState>,
+    pub(super) writes: WriteQueue,
     /// Folders in which names changed since the last sync.
     pub(super) changed_directories: Mutex<BTreeSet<String>>,
     /// With [`super::Durability::Os`], the current journal file and the last round in it.
@@ -99,6 +101,7 @@ impl Core {
             spares: Mutex::default(),
             reserve: Mutex::default(),
             checkpoint: Mutex::default(),
+            writes: WriteQueue::default(),
             changed_directories: Mutex::default(),
             unsynced: Mutex::default(),
             journal_waker: Mutex::default(),
@@ -122,6 +125,24 @@ impl Core {
 
     pub(super) fn poisoned(&self) -> Option<String> {
         locked(&self.poison).clone()
+    }
+
+    /// Refuses changes of segment files after a failed write or sync.
+    pub(super) fn check_not_poisoned(&self) -> Result<(), StoreError> {
+        self.poisoned().map_or(Ok(()), |reason| {
+            Err(StoreError::Io {
+                action: "write after an earlier failure".into(),
+                source: io::Error::other(reason),
+            })
+        })
+    }
+
+    /// An error of the system about a segment file or its folder.
+    pub(super) fn store_error(&self, action: &str, path: &str, source: io::Error) -> StoreError {
+        if is_full(&source) {
+            return StoreError::Full;
+        }
+        StoreError::Io { action: format!("{action} {}", self.system.place(path)), source }
     }
 
     pub(super) fn wake_journal(&self) {

@@ -102,6 +102,9 @@ impl Journal for LocalJournal {
     }
 
     fn free_slots(&self) -> usize {
+        if self.core.has_write_backlog() {
+            return 0;
+        }
         ROUNDS_IN_FLIGHT - usize::from(locked(&self.core.progress).in_flight)
     }
 

@@ -9,9 +9,8 @@ use super::checkpoint::CheckpointJob;
 use super::core::{Core, locked};
 use super::maintenance::Maintenance;
 use super::names::is_segment_part;
-use crate::file_system::{
-    FileHandle, Listed, OpenMode, is_full, is_out_of_descriptors, read_full, write_all,
-};
+use super::write_queue::{Write, WriteThread};
+use crate::file_system::{FileHandle, Listed, OpenMode, is_out_of_descriptors, write_all};
 use crate::{CheckpointState, Device, FileId, FileName, SegmentStore, StoreError, Waker};
 
 /// Open file descriptors. The least recently used one is closed first.
@@ -63,6 +62,7 @@ pub(super) struct LocalSegments {
     handles: RefCell<Handles>,
     open_files: usize,
     next_id: u32,
+    _write_thread: Option<WriteThread>,
 }
 
 fn path_of(name: &FileName) -> Result<String, StoreError> {
@@ -76,32 +76,16 @@ fn path_of(name: &FileName) -> Result<String, StoreError> {
 }
 
 impl LocalSegments {
-    pub(super) fn new(core: Arc<Core>, maintenance: Arc<Maintenance>) -> Self {
+    pub(super) fn start(core: Arc<Core>, maintenance: Arc<Maintenance>) -> io::Result<Self> {
         let open_files = core.settings.open_files_within(core.system.open_files_max());
-        Self {
+        Ok(Self {
+            _write_thread: WriteThread::start(&core)?,
             core,
             maintenance,
             paths: BTreeMap::new(),
             handles: RefCell::default(),
             open_files,
             next_id: 0,
-        }
-    }
-
-    fn error(&self, action: &str, path: &str, source: io::Error) -> StoreError {
-        if is_full(&source) {
-            return StoreError::Full;
-        }
-        StoreError::Io { action: format!("{action} {}", self.core.system.place(path)), source }
-    }
-
-    /// Refuses changes after a failed sync.
-    fn check(&self) -> Result<(), StoreError> {
-        self.core.poisoned().map_or(Ok(()), |reason| {
-            Err(StoreError::Io {
-                action: "write after an earlier failure".into(),
-                source: io::Error::other(reason),
-            })
         })
     }
 
@@ -115,6 +99,8 @@ impl LocalSegments {
         match self.core.system.open(path, mode) {
             Err(error) if is_out_of_descriptors(&error) => {
                 *self.handles.borrow_mut() = Handles::default();
+                // Queued writes keep their files open. The next write reports a failure.
+                let _failed = self.core.finish_writes(u64::MAX);
                 self.core.system.open(path, mode)
             }
             opened => opened,
@@ -133,7 +119,7 @@ impl LocalSegments {
                     file: FileName { directory: directory.into(), name: name.into() },
                     reason: "the file does not exist".into(),
                 },
-                _ => self.error("open", &path, error),
+                _ => self.core.store_error("open", &path, error),
             })?;
         self.handles.borrow_mut().put(file, Arc::clone(&handle), self.open_files);
         Ok(handle)
@@ -149,8 +135,11 @@ impl LocalSegments {
 
     /// The names of the files in a partition's folder.
     fn names_in(&self, directory: &str) -> Result<Vec<FileName>, StoreError> {
-        let listed =
-            self.core.system.list(directory).map_err(|error| self.error("list", directory, error))?;
+        let listed = self
+            .core
+            .system
+            .list(directory)
+            .map_err(|error| self.core.store_error("list", directory, error))?;
         let directory: Arc<str> = directory.into();
         let name = |entry| match entry {
             Listed::File(name) if is_segment_part(&name) => {
@@ -164,53 +153,62 @@ impl LocalSegments {
 
 impl SegmentStore for LocalSegments {
     fn create(&mut self, name: &FileName) -> Result<FileId, StoreError> {
-        self.check()?;
+        self.core.check_not_poisoned()?;
         let path = path_of(name)?;
+        self.core.discard_writes_of(&path);
         let opened = match self.open_file(&path, OpenMode::Emptied) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 self.core
                     .system
                     .create_directory(&name.directory)
-                    .map_err(|error| self.error("create folder", &name.directory, error))?;
+                    .map_err(|error| self.core.store_error("create folder", &name.directory, error))?;
                 locked(&self.core.changed_directories).insert(String::new());
                 self.open_file(&path, OpenMode::Emptied)
             }
             other => other,
         };
-        let handle = opened.map_err(|error| self.error("create", &path, error))?;
+        let handle = opened.map_err(|error| self.core.store_error("create", &path, error))?;
         locked(&self.core.changed_directories).insert(name.directory.to_string());
         Ok(self.add(path, handle))
     }
 
     fn open(&mut self, name: &FileName, length_bytes: u64) -> Result<FileId, StoreError> {
         let path = path_of(name)?;
+        self.core.finish_writes_of(&path)?;
         let missing = |reason: String| StoreError::Missing { file: name.clone(), reason };
         let handle = match self.open_file(&path, OpenMode::Existing) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 return Err(missing("the file does not exist".into()));
             }
-            other => other.map_err(|error| self.error("open", &path, error))?,
+            other => other.map_err(|error| self.core.store_error("open", &path, error))?,
         };
-        let found = handle.length().map_err(|error| self.error("check", &path, error))?;
+        let found = handle.length().map_err(|error| self.core.store_error("check", &path, error))?;
         if found < length_bytes {
             return Err(missing(format!("the file has {found} bytes, expected at least {length_bytes}")));
         }
         if found > length_bytes {
-            self.check()?;
-            handle.set_length(length_bytes).map_err(|error| self.error("truncate", &path, error))?;
+            self.core.check_not_poisoned()?;
+            handle
+                .set_length(length_bytes)
+                .map_err(|error| self.core.store_error("truncate", &path, error))?;
         }
         Ok(self.add(path, handle))
     }
 
     fn write(&mut self, file: FileId, at: u64, bytes: &[u8]) -> Result<(), StoreError> {
-        self.check()?;
-        let handle = self.handle(file)?;
-        write_all(&*handle, bytes, at).map_err(|error| self.error("write", &self.path(file), error))
+        self.core.check_not_poisoned()?;
+        let (path, handle) = (self.path(file), self.handle(file)?);
+        if self.core.settings.write_queue_bytes == 0 {
+            return write_all(&*handle, bytes, at)
+                .map_err(|error| self.core.store_error("write", &path, error));
+        }
+        self.core.queue_write(Write { path, handle, at, bytes: bytes.to_vec() }, self.open_files)
     }
 
     fn read(&self, file: FileId, at: u64, into: &mut [u8]) -> Result<usize, StoreError> {
-        let handle = self.handle(file)?;
-        read_full(&*handle, into, at).map_err(|error| self.error("read", &self.path(file), error))
+        let (path, handle) = (self.path(file), self.handle(file)?);
+        let read = self.core.writes.read(&path, &*handle, at, into);
+        read.map_err(|error| self.core.store_error("read", &path, error))
     }
 
     fn close(&mut self, file: FileId) {
@@ -219,18 +217,19 @@ impl SegmentStore for LocalSegments {
     }
 
     fn remove(&mut self, name: &FileName) -> Result<(), StoreError> {
-        self.check()?;
+        self.core.check_not_poisoned()?;
         let path = path_of(name)?;
+        self.core.discard_writes_of(&path);
         match self.maintenance.remove(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-            other => other.map_err(|error| self.error("remove", &path, error))?,
+            other => other.map_err(|error| self.core.store_error("remove", &path, error))?,
         }
         locked(&self.core.changed_directories).insert(name.directory.to_string());
         Ok(())
     }
 
     fn remove_directory(&mut self, directory: &str) -> Result<(), StoreError> {
-        self.check()?;
+        self.core.check_not_poisoned()?;
         if !is_segment_part(directory) {
             return Ok(());
         }
@@ -243,7 +242,7 @@ impl SegmentStore for LocalSegments {
             {
                 return Ok(());
             }
-            other => other.map_err(|error| self.error("remove folder", directory, error))?,
+            other => other.map_err(|error| self.core.store_error("remove folder", directory, error))?,
         }
         let mut changed = locked(&self.core.changed_directories);
         changed.remove(directory);
@@ -253,7 +252,7 @@ impl SegmentStore for LocalSegments {
 
     fn list(&self) -> Result<Vec<FileName>, StoreError> {
         let mut names = Vec::new();
-        for entry in self.core.system.list("").map_err(|error| self.error("list", "", error))? {
+        for entry in self.core.system.list("").map_err(|error| self.core.store_error("list", "", error))? {
             if let Listed::Directory(directory) = entry
                 && is_segment_part(&directory)
             {
@@ -272,7 +271,8 @@ impl SegmentStore for LocalSegments {
         let directories = std::mem::take(&mut *locked(&self.core.changed_directories));
         let files =
             files.iter().map(|file| (self.path(*file), self.handles.borrow().if_open(*file))).collect();
-        self.maintenance.checkpoint(CheckpointJob { files, directories, document });
+        let writes_below = self.core.writes.next_number();
+        self.maintenance.checkpoint(CheckpointJob { writes_below, files, directories, document });
     }
 
     fn poll_checkpoint(&mut self) -> CheckpointState {

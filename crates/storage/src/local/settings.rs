@@ -65,6 +65,9 @@ pub struct LocalSettings {
     pub first_file_bytes: u64,
     /// The size of the reserve file.
     pub reserve_bytes: u64,
+    /// The size of the queue from which another thread writes segment files. With 0, the caller writes them. It should not exceed the
+    /// reserve, so that a full device has room for the queue.
+    pub write_queue_bytes: u64,
     /// The number of segment files that are kept open, beside the few of the journal. `None` means half of the process's limit,
     /// and at most [`MAX_OPEN_FILES`].
     pub open_files: Option<usize>,
@@ -84,6 +87,7 @@ impl Default for LocalSettings {
             journal_file_bytes: 16 << 20,
             first_file_bytes: 1 << 20,
             reserve_bytes: 8 << 20,
+            write_queue_bytes: 0,
             open_files: None,
             least_epoch: 0,
             read_covered: None,
@@ -97,6 +101,12 @@ impl LocalSettings {
     pub(super) fn open_files_within(&self, open_files_max: Option<u64>) -> usize {
         let half = open_files_max.map_or(usize::MAX, |max| usize::try_from(max / 2).unwrap_or(usize::MAX));
         self.open_files.unwrap_or(half.clamp(1, MAX_OPEN_FILES))
+    }
+
+    /// These settings with the largest queue of writes that the reserve covers.
+    #[must_use]
+    pub fn with_write_queue(self) -> Self {
+        Self { write_queue_bytes: self.reserve_bytes, ..self }
     }
 
     /// Small files, for tests that need many of them.

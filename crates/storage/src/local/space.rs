@@ -63,8 +63,9 @@ impl Core {
     /// another attempt only if there seems to be space. If the attempt fails nevertheless, the next one follows after
     /// [`CALLS_BETWEEN_TRIES`] calls.
     pub(super) fn space_ahead(&self) -> SpaceAhead {
+        let queued_bytes = self.writes.size_bytes();
         // If the system does not report the free space, only the spare file counts.
-        let free_bytes = self.system.free_bytes().unwrap_or(u64::MAX);
+        let free_bytes = self.system.free_bytes().unwrap_or(u64::MAX).saturating_sub(queued_bytes);
         if free_bytes < self.settings.reserve_bytes {
             return SpaceAhead::Known(Space::Full);
         }

@@ -6,6 +6,7 @@ mod crash;
 mod damage;
 mod real;
 mod space;
+mod write_queue;
 
 use std::sync::Arc;
 

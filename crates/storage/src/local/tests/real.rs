@@ -23,6 +23,11 @@ mod flushed_by_a_thread {
     crate::engine_tests!(|| folder(LocalSettings { flush: FlushMode::Thread, ..LocalSettings::small() }));
 }
 
+mod with_a_queue_of_writes {
+    use super::*;
+    crate::engine_tests!(|| folder(LocalSettings::default().with_write_queue()));
+}
+
 mod without_waiting_for_the_device {
     use super::*;
     crate::engine_tests!(|| folder(LocalSettings { durability: Durability::Os, ..LocalSettings::small() }));
