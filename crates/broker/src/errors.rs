@@ -91,7 +91,7 @@ pub(crate) fn of_group(error: GroupError) -> ErrorCode {
         GroupError::InvalidRegularExpression => ErrorCode::InvalidRegularExpression,
         GroupError::UnsupportedVersion => ErrorCode::UnsupportedVersion,
         GroupError::UnstableOffsetCommit => ErrorCode::UnstableOffsetCommit,
-        GroupError::NoMemoryForMember => ErrorCode::GroupMaxSizeReached,
+        GroupError::NoMemoryForMember | GroupError::NoMemoryForGrowth => ErrorCode::GroupMaxSizeReached,
         // Clients report this code. After COORDINATOR_NOT_AVAILABLE they would drop the connection that carries their heartbeats.
         GroupError::NoMemoryForOffset => ErrorCode::InvalidCommitOffsetSize,
     }

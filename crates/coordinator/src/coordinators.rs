@@ -144,9 +144,12 @@ impl<S: Shard> Coordinators<S> {
         self.size_bytes
     }
 
-    /// Sets the memory that is left for the next requests.
+    /// Sets the memory that is left for the next requests and deadlines.
     pub fn set_room(&mut self, room: Room) {
-        self.room = room;
+        if std::mem::replace(&mut self.room, room) != room {
+            // An idle shard must also learn that a shortage has ended, or it would apply its old margins to the next one.
+            self.shards.iter_mut().for_each(|shard| shard.set_room(room));
+        }
     }
 
     /// Begins to serve a partition: its log is loaded, after those that are being loaded already. This process leads the partition
@@ -351,6 +354,7 @@ impl<S: Shard> Coordinators<S> {
         let (first, count) = (self.first_due, self.shards.len());
         for index in (first..count).chain(0..first) {
             if self.deadlines[index].is_some_and(|deadline| deadline <= now.monotonic) {
+                self.shards[index].set_room(self.room);
                 self.shards[index].on_deadline(&mut self.out, logs, now, budget);
                 self.refresh_bookkeeping(index);
             }

@@ -7,6 +7,7 @@ use milepost_model::{Atomicity, NoEffect, Now, Outcome, Room, Ticket};
 use crate::classic::{ClassicSoft, ClassicView};
 use crate::consumer::ClusterTopics;
 use crate::hard::{Hard, HardGroup};
+use crate::margin::Margin;
 use crate::soft::Soft;
 use crate::view::GroupView;
 use crate::{ClassicGroup, GroupCounts, GroupError, GroupRecord, GroupSettings, Record, Reply};
@@ -20,6 +21,8 @@ pub(crate) struct Decision<'a> {
     pub(crate) settings: &'a GroupSettings,
     pub(crate) topics: &'a ClusterTopics,
     pub(crate) room: Room,
+    /// See [`Decision::look_up_margin`].
+    pub(crate) margin: Margin,
     pub(crate) hard: &'a Hard,
     pub(crate) soft: &'a mut Soft,
     /// Its counts lack those that follow from the records.
@@ -34,7 +37,8 @@ impl<'a> Decision<'a> {
         hard: &'a Hard,
         soft: &'a mut Soft,
     ) -> Self {
-        Self { now, settings, topics, room: Room::Plenty, hard, soft, outcome: Outcome::nothing() }
+        let (room, margin) = (Room::Plenty, Margin::UNLIMITED);
+        Self { now, settings, topics, room, margin, hard, soft, outcome: Outcome::nothing() }
     }
 
     /// Answers with something about this group. The answer depends on the last record about it.
@@ -76,6 +80,16 @@ impl<'a> Decision<'a> {
             // A consumer that restarts is a new member.
             Room::Reserve if self.hard.group(group_id).is_some() => Ok(()),
             Room::Reserve | Room::Exhausted => Err(GroupError::NoMemoryForMember),
+        }
+    }
+
+    /// Sets the margin of the group whose members this decision may change. A group that does not exist gets no member then.
+    pub(crate) fn look_up_margin(&mut self, group_id: &str) {
+        if self.room == Room::Exhausted
+            && let Some(hard) = self.hard.group(group_id)
+        {
+            let soft_bytes = self.soft.classic(group_id).map_or(0, ClassicSoft::size_bytes);
+            self.margin = self.soft.margins.of(hard.id(), hard.members_bytes() + soft_bytes);
         }
     }
 

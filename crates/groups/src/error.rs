@@ -72,6 +72,11 @@ pub enum GroupError {
     /// The server has no room for another group, or for another member.
     #[error("the server has no memory for another group or member; see milepost.memory.max.bytes")]
     NoMemoryForMember,
+    /// The server has no room for a larger subscription, or for larger assignments.
+    #[error(
+        "the server has no memory for a larger subscription or assignment; see milepost.memory.max.bytes"
+    )]
+    NoMemoryForGrowth,
     /// The server has no room for the offset of another partition, or for longer metadata.
     #[error("the server has no memory for the offset; see milepost.memory.max.bytes")]
     NoMemoryForOffset,

@@ -19,7 +19,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use milepost_model::{
-    DependsOn, KeyedHash, Offset, Origin, PartitionIndex, ProducerIdentity, TransactionEnd,
+    DependsOn, KeyedHash, Offset, Origin, PartitionIndex, ProducerId, ProducerIdentity, TransactionEnd,
 };
 
 use crate::consumer::{ConsumerGroup, ConsumerRecord};
@@ -182,6 +182,20 @@ impl Hard {
     /// Whether an open transaction may change this committed offset.
     pub(crate) fn has_pending(&self, group: &HardGroup, topic: &str, partition: PartitionIndex) -> bool {
         group.pending_count > 0 && self.pending.has(&group.id, topic, partition)
+    }
+
+    /// About how much memory the pending offsets of all groups take.
+    pub(crate) fn pending_bytes(&self) -> usize {
+        self.pending.size_bytes()
+    }
+
+    /// By how much [`Hard::pending_bytes`] grows at most with these records of a transaction.
+    pub(crate) fn pending_growth_bytes(&self, producer: ProducerId, records: &[Record]) -> usize {
+        let offsets = records.iter().filter_map(|record| match record {
+            Record::Offset(offset) => Some(offset),
+            Record::Group(_) | Record::Consumer(_) => None,
+        });
+        self.pending.growth_bytes(producer, offsets)
     }
 
     /// The partitions of a group for which an open transaction has an offset, by topic and partition.
@@ -362,7 +376,7 @@ impl HardGroup {
     }
 
     /// About how much memory its state as a classic or a consumer group takes.
-    fn members_bytes(&self) -> usize {
+    pub(crate) fn members_bytes(&self) -> usize {
         self.classic.as_deref().map_or(0, sizes::classic_group)
             + self.consumer().map_or(0, ConsumerGroup::size_bytes)
     }

@@ -28,6 +28,7 @@ mod error;
 mod expiry;
 mod group_state;
 mod hard;
+mod margin;
 mod migration;
 mod offsets;
 mod pauses;

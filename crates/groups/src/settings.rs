@@ -72,8 +72,8 @@ pub(crate) const RECORD_CHECK_MS: u64 = 1_000;
 /// How many member ids a group may promise with MEMBER_ID_REQUIRED. Further joins are refused as if the group were full.
 pub(crate) const MAX_PENDING_JOINS: usize = 100_000;
 
-/// Metadata of this length can replace that of any offset, however full the memory is. Kafka Streams and others commit a few numbers whose
-/// length varies.
+/// Shorter metadata of an offset counts with this length, so that it can vary however full the memory is. Kafka Streams and others commit a
+/// few numbers.
 pub(crate) const SHORT_METADATA_BYTES: usize = 64;
 
 /// How much of the client's name a member id contains, in bytes, so that an id always fits into a record.

@@ -10,6 +10,7 @@ use milepost_model::{
 use crate::consumer::{ClusterTopics, ConsumerGroup};
 use crate::decision::{Decision, GroupOutcome};
 use crate::hard::{Hard, HardGroup};
+use crate::margin::Margins;
 use crate::request::JoinGroup;
 use crate::soft::Soft;
 use crate::{
@@ -182,12 +183,19 @@ impl Shard for Groups {
     }
 
     fn set_room(&mut self, room: Room) {
-        self.room = room;
+        if std::mem::replace(&mut self.room, room) != room {
+            self.soft.margins = Margins::new(self.hard.size_bytes());
+        }
     }
 }
 
 /// Passes a request to its handler. For the requests of members, this is where the kind of the group decides.
 fn handle(decision: &mut Decision<'_>, ticket: Ticket, request: &Request<'_>) {
+    if decision.room == Room::Exhausted
+        && let Some(group_id) = group_with_changing_members(request)
+    {
+        decision.look_up_margin(group_id);
+    }
     match request {
         Request::JoinGroup(request) => join_group(decision, ticket, request),
         Request::SyncGroup(request) => match consumer_group(decision, request.group_id) {
@@ -220,6 +228,17 @@ fn handle(decision: &mut Decision<'_>, ticket: Ticket, request: &Request<'_>) {
     }
 }
 
+/// The group whose members a request may change.
+fn group_with_changing_members<'a>(request: &Request<'a>) -> Option<&'a str> {
+    match request {
+        Request::JoinGroup(request) => Some(request.group_id),
+        Request::SyncGroup(request) => Some(request.group_id),
+        Request::LeaveGroup(request) => Some(request.group_id),
+        Request::ConsumerGroupHeartbeat(request) => Some(request.group_id),
+        _ => None,
+    }
+}
+
 fn join_group(decision: &mut Decision<'_>, ticket: Ticket, request: &JoinGroup<'_>) {
     if let Err(error) = classic::check_join_request(decision, request) {
         let refused = JoinRefused { error, member_id: request.member_id.map(Arc::from) };
@@ -241,6 +260,7 @@ fn consumer_group<'a>(decision: &Decision<'a>, group_id: &str) -> Option<(&'a Ha
 /// Does what is due in a group. A group that has just changed its protocol may have deadlines of both. A consumer group may become a
 /// classic one here, so the deadlines of a classic group come first.
 fn on_group_deadline(decision: &mut Decision<'_>, group_id: &Arc<str>) {
+    decision.look_up_margin(group_id);
     if decision.soft.classic(group_id).is_some() {
         classic::on_deadline(decision, group_id);
     }

@@ -12,6 +12,7 @@ use milepost_model::{Instant, KeyedHash, Listings, Now, Sweep, Ticket};
 use crate::classic::ClassicSoft;
 use crate::consumer::ConsumerSoft;
 use crate::hard::HardGroup;
+use crate::margin::Margins;
 use crate::schedule::Schedule;
 use crate::walk::{SweptGroup, Walk};
 use crate::{ListGroups, ListedGroup};
@@ -37,6 +38,8 @@ pub(crate) struct Soft {
     pub(crate) deletion_walk: Walk,
     /// The start of sessions after a load.
     pub(crate) session_walk: Walk,
+    /// Only used while the memory of the server is exhausted.
+    pub(crate) margins: Margins,
 }
 
 /// A request that waits, in a classic group.
@@ -59,6 +62,7 @@ impl Soft {
             sweep: Sweep::default(),
             deletion_walk: Walk::default(),
             session_walk: Walk::default(),
+            margins: Margins::default(),
         }
     }
 

@@ -8,6 +8,13 @@ pub enum Room {
     Plenty,
     /// The rest is reserved for groups that exist, so that their consumers can restart. Everything else that is new is refused.
     Reserve,
-    /// The reserve is used too. New members and longer metadata of offsets are refused as well.
+    /// The reserve is used too. New members and longer metadata of offsets are refused as well, and what exists has only a margin.
     Exhausted,
+}
+
+impl Room {
+    /// Without a reserve, a group or a topic can still grow by one of this many parts of its size.
+    pub const MARGIN_PARTS: usize = 4;
+    /// Without a reserve, the open transactions of one shard can still take this much memory. It is free again when they end.
+    pub const OPEN_TRANSACTIONS_BYTES: usize = 256 << 10;
 }

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use milepost_model::Ticket;
+use milepost_model::{Room, Ticket};
 
 use crate::decision::Decision;
-use crate::hard::HardTransaction;
+use crate::hard::{HardTransaction, partitions_bytes};
 use crate::request::{AddPartitions, PartitionToAdd, VerifyPartitions};
 use crate::transition::{check_markers_written, check_name, check_producer, next_update};
 use crate::{Reply, Transaction, TransactionError, TransactionPartition, TransactionState};
@@ -36,6 +36,12 @@ fn add(
     partitions.extend(request.partitions.iter().map(owned));
     if is_ongoing && partitions.len() == transaction.partitions.len() {
         return Ok(());
+    }
+    if decision.room == Room::Exhausted {
+        let others_bytes = decision.hard.partitions_bytes() - partitions_bytes(&transaction.partitions);
+        if others_bytes + partitions_bytes(&partitions) > Room::OPEN_TRANSACTIONS_BYTES {
+            return Err(TransactionError::NoMemory);
+        }
     }
     let update = next_update(transaction, decision.now.wall);
     let next = Transaction {

@@ -35,8 +35,10 @@ pub enum TransactionError {
     /// The transactional id does not exist (DescribeTransactions).
     #[error("the transactional id does not exist")]
     TransactionalIdNotFound,
-    /// The server has no room for another transactional id.
-    #[error("the server has no memory for another transactional id")]
+    /// The server has no room for another transactional id, or for further partitions in a transaction.
+    #[error(
+        "the server has no memory for another transactional id or partition; see milepost.memory.max.bytes"
+    )]
     NoMemory,
     /// The request needs a new producer id and contains none. No client sees this: the broker takes a producer id and sends the
     /// request again. Few requests need one, and no producer id is ever used twice.

@@ -10,14 +10,15 @@ use std::sync::Arc;
 
 use milepost_model::{DependsOn, Offset};
 
-use crate::{Record, Transaction, TransactionState};
+use crate::{Record, Transaction, TransactionPartition, TransactionState};
 
 /// The memory of a transactional id beside its name, with its entries in the tables.
 const TRANSACTIONAL_ID_BYTES: usize = 280;
 /// The first node of the set of a transaction's partitions.
 const PARTITIONS_BYTES: usize = 290;
-/// A partition in that set, beside the name of its topic.
-const PARTITION_BYTES: usize = 64;
+/// A partition in that set, beside the name of its topic. Most of this is for the producer that the marker may add to the partition,
+/// because a marker is never refused.
+const PARTITION_BYTES: usize = 500;
 
 /// The state in the log. Everything is ordered by transactional id, so that a search can continue after any of them.
 /// Ordered maps also need no secret against clients that choose names whose hashes collide.
@@ -32,6 +33,8 @@ pub(crate) struct Hard {
     last_removal: Option<Offset>,
     /// About how much memory all transactional ids take.
     size_bytes: usize,
+    /// The part of that for the partitions of transactions.
+    partitions_bytes: usize,
 }
 
 /// The state of one transactional id in the log.
@@ -75,6 +78,11 @@ impl Hard {
         self.size_bytes
     }
 
+    /// About how much memory the partitions of all transactions take.
+    pub(crate) fn partitions_bytes(&self) -> usize {
+        self.partitions_bytes
+    }
+
     /// The shared copy of a transactional id if it exists, otherwise a new one.
     pub(crate) fn shared_id(&self, transactional_id: &str) -> Arc<str> {
         self.transaction(transactional_id)
@@ -93,8 +101,8 @@ impl Hard {
         self.ongoing.remove(&transactional_id);
         self.prepared.remove(&transactional_id);
         let Some(transaction) = transaction else {
-            self.size_bytes -=
-                self.transactions.remove(&transactional_id).map_or(0, |gone| gone.size_bytes());
+            let gone = self.transactions.remove(&transactional_id);
+            self.subtract(gone.as_ref());
             self.last_removal = Some(position);
             return;
         };
@@ -105,8 +113,18 @@ impl Hard {
             TransactionState::Empty | TransactionState::Complete(_) => {}
         }
         let hard = HardTransaction { id: Arc::clone(&id), transaction, last_written: position };
-        self.size_bytes += hard.size_bytes();
-        self.size_bytes -= self.transactions.insert(id, hard).map_or(0, |before| before.size_bytes());
+        let bytes = partitions_bytes(&hard.transaction.partitions);
+        self.partitions_bytes += bytes;
+        self.size_bytes += TRANSACTIONAL_ID_BYTES + id.len() + bytes;
+        let before = self.transactions.insert(id, hard);
+        self.subtract(before.as_ref());
+    }
+
+    fn subtract(&mut self, gone: Option<&HardTransaction>) {
+        let Some(gone) = gone else { return };
+        let bytes = partitions_bytes(&gone.transaction.partitions);
+        self.partitions_bytes -= bytes;
+        self.size_bytes -= TRANSACTIONAL_ID_BYTES + gone.id.len() + bytes;
     }
 
     /// The whole state as text: equal texts mean equal states. Positions are missing, because answers wait for them but they are
@@ -127,14 +145,13 @@ fn after(last: Option<&Arc<str>>) -> (Bound<&str>, Bound<&str>) {
     (last.map_or(Bound::Unbounded, |last| Bound::Excluded(&**last)), Bound::Unbounded)
 }
 
-impl HardTransaction {
-    fn size_bytes(&self) -> usize {
-        let partitions = &self.transaction.partitions;
-        let set_bytes = if partitions.is_empty() { 0 } else { PARTITIONS_BYTES };
-        let entries_bytes: usize = partitions.iter().map(|one| PARTITION_BYTES + one.topic.len()).sum();
-        TRANSACTIONAL_ID_BYTES + self.id.len() + set_bytes + entries_bytes
-    }
+/// About how much memory the partitions of a transaction take.
+pub(crate) fn partitions_bytes(partitions: &BTreeSet<TransactionPartition>) -> usize {
+    let set_bytes = if partitions.is_empty() { 0 } else { PARTITIONS_BYTES };
+    set_bytes + partitions.iter().map(|one| PARTITION_BYTES + one.topic.len()).sum::<usize>()
+}
 
+impl HardTransaction {
     pub(crate) fn id(&self) -> &Arc<str> {
         &self.id
     }

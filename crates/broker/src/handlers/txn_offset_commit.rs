@@ -126,8 +126,12 @@ fn to_verify(
 /// transaction's coordinator, and wait for a group's coordinator that loads (KAFKA-16386).
 fn of_unverified(version: i16, unverified: Unverified) -> ErrorCode {
     match unverified {
-        Unverified::NoAnswer if version < LOADING_FROM => ErrorCode::CoordinatorNotAvailable,
-        Unverified::NoAnswer => ErrorCode::CoordinatorLoadInProgress,
+        Unverified::NoAnswer | Unverified::Refused(TransactionError::NoMemory) if version < LOADING_FROM => {
+            ErrorCode::CoordinatorNotAvailable
+        }
+        Unverified::NoAnswer | Unverified::Refused(TransactionError::NoMemory) => {
+            ErrorCode::CoordinatorLoadInProgress
+        }
         Unverified::Refused(TransactionError::TransactionAbortable) if version < ABORTABLE_FROM => {
             ErrorCode::InvalidTxnState
         }

@@ -143,11 +143,13 @@ impl Node {
         self.end_due_waits(now, waits);
         self.expire_unproven(now, waits);
         done("answering requests");
+        let room = self.room();
         if let Some(owned) = &mut self.ownership {
             // A stop and a hand-over wait until nothing is written any more.
             if self.phase == Phase::Running && !self.membership.is_paused {
                 owned.metadata.store_time(&mut owned.logs, now);
             }
+            owned.coordinators.set_room(room);
             owned.expire_groups(now, budget);
             done("deadlines of groups");
             owned.expire_transactions(now, budget);

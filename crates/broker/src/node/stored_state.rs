@@ -5,6 +5,7 @@
 
 use milepost_coordinator::Coordinators;
 use milepost_log::PartitionLog;
+use milepost_metadata::Topic;
 use milepost_model::{Instant, ProducerId, Room};
 use milepost_wire::ErrorCode;
 
@@ -90,6 +91,23 @@ impl Node {
         Err(Refusal::with_message(ErrorCode::PolicyViolation, why))
     }
 
+    /// Checks whether the changed settings of a topic fit. A few always do: a shorter retention may be what an administrator needs now.
+    ///
+    /// # Errors
+    /// POLICY_VIOLATION.
+    pub(super) fn check_memory_for_settings(&self, before: &Topic, after: &Topic) -> Result<(), Refusal> {
+        let margin_bytes = (before.size_bytes() - before.configs_bytes()) / Room::MARGIN_PARTS;
+        let more_bytes = after.configs_bytes().saturating_sub(before.configs_bytes());
+        if more_bytes == 0
+            || after.configs_bytes() <= margin_bytes
+            || self.room_after(more_bytes) != Room::Exhausted
+        {
+            return Ok(());
+        }
+        let why = "the server has no memory for these settings; see milepost.memory.max.bytes";
+        Err(Refusal::with_message(ErrorCode::PolicyViolation, why))
+    }
+
     /// Checks whether a partition can remember this producer. Clients can invent producer ids, so InitProducerId cannot decide that.
     ///
     /// # Errors
@@ -118,7 +136,8 @@ impl Node {
             Room::Plenty => return tracing::info!("the server has free memory again: accepting new state"),
             Room::Reserve => "new groups, offsets, topics, producers and transactional ids",
             Room::Exhausted => {
-                "new groups, members, offsets, topics, producers, transactional ids and longer metadata"
+                "new groups, members, offsets, topics, producers, transactional ids and longer metadata, and much \
+                 larger subscriptions, assignments and transactions"
             }
         };
         let StoredState { groups_bytes, transactions_bytes, topics_bytes, producers_bytes } =

@@ -182,7 +182,7 @@ impl Node {
     /// The topic that [`Node::change_topic`] would write.
     ///
     /// # Errors
-    /// A refusal if new partitions do not fit into the memory.
+    /// A refusal if new partitions or settings do not fit into the memory.
     pub(crate) fn plan_change(
         &mut self,
         topic: &PermittedTopic<'_>,
@@ -191,7 +191,7 @@ impl Node {
     ) -> Result<Topic, Refusal> {
         let mut changed = Topic::clone(topic);
         change(&mut changed);
-        // A change of the settings is never refused: a shorter retention may be what an administrator needs now.
+        self.check_memory_for_settings(topic, &changed)?;
         if changed.partition_count > topic.partition_count {
             self.check_memory_for_topic(
                 now.monotonic,

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use milepost_coordinator::{Coordinators, Failure, Refusal, Settings as RuntimeSettings};
 use milepost_metadata::{MetadataRecord, ProposeError, Topic};
-use milepost_model::{Now, PartitionIndex, TopicPartition};
-use milepost_transactions::{AbortTimedOut, Effect, Reply, Request, Transactions};
+use milepost_model::{Now, PartitionIndex, Room, TopicPartition};
+use milepost_transactions::{AbortTimedOut, Effect, Reply, Request, TransactionError, Transactions};
 
 use super::Node;
 use super::coordinator_waits::{Answered, Answers, single};
@@ -125,6 +125,13 @@ impl Node {
         parts: Vec<(Shard<'_>, Request<'_>)>,
     ) {
         let room = self.room();
+        if room == Room::Exhausted && parts.iter().any(|(_, request)| self.adds_producer(request)) {
+            let refuse = |(_, request): &(_, Request<'_>)| match request {
+                Request::AddPartitions(_) => Ok(Reply::AddPartitions(Err(TransactionError::NoMemory))),
+                _ => Err(Refusal::Busy),
+            };
+            return self.finish_transaction_wait(now, wait, parts.iter().map(refuse).collect());
+        }
         let owned = self.ownership.as_mut().filter(|_| !parts.is_empty());
         let Some((logs, waits, coordinators)) =
             owned.and_then(|owned| Some((&mut owned.logs, &mut owned.waits, owned.transactions.as_mut()?)))
@@ -141,6 +148,16 @@ impl Node {
             };
             coordinators.submit(logs, now, partition, ticket, request);
         }
+    }
+
+    /// Whether a request adds a partition that does not know the producer. The marker would store it there, and cannot be refused.
+    fn adds_producer(&self, request: &Request<'_>) -> bool {
+        let (Request::AddPartitions(add), Some(owned)) = (request, &self.ownership) else { return false };
+        let mut logs = add.partitions.iter().filter_map(|added| {
+            let topic = owned.metadata.image().topic(added.topic)?.id;
+            owned.logs.log(TopicPartition { topic, partition: added.partition })
+        });
+        logs.any(|log| !log.knows_producer(add.producer.id))
     }
 
     /// The first coordinator of transactions whose log cannot be read.

@@ -36,6 +36,7 @@ mod members;
 mod membership;
 mod memory_ceiling;
 mod memory_estimates;
+mod memory_margin;
 mod metrics;
 mod one_node;
 mod order;

@@ -23,8 +23,8 @@ use crate::members::{AT_ONCE, heartbeat, join, join_alone, sync};
 use crate::{transacting, transactional_offsets};
 
 /// The state gets half of it.
-const SMALLEST: &str = "milepost.memory.max.bytes=16777216";
-const STATE_BYTES: usize = 8 << 20;
+pub(crate) const SMALLEST: &str = "milepost.memory.max.bytes=16777216";
+pub(crate) const STATE_BYTES: usize = 8 << 20;
 const OK: ErrorCode = ErrorCode::None;
 /// The partitions of the topic `wide`.
 const WIDE: i32 = 50;
@@ -217,7 +217,8 @@ fn members_count_before_a_record_has_them() {
             broker.disconnect(client);
             answer.is_none()
         });
-        assert_eq!(waiting.count(), 8);
+        // Each counts twice, in its session and in the record to come.
+        assert_eq!(waiting.count(), 4);
     });
 }
 

@@ -8,7 +8,7 @@ use milepost_records::MAX_STRING_BYTES;
 use super::join_result::Join;
 use super::phases::{self, Began, joined_as, rebalance_of};
 use super::rebalance::{Phase, Waiting};
-use super::sessions::protocols;
+use super::sessions::{self, Protocol, protocols};
 use super::soft::ClassicSoft;
 use super::static_member;
 use super::view::ClassicView;
@@ -82,6 +82,9 @@ fn join_checked(
     if !has_common_protocol(&view, group, request) {
         return Join::refused(GroupError::InconsistentGroupProtocol, member_id);
     }
+    if let Err(error) = decision.margin.check_change(|| member_sizes(&view, group, request)) {
+        return Join::refused(error, member_id);
+    }
     match member_id {
         None => join_new(decision, hard, group, ticket, request),
         Some(member_id) => join_known(decision, hard, group, ticket, request, &member_id),
@@ -109,8 +112,7 @@ fn check_room(
     request: &JoinGroup<'_>,
 ) -> Result<(), GroupError> {
     let max_size = decision.settings.max_size;
-    let by_id = request.member_id.and_then(|member_id| view.member(member_id));
-    let known = by_id.or_else(|| request.group_instance_id.and_then(|instance| view.static_member(instance)));
+    let known = known_member(view, request);
     let has_place = match view.state() {
         GroupState::Empty => true,
         GroupState::PreparingRebalance => {
@@ -123,6 +125,25 @@ fn check_room(
         Some(_) => Ok(()),
         None => decision.check_memory_for_member(request.group_id),
     }
+}
+
+/// The memory of the parts of a member that its join replaces, before and after that.
+fn member_sizes(view: &ClassicView<'_>, group: &ClassicSoft, request: &JoinGroup<'_>) -> (usize, usize) {
+    let size =
+        |protocols: &[Protocol]| sessions::size_bytes(protocols) + sessions::subscription_bytes(protocols);
+    let known = known_member(view, request);
+    let before = known.map_or(0, |member| size(group.sessions.protocols(&member.member_id)));
+    let after = size(&protocols(request));
+    match known.filter(|_| request.member_id.is_none()) {
+        Some(replaced) => (before + replaced.client_id.len(), after + request.client_id.len()),
+        None => (before, after),
+    }
+}
+
+/// The member that joins again, or whose place a static member takes.
+fn known_member<'a>(view: &ClassicView<'a>, request: &JoinGroup<'_>) -> Option<&'a Member> {
+    let by_id = request.member_id.and_then(|member_id| view.member(member_id));
+    by_id.or_else(|| request.group_instance_id.and_then(|instance| view.static_member(instance)))
 }
 
 /// Removes a member, or its promised id, because the group is full. The others may have waited only for it.
@@ -168,6 +189,7 @@ fn join_new(
             let timeout_ms = u64::try_from(request.session_timeout_ms).unwrap_or(0);
             let deadline = decision.now.monotonic.plus_ms(timeout_ms);
             group.pending_joins.insert(Arc::clone(&member_id), deadline, ());
+            group.pending_id_bytes = group.pending_id_bytes.max(member_id.len());
             Join::refused(GroupError::MemberIdRequired, Some(member_id))
         }
     }
@@ -225,6 +247,7 @@ fn rejoin(
         member.rebalance_timeout_ms = request.effective_rebalance_timeout_ms();
     }
     group.sessions.set_protocols(member_id, protocols(request));
+    group.count_unrecorded(member_id);
     decision.soft.park(ticket, &group.id, member_id);
     if let Some(waited) = waited {
         // The older request probably came from a connection that the client has given up.
@@ -250,7 +273,9 @@ fn add_member(
     if was_empty {
         rebalance.protocol_type = Some(request.protocol_type.into());
     }
-    rebalance.add(member(request, member_id), ticket);
+    rebalance.add(member(request, Arc::clone(&member_id)), ticket);
+    group.count_unrecorded(&member_id);
+    let rebalance = rebalance_of(hard, group);
     if let Phase::Joining(joining) = &mut rebalance.phase
         && let Some(initial) = &mut joining.initial
     {

@@ -11,7 +11,7 @@ use milepost_model::{Generation, Instant, Ticket, Timestamp};
 use super::sessions::Sessions;
 use crate::request::AwaitedRequest;
 use crate::visits::visited;
-use crate::{ClassicGroup, Member};
+use crate::{ClassicGroup, Member, sizes};
 
 /// The membership of a group while it changes.
 #[derive(Debug)]
@@ -32,6 +32,8 @@ pub(crate) struct Rebalance {
     joined_count: usize,
     /// How many JoinGroup requests have been parked.
     join_count: u64,
+    /// The sum over the members.
+    unrecorded_bytes: usize,
 }
 
 /// The phase of a rebalance.
@@ -74,6 +76,10 @@ pub(crate) struct Joiner {
     waiting: Option<Waiting>,
     /// The number of its last JoinGroup.
     join_number: u64,
+    /// Its size in the record of the group, without its assignment.
+    recorded_bytes: usize,
+    /// By how much the next record can exceed that.
+    unrecorded_bytes: usize,
 }
 
 /// A request of a member that is not answered yet. Without a ticket the runtime has answered it; the member still counts as waiting.
@@ -97,10 +103,11 @@ impl Rebalance {
             instances: BTreeMap::new(),
             joined_count: 0,
             join_count: 0,
+            unrecorded_bytes: 0,
         };
         for member in visited(classic.into_iter().flat_map(|classic| classic.members.iter())) {
-            let member = member.clone();
-            rebalance.insert(Joiner { member, is_new: false, waiting: None, join_number: 0 });
+            let recorded_bytes = sizes::bare_member(member) + member.subscription.len();
+            rebalance.insert(Joiner { recorded_bytes, ..Joiner::of(member.clone()) });
         }
         rebalance
     }
@@ -111,6 +118,7 @@ impl Rebalance {
             self.instances.insert(Arc::clone(instance), Arc::clone(&id));
         }
         self.joined_count += usize::from(joiner.is_waiting_in(AwaitedRequest::Join));
+        self.unrecorded_bytes += joiner.unrecorded_bytes;
         self.members.insert(id, joiner);
     }
 
@@ -118,7 +126,22 @@ impl Rebalance {
     pub(crate) fn add(&mut self, member: Member, ticket: Ticket) {
         self.join_count += 1;
         let waiting = Some(Waiting::join(ticket));
-        self.insert(Joiner { member, is_new: true, waiting, join_number: self.join_count });
+        self.insert(Joiner { is_new: true, waiting, join_number: self.join_count, ..Joiner::of(member) });
+    }
+
+    /// By how much the result of the rebalance can enlarge the record, without the assignments. It counts from the joins on, so that the
+    /// leader's SyncGroup is not refused for it.
+    pub(crate) fn unrecorded_bytes(&self) -> usize {
+        self.unrecorded_bytes
+    }
+
+    /// Notes the size of the subscription with which a member may be recorded.
+    pub(crate) fn count_unrecorded(&mut self, member_id: &str, subscription_bytes: usize) {
+        let Some(joiner) = self.members.get_mut(member_id) else { return };
+        let bytes =
+            (sizes::bare_member(&joiner.member) + subscription_bytes).saturating_sub(joiner.recorded_bytes);
+        self.unrecorded_bytes += bytes;
+        self.unrecorded_bytes -= std::mem::replace(&mut joiner.unrecorded_bytes, bytes);
     }
 
     /// Removes a member. Returns its request that waits.
@@ -134,6 +157,7 @@ impl Rebalance {
             self.instances.remove(instance);
         }
         self.joined_count -= usize::from(joiner.is_waiting_in(AwaitedRequest::Join));
+        self.unrecorded_bytes -= joiner.unrecorded_bytes;
         Some(joiner)
     }
 
@@ -301,6 +325,10 @@ impl Rebalance {
 }
 
 impl Joiner {
+    fn of(member: Member) -> Self {
+        Self { member, is_new: false, waiting: None, join_number: 0, recorded_bytes: 0, unrecorded_bytes: 0 }
+    }
+
     pub(crate) fn is_waiting(&self) -> bool {
         self.waiting.is_some()
     }

@@ -143,8 +143,15 @@ impl Sessions {
     }
 }
 
-fn size_bytes(protocols: &[Protocol]) -> usize {
-    protocols.iter().map(|protocol| sizes::protocol(&protocol.name, &protocol.metadata)).sum()
+/// About how much memory the protocols of one member take.
+pub(super) fn size_bytes(protocols: &[Protocol]) -> usize {
+    let bytes = protocols.iter().map(|protocol| sizes::protocol(&protocol.name, &protocol.metadata));
+    if protocols.is_empty() { 0 } else { bytes.sum::<usize>().max(sizes::PROTOCOLS_BYTES_MIN) }
+}
+
+/// The size of the largest subscription that the record of the group can get from these protocols.
+pub(super) fn subscription_bytes(protocols: &[Protocol]) -> usize {
+    protocols.iter().map(|protocol| protocol.metadata.len()).max().unwrap_or(0)
 }
 
 /// The names of protocols, each once.

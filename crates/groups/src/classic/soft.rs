@@ -6,7 +6,7 @@ use std::sync::Arc;
 use milepost_model::{Instant, Now};
 
 use super::rebalance::{Phase, Rebalance};
-use super::sessions::Sessions;
+use super::sessions::{Sessions, subscription_bytes};
 use crate::deadlines::Deadlines;
 use crate::settings::RECORD_CHECK_MS;
 use crate::{ClassicGroup, Member, sizes};
@@ -19,6 +19,8 @@ pub(crate) struct ClassicSoft {
     pub(crate) sessions: Sessions,
     /// Member ids handed out with MEMBER_ID_REQUIRED, and until when they may be used.
     pub(crate) pending_joins: Deadlines<Arc<str>>,
+    /// The length of the longest id that was handed out. Each of them counts with it.
+    pub(crate) pending_id_bytes: usize,
     /// The rebalance in progress; `None` while the group is empty or stable.
     pub(crate) rebalance: Option<Rebalance>,
     /// The members that have not fetched their assignment in this generation.
@@ -51,6 +53,7 @@ impl ClassicSoft {
             id,
             sessions: classic.map(|classic| Sessions::restored(classic, now)).unwrap_or_default(),
             pending_joins: Deadlines::default(),
+            pending_id_bytes: 0,
             rebalance: None,
             unsynced: None,
             decided: None,
@@ -78,7 +81,15 @@ impl ClassicSoft {
     pub(crate) fn size_bytes(&self) -> usize {
         sizes::CLASSIC_SOFT_BYTES
             + self.sessions.size_bytes()
-            + self.pending_joins.len() * sizes::PENDING_JOIN_BYTES
+            + self.pending_joins.len() * (sizes::PENDING_JOIN_BYTES + self.pending_id_bytes)
+            + self.rebalance.as_ref().map_or(0, Rebalance::unrecorded_bytes)
+    }
+
+    /// Counts what a member of the rebalance will add to the record of the group. Call it after its protocols have changed.
+    pub(super) fn count_unrecorded(&mut self, member_id: &str) {
+        if let Some(rebalance) = &mut self.rebalance {
+            rebalance.count_unrecorded(member_id, subscription_bytes(self.sessions.protocols(member_id)));
+        }
     }
 
     /// Whether there is nothing to remember.

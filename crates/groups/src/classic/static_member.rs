@@ -63,6 +63,7 @@ fn take_place(
     let deadline = decision.now.monotonic.plus_ms(session_ms);
     group.sessions.remove(former_id);
     group.sessions.insert(Arc::clone(member_id), deadline, protocols(request));
+    group.count_unrecorded(member_id);
     if let Some(unsynced) = &mut group.unsynced
         && unsynced.members.remove(former_id)
     {

@@ -18,7 +18,7 @@ pub(crate) fn sync_group(decision: &mut Decision<'_>, ticket: Ticket, request: &
     let hard = decision.hard.group(request.group_id);
     let view = decision.classic_view(request.group_id);
     let state = view.state();
-    if let Err(error) = check(&view, request) {
+    if let Err(error) = check(&view, request).and_then(|()| check_memory(decision, hard, &view, request)) {
         decision.answer(hard, ticket, Reply::SyncGroup(Err(error)));
         return;
     }
@@ -53,6 +53,24 @@ fn check(view: &ClassicView<'_>, request: &SyncGroup<'_>) -> Result<(), GroupErr
         return Err(GroupError::RebalanceInProgress);
     }
     Ok(())
+}
+
+/// Checks that the assignments of a leader fit into the memory, in place of the recorded ones.
+fn check_memory(
+    decision: &Decision<'_>,
+    hard: Option<&HardGroup>,
+    view: &ClassicView<'_>,
+    request: &SyncGroup<'_>,
+) -> Result<(), GroupError> {
+    if view.state() == GroupState::Stable || !view.leads(request.member_id) {
+        return Ok(());
+    }
+    decision.margin.check_change(|| {
+        let recorded =
+            hard.and_then(HardGroup::classic).into_iter().flat_map(|classic| classic.members.iter());
+        let before = recorded.map(|member| member.assignment.len()).sum();
+        (before, request.assignments.iter().map(|assigned| assigned.assignment.len()).sum())
+    })
 }
 
 /// Answers a member of a stable group with its recorded assignment.

@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use super::record::{ConsumerChange, ConsumerRecord};
 use super::state::ConsumerGroup;
-use crate::Record;
+use crate::margin::Margin;
+use crate::{GroupError, Record};
 
 /// The future state of a group. Each decision sees the records decided before it. The hard state does not change.
 pub(crate) struct Draft<'a> {
@@ -31,6 +32,25 @@ impl<'a> Draft<'a> {
         self.group.to_mut().apply(change.clone());
         let group = Arc::clone(&self.group_id);
         self.records.push(Record::Consumer(ConsumerRecord { group, change }));
+    }
+
+    /// Checks that the group is still within its margin.
+    pub(crate) fn check_memory(&self, margin: Margin) -> Result<(), GroupError> {
+        if margin.fits(self.size_bytes()) { Ok(()) } else { Err(GroupError::NoMemoryForGrowth) }
+    }
+
+    /// Whether the group stays within its margin with these changes, or at least does not grow.
+    pub(crate) fn has_memory_for<'c>(
+        &self,
+        margin: Margin,
+        changes: impl IntoIterator<Item = &'c ConsumerChange>,
+    ) -> bool {
+        if margin == Margin::UNLIMITED {
+            return true;
+        }
+        let mut changed = ConsumerGroup::clone(&self.group);
+        changes.into_iter().for_each(|change| changed.apply(change.clone()));
+        changed.size_bytes() <= self.size_bytes() || margin.fits(changed.size_bytes())
     }
 
     /// The id of the group.

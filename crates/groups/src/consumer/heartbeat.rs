@@ -76,6 +76,7 @@ pub(crate) fn check_heartbeat<'a>(
             subscription::update_member(&mut draft, settings, &member_id, known.as_deref(), updated)?
         }
     };
+    draft.check_memory(decision.margin)?;
     let topics = decision.topics;
     if changed.needs_assignment || !is_checked(decision, request.group_id) {
         subscription::update_epoch(&mut draft, topics, changed.needs_assignment);

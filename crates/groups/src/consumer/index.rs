@@ -94,6 +94,11 @@ impl<K: Ord + Clone> Tally<K> {
         self.0.get(key).copied().unwrap_or(0)
     }
 
+    /// How many different keys occur.
+    pub(super) fn key_count(&self) -> usize {
+        self.0.len()
+    }
+
     /// The keys that occur, in order.
     pub(super) fn keys(&self) -> impl Iterator<Item = &K> {
         self.0.keys()

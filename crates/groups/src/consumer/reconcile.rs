@@ -36,12 +36,17 @@ pub(crate) fn reconcile(
     if subscription == SubscriptionChange::AsBefore && current.is_reconciled_to(target) {
         return Ok(current);
     }
-    let next = Reconciliation::new(draft, decision, member_id, &current, reported).next(subscription)?;
-    if next == *current {
+    let change = |next: &Arc<_>| ConsumerChange::Current(Arc::clone(member_id), Some(Arc::clone(next)));
+    let reconciliation = Reconciliation::new(draft, decision, member_id, &current, reported);
+    let mut next = Arc::new(reconciliation.next(subscription)?);
+    if !draft.has_memory_for(decision.margin, [&change(&next)]) {
+        // An error would end a member that cannot join again. So it waits, as if others still had its new partitions.
+        next = Arc::new(Reconciliation { may_take: false, ..reconciliation }.next(subscription)?);
+    }
+    if next == current {
         return Ok(current);
     }
-    let next = Arc::new(next);
-    draft.write(ConsumerChange::Current(Arc::clone(member_id), Some(Arc::clone(&next))));
+    draft.write(change(&next));
     Ok(next)
 }
 
@@ -53,6 +58,8 @@ struct Reconciliation<'a> {
     target: Assignment,
     subscribed: BTreeSet<TopicId>,
     reported: Reported<'a>,
+    /// Whether there is memory for further partitions.
+    may_take: bool,
     planted: Planted,
 }
 
@@ -75,6 +82,7 @@ impl<'a> Reconciliation<'a> {
             target: target.filter(|(topic, _)| subscribed.contains(topic)).collect(),
             subscribed,
             reported,
+            may_take: true,
             planted: decision.settings.planted,
         }
     }
@@ -132,7 +140,7 @@ impl<'a> Reconciliation<'a> {
             if assigned.epoch(topic, partition).is_some() {
                 continue;
             }
-            if self.group.is_held_by_others(self.current, topic, partition) {
+            if !self.may_take || self.group.is_held_by_others(self.current, topic, partition) {
                 state = MemberState::UnreleasedPartitions;
             } else {
                 assigned.insert(topic, partition, self.target_epoch);

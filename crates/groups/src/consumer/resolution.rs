@@ -49,10 +49,17 @@ pub(crate) fn resolve(decision: &mut Decision<'_>, draft: &mut Draft<'_>, visibl
     for regex in wanted.into_iter().take(together) {
         let matching = regex::resolve(&regex, topics, visible);
         let known = draft.regexes().get(&regex);
-        has_changed |= known.map_or(!matching.is_empty(), |known| known.topics != matching);
         let (version, resolved_at) = (topics.version(), decision.now.wall);
-        let resolved = ResolvedRegex { topics: matching, version, resolved_at };
-        draft.write(ConsumerChange::Regex(regex, Some(Arc::new(resolved))));
+        let mut resolved = Arc::new(ResolvedRegex { topics: matching, version, resolved_at });
+        let change =
+            |resolved: &Arc<_>| ConsumerChange::Regex(Arc::clone(&regex), Some(Arc::clone(resolved)));
+        if !draft.has_memory_for(decision.margin, [&change(&resolved)]) {
+            // The expression gets no further topics. Its version says that some are missing, so it is evaluated again after the pause.
+            let kept = known.into_iter().flat_map(|known| known.topics.intersection(&resolved.topics));
+            resolved = Arc::new(ResolvedRegex { topics: kept.cloned().collect(), version: 0, resolved_at });
+        }
+        has_changed |= known.map_or(!resolved.topics.is_empty(), |known| known.topics != resolved.topics);
+        draft.write(change(&resolved));
     }
     let hash = draft.hash_of_topics(topics);
     if has_changed || hash != draft.metadata_hash() {

@@ -9,7 +9,7 @@ use crate::sizes::{SESSION_BYTES, protocol, text};
 /// A consumer group without its members.
 pub(super) const GROUP_BYTES: usize = 1_200;
 /// An entry of a `SharedMap`.
-const ENTRY_BYTES: usize = 110;
+pub(super) const ENTRY_BYTES: usize = 110;
 
 /// A set of topic names. Its first node has room for eleven.
 fn names(names: &BTreeSet<Arc<str>>) -> usize {
@@ -17,7 +17,7 @@ fn names(names: &BTreeSet<Arc<str>>) -> usize {
     set_bytes + names.iter().map(|name| 24 + text(name)).sum::<usize>()
 }
 
-/// A member of a consumer group, with its session.
+/// A member of a consumer group, with its session. A classic member has its subscription twice, as it will after a downgrade.
 pub(super) fn member(id: &str, member: &ConsumerMember) -> usize {
     let optional = [&member.instance_id, &member.rack_id, &member.subscribed_regex, &member.server_assignor];
     let texts = optional.into_iter().flatten().chain([&member.client_id, &member.client_host]);
@@ -28,6 +28,7 @@ pub(super) fn member(id: &str, member: &ConsumerMember) -> usize {
         + text(id)
         + texts.map(|one| text(one)).sum::<usize>()
         + names(&member.subscribed_topics)
+        + protocols.clone().map(|(_, metadata)| metadata.len()).max().unwrap_or(0)
         + protocols.map(|(name, metadata)| protocol(name, metadata)).sum::<usize>()
 }
 

@@ -80,7 +80,11 @@ impl ConsumerGroup {
 
     /// About how much memory it takes, with the sessions of its members.
     pub(crate) fn size_bytes(&self) -> usize {
-        sizes::GROUP_BYTES + self.entries_bytes + self.old_topics.as_ref().map_or(0, |topics| topics.len())
+        let names = self.index.topics.key_count() + self.index.classic_protocols.key_count();
+        sizes::GROUP_BYTES
+            + self.entries_bytes
+            + names * sizes::ENTRY_BYTES
+            + self.old_topics.as_ref().map_or(0, |topics| topics.len())
     }
 
     /// Whether no record says anything about it.

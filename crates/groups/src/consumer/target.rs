@@ -17,7 +17,7 @@ use crate::decision::Decision;
 /// the default interval is a second.
 const MEMBERS_PER_INTERVAL_MS: usize = 100;
 
-/// Creates a target assignment if one is due.
+/// Creates a target assignment if one is due. If it does not fit into the memory, the last one stays, and the next heartbeat tries again.
 pub(crate) fn update_target(decision: &Decision<'_>, draft: &mut Draft<'_>) {
     if !is_target_due(decision, draft.group_id(), draft) {
         return;
@@ -39,6 +39,9 @@ pub(crate) fn update_target(decision: &Decision<'_>, draft: &mut Draft<'_>) {
             let assignment = Arc::new(assignment.into_owned());
             changes.push(ConsumerChange::Target(Arc::clone(candidate.member_id), Some(assignment)));
         }
+    }
+    if !draft.has_memory_for(decision.margin, &changes) {
+        return;
     }
     changes.into_iter().for_each(|change| draft.write(change));
     let target = TargetEpoch { epoch: draft.epoch(), made_at: Some(decision.now.wall) };

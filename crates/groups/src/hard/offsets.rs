@@ -198,8 +198,7 @@ fn insert_tightly<T>(elements: &mut Vec<T>, index: usize, element: T) {
 impl OffsetEntry {
     #[inline(always)]
     fn size_bytes(&self) -> usize {
-        sizes::OFFSET_BYTES
-            + self.detail.as_ref().map_or(0, |detail| sizes::DETAIL_BYTES + detail.metadata_bytes())
+        sizes::OFFSET_BYTES + sizes::detail(self.detail.as_ref())
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use milepost_model::{Offset, PartitionIndex, ProducerId};
 
-use crate::{CommittedOffset, sizes};
+use crate::{CommittedOffset, OffsetRecord, sizes};
 
 /// A partition of a group.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -46,6 +46,23 @@ impl Pending {
     /// About how much memory all of this takes.
     pub(super) fn size_bytes(&self) -> usize {
         self.offsets_bytes + self.producers.len() * sizes::PENDING_PRODUCER_BYTES
+    }
+
+    /// By how much these offsets of a producer make it grow at most.
+    pub(super) fn growth_bytes<'a>(
+        &self,
+        producer: ProducerId,
+        records: impl Iterator<Item = &'a OffsetRecord>,
+    ) -> usize {
+        let own = self.producers.get(&producer);
+        let growth = |record: &OffsetRecord| {
+            let OffsetRecord { group, topic, partition, committed } = record;
+            let key = Key { group: Arc::clone(group), topic: Arc::clone(topic), partition: *partition };
+            let before = own.and_then(|own| own.get(&key)).map_or(0, PendingOffset::size_bytes);
+            committed.as_ref().map_or(0, sizes::pending_offset).saturating_sub(before)
+        };
+        let table_bytes = if own.is_some() { 0 } else { sizes::PENDING_PRODUCER_BYTES };
+        table_bytes + records.map(growth).sum::<usize>()
     }
 
     /// Adds a pending offset, or replaces the producer's earlier one. `true`: there was none.

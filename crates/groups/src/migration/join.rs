@@ -102,6 +102,7 @@ fn join(
     let after = updated(before.as_deref(), request, &subscription);
     let (settings, topics) = (decision.settings, decision.topics);
     let changed = consumer::update_member(&mut draft, settings, &member_id, before.as_deref(), after)?;
+    draft.check_memory(decision.margin)?;
     if changed.subscription || !consumer::is_checked(decision, request.group_id) {
         consumer::update_epoch(&mut draft, topics, changed.subscription);
     }

@@ -12,7 +12,9 @@ use crate::hard::{HardGroup, is_same};
 use crate::request::{MissingGroup, OffsetCommit, OffsetToCommit};
 use crate::settings::SHORT_METADATA_BYTES;
 use crate::view::GroupView;
-use crate::{CommittedOffset, GroupError, GroupState, Member, OffsetRecord, OffsetRefused, Record, Reply};
+use crate::{
+    CommittedOffset, GroupError, GroupState, Member, OffsetRecord, OffsetRefused, Record, Reply, sizes,
+};
 
 /// Handles OffsetCommit.
 pub(crate) fn offset_commit(decision: &mut Decision<'_>, ticket: Ticket, request: &OffsetCommit<'_>) {
@@ -114,7 +116,7 @@ pub(super) fn record_offsets(
             refused.push(OffsetRefused { index, error });
             continue;
         }
-        if decision.room != Room::Plenty && !has_memory(decision.room, hard, offset) {
+        if decision.room != Room::Plenty && !has_memory(decision, hard, offset, expire_timestamp) {
             refused.push(OffsetRefused { index, error: GroupError::NoMemoryForOffset });
             continue;
         }
@@ -131,11 +133,22 @@ pub(super) fn record_offsets(
 
 /// Whether a server that is short of memory stores the offset: it must replace one. Longer metadata needs the reserve.
 #[cold]
-fn has_memory(room: Room, hard: Option<&HardGroup>, offset: &OffsetToCommit<'_>) -> bool {
-    let before = hard.and_then(|group| group.committed(offset.topic, offset.partition));
-    before.is_some_and(|before| {
-        room != Room::Exhausted || offset.metadata.len() <= before.metadata().len().max(SHORT_METADATA_BYTES)
-    })
+fn has_memory(
+    decision: &Decision<'_>,
+    hard: Option<&HardGroup>,
+    offset: &OffsetToCommit<'_>,
+    expire_timestamp: Option<Timestamp>,
+) -> bool {
+    let Some(before) = hard.and_then(|group| group.committed(offset.topic, offset.partition)) else {
+        return false;
+    };
+    let bytes = sizes::detail(committed(offset, decision.now.wall, expire_timestamp).detail());
+    // The earlier offsets of the request are not replayed yet, and each may have grown as much.
+    let grown_bytes = decision.hard.size_bytes() + (decision.outcome.records.len() + 1) * bytes;
+    decision.room != Room::Exhausted
+        || bytes <= sizes::detail(before.detail())
+        || (offset.metadata.len() <= SHORT_METADATA_BYTES
+            && decision.soft.margins.fits_short_metadata(grown_bytes))
 }
 
 /// Checks whether a record can hold the offset.

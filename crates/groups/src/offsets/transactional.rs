@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use milepost_model::{Origin, Ticket};
+use milepost_model::{Origin, Room, Ticket};
 use milepost_records::MAX_STRING_BYTES;
 
 use super::commit::{check_offset, record_offsets};
@@ -27,8 +27,18 @@ pub(crate) fn txn_offset_commit(decision: &mut Decision<'_>, ticket: Ticket, req
     }
     let group = hard.map_or_else(|| request.group_id.into(), |hard| Arc::clone(hard.id()));
     let refused = record_offsets(decision, hard, &group, &request.offsets, None);
+    if decision.room == Room::Exhausted && !has_memory(decision, request) {
+        decision.outcome.records.clear();
+        return decision.answer(hard, ticket, Reply::TxnOffsetCommit(Err(GroupError::NoMemoryForOffset)));
+    }
     decision.outcome.origin = Origin::Transactional(request.producer);
     decision.answer(hard, ticket, Reply::TxnOffsetCommit(Ok(refused)));
+}
+
+/// Whether the decided offsets only replace pending ones, or fit into the margin of open transactions.
+fn has_memory(decision: &Decision<'_>, request: &TxnOffsetCommit<'_>) -> bool {
+    let more_bytes = decision.hard.pending_growth_bytes(request.producer.id, &decision.outcome.records);
+    more_bytes == 0 || decision.hard.pending_bytes() + more_bytes <= Room::OPEN_TRANSACTIONS_BYTES
 }
 
 fn check(

@@ -15,11 +15,16 @@ impl Topic {
     /// About how much memory the topic takes once all its partitions have records. This does not include their producers.
     #[must_use]
     pub fn size_bytes(&self) -> usize {
-        let configs = self.configs.iter().map(|(name, value)| CONFIG_BYTES + name.len() + value.len());
         let partitions = usize::try_from(self.partition_count).unwrap_or(0);
         TOPIC_BYTES
             + NAME_COPIES * self.name.len()
-            + configs.sum::<usize>()
+            + self.configs_bytes()
             + partitions * (PARTITION_BYTES + self.name.len())
+    }
+
+    /// The part of [`Topic::size_bytes`] for its settings.
+    #[must_use]
+    pub fn configs_bytes(&self) -> usize {
+        self.configs.iter().map(|(name, value)| CONFIG_BYTES + name.len() + value.len()).sum()
     }
 }

@@ -94,6 +94,9 @@ pub(super) fn of_unverified(version: i16, unverified: Unverified) -> Refusal {
                 TransactionError::TransactionAbortable.to_string(),
             )
         }
+        Unverified::Refused(error @ TransactionError::NoMemory) => {
+            Refusal::with_message(ErrorCode::NotEnoughReplicas, error.to_string())
+        }
         Unverified::Refused(TransactionError::ProducerFenced) => ErrorCode::InvalidProducerEpoch.into(),
         Unverified::Refused(error) => Refusal::with_message(errors::of_transaction(error), error.to_string()),
     }
