@@ -5,7 +5,7 @@
 //! the state of the producer after it. The steps above the high watermark are kept, and the last one below it, so that the
 //! durable state can always be found by offset.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use milepost_batch::{BatchView, ControlType, Marker, sequence_after};
@@ -21,10 +21,12 @@ use crate::transactions::{AbortEntry, OpenTransactions};
 /// maximum number of requests that an idempotent producer has in flight.
 pub const DUPLICATE_WINDOW: usize = 5;
 
-/// The memory of a producer in one partition. A producer that has written one batch takes a third of this, but the log cannot refuse
-/// its later ones: the list of its steps grows to twice the duplicate window, and its capacity to the next power of two.
-pub(crate) const PRODUCER_BYTES: usize =
-    64 + (2 * DUPLICATE_WINDOW).next_power_of_two() * size_of::<ProducerStep>();
+/// The most steps that a producer needs when all of them are durable: the batches of the duplicate window, and a marker.
+const KEPT_STEPS: usize = DUPLICATE_WINDOW + 1;
+
+/// The memory of a producer in one partition. One that has written a single batch takes three quarters of this, but the log cannot
+/// refuse its later ones.
+pub(crate) const PRODUCER_BYTES: usize = 64 + KEPT_STEPS * size_of::<ProducerStep>();
 
 /// A batch or a marker of a producer, and the state of the producer after it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -131,6 +133,8 @@ pub(crate) struct ProducerStates {
     open_transactions: OpenTransactions,
     /// The states at this offset are still needed, although later ones are durable.
     held_end: Option<Offset>,
+    /// The producers with room for more than [`KEPT_STEPS`]. They give it back when their steps are durable.
+    enlarged: BTreeSet<ProducerId>,
 }
 
 impl ProducerStates {
@@ -275,12 +279,19 @@ impl ProducerStates {
     fn add(&mut self, producer: ProducerId, step: ProducerStep, durable_end: Offset) {
         let durable_end = self.held_end.map_or(durable_end, |held| held.min(durable_end));
         let steps = self.steps.entry(producer).or_default();
-        steps.push(step);
-        let durable = steps.partition_point(|step| step.last_offset < durable_end);
-        // Not after every batch, because it visits all steps.
-        if durable > 2 * DUPLICATE_WINDOW {
-            forget_unneeded(steps, durable);
+        // Only if the list is full, because it visits all steps.
+        if steps.len() == steps.capacity() {
+            forget_unneeded(steps, durable_end);
+            match steps.len() {
+                0 => {}
+                few @ ..KEPT_STEPS => steps.reserve_exact(KEPT_STEPS - few),
+                many => {
+                    steps.reserve_exact(many);
+                    self.enlarged.insert(producer);
+                }
+            }
         }
+        steps.push(step);
     }
 
     /// Restores the state of a producer at a checkpoint.
@@ -336,6 +347,18 @@ impl ProducerStates {
     /// Everything below `durable_end` is durable.
     pub(crate) fn on_durable(&mut self, durable_end: Offset) {
         self.open_transactions.forget_below(durable_end);
+        if self.enlarged.is_empty() || self.held_end.is_some() {
+            return;
+        }
+        self.enlarged.retain(|producer| {
+            let Some(steps) = self.steps.get_mut(producer) else { return false };
+            if steps.last().is_some_and(|last| last.last_offset >= durable_end) {
+                return true;
+            }
+            forget_unneeded(steps, durable_end);
+            steps.shrink_to(KEPT_STEPS);
+            false
+        });
     }
 
     /// The first producer with an id above `last`.
@@ -395,9 +418,9 @@ fn view_at(steps: &[ProducerStep], end: Offset) -> Option<ProducerView<'_>> {
     ProducerView::after(&steps[..steps.partition_point(|step| step.last_offset < end)])
 }
 
-/// Drops those of the first `durable` steps that are neither compared to find duplicates nor the last one.
-fn forget_unneeded(steps: &mut Vec<ProducerStep>, durable: usize) {
-    let Some(view) = ProducerView::after(&steps[..durable]) else { return };
+/// Drops those of the durable steps that are neither compared to find duplicates nor the last one.
+fn forget_unneeded(steps: &mut Vec<ProducerStep>, durable_end: Offset) {
+    let Some(view) = view_at(steps, durable_end) else { return };
     let last = view.last.last_offset;
     let first_batch = view.batches().last().map_or(last, |step| step.last_offset);
     let epoch = view.last.epoch;

@@ -60,6 +60,9 @@ const CASES: &[(&str, Create)] = &[
         broker.create_topic(&name(number), 2);
         (0..2).for_each(|index| assert!(broker.produce(&name(number), index, &batch(&["a"])).is_ok()));
     }),
+    ("a producer of one batch", |broker, number| {
+        assert!(broker.produce("t", 0, &numbered_batch(number as i64, 0, 0, &["a"])).is_ok());
+    }),
     ("a busy producer", |broker, number| {
         for sequence in 0..10 {
             assert!(broker.produce("t", 0, &numbered_batch(number as i64, 0, sequence, &["a"])).is_ok());

@@ -97,6 +97,21 @@ fn the_durable_state_does_not_depend_on_later_accepted_batches() {
 }
 
 #[test]
+fn a_producer_gives_back_the_memory_of_many_batches_in_flight() {
+    let batches: Vec<_> = (0..100).map(|index| (0i16, index * 2)).collect();
+    let mut states = state(&batches, 0);
+    let (halfway, expected) = (durable(&states, 100), durable(&states, 200));
+    states.on_durable(Offset(100));
+    states.hold_at(Some(Offset(100)));
+    states.on_durable(Offset(200));
+    assert_eq!(durable(&states, 100), halfway, "a checkpoint still needs this state");
+    states.hold_at(None);
+    states.on_durable(Offset(200));
+    assert_eq!(states.steps[&ProducerId(7)].capacity(), KEPT_STEPS);
+    assert_eq!(durable(&states, 200), expected);
+}
+
+#[test]
 fn the_memory_of_a_busy_producer_is_bounded_once_it_is_durable() {
     let batches: Vec<_> = (0..100).map(|index| (0i16, index * 2)).collect();
     let mut states = state(&batches, i64::MAX);
