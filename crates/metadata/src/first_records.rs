@@ -84,10 +84,12 @@ impl Topic {
 impl MetadataLog {
     /// Removes logs without a topic. They remain if a crash comes between the deletion of a topic and the removal of its logs.
     pub fn remove_orphans(&self, logs: &mut LogSet) {
-        let known = |id: TopicId| self.image().topic_by_id(id).is_some();
-        let orphans: Vec<_> =
-            logs.partitions().filter(|id| *id != METADATA_PARTITION && !known(id.topic)).collect();
-        for id in orphans {
+        logs.partitions().for_each(|id| self.remove_if_orphan(logs, id));
+    }
+
+    /// The same for one log.
+    pub fn remove_if_orphan(&self, logs: &mut LogSet, id: TopicPartition) {
+        if id != METADATA_PARTITION && self.image().topic_by_id(id.topic).is_none() {
             tracing::info!("deleting partition {id}: its topic was deleted");
             logs.delete_partition(id);
         }

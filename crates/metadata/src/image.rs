@@ -1,6 +1,7 @@
 //! The state that the records of the metadata log describe. No I/O; only replay changes it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 use std::sync::Arc;
 
 use milepost_access::{Acl, Acls};
@@ -380,7 +381,7 @@ pub struct MetadataImage {
     brokers: BTreeMap<String, Arc<BrokerConfigs>>,
     quotas: BTreeMap<ClientEntity, Arc<ClientQuotas>>,
     /// Shared between copies of the image until one of them changes.
-    acls: Arc<Acls>,
+    pub(crate) acls: Arc<Acls>,
     credentials: Credentials,
     format_level: i16,
     takeovers: Vec<Takeover>,
@@ -413,6 +414,13 @@ impl MetadataImage {
         self.ids.values().filter_map(|id| self.topics.get(id))
     }
 
+    /// The first topic whose name comes after `last`.
+    #[must_use]
+    pub fn topic_after(&self, last: Option<&str>) -> Option<&Arc<Topic>> {
+        let first = last.map_or(Bound::Unbounded, Bound::Excluded);
+        self.topics.get(self.ids.range::<str, _>((first, Bound::Unbounded)).next()?.1)
+    }
+
     /// The topic of this name.
     #[must_use]
     pub fn topic(&self, name: &str) -> Option<&Arc<Topic>> {
@@ -434,6 +442,13 @@ impl MetadataImage {
     /// The groups that have settings, in the order of their ids.
     pub fn group_configs(&self) -> impl Iterator<Item = &Arc<GroupConfigs>> {
         self.groups.values()
+    }
+
+    /// The settings of the first group after `last`.
+    #[must_use]
+    pub fn group_configs_after(&self, last: Option<&str>) -> Option<&Arc<GroupConfigs>> {
+        let first = last.map_or(Bound::Unbounded, Bound::Excluded);
+        self.groups.range::<str, _>((first, Bound::Unbounded)).next().map(|(_, set)| set)
     }
 
     /// The settings of a group, if it has any.

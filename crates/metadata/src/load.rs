@@ -1,5 +1,7 @@
 //! Loading the metadata log when an ownership begins.
 
+use std::sync::Arc;
+
 use milepost_batch::{BatchError, BatchView};
 use milepost_log::{AppendError, FirstBatch, IsolationLevel, LogKind, LogSet, ReadError};
 use milepost_model::{Budget, DeletedTopic, Offset, OffsetsWithoutTopicId};
@@ -52,6 +54,8 @@ pub enum LoadError {
 #[derive(Debug, Default)]
 pub struct MetadataLoad {
     image: MetadataImage,
+    /// The log needs a second image, and a copy at the end would visit all topics in one step. This one lacks the ACLs, which are shared.
+    proposed: MetadataImage,
     deleted: Vec<DeletedTopic>,
     /// The offset of the next record.
     next: Offset,
@@ -78,7 +82,7 @@ impl MetadataLoad {
         let Some(log) = logs.log(METADATA_PARTITION) else {
             logs.create_partition(METADATA_PARTITION, METADATA_DIRECTORY, LogKind::Internal, config())
                 .map_err(LoadError::Create)?;
-            return Ok(Some(MetadataLog::loaded(MetadataImage::default(), Vec::new(), logs)));
+            return Ok(Some(std::mem::take(self).into_log(logs)));
         };
         if let Some(reason) = log.offline() {
             return Err(LoadError::Offline { reason: reason.to_owned() });
@@ -94,8 +98,20 @@ impl MetadataLoad {
                 return Ok(None);
             }
         }
-        let Self { image, deleted, .. } = std::mem::take(self);
-        Ok(Some(MetadataLog::loaded(image, deleted, logs)))
+        Ok(Some(std::mem::take(self).into_log(logs)))
+    }
+
+    fn into_log(self, logs: &mut LogSet) -> MetadataLog {
+        let Self { image, mut proposed, deleted, .. } = self;
+        proposed.acls = Arc::clone(&image.acls);
+        MetadataLog::loaded(image, proposed, deleted, logs)
+    }
+
+    fn replay_record(&mut self, record: &MetadataRecord) -> Result<Option<MetadataChange>, InvalidRecord> {
+        if !matches!(record, MetadataRecord::Acl(_) | MetadataRecord::AclDeletion(_)) {
+            self.proposed.replay(record)?;
+        }
+        self.image.replay(record)
     }
 
     /// Whether the last step ended at records that are being downloaded. The waker of the logs then tells when to take the next one.
@@ -149,7 +165,7 @@ impl MetadataLoad {
                 continue;
             }
             let change = MetadataRecord::decode(record.key, record.value)
-                .and_then(|decoded| self.image.replay(&decoded))
+                .and_then(|decoded| self.replay_record(&decoded))
                 .map_err(|source| LoadError::Invalid { offset: record.offset, source })?;
             if let Some(MetadataChange::TopicDeleted(topic)) = change {
                 let (name, without_topic_id) = (topic.name.clone(), OffsetsWithoutTopicId::Keep);

@@ -73,11 +73,16 @@ pub struct MetadataLog {
 
 impl MetadataLog {
     /// The log after [`crate::MetadataLoad`] has replayed it. The logs continue with its known time.
-    pub(crate) fn loaded(image: MetadataImage, deleted_before: Vec<DeletedTopic>, logs: &mut LogSet) -> Self {
+    pub(crate) fn loaded(
+        image: MetadataImage,
+        proposed: MetadataImage,
+        deleted_before: Vec<DeletedTopic>,
+        logs: &mut LogSet,
+    ) -> Self {
         let stored = image.configs_of_broker(KNOWN_TIME_KEY);
         let stored_time =
             Some(logs.resume_time(stored.and_then(|set| known_time::from_settings(&set.configs))));
-        Self { proposed: image.clone(), image, pending: UntilDurable::default(), deleted_before, stored_time }
+        Self { image, proposed, pending: UntilDurable::default(), deleted_before, stored_time }
     }
 
     /// Proposes the known time if it has changed much: when a suspicion of the wall clock begins or ends, and about once an hour. Call it
@@ -110,6 +115,11 @@ impl MetadataLog {
     #[must_use]
     pub fn image(&self) -> &MetadataImage {
         &self.image
+    }
+
+    /// Takes the state of all durable records, at the end of an ownership. The log is of no use afterwards.
+    pub fn take_image(&mut self) -> MetadataImage {
+        std::mem::take(&mut self.image)
     }
 
     /// About how much memory the topics take when all pending proposals are durable.

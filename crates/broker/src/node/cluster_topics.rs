@@ -2,7 +2,7 @@
 
 use milepost_groups::ClusterTopics;
 use milepost_log::{LogSet, PartitionLog};
-use milepost_metadata::{GroupConfigs, METADATA_PARTITION, MetadataChange, MetadataImage};
+use milepost_metadata::{GroupConfigs, METADATA_PARTITION, MetadataChange};
 
 use super::ownership::Ownership;
 use crate::config::{GroupSettings, Values};
@@ -38,24 +38,11 @@ impl Ownership {
     }
 }
 
-/// The topics and the settings of groups when a node starts.
-pub(super) fn cluster_topics(logs: &LogSet, image: &MetadataImage, values: &Values) -> ClusterTopics {
-    let mut topics = ClusterTopics::default();
-    topics.begin_version(version(logs));
-    for topic in image.topics() {
-        topics.set_topic(&topic.name, topic.id, topic.partition_count);
-    }
-    for set in image.group_configs() {
-        set_group_config(&mut topics, set, values);
-    }
-    topics
-}
-
 /// A position in the metadata log, so that versions also grow over restarts.
-fn version(logs: &LogSet) -> i64 {
+pub(super) fn version(logs: &LogSet) -> i64 {
     logs.log(METADATA_PARTITION).map(PartitionLog::high_watermark).unwrap_or_default().0
 }
 
-fn set_group_config(topics: &mut ClusterTopics, set: &GroupConfigs, values: &Values) {
+pub(super) fn set_group_config(topics: &mut ClusterTopics, set: &GroupConfigs, values: &Values) {
     topics.set_group_config(&set.group, GroupSettings::new(&set.configs, values).config());
 }

@@ -1,15 +1,20 @@
 //! Opens the logs of a journal and gives them their settings. Any thread can do that, so that a running server keeps serving its
 //! clients meanwhile.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
 
+use milepost_groups::ClusterTopics;
 use milepost_log::{LogSet, LogSettings, OpenError, RecoveryReport};
-use milepost_metadata::{InvalidRecord, LoadError, MetadataLoad, MetadataLog, ProposeError};
-use milepost_model::{Budget, Now, TopicId};
+use milepost_metadata::{
+    GroupConfigs, InvalidRecord, LoadError, MetadataLoad, MetadataLog, ProposeError, Topic,
+};
+use milepost_model::{Budget, Now};
 use milepost_storage::Engine;
 
 use super::broker_configs::StartValues;
-use super::topic_logs::log_config;
+use super::cluster_topics::{set_group_config, version};
+use super::topic_logs::{TopicLogs, log_config};
+use crate::config::Values;
 
 #[cfg(test)]
 mod tests;
@@ -77,12 +82,33 @@ pub struct OpenedLogs {
     load: MetadataLoad,
     /// `None` until the metadata log is loaded.
     metadata: Option<MetadataLog>,
-    /// Topics whose logs lack their settings, each with the next partition.
-    unconfigured: VecDeque<(TopicId, i32)>,
-    /// Topics that lack logs.
-    incomplete: BTreeSet<TopicId>,
+    visited: Visited,
+    prepared: Prepared,
     /// A secret for hash tables with names from clients.
     pub(super) hash_key: u128,
+}
+
+/// How far [`OpenedLogs::prepare`] has come.
+#[derive(Default)]
+struct Visited {
+    /// The last topic that is done.
+    topic: Option<Arc<Topic>>,
+    /// How many partitions of the next topic are done.
+    partitions: i32,
+    /// Whether one of them has no log.
+    lacks_logs: bool,
+    /// The last group whose settings are done.
+    group: Option<Arc<GroupConfigs>>,
+    /// The place of the last log that was checked for its topic.
+    log: Option<usize>,
+}
+
+/// What an ownership needs to know of all topics.
+#[derive(Default)]
+pub(super) struct Prepared {
+    pub(super) cluster_topics: ClusterTopics,
+    /// Has the topics that lack logs.
+    pub(super) topic_logs: TopicLogs,
 }
 
 impl LogOpener {
@@ -110,14 +136,14 @@ impl OpenedLogs {
             logs,
             load: MetadataLoad::default(),
             metadata: None,
-            unconfigured: VecDeque::new(),
-            incomplete: BTreeSet::new(),
+            visited: Visited::default(),
+            prepared: Prepared::default(),
             hash_key,
         }
     }
 
-    /// Continues to load the metadata, and then to give the logs their settings, without which none may be written or cleaned. Returns
-    /// whether all is done. If not, the budget is exceeded, or a part of the metadata is being downloaded.
+    /// Continues to load the metadata, and then does everything that visits all topics, groups or logs. Returns whether all is done. If
+    /// not, the budget is exceeded, or a part of the metadata is being downloaded.
     pub(super) fn prepare(
         &mut self,
         values: &StartValues,
@@ -125,26 +151,37 @@ impl OpenedLogs {
     ) -> Result<bool, LoadError> {
         if self.metadata.is_none() {
             self.metadata = self.load.step(&mut self.logs, budget)?;
-            let topics = self.metadata.iter().flat_map(|metadata| metadata.image().topics());
-            self.unconfigured = topics.map(|topic| (topic.id, 0)).collect();
         }
-        let Some(metadata) = &self.metadata else { return Ok(false) };
+        let Self { logs, metadata: Some(metadata), visited, prepared, .. } = self else { return Ok(false) };
+        let image = metadata.image();
         // Without the changes, a log could delete records that a longer retention keeps.
-        let values = values.with_changes(metadata.image());
-        while let Some((id, first)) = self.unconfigured.pop_front() {
-            let Some(topic) = metadata.image().topic_by_id(id) else { continue };
-            let (kind, config) = log_config(topic, &values);
-            for (partition, _) in topic.partitions_from(first) {
-                if !budget.take() {
-                    self.unconfigured.push_front((id, partition.partition.0));
-                    return Ok(false);
-                }
-                if self.logs.log(partition).is_some() {
-                    self.logs.configure(partition, kind, config.clone());
-                } else {
-                    self.incomplete.insert(id);
-                }
+        let values = values.with_changes(image);
+        prepared.cluster_topics.begin_version(version(logs));
+        while let Some(topic) = image.topic_after(visited.topic.as_ref().map(|last| last.name.as_str())) {
+            if !visited.configure_logs(logs, topic, &values, budget) {
+                return Ok(false);
             }
+            if std::mem::take(&mut visited.lacks_logs) {
+                prepared.topic_logs.open(topic.id);
+            }
+            prepared.cluster_topics.set_topic(&topic.name, topic.id, topic.partition_count);
+            (visited.topic, visited.partitions) = (Some(Arc::clone(topic)), 0);
+        }
+        while let Some(set) =
+            image.group_configs_after(visited.group.as_ref().map(|last| last.group.as_str()))
+        {
+            if !budget.take() {
+                return Ok(false);
+            }
+            set_group_config(&mut prepared.cluster_topics, set, &values);
+            visited.group = Some(Arc::clone(set));
+        }
+        while let Some((place, partition)) = logs.partition_after(visited.log) {
+            if !budget.take() {
+                return Ok(false);
+            }
+            metadata.remove_if_orphan(logs, partition);
+            visited.log = Some(place);
         }
         Ok(true)
     }
@@ -154,8 +191,31 @@ impl OpenedLogs {
         !self.load.awaits_download()
     }
 
-    /// The logs, the metadata, and the topics that lack logs. `None` before [`OpenedLogs::prepare`] has loaded the metadata.
-    pub(super) fn into_parts(self) -> Option<(LogSet, MetadataLog, BTreeSet<TopicId>)> {
-        Some((self.logs, self.metadata?, self.incomplete))
+    /// The parts of an ownership. `None` before [`OpenedLogs::prepare`] has loaded the metadata.
+    pub(super) fn into_parts(self) -> Option<(LogSet, MetadataLog, Prepared)> {
+        Some((self.logs, self.metadata?, self.prepared))
+    }
+}
+
+impl Visited {
+    /// Continues to give the logs of the next topic their settings, without which none may be written or cleaned. Returns whether the
+    /// budget allowed all of them.
+    fn configure_logs(
+        &mut self,
+        logs: &mut LogSet,
+        topic: &Topic,
+        values: &Values,
+        budget: &mut Budget<'_>,
+    ) -> bool {
+        let (kind, config) = log_config(topic, values);
+        for (partition, _) in topic.partitions_from(self.partitions) {
+            if !budget.take() {
+                return false;
+            }
+            self.lacks_logs |= logs.log(partition).is_none();
+            logs.configure(partition, kind, config.clone());
+            self.partitions += 1;
+        }
+        true
     }
 }

@@ -189,13 +189,14 @@ impl Node {
     pub(super) fn drop_ownership(&mut self, now: Now) {
         let Some(mut ended) = self.ownership.take() else { return };
         self.logins.awaits_records = false;
-        self.last_known = LastKnown {
-            image: ended.metadata.image().clone(),
+        let last_known = LastKnown {
+            image: ended.metadata.take_image(),
             leader_epoch: ended.logs.leader_epoch(),
             data_folder: ended.logs.device().path,
         };
+        self.disposal.add(std::mem::replace(&mut self.last_known, last_known));
         self.end_all(now, End::Fenced(&mut ended.waits));
-        let Ownership { logs, coordinators, transactions, .. } = ended;
-        self.disposal.add((logs, coordinators, transactions));
+        let Ownership { logs, metadata, coordinators, transactions, .. } = ended;
+        self.disposal.add((logs, metadata, coordinators, transactions));
     }
 }

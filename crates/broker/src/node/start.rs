@@ -4,23 +4,21 @@ use std::cell::RefCell;
 use std::sync::Arc;
 
 use milepost_coordinator::{Coordinators, Settings as RuntimeSettings};
-use milepost_groups::Groups;
+use milepost_groups::{ClusterTopics, Groups};
 use milepost_log::{LogSet, LogSettings, RecoveryReport};
 use milepost_metadata::{FirstRecords, MetadataLog, Topic, new_offsets_topic};
 use milepost_model::{Budget, KeyedHash, Now};
 use milepost_storage::Engine;
 
 use super::broker_configs::StartValues;
-use super::cluster_topics::cluster_topics;
 use super::disposal::Disposal;
 use super::logins::{self, Logins};
 use super::markers::MarkerWrites;
 use super::membership::Membership;
-use super::opening::{LogOpener, OpenedLogs, StartError};
+use super::opening::{LogOpener, OpenedLogs, Prepared, StartError};
 use super::ownership::{LastKnown, OWNERSHIP_CHECK_MS, Ownership};
 use super::release::SkippedSweeps;
 use super::round_times::RoundTimes;
-use super::topic_logs::TopicLogs;
 use super::waits::Waits;
 use super::{Audit, Connections, Node, Phase, RoomLog, Stopping};
 use crate::access::Authorizer;
@@ -134,15 +132,16 @@ impl Node {
         Ok(())
     }
 
+    /// Takes no longer with many topics: [`OpenedLogs::prepare`] has visited them.
     fn lead(&mut self, opened: OpenedLogs, now: Now) -> Result<(), StartError> {
-        let Some((mut logs, mut metadata, incomplete)) = opened.into_parts() else { return Ok(()) };
+        let Some((mut logs, mut metadata, prepared)) = opened.into_parts() else { return Ok(()) };
+        let Prepared { cluster_topics, topic_logs } = prepared;
         self.check_format_level(metadata.image())?;
         self.use_values(self.start_values.with_changes(metadata.image()));
         logs.update_settings(&self.present_log_settings());
         metadata.store_time(&mut logs, now);
-        metadata.remove_orphans(&mut logs);
         let offsets = offsets_topic(&metadata, &self.settings, self.random.as_mut())?;
-        let mut coordinators = self.offsets_coordinators(&mut logs, &metadata, &offsets);
+        let mut coordinators = self.offsets_coordinators(&mut logs, cluster_topics, &offsets);
         // Once the shards are loaded, they remove offsets of deleted topics that a crash left behind.
         let deleted = metadata.take_deleted_before().into();
         coordinators.on_topics_deleted(&mut logs, now, &deleted, &mut Budget::default());
@@ -161,16 +160,15 @@ impl Node {
             producer_ids: ProducerIds::default(),
             skipped_offset_sweeps: SkippedSweeps::default(),
             skipped_transaction_sweeps: SkippedSweeps::default(),
-            topic_logs: TopicLogs::default(),
+            topic_logs,
             next_poll: now.monotonic,
             next_check: now.monotonic.plus_ms(OWNERSHIP_CHECK_MS),
         };
         if let Some(topic) = owned.metadata.image().topic(TRANSACTIONS_TOPIC) {
             check_count("transaction.state.log.num.partitions", topic, &self.settings)?;
-            // This also opens the coordinators of transactions.
-            owned.topic_logs.open(topic.id);
+            // This also opens the coordinators of transactions, so it comes first.
+            owned.topic_logs.opening.push_front((topic.id, 0));
         }
-        incomplete.into_iter().for_each(|topic| owned.topic_logs.open(topic));
         self.write_first_records(&mut owned, &offsets, now)?;
         self.ownership = Some(owned);
         self.update_quotas();
@@ -182,7 +180,7 @@ impl Node {
     fn offsets_coordinators(
         &mut self,
         logs: &mut LogSet,
-        metadata: &MetadataLog,
+        cluster_topics: ClusterTopics,
         offsets: &Topic,
     ) -> Coordinators<Groups> {
         let runtime = RuntimeSettings {
@@ -193,7 +191,7 @@ impl Node {
         let (hash_key, settings) = (self.hash_key(), self.settings.groups.clone());
         let make = move |_, _| Groups::new(settings.clone(), hash_key);
         let mut coordinators = Coordinators::new(offsets.id, offsets.partition_count, runtime, make);
-        coordinators.on_metadata_changed(cluster_topics(logs, metadata.image(), &self.settings.values));
+        coordinators.on_metadata_changed(cluster_topics);
         let epoch = logs.leader_epoch();
         coordinators.load_all(logs, epoch);
         coordinators

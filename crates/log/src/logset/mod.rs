@@ -150,6 +150,12 @@ impl LogSet {
         self.partitions.ids().into_iter()
     }
 
+    /// For a visit of all partitions in steps: the next one after the place `last`, with its own place. It may be one that is being deleted.
+    #[must_use]
+    pub fn partition_after(&self, last: Option<usize>) -> Option<(usize, TopicPartition)> {
+        self.partitions.next_slot(last).map(|slot| (slot, self.partitions.at(slot).id()))
+    }
+
     /// One partition's log.
     #[must_use]
     pub fn log(&self, id: TopicPartition) -> Option<&PartitionLog> {

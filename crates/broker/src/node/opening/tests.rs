@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 
 use milepost_metadata::{MetadataRecord, Topic};
-use milepost_model::ProducerId;
+use milepost_model::{ProducerId, TopicId};
 use milepost_storage::{MemoryDisk, MemoryEngine};
 
 use super::*;
@@ -75,4 +75,56 @@ fn a_node_replays_its_metadata_in_bounded_steps() {
     }
     testing::settle(&mut node);
     assert_eq!(node.image().next_producer_id(), ProducerId(RECORDS));
+}
+
+/// A disk with this many topics, and as many groups with settings.
+fn crowded_disk(count: u32) -> MemoryDisk {
+    let disk = MemoryDisk::new();
+    let mut node = testing::started_on(&disk);
+    for number in 0..count {
+        let name = format!("some.name-{number}");
+        let MetadataRecord::Topic(topic) = testing::topic(&name, 1) else { unreachable!() };
+        let id = TopicId((u128::from(number) + 1_000).to_be_bytes());
+        testing::write(&mut node, MetadataRecord::Topic(Topic { id, ..Topic::clone(&topic) }.into()));
+        let configs = BTreeMap::from([("consumer.session.timeout.ms".to_owned(), "50000".to_owned())]);
+        testing::write(&mut node, MetadataRecord::GroupConfigs(GroupConfigs { group: name, configs }.into()));
+        if number % 500 == 0 {
+            testing::settle(&mut node);
+        }
+    }
+    testing::settle(&mut node);
+    disk
+}
+
+#[test]
+fn the_node_begins_and_ends_an_ownership_without_a_visit_of_all_topics() {
+    let allocated_bytes = |count| {
+        let mut node = testing::started();
+        node.end_ownership(NOW);
+        let (opened, _) =
+            node.log_opener().open(MemoryEngine::open(&crowded_disk(count)).unwrap(), NOW).unwrap();
+        let begun = allocation_counter::measure(|| node.acquire_logs(opened, NOW).unwrap());
+        assert!(node.is_owner());
+        let ended = allocation_counter::measure(|| node.end_ownership(NOW));
+        assert_eq!(node.image().topics().count(), count as usize + 1);
+        [begun.bytes_total, ended.bytes_total]
+    };
+    assert_eq!(allocated_bytes(10), allocated_bytes(1_000));
+}
+
+#[test]
+fn a_step_of_the_preparation_costs_no_more_with_many_topics() {
+    let most_allocations = |count| {
+        let engine = MemoryEngine::open(&crowded_disk(count)).unwrap();
+        let (logs, _) = LogSet::open(engine, LogSettings::default(), NOW).unwrap();
+        let (mut opened, values) = (OpenedLogs::new(logs, 1), testing::started().start_values);
+        let (mut most, mut is_done) = (0, false);
+        while !is_done {
+            let step = || is_done = opened.prepare(&values, &mut Budget::new(10)).unwrap();
+            most = most.max(allocation_counter::measure(step).count_total);
+        }
+        most
+    };
+    let (few, many) = (most_allocations(100), most_allocations(2_000));
+    assert!(many < 2 * few, "{few} and {many}");
 }
