@@ -1,6 +1,7 @@
 //! Fetches that wait for more records, and the sessions that remember what consumers fetch.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::RangeInclusive;
 
 use milepost_log::LogSet;
 use milepost_model::{Budget, Instant, TopicPartition};
@@ -12,6 +13,8 @@ use crate::fetch_sessions::{Seen, SessionId, SessionPartition, TopicKeys, Update
 
 /// A fetch costs one entry of a budget, and one more for this many partitions.
 const PARTITIONS_PER_ENTRY: usize = 4;
+/// How many watchers of partitions are queued at once. The budget of a step continues no more fetches than that.
+const WATCHERS_AT_ONCE_MAX: usize = 1_000;
 
 /// Why a fetch is woken. Of two reasons, the greater one counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -62,6 +65,13 @@ impl FetchWait {
     }
 }
 
+/// The watchers of a partition that have yet to be queued.
+struct Wake {
+    why: WakeReason,
+    /// A fetch that began to wait later has seen the change.
+    ids: RangeInclusive<u64>,
+}
+
 /// All waiting fetches.
 #[derive(Default)]
 pub(super) struct FetchWaits {
@@ -72,6 +82,12 @@ pub(super) struct FetchWaits {
     by_connection: BTreeSet<(ConnectionId, u64)>,
     /// At most one for each session: a later request replaces an earlier one.
     by_session: BTreeMap<SessionId, u64>,
+    /// The changed partitions whose watchers are not being queued yet.
+    wakes: BTreeMap<TopicPartition, Wake>,
+    /// The same in the order of their changes.
+    wake_order: VecDeque<TopicPartition>,
+    /// The partition whose watchers are being queued. If it changes again, it also gets a new place at the end.
+    waking: Option<(TopicPartition, Wake)>,
     /// The woken fetches that wait for their turn.
     woken: BTreeMap<u64, WakeReason>,
     /// The same in the order in which they were woken, and perhaps some that have ended since.
@@ -93,15 +109,43 @@ impl FetchWaits {
         self.waits.insert(self.next, wait);
     }
 
-    /// Queues the fetches that watch one of these partitions, each once.
+    /// Wakes the fetches that watch one of these partitions. This visits none of them; [`FetchWaits::queue_watchers`] does.
     pub(super) fn wake(&mut self, partitions: &[TopicPartition], why: WakeReason) {
-        let of = |partition| self.by_partition.range((partition, 0)..=(partition, u64::MAX));
-        for (_, id) in partitions.iter().flat_map(|partition| of(*partition)) {
-            let known = self.woken.entry(*id).or_insert_with(|| {
-                self.turns.push_back(*id);
-                why
-            });
-            *known = why.max(*known);
+        for &partition in partitions {
+            if self.by_partition.range((partition, 0)..=(partition, u64::MAX)).next().is_none() {
+                continue;
+            }
+            let earlier = self.wakes.get(&partition).map(|earlier| earlier.why);
+            if earlier.is_none() {
+                self.wake_order.push_back(partition);
+            }
+            let why = earlier.map_or(why, |earlier| earlier.max(why));
+            self.wakes.insert(partition, Wake { why, ids: 0..=self.next });
+        }
+    }
+
+    /// Whether woken fetches have not had their turn.
+    pub(super) fn has_woken(&self) -> bool {
+        !self.turns.is_empty() || self.waking.is_some() || !self.wake_order.is_empty()
+    }
+
+    /// Queues the next watchers of changed partitions. A fetch is in the queue only once.
+    fn queue_watchers(&mut self) {
+        let mut budget = Budget::new(WATCHERS_AT_ONCE_MAX);
+        while let Some((partition, Wake { why, ids })) =
+            self.waking.take().or_else(|| self.wakes.remove_entry(&self.wake_order.pop_front()?))
+        {
+            for &(_, id) in self.by_partition.range((partition, *ids.start())..=(partition, *ids.end())) {
+                if !budget.take() {
+                    self.waking = Some((partition, Wake { why, ids: id..=*ids.end() }));
+                    return;
+                }
+                let known = self.woken.entry(id).or_insert_with(|| {
+                    self.turns.push_back(id);
+                    why
+                });
+                *known = why.max(*known);
+            }
         }
     }
 
@@ -190,9 +234,8 @@ impl Node {
 
     /// Answers the woken fetches that have enough now, as far as the budget allows. The others wait on.
     pub(super) fn continue_woken(&mut self, budget: &mut Budget<'_>) {
-        if self.fetches_mut().is_none_or(|fetches| fetches.turns.is_empty()) {
-            return;
-        }
+        let Some(fetches) = self.fetches_mut().filter(|fetches| fetches.has_woken()) else { return };
+        fetches.queue_watchers();
         budget.begin_next_work();
         while let Some((id, why)) = self.fetches_mut().and_then(|fetches| fetches.next_woken(budget)) {
             if (why != WakeReason::Growth || self.may_be_enough(id))
@@ -271,5 +314,49 @@ impl Node {
         if let Some(owned) = &mut self.ownership {
             owned.fetch_sessions.remove(id);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use milepost_model::PartitionIndex;
+
+    use super::*;
+    use crate::node::testing::TOPIC;
+
+    const WATCHED: TopicPartition = TopicPartition { topic: TOPIC, partition: PartitionIndex(0) };
+
+    fn watched_by(count: u64) -> FetchWaits {
+        let by_partition = (1..=count).map(|id| (WATCHED, id)).collect();
+        FetchWaits { next: count, by_partition, ..FetchWaits::default() }
+    }
+
+    /// The fetches that one call queues.
+    fn queued(waits: &mut FetchWaits) -> BTreeMap<u64, WakeReason> {
+        waits.queue_watchers();
+        waits.turns.clear();
+        std::mem::take(&mut waits.woken)
+    }
+
+    #[test]
+    fn the_watchers_of_a_partition_are_queued_in_parts() {
+        let mut waits = watched_by(2_500);
+        waits.wake(&[WATCHED], WakeReason::Growth);
+        assert_eq!([(); 3].map(|()| queued(&mut waits).len()), [1_000, 1_000, 500]);
+        assert!(!waits.has_woken());
+    }
+
+    #[test]
+    fn further_changes_reach_the_watchers_that_have_had_their_turn() {
+        let mut waits = watched_by(1_500);
+        waits.wake(&[WATCHED], WakeReason::Growth);
+        assert_eq!(queued(&mut waits).get(&1), Some(&WakeReason::Growth));
+        waits.wake(&[WATCHED], WakeReason::Download);
+        waits.wake(&[WATCHED], WakeReason::Growth);
+        let second = queued(&mut waits);
+        assert!(second.contains_key(&1_500), "the first change is completed first");
+        assert_eq!(second.get(&1), Some(&WakeReason::Download));
+        assert_eq!(queued(&mut waits).len(), 1_000);
+        assert!(!waits.has_woken());
     }
 }

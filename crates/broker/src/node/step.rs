@@ -91,6 +91,7 @@ impl Node {
         cleans_on
             || collects_on
             || budgets.waits.has_left_work()
+            || owned.waits.fetches.has_woken()
             || owned.has_load_work()
             || owned.has_due_coordinators(now)
             || owned.has_open_batches()
