@@ -86,7 +86,7 @@ impl MetadataLog {
     }
 
     /// Proposes the known time if it has changed much: when a suspicion of the wall clock begins or ends, and about once an hour. Call it
-    /// in each step before anything else is written, so that it shares the round of the first records of a wrong clock, unless that is full.
+    /// before each round. No other record is then durable without it: a start would trust the wrong clock that wrote that record.
     pub fn store_time(&mut self, logs: &mut LogSet, now: Now) {
         let Some((time, stored)) = logs.known_time(now).zip(self.stored_time) else { return };
         let is_writable = || {
@@ -99,8 +99,9 @@ impl MetadataLog {
         }
         self.stored_time = Some(time);
         let set = BrokerConfigs { broker: KNOWN_TIME_KEY.to_owned(), configs: known_time::to_settings(time) };
-        if let Err(error) = self.propose(logs, vec![MetadataRecord::BrokerConfigs(Arc::new(set))], now) {
-            tracing::warn!("cannot store the time, trying again within an hour: {error}");
+        match self.propose(logs, vec![MetadataRecord::BrokerConfigs(Arc::new(set))], now) {
+            Ok(_) => logs.write_first(METADATA_PARTITION),
+            Err(error) => tracing::warn!("cannot store the time, trying again within an hour: {error}"),
         }
     }
 

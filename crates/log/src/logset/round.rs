@@ -21,6 +21,8 @@ pub(super) struct Rounds {
     lanes: [VecDeque<usize>; 2],
     /// The last round had no space for any run of the users.
     users_waited: bool,
+    /// See [`LogSet::write_first`].
+    first: Option<TopicPartition>,
     pub(super) pending_bytes: u64,
     /// Submitted rounds, oldest first.
     in_flight: VecDeque<InFlight>,
@@ -69,6 +71,7 @@ impl Rounds {
             journal,
             lanes: [VecDeque::new(), VecDeque::new()],
             users_waited: false,
+            first: None,
             pending_bytes: 0,
             in_flight: VecDeque::new(),
             delay: None,
@@ -196,6 +199,27 @@ impl LogSet {
         true
     }
 
+    /// Lets nothing else into a round before everything that this partition has pending, so that no crash keeps the rest without it.
+    pub fn write_first(&mut self, id: TopicPartition) {
+        self.rounds.first = Some(id);
+    }
+
+    /// Takes the runs of the partition that comes first. Returns whether all of them fit.
+    fn take_first(&mut self, max_bytes: u64, selection: &mut Selection) -> bool {
+        if let Some(slot) = self.rounds.first.and_then(|id| self.partitions.slot(id)) {
+            let partition = self.partitions.at_mut(slot);
+            while let Some(next) = partition.next_pending() {
+                if !selection.entries.is_empty() && selection.bytes + next.size_bytes() > max_bytes {
+                    return false;
+                }
+                let Some(run) = partition.take_pending() else { break };
+                selection.add(slot, partition.id(), run);
+            }
+        }
+        self.rounds.first = None;
+        true
+    }
+
     fn select_within_bounds(&mut self) -> Selection {
         let partitions = self.rounds.lanes.iter().map(VecDeque::len).sum();
         let mut selection = Selection {
@@ -204,6 +228,9 @@ impl LogSet {
             bytes: 0,
         };
         let whole = self.settings.max_round_bytes;
+        if !self.take_first(whole, &mut selection) {
+            return selection;
+        }
         if std::mem::take(&mut self.rounds.users_waited) {
             // Internal logs may fill every round. After one round without users' runs, one of them comes first.
             self.take_from_lane(LogKind::User, 0, &mut selection);

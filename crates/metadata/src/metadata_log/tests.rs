@@ -3,7 +3,7 @@ use std::sync::Arc;
 
 use milepost_access::{Acl, AclOperation, Operation, PatternType, Permission, ResourceType};
 use milepost_batch::{BatchBuilder, BatchOptions};
-use milepost_log::{AppendError, AppendOrigin, LogSet, LogSettings};
+use milepost_log::{AppendError, AppendOrigin, LogKind, LogSet, LogSettings};
 use milepost_model::{Budget, LeaderEpoch, Now, Offset, ProducerId, Secret, TopicId};
 use milepost_storage::{MemoryDisk, MemoryEngine, Pace, Space};
 
@@ -264,4 +264,27 @@ fn nothing_above_the_format_level_is_written() {
     ];
     let written = records.map(|record| metadata.propose(&mut logs, vec![record], NOW).ok());
     assert_eq!(written, [None, None, None, Some(Offset(0)), Some(Offset(1)), None]);
+}
+
+#[test]
+fn a_crash_after_a_full_round_does_not_make_a_wrong_clock_trusted() {
+    let (disk, wrong) = (MemoryDisk::new(), Now { wall: NOW.wall.plus_ms(8 * 86_400_000), ..NOW });
+    let settings = LogSettings { max_round_bytes: 1_000, ..LogSettings::default() };
+    let mut logs = LogSet::open(MemoryEngine::open(&disk).unwrap(), settings.clone(), NOW).unwrap().0;
+    let mut metadata = MetadataLog::load(&mut logs).unwrap();
+    let (offsets, directory) = topic(7, "offsets").partitions().next().unwrap();
+    logs.create_partition(offsets, &directory, LogKind::Internal, super::config()).unwrap();
+    metadata.propose(&mut logs, vec![create(7, "offsets")], NOW).unwrap();
+    round(&mut logs);
+
+    let mut commit = BatchBuilder::new(BatchOptions::coordinator(None));
+    commit.append(wrong.wall, Some(b"key"), Some(&[0; 1_000]), &[]).unwrap();
+    logs.append(offsets, &commit.build(Offset(0)), AppendOrigin::Coordinator, wrong).unwrap();
+    metadata.store_time(&mut logs, wrong);
+    assert!(logs.begin_round(wrong));
+    drop(logs);
+
+    let mut logs = LogSet::open(MemoryEngine::open(&disk).unwrap(), settings, wrong).unwrap().0;
+    MetadataLog::load(&mut logs).unwrap();
+    assert!(logs.known_time(wrong).unwrap().suspicion.is_some());
 }
