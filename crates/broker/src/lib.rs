@@ -27,7 +27,6 @@ pub mod server;
 pub mod storage;
 mod topics;
 
-pub use planted_bug::Planted;
 #[cfg(feature = "planted-bugs")]
 pub use planted_bug::PlantedBug;
 pub use topics::OFFSETS_TOPIC;

@@ -10,6 +10,7 @@ mod keyed_hash;
 mod latencies;
 mod listings;
 mod partition;
+mod planted;
 mod room;
 mod secret;
 mod shard;
@@ -27,6 +28,7 @@ pub use keyed_hash::KeyedHash;
 pub use latencies::Latencies;
 pub use listings::Listings;
 pub use partition::partition_for;
+pub use planted::Planted;
 pub use room::Room;
 pub use secret::{Secret, SecretBytes};
 pub use shard::{

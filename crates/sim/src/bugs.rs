@@ -3,10 +3,11 @@
 mod early_journal;
 mod hasty_journal;
 
+use milepost_broker::PlantedBug as BrokerBug;
 use milepost_broker::config::BrokerSettings;
-use milepost_broker::{Planted as PlantedInBroker, PlantedBug as BrokerBug};
-use milepost_groups::{Planted, PlantedBug as GroupBug};
+use milepost_groups::PlantedBug as GroupBug;
 use milepost_log::{LogSettings, PlantedBug as LogBug};
+use milepost_model::Planted;
 use milepost_storage::{Bugs, Engine, SimulatedFileSystem};
 
 use early_journal::EarlyJournal;
@@ -73,8 +74,8 @@ impl PlantedBug {
     pub(crate) fn plant_in_settings(self, settings: &mut BrokerSettings, logs: &mut LogSettings) {
         match self {
             Self::Log(bug) => logs.planted_bug = Some(bug),
-            Self::Broker(bug) => settings.planted = PlantedInBroker(Some(bug)),
-            Self::Groups(bug) => settings.groups.planted = Planted(Some(bug)),
+            Self::Broker(bug) => settings.planted = Planted::new(bug),
+            Self::Groups(bug) => settings.groups.planted = Planted::new(bug),
             _ => {}
         }
     }
