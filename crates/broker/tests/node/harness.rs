@@ -2,12 +2,13 @@
 //! must keep: frames whole, correlation ids in the order of the requests.
 
 mod cluster;
+mod requests;
+mod restarts;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use milepost_batch::{BatchBuilder, BatchOptions};
 use milepost_broker::audit::AuditBatch;
 use milepost_broker::config::{BrokerSettings, Loader};
 use milepost_broker::node::{
@@ -15,22 +16,12 @@ use milepost_broker::node::{
 };
 use milepost_broker::random::Random;
 use milepost_broker::storage::log_settings;
-use milepost_log::{AppendOrigin, LogSet};
 use milepost_login::{TokenError, TokenUser};
-use milepost_metadata::MetadataLog;
-use milepost_model::{
-    Instant, Now, Offset, PartitionIndex, ProducerEpoch, ProducerId, ProducerIdentity, Timestamp, TopicId,
-    TopicPartition,
-};
-use milepost_storage::{
-    DamagedRound, Engine, FoundRound, MemoryDisk, MemoryEngine, Place, Replay, Space, StreamId,
-};
-use milepost_wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest, CreateTopicsResponse};
-use milepost_wire::messages::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResponse};
-use milepost_wire::messages::produce::{
-    PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
-};
-use milepost_wire::{ApiKey, ErrorCode, Request, Response, decode_response, encode_request};
+use milepost_model::{Instant, Now, Timestamp};
+use milepost_storage::{Engine, MemoryDisk, MemoryEngine, Space};
+use milepost_wire::{ApiKey, Request, Response, decode_response, encode_request};
+
+pub(crate) use requests::{batch, batch_with, numbered_batch, produce_request};
 
 /// The wall clock at the start.
 pub(crate) const START_MS: i64 = 1_750_000_000_000;
@@ -46,14 +37,6 @@ pub(crate) fn versions(api: ApiKey) -> [i16; 3] {
 /// Every version of an API.
 pub(crate) fn all_versions(api: ApiKey) -> std::ops::RangeInclusive<i16> {
     api.range().min_served..=api.range().max
-}
-
-/// The journal's name of a partition.
-fn stream_of(id: TopicPartition) -> StreamId {
-    let mut bytes = [0; 20];
-    bytes[..16].copy_from_slice(&id.topic.0);
-    bytes[16..].copy_from_slice(&id.partition.0.to_be_bytes());
-    StreamId(bytes)
 }
 
 /// Operations by their numbers in Kafka, as the field for authorised operations holds them.
@@ -139,24 +122,6 @@ impl Broker {
         broker
     }
 
-    /// The running broker takes over the journal of this engine.
-    pub(crate) fn acquire(&mut self, engine: Engine) {
-        let now = self.now;
-        self.node().acquire(engine, now).expect("the data can be recovered");
-        self.settle();
-    }
-
-    /// The running broker takes over the journal of this engine, whose logs another thread opens. The broker works `meanwhile`.
-    pub(crate) fn acquire_beside(&mut self, engine: Engine, meanwhile: impl FnOnce(&mut Self)) {
-        let (now, opener) = (self.now, self.node().log_opener());
-        let opening = std::thread::spawn(move || opener.open(engine, now));
-        meanwhile(self);
-        let (opened, _) = opening.join().expect("no panic").expect("the data can be recovered");
-        let now = self.now;
-        self.node().acquire_logs(opened, now).expect("the metadata is whole");
-        self.settle();
-    }
-
     pub(crate) fn is_owner(&mut self) -> bool {
         self.node().is_owner()
     }
@@ -211,12 +176,6 @@ impl Broker {
         node.set_waker(Arc::new(move || is_woken.store(true, Ordering::Relaxed)));
         self.lines.clear();
         self.main = Some(self.connect());
-    }
-
-    /// The process is killed and started again, and has not loaded anything yet.
-    pub(crate) fn restart_unloaded(&mut self) {
-        self.node = None;
-        self.open();
     }
 
     pub(crate) fn node(&mut self) -> &mut Node {
@@ -489,44 +448,6 @@ impl Broker {
         self.node().next_deadline()
     }
 
-    /// The process is killed, and the last journal round that names a partition is damaged when it is started again: the
-    /// partition is held offline.
-    pub(crate) fn restart_with_damage(&mut self, topic: TopicId, partition: i32) {
-        self.node = None;
-        let mut engine = MemoryEngine::open(&self.disk).expect("nobody else has the disk");
-        let id = TopicPartition { topic, partition: PartitionIndex(partition) };
-        let mut rounds = Vec::new();
-        while let Some(piece) = engine.replay.rounds.read().ok().filter(|piece| !piece.is_empty()) {
-            rounds.extend(piece);
-        }
-        let names = |round: &FoundRound| match round {
-            FoundRound::Intact(round) => round.entries.iter().any(|entry| entry.stream == stream_of(id)),
-            FoundRound::Damaged(_) => false,
-        };
-        let index = rounds.iter().rposition(names).expect("a round names the partition");
-        let (number, place) =
-            (rounds[index].number(), Place { path: "journal".to_owned(), position: Some(7) });
-        rounds[index] = FoundRound::Damaged(DamagedRound { number, streams: vec![stream_of(id)], place });
-        engine.replay = Replay::in_memory(engine.replay.begins_at, rounds);
-        self.open_on(engine);
-        self.settle();
-    }
-
-    /// The power goes and comes back.
-    pub(crate) fn crash(&mut self) {
-        self.disk.crash();
-        self.node = None;
-        self.open();
-        self.settle();
-    }
-
-    /// The process is killed and started again; the disk keeps its power.
-    pub(crate) fn kill(&mut self) {
-        self.node = None;
-        self.open();
-        self.settle();
-    }
-
     /// The events for the audit log since the last call.
     pub(crate) fn take_audit(&mut self) -> Option<AuditBatch> {
         self.node().take_audit()
@@ -557,91 +478,9 @@ impl Broker {
         self.node().note_sent(|| now);
     }
 
-    /// Bytes of all logs of committed offsets, as DescribeLogDirs tells them.
-    pub(crate) fn offsets_bytes(&mut self) -> i64 {
-        let request = DescribeLogDirsRequest { topics: None };
-        let frame = self.ask(4, &request);
-        let response: DescribeLogDirsResponse<'_> = frame.read();
-        let topics = response.results.iter().flat_map(|folder| &folder.topics);
-        let offsets = topics.filter(|topic| topic.name == milepost_broker::OFFSETS_TOPIC);
-        offsets.flat_map(|topic| &topic.partitions).map(|partition| partition.partition_size).sum()
-    }
-
     /// Only the wall clock moves.
     pub(crate) fn set_wall_clock_ahead_ms(&mut self, ms: i64) {
         self.now.wall = self.now.wall.plus_ms(ms);
-    }
-
-    /// While the server is down somebody writes a record into a partition of an internal topic. It is started again and has
-    /// loaded what it can.
-    pub(crate) fn with_foreign_record(
-        &mut self,
-        (topic, partition): (&str, i32),
-        key: &[u8],
-        value: Option<&[u8]>,
-    ) {
-        self.node = None;
-        let engine = MemoryEngine::open(&self.disk).expect("nobody else has the disk");
-        let (mut logs, _) =
-            LogSet::open(engine, log_settings(&self.settings), self.now).expect("the logs open");
-        let metadata = MetadataLog::load(&mut logs).expect("the metadata is whole");
-        let topic = metadata.image().topic(topic).expect("it is there").id;
-        let id = TopicPartition { topic, partition: PartitionIndex(partition) };
-        let mut builder = BatchBuilder::new(BatchOptions::coordinator(None));
-        builder.append(self.now.wall, Some(key), value, &[]).expect("a small record");
-        logs.append(id, &builder.build(Offset(0)), AppendOrigin::Coordinator, self.now)
-            .expect("there is room");
-        logs.begin_round(self.now);
-        logs.poll(self.now);
-        drop(logs);
-        self.kill();
-    }
-
-    /// Tells the node to stop and lets it do so.
-    pub(crate) fn stop(&mut self) {
-        self.node().begin_stop();
-        for _ in 0..STEPS_MAX {
-            self.step();
-            if self.phase() == Phase::Stopped {
-                return;
-            }
-            self.now.monotonic = self.now.monotonic.plus_ms(10);
-        }
-        panic!("the node does not stop");
-    }
-
-    pub(crate) fn begin_stop(&mut self) {
-        self.node().begin_stop();
-    }
-
-    /// Starts again with another setting; why it does not, if so.
-    pub(crate) fn restart_with(&mut self, setting: &str) -> Result<(), String> {
-        self.node = None;
-        let mut loader = Loader::default();
-        loader.flag(setting).expect("a known setting");
-        let settings = loader.finish().expect("settings that fit");
-        let engine = MemoryEngine::open(&self.disk).expect("nobody else has the disk");
-        let logs = log_settings(&settings);
-        let started = Node::start(engine, settings, logs, Box::new(Bytes(9)), self.now);
-        started.map(drop).map_err(|error| error.to_string())
-    }
-
-    /// Kills the node, and starts it again with these settings instead of its own.
-    pub(crate) fn kill_and_set(&mut self, settings: &[&str]) {
-        self.settings = Self::new(settings, self.has_tail).settings;
-        self.kill();
-    }
-
-    /// Takes the node away. Its disk stays.
-    pub(crate) fn take_node(&mut self) -> Node {
-        self.node.take().expect("the node runs")
-    }
-
-    /// Starts again after [`Broker::stop`].
-    pub(crate) fn start_again(&mut self) {
-        self.node = None;
-        self.open();
-        self.settle();
     }
 
     /// The disk is full from now on, or has room again; the node notices when it next looks.
@@ -649,63 +488,4 @@ impl Broker {
         self.disk.set_space(space);
         self.pass_ms(600);
     }
-
-    /// Creates a topic and gives its id.
-    pub(crate) fn create_topic(&mut self, name: &str, partitions: i32) -> TopicId {
-        let topic = CreatableTopic {
-            name,
-            num_partitions: partitions,
-            replication_factor: 1,
-            ..CreatableTopic::default()
-        };
-        let request = CreateTopicsRequest { topics: vec![topic], ..CreateTopicsRequest::default() };
-        let frame = self.ask(7, &request);
-        let response: CreateTopicsResponse<'_> = frame.read();
-        assert_eq!(response.topics[0].error_code, ErrorCode::None);
-        response.topics[0].topic_id
-    }
-
-    /// Appends a batch with acks=all; its base offset, or the code.
-    pub(crate) fn produce(&mut self, topic: &str, partition: i32, batch: &[u8]) -> Result<i64, ErrorCode> {
-        let frame = self.ask(9, &produce_request(topic, partition, batch));
-        let response: ProduceResponse<'_> = frame.read();
-        let answer = &response.responses[0].partition_responses[0];
-        if answer.error_code == ErrorCode::None { Ok(answer.base_offset) } else { Err(answer.error_code) }
-    }
-}
-
-/// A produce of one batch with acks=all.
-pub(crate) fn produce_request<'a>(topic: &'a str, partition: i32, batch: &'a [u8]) -> ProduceRequest<'a> {
-    let data = PartitionProduceData { index: partition, records: Some(batch) };
-    ProduceRequest {
-        acks: -1,
-        timeout_ms: 30_000,
-        topic_data: vec![TopicProduceData {
-            name: topic,
-            partition_data: vec![data],
-            ..TopicProduceData::default()
-        }],
-        ..ProduceRequest::default()
-    }
-}
-
-/// A batch of these values, without keys.
-pub(crate) fn batch(values: &[&str]) -> Vec<u8> {
-    batch_with(BatchOptions::default(), values)
-}
-
-pub(crate) fn batch_with(options: BatchOptions, values: &[&str]) -> Vec<u8> {
-    let mut builder = BatchBuilder::new(options);
-    for value in values {
-        builder.append(Timestamp(START_MS), None, Some(value.as_bytes()), &[]).expect("a small record");
-    }
-    builder.build(Offset(0))
-}
-
-/// A batch of an idempotent producer.
-pub(crate) fn numbered_batch(producer_id: i64, epoch: i16, sequence: i32, values: &[&str]) -> Vec<u8> {
-    let producer = ProducerIdentity { id: ProducerId(producer_id), epoch: ProducerEpoch(epoch) };
-    let options =
-        BatchOptions { producer: Some(producer), base_sequence: Some(sequence), ..BatchOptions::default() };
-    batch_with(options, values)
 }
