@@ -71,7 +71,7 @@ const MEMORY_LIMIT: Metric = Metric::gauge(
 const MEMORY_STATE: Metric = Metric::gauge(
     "milepost_memory_state_bytes",
     &["of"],
-    "Estimated memory of what clients store: groups, transactions, topics or producers.",
+    "Estimated memory of what clients store: groups, transactions, topics, producers or settings.",
 );
 const MEMORY_FULL: Metric = Metric::gauge(
     "milepost_memory_full",
@@ -317,6 +317,7 @@ fn write_memory(page: &mut Page<'_>, counters: &Counters) -> fmt::Result {
         ("transactions", stored.transactions_bytes),
         ("topics", stored.topics_bytes),
         ("producers", stored.producers_bytes),
+        ("settings", stored.settings_bytes),
     ];
     write_each(page, &MEMORY_STATE, state.map(|(of, bytes)| (of, bytes as u64)))?;
     page.write_one(&MEMORY_FULL, counters.room != Room::Plenty)

@@ -14,6 +14,7 @@ use crate::format_level::{FORMAT_LEVEL_MAX, FORMAT_LEVEL_MIN, TAKEOVERS_FROM_LEV
 use crate::known_time::KNOWN_TIME_KEY;
 
 mod acl_record;
+mod settings_size;
 #[cfg(test)]
 mod tests;
 mod topic_size;
@@ -372,6 +373,8 @@ pub struct MetadataImage {
     topics: BTreeMap<TopicId, Arc<Topic>>,
     /// The sum of [`Topic::size_bytes`].
     pub(crate) topics_bytes: usize,
+    /// The size of `groups`, `quotas` and `credentials`.
+    pub(crate) settings_bytes: usize,
     ids: BTreeMap<String, TopicId>,
     /// Names with a dot or an underscore, by their [`metric_name`].
     metric_names: BTreeMap<String, BTreeSet<String>>,
@@ -393,6 +396,7 @@ impl Default for MetadataImage {
         Self {
             topics: BTreeMap::new(),
             topics_bytes: 0,
+            settings_bytes: 0,
             ids: BTreeMap::new(),
             metric_names: BTreeMap::new(),
             cluster_id: None,
@@ -516,6 +520,9 @@ impl MetadataImage {
     /// # Errors
     /// [`InvalidRecord`]. The image does not change then.
     pub fn replay(&mut self, record: &MetadataRecord) -> Result<Option<MetadataChange>, InvalidRecord> {
+        // The records that have such a size are always valid.
+        let (before, after) = self.settings_sizes(record);
+        self.settings_bytes = self.settings_bytes + after - before;
         match record {
             MetadataRecord::Topic(topic) => self.replay_topic(topic).map(Some),
             MetadataRecord::TopicDeletion(id) => Ok(self.topics.remove(id).map(|topic| {

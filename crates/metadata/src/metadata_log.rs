@@ -129,6 +129,19 @@ impl MetadataLog {
         self.proposed.topics_bytes
     }
 
+    /// The same for the settings of groups, the limits of clients and the credentials of users.
+    #[must_use]
+    pub fn settings_bytes(&self) -> usize {
+        self.proposed.settings_bytes
+    }
+
+    /// By how much these records enlarge [`MetadataLog::settings_bytes`] at most.
+    #[must_use]
+    pub fn settings_growth_bytes(&self, records: &[MetadataRecord]) -> usize {
+        let sizes = records.iter().map(|record| self.proposed.settings_sizes(record));
+        sizes.map(|(before, after)| after.saturating_sub(before)).sum()
+    }
+
     /// Whether a topic of this name is being created, changed or deleted.
     #[must_use]
     pub fn is_pending(&self, name: &str) -> bool {

@@ -1,11 +1,11 @@
-//! The memory of what clients store: groups, offsets, transactional ids, topics and producers (ADR 50).
+//! The memory of what clients store: groups, offsets, transactional ids, topics, producers and settings (ADR 50).
 //!
 //! Each crate counts its own state. The node adds the counters up before a request, and passes the [`Room`] that is left to the code that
 //! decides on it. A load never asks, so a server starts with any amount of state.
 
 use milepost_coordinator::Coordinators;
 use milepost_log::PartitionLog;
-use milepost_metadata::Topic;
+use milepost_metadata::{MetadataRecord, Topic};
 use milepost_model::{Instant, ProducerId, Room};
 use milepost_wire::ErrorCode;
 
@@ -15,6 +15,8 @@ use crate::errors::Refusal;
 
 /// One of this many parts of the limit is the reserve for existing groups.
 const RESERVE_PARTS: usize = 8;
+/// Settings of groups, quotas and users up to this size are never refused. A quota may be what stops the client that fills the memory.
+const SETTINGS_MARGIN_BYTES: usize = 1 << 20;
 /// The shortest time between two lines in the log. A server at its limit can cross it with every request.
 const LOG_INTERVAL_MS: u64 = 60_000;
 
@@ -29,13 +31,19 @@ pub struct StoredState {
     pub topics_bytes: usize,
     /// The producers of all partitions.
     pub producers_bytes: usize,
+    /// The settings of groups, quotas and users.
+    pub settings_bytes: usize,
 }
 
 impl StoredState {
     /// The sum.
     #[must_use]
     pub fn total_bytes(&self) -> usize {
-        self.groups_bytes + self.transactions_bytes + self.topics_bytes + self.producers_bytes
+        self.groups_bytes
+            + self.transactions_bytes
+            + self.topics_bytes
+            + self.producers_bytes
+            + self.settings_bytes
     }
 }
 
@@ -56,6 +64,7 @@ impl Node {
             transactions_bytes: owned.transactions.as_ref().map_or(0, Coordinators::size_bytes),
             topics_bytes: owned.metadata.topics_bytes(),
             producers_bytes: owned.logs.producers_bytes(),
+            settings_bytes: owned.metadata.settings_bytes(),
         }
     }
 
@@ -98,13 +107,25 @@ impl Node {
     pub(super) fn check_memory_for_settings(&self, before: &Topic, after: &Topic) -> Result<(), Refusal> {
         let margin_bytes = (before.size_bytes() - before.configs_bytes()) / Room::MARGIN_PARTS;
         let more_bytes = after.configs_bytes().saturating_sub(before.configs_bytes());
-        if more_bytes == 0
-            || after.configs_bytes() <= margin_bytes
-            || self.room_after(more_bytes) != Room::Exhausted
-        {
+        self.check_memory_beyond_margin(if after.configs_bytes() <= margin_bytes { 0 } else { more_bytes })
+    }
+
+    /// Checks whether the settings of groups, the quotas and the users in these records fit.
+    ///
+    /// # Errors
+    /// POLICY_VIOLATION.
+    pub(super) fn check_memory_for_records(&self, records: &[MetadataRecord]) -> Result<(), Refusal> {
+        let more_bytes =
+            self.ownership.as_ref().map_or(0, |owned| owned.metadata.settings_growth_bytes(records));
+        let is_in_margin = self.stored_state().settings_bytes + more_bytes <= SETTINGS_MARGIN_BYTES;
+        self.check_memory_beyond_margin(if is_in_margin { 0 } else { more_bytes })
+    }
+
+    fn check_memory_beyond_margin(&self, more_bytes: usize) -> Result<(), Refusal> {
+        if more_bytes == 0 || self.room_after(more_bytes) != Room::Exhausted {
             return Ok(());
         }
-        let why = "the server has no memory for these settings; see milepost.memory.max.bytes";
+        let why = "the server has no memory for this change; see milepost.memory.max.bytes";
         Err(Refusal::with_message(ErrorCode::PolicyViolation, why))
     }
 
@@ -140,13 +161,14 @@ impl Node {
                  larger subscriptions, assignments and transactions"
             }
         };
-        let StoredState { groups_bytes, transactions_bytes, topics_bytes, producers_bytes } =
+        let StoredState { groups_bytes, transactions_bytes, topics_bytes, producers_bytes, settings_bytes } =
             self.stored_state();
         tracing::warn!(
             groups_bytes,
             transactions_bytes,
             topics_bytes,
             producers_bytes,
+            settings_bytes,
             limit_bytes = self.settings.memory.state_bytes,
             "the memory is full: refusing {refused}; delete groups or topics, or raise milepost.memory.max.bytes"
         );

@@ -257,6 +257,7 @@ impl Node {
 
     /// Writes records that take effect together. Returns the position of the last.
     pub(super) fn propose_all(&mut self, records: Vec<MetadataRecord>, now: Now) -> Result<Offset, Refusal> {
+        self.check_memory_for_records(&records)?;
         let owned = self.ownership.as_mut().ok_or(ErrorCode::NotController)?;
         let proposed = owned.metadata.propose(&mut owned.logs, records, now);
         proposed.map_err(|error: ProposeError| errors::of_proposal(&error))

@@ -20,7 +20,7 @@ use crate::harness::{Broker, Frame, START_MS, all_versions, batch, batch_with};
 pub(crate) const TOPIC: i8 = 2;
 pub(crate) const BROKER: i8 = 4;
 pub(crate) const SET: i8 = 0;
-const DELETE: i8 = 1;
+pub(crate) const DELETE: i8 = 1;
 const APPEND: i8 = 2;
 const SUBTRACT: i8 = 3;
 
@@ -52,6 +52,11 @@ fn codes(frame: &Frame) -> Vec<ErrorCode> {
 
 pub(crate) fn change(broker: &mut Broker, topic: &str, changes: &[Change<'_>]) -> ErrorCode {
     codes(&broker.ask(1, &incremental(vec![resource(TOPIC, topic, changes)])))[0]
+}
+
+pub(crate) fn change_group(broker: &mut Broker, group_id: &str, changes: &[Change<'_>]) -> ErrorCode {
+    const GROUP: i8 = 32;
+    codes(&broker.ask(1, &incremental(vec![resource(GROUP, group_id, changes)])))[0]
 }
 
 fn replace(broker: &mut Broker, version: i16, topic: &str, settings: &[(&str, Option<&str>)]) -> ErrorCode {

@@ -1,7 +1,13 @@
 //! The estimates of the stored state are close to what the allocator counts. Such counts do not depend on the machine.
 
+use milepost_model::SecretBytes;
 use milepost_wire::ErrorCode;
+use milepost_wire::messages::alter_client_quotas::{AlterClientQuotasRequest, EntityData, EntryData, OpData};
+use milepost_wire::messages::alter_user_scram_credentials::{
+    AlterUserScramCredentialsRequest, ScramCredentialUpsertion,
+};
 
+use crate::altering_configs::{SET, change_group};
 use crate::consumer_groups::{beat, joining};
 use crate::harness::{Broker, batch, numbered_batch};
 use crate::members::{AT_ONCE, join_alone};
@@ -44,6 +50,23 @@ fn begin_transaction(broker: &mut Broker, number: usize) {
     assert_eq!(transactional_offsets::code(broker, 3, &pending), ErrorCode::None);
 }
 
+fn set_quota(broker: &mut Broker, number: usize) {
+    let name = name(number);
+    let entity = vec![EntityData { entity_type: "user", entity_name: Some(&name) }];
+    let ops = vec![OpData { key: "producer_byte_rate", value: 1_000.0, remove: false }];
+    broker
+        .ask(1, &AlterClientQuotasRequest { entries: vec![EntryData { entity, ops }], validate_only: false });
+}
+
+fn create_user(broker: &mut Broker, number: usize) {
+    let name = name(number);
+    let password = format!("{number:032}");
+    let (salt, salted_password) = (SecretBytes(&[1; 16]), SecretBytes(password.as_bytes()));
+    let user =
+        ScramCredentialUpsertion { name: &name, mechanism: 1, iterations: 4_096, salt, salted_password };
+    broker.ask(0, &AlterUserScramCredentialsRequest { upsertions: vec![user], ..Default::default() });
+}
+
 const CASES: &[(&str, Create)] = &[
     ("a group with one offset", |broker, number| drop(commit(broker, &name(number), 1, ""))),
     ("a group with 50 offsets", |broker, number| drop(commit(broker, &name(number), 50, ""))),
@@ -60,6 +83,11 @@ const CASES: &[(&str, Create)] = &[
         broker.create_topic(&name(number), 2);
         (0..2).for_each(|index| assert!(broker.produce(&name(number), index, &batch(&["a"])).is_ok()));
     }),
+    ("the settings of a group", |broker, number| {
+        change_group(broker, &name(number), &[("consumer.session.timeout.ms", SET, Some("50000"))]);
+    }),
+    ("a quota", set_quota),
+    ("a user", create_user),
     ("a producer of one batch", |broker, number| {
         assert!(broker.produce("t", 0, &numbered_batch(number as i64, 0, 0, &["a"])).is_ok());
     }),

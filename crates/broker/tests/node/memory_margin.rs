@@ -10,7 +10,7 @@ use milepost_wire::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatReq
 use milepost_wire::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse};
 use milepost_wire::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse};
 
-use crate::altering_configs::{SET, change};
+use crate::altering_configs::{DELETE, SET, change, change_group};
 use crate::consumer_groups::{beat, joining, staying};
 use crate::harness::Broker;
 use crate::logged::log_of;
@@ -293,6 +293,24 @@ fn a_topic_gets_a_shorter_retention_but_no_large_settings() {
             assert_eq!(change(broker, "t", &[("retention.ms", SET, Some("1000"))]), OK);
             let padded = format!("{:0>30000}", 1);
             assert_eq!(change(broker, "t", &[("retention.ms", SET, Some(&padded))]), PolicyViolation);
+        },
+    );
+}
+
+#[test]
+fn the_settings_of_groups_share_a_margin() {
+    let name = |number: usize| format!("{number:x<25000}");
+    let set = |broker: &mut Broker, number, ms| {
+        change_group(broker, &name(number), &[("consumer.session.timeout.ms", SET, Some(ms))])
+    };
+    exhausted(
+        |_| (),
+        |broker, ()| {
+            assert_eq!((0..20).take_while(|number| set(broker, *number, "50000") == OK).count(), 10);
+            assert_eq!(set(broker, 10, "50000"), PolicyViolation);
+            assert_eq!(set(broker, 0, "55000"), OK);
+            assert_eq!(change_group(broker, &name(0), &[("consumer.session.timeout.ms", DELETE, None)]), OK);
+            assert_eq!(set(broker, 10, "50000"), OK);
         },
     );
 }
