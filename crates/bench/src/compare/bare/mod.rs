@@ -94,6 +94,11 @@ fn serve(bare: &Bare) -> io::Result<Report> {
             responses.answer_fetch(&fetch, &mut connection.output)?;
             connection.flush()?;
         }
+        for (token, response) in responses.rebalance.take_released() {
+            let Some(connection) = &mut connections[token.0] else { continue };
+            connection.output.extend(response);
+            connection.flush()?;
+        }
         waiting
             .drain(..)
             .try_for_each(|token| connections[token.0].as_mut().map_or(Ok(()), Connection::flush))?;

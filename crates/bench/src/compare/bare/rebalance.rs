@@ -1,36 +1,110 @@
 //! The responses of the bare server in a rebalance of the classic protocol.
 //!
-//! It answers each request at once. No member is the leader, none waits for the others, and nothing is written. So it does less than any real
-//! coordinator: only the three round trips that the protocol requires of a new member (KIP-394).
+//! It does only what the protocol requires: three round trips for a new member (KIP-394), the wait until all have joined, the list of members for
+//! the leader, and the wait until its assignment is on disk. It has one group, checks nothing, and gives no member an assignment.
 
-use milepost_wire::messages::join_group::JoinGroupResponse;
+use milepost_wire::messages::join_group::{JoinGroupResponse, JoinGroupResponseMember};
 use milepost_wire::messages::leave_group::LeaveGroupResponse;
 use milepost_wire::messages::sync_group::SyncGroupResponse;
-use milepost_wire::{EncodeError, ErrorCode, RequestBody, RequestHeader, encode_response};
+use milepost_wire::{EncodeError, ErrorCode, RequestBody, Response, encode_response};
+use mio::Token;
 
 use crate::compare::members::REBALANCING_GROUP;
 
-/// Appends the response to `out`. `None`: the request does not belong to a measured rebalance.
-pub(super) fn answer(
-    header: &RequestHeader<'_>,
-    body: &RequestBody<'_>,
-    out: &mut Vec<u8>,
-) -> Option<Result<(), EncodeError>> {
-    let (version, id) = (header.api_version, header.correlation_id);
-    Some(match body {
-        RequestBody::JoinGroup(join) if join.group_id.starts_with(REBALANCING_GROUP) => {
-            let error_code =
-                if join.member_id.is_empty() { ErrorCode::MemberIdRequired } else { ErrorCode::None };
+const MEMBER_ID: &str = "member";
+
+/// Who has sent a request.
+#[derive(Clone, Copy)]
+pub(super) struct Asker {
+    pub(super) connection: Token,
+    pub(super) version: i16,
+    pub(super) correlation_id: i32,
+}
+
+impl Asker {
+    fn respond<'a>(self, response: &impl Response<'a>, out: &mut Vec<u8>) -> Result<(), EncodeError> {
+        encode_response(out, response, self.version, self.correlation_id)
+    }
+}
+
+/// The members that wait.
+#[derive(Default)]
+pub(super) struct Rebalance {
+    /// How many members have an id and have not joined with it.
+    pending: usize,
+    joined: Vec<Asker>,
+    /// The members that wait for the leader's assignment. `None` if it has come.
+    syncing: Option<Vec<Asker>>,
+    /// Responses that leave after the next sync of the disk.
+    released: Vec<(Token, Vec<u8>)>,
+}
+
+impl Rebalance {
+    /// Appends the response to `out` unless it has to wait. `None`: the request does not belong to a measured rebalance.
+    pub(super) fn answer(
+        &mut self,
+        asker: Asker,
+        body: &RequestBody<'_>,
+        make_durable: impl FnOnce(),
+        out: &mut Vec<u8>,
+    ) -> Option<Result<(), EncodeError>> {
+        Some(match body {
+            RequestBody::JoinGroup(join) if join.group_id.starts_with(REBALANCING_GROUP) => {
+                if join.member_id.is_empty() {
+                    self.pending += 1;
+                    return Some(asker.respond(&joined(ErrorCode::MemberIdRequired), out));
+                }
+                self.join(asker)
+            }
+            RequestBody::SyncGroup(sync) if sync.group_id.starts_with(REBALANCING_GROUP) => {
+                let Some(syncing) = &mut self.syncing else {
+                    return Some(asker.respond(&SyncGroupResponse::default(), out));
+                };
+                syncing.push(asker);
+                if sync.assignments.is_empty() {
+                    return Some(Ok(()));
+                }
+                make_durable();
+                let mut members = self.syncing.take().into_iter().flatten();
+                members.try_for_each(|member| self.release(member, &SyncGroupResponse::default()))
+            }
+            RequestBody::LeaveGroup(leave) if leave.group_id.starts_with(REBALANCING_GROUP) => {
+                asker.respond(&LeaveGroupResponse::default(), out)
+            }
+            _ => return None,
+        })
+    }
+
+    /// The first member that joins is the leader, and gets its response first.
+    fn join(&mut self, asker: Asker) -> Result<(), EncodeError> {
+        self.joined.push(asker);
+        self.pending = self.pending.saturating_sub(1);
+        if self.pending > 0 {
+            return Ok(());
+        }
+        self.syncing.get_or_insert_default();
+        let member = JoinGroupResponseMember { member_id: MEMBER_ID, ..JoinGroupResponseMember::default() };
+        let mut members = vec![member; self.joined.len()];
+        std::mem::take(&mut self.joined).into_iter().try_for_each(|member| {
             let response =
-                JoinGroupResponse { error_code, member_id: "member", ..JoinGroupResponse::default() };
-            encode_response(out, &response, version, id)
-        }
-        RequestBody::SyncGroup(sync) if sync.group_id.starts_with(REBALANCING_GROUP) => {
-            encode_response(out, &SyncGroupResponse::default(), version, id)
-        }
-        RequestBody::LeaveGroup(leave) if leave.group_id.starts_with(REBALANCING_GROUP) => {
-            encode_response(out, &LeaveGroupResponse::default(), version, id)
-        }
-        _ => return None,
-    })
+                JoinGroupResponse { members: std::mem::take(&mut members), ..joined(ErrorCode::None) };
+            self.release(member, &response)
+        })
+    }
+
+    fn release<'a>(&mut self, member: Asker, response: &impl Response<'a>) -> Result<(), EncodeError> {
+        let mut bytes = Vec::new();
+        member.respond(response, &mut bytes)?;
+        self.released.push((member.connection, bytes));
+        Ok(())
+    }
+
+    /// The responses whose wait has ended, with their connections.
+    pub(super) fn take_released(&mut self) -> Vec<(Token, Vec<u8>)> {
+        std::mem::take(&mut self.released)
+    }
+}
+
+fn joined(error_code: ErrorCode) -> JoinGroupResponse<'static> {
+    JoinGroupResponse { error_code, member_id: MEMBER_ID, ..JoinGroupResponse::default() }
 }

@@ -12,7 +12,8 @@ use milepost_wire::messages::fetch::{FetchResponse, FetchableTopicResponse, Part
 use milepost_wire::{ApiKey, Reader, RequestBody, decode_header, decode_request, encode_response};
 use mio::Token;
 
-use super::{LENGTH_BYTES, rebalance};
+use super::LENGTH_BYTES;
+use super::rebalance::{Asker, Rebalance};
 
 /// The most bytes of a partition that wait for a consumer. There are more only in workloads without consumers.
 const UNREAD_BYTES_MAX: usize = 1 << 20;
@@ -25,6 +26,7 @@ pub(super) struct Responses {
     known: BTreeMap<(i16, usize), Vec<u8>>,
     /// Workloads have one topic.
     partitions: BTreeMap<i32, Partition>,
+    pub(super) rebalance: Rebalance,
 }
 
 #[derive(Default)]
@@ -45,10 +47,15 @@ pub(super) struct Fetch {
 
 impl Responses {
     pub(super) fn new(behind: SocketAddr) -> io::Result<Self> {
-        Ok(Self { behind: TcpStream::connect(behind)?, known: BTreeMap::new(), partitions: BTreeMap::new() })
+        Ok(Self {
+            behind: TcpStream::connect(behind)?,
+            known: BTreeMap::new(),
+            partitions: BTreeMap::new(),
+            rebalance: Rebalance::default(),
+        })
     }
 
-    /// Appends the response to `out`, unless the request is a fetch, and the bytes that must be durable first to `journal`.
+    /// Appends the response to `out`, unless the request has to wait, and the bytes that must be durable first to `journal`.
     pub(super) fn answer(
         &mut self,
         connection: Token,
@@ -65,7 +72,7 @@ impl Responses {
             }
             ApiKey::OffsetCommit => journal.extend_from_slice(frame),
             ApiKey::OffsetFetch | ApiKey::Heartbeat => {}
-            _ => return self.answer_other(frame, out),
+            _ => return self.answer_other(connection, frame, journal, out),
         }
         let response = match self.known.entry((header.api_key.code(), frame.len())) {
             Entry::Occupied(known) => known.into_mut(),
@@ -77,9 +84,16 @@ impl Responses {
         Ok(())
     }
 
-    fn answer_other(&mut self, frame: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
+    fn answer_other(
+        &mut self,
+        connection: Token,
+        frame: &[u8],
+        journal: &mut Vec<u8>,
+        out: &mut Vec<u8>,
+    ) -> io::Result<()> {
         let (header, body) = decode_request(&frame[LENGTH_BYTES..]).map_err(invalid)?;
-        match rebalance::answer(&header, &body, out) {
+        let asker = Asker { connection, version: header.api_version, correlation_id: header.correlation_id };
+        match self.rebalance.answer(asker, &body, || journal.extend_from_slice(frame), out) {
             Some(encoded) => encoded.map_err(invalid),
             None => ask(&mut self.behind, frame).map(|response| out.extend(response)),
         }

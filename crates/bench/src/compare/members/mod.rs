@@ -16,8 +16,9 @@ use crate::tally::{Outcome, Tally};
 
 /// The beginning of the ids of groups whose rebalance is measured.
 pub(crate) const REBALANCING_GROUP: &str = "bench-rebalance";
-/// The pause between two heartbeats of a member that waits for the others to join.
-const JOINING_PAUSE: Duration = Duration::from_millis(100);
+/// The pause between two heartbeats of a member that waits for the others to join. One heartbeat of 1,000 members takes longer, so no server
+/// waits for this pause.
+const JOINING_PAUSE: Duration = Duration::from_millis(10);
 /// The pause between two heartbeats of a member at work: the default of Kafka's consumers.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
 /// The pause between two commits of a member at work: the default of Kafka's consumers.
