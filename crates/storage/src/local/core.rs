@@ -44,6 +44,11 @@ pub(super) struct Progress {
 }
 
 impl Progress {
+    /// The newest round, acknowledged or not.
+    pub(super) fn last_begun(&self) -> RoundNumber {
+        if self.in_flight { self.acknowledged.next() } else { self.acknowledged }
+    }
+
     /// Notes the size of a round.
     pub(super) fn note(&mut self, round: u64, bytes: u64) {
         if self.marks.back().is_none_or(|(_, before)| self.written_bytes - before >= MARK_BYTES) {

@@ -11,7 +11,11 @@ use super::maintenance::Maintenance;
 use super::names::is_segment_part;
 use super::write_queue::{Write, WriteThread};
 use crate::file_system::{FileHandle, Listed, OpenMode, is_out_of_descriptors, write_all};
-use crate::{CheckpointState, Device, FileId, FileName, SegmentStore, StoreError, Waker};
+use crate::{CheckpointState, Device, FileId, FileName, RoundNumber, SegmentStore, StoreError, Waker};
+
+/// In each round, the caller itself may write one of this many parts of the size of the queue: 128 KiB by default. That takes about as long as
+/// the sync of the round, which the caller's clients wait for anyway. With the queue, a lone producer was a tenth slower.
+const DIRECT_PARTS: u64 = 64;
 
 /// Open file descriptors. The least recently used one is closed first.
 #[derive(Default)]
@@ -62,6 +66,8 @@ pub(super) struct LocalSegments {
     handles: RefCell<Handles>,
     open_files: usize,
     next_id: u32,
+    /// The last round that began before a write, and the bytes that were written since then without the queue.
+    direct: (RoundNumber, u64),
     _write_thread: Option<WriteThread>,
 }
 
@@ -86,6 +92,7 @@ impl LocalSegments {
             handles: RefCell::default(),
             open_files,
             next_id: 0,
+            direct: (RoundNumber::default(), 0),
         })
     }
 
@@ -123,6 +130,24 @@ impl LocalSegments {
             })?;
         self.handles.borrow_mut().put(file, Arc::clone(&handle), self.open_files);
         Ok(handle)
+    }
+
+    /// Whether the caller performs a write of this size itself. If so, it is counted.
+    fn takes_direct_write(&mut self, size_bytes: u64) -> bool {
+        let queue_bytes = self.core.settings.write_queue_bytes;
+        if queue_bytes == 0 {
+            return true;
+        }
+        let round = locked(&self.core.progress).last_begun();
+        let direct_bytes = size_bytes + if round == self.direct.0 { self.direct.1 } else { 0 };
+        // Writes keep their order, and a checkpoint would let the caller wait.
+        let is_direct = direct_bytes <= queue_bytes / DIRECT_PARTS
+            && self.core.writes.is_empty()
+            && !self.maintenance.is_busy();
+        if is_direct {
+            self.direct = (round, direct_bytes);
+        }
+        is_direct
     }
 
     fn add(&mut self, path: String, handle: FileHandle) -> FileId {
@@ -198,7 +223,7 @@ impl SegmentStore for LocalSegments {
     fn write(&mut self, file: FileId, at: u64, bytes: &[u8]) -> Result<(), StoreError> {
         self.core.check_not_poisoned()?;
         let (path, handle) = (self.path(file), self.handle(file)?);
-        if self.core.settings.write_queue_bytes == 0 {
+        if self.takes_direct_write(bytes.len() as u64) {
             return write_all(&*handle, bytes, at)
                 .map_err(|error| self.core.store_error("write", &path, error));
         }

@@ -69,6 +69,10 @@ impl WriteQueue {
         self.changed.wait(state).unwrap_or_else(PoisonError::into_inner)
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        locked(&self.state).writes.is_empty()
+    }
+
     /// The bytes that still need space on the device.
     pub(super) fn size_bytes(&self) -> u64 {
         locked(&self.state).size_bytes

@@ -3,12 +3,14 @@
 use std::io;
 
 use super::*;
-use crate::conformance::{name, wait_checkpoint};
+use crate::conformance::{commit, entry, name, wait_checkpoint};
 use crate::dice::Dice;
 use crate::file_system::read_whole;
 use crate::{CheckpointState, FileId, JournalState, Operation, Space, StoreError};
 
 const PATH: &str = "t-0/0.log";
+/// Too large for a direct write.
+const CONTENT: &[u8] = &[7; 200];
 
 /// An engine without threads, whose queue has one write.
 fn with_queued(bytes: &[u8]) -> (SimulatedFileSystem, Opened, FileId) {
@@ -41,7 +43,8 @@ fn play(system: &Arc<dyn FileSystem>, seed: u64) {
     for step in 0..400_usize {
         let index = dice.below(names.len());
         let (name, (file, content)) = (&names[index], &mut files[index]);
-        let (at, count) = (dice.below(content.len() + 100), 1 + dice.below(3000));
+        let largest = if dice.chance(50) { 100 } else { 3000 };
+        let (at, count) = (dice.below(content.len() + 100), 1 + dice.below(largest));
         match dice.below(40) {
             0..20 => {
                 let at = if dice.chance(80) { content.len() } else { at };
@@ -62,6 +65,7 @@ fn play(system: &Arc<dyn FileSystem>, seed: u64) {
                 content.truncate(at);
                 *file = engine.segments.open(name, content.len() as u64).unwrap();
             }
+            24..27 => _ = commit(&mut *engine.journal, vec![entry(1, 1, b"a round")]),
             23 => {
                 engine.segments.begin_checkpoint(&[*file], Vec::new());
                 wait_checkpoint(&mut *engine.segments);
@@ -91,12 +95,12 @@ fn reads_and_checkpoints_have_all_writes_with_a_thread() {
 
 #[test]
 fn a_checkpoint_makes_queued_writes_durable() {
-    let (system, mut engine, file) = with_queued(b"content");
+    let (system, mut engine, file) = with_queued(CONTENT);
     engine.segments.begin_checkpoint(&[file], b"document".to_vec());
     wait_checkpoint(&mut *engine.segments);
     drop(engine);
     system.crash(1);
-    assert_eq!(system.files()[PATH], b"content");
+    assert_eq!(system.files()[PATH], CONTENT);
 }
 
 #[test]
@@ -140,7 +144,7 @@ fn queued_bytes_do_not_count_as_free_space() {
 
 #[test]
 fn a_failed_write_poisons_the_engine_and_is_not_repeated() {
-    let (system, mut engine, file) = with_queued(b"content");
+    let (system, mut engine, file) = with_queued(CONTENT);
     system.fail(Operation::Write, PATH, 0, io::ErrorKind::Other);
     for _ in 0..2 {
         engine.segments.begin_checkpoint(&[file], b"document".to_vec());
@@ -149,5 +153,22 @@ fn a_failed_write_poisons_the_engine_and_is_not_repeated() {
     }
     assert!(matches!(engine.journal.poll(), JournalState::Poisoned(reason) if reason.contains(PATH)));
     assert_eq!(system.files()[PATH], b"");
-    assert_eq!(read(&engine, file, 0, 100), b"content");
+    assert_eq!(read(&engine, file, 0, 1000), CONTENT);
+}
+
+#[test]
+fn the_caller_writes_a_little_in_each_round_unless_writes_are_queued() {
+    let system = SimulatedFileSystem::new(1);
+    let mut engine = open_with(&system, LocalSettings::small().with_write_queue()).unwrap();
+    let file = engine.segments.create(&name("t-0", "0.log")).unwrap();
+    let mut at = 0;
+    let stored_bytes = [&[100][..], &[100, 100], &[1]].map(|writes| {
+        commit(&mut *engine.journal, vec![entry(1, 1, b"a round")]);
+        for size_bytes in writes {
+            engine.segments.write(file, at as u64, &vec![1; *size_bytes]).unwrap();
+            at += size_bytes;
+        }
+        system.files()[PATH].len()
+    });
+    assert_eq!(stored_bytes, [100, 200, 200]);
 }
