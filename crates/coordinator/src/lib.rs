@@ -35,6 +35,6 @@ mod tests;
 
 pub use answer::{Answer, Refusal, Settings};
 pub use coordinators::{Coordinators, PartitionStates};
-pub use load::{Failure, Loaded, load_shard, replay_batch};
+pub use load::{Failure, Loaded, Replayed, load_shard, replay_batch};
 pub use output::Discarded;
 pub use runtime::{ShardRuntime, ShardStatus};

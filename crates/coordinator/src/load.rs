@@ -57,6 +57,15 @@ pub struct Loaded {
     pub took_us: u64,
 }
 
+/// The records of a batch that were replayed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Replayed {
+    /// Their number, including records of unknown types.
+    pub records: u64,
+    /// The size of their keys and values.
+    pub content_bytes: usize,
+}
+
 /// A shard that is being loaded.
 pub(crate) struct Load<S> {
     pub(crate) shard: S,
@@ -145,19 +154,22 @@ impl<S: Shard> Load<S> {
                 Err(ReadError::NotLocal) => return Ok(LoadProgress::WaitingForDownload),
                 read => read.map_err(|error| failure(&place, next, error))?,
             };
-            self.replay_batches(&place, next, &bytes)?;
-            self.loaded.bytes += bytes.len() as u64;
-            left_bytes = left_bytes.saturating_sub(bytes.len());
-            budget.spend(bytes.len() / BYTES_PER_ENTRY);
+            let plain_bytes = self.replay_batches(&place, next, &bytes)?;
+            left_bytes = left_bytes.saturating_sub(plain_bytes);
+            budget.spend(plain_bytes / BYTES_PER_ENTRY);
             is_first = false;
         }
     }
 
-    fn replay_batches(&mut self, place: &str, from: Offset, mut bytes: &[u8]) -> Result<(), Failure> {
-        let mut next = from;
-        while !bytes.is_empty() {
+    /// Replays batches until they have about [`READ_BYTES`] without compression, and returns that size. The load reads the others again.
+    fn replay_batches(&mut self, place: &str, from: Offset, mut bytes: &[u8]) -> Result<usize, Failure> {
+        let (mut next, mut plain_bytes) = (from, 0);
+        while !bytes.is_empty() && plain_bytes < READ_BYTES {
             let (batch, rest) = BatchView::parse(bytes).map_err(|error| failure(place, next, error))?;
-            self.loaded.records += replay_batch(&mut self.shard, place, next, batch)?;
+            let replayed = replay_batch(&mut self.shard, place, next, batch)?;
+            self.loaded.records += replayed.records;
+            self.loaded.bytes += batch.size_bytes() as u64;
+            plain_bytes += replayed.content_bytes.max(batch.size_bytes());
             next = next.max(batch.next_offset());
             bytes = rest;
         }
@@ -165,7 +177,7 @@ impl<S: Shard> Load<S> {
             return Err(failure(place, from, "missing batch before the end of the log"));
         }
         self.next = Some(next);
-        Ok(())
+        Ok(plain_bytes)
     }
 }
 
@@ -196,9 +208,8 @@ pub fn load_shard<S: Shard>(
     }
 }
 
-/// Replays the records of a batch from the offset `from` on; the log start has passed those below. Returns their number, including
-/// records of unknown types. `place` is the location of the batch for a [`Failure`]. Imports from another broker also use this, to
-/// test their records on an empty shard.
+/// Replays the records of a batch from the offset `from` on; the log start has passed those below. `place` is the location of
+/// the batch for a [`Failure`]. Imports from another broker also use this, to test their records on an empty shard.
 ///
 /// # Errors
 /// [`Failure`]: the batch or one of its records cannot be decoded.
@@ -207,7 +218,7 @@ pub fn replay_batch<S: Shard>(
     place: &str,
     from: Offset,
     batch: BatchView<'_>,
-) -> Result<u64, Failure> {
+) -> Result<Replayed, Failure> {
     let at_batch = |error: &dyn fmt::Display| failure(place, batch.base_offset(), error);
     if !batch.crc_matches() {
         return Err(at_batch(&"the batch is corrupt (checksum mismatch)"));
@@ -217,23 +228,24 @@ pub fn replay_batch<S: Shard>(
         if let (Some(ControlType::Marker(marker)), Some(producer)) = (marker, batch.producer()) {
             shard.replay_marker(batch.base_offset(), producer, marker.end);
         }
-        return Ok(0);
+        return Ok(Replayed::default());
     }
     let origin = match batch.producer() {
         Some(producer) if batch.is_transactional() => Origin::Transactional(producer),
         _ => Origin::Plain,
     };
     let records = batch.records().map_err(|error| at_batch(&error))?;
-    let mut replayed = 0;
+    let mut replayed = Replayed::default();
     for record in &records {
         let record = record.map_err(|error| at_batch(&error))?;
         if record.offset < from {
             continue;
         }
-        replayed += 1;
-        if record.key.is_none() {
+        let Some(key) = record.key else {
             return Err(failure(place, record.offset, "the record has no key"));
-        }
+        };
+        replayed.records += 1;
+        replayed.content_bytes += key.len() + record.value.map_or(0, <[u8]>::len);
         let decoded = shard.decode(record.key, record.value);
         match decoded.map_err(|corrupt| failure(place, record.offset, corrupt.0))? {
             Some(decoded) => shard.replay(record.offset, origin, decoded),

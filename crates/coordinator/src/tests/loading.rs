@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use milepost_batch::{BatchBuilder, BatchOptions, Marker, build_marker};
+use milepost_batch::{BatchBuilder, BatchOptions, Codec, Marker, build_marker};
 use milepost_log::{AppendOrigin, CleanupPolicy, LogKind, LogSet, LogSettings, PartitionConfig};
 use milepost_model::{
     Budget, Instant, LeaderEpoch, Now, Offset, PartitionIndex, ProducerEpoch, ProducerId, ProducerIdentity,
@@ -100,6 +100,26 @@ fn a_budget_bounds_a_step() {
     }
     assert!((3..=4).contains(&steps), "{steps} steps");
     assert_eq!(rig.hard().counters["a"], (10, Offset(9)));
+}
+
+#[test]
+fn compressed_batches_count_with_the_size_of_their_records() {
+    let name = "x".repeat(600_000);
+    let mut rig = Rig::new(1, Settings { codec: Codec::Zstd, ..Settings::default() });
+    for _ in 0..10 {
+        rig.submit(Request::Add(&[&name]));
+        rig.round();
+    }
+    let stored_bytes: usize = rig.with_batches(|batch| batch.size_bytes()).iter().sum();
+    assert!(stored_bytes < 10_000, "one read has all batches");
+    let mut rig = rig.restart(Settings::default());
+    let mut steps = 0;
+    while rig.shards.has_load_work() {
+        rig.load_step(usize::MAX);
+        steps += 1;
+    }
+    assert!((5..=6).contains(&steps), "{steps} steps");
+    assert_eq!(rig.hard().counters[name.as_str()], (10, Offset(9)));
 }
 
 #[test]
