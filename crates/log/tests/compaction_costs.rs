@@ -194,3 +194,21 @@ fn new_segments_take_bounded_space_while_a_checkpoint_hangs() {
     let added = disk.files_bytes() - before;
     assert!((200..500).contains(&added), "{added} bytes");
 }
+
+#[test]
+fn the_cleaner_pauses_while_the_engine_holds_rounds_back() {
+    let disk = MemoryDisk::new();
+    let (mut set, _) = open_with(&disk, LogSettings::default());
+    let id = internal(&mut set, 1);
+    for group in 0..20 {
+        set.append(id, &commit(group), AppendOrigin::Client, now(0)).expect("appends");
+    }
+    settle(&mut set, now(0));
+    set.request_cleaning(id, now(0));
+    settle(&mut set, now(0));
+    assert!(set.clean_briefly(now(0), 16 << 10), "a pass has begun");
+    disk.begin_backlog();
+    assert!(!set.clean_briefly(now(0), 16 << 10));
+    disk.complete();
+    assert!(set.clean_briefly(now(0), 16 << 10));
+}

@@ -47,6 +47,7 @@ fn next_job(set: &mut LogSet) -> Option<CleaningJob> {
 }
 
 fn finish(set: &mut LogSet, mut job: CleaningJob) {
+    #[expect(clippy::disallowed_methods, reason = "the test is the driver")]
     let thread = std::thread::spawn(move || {
         job.run();
         job

@@ -210,7 +210,7 @@ impl Run {
         let system = Arc::new(self.system.clone());
         let settings = LocalSettings { read_covered: Some(read_covered), ..LocalSettings::small() };
         // A server has a queue of writes, and the embedded library has none.
-        let settings = if self.starts % 3 == 0 { settings } else { settings.with_write_queue() };
+        let settings = if self.starts.is_multiple_of(3) { settings } else { settings.with_write_queue() };
         let engine = LocalEngine::open(system, settings).map_err(|error| error.to_string())?;
         let engine = match self.bug {
             Some(bug) => bug.plant_in_engine(engine),

@@ -88,7 +88,7 @@ pub trait Journal: Send {
     fn epoch(&self) -> u32;
 
     /// The number of rounds that may be submitted now, beside those in flight. If it is 0, the waker is called when a
-    /// further round is accepted. The local engine has one round in flight.
+    /// further round is accepted. The local engine has one round in flight, and none while it is behind with its segment files.
     fn free_slots(&self) -> usize;
 
     /// Submits the next round and returns its number, which is higher than that of every earlier round. An engine may write

@@ -101,6 +101,7 @@ struct Inner {
     in_flight: Option<RecoveredRound>,
     poisoned: Option<String>,
     full: bool,
+    has_backlog: bool,
     file_accesses: FileAccesses,
     downloads: Downloads,
     /// The number of bytes that can be written after the reserve was released, while the disk looks full.
@@ -213,6 +214,7 @@ impl MemoryDisk {
     pub fn complete(&self) {
         let wakers = {
             let mut inner = self.lock();
+            inner.has_backlog = false;
             inner.complete_round();
             inner.complete_checkpoint();
             inner.downloads.complete();
@@ -232,6 +234,11 @@ impl MemoryDisk {
         if let Some(waker) = waker {
             waker();
         }
+    }
+
+    /// Lets the journal take no round until the next [`MemoryDisk::complete`], like one whose engine is behind with its segment files.
+    pub fn begin_backlog(&self) {
+        self.lock().has_backlog = true;
     }
 
     /// Sets the answer of [`Journal::space`]. With [`Space::Full`], writes to segments fail too, except for a little
@@ -310,7 +317,7 @@ impl Journal for MemoryJournal {
     }
 
     fn free_slots(&self) -> usize {
-        let is_busy = self.lease.owned().is_some_and(|inner| inner.in_flight.is_some());
+        let is_busy = self.lease.owned().is_some_and(|inner| inner.in_flight.is_some() || inner.has_backlog);
         usize::from(!is_busy)
     }
 

@@ -81,18 +81,16 @@ async fn drive(shared: &Rc<Shared>) -> Result<(), ServeError> {
 pub(super) async fn note_admitted(shared: &Rc<Shared>, bytes: usize) {
     shared.work.notify_one();
     shared.admitted_bytes.set(shared.admitted_bytes.get() + bytes);
-    if shared.admitted_bytes.get() < EARLY_STEP_BYTES {
-        return;
-    }
-    shared.admitted_bytes.set(0);
     // A store far away takes a fixed time and price for each round, so its rounds should be large.
-    if shared.cluster.is_none() && !shared.panicked.get() {
+    if shared.admitted_bytes.get() >= EARLY_STEP_BYTES && shared.cluster.is_none() && !shared.panicked.get() {
         step(shared);
         deliver(shared);
         // The step has made room for more requests of this connection. Without a pause, it could keep the thread for ever.
         tokio::task::yield_now().await;
     }
-    cleaning::catch_up(shared).await;
+    if let steps @ 1.. = shared.cleaning.extra_steps(bytes) {
+        cleaning::catch_up(shared, steps).await;
+    }
 }
 
 /// Passes on the results of a step.

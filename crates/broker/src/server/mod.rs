@@ -71,8 +71,7 @@ pub(crate) struct Shared {
     senders: RefCell<HashMap<ConnectionId, Rc<Sender>, FixedState>>,
     to_send: RefCell<SendQueue>,
     checks: RefCell<CheckLanes>,
-    /// How many jobs of the log cleaner other threads are running.
-    cleaning_jobs: Cell<usize>,
+    cleaning: cleaning::Cleaning,
     receiving: Receiving,
     handshakes: Handshakes,
     /// The keys of identity providers, for each listener whose clients have tokens.
@@ -329,7 +328,7 @@ impl Bound {
             checks: RefCell::default(),
             long_steps: LongSteps::default(),
             admitted_bytes: Cell::new(0),
-            cleaning_jobs: Cell::new(0),
+            cleaning: cleaning::Cleaning::default(),
             clock,
             work: Arc::clone(&work),
             journal_lost: Notify::new(),

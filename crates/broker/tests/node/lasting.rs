@@ -152,6 +152,23 @@ fn a_stop_waits_for_the_disk_without_spinning() {
 }
 
 #[test]
+fn a_stop_waits_for_a_disk_that_is_behind_with_its_segments() {
+    let mut broker = Broker::start(&[]);
+    broker.create_topic("t", 1);
+    broker.disk.begin_backlog();
+    let client = broker.main();
+    broker.send(client, 9, &produce_request("t", 0, &batch(&["a"])));
+    broker.begin_stop();
+    broker.settle();
+    assert!(broker.answer(client).is_none());
+    broker.disk.complete();
+    broker.stop();
+    let frame = broker.answer(client).expect("an answer");
+    let response: ProduceResponse<'_> = frame.read();
+    assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::None);
+}
+
+#[test]
 fn a_poisoned_disk_ends_the_node_and_acknowledges_nothing() {
     let mut broker = Broker::start(&[]);
     broker.create_topic("t", 1);

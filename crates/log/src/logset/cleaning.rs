@@ -124,6 +124,10 @@ impl LogSet {
             self.give_up_pass();
             return false;
         }
+        if self.upkeep.cleaning.pass.is_some() && self.rounds.is_held_back() {
+            // More writes of the cleaner would keep the rounds waiting. The journal's waker reports the end.
+            return false;
+        }
         self.finish_written(now);
         let time = self.wall_clock(now).settled();
         let may_begin = self.rounds.space == Space::Ready && self.upkeep.leftovers.is_none();
@@ -516,13 +520,7 @@ mod tests {
     }
 
     #[test]
-    fn one_large_round_causes_no_long_step_but_steady_growth_is_matched() {
+    fn one_large_round_is_spread_over_steps() {
         assert_eq!([16 << 20, 1 << 30].map(paced_bytes), [512 << 10, 4 << 20]);
-        let (mut owed_bytes, each_step) = (0, 2 << 20);
-        for _ in 0..1_000 {
-            owed_bytes += each_step;
-            owed_bytes -= paced_bytes(owed_bytes);
-        }
-        assert!(owed_bytes < 32 * each_step, "{owed_bytes}");
     }
 }

@@ -415,10 +415,10 @@ impl LogSet {
         self.rounds.durable
     }
 
-    /// Whether a round is in flight.
+    /// Whether a round is in flight, or only waits until the engine has caught up with its other writes.
     #[must_use]
     pub fn is_flushing(&self) -> bool {
-        self.rounds.is_in_flight()
+        self.rounds.is_in_flight() || (self.has_work() && self.rounds.is_held_back())
     }
 
     /// Whether [`LogSet::begin_round`] would submit a round with appends, now or at the end of the interval between rounds. Otherwise

@@ -97,6 +97,11 @@ impl Rounds {
         !self.in_flight.is_empty()
     }
 
+    /// Whether the journal takes no round although none is in flight, because the engine is behind with other writes.
+    pub(super) fn is_held_back(&self) -> bool {
+        !self.is_in_flight() && self.journal.free_slots() == 0
+    }
+
     /// The last round in flight.
     pub(super) fn newest(&self) -> Option<RoundNumber> {
         self.in_flight.back().map(|round| round.number)

@@ -13,7 +13,7 @@ use super::write_queue::{Write, WriteThread};
 use crate::file_system::{FileHandle, Listed, OpenMode, is_out_of_descriptors, write_all};
 use crate::{CheckpointState, Device, FileId, FileName, RoundNumber, SegmentStore, StoreError, Waker};
 
-/// In each round, the caller itself may write one of this many parts of the size of the queue: 128 KiB by default. That takes about as long as
+/// In each round, the caller itself may write 1/64 of the size of the queue: 128 KiB by default. That takes about as long as
 /// the sync of the round, which the caller's clients wait for anyway. With the queue, a lone producer was a tenth slower.
 const DIRECT_PARTS: u64 = 64;
 

@@ -14,8 +14,8 @@ use crate::StoreError;
 use crate::file_system::{Concurrency, File, FileHandle, is_full, read_full, write_all};
 
 /// The most queued writes. Each read looks at all of them.
-const WRITES_MAX: usize = 1024;
-/// New rounds wait while more than one of this many parts of the queue is filled. The rest is room for the segments of a round.
+const WRITES_MAX: usize = 4096;
+/// New rounds wait while more than a quarter of the queue is filled. The rest is room for the segments of a round.
 const BACKLOG_PARTS: u64 = 4;
 
 /// Bytes for a position of a file.
@@ -283,13 +283,21 @@ mod tests {
 
     use super::*;
     use crate::file_system::{FileSystem, OpenMode};
-    use crate::{LocalSettings, SimulatedFileSystem};
+    use crate::local::journal::LocalJournal;
+    use crate::local::maintenance::Maintenance;
+    use crate::local::recovery::recover;
+    use crate::local::writer::Writer;
+    use crate::{Journal, LocalEngine, LocalSettings, LossPolicy, SimulatedFileSystem};
 
     #[test]
     fn rounds_wait_for_a_slow_thread_until_it_catches_up_or_fails() {
         let system = Arc::new(SimulatedFileSystem::new(1));
-        let core =
-            Core::new(Arc::clone(&system) as _, LocalSettings::small().with_write_queue(), Box::new(()));
+        let settings = LocalSettings::small().with_write_queue();
+        drop(LocalEngine::open(Arc::clone(&system) as _, settings).unwrap());
+        let core = Arc::new(Core::new(Arc::clone(&system) as _, settings, Box::new(())));
+        let writer = Writer::start(&core, &recover(&*system, LossPolicy::Refuse).unwrap()).unwrap();
+        let maintenance = Arc::new(Maintenance::start(Arc::clone(&core)).unwrap());
+        let journal = LocalJournal::start(Arc::clone(&core), maintenance, writer).unwrap();
         // The test plays the thread.
         locked(&core.writes.state).has_thread = true;
         let wakes = Arc::new(AtomicU32::new(0));
@@ -298,9 +306,9 @@ mod tests {
         let queue = |path: &str| {
             let handle = system.open(path, OpenMode::Emptied).unwrap();
             core.queue_write(Write { path: path.into(), handle, at: 0, bytes: vec![1; 1500] }, 10).unwrap();
-            core.has_write_backlog()
+            journal.free_slots() == 0
         };
-        let state = || (core.has_write_backlog(), wakes.load(Ordering::SeqCst));
+        let state = || (journal.free_slots() == 0, wakes.load(Ordering::SeqCst));
         assert_eq!(["a", "b"].map(queue), [false, true]);
         core.finish_writes_of("a").unwrap();
         assert_eq!(state(), (false, 1));
