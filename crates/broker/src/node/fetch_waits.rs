@@ -70,6 +70,8 @@ struct Wake {
     why: WakeReason,
     /// A fetch that began to wait later has seen the change.
     ids: RangeInclusive<u64>,
+    /// The number of the last wake for the partition.
+    number: u64,
 }
 
 /// All waiting fetches.
@@ -82,6 +84,10 @@ pub(super) struct FetchWaits {
     by_connection: BTreeSet<(ConnectionId, u64)>,
     /// At most one for each session: a later request replaces an earlier one.
     by_session: BTreeMap<SessionId, u64>,
+    /// The number of the last wake.
+    last_wake: u64,
+    /// What `last_wake` was at the last turn of each fetch. A turn looks at all its partitions, so it has seen their growth up to there.
+    seen_wakes: BTreeMap<u64, u64>,
     /// The changed partitions whose watchers are not being queued yet.
     wakes: BTreeMap<TopicPartition, Wake>,
     /// The same in the order of their changes.
@@ -111,6 +117,7 @@ impl FetchWaits {
 
     /// Wakes the fetches that watch one of these partitions. This visits none of them; [`FetchWaits::queue_watchers`] does.
     pub(super) fn wake(&mut self, partitions: &[TopicPartition], why: WakeReason) {
+        self.last_wake += 1;
         for &partition in partitions {
             if self.by_partition.range((partition, 0)..=(partition, u64::MAX)).next().is_none() {
                 continue;
@@ -120,7 +127,7 @@ impl FetchWaits {
                 self.wake_order.push_back(partition);
             }
             let why = earlier.map_or(why, |earlier| earlier.max(why));
-            self.wakes.insert(partition, Wake { why, ids: 0..=self.next });
+            self.wakes.insert(partition, Wake { why, ids: 0..=self.next, number: self.last_wake });
         }
     }
 
@@ -132,13 +139,16 @@ impl FetchWaits {
     /// Queues the next watchers of changed partitions. A fetch is in the queue only once.
     fn queue_watchers(&mut self) {
         let mut budget = Budget::new(WATCHERS_AT_ONCE_MAX);
-        while let Some((partition, Wake { why, ids })) =
+        while let Some((partition, Wake { why, ids, number })) =
             self.waking.take().or_else(|| self.wakes.remove_entry(&self.wake_order.pop_front()?))
         {
             for &(_, id) in self.by_partition.range((partition, *ids.start())..=(partition, *ids.end())) {
                 if !budget.take() {
-                    self.waking = Some((partition, Wake { why, ids: id..=*ids.end() }));
+                    self.waking = Some((partition, Wake { why, ids: id..=*ids.end(), number }));
                     return;
+                }
+                if why == WakeReason::Growth && self.seen_wakes.get(&id).is_some_and(|seen| *seen >= number) {
+                    continue;
                 }
                 let known = self.woken.entry(id).or_insert_with(|| {
                     self.turns.push_back(id);
@@ -153,7 +163,8 @@ impl FetchWaits {
     fn next_woken(&mut self, budget: &mut Budget<'_>) -> Option<(u64, WakeReason)> {
         while self.turns.pop_front_if(|id| !self.woken.contains_key(id)).is_some() {}
         let id = self.turns.pop_front_if(|_| budget.take())?;
-        budget.spend(self.waits.get(&id)?.partition_entries());
+        budget.spend(self.waits.get(&id).map_or(0, FetchWait::partition_entries));
+        self.seen_wakes.insert(id, self.last_wake);
         self.woken.remove_entry(&id)
     }
 
@@ -194,6 +205,7 @@ impl FetchWaits {
     fn take(&mut self, id: u64) -> Option<FetchWait> {
         let wait = self.waits.remove(&id)?;
         self.woken.remove(&id);
+        self.seen_wakes.remove(&id);
         self.by_deadline.remove(&(wait.deadline, id));
         self.by_connection.remove(&(wait.key.connection, id));
         if let Some(session) = wait.session {
@@ -344,6 +356,39 @@ mod tests {
         waits.wake(&[WATCHED], WakeReason::Growth);
         assert_eq!([(); 3].map(|()| queued(&mut waits).len()), [1_000, 1_000, 500]);
         assert!(!waits.has_woken());
+    }
+
+    /// How many turns the fetches get until none is woken.
+    fn count_turns(waits: &mut FetchWaits) -> usize {
+        let mut turns = 0;
+        while waits.has_woken() {
+            waits.queue_watchers();
+            turns += std::iter::from_fn(|| waits.next_woken(&mut Budget::new(1))).count();
+        }
+        turns
+    }
+
+    #[test]
+    fn a_fetch_is_checked_once_for_all_partitions_that_grew_together() {
+        let grown: Vec<_> =
+            (0..200).map(|index| TopicPartition { partition: PartitionIndex(index), ..WATCHED }).collect();
+        let by_partition =
+            grown.iter().flat_map(|&partition| (1..=100).map(move |id| (partition, id))).collect();
+        let mut waits = FetchWaits { next: 100, by_partition, ..FetchWaits::default() };
+        for _ in 0..2 {
+            waits.wake(&grown, WakeReason::Growth);
+            assert_eq!(count_turns(&mut waits), 100);
+        }
+    }
+
+    #[test]
+    fn a_check_for_growth_does_not_replace_another_reason() {
+        let other = TopicPartition { partition: PartitionIndex(1), ..WATCHED };
+        let mut waits = watched_by(1_000);
+        waits.by_partition.insert((other, 1));
+        waits.wake(&[WATCHED], WakeReason::Growth);
+        waits.wake(&[other], WakeReason::Download);
+        assert_eq!(count_turns(&mut waits), 1_001);
     }
 
     #[test]
