@@ -51,9 +51,9 @@ pub(crate) use heartbeat::{
 pub(crate) use leave::{fence, go_away, leaving_member};
 pub(crate) use member_deadlines::{on_loaded, overdue_members};
 pub(crate) use offsets::{check_commit, check_fetch, check_transactional_commit};
-pub(crate) use reconcile::{SubscriptionChange, reconcile};
+pub(crate) use reconcile::{SubscriptionChange, reconcile, waits_for_memory};
 pub(crate) use resolution::resolve;
 pub(crate) use soft::ConsumerSoft;
 pub(crate) use state::ConsumerGroup;
 pub(crate) use subscription::{Changed, update_epoch, update_member};
-pub(crate) use target::{is_target_due, update_target};
+pub(crate) use target::{is_target_due, note_refused_target, update_target};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use milepost_model::{Atomicity, NoEffect, Now, Outcome, Room, Ticket};
+use milepost_model::{Atomicity, NoEffect, Now, Outcome, Room, Ticket, TopicId};
 
 use crate::classic::{ClassicSoft, ClassicView};
 use crate::consumer::ClusterTopics;
@@ -91,6 +91,16 @@ impl<'a> Decision<'a> {
             let soft_bytes = self.soft.classic(group_id).map_or(0, ClassicSoft::size_bytes);
             self.margin = self.soft.margins.of(hard.id(), hard.members_bytes() + soft_bytes);
         }
+    }
+
+    /// The number of partitions of a topic up to the last one in which a group has a committed offset. No record says which partitions a
+    /// former member has read, so these stand for them.
+    pub(crate) fn partitions_up_to_last_offset(&self, group_id: &str, topic: TopicId) -> i32 {
+        let (Some(group), Some(name)) = (self.hard.group(group_id), self.topics.name(topic)) else {
+            return 0;
+        };
+        let last = group.offsets_in(name).iter().filter_map(|offsets| offsets.iter().next_back());
+        last.map(|(partition, _)| partition.0.saturating_add(1)).max().unwrap_or(0)
     }
 
     /// The session timeout of a group's members that use the consumer protocol.

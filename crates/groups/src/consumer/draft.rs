@@ -5,6 +5,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use super::record::{ConsumerChange, ConsumerRecord};
+use super::soft::RefusedTarget;
 use super::state::ConsumerGroup;
 use crate::margin::Margin;
 use crate::{GroupError, Record};
@@ -14,17 +15,19 @@ pub(crate) struct Draft<'a> {
     group_id: Arc<str>,
     group: Cow<'a, ConsumerGroup>,
     records: Vec<Record>,
+    /// A target assignment that this decision has calculated in vain.
+    pub(super) refused_target: Option<RefusedTarget>,
 }
 
 impl<'a> Draft<'a> {
     /// Begins with a group as it is.
     pub(crate) fn of(group_id: Arc<str>, group: &'a ConsumerGroup) -> Self {
-        Self { group_id, group: Cow::Borrowed(group), records: Vec::new() }
+        Self { group_id, group: Cow::Borrowed(group), records: Vec::new(), refused_target: None }
     }
 
     /// Begins with a new group, after these records.
     pub(crate) fn new(group_id: Arc<str>, records: Vec<Record>) -> Self {
-        Self { group_id, group: Cow::Owned(ConsumerGroup::default()), records }
+        Self { group_id, group: Cow::Owned(ConsumerGroup::default()), records, refused_target: None }
     }
 
     /// Decides on a record.
@@ -45,12 +48,22 @@ impl<'a> Draft<'a> {
         margin: Margin,
         changes: impl IntoIterator<Item = &'c ConsumerChange>,
     ) -> bool {
+        self.refused_growth_bytes(margin, changes).is_none()
+    }
+
+    /// By how much these changes would enlarge the group, if that exceeds its margin.
+    pub(super) fn refused_growth_bytes<'c>(
+        &self,
+        margin: Margin,
+        changes: impl IntoIterator<Item = &'c ConsumerChange>,
+    ) -> Option<usize> {
         if margin == Margin::UNLIMITED {
-            return true;
+            return None;
         }
         let mut changed = ConsumerGroup::clone(&self.group);
         changes.into_iter().for_each(|change| changed.apply(change.clone()));
-        changed.size_bytes() <= self.size_bytes() || margin.fits(changed.size_bytes())
+        let (before, after) = (self.size_bytes(), changed.size_bytes());
+        (after > before && !margin.fits(after)).then(|| after - before)
     }
 
     /// The id of the group.

@@ -96,6 +96,7 @@ pub(crate) fn accept_heartbeat(
     let AcceptedHeartbeat { draft, member_id, before, current } = accepted;
     set_deadlines(decision, &draft, &member_id, &before, &current);
     note_topics_checked(decision, &draft, &request.visible_topics);
+    target::note_refused_target(decision, &draft);
     let gets_assignment =
         request.step == HeartbeatStep::Join || is_full(request) || current.assigned != before.assigned;
     decision.outcome.records.extend(draft.into_records());

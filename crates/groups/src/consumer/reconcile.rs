@@ -11,6 +11,7 @@ use super::record::{Assignment, ConsumerChange, CurrentAssignment, Epoch, OwnedP
 use super::{ConsumerGroup, Draft};
 use crate::GroupError;
 use crate::decision::Decision;
+use crate::margin::Margin;
 use crate::planted_bug::{Planted, PlantedBug};
 
 /// The partitions that a member says it owns; `None`: it does not say.
@@ -36,18 +37,74 @@ pub(crate) fn reconcile(
     if subscription == SubscriptionChange::AsBefore && current.is_reconciled_to(target) {
         return Ok(current);
     }
-    let change = |next: &Arc<_>| ConsumerChange::Current(Arc::clone(member_id), Some(Arc::clone(next)));
-    let reconciliation = Reconciliation::new(draft, decision, member_id, &current, reported);
-    let mut next = Arc::new(reconciliation.next(subscription)?);
-    if !draft.has_memory_for(decision.margin, [&change(&next)]) {
-        // An error would end a member that cannot join again. So it waits, as if others still had its new partitions.
-        next = Arc::new(Reconciliation { may_take: false, ..reconciliation }.next(subscription)?);
-    }
+    let next = Reconciliation::new(draft, decision, member_id, &current, reported).next(subscription)?;
+    let next = within_margin(draft, decision, member_id, &current, Arc::new(next));
     if next == current {
         return Ok(current);
     }
-    draft.write(change(&next));
+    draft.write(change(member_id, &next));
     Ok(next)
+}
+
+/// Whether the margin of the group leaves a member nothing to do but to wait for partitions.
+pub(crate) fn waits_for_memory(draft: &Draft<'_>, decision: &Decision<'_>, member_id: &Arc<str>) -> bool {
+    if decision.margin == Margin::UNLIMITED {
+        return false;
+    }
+    let current = draft.current(member_id);
+    let next = Reconciliation::new(draft, decision, member_id, &current, None).advance(current.epoch);
+    let next = within_margin(draft, decision, member_id, &current, Arc::new(next));
+    next.state == MemberState::UnreleasedPartitions && next.assigned == current.assigned
+}
+
+fn change(member_id: &Arc<str>, next: &Arc<CurrentAssignment>) -> ConsumerChange {
+    ConsumerChange::Current(Arc::clone(member_id), Some(Arc::clone(next)))
+}
+
+/// `next` with as many of its new partitions as fit into the memory. An error would end a member that cannot join again. So it waits for the
+/// rest, as if others still had them.
+fn within_margin(
+    draft: &Draft<'_>,
+    decision: &Decision<'_>,
+    member_id: &Arc<str>,
+    current: &CurrentAssignment,
+    next: Arc<CurrentAssignment>,
+) -> Arc<CurrentAssignment> {
+    let fits = |next: &Arc<_>| draft.has_memory_for(decision.margin, [&change(member_id, next)]);
+    if fits(&next) {
+        return next;
+    }
+    let (kept, mut new): (Vec<_>, Vec<_>) = next
+        .assigned
+        .iter()
+        .partition(|(topic, partition, _)| current.assigned.epoch(*topic, *partition).is_some());
+    if new.is_empty() {
+        return next;
+    }
+    // Partitions that the group has never read must not take the memory that another member needs for those that it has.
+    let in_use = |topic| decision.partitions_up_to_last_offset(draft.group_id(), topic);
+    if next.assigned.0.keys().any(|topic| in_use(*topic) > 0) {
+        new.retain(|(topic, partition, _)| partition.0 < in_use(*topic));
+    }
+    // The partitions that were added to a topic have the highest numbers.
+    new.sort_by_key(|(_, partition, _)| *partition);
+    let with_first = |count: usize| {
+        let mut assigned = OwnedPartitions::default();
+        for &(topic, partition, since) in kept.iter().chain(&new[..count]) {
+            assigned.insert(topic, partition, since);
+        }
+        Arc::new(CurrentAssignment {
+            state: MemberState::UnreleasedPartitions,
+            assigned,
+            ..CurrentAssignment::clone(&next)
+        })
+    };
+    // A member that waits asks with each heartbeat, and usually not even one fits.
+    if new.is_empty() || !fits(&with_first(1)) {
+        return with_first(0);
+    }
+    let counts: Vec<_> = (1..=new.len()).collect();
+    with_first(counts.partition_point(|count| fits(&with_first(*count))))
 }
 
 struct Reconciliation<'a> {
@@ -58,8 +115,6 @@ struct Reconciliation<'a> {
     target: Assignment,
     subscribed: BTreeSet<TopicId>,
     reported: Reported<'a>,
-    /// Whether there is memory for further partitions.
-    may_take: bool,
     planted: Planted,
 }
 
@@ -82,7 +137,6 @@ impl<'a> Reconciliation<'a> {
             target: target.filter(|(topic, _)| subscribed.contains(topic)).collect(),
             subscribed,
             reported,
-            may_take: true,
             planted: decision.settings.planted,
         }
     }
@@ -140,7 +194,7 @@ impl<'a> Reconciliation<'a> {
             if assigned.epoch(topic, partition).is_some() {
                 continue;
             }
-            if !self.may_take || self.group.is_held_by_others(self.current, topic, partition) {
+            if self.group.is_held_by_others(self.current, topic, partition) {
                 state = MemberState::UnreleasedPartitions;
             } else {
                 assigned.insert(topic, partition, self.target_epoch);

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use milepost_model::Instant;
+use milepost_model::{Instant, Timestamp};
 
 use super::record::{Epoch, ResolvedRegex};
 use super::visible::VisibleTopics;
@@ -25,12 +25,25 @@ pub(crate) struct ConsumerSoft {
     pub(crate) awaited: Deadlines<(Arc<str>, AwaitedRequest)>,
     /// The version of the topics for which the group epoch is right.
     pub(crate) checked_version: Option<i64>,
+    /// The last target assignment that did not fit into the memory.
+    pub(super) refused_target: Option<RefusedTarget>,
     /// The next evaluation of regular expressions.
     pub(crate) resolution: Option<Resolution>,
     /// The version of the permission rules that the members' requests had last.
     rules_version: u64,
     /// The results of regular expressions that were found under older rules.
     old_results: SharedMap<Arc<str>, Arc<ResolvedRegex>>,
+}
+
+/// A target assignment that did not fit into the memory.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct RefusedTarget {
+    /// When it was calculated.
+    pub(super) made_at: Timestamp,
+    /// Its group epoch, unless the record of that may never be written. Another change could then get the same epoch.
+    pub(super) epoch: Option<Epoch>,
+    /// By how much it would enlarge the group.
+    pub(super) more_bytes: usize,
 }
 
 /// An evaluation of regular expressions.

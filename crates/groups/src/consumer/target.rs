@@ -8,30 +8,54 @@ use milepost_model::Timestamp;
 
 use super::assignor::{Candidate, PartitionCounts};
 use super::record::{Assignment, ConsumerChange, ConsumerMember, TargetEpoch};
+use super::soft::RefusedTarget;
+use super::subscription::bump_epoch;
 use super::topics::ClusterTopics;
 use super::{ConsumerGroup, Draft};
 use crate::decision::Decision;
+use crate::hard::HardGroup;
 
 /// The interval between assignments is at least a millisecond for this many members, whatever the setting is. Each assignment looks at all
 /// members, so one for each member that joins would cost their number squared. Members do not rely on an assignment in the next response:
 /// the default interval is a second.
 const MEMBERS_PER_INTERVAL_MS: usize = 100;
 
-/// Creates a target assignment if one is due. If it does not fit into the memory, the last one stays, and the next heartbeat tries again.
+/// Creates a target assignment if one is due. If it does not fit into the memory, it stays due, and [`note_refused_target`] must follow.
 pub(crate) fn update_target(decision: &Decision<'_>, draft: &mut Draft<'_>) {
     if !is_target_due(decision, draft.group_id(), draft) {
         return;
     }
-    let topics = decision.topics;
-    let nothing = Assignment::default();
-    let candidates = candidates(draft, topics, &nothing);
     let counts: PartitionCounts = draft
         .subscribed_topics()
         .into_iter()
-        .filter_map(|name| topics.topic(name))
+        .filter_map(|name| decision.topics.topic(name))
         .map(|topic| (topic.id, topic.partition_count))
         .collect();
-    let assignments = draft.preferred_assignor(decision.settings).assign(&candidates, &counts);
+    let Err(more_bytes) = assign(decision, draft, &counts) else { return };
+    if let Some(counts) = counts_in_use(decision, draft, &counts)
+        && assign(decision, draft, &counts).is_ok()
+    {
+        // The records must say that the target for all partitions is still missing.
+        let metadata_hash = draft.metadata_hash();
+        bump_epoch(draft, metadata_hash);
+    }
+    let recorded = decision.hard.group(draft.group_id()).and_then(HardGroup::consumer);
+    let epoch = recorded.map(ConsumerGroup::epoch).filter(|recorded| *recorded == draft.epoch());
+    draft.refused_target = Some(RefusedTarget { made_at: decision.now.wall, epoch, more_bytes });
+}
+
+/// Remembers a target assignment that did not fit, so that the next heartbeats do not calculate it again.
+pub(crate) fn note_refused_target(decision: &mut Decision<'_>, draft: &Draft<'_>) {
+    if let Some(refused) = draft.refused_target {
+        decision.soft.change_consumer(draft.group_id(), |group| group.refused_target = Some(refused));
+    }
+}
+
+/// Records a target assignment of these partitions. If it does not fit into the memory, the error is the number of bytes that it would add.
+fn assign(decision: &Decision<'_>, draft: &mut Draft<'_>, counts: &PartitionCounts) -> Result<(), usize> {
+    let nothing = Assignment::default();
+    let candidates = candidates(draft, decision.topics, &nothing);
+    let assignments = draft.preferred_assignor(decision.settings).assign(&candidates, counts);
     let mut changes = Vec::new();
     for (candidate, assignment) in candidates.into_iter().zip(assignments) {
         let is_new = std::ptr::eq(candidate.target, &raw const nothing);
@@ -40,18 +64,45 @@ pub(crate) fn update_target(decision: &Decision<'_>, draft: &mut Draft<'_>) {
             changes.push(ConsumerChange::Target(Arc::clone(candidate.member_id), Some(assignment)));
         }
     }
-    if !draft.has_memory_for(decision.margin, &changes) {
-        return;
+    if let Some(more_bytes) = draft.refused_growth_bytes(decision.margin, &changes) {
+        return Err(more_bytes);
     }
     changes.into_iter().for_each(|change| draft.write(change));
     let target = TargetEpoch { epoch: draft.epoch(), made_at: Some(decision.now.wall) };
     draft.write(ConsumerChange::TargetEpoch(Some(target)));
+    Ok(())
+}
+
+/// The partitions of each topic up to the last one that has a committed offset or is in a target. `None` if each of them is in the target of
+/// a subscriber. Otherwise a member has left some behind, and they must not wait for the memory that new partitions need.
+fn counts_in_use(
+    decision: &Decision<'_>,
+    draft: &Draft<'_>,
+    all: &PartitionCounts,
+) -> Option<PartitionCounts> {
+    let committed = |topic| decision.partitions_up_to_last_offset(draft.group_id(), topic);
+    let mut counts: PartitionCounts =
+        all.iter().map(|(&topic, &count)| (topic, count.min(committed(topic)))).collect();
+    let mut assigned_count = 0;
+    for candidate in candidates(draft, decision.topics, &Assignment::default()) {
+        for (topic, partition) in candidate.target.iter() {
+            counts.entry(topic).and_modify(|count| *count = partition.0.saturating_add(1).max(*count));
+            assigned_count += i64::from(candidate.topics.contains(&topic));
+        }
+    }
+    (assigned_count < counts.values().copied().map(i64::from).sum()).then_some(counts)
 }
 
 /// Whether the group epoch has moved on, and the last assignment is older than `group.consumer.assignment.interval.ms`. So changes that
-/// come close together get one assignment.
+/// come close together get one assignment. One that did not fit into the memory is due again only when it fits, or in another epoch.
 pub(crate) fn is_target_due(decision: &Decision<'_>, group_id: &str, group: &ConsumerGroup) -> bool {
     if group.target_epoch().epoch >= group.epoch() {
+        return false;
+    }
+    let refused = decision.soft.consumer(group_id).and_then(|soft| soft.refused_target);
+    let is_same = |refused: &RefusedTarget| refused.epoch == Some(group.epoch());
+    if refused.filter(is_same).is_some_and(|same| !decision.margin.fits(group.size_bytes() + same.more_bytes))
+    {
         return false;
     }
     let own = decision.topics.config_of(group_id).assignment_interval_ms;
@@ -61,6 +112,7 @@ pub(crate) fn is_target_due(decision: &Decision<'_>, group_id: &str, group: &Con
     // If the wall clock has gone back since the last assignment, the next one does not wait for it.
     let is_recent = |since: Timestamp| since <= now && now < since.plus_ms(interval_ms.cast_signed());
     !group.target_epoch().made_at.is_some_and(is_recent)
+        && !refused.is_some_and(|refused| is_recent(refused.made_at))
 }
 
 /// The members, each with its last target assignment, or `nothing` if it has none. Members and targets are both in the order of the member

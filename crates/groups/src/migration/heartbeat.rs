@@ -1,10 +1,12 @@
 //! Heartbeat of a member of a consumer group that uses the classic protocol.
 
+use std::sync::Arc;
+
 use milepost_model::Ticket;
 use milepost_records::offsets::consumer_group::MemberState;
 
 use super::classic_member::{ClassicMemberView, validate_classic_member};
-use crate::consumer::{ConsumerGroup, is_target_due};
+use crate::consumer::{ConsumerGroup, Draft, is_target_due, waits_for_memory};
 use crate::decision::Decision;
 use crate::hard::HardGroup;
 use crate::request::Heartbeat;
@@ -31,9 +33,11 @@ fn check_heartbeat(
     let (member_id, instance_id) = (request.member_id, request.group_instance_id);
     let member = validate_classic_member(group, member_id, instance_id, request.generation)?;
     member.keep_session(decision, hard);
+    // A join that the margin lets change nothing would be followed by the next one, for ever.
+    decision.look_up_margin(hard.id());
     // If no member uses the consumer protocol any more, only a join can create a target assignment that had to wait.
     let target_waits = is_target_due(decision, hard.id(), group);
-    if target_waits || must_join(group, &member) {
+    if target_waits || must_join(decision, &Draft::of(Arc::clone(hard.id()), group), &member) {
         Err(member.request_rejoin(decision, hard))
     } else {
         Ok(())
@@ -41,11 +45,13 @@ fn check_heartbeat(
 }
 
 /// Whether there is a new target assignment, or partitions to give up or to get.
-fn must_join(group: &ConsumerGroup, member: &ClassicMemberView<'_>) -> bool {
+fn must_join(decision: &Decision<'_>, group: &Draft<'_>, member: &ClassicMemberView<'_>) -> bool {
     member.current.epoch < group.target_epoch().epoch
         || match member.current.state {
             MemberState::UnrevokedPartitions => true,
-            MemberState::UnreleasedPartitions => !waits_for_others(group, member),
+            MemberState::UnreleasedPartitions => {
+                !waits_for_others(group, member) && !waits_for_memory(group, decision, member.id)
+            }
             MemberState::Stable | MemberState::Unknown(_) => false,
         }
 }

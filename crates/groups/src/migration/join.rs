@@ -113,6 +113,7 @@ fn join(
         let epoch = reconcile(&mut draft, decision, &member_id, changed, &subscription)?;
         set_deadlines(decision, &draft, request, &member_id);
         consumer::note_topics_checked(decision, &draft, &request.visible_topics);
+        consumer::note_refused_target(decision, &draft);
         decision.outcome.records.extend(draft.into_records());
         epoch
     };

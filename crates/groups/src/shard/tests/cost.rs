@@ -6,21 +6,21 @@ use milepost_model::{Generation, Now, PartitionIndex, Shard, Ticket, TopicId};
 use super::{Driven, START, commit, join, later, load, to_commit};
 use crate::{
     Assignment, ClusterTopics, ConsumerGroupHeartbeat, ConsumerHeartbeat, Epoch, GroupSettings, Heartbeat,
-    HeartbeatStep, JoinGroup, MemberAssignment, Reply, Request, SyncGroup, VisibleTopics, visits,
+    HeartbeatStep, HowToLeave, JoinGroup, MemberAssignment, Reply, Request, SyncGroup, VisibleTopics, visits,
 };
 
 const MEMBERS: usize = 1_000;
 /// How many entries a rebalance may look at for each member.
 const VISITS_PER_MEMBER_MAX: usize = 60;
-const TOPIC: TopicId = TopicId([1; 16]);
+pub(super) const TOPIC: TopicId = TopicId([1; 16]);
 
-struct Group {
-    driven: Driven,
+pub(super) struct Group {
+    pub(super) driven: Driven,
     tickets: u64,
 }
 
 impl Group {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         Self::with(GroupSettings { initial_rebalance_delay_ms: 0, ..GroupSettings::default() })
     }
 
@@ -33,7 +33,7 @@ impl Group {
     }
 
     /// Sends a request, and returns all replies that it causes.
-    fn send(&mut self, now: Now, request: Request<'_>) -> Vec<(Ticket, Reply)> {
+    pub(super) fn send(&mut self, now: Now, request: Request<'_>) -> Vec<(Ticket, Reply)> {
         self.tickets += 1;
         let outcome = self.driven.shard.handle(now, Ticket(self.tickets), request);
         self.driven.apply(outcome).replies.into_vec()
@@ -81,23 +81,33 @@ fn a_rebalance_of_the_classic_protocol_costs_each_member_the_same() {
 }
 
 /// A member of the consumer protocol, and what it knows.
-struct Consumer {
+pub(super) struct Consumer {
     id: String,
-    epoch: Epoch,
-    owned: Assignment,
+    pub(super) epoch: Epoch,
+    pub(super) owned: Assignment,
 }
 
 impl Consumer {
-    fn new(number: usize) -> Self {
+    pub(super) fn new(number: usize) -> Self {
         Self { id: format!("m{number:04}"), epoch: Epoch::JOINING, owned: Assignment::default() }
     }
 
-    fn send(&mut self, group: &mut Group, now: Now) {
-        let joins = self.epoch == Epoch::JOINING;
+    pub(super) fn send(&mut self, group: &mut Group, now: Now) {
+        let step =
+            if self.epoch == Epoch::JOINING { HeartbeatStep::Join } else { HeartbeatStep::Stay(self.epoch) };
+        self.take_step(group, now, step);
+    }
+
+    pub(super) fn leave(mut self, group: &mut Group, now: Now) {
+        self.take_step(group, now, HeartbeatStep::Leave(HowToLeave::ForGood));
+    }
+
+    fn take_step(&mut self, group: &mut Group, now: Now, step: HeartbeatStep) {
+        let joins = step == HeartbeatStep::Join;
         let heartbeat = ConsumerGroupHeartbeat {
             group_id: "g",
             member_id: &self.id,
-            step: if joins { HeartbeatStep::Join } else { HeartbeatStep::Stay(self.epoch) },
+            step,
             instance_id: None,
             rack_id: None,
             client_id: "c",
