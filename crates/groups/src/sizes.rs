@@ -59,9 +59,14 @@ pub(crate) fn bare_member(member: &Member) -> usize {
     size_of::<Member>() + texts.sum::<usize>() + SHARED_BYTES
 }
 
+/// The same with its subscription.
+pub(crate) fn unassigned_member(member: &Member) -> usize {
+    bare_member(member) + member.subscription.len()
+}
+
 /// A classic group. The sessions count the subscriptions again: they share them only until their members join again.
 pub(crate) fn classic_group(group: &ClassicGroup) -> usize {
-    let member = |member: &Member| bare_member(member) + member.subscription.len() + member.assignment.len();
+    let member = |member: &Member| unassigned_member(member) + member.assignment.len();
     let texts = group.protocol_type.iter().chain(&group.protocol).map(|one| text(one));
     SHARED_BYTES + size_of::<ClassicGroup>() + texts.chain(group.members.iter().map(member)).sum::<usize>()
 }

@@ -8,7 +8,7 @@ use milepost_records::MAX_STRING_BYTES;
 use super::join_result::Join;
 use super::phases::{self, Began, joined_as, rebalance_of};
 use super::rebalance::{Phase, Waiting};
-use super::sessions::{self, Protocol, protocols};
+use super::sessions::{self, protocols};
 use super::soft::ClassicSoft;
 use super::static_member;
 use super::view::ClassicView;
@@ -16,7 +16,7 @@ use crate::decision::Decision;
 use crate::hard::HardGroup;
 use crate::request::{JoinGroup, NewMember};
 use crate::settings::{MAX_MEMBER_ID_PREFIX_BYTES, MAX_PENDING_JOINS, NEW_MEMBER_JOIN_TIMEOUT_MS};
-use crate::{ClassicGroup, GroupError, GroupState, Member, Reply};
+use crate::{ClassicGroup, GroupError, GroupState, Member, Reply, sizes};
 
 /// Handles JoinGroup, which has passed [`check_join_request`].
 pub(crate) fn join_group(decision: &mut Decision<'_>, ticket: Ticket, request: &JoinGroup<'_>) {
@@ -127,17 +127,24 @@ fn check_room(
     }
 }
 
-/// The memory of the parts of a member that its join replaces, before and after that.
+/// The memory of a member without its assignment, before and after its join. The record has only the subscription of the chosen protocol,
+/// and keeps it until the rebalance ends. From the join on, the largest one counts.
 fn member_sizes(view: &ClassicView<'_>, group: &ClassicSoft, request: &JoinGroup<'_>) -> (usize, usize) {
-    let size =
-        |protocols: &[Protocol]| sessions::size_bytes(protocols) + sessions::subscription_bytes(protocols);
-    let known = known_member(view, request);
-    let before = known.map_or(0, |member| size(group.sessions.protocols(&member.member_id)));
-    let after = size(&protocols(request));
-    match known.filter(|_| request.member_id.is_none()) {
-        Some(replaced) => (before + replaced.client_id.len(), after + request.client_id.len()),
-        None => (before, after),
-    }
+    let protocols = protocols(request);
+    let (session_bytes, subscription_bytes) =
+        (sessions::size_bytes(&protocols), sessions::subscription_bytes(&protocols));
+    let Some(known) = known_member(view, request) else { return (0, session_bytes + subscription_bytes) };
+    let (recorded_bytes, unrecorded_bytes) =
+        match group.rebalance.as_ref().and_then(|rebalance| rebalance.member(&known.member_id)) {
+            Some(joiner) => (joiner.recorded_bytes, joiner.unrecorded_bytes),
+            None => (sizes::unassigned_member(known), 0),
+        };
+    let before =
+        sessions::size_bytes(group.sessions.protocols(&known.member_id)) + recorded_bytes + unrecorded_bytes;
+    // Only a static member that takes the place of another changes the client id.
+    let client_id = if request.member_id.is_none() { request.client_id } else { &known.client_id };
+    let bare_bytes = sizes::bare_member(known) - known.client_id.len() + client_id.len();
+    (before, session_bytes + recorded_bytes.max(bare_bytes + subscription_bytes))
 }
 
 /// The member that joins again, or whose place a static member takes.

@@ -77,9 +77,9 @@ pub(crate) struct Joiner {
     /// The number of its last JoinGroup.
     join_number: u64,
     /// Its size in the record of the group, without its assignment.
-    recorded_bytes: usize,
+    pub(super) recorded_bytes: usize,
     /// By how much the next record can exceed that.
-    unrecorded_bytes: usize,
+    pub(super) unrecorded_bytes: usize,
 }
 
 /// A request of a member that is not answered yet. Without a ticket the runtime has answered it; the member still counts as waiting.
@@ -106,8 +106,10 @@ impl Rebalance {
             unrecorded_bytes: 0,
         };
         for member in visited(classic.into_iter().flat_map(|classic| classic.members.iter())) {
-            let recorded_bytes = sizes::bare_member(member) + member.subscription.len();
-            rebalance.insert(Joiner { recorded_bytes, ..Joiner::of(member.clone()) });
+            rebalance.insert(Joiner {
+                recorded_bytes: sizes::unassigned_member(member),
+                ..Joiner::of(member.clone())
+            });
         }
         rebalance
     }

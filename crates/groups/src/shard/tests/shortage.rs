@@ -8,7 +8,8 @@ use milepost_records::consumer_protocol::encode_subscription;
 use super::cost::{Consumer, Group, TOPIC};
 use super::{START, commit, join, later, to_commit};
 use crate::{
-    ClusterTopics, GroupError, Heartbeat, JoinGroup, JoinProtocol, OffsetToCommit, Reply, Request, visits,
+    ClusterTopics, GroupError, Heartbeat, JoinGroup, JoinProtocol, OffsetToCommit, Reply, Request, SyncGroup,
+    visits,
 };
 
 fn set_partitions(group: &mut Group, count: i32) {
@@ -151,4 +152,33 @@ fn a_classic_member_of_a_consumer_group_joins_again_only_if_that_changes_somethi
         group.driven.shard.set_room(Room::Reserve);
         assert!(classic.must_join(&mut group, later(20_000)), "it gets its partitions now");
     }
+}
+
+#[test]
+fn a_classic_member_cannot_grow_by_swapping_its_subscriptions() {
+    let mut group = Group::new();
+    let large = vec![7; 100_000];
+    let request = |member_id, [first, second]: [_; 2]| JoinGroup {
+        member_id,
+        protocols: vec![
+            JoinProtocol { name: "a", metadata: first },
+            JoinProtocol { name: "b", metadata: second },
+        ],
+        ..join("g", "c")
+    };
+    let generation = join_with(&mut group, START, request(None, [&[][..], &large[..]])).unwrap();
+    let sync = SyncGroup {
+        group_id: "g",
+        generation,
+        member_id: "c-uuid",
+        group_instance_id: None,
+        protocol_type: None,
+        protocol: None,
+        assignments: Vec::new(),
+    };
+    let replies = group.send(START, Request::SyncGroup(sync));
+    assert!(matches!(replies[..], [(_, Reply::SyncGroup(Ok(_)))]), "{replies:?}");
+    group.driven.shard.set_room(Room::Exhausted);
+    let swapped = request(Some("c-uuid"), [&large[..], &[][..]]);
+    assert_eq!(join_with(&mut group, START, swapped), Err(GroupError::NoMemoryForGrowth));
 }
