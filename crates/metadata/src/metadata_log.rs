@@ -86,7 +86,8 @@ impl MetadataLog {
     }
 
     /// Proposes the known time if it has changed much: when a suspicion of the wall clock begins or ends, and about once an hour. Call it
-    /// before each round. No other record is then durable without it: a start would trust the wrong clock that wrote that record.
+    /// before each round. The time then goes into the journal before the other records that wait: without it, a start would trust the wrong
+    /// clock that wrote them. While the disk is full or too many proposals are pending, this proposes nothing, and other records can come first.
     pub fn store_time(&mut self, logs: &mut LogSet, now: Now) {
         let Some((time, stored)) = logs.known_time(now).zip(self.stored_time) else { return };
         let is_writable = || {

@@ -8,13 +8,14 @@ pub enum Room {
     Plenty,
     /// The rest is reserved for groups that exist, so that their consumers can restart. Everything else that is new is refused.
     Reserve,
-    /// The reserve is used too. New members and longer metadata of offsets are refused as well, and what exists has only a margin.
+    /// The state has reached its limit. New members and longer metadata of offsets are refused as well. Existing groups, transactions and
+    /// topics can grow only by a margin.
     Exhausted,
 }
 
 impl Room {
-    /// Without a reserve, a group or a topic can still grow by one of this many parts of its size.
+    /// When the memory is exhausted, a group or a topic can still grow by its size divided by this number.
     pub const MARGIN_PARTS: usize = 4;
-    /// Without a reserve, the open transactions of one shard can still take this much memory. It is free again when they end.
+    /// When the memory is exhausted, the open transactions of one shard can still take this much memory. It is free again when they end.
     pub const OPEN_TRANSACTIONS_BYTES: usize = 256 << 10;
 }

@@ -13,7 +13,7 @@ use super::Node;
 use crate::access::PermittedPartition;
 use crate::errors::Refusal;
 
-/// One of this many parts of the limit is the reserve for existing groups.
+/// The reserve for existing groups is the limit divided by this number.
 const RESERVE_PARTS: usize = 8;
 /// Settings of groups, quotas and users up to this size are never refused. A quota may be what stops the client that fills the memory.
 const SETTINGS_MARGIN_BYTES: usize = 1 << 20;
