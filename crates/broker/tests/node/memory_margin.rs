@@ -1,4 +1,4 @@
-//! A server whose memory is exhausted: what exists can change and grow a little, and nobody can make it grow without end.
+//! A server whose memory is exhausted: existing groups, transactions and topics can change and grow a little, and nobody can make them grow without end.
 
 use milepost_model::Room;
 use milepost_wire::ErrorCode;
@@ -15,7 +15,7 @@ use crate::consumer_groups::{beat, joining, staying};
 use crate::harness::Broker;
 use crate::logged::log_of;
 use crate::members::{AT_ONCE, heartbeat, join, join_alone, sync};
-use crate::memory_ceiling::{SMALLEST, STATE_BYTES, commit};
+use crate::memory_ceiling::{SMALLEST, commit};
 use crate::transacting::{self, Producer};
 use crate::transactional_offsets;
 
@@ -24,8 +24,20 @@ const WIDE: i32 = 200;
 const SETTINGS: [&str; 4] =
     [AT_ONCE, SMALLEST, "group.consumer.assignment.interval.ms=0", "transaction.state.log.num.partitions=1"];
 
+/// More than the margin of any group or topic in these tests, and less than the requests that they expect to be refused.
+const GROWTH_BYTES_MAX: usize = 11_000;
+
 /// Runs `arrive` while there is room, and `then` when the memory is exhausted.
 fn exhausted<T>(arrive: impl FnOnce(&mut Broker) -> T, then: impl FnOnce(&mut Broker, T)) {
+    exhausted_with_margin(0, arrive, then);
+}
+
+/// The same for tests that use a fixed margin of this size.
+fn exhausted_with_margin<T>(
+    margin_bytes: usize,
+    arrive: impl FnOnce(&mut Broker) -> T,
+    then: impl FnOnce(&mut Broker, T),
+) {
     log_of(|| {
         let mut broker = transacting::with_transactions(&SETTINGS);
         broker.create_topic("wide", WIDE);
@@ -35,8 +47,10 @@ fn exhausted<T>(arrive: impl FnOnce(&mut Broker) -> T, then: impl FnOnce(&mut Br
         let metadata = "m".repeat(4_000);
         groups.iter().for_each(|id| drop(commit(&mut broker, id, WIDE, &metadata)));
         assert_eq!(broker.counters().room, Room::Exhausted);
+        let before = used_bytes(&mut broker);
         then(&mut broker, residents);
-        assert!(used_bytes(&mut broker) < STATE_BYTES + STATE_BYTES / 4);
+        let growth_bytes = used_bytes(&mut broker).saturating_sub(before);
+        assert!(growth_bytes < margin_bytes + GROWTH_BYTES_MAX, "it grew by {growth_bytes} bytes");
     });
 }
 
@@ -76,7 +90,6 @@ fn large_member(broker: &mut Broker) -> String {
 #[test]
 fn a_classic_group_rebalances_but_grows_only_by_its_margin() {
     exhausted(large_member, |broker, member_id| {
-        let before = used_bytes(broker);
         assert_eq!(rebalance(broker, &member_id, 100_000, 20_000), GroupMaxSizeReached);
         assert_eq!(heartbeat(broker, "g", &member_id, 2), OK, "it is still a member");
         assert_eq!(rebalance(broker, &member_id, 10_000, 100_000), GroupMaxSizeReached);
@@ -87,7 +100,6 @@ fn a_classic_group_rebalances_but_grows_only_by_its_margin() {
         let steps =
             (1..100).take_while(|step| rebalance(broker, &member_id, 10_000 + step * 1_000, 20_000) == OK);
         assert_eq!(steps.count(), 5);
-        assert!(used_bytes(broker) - before < 11_000);
     });
 }
 
@@ -213,12 +225,11 @@ fn a_regular_expression_waits_for_topics_that_do_not_fit() {
 #[test]
 fn short_metadata_can_vary_but_only_some_offsets_get_their_first() {
     let arrive = |broker: &mut Broker| assert_eq!(commit(broker, "g", 1, "1"), [OK]);
-    exhausted(arrive, |broker, ()| {
-        let before = used_bytes(broker);
+    // There are three shards.
+    exhausted_with_margin(3 * (64 << 10), arrive, |broker, ()| {
         let codes: Vec<_> =
             (20..40).flat_map(|number| commit(broker, &format!("filler-{number}"), WIDE, "1")).collect();
         assert_eq!((codes[0], codes.last()), (OK, Some(&InvalidCommitOffsetSize)));
-        assert!(used_bytes(broker) - before <= 3 * (64 << 10), "there are three shards");
         assert_eq!(commit(broker, "g", 1, &"9".repeat(64)), [OK]);
     });
 }
@@ -238,7 +249,7 @@ fn open_transactions_share_a_margin_for_their_partitions() {
             transacting::end(broker, 3, producer, true).expect("it ends")
         })
     };
-    exhausted(arrive, |broker, [a, b, c]| {
+    exhausted_with_margin(Room::OPEN_TRANSACTIONS_BYTES, arrive, |broker, [a, b, c]| {
         let added = [a, b, c].map(|producer| add_all(broker, producer));
         assert!(added[..2] == [200, 200] && added[2] < 200, "{added:?}");
         assert_eq!(add_all(broker, a), 200, "it has them already");
@@ -277,7 +288,7 @@ fn open_transactions_share_a_margin_for_their_offsets() {
             transacting::end(broker, 3, producer, true).expect("it ends")
         })
     };
-    exhausted(arrive, |broker, producers| {
+    exhausted_with_margin(Room::OPEN_TRANSACTIONS_BYTES, arrive, |broker, producers| {
         let codes = producers.map(|producer| commit_pending(broker, producer));
         assert_eq!(codes, [OK, OK, OK, CoordinatorLoadInProgress]);
         assert_eq!(commit_pending(broker, producers[0]), OK, "it replaces its offsets");
@@ -304,7 +315,8 @@ fn the_settings_of_groups_share_a_margin() {
     let set = |broker: &mut Broker, number, ms| {
         change_group(broker, &name(number), &[("consumer.session.timeout.ms", SET, Some(ms))])
     };
-    exhausted(
+    exhausted_with_margin(
+        1 << 20,
         |_| (),
         |broker, ()| {
             assert_eq!((0..20).take_while(|number| set(broker, *number, "50000") == OK).count(), 10);
