@@ -139,7 +139,10 @@ fn a_classic_member_of_a_consumer_group_joins_again_only_if_that_changes_somethi
         let mut classic = Classic::join(&mut group, later(5_000));
         let mut count_joins = |group: &mut Group, seconds: Range<u64>| {
             let joins = seconds.filter(|&second| {
-                run(group, &mut consumers, second..second + 1);
+                // In the other seconds, the interval between assignments is over when the classic member asks.
+                if second % 2 == 0 {
+                    run(group, &mut consumers, second..second + 1);
+                }
                 classic.must_join(group, later(second * 1_000 + 500))
             });
             joins.count()
