@@ -123,7 +123,7 @@ fn a_folder_sync_that_does_nothing_is_noticed() {
 
 #[test]
 fn a_segment_trusted_above_its_checkpoint_is_noticed() {
-    assert_noticed(PlantedBug::Log(LogBug::SegmentsTrusted), "the checksum at");
+    assert_noticed(PlantedBug::Log(LogBug::SegmentsTrusted), "cannot be read: CORRUPT_MESSAGE");
 }
 
 #[test]

@@ -59,10 +59,10 @@ fn used_bytes(broker: &mut Broker) -> usize {
 }
 
 /// Joins with a subscription of this size. Returns the generation.
-fn rejoin(broker: &mut Broker, request: JoinGroupRequest<'_>, bytes: usize) -> Result<i32, ErrorCode> {
+fn rejoin(broker: &mut Broker, request: &JoinGroupRequest<'_>, bytes: usize) -> Result<i32, ErrorCode> {
     let metadata = vec![7; bytes];
     let protocols = vec![JoinGroupRequestProtocol { name: "range", metadata: &metadata }];
-    let frame = broker.ask(5, &JoinGroupRequest { protocols, ..request });
+    let frame = broker.ask(5, &JoinGroupRequest { protocols, ..request.clone() });
     let response: JoinGroupResponse<'_> = frame.read();
     if response.error_code == OK { Ok(response.generation_id) } else { Err(response.error_code) }
 }
@@ -75,7 +75,7 @@ fn assign(broker: &mut Broker, member_id: &str, generation: i32, bytes: usize) -
 }
 
 fn rebalance(broker: &mut Broker, member_id: &str, subscription: usize, assignment: usize) -> ErrorCode {
-    match rejoin(broker, join("g", member_id), subscription) {
+    match rejoin(broker, &join("g", member_id), subscription) {
         Ok(generation) => assign(broker, member_id, generation, assignment),
         Err(code) => code,
     }
@@ -117,15 +117,15 @@ fn the_margin_of_a_group_ends_with_the_shortage() {
 #[test]
 fn a_static_member_returns_but_not_much_larger() {
     let member = || JoinGroupRequest { group_instance_id: Some("i"), ..join("g", "") };
-    let arrive = |broker: &mut Broker| assert_eq!(rejoin(broker, member(), 1_000), Ok(1));
+    let arrive = |broker: &mut Broker| assert_eq!(rejoin(broker, &member(), 1_000), Ok(1));
     exhausted(arrive, |broker, ()| {
-        assert_eq!(rejoin(broker, member(), 100_000), Err(GroupMaxSizeReached));
+        assert_eq!(rejoin(broker, &member(), 100_000), Err(GroupMaxSizeReached));
         let client = broker.main();
         broker.send_as(client, &"c".repeat(30_000), 5, &member());
         broker.settle();
         let refused = broker.answer(client).expect("it does not wait");
         assert_eq!(refused.read::<JoinGroupResponse<'_>>().error_code, GroupMaxSizeReached);
-        assert_eq!(rejoin(broker, member(), 1_000), Ok(2));
+        assert_eq!(rejoin(broker, &member(), 1_000), Ok(2));
     });
 }
 
@@ -133,7 +133,7 @@ fn a_static_member_returns_but_not_much_larger() {
 fn a_rebalance_that_began_before_the_shortage_ends() {
     let arrive = |broker: &mut Broker| {
         let member_id = join_alone(broker, "g");
-        assert_eq!(rejoin(broker, join("g", &member_id), 50_000), Ok(2));
+        assert_eq!(rejoin(broker, &join("g", &member_id), 50_000), Ok(2));
         member_id
     };
     exhausted(arrive, |broker, member_id| {
@@ -149,7 +149,7 @@ fn a_recorded_subscription_counts_until_another_is_recorded() {
     let empty = used_bytes(&mut broker);
     let member_id = join_alone(&mut broker, "g");
     assert_eq!(rebalance(&mut broker, &member_id, 500_000, 0), OK);
-    assert_eq!(rejoin(&mut broker, join("g", &member_id), 0), Ok(3));
+    assert_eq!(rejoin(&mut broker, &join("g", &member_id), 0), Ok(3));
     assert!(used_bytes(&mut broker) - empty > 500_000);
 }
 

@@ -184,11 +184,11 @@ fn join_new(
             Some(former) => {
                 static_member::replace(decision, hard, group, ticket, request, &former, &member_id)
             }
-            None => add_member(decision, hard, group, ticket, request, member_id),
+            None => add_member(decision, hard, group, ticket, request, &member_id),
         };
     }
     match request.new_member {
-        NewMember::JoinsAtOnce => add_member(decision, hard, group, ticket, request, member_id),
+        NewMember::JoinsAtOnce => add_member(decision, hard, group, ticket, request, &member_id),
         NewMember::JoinsAgainWithId if group.pending_joins.len() >= MAX_PENDING_JOINS => {
             Join::refused(GroupError::GroupMaxSizeReached, None)
         }
@@ -218,7 +218,7 @@ fn join_known(
     member_id: &Arc<str>,
 ) -> Join {
     if request.group_instance_id.is_none() && group.pending_joins.contains(member_id) {
-        return add_member(decision, hard, group, ticket, request, Arc::clone(member_id));
+        return add_member(decision, hard, group, ticket, request, member_id);
     }
     let view = ClassicView::new(hard.and_then(HardGroup::classic), Some(group));
     if let Err(error) = view.validate_member(member_id, request.group_instance_id) {
@@ -269,19 +269,19 @@ fn add_member(
     group: &mut ClassicSoft,
     ticket: Ticket,
     request: &JoinGroup<'_>,
-    member_id: Arc<str>,
+    member_id: &Arc<str>,
 ) -> Join {
-    group.pending_joins.remove(&member_id);
+    group.pending_joins.remove(member_id);
     let deadline = decision.now.monotonic.plus_ms(NEW_MEMBER_JOIN_TIMEOUT_MS);
-    group.sessions.insert(Arc::clone(&member_id), deadline, protocols(request));
-    decision.soft.park(ticket, &group.id, &member_id);
+    group.sessions.insert(Arc::clone(member_id), deadline, protocols(request));
+    decision.soft.park(ticket, &group.id, member_id);
     let rebalance = rebalance_of(hard, group);
     let was_empty = rebalance.member_count() == 0;
     if was_empty {
         rebalance.protocol_type = Some(request.protocol_type.into());
     }
-    rebalance.add(member(request, Arc::clone(&member_id)), ticket);
-    group.count_unrecorded(&member_id);
+    rebalance.add(member(request, Arc::clone(member_id)), ticket);
+    group.count_unrecorded(member_id);
     let rebalance = rebalance_of(hard, group);
     if let Phase::Joining(joining) = &mut rebalance.phase
         && let Some(initial) = &mut joining.initial
