@@ -94,7 +94,7 @@ impl<'a> Decision<'a> {
     }
 
     /// The number of partitions of a topic up to the last one in which a group has a committed offset. No record says which partitions a
-    /// former member has read, so these stand for them.
+    /// former member has read, so committed offsets approximate that.
     pub(crate) fn partitions_up_to_last_offset(&self, group_id: &str, topic: TopicId) -> i32 {
         let (Some(group), Some(name)) = (self.hard.group(group_id), self.topics.name(topic)) else {
             return 0;

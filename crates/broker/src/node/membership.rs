@@ -196,7 +196,7 @@ impl Node {
     pub fn is_settled(&self) -> bool {
         self.ownership.as_ref().is_none_or(|owned| {
             let is_writing =
-                owned.has_open_batches() || owned.logs.can_begin_round() || owned.logs.is_flushing();
+                owned.has_open_batches() || owned.logs.is_flushing() || owned.logs.can_begin_round();
             !is_writing && owned.waits.are_settled() && !self.connections.borrow().awaits_proofs()
         })
     }

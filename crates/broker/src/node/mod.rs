@@ -370,7 +370,8 @@ impl Node {
             self.phase = Phase::Stopped;
             return;
         };
-        if owned.has_open_batches() || owned.logs.can_begin_round() || owned.logs.is_flushing() {
+        // In this order: another thread may end a backlog between the two calls.
+        if owned.has_open_batches() || owned.logs.is_flushing() || owned.logs.can_begin_round() {
             return;
         }
         match self.stopping {

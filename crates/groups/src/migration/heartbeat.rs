@@ -33,7 +33,7 @@ fn check_heartbeat(
     let (member_id, instance_id) = (request.member_id, request.group_instance_id);
     let member = validate_classic_member(group, member_id, instance_id, request.generation)?;
     member.keep_session(decision, hard);
-    // A join that the margin lets change nothing would be followed by the next one, for ever.
+    // If the margin prevents any change, the member would rejoin forever.
     decision.look_up_margin(hard.id());
     // If no member uses the consumer protocol any more, only a join can create a target assignment that had to wait.
     let target_waits = is_target_due(decision, hard.id(), group);
