@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use milepost_batch::{BatchView, stamp};
 use milepost_model::{LeaderEpoch, Offset};
 use milepost_wire::messages::fetch::{FetchResponse, FetchableTopicResponse, PartitionData};
+use milepost_wire::messages::heartbeat::HeartbeatResponse;
 use milepost_wire::{ApiKey, Reader, RequestBody, decode_header, decode_request, encode_response};
 use mio::Token;
 
@@ -71,7 +72,13 @@ impl Responses {
                 journal.extend_from_slice(frame);
             }
             ApiKey::OffsetCommit => journal.extend_from_slice(frame),
-            ApiKey::OffsetFetch | ApiKey::Heartbeat => {}
+            ApiKey::OffsetFetch => {}
+            // The real server does not know the members of a measured rebalance.
+            ApiKey::Heartbeat => {
+                let response = HeartbeatResponse::default();
+                return encode_response(out, &response, header.api_version, header.correlation_id)
+                    .map_err(invalid);
+            }
             _ => return self.answer_other(connection, frame, journal, out),
         }
         let response = match self.known.entry((header.api_key.code(), frame.len())) {
