@@ -132,7 +132,7 @@ impl Node {
         Ok(())
     }
 
-    /// Takes no longer with many topics: [`OpenedLogs::prepare`] has visited them.
+    /// Its time does not depend on the number of topics, because [`OpenedLogs::prepare`] has visited them.
     fn lead(&mut self, opened: OpenedLogs, now: Now) -> Result<(), StartError> {
         let Some((mut logs, mut metadata, prepared)) = opened.into_parts() else { return Ok(()) };
         let Prepared { cluster_topics, topic_logs } = prepared;

@@ -15,7 +15,7 @@ pub(crate) struct Draft<'a> {
     group_id: Arc<str>,
     group: Cow<'a, ConsumerGroup>,
     records: Vec<Record>,
-    /// A target assignment that this decision has calculated in vain.
+    /// A target assignment that this decision calculated and that did not fit into the memory.
     pub(super) refused_target: Option<RefusedTarget>,
 }
 

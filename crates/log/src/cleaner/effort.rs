@@ -120,11 +120,11 @@ impl Effort {
     pub(super) fn note_map_work(&mut self, work: MapWork) {
         let ns = work.lookups * LOOKUP_NS + work.moved_keys * MOVED_KEY_NS;
         self.spend(ns);
-        // The time for the batch began without that for its keys.
+        // `begin_batch` has already subtracted the time for the lookups.
         self.batch_end_ns = self.batch_end_ns.saturating_add(ns);
     }
 
-    /// All that follows until the next call shares the time for one batch, less the time that looking up its keys could take.
+    /// Starts the time limit of one batch, minus the time that the lookups of its keys could take.
     pub(super) fn begin_batch(&mut self, batch: &BatchView<'_>) {
         let ns_max = if is_compressed(batch) { self.compressed_ns_max } else { self.plain_ns_max };
         let left_ns = ns_max.saturating_sub(records_of(batch).saturating_mul(LOOKUP_NS));
@@ -162,7 +162,7 @@ impl Effort {
         if is_compressed(batch) {
             return self.spend_on_batch(cost.and(batch.opening_cost()).ns(records_bytes));
         }
-        // A job would not spare the step much: that copies these bytes several times anyway.
+        // A job would save little, because the step copies these bytes several times anyway.
         self.spend(cost.ns(records_bytes));
         Ok(())
     }

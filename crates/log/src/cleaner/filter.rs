@@ -14,13 +14,13 @@ use crate::producer_state::ProducerView;
 
 /// What the log knows about a batch.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Standing {
+pub(super) struct BatchContext {
     role: Role,
     /// The batch must be kept even without records. Later appends can only end that.
     must_stay: bool,
 }
 
-impl Standing {
+impl BatchContext {
     /// A batch without records is kept if it is the last one of its producer. Otherwise a reader that rebuilds the producers from the
     /// log could not check the next sequence number. The last batch below the last stable offset is also kept, because readers of
     /// committed records must be able to reach that offset.
@@ -53,7 +53,7 @@ impl Filter {
     pub(super) fn apply<'b>(
         &self,
         batch: &BatchView<'b>,
-        Standing { role, must_stay }: Standing,
+        BatchContext { role, must_stay }: BatchContext,
         map: &KeyMap,
         decisions: &mut Vec<bool>,
         effort: &mut Effort,

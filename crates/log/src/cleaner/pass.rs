@@ -9,7 +9,7 @@ use milepost_storage::{SegmentStore, StoreError};
 
 use super::candidate::Candidate;
 use super::effort::{Effort, Unprocessed};
-use super::filter::{Filter, Standing};
+use super::filter::{BatchContext, Filter};
 use super::idle::IdlePart;
 use super::key_map::{KeyMap, SpentMaps};
 use super::outputs::Outputs;
@@ -312,7 +312,7 @@ impl Pass {
         }
     }
 
-    /// Goes past the batches of a read, and queues each with all that the work on its records has to know about the log.
+    /// Queues the batches of a read. Each takes along what a job needs to know about the log.
     fn queue(
         &mut self,
         work: &mut Work,
@@ -345,7 +345,7 @@ impl Pass {
             } else {
                 // Without data of the transaction, readers have nothing to skip.
                 let told = aborted.filter(|_| role == Role::Marker(DataMet::Some));
-                Some(Task::Filter(filter, Standing::of(&batch, role, partition, stable_end), told))
+                Some(Task::Filter(filter, BatchContext::of(&batch, role, partition, stable_end), told))
             };
             *position += batch.size_bytes() as u64;
             if let Some(task) = task {

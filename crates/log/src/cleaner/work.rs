@@ -12,11 +12,11 @@ use milepost_batch::BatchView;
 use milepost_model::{Offset, Timestamp};
 
 use super::effort::{Effort, Unprocessed};
-use super::filter::{Filter, Standing};
+use super::filter::{BatchContext, Filter};
 use super::key_map::{Full, KeyMap};
 use crate::transactions::AbortEntry;
 
-/// A batch whose records wait.
+/// A batch that was read and is not processed yet.
 #[derive(Debug)]
 pub(super) struct Queued {
     pub(super) base_offset: Offset,
@@ -29,7 +29,7 @@ pub(super) struct Queued {
 pub(super) enum Task {
     NoteKeys,
     /// The entry in the abort index stays if the batch does.
-    Filter(Filter, Standing, Option<AbortEntry>),
+    Filter(Filter, BatchContext, Option<AbortEntry>),
 }
 
 /// A batch for a new segment.
@@ -73,10 +73,10 @@ impl Work {
     fn process(&mut self, queued: &Queued, effort: &mut Effort) -> Result<(), Unprocessed> {
         let (batch, _) = BatchView::parse(&queued.batch)?;
         effort.begin_batch(&batch);
-        let Task::Filter(filter, standing, aborted) = queued.task else {
+        let Task::Filter(filter, context, aborted) = queued.task else {
             return self.note_keys(&batch, effort);
         };
-        let bytes = match filter.apply(&batch, standing, &self.map, &mut self.decisions, effort)? {
+        let bytes = match filter.apply(&batch, context, &self.map, &mut self.decisions, effort)? {
             None => return Ok(()),
             Some(Cow::Borrowed(_)) => queued.batch.clone(),
             Some(Cow::Owned(bytes)) => bytes.into(),

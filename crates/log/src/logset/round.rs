@@ -204,7 +204,7 @@ impl LogSet {
         true
     }
 
-    /// Lets nothing else into a round before everything that this partition has pending, so that no crash keeps the rest without it.
+    /// Writes the pending batches of this partition before all others. If any other batch survives a crash, these do too.
     pub fn write_first(&mut self, id: TopicPartition) {
         self.rounds.first = Some(id);
     }

@@ -140,7 +140,7 @@ impl LocalSegments {
         }
         let round = locked(&self.core.progress).last_begun();
         let direct_bytes = size_bytes + if round == self.direct.0 { self.direct.1 } else { 0 };
-        // Writes keep their order, and a checkpoint would let the caller wait.
+        // It must not overtake queued writes, and the sync of a checkpoint could block it.
         let is_direct = direct_bytes <= queue_bytes / DIRECT_PARTS
             && self.core.writes.is_empty()
             && !self.maintenance.is_busy();

@@ -4,6 +4,7 @@
 //! It reads requests, writes those that change something over an existing file, syncs once for all of them, and sends responses that it has
 //! prepared. It checks nothing and keeps nothing. A real server behind it answers the requests that prepare a workload.
 
+mod asker;
 mod rebalance;
 mod responses;
 
@@ -90,7 +91,7 @@ fn serve(bare: &Bare) -> io::Result<Report> {
         }
         journal.sync()?;
         while let Some(fetch) = responses.take_ready_fetch() {
-            let Some(connection) = &mut connections[fetch.connection.0] else { continue };
+            let Some(connection) = &mut connections[fetch.asker.connection.0] else { continue };
             responses.answer_fetch(&fetch, &mut connection.output)?;
             connection.flush()?;
         }

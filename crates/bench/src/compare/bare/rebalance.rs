@@ -6,26 +6,13 @@
 use milepost_wire::messages::join_group::{JoinGroupResponse, JoinGroupResponseMember};
 use milepost_wire::messages::leave_group::LeaveGroupResponse;
 use milepost_wire::messages::sync_group::SyncGroupResponse;
-use milepost_wire::{EncodeError, ErrorCode, RequestBody, Response, encode_response};
+use milepost_wire::{EncodeError, ErrorCode, RequestBody, Response};
 use mio::Token;
 
+use super::asker::Asker;
 use crate::compare::members::REBALANCING_GROUP;
 
 const MEMBER_ID: &str = "member";
-
-/// Who has sent a request.
-#[derive(Clone, Copy)]
-pub(super) struct Asker {
-    pub(super) connection: Token,
-    pub(super) version: i16,
-    pub(super) correlation_id: i32,
-}
-
-impl Asker {
-    fn respond<'a>(self, response: &impl Response<'a>, out: &mut Vec<u8>) -> Result<(), EncodeError> {
-        encode_response(out, response, self.version, self.correlation_id)
-    }
-}
 
 /// The members that wait.
 #[derive(Default)]

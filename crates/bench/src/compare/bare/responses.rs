@@ -10,11 +10,12 @@ use milepost_batch::{BatchView, stamp};
 use milepost_model::{LeaderEpoch, Offset};
 use milepost_wire::messages::fetch::{FetchResponse, FetchableTopicResponse, PartitionData};
 use milepost_wire::messages::heartbeat::HeartbeatResponse;
-use milepost_wire::{ApiKey, Reader, RequestBody, decode_header, decode_request, encode_response};
+use milepost_wire::{ApiKey, Reader, RequestBody, decode_header, decode_request};
 use mio::Token;
 
 use super::LENGTH_BYTES;
-use super::rebalance::{Asker, Rebalance};
+use super::asker::Asker;
+use super::rebalance::Rebalance;
 
 /// The most bytes of a partition that wait for a consumer. There are more only in workloads without consumers.
 const UNREAD_BYTES_MAX: usize = 1 << 20;
@@ -39,10 +40,8 @@ struct Partition {
 
 /// A fetch that waits for records.
 pub(super) struct Fetch {
-    pub(super) connection: Token,
+    pub(super) asker: Asker,
     partition: i32,
-    version: i16,
-    correlation_id: i32,
     since: Instant,
 }
 
@@ -65,21 +64,18 @@ impl Responses {
         out: &mut Vec<u8>,
     ) -> io::Result<()> {
         let header = decode_header(&mut Reader::new(&frame[LENGTH_BYTES..])).map_err(invalid)?;
+        let asker = Asker::new(connection, &header);
         match header.api_key {
-            ApiKey::Fetch => return self.note_records(connection, frame),
+            ApiKey::Fetch => return self.note_records(asker, frame),
             ApiKey::Produce => {
-                self.note_records(connection, frame)?;
+                self.note_records(asker, frame)?;
                 journal.extend_from_slice(frame);
             }
             ApiKey::OffsetCommit => journal.extend_from_slice(frame),
             ApiKey::OffsetFetch => {}
             // The real server does not know the members of a measured rebalance.
-            ApiKey::Heartbeat => {
-                let response = HeartbeatResponse::default();
-                return encode_response(out, &response, header.api_version, header.correlation_id)
-                    .map_err(invalid);
-            }
-            _ => return self.answer_other(connection, frame, journal, out),
+            ApiKey::Heartbeat => return asker.respond(&HeartbeatResponse::default(), out).map_err(invalid),
+            _ => return self.answer_other(asker, frame, journal, out),
         }
         let response = match self.known.entry((header.api_key.code(), frame.len())) {
             Entry::Occupied(known) => known.into_mut(),
@@ -93,13 +89,12 @@ impl Responses {
 
     fn answer_other(
         &mut self,
-        connection: Token,
+        asker: Asker,
         frame: &[u8],
         journal: &mut Vec<u8>,
         out: &mut Vec<u8>,
     ) -> io::Result<()> {
-        let (header, body) = decode_request(&frame[LENGTH_BYTES..]).map_err(invalid)?;
-        let asker = Asker { connection, version: header.api_version, correlation_id: header.correlation_id };
+        let (_, body) = decode_request(&frame[LENGTH_BYTES..]).map_err(invalid)?;
         match self.rebalance.answer(asker, &body, || journal.extend_from_slice(frame), out) {
             Some(encoded) => encoded.map_err(invalid),
             None => ask(&mut self.behind, frame).map(|response| out.extend(response)),
@@ -107,8 +102,8 @@ impl Responses {
     }
 
     /// Keeps the batch of a producer, or lets a consumer wait for one.
-    fn note_records(&mut self, connection: Token, frame: &[u8]) -> io::Result<()> {
-        let (header, body) = decode_request(&frame[LENGTH_BYTES..]).map_err(invalid)?;
+    fn note_records(&mut self, asker: Asker, frame: &[u8]) -> io::Result<()> {
+        let (_, body) = decode_request(&frame[LENGTH_BYTES..]).map_err(invalid)?;
         if let RequestBody::Produce(request) = &body {
             for data in request.topic_data.iter().flat_map(|topic| &topic.partition_data) {
                 self.partitions.entry(data.index).or_default().append(data.records.unwrap_or_default())?;
@@ -117,8 +112,7 @@ impl Responses {
         if let RequestBody::Fetch(request) = &body {
             let asked = request.topics.first().and_then(|topic| topic.partitions.first());
             let partition = asked.ok_or_else(|| invalid("a fetch without partitions"))?.partition;
-            let (version, correlation_id) = (header.api_version, header.correlation_id);
-            let fetch = Fetch { connection, partition, version, correlation_id, since: Instant::now() };
+            let fetch = Fetch { asker, partition, since: Instant::now() };
             self.partitions.entry(partition).or_default().fetch = Some(fetch);
         }
         Ok(())
@@ -142,7 +136,7 @@ impl Responses {
         let partitions = vec![PartitionData { records: Some(unread), ..PartitionData::default() }];
         let responses = vec![FetchableTopicResponse { partitions, ..FetchableTopicResponse::default() }];
         let response = FetchResponse { responses, ..FetchResponse::default() };
-        encode_response(out, &response, fetch.version, fetch.correlation_id).map_err(invalid)?;
+        fetch.asker.respond(&response, out).map_err(invalid)?;
         unread.clear();
         Ok(())
     }
