@@ -80,6 +80,11 @@ impl BatchBuilder {
         Self { base_timestamp: Some(base_timestamp), ..self }
     }
 
+    /// Sets the codec for the records. Only [`BatchBuilder::build`] compresses them.
+    pub fn set_codec(&mut self, codec: Codec) {
+        self.options.codec = codec;
+    }
+
     /// Allocates the memory for this number of further bytes, so that many records do not move the batch several times.
     pub fn reserve(&mut self, bytes: usize) {
         self.bytes.reserve(bytes);

@@ -36,7 +36,8 @@ pub enum Refusal {
 pub struct Settings {
     /// `offsets.commit.timeout.ms`: how long an answer may wait for the disk, in milliseconds, at least 1.
     pub commit_timeout_ms: u64,
-    /// `offsets.topic.compression.codec`: how batches are compressed.
+    /// `offsets.topic.compression.codec`: how batches are compressed, as far as the budget of a step allows
+    /// ([`crate::Coordinators::begin_step`]).
     pub codec: Codec,
     /// The number of requests to one shard that may be open at once, including those that wait for other members.
     pub max_open_tickets: usize,

@@ -3,6 +3,8 @@
 use milepost_batch::{BatchBuilder, BatchOptions, BuilderFull, Codec, HEADER_BYTES};
 use milepost_model::{Encoded, Offset, ProducerIdentity, Timestamp};
 
+use crate::compressor::Compressor;
+
 /// The most bytes that a record takes besides its key and value: five lengths and deltas of at most five bytes, a time delta of at
 /// most ten, attributes, and no headers.
 const RECORD_OVERHEAD_BYTES: usize = 32;
@@ -22,17 +24,21 @@ pub(crate) fn fits_alone(records_bytes: usize, max_batch_bytes: usize) -> bool {
 /// in every load.
 const COMPRESSION_MAX: usize = 16;
 
+/// Whether records that are too large for a batch might fit one of their own when they are compressed (KAFKA-19760).
+pub(crate) fn may_fit_compressed(codec: Codec, records_bytes: usize, max_batch_bytes: usize) -> bool {
+    codec != Codec::None && records_bytes <= max_batch_bytes.saturating_mul(COMPRESSION_MAX)
+}
+
 /// The batch for the next records of a shard.
 pub(crate) struct OpenBatch {
     builder: BatchBuilder,
     base: Offset,
-    codec: Codec,
 }
 
 impl OpenBatch {
     /// An empty batch whose first record will have the offset `base`.
-    pub(crate) fn new(base: Offset, codec: Codec) -> Self {
-        Self { builder: BatchBuilder::new(options(codec)), base, codec }
+    pub(crate) fn new(base: Offset) -> Self {
+        Self { builder: BatchBuilder::new(BatchOptions::coordinator(None)), base }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -55,21 +61,6 @@ impl OpenBatch {
         self.builder.size_bytes().saturating_add(records_bytes) <= max_batch_bytes
     }
 
-    /// Whether records that are too large for a batch fit one of their own when they are compressed (KAFKA-19760).
-    pub(crate) fn fits_compressed(
-        &self,
-        time: Timestamp,
-        records: &[Encoded],
-        max_batch_bytes: usize,
-    ) -> bool {
-        let bytes: usize = records.iter().map(record_bytes).sum();
-        if self.codec == Codec::None || bytes > max_batch_bytes.saturating_mul(COMPRESSION_MAX) {
-            return false;
-        }
-        let mut trial = Self::new(self.base, self.codec);
-        records.iter().all(|record| trial.push(time, record).is_ok()) && trial.take().len() <= max_batch_bytes
-    }
-
     /// Allocates the memory for records of this size at once.
     pub(crate) fn reserve(&mut self, records_bytes: usize) {
         self.builder.reserve(records_bytes);
@@ -90,30 +81,22 @@ impl OpenBatch {
     }
 
     /// Removes the finished batch. An empty one follows it.
-    pub(crate) fn take(&mut self) -> Vec<u8> {
-        let next = self.next();
-        let builder = std::mem::replace(&mut self.builder, BatchBuilder::new(options(self.codec)));
-        let batch = builder.build(self.base);
-        self.base = next;
-        batch
+    pub(crate) fn take(&mut self, compressor: &mut Compressor) -> Vec<u8> {
+        let Self { mut builder, base } = std::mem::replace(self, Self::new(self.next()));
+        compressor.apply_if_short(&mut builder);
+        builder.build(base)
     }
 }
 
-/// The batch of one outcome in a producer's transaction.
-pub(crate) fn transactional_batch(
-    codec: Codec,
-    producer: ProducerIdentity,
-    base: Offset,
+/// A batch with only the records of one outcome. With a producer, it belongs to that producer's transaction.
+pub(crate) fn separate_batch(
+    producer: Option<ProducerIdentity>,
     time: Timestamp,
     records: &[Encoded],
-) -> Result<Vec<u8>, BuilderFull> {
-    let mut builder = BatchBuilder::new(BatchOptions { codec, ..BatchOptions::coordinator(Some(producer)) });
+) -> Result<BatchBuilder, BuilderFull> {
+    let mut builder = BatchBuilder::new(BatchOptions::coordinator(producer));
     for record in records {
         builder.append(time, Some(&record.key), record.value.as_deref(), &[])?;
     }
-    Ok(builder.build(base))
-}
-
-fn options(codec: Codec) -> BatchOptions {
-    BatchOptions { codec, ..BatchOptions::coordinator(None) }
+    Ok(builder)
 }

@@ -78,7 +78,7 @@ impl<S: Shard> Coordinators<S> {
             loading: LoadQueue::default(),
             dirty: Vec::new(),
             is_dirty: vec![false; count],
-            out: Output::default(),
+            out: Output::new(settings.codec),
             load_time: Latencies::default(),
             sizes_bytes: vec![0; count],
             size_bytes: 0,
@@ -301,6 +301,11 @@ impl<S: Shard> Coordinators<S> {
             self.shards[index].on_topics_deleted(&mut self.out, logs, now, topics, budget);
             self.refresh_bookkeeping(index);
         }
+    }
+
+    /// Renews the budget for compression. A driver that has set a codec calls this at the beginning of each step.
+    pub fn begin_step(&mut self) {
+        self.out.compressor.refill_budget();
     }
 
     /// Whether [`Coordinators::flush`] has something to append.

@@ -20,6 +20,7 @@
 mod answer;
 mod batch;
 mod buffers;
+mod compressor;
 mod coordinators;
 mod deletions;
 mod load;

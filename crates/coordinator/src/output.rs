@@ -1,9 +1,11 @@
 //! The output of a topic's shards, until the driver takes it.
 
+use milepost_batch::Codec;
 use milepost_model::{Shard, Ticket};
 
 use crate::Answer;
 use crate::buffers::Buffers;
+use crate::compressor::Compressor;
 use crate::runtime::State;
 
 pub(crate) struct Output<S: Shard> {
@@ -14,6 +16,7 @@ pub(crate) struct Output<S: Shard> {
     pub(crate) counts: S::Counts,
     pub(crate) discarded: Vec<Discarded<S>>,
     pub(crate) buffers: Buffers,
+    pub(crate) compressor: Compressor,
 }
 
 /// The state of a shard that is not served any more. To drop it may take seconds, because it may have millions of entries.
@@ -27,14 +30,15 @@ impl<S> Discarded<S> {
     }
 }
 
-impl<S: Shard> Default for Output<S> {
-    fn default() -> Self {
+impl<S: Shard> Output<S> {
+    pub(crate) fn new(codec: Codec) -> Self {
         Self {
             answers: Vec::new(),
             effects: Vec::new(),
             counts: S::Counts::default(),
             discarded: Vec::new(),
             buffers: Buffers::default(),
+            compressor: Compressor::new(codec),
         }
     }
 }

@@ -238,7 +238,7 @@ impl<S: Shard> ShardRuntime<S> {
             tracing::info!(partition = %self.id, records, bytes, took_ms, "loaded a coordinator");
         }
         self.loaded = Some(loaded);
-        let mut active = Active::new(load.shard, logs, self.id, self.settings.codec);
+        let mut active = Active::new(load.shard, logs, self.id);
         active.shard.on_metadata_changed(&self.metadata);
         self.state = State::Active(active);
     }
@@ -366,9 +366,9 @@ impl<S: Shard> ShardRuntime<S> {
             self.dependency(logs, outcome.depends_on)
         } else {
             let written = match outcome.origin {
-                Origin::Plain => self.write(&mut out.buffers, logs, now, outcome.records, outcome.atomicity),
+                Origin::Plain => self.write(out, logs, now, outcome.records, outcome.atomicity),
                 Origin::Transactional(producer) => {
-                    self.write_transactional(&mut out.buffers, logs, now, outcome.records, producer)
+                    self.write_transactional(out, logs, now, outcome.records, producer)
                 }
             };
             match written {
@@ -434,7 +434,7 @@ impl<S: Shard> ShardRuntime<S> {
     /// Appends the open batch to the log, so that the next round takes it.
     pub(crate) fn flush(&mut self, out: &mut Output<S>, logs: &mut LogSet, now: Now) {
         let State::Active(active) = &mut self.state else { return };
-        if let Err(Unwritten::Broken(reason)) = active.append(logs, self.id, now) {
+        if let Err(Unwritten::Broken(reason)) = active.append(&mut out.compressor, logs, self.id, now) {
             self.discard_and_reload(out, &reason);
         }
     }

@@ -4,12 +4,9 @@
 //! and a refused write must not change anything (KAFKA-15784).
 
 use milepost_batch::Marker;
-use milepost_log::{AppendError, AppendOrigin, LogSet, MarkerEpoch};
+use milepost_log::{AppendError, LogSet, MarkerEpoch};
 use milepost_model::{Atomicity, Now, Offset, Origin, ProducerIdentity, Shard};
 
-use crate::Refusal;
-use crate::batch::transactional_batch;
-use crate::buffers::Buffers;
 use crate::output::Output;
 use crate::runtime::{ShardRuntime, State};
 use crate::write::Unwritten;
@@ -19,34 +16,14 @@ impl<S: Shard> ShardRuntime<S> {
     /// one.
     pub(crate) fn write_transactional(
         &mut self,
-        buffers: &mut Buffers,
+        out: &mut Output<S>,
         logs: &mut LogSet,
         now: Now,
         records: Vec<S::Record>,
         producer: ProducerIdentity,
     ) -> Result<Offset, Unwritten> {
-        self.encode(buffers, logs, now, &records, Atomicity::OneBatch)?;
-        let State::Active(active) = &mut self.state else {
-            return Err(Unwritten::Refused(Refusal::NotCoordinator));
-        };
-        active.append(logs, self.id, now)?;
-        active.check_base(logs, self.id)?;
-        let base = active.batch.base();
-        let batch = transactional_batch(self.settings.codec, producer, base, now.wall, buffers.encoded())
-            .map_err(|full| Unwritten::Broken(full.to_string()))?;
-        let appended = logs.append(self.id, &batch, AppendOrigin::Coordinator, now).map_err(refused)?;
-        if appended.base_offset != base {
-            let found = appended.base_offset;
-            return Err(Unwritten::Broken(format!("a batch for {base} was appended at {found}")));
-        }
-        let mut position = base;
-        for record in records {
-            active.shard.replay(position, Origin::Transactional(producer), record);
-            position = position.plus(1);
-        }
-        active.batch.begin_at(position);
-        buffers.release();
-        Ok(position.plus(-1))
+        let size = self.encode(&mut out.buffers, logs, &records, Atomicity::OneBatch)?;
+        self.write_separately(out, logs, now, records, Origin::Transactional(producer), size)
     }
 
     /// Appends the marker that ends a producer's transaction, and replays it. A shard that is not loaded finds it in the log later.
@@ -76,15 +53,5 @@ impl<S: Shard> ShardRuntime<S> {
             }
         }
         Ok(position)
-    }
-}
-
-/// Why the log did not accept the batch of a transaction.
-fn refused(error: AppendError) -> Unwritten {
-    match error {
-        AppendError::StaleProducerEpoch { .. } => Unwritten::Refused(Refusal::FencedProducer),
-        AppendError::Overloaded => Unwritten::Refused(Refusal::Busy),
-        AppendError::DiskFull => Unwritten::Refused(Refusal::NoSpace),
-        other => Unwritten::Broken(format!("cannot append the batch of a transaction: {other}")),
     }
 }

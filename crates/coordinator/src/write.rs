@@ -1,12 +1,13 @@
 //! Writing the records of an outcome: into the open batch, and from there into the log.
 
-use milepost_batch::Codec;
-use milepost_log::{AppendOrigin, LogSet, PartitionLog, Space};
+use milepost_log::{AppendError, AppendOrigin, LogSet, PartitionLog, Space};
 use milepost_model::{Atomicity, Instant, Now, Offset, Origin, Shard, TopicPartition};
 
 use crate::Refusal;
-use crate::batch::{OpenBatch, fits_alone, record_bytes};
+use crate::batch::{OpenBatch, fits_alone, may_fit_compressed, record_bytes, separate_batch};
 use crate::buffers::Buffers;
+use crate::compressor::Compressor;
+use crate::output::Output;
 use crate::runtime::{ShardRuntime, State};
 
 /// A loaded shard and its open batch.
@@ -32,8 +33,8 @@ pub(crate) enum Unwritten {
 pub(crate) enum Size {
     /// They fit as they are.
     Plain(usize),
-    /// They fit compressed, in a batch of their own.
-    Compressed(usize),
+    /// They might fit compressed, in a batch of their own.
+    Large,
 }
 
 impl<S: Shard> ShardRuntime<S> {
@@ -41,29 +42,31 @@ impl<S: Shard> ShardRuntime<S> {
     /// must be discarded. Returns the offset of the last one.
     pub(crate) fn write(
         &mut self,
-        buffers: &mut Buffers,
+        out: &mut Output<S>,
         logs: &mut LogSet,
         now: Now,
         records: Vec<S::Record>,
         atomicity: Atomicity,
     ) -> Result<Offset, Unwritten> {
-        let size = self.encode(buffers, logs, now, &records, atomicity)?;
+        let size = self.encode(&mut out.buffers, logs, &records, atomicity)?;
+        let Size::Plain(together_bytes) = size else {
+            return self.write_separately(out, logs, now, records, Origin::Plain, size);
+        };
+        let Output { buffers, compressor, .. } = out;
         let State::Active(active) = &mut self.state else {
             return Err(Unwritten::Refused(Refusal::NotCoordinator));
         };
         let max_batch_bytes = max_batch_bytes(logs, self.id);
-        let (Size::Plain(together_bytes) | Size::Compressed(together_bytes)) = size;
         if !active.batch.has_room(together_bytes, max_batch_bytes) {
-            active.append(logs, self.id, now)?;
+            active.append(compressor, logs, self.id, now)?;
         }
         if active.batch.is_empty() {
             active.check_base(logs, self.id)?;
         }
         active.batch.reserve(together_bytes);
         for (record, encoded) in records.into_iter().zip(buffers.encoded()) {
-            let is_plain = matches!(size, Size::Plain(_));
-            if is_plain && !active.batch.has_room(record_bytes(encoded), max_batch_bytes) {
-                active.append(logs, self.id, now)?;
+            if !active.batch.has_room(record_bytes(encoded), max_batch_bytes) {
+                active.append(compressor, logs, self.id, now)?;
             }
             let pushed = active.batch.push(now.wall, encoded);
             let position = pushed.map_err(|full| Unwritten::Broken(full.to_string()))?;
@@ -74,12 +77,59 @@ impl<S: Shard> ShardRuntime<S> {
         Ok(last)
     }
 
+    /// Appends the encoded records of one outcome as a batch of their own, after the open batch, and then replays each. Returns the
+    /// offset of the last one.
+    pub(crate) fn write_separately(
+        &mut self,
+        out: &mut Output<S>,
+        logs: &mut LogSet,
+        now: Now,
+        records: Vec<S::Record>,
+        origin: Origin,
+        size: Size,
+    ) -> Result<Offset, Unwritten> {
+        let State::Active(active) = &mut self.state else {
+            return Err(Unwritten::Refused(Refusal::NotCoordinator));
+        };
+        let Output { buffers, compressor, .. } = out;
+        active.append(compressor, logs, self.id, now)?;
+        active.check_base(logs, self.id)?;
+        let producer = match origin {
+            Origin::Plain => None,
+            Origin::Transactional(producer) => Some(producer),
+        };
+        let mut builder = separate_batch(producer, now.wall, buffers.encoded())
+            .map_err(|full| Unwritten::Broken(full.to_string()))?;
+        buffers.release();
+        match size {
+            Size::Plain(_) => compressor.apply_if_short(&mut builder),
+            // Only compression shows whether these records are refused, and the shard's next decision depends on that.
+            Size::Large => compressor.apply(&mut builder),
+        }
+        let base = active.batch.base();
+        let batch = builder.build(base);
+        if matches!(size, Size::Large) && batch.len() > max_batch_bytes(logs, self.id) {
+            return Err(Unwritten::Refused(Refusal::TooLarge));
+        }
+        let appended = logs.append(self.id, &batch, AppendOrigin::Coordinator, now).map_err(refused)?;
+        if appended.base_offset != base {
+            let found = appended.base_offset;
+            return Err(Unwritten::Broken(format!("a batch for {base} was appended at {found}")));
+        }
+        let mut position = base;
+        for record in records {
+            active.shard.replay(position, origin, record);
+            position = position.plus(1);
+        }
+        active.batch.begin_at(position);
+        Ok(position.plus(-1))
+    }
+
     /// Encodes the records of an outcome, and returns how much must fit one batch. Changes nothing else.
     pub(crate) fn encode(
         &mut self,
         buffers: &mut Buffers,
         logs: &LogSet,
-        now: Now,
         records: &[S::Record],
         atomicity: Atomicity,
     ) -> Result<Size, Unwritten> {
@@ -98,22 +148,24 @@ impl<S: Shard> ShardRuntime<S> {
         let max_batch_bytes = max_batch_bytes(logs, self.id);
         let is_large = !fits_alone(together_bytes, max_batch_bytes);
         let may_be_split = atomicity == Atomicity::MaySplit;
-        if is_large && (may_be_split || !active.batch.fits_compressed(now.wall, encoded, max_batch_bytes)) {
+        if is_large
+            && (may_be_split || !may_fit_compressed(self.settings.codec, together_bytes, max_batch_bytes))
+        {
             return Err(Unwritten::Refused(Refusal::TooLarge));
         }
         if logs.space() == Space::Full {
             return Err(Unwritten::Refused(Refusal::NoSpace));
         }
-        Ok(if is_large { Size::Compressed(together_bytes) } else { Size::Plain(together_bytes) })
+        Ok(if is_large { Size::Large } else { Size::Plain(together_bytes) })
     }
 }
 
 impl<S: Shard> Active<S> {
     /// A shard that was just loaded from the whole log.
-    pub(crate) fn new(shard: S, logs: &LogSet, id: TopicPartition, codec: Codec) -> Self {
+    pub(crate) fn new(shard: S, logs: &LogSet, id: TopicPartition) -> Self {
         // If the partition was deleted meanwhile, the first write notices it.
         let end = logs.log(id).map(PartitionLog::log_end_offset).unwrap_or_default();
-        Self { shard, is_ready: false, batch: OpenBatch::new(end, codec), retry_at: None }
+        Self { shard, is_ready: false, batch: OpenBatch::new(end), retry_at: None }
     }
 
     /// Checks that the open batch begins where the log ends: its records were replayed at the offsets that they will have.
@@ -131,6 +183,7 @@ impl<S: Shard> Active<S> {
     /// Appends the open batch to the log, unless it is empty.
     pub(crate) fn append(
         &mut self,
+        compressor: &mut Compressor,
         logs: &mut LogSet,
         id: TopicPartition,
         now: Now,
@@ -140,7 +193,7 @@ impl<S: Shard> Active<S> {
         }
         self.check_base(logs, id)?;
         let base = self.batch.base();
-        let batch = self.batch.take();
+        let batch = self.batch.take(compressor);
         let appended = logs
             .append(id, &batch, AppendOrigin::Coordinator, now)
             .map_err(|error| Unwritten::Broken(format!("cannot append the batch at {base}: {error}")))?;
@@ -162,4 +215,14 @@ fn max_batch_bytes(logs: &LogSet, id: TopicPartition) -> usize {
         let segment_bytes = usize::try_from(config.segment_bytes).unwrap_or(usize::MAX);
         config.max_message_bytes.min(segment_bytes)
     })
+}
+
+/// Why the log did not accept a separate batch.
+fn refused(error: AppendError) -> Unwritten {
+    match error {
+        AppendError::StaleProducerEpoch { .. } => Unwritten::Refused(Refusal::FencedProducer),
+        AppendError::Overloaded => Unwritten::Refused(Refusal::Busy),
+        AppendError::DiskFull => Unwritten::Refused(Refusal::NoSpace),
+        other => Unwritten::Broken(format!("cannot append a separate batch: {other}")),
+    }
 }

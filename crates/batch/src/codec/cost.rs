@@ -69,7 +69,7 @@ impl Compression {
     pub fn cost(self) -> Cost {
         match self.codec {
             Codec::None => Cost { fixed_ns: 0, byte_ns: 1 },
-            Codec::Gzip => Cost { fixed_ns: 50_000, byte_ns: 160 },
+            Codec::Gzip => Cost { fixed_ns: 200_000, byte_ns: 160 },
             Codec::Snappy => Cost { fixed_ns: 1_000, byte_ns: 8 },
             Codec::Lz4 => Cost { fixed_ns: 2_000, byte_ns: 12 },
             Codec::Zstd if self.level.is_none_or(|level| level <= FAST_ZSTD_LEVEL_MAX) => {

@@ -401,7 +401,7 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         "offsets.topic.compression.codec",
         Kind::Int { min: 0, max: 4 },
         "0",
-        "Compression of new batches in __consumer_offsets: 0 none, 1 gzip, 2 snappy, 3 lz4, 4 zstd.",
+        "Compression of new batches in __consumer_offsets: 0 none, 1 gzip, 2 snappy, 3 lz4, 4 zstd. Large batches, and some on a busy server, stay uncompressed unless they exceed max.message.bytes.",
     ),
     setting(
         "offsets.topic.num.partitions",

@@ -43,6 +43,7 @@ impl Node {
         self.audit.set_now(now);
         let held_bytes = self.ownership.as_mut().map_or(0, |owned| {
             owned.waits.checks.refill_budget();
+            owned.coordinators.begin_step();
             owned.waits.checks.results_bytes() + owned.logs.unwritten_bytes()
         });
         self.connections.get_mut().begin_step(held_bytes);

@@ -304,6 +304,18 @@ fn offsets_are_compressed_if_told_to_and_loaded_again() {
 }
 
 #[test]
+fn each_step_has_a_new_budget_for_compression() {
+    let mut broker = Broker::start(&["offsets.topic.compression.codec=1"]);
+    broker.create_topic("t", 100);
+    let sizes = [(); 20].map(|()| {
+        let before = broker.offsets_bytes();
+        assert_eq!(commit(&mut broker, &request("g", 0..100)), ErrorCode::None);
+        broker.offsets_bytes() - before
+    });
+    assert!(sizes.iter().all(|size| *size < 2 * sizes[0]), "{sizes:?}");
+}
+
+#[test]
 fn without_their_protocol_there_are_no_consumer_groups() {
     let mut broker = Broker::start(&[AT_ONCE, "group.coordinator.rebalance.protocols=classic"]);
     broker.create_topic("t", 1);

@@ -102,24 +102,34 @@ fn a_budget_bounds_a_step() {
     assert_eq!(rig.hard().counters["a"], (10, Offset(9)));
 }
 
-#[test]
-fn compressed_batches_count_with_the_size_of_their_records() {
-    let name = "x".repeat(600_000);
-    let mut rig = Rig::new(1, Settings { codec: Codec::Zstd, ..Settings::default() });
-    for _ in 0..10 {
-        rig.submit(Request::Add(&[&name]));
-        rig.round();
-    }
-    let stored_bytes: usize = rig.with_batches(|batch| batch.size_bytes()).iter().sum();
-    assert!(stored_bytes < 10_000, "one read has all batches");
-    let mut rig = rig.restart(Settings::default());
+/// A shard that is not loaded yet. Its log has this many compressed batches, each of which sets the counters of `names` to 1.
+fn with_compressed_batches(codec: Codec, batches: usize, names: &[String]) -> Rig {
+    let mut rig = Rig::unloaded(1, Settings::default(), PartitionConfig::default());
+    let (keys, value): (Vec<_>, _) = (names.iter().map(|name| record(name)).collect(), 1_i64.to_be_bytes());
+    let records: Vec<_> = keys.iter().map(|key| (Some(&key[..]), Some(&value[..]))).collect();
+    (0..batches).for_each(|_| rig.append(BatchOptions { codec, ..BatchOptions::default() }, &records));
+    rig.round();
+    rig
+}
+
+fn steps_to_load(rig: &mut Rig) -> usize {
     let mut steps = 0;
     while rig.shards.has_load_work() {
         rig.load_step(usize::MAX);
         steps += 1;
     }
+    steps
+}
+
+#[test]
+fn compressed_batches_count_with_the_size_of_their_records() {
+    let names = ["x".repeat(200_000)];
+    let mut rig = with_compressed_batches(Codec::Zstd, 30, &names);
+    let stored_bytes: usize = rig.with_batches(|batch| batch.size_bytes()).iter().sum();
+    assert!(stored_bytes < 100_000, "one read has all batches");
+    let steps = steps_to_load(&mut rig);
     assert!((5..=6).contains(&steps), "{steps} steps");
-    assert_eq!(rig.hard().counters[name.as_str()], (10, Offset(9)));
+    assert_eq!(rig.hard().counters[names[0].as_str()], (1, Offset(29)));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use milepost_batch::{Codec, TimestampType};
 use milepost_log::PartitionConfig;
-use milepost_model::Offset;
+use milepost_model::{Offset, PartitionIndex, ProducerEpoch, ProducerId, ProducerIdentity};
 use milepost_storage::Space;
 
 use super::counters::{ALARM_RETRY_MS, Reply, Request};
@@ -59,6 +59,43 @@ fn batches_are_compressed_with_the_configured_codec() {
     let mut rig = rig.restart(Settings::default());
     rig.load();
     assert_eq!(rig.hard(), live);
+}
+
+#[test]
+fn batches_beyond_the_budget_of_a_step_stay_uncompressed() {
+    let producer = ProducerIdentity { id: ProducerId(4), epoch: ProducerEpoch(0) };
+    let mut rig = Rig::new(2, Settings { codec: Codec::Gzip, ..Settings::default() });
+    let (more_than_half, too_long) = ("x".repeat(30_000), "x".repeat(100_000));
+    // All shards and both kinds of batches share the budget.
+    rig.submit_to(PartitionIndex(1), Request::AddWithin(producer, &[&more_than_half]));
+    rig.submit(Request::AddWithin(producer, &[&more_than_half]));
+    rig.submit(Request::Add(&[&more_than_half]));
+    rig.round();
+    for name in [&too_long, &more_than_half] {
+        rig.shards.begin_step();
+        rig.submit(Request::Add(&[name]));
+        rig.round();
+    }
+    let codecs = rig.with_batches(|batch| batch.codec().unwrap());
+    assert_eq!(codecs, [Codec::None, Codec::None, Codec::None, Codec::Gzip]);
+    let live = rig.hard();
+    let mut rig = rig.restart(Settings::default());
+    rig.load();
+    assert_eq!(rig.hard(), live);
+}
+
+#[test]
+fn records_that_need_compression_get_it_without_a_budget_and_are_refused_if_it_is_not_enough() {
+    let mut rig = Rig::with_config(1, Settings { codec: Codec::Gzip, ..Settings::default() }, small(SMALL));
+    let (repetitive, varied) = ("x".repeat(4_000), (0..1_000).map(|n| n.to_string()).collect::<String>());
+    let accepted: Vec<_> = (0..20).map(|_| rig.submit(Request::Add(&[&repetitive]))).collect();
+    let refused = rig.submit(Request::Add(&[&varied]));
+    assert_eq!(rig.answers(), [(refused, Answer::Refused(Refusal::TooLarge))]);
+    rig.round();
+    let added: Vec<_> = accepted.into_iter().map(|ticket| (ticket, Answer::Reply(Reply::Added))).collect();
+    assert_eq!(rig.answers(), added);
+    assert_eq!(rig.with_batches(|batch| batch.codec().unwrap()), [Codec::Gzip; 20]);
+    assert_eq!(rig.hard().counters.len(), 1);
 }
 
 #[test]
