@@ -31,7 +31,7 @@ pub use control::{ControlType, Marker, build_marker};
 pub use error::{BatchError, Malformed};
 pub use layout::{HEADER_BYTES, TimestampType};
 pub use recompress::{Compression, recompress};
-pub use record::{Header, Headers, RecordIter, RecordView, Records};
+pub use record::{Header, Headers, RecordIter, RecordPosition, RecordView, Records};
 pub use retain::{Retained, retain_records};
 pub use sequence::{sequence_after, sequence_minus, sequence_plus};
 pub use stamp::{set_log_append_time, set_max_timestamp, stamp};

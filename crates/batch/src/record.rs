@@ -49,6 +49,17 @@ impl<'a> Records<'a> {
         }
     }
 
+    /// The records from a position that an iterator over the same batch has reached.
+    ///
+    /// # Panics
+    /// May panic if the position belongs to another batch.
+    #[must_use]
+    pub fn iter_from(&self, position: RecordPosition) -> RecordIter<'_> {
+        let RecordPosition { rest_bytes, index, previous_delta } = position;
+        let rest = &self.bytes[self.bytes.len() - rest_bytes..];
+        RecordIter { rest, index, previous_delta, ..self.iter() }
+    }
+
     /// The largest timestamp of the records that can be read; `None` if they have none.
     #[must_use]
     pub fn largest_timestamp(&self) -> Option<Timestamp> {
@@ -172,7 +183,22 @@ impl<'r> Iterator for RecordIter<'r> {
     }
 }
 
+/// Where a [`RecordIter`] is. It borrows nothing, so the owner of a batch can keep it and continue later.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RecordPosition {
+    rest_bytes: usize,
+    index: u32,
+    previous_delta: i32,
+}
+
 impl<'r> RecordIter<'r> {
+    /// The position of the next record, for [`Records::iter_from`]. `None` if the iterator has ended.
+    #[must_use]
+    pub fn position_of_next(&self) -> Option<RecordPosition> {
+        let Self { rest, index, previous_delta, ended, .. } = *self;
+        (!ended).then_some(RecordPosition { rest_bytes: rest.len(), index, previous_delta })
+    }
+
     #[inline(always)]
     fn read(&mut self) -> Result<RecordView<'r>, Malformed> {
         let length = take_length(&mut self.rest)?.ok_or(Malformed::NegativeLength)?;

@@ -17,7 +17,7 @@ use milepost_model::{
 use crate::load::LoadProgress;
 use crate::load_queue::LoadQueue;
 use crate::output::{Discarded, Output};
-use crate::{Answer, Failure, Refusal, Settings, ShardRuntime, ShardStatus};
+use crate::{Answer, Failure, LoadJob, LoadJobResult, Refusal, Settings, ShardRuntime, ShardStatus};
 
 /// Creates an empty shard for a partition that this process leads since an epoch.
 pub(crate) type MakeShard<S> = dyn Fn(PartitionIndex, LeaderEpoch) -> S + Send + Sync;
@@ -84,6 +84,11 @@ impl<S: Shard> Coordinators<S> {
             size_bytes: 0,
             room: Room::Plenty,
         }
+    }
+
+    /// The topic of the shards.
+    pub fn topic(&self) -> TopicId {
+        self.topic
     }
 
     /// The number of shards. Groups and transactional ids are distributed over them by their hash.
@@ -208,14 +213,41 @@ impl<S: Shard> Coordinators<S> {
         self.loading.has_ready()
     }
 
-    /// Loads up to about `max_bytes` of the next shard, as far as the budget allows.
+    /// As [`Coordinators::load_briefly`], for a driver without other threads: this call also runs the job, however long that takes.
     pub fn load_step(&mut self, logs: &mut LogSet, now: Now, max_bytes: usize, budget: &mut Budget<'_>) {
+        self.load_briefly(logs, now, max_bytes, budget);
+        if let Some(job) = self.take_load_job() {
+            self.finish_load_job(job.run());
+        }
+    }
+
+    /// The job that the loads wait for. Call [`LoadJob::run`] on any thread, and then [`Coordinators::finish_load_job`].
+    #[must_use]
+    pub fn take_load_job(&mut self) -> Option<LoadJob> {
+        let shard = &mut self.shards[self.loading.waiting_for_job()?];
+        let partition = shard.id();
+        shard.running_load()?.take_job(partition)
+    }
+
+    /// Lets the load continue that waits for this result. Ignores the result if that load has ended meanwhile.
+    pub fn finish_load_job(&mut self, result: LoadJobResult) {
+        if let Some(index) = self.index(result.partition().partition)
+            && self.shards[index].running_load().is_some_and(|load| load.finish_job(result))
+        {
+            self.loading.on_job_finished(index);
+        }
+    }
+
+    /// Loads up to about `max_bytes` of the next shard, as far as the budget allows. A compressed batch that takes long is left to a job
+    /// ([`Coordinators::take_load_job`]).
+    pub fn load_briefly(&mut self, logs: &mut LogSet, now: Now, max_bytes: usize, budget: &mut Budget<'_>) {
         let Some(index) = self.loading.next() else { return };
         budget.begin_next_work();
         match self.shards[index].load_step(&mut self.out, logs, now, max_bytes, budget) {
             LoadProgress::More => self.loading.go_on(index),
             LoadProgress::WaitingForDurable => self.loading.wait_for_durable(index),
             LoadProgress::WaitingForDownload => self.loading.wait_for_download(index),
+            LoadProgress::WaitingForJob => self.loading.wait_for_job(index),
             LoadProgress::Finished => {
                 let shard = &self.shards[index];
                 if let (ShardStatus::Active, Some(loaded)) = (shard.status(), shard.loaded()) {

@@ -2,17 +2,28 @@
 //!
 //! A load replays the log to its end. If records were appended before a reload and are not durable yet, the load waits for them.
 //! Otherwise the shard could serve a state without a record that still becomes durable.
+//!
+//! A compressed batch that takes long to open leaves as a [`LoadJob`]. The load then replays its records in several steps.
 
 use std::fmt;
+use std::sync::Arc;
 
-use milepost_batch::{BatchView, ControlType};
+use milepost_batch::{BatchError, BatchView, Codec, ControlType, RecordPosition, RecordView};
 use milepost_log::{FirstBatch, IsolationLevel, LogSet, ReadError};
 use milepost_model::{Budget, Instant, Now, Offset, Origin, Shard, TopicPartition};
+
+use crate::load_job::{LoadJob, LoadJobResult};
 
 /// About how many bytes are read at once. Between two reads a load can stop.
 const READ_BYTES: usize = 128 << 10;
 /// How many bytes of log cost as much as one entry of a budget: about ten records.
 const BYTES_PER_ENTRY: usize = 1 << 10;
+/// A load leaves a batch to a job if its decompression could take longer.
+const BATCH_NS_MAX: usize = 1_000_000;
+/// Decompression counts as one byte of log for this much time. The setup of a decoder makes small batches expensive.
+const NS_PER_BYTE: usize = 8;
+/// A record of a large batch counts with at least this size, so that tiny ones also end a step.
+const RECORD_BYTES_MIN: usize = 32;
 
 /// What a load does next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,6 +34,8 @@ pub(crate) enum LoadProgress {
     WaitingForDurable,
     /// A part of the log is being downloaded. Continue when that has ended.
     WaitingForDownload,
+    /// A large batch is being decompressed. Continue when its job has finished.
+    WaitingForJob,
     /// Nothing is left to load: the shard is active, has failed, or is unloaded.
     Finished,
 }
@@ -66,6 +79,16 @@ pub struct Replayed {
     pub content_bytes: usize,
 }
 
+/// A compressed batch that takes too long for one step.
+enum LargeBatch {
+    /// Its job has not been taken.
+    Wanted(Arc<[u8]>),
+    /// Its job is running.
+    Taken(Arc<[u8]>),
+    /// The result of the job, and the next record unless that is the first.
+    Open(Result<Vec<u8>, BatchError>, Option<RecordPosition>),
+}
+
 /// A shard that is being loaded.
 pub(crate) struct Load<S> {
     pub(crate) shard: S,
@@ -77,11 +100,13 @@ pub(crate) struct Load<S> {
     next: Option<Offset>,
     /// The log is pinned from the first step on, so that compaction removes no tombstone between two steps.
     is_pinned: bool,
+    /// The batch at `next`, if it is large.
+    large: Option<LargeBatch>,
 }
 
 impl<S: Shard> Load<S> {
     pub(crate) fn new(shard: S) -> Self {
-        Self { shard, loaded: Loaded::default(), began: None, next: None, is_pinned: false }
+        Self { shard, loaded: Loaded::default(), began: None, next: None, is_pinned: false, large: None }
     }
 
     /// The size and duration of the load so far.
@@ -117,6 +142,24 @@ impl<S: Shard> Load<S> {
         }
     }
 
+    /// The job that this load of `partition` waits for, once.
+    pub(crate) fn take_job(&mut self, partition: TopicPartition) -> Option<LoadJob> {
+        let Some(LargeBatch::Wanted(batch)) = &self.large else { return None };
+        let batch = Arc::clone(batch);
+        self.large = Some(LargeBatch::Taken(Arc::clone(&batch)));
+        Some(LoadJob { partition, batch })
+    }
+
+    /// Accepts the result of a job. `false`: the job belongs to another load.
+    pub(crate) fn finish_job(&mut self, LoadJobResult { job, plain }: LoadJobResult) -> bool {
+        let is_awaited =
+            matches!(&self.large, Some(LargeBatch::Taken(batch)) if Arc::ptr_eq(batch, &job.batch));
+        if is_awaited {
+            self.large = Some(LargeBatch::Open(plain, None));
+        }
+        is_awaited
+    }
+
     fn read_on(
         &mut self,
         logs: &mut LogSet,
@@ -140,21 +183,24 @@ impl<S: Shard> Load<S> {
             if next >= log.high_watermark() {
                 return Ok(LoadProgress::WaitingForDurable);
             }
+            if matches!(self.large, Some(LargeBatch::Wanted(_) | LargeBatch::Taken(_))) {
+                return Ok(LoadProgress::WaitingForJob);
+            }
             if left_bytes == 0 || (budget.is_exceeded() && !is_first) {
                 return Ok(LoadProgress::More);
             }
             let place = log.directory().to_owned();
-            let bytes = match logs.read(
-                id,
-                next,
-                left_bytes.min(READ_BYTES),
-                FirstBatch::AlwaysWhole,
-                IsolationLevel::ReadUncommitted,
-            ) {
-                Err(ReadError::NotLocal) => return Ok(LoadProgress::WaitingForDownload),
-                read => read.map_err(|error| failure(&place, next, error))?,
+            let plain_bytes = if let Some(LargeBatch::Open(plain, position)) = self.large.take() {
+                let plain = plain.map_err(|error| failure(&place, next, error))?;
+                self.replay_part(&place, next, plain, position)?
+            } else {
+                let (max_bytes, isolation) = (left_bytes.min(READ_BYTES), IsolationLevel::ReadUncommitted);
+                let bytes = match logs.read(id, next, max_bytes, FirstBatch::AlwaysWhole, isolation) {
+                    Err(ReadError::NotLocal) => return Ok(LoadProgress::WaitingForDownload),
+                    read => read.map_err(|error| failure(&place, next, error))?,
+                };
+                self.replay_batches(&place, next, &bytes)?
             };
-            let plain_bytes = self.replay_batches(&place, next, &bytes)?;
             left_bytes = left_bytes.saturating_sub(plain_bytes);
             budget.spend(plain_bytes / BYTES_PER_ENTRY);
             is_first = false;
@@ -166,18 +212,68 @@ impl<S: Shard> Load<S> {
         let (mut next, mut plain_bytes) = (from, 0);
         while !bytes.is_empty() && plain_bytes < READ_BYTES {
             let (batch, rest) = BatchView::parse(bytes).map_err(|error| failure(place, next, error))?;
-            let replayed = replay_batch(&mut self.shard, place, next, batch)?;
-            self.loaded.records += replayed.records;
             self.loaded.bytes += batch.size_bytes() as u64;
-            plain_bytes += replayed.content_bytes.max(batch.size_bytes());
+            let Some(counted_bytes) = self.replay_if_short(place, next, batch)? else {
+                self.large = Some(LargeBatch::Wanted(batch.bytes().into()));
+                break;
+            };
+            plain_bytes += counted_bytes.max(batch.size_bytes());
             next = next.max(batch.next_offset());
             bytes = rest;
         }
-        if next == from {
+        if next == from && self.large.is_none() {
             return Err(failure(place, from, "missing batch before the end of the log"));
         }
         self.next = Some(next);
         Ok(plain_bytes)
+    }
+
+    /// Replays a batch, and returns for how many bytes of log it counts. `None`: it needs a job, and nothing was replayed.
+    fn replay_if_short(
+        &mut self,
+        place: &str,
+        from: Offset,
+        batch: BatchView<'_>,
+    ) -> Result<Option<usize>, Failure> {
+        if batch.codec() == Ok(Codec::None) || batch.is_control() {
+            let replayed = replay_batch(&mut self.shard, place, from, batch)?;
+            self.loaded.records += replayed.records;
+            return Ok(Some(replayed.content_bytes));
+        }
+        check_crc(place, batch)?;
+        let cost = batch.opening_cost();
+        let bytes_max = cost.bytes_within(BATCH_NS_MAX).filter(|max| batch.usual_records_bytes() <= *max);
+        let records = match bytes_max.map(|mut bytes_max| batch.records_within(&mut bytes_max)) {
+            None | Some(Err(BatchError::DecompressesTooLarge { .. })) => return Ok(None),
+            Some(records) => records.map_err(|error| failure(place, batch.base_offset(), error))?,
+        };
+        self.loaded.records += replay_records(&mut self.shard, place, from, batch, records.iter())?.records;
+        Ok(Some(records.size_bytes().max(cost.ns(records.size_bytes()) / NS_PER_BYTE)))
+    }
+
+    /// Replays about [`READ_BYTES`] of a large batch that a job has decompressed, and returns that size.
+    fn replay_part(
+        &mut self,
+        place: &str,
+        from: Offset,
+        plain: Vec<u8>,
+        position: Option<RecordPosition>,
+    ) -> Result<usize, Failure> {
+        let (batch, _) = BatchView::parse(&plain).map_err(|error| failure(place, from, error))?;
+        let records = batch.records().map_err(|error| failure(place, batch.base_offset(), error))?;
+        let mut rest = position.map_or_else(|| records.iter(), |position| records.iter_from(position));
+        let mut part_bytes = 0;
+        let part = std::iter::from_fn(|| {
+            let record = (part_bytes < READ_BYTES).then(|| rest.next())??;
+            part_bytes += record.as_ref().map_or(0, |record| content_bytes(record).max(RECORD_BYTES_MIN));
+            Some(record)
+        });
+        self.loaded.records += replay_records(&mut self.shard, place, from, batch, part)?.records;
+        match rest.position_of_next() {
+            Some(position) => self.large = Some(LargeBatch::Open(Ok(plain), Some(position))),
+            None => self.next = Some(from.max(batch.next_offset())),
+        }
+        Ok(part_bytes)
     }
 }
 
@@ -195,6 +291,11 @@ pub fn load_shard<S: Shard>(
     loop {
         match load.step(logs, id, now, READ_BYTES, &mut Budget::default())? {
             LoadProgress::More => {}
+            LoadProgress::WaitingForJob => {
+                if let Some(job) = load.take_job(id) {
+                    load.finish_job(job.run());
+                }
+            }
             LoadProgress::Finished => {
                 let loaded = load.loaded(now);
                 return Ok((load.shard, loaded));
@@ -220,9 +321,7 @@ pub fn replay_batch<S: Shard>(
     batch: BatchView<'_>,
 ) -> Result<Replayed, Failure> {
     let at_batch = |error: &dyn fmt::Display| failure(place, batch.base_offset(), error);
-    if !batch.crc_matches() {
-        return Err(at_batch(&"the batch is corrupt (checksum mismatch)"));
-    }
+    check_crc(place, batch)?;
     if batch.is_control() {
         let marker = batch.control_type().map_err(|error| at_batch(&error))?;
         if let (Some(ControlType::Marker(marker)), Some(producer)) = (marker, batch.producer()) {
@@ -230,22 +329,40 @@ pub fn replay_batch<S: Shard>(
         }
         return Ok(Replayed::default());
     }
+    let records = batch.records().map_err(|error| at_batch(&error))?;
+    replay_records(shard, place, from, batch, records.iter())
+}
+
+fn check_crc(place: &str, batch: BatchView<'_>) -> Result<(), Failure> {
+    if !batch.crc_matches() {
+        return Err(failure(place, batch.base_offset(), "the batch is corrupt (checksum mismatch)"));
+    }
+    Ok(())
+}
+
+/// Replays these records of a batch, from the offset `from` on.
+fn replay_records<'r, S: Shard>(
+    shard: &mut S,
+    place: &str,
+    from: Offset,
+    batch: BatchView<'_>,
+    records: impl Iterator<Item = Result<RecordView<'r>, BatchError>>,
+) -> Result<Replayed, Failure> {
     let origin = match batch.producer() {
         Some(producer) if batch.is_transactional() => Origin::Transactional(producer),
         _ => Origin::Plain,
     };
-    let records = batch.records().map_err(|error| at_batch(&error))?;
     let mut replayed = Replayed::default();
-    for record in &records {
-        let record = record.map_err(|error| at_batch(&error))?;
+    for record in records {
+        let record = record.map_err(|error| failure(place, batch.base_offset(), error))?;
         if record.offset < from {
             continue;
         }
-        let Some(key) = record.key else {
+        if record.key.is_none() {
             return Err(failure(place, record.offset, "the record has no key"));
-        };
+        }
         replayed.records += 1;
-        replayed.content_bytes += key.len() + record.value.map_or(0, <[u8]>::len);
+        replayed.content_bytes += content_bytes(&record);
         let decoded = shard.decode(record.key, record.value);
         match decoded.map_err(|corrupt| failure(place, record.offset, corrupt.0))? {
             Some(decoded) => shard.replay(record.offset, origin, decoded),
@@ -255,6 +372,11 @@ pub fn replay_batch<S: Shard>(
         }
     }
     Ok(replayed)
+}
+
+#[inline]
+fn content_bytes(record: &RecordView<'_>) -> usize {
+    record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len)
 }
 
 fn failure(place: &str, offset: Offset, reason: impl fmt::Display) -> Failure {

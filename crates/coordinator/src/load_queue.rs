@@ -14,22 +14,28 @@ pub(crate) struct LoadQueue {
     until_durable: Vec<usize>,
     /// Shards that wait for a download of their log.
     until_downloaded: Vec<usize>,
+    /// The shard that waits for a job. The others wait with it, or each could hold a large batch in memory.
+    until_job: Option<usize>,
 }
 
 impl LoadQueue {
     /// Whether no shard is being loaded.
     pub(crate) fn is_empty(&self) -> bool {
-        self.ready.is_empty() && self.until_durable.is_empty() && self.until_downloaded.is_empty()
+        self.ready.is_empty()
+            && self.until_durable.is_empty()
+            && self.until_downloaded.is_empty()
+            && self.until_job.is_none()
     }
 
     /// Whether a shard has something to read now.
     pub(crate) fn has_ready(&self) -> bool {
-        !self.ready.is_empty()
+        !self.ready.is_empty() && self.until_job.is_none()
     }
 
     /// Adds a shard, unless the queue contains it.
     pub(crate) fn add(&mut self, index: usize) {
-        let mut known = self.ready.iter().chain(&self.until_durable).chain(&self.until_downloaded);
+        let mut known =
+            self.ready.iter().chain(&self.until_durable).chain(&self.until_downloaded).chain(&self.until_job);
         if !known.any(|known| *known == index) {
             // A request during an earlier load no longer counts.
             self.asked.retain(|asked| *asked != index);
@@ -42,10 +48,14 @@ impl LoadQueue {
         self.ready.retain(|ready| *ready != index);
         self.until_durable.retain(|waiting| *waiting != index);
         self.until_downloaded.retain(|waiting| *waiting != index);
+        self.until_job.take_if(|waiting| *waiting == index);
     }
 
     /// Removes the next shard. Return it by one of the methods below, unless it is loaded.
     pub(crate) fn next(&mut self) -> Option<usize> {
+        if !self.has_ready() {
+            return None;
+        }
         let asked = self.asked.iter().find_map(|asked| self.ready.iter().position(|ready| ready == asked));
         self.ready.remove(asked.unwrap_or(0))
     }
@@ -63,6 +73,23 @@ impl LoadQueue {
     /// The shard waits for a download of its log.
     pub(crate) fn wait_for_download(&mut self, index: usize) {
         self.until_downloaded.push(index);
+    }
+
+    /// The shard waits for a job.
+    pub(crate) fn wait_for_job(&mut self, index: usize) {
+        self.until_job = Some(index);
+    }
+
+    /// The shard that waits for a job.
+    pub(crate) fn waiting_for_job(&self) -> Option<usize> {
+        self.until_job
+    }
+
+    /// The job of a shard has finished.
+    pub(crate) fn on_job_finished(&mut self, index: usize) {
+        if self.until_job.take_if(|waiting| *waiting == index).is_some() {
+            self.go_on(index);
+        }
     }
 
     /// More of a shard's log is durable.

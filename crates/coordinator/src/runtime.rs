@@ -229,6 +229,14 @@ impl<S: Shard> ShardRuntime<S> {
         self.prepare(out, logs, now, budget)
     }
 
+    /// The load, while it reads the log.
+    pub(crate) fn running_load(&mut self) -> Option<&mut Load<S>> {
+        match &mut self.state {
+            State::Loading(load) => Some(load),
+            _ => None,
+        }
+    }
+
     fn finish_load(&mut self, logs: &LogSet, now: Now) {
         let State::Loading(load) = std::mem::replace(&mut self.state, State::Unloaded) else { return };
         let loaded = load.loaded(now);

@@ -356,7 +356,7 @@ impl Node {
         self.connections.get_mut().close(connection);
     }
 
-    /// Runs all checks and the jobs of the cleaner in this thread, for a driver that has no others. Returns whether there were any.
+    /// Runs all checks and the jobs of the cleaner and of loads in this thread, for a driver that has no others. Returns whether there were any.
     pub fn run_checks(&mut self, now: Now) -> bool {
         let mut any = false;
         for mut checks in self.take_checks() {
@@ -368,6 +368,10 @@ impl Node {
             any = true;
             job.run();
             self.finish_cleaning_job(job);
+        }
+        while let Some(job) = self.take_load_job() {
+            any = true;
+            self.finish_load_job(job.run());
         }
         any
     }

@@ -5,7 +5,7 @@
 //! still answers: it names the topics that it knows, without leaders, and refuses everything else with the codes on which clients
 //! look for the new owner.
 
-use milepost_coordinator::Coordinators;
+use milepost_coordinator::{Coordinators, LoadJob, LoadJobResult};
 use milepost_groups::Groups;
 use milepost_log::LogSet;
 use milepost_metadata::{MetadataImage, MetadataLog};
@@ -66,9 +66,9 @@ impl Ownership {
 
     /// Loads a part of the next coordinators.
     pub(super) fn load_step(&mut self, now: Now, max_bytes: usize, budget: &mut Budget<'_>) {
-        self.coordinators.load_step(&mut self.logs, now, max_bytes, budget);
+        self.coordinators.load_briefly(&mut self.logs, now, max_bytes, budget);
         if let Some(transactions) = &mut self.transactions {
-            transactions.load_step(&mut self.logs, now, max_bytes, budget);
+            transactions.load_briefly(&mut self.logs, now, max_bytes, budget);
         }
     }
 
@@ -168,6 +168,24 @@ impl Node {
     #[must_use]
     pub fn needs_journal(&self) -> bool {
         self.phase == Phase::Running && self.ownership.is_none() && self.opening.is_none()
+    }
+
+    /// A job that the loads of coordinators wait for. The driver calls [`LoadJob::run`] on any thread, and then [`Node::finish_load_job`].
+    #[must_use]
+    pub fn take_load_job(&mut self) -> Option<LoadJob> {
+        let owned = self.ownership.as_mut()?;
+        owned.coordinators.take_load_job().or_else(|| owned.transactions.as_mut()?.take_load_job())
+    }
+
+    /// Lets a load continue in the next step, if it still waits for this result.
+    pub fn finish_load_job(&mut self, result: LoadJobResult) {
+        let Some(owned) = &mut self.ownership else { return self.disposal.add(result) };
+        match &mut owned.transactions {
+            Some(transactions) if transactions.topic() == result.partition().topic => {
+                transactions.finish_load_job(result);
+            }
+            _ => owned.coordinators.finish_load_job(result),
+        }
     }
 
     /// The topics and settings that are durable, or were at the end of the last ownership.

@@ -17,6 +17,7 @@ mod forward;
 mod hand_over;
 mod handshake;
 mod listen;
+mod loading;
 mod long_steps;
 mod monitoring;
 mod peers;
@@ -208,6 +209,7 @@ impl Bound {
             .max_blocking_threads(
                 checks::THREADS_MAX
                     + cleaning::THREADS_MAX
+                    + loading::THREADS_MAX
                     + handshake::THREADS_MAX
                     + takeover::THREADS_MAX
                     + cluster::THREADS_MAX

@@ -112,11 +112,12 @@ fn with_compressed_batches(codec: Codec, batches: usize, names: &[String]) -> Ri
     rig
 }
 
+/// Loads the shard, and returns how many steps have read its log.
 fn steps_to_load(rig: &mut Rig) -> usize {
     let mut steps = 0;
     while rig.shards.has_load_work() {
+        steps += usize::from(rig.shards.shards().all(|shard| shard.loaded().is_none()));
         rig.load_step(usize::MAX);
-        steps += 1;
     }
     steps
 }
@@ -130,6 +131,60 @@ fn compressed_batches_count_with_the_size_of_their_records() {
     let steps = steps_to_load(&mut rig);
     assert!((5..=6).contains(&steps), "{steps} steps");
     assert_eq!(rig.hard().counters[names[0].as_str()], (1, Offset(29)));
+}
+
+#[test]
+fn small_compressed_batches_count_with_the_setup_of_their_decoder() {
+    let mut rig = with_compressed_batches(Codec::Gzip, 2_000, &["a".to_owned()]);
+    let steps = steps_to_load(&mut rig);
+    assert!((3..=4).contains(&steps), "{steps} steps");
+    assert_eq!(rig.hard().counters["a"], (1, Offset(1_999)));
+}
+
+/// About 3 MB of names.
+fn long_names() -> Vec<String> {
+    (0..3_000).map(|index| format!("{index:01000}")).collect()
+}
+
+fn load_briefly(rig: &mut Rig) {
+    rig.shards.load_briefly(&mut rig.logs, rig.now, usize::MAX, &mut Budget::default());
+}
+
+#[test]
+fn a_job_decompresses_a_large_batch_and_several_steps_replay_it() {
+    let names = long_names();
+    for codec in [Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd] {
+        let mut rig = with_compressed_batches(codec, 1, &names);
+        rig.append(BatchOptions::default(), &[(Some(&record(&names[0])), None)]);
+        rig.round();
+        load_briefly(&mut rig);
+        let job = rig.shards.take_load_job().expect("a job");
+        assert!(
+            !rig.shards.has_load_work() && !rig.shards.is_loaded() && rig.shards.take_load_job().is_none()
+        );
+        rig.shards.finish_load_job(job.run());
+        let steps = steps_to_load(&mut rig);
+        assert!((3..=4).contains(&steps), "{codec}: {steps} steps");
+        assert_eq!(rig.shards.shards().next().unwrap().loaded().unwrap().records, 3_001);
+        let counters = rig.hard().counters;
+        assert!(!counters.contains_key(&names[0]), "the tombstone after the batch");
+        assert!((1..3_000).all(|index| counters[&names[index]] == (1, Offset(index as i64))));
+    }
+}
+
+#[test]
+fn a_load_ignores_the_job_of_an_earlier_load() {
+    let mut rig = with_compressed_batches(Codec::Snappy, 1, &long_names());
+    load_briefly(&mut rig);
+    let earlier = rig.shards.take_load_job().unwrap();
+    rig.shards.load(&mut rig.logs, SHARD, LeaderEpoch(2));
+    load_briefly(&mut rig);
+    let job = rig.shards.take_load_job().unwrap();
+    rig.shards.finish_load_job(earlier.run());
+    assert!(!rig.shards.has_load_work());
+    rig.shards.finish_load_job(job.run());
+    rig.load();
+    assert_eq!(rig.hard().counters.len(), 3_000);
 }
 
 #[test]
