@@ -162,3 +162,6 @@ async fn flush_all(shared: &Rc<Shared>) {
         tracing::warn!("a client did not read its last responses within {STOP_FLUSH_MS} ms");
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -96,6 +96,47 @@ pub(crate) struct Shared {
     panicked: Cell<bool>,
 }
 
+impl Shared {
+    fn new(
+        mut node: Node,
+        clock: SystemClock,
+        token_keys: Vec<Option<Rc<TokenKeys>>>,
+        cluster: Option<Cluster>,
+    ) -> Result<Rc<Self>, ServeError> {
+        let cluster = cluster.map(|cluster| Rc::new(Clustered::new(cluster, &mut node)));
+        let settings = node.settings();
+        let work = Arc::new(Notify::new());
+        let audit = settings.audit.clone().map(|audit| AuditWriter::start(audit, Arc::clone(&work)));
+        let shared = Rc::new(Self {
+            request_max: RequestMax {
+                bytes: settings.request_max_bytes,
+                setting: "socket.request.max.bytes",
+            },
+            peers: Rc::default(),
+            metrics_wanted: MetricsWanted::default(),
+            audit: audit.transpose().map_err(ServeError::Runtime)?,
+            idle_max_ms: settings.connections_max_idle_ms,
+            receiving: Receiving::new(settings.half_queued_max_bytes),
+            handshakes: Handshakes::default(),
+            token_keys,
+            node: RefCell::new(node),
+            senders: RefCell::default(),
+            to_send: RefCell::default(),
+            checks: RefCell::default(),
+            long_steps: LongSteps::default(),
+            admitted_bytes: Cell::new(0),
+            cleaning: cleaning::Cleaning::default(),
+            clock,
+            work: Arc::clone(&work),
+            journal_lost: Notify::new(),
+            cluster,
+            panicked: Cell::new(false),
+        });
+        shared.node.borrow_mut().set_waker(Arc::new(move || work.notify_one()));
+        Ok(shared)
+    }
+}
+
 /// Ends the server when the task that holds it panics. Tokio would only end the task, but a node whose change was interrupted must not
 /// acknowledge anything.
 struct PanicGuard(Rc<Shared>);
@@ -307,37 +348,8 @@ impl Bound {
     ///
     /// # Errors
     /// [`ServeError::Poisoned`], [`ServeError::Panicked`].
-    pub fn serve(self, mut node: Node, clock: SystemClock, open: OpenEngine) -> Result<(), ServeError> {
-        let cluster = self.cluster.map(|cluster| Rc::new(Clustered::new(cluster, &mut node)));
-        let settings = node.settings();
-        let work = Arc::new(Notify::new());
-        let audit = settings.audit.clone().map(|audit| AuditWriter::start(audit, Arc::clone(&work)));
-        let shared = Rc::new(Shared {
-            request_max: RequestMax {
-                bytes: settings.request_max_bytes,
-                setting: "socket.request.max.bytes",
-            },
-            peers: Rc::default(),
-            metrics_wanted: MetricsWanted::default(),
-            audit: audit.transpose().map_err(ServeError::Runtime)?,
-            idle_max_ms: settings.connections_max_idle_ms,
-            receiving: Receiving::new(settings.half_queued_max_bytes),
-            handshakes: Handshakes::default(),
-            token_keys: self.token_keys,
-            node: RefCell::new(node),
-            senders: RefCell::default(),
-            to_send: RefCell::default(),
-            checks: RefCell::default(),
-            long_steps: LongSteps::default(),
-            admitted_bytes: Cell::new(0),
-            cleaning: cleaning::Cleaning::default(),
-            clock,
-            work: Arc::clone(&work),
-            journal_lost: Notify::new(),
-            cluster,
-            panicked: Cell::new(false),
-        });
-        shared.node.borrow_mut().set_waker(Arc::new(move || work.notify_one()));
+    pub fn serve(self, node: Node, clock: SystemClock, open: OpenEngine) -> Result<(), ServeError> {
+        let shared = Shared::new(node, clock, self.token_keys, self.cluster)?;
         let local = tokio::task::LocalSet::new();
         let end = local.block_on(&self.runtime, async move {
             let mut entrances = Vec::new();
