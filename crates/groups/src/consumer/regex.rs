@@ -74,9 +74,8 @@ fn translate(pattern: &str) -> Option<String> {
             }
             '\\' => {
                 let escaped = after.chars().next()?;
-                translated.push('\\');
-                translated.push(escaped);
                 is_known_escape(escaped).then_some(())?;
+                push_escape(escaped, &mut translated);
                 &after[escaped.len_utf8()..]
             }
             '[' => translate_class(after, &mut translated)?,
@@ -136,6 +135,19 @@ fn is_known_escape(escaped: char) -> bool {
     !escaped.is_ascii_alphanumeric() || "AaBbDdfnPprSstvWwxz".contains(escaped)
 }
 
+/// Translates a character after a backslash. In RE2, these classes have only ASCII. With all of Unicode, `\w{50}` takes 25 ms to compile.
+fn push_escape(escaped: char, translated: &mut String) {
+    match escaped {
+        'd' => translated.push_str("[0-9]"),
+        'D' => translated.push_str("[^0-9]"),
+        's' => translated.push_str(r"[\t\n\f\r ]"),
+        'S' => translated.push_str(r"[^\t\n\f\r ]"),
+        'w' => translated.push_str("[0-9A-Za-z_]"),
+        'W' => translated.push_str("[^0-9A-Za-z_]"),
+        _ => translated.extend(['\\', escaped]),
+    }
+}
+
 /// Checks the flags of a group. It may also have a name.
 fn check_flags(after: &str) -> Option<()> {
     let Some(flags) = after.strip_prefix('?') else { return Some(()) };
@@ -186,8 +198,12 @@ fn translate_class<'a>(class: &'a str, translated: &mut String) -> Option<&'a st
             '\\' => {
                 let escaped = after.chars().next()?;
                 is_known_escape(escaped).then_some(())?;
-                translated.push('\\');
-                translated.push(escaped);
+                if translated.ends_with('-') {
+                    // A bracket would become the end of a range.
+                    translated.extend(['\\', escaped]);
+                } else {
+                    push_escape(escaped, translated);
+                }
                 &after[escaped.len_utf8()..]
             }
             '-' if translated.ends_with('-') => {
@@ -238,6 +254,19 @@ mod tests {
         assert!(matches("a*?b{1,2}?", "ab"));
         assert!(matches("(?i)foo", "FOO"));
         assert!(matches(r"orders\.(eu|us)-\d+", "orders.eu-12"));
+    }
+
+    #[test]
+    fn short_classes_have_only_ascii_so_that_their_programs_are_small() {
+        for (class, member, other) in [('w', "_", "é"), ('d', "7", "٣"), ('s', " ", "\u{a0}")] {
+            let negated = class.to_ascii_uppercase();
+            for pattern in [format!(r"\{class}"), format!(r"[\{class}.-]"), format!(r"[^\{negated}]")] {
+                assert!(matches(&pattern, member) && !matches(&pattern, other), "{pattern}");
+            }
+            assert!(matches(&format!(r"\{negated}"), other) && !matches(&format!(r"\{negated}"), member));
+        }
+        assert!(matches(r"[\w-]{1,249}", "a-b"), "with Unicode, this exceeds the size limit");
+        assert!(compile(r"[+-\d]").is_err());
     }
 
     #[test]
