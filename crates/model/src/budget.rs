@@ -8,6 +8,10 @@ const ENTRIES_PER_STEP: usize = 1_000;
 /// may end earlier, with the entries.
 const STEP_US_MIN: u64 = 300;
 const STEP_US_MAX: u64 = 4_000;
+/// Work that delays no response gets this part of the time that it has waited, and at least this many microseconds. The wait includes writing
+/// the records of the last step, so with all of it, each step was longer than the one before.
+const BACKGROUND_PARTS: u64 = 4;
+const BACKGROUND_US_MIN: u64 = 100;
 /// How many entries each kind of work gets in a step in which the others have used everything.
 const ENTRIES_AT_LEAST: usize = 25;
 
@@ -52,7 +56,16 @@ impl<'a> Budget<'a> {
     /// so that it also advances on a busy server.
     #[must_use]
     pub fn of_step(clock: &'a dyn Fn() -> Instant, waited_us: u64) -> Self {
-        let limit_us = waited_us.clamp(STEP_US_MIN, STEP_US_MAX);
+        Self::of_time(clock, waited_us.clamp(STEP_US_MIN, STEP_US_MAX))
+    }
+
+    /// Like [`Budget::of_step`], but with a quarter of the time, for a step in which no response depends on the work.
+    #[must_use]
+    pub fn of_background(clock: &'a dyn Fn() -> Instant, waited_us: u64) -> Self {
+        Self::of_time(clock, (waited_us / BACKGROUND_PARTS).clamp(BACKGROUND_US_MIN, STEP_US_MAX))
+    }
+
+    fn of_time(clock: &'a dyn Fn() -> Instant, limit_us: u64) -> Self {
         Self { time: Some(TimeLimit { clock, limit_us, ends_at: None }), ..Self::new(ENTRIES_PER_STEP) }
     }
 
@@ -137,8 +150,11 @@ mod tests {
     fn entries_that_take_long_exceed_the_budget_by_their_time() {
         let now = Cell::new(Instant(0).plus_ms(1_000));
         let clock = || now.get();
-        for (waited_us, limit_us) in [(0, 300), (2_000, 2_000), (50_000, 4_000)] {
-            let mut budget = Budget::of_step(&clock, waited_us);
+        let of_steps = [(0, 300), (2_000, 2_000), (50_000, 4_000)]
+            .map(|(waited_us, limit_us)| (Budget::of_step(&clock, waited_us), limit_us));
+        let of_background = [(0, 100), (2_000, 500), (50_000, 4_000)]
+            .map(|(waited_us, limit_us)| (Budget::of_background(&clock, waited_us), limit_us));
+        for (mut budget, limit_us) in of_steps.into_iter().chain(of_background) {
             // Whatever the step did before does not count.
             let taken = [50_000, limit_us - 1, 1].map(|us| {
                 now.set(Instant(now.get().0 + us));

@@ -35,7 +35,7 @@ impl Node {
     ) -> bool {
         drop(self.take_disposal());
         let mut budgets = Budgets {
-            upkeep: Budget::of_step(clock, self.waited_us(now)),
+            upkeep: self.upkeep_budget(now, clock),
             waits: Budget::of_step(clock, WAITS_PER_STEP_US),
         };
         self.connections.get_mut().note_sent(|| now.monotonic);
@@ -102,10 +102,16 @@ impl Node {
             || owned.logs.is_due(now)
     }
 
-    /// How long the work that exceeded the last budget has waited. If rounds have an interval, any work that misses one waits for that long.
-    fn waited_us(&self, now: Now) -> u64 {
+    /// The budget for upkeep. It grows with the time for which the work that exceeded the last one has waited.
+    fn upkeep_budget<'a>(&self, now: Now, clock: &'a dyn Fn() -> Instant) -> Budget<'a> {
         let waited_us = self.work_left_at.map_or(0, |left_at| now.monotonic.us_since(left_at));
-        waited_us.max(self.log_settings.round_interval_ms.saturating_mul(1_000))
+        // If rounds have an interval, any work that misses one waits for that long.
+        let waited_us = waited_us.max(self.log_settings.round_interval_ms.saturating_mul(1_000));
+        if self.ownership.as_ref().is_none_or(|owned| owned.has_awaited_upkeep(now)) {
+            Budget::of_step(clock, waited_us)
+        } else {
+            Budget::of_background(clock, waited_us)
+        }
     }
 
     /// Does what is due, and submits the next journal round. Returns whether there was one.

@@ -11,7 +11,7 @@ use crate::hard::{Hard, HardGroup};
 use crate::tombstones::tombstones_of;
 
 /// The most offsets that one group loses in one step.
-const OFFSETS_PER_STEP_MAX: usize = 250;
+const OFFSETS_PER_STEP_MAX: usize = 100;
 
 /// Deleted topics by name. Several may have had the same name.
 type Deleted<'a> = BTreeMap<&'a str, Vec<&'a DeletedTopic>>;

@@ -1,4 +1,7 @@
+use std::cell::Cell;
+
 use milepost_metadata::MetadataRecord;
+use milepost_model::Instant;
 
 use super::*;
 use crate::node::testing::{self, PER_STEP_MAX, TOPIC};
@@ -6,7 +9,7 @@ use crate::node::testing::{self, PER_STEP_MAX, TOPIC};
 const PARTITIONS: i32 = 3_000;
 
 /// Writes a record to the metadata log. Returns how many logs the topic has before that, and after each step.
-fn counts_after(node: &mut Node, record: MetadataRecord) -> Vec<usize> {
+fn counts_after(node: &mut Node, record: MetadataRecord, step: fn(&mut Node) -> bool) -> Vec<usize> {
     let count = |node: &Node| {
         let logs = &node.ownership.as_ref().unwrap().logs;
         logs.partitions().filter(|id| id.topic == TOPIC).count()
@@ -14,7 +17,7 @@ fn counts_after(node: &mut Node, record: MetadataRecord) -> Vec<usize> {
     let mut counts = vec![count(node)];
     testing::write(node, record);
     loop {
-        let goes_on = testing::step(node);
+        let goes_on = step(node);
         counts.push(count(node));
         if !goes_on {
             return counts;
@@ -25,13 +28,26 @@ fn counts_after(node: &mut Node, record: MetadataRecord) -> Vec<usize> {
 #[test]
 fn the_logs_of_a_large_topic_are_created_and_deleted_in_bounded_steps() {
     let mut node = testing::started();
-    let created = counts_after(&mut node, testing::topic("large", PARTITIONS));
-    let deleted = counts_after(&mut node, MetadataRecord::TopicDeletion(TOPIC));
+    let created = counts_after(&mut node, testing::topic("large", PARTITIONS), testing::step);
+    let deleted = counts_after(&mut node, MetadataRecord::TopicDeletion(TOPIC), testing::step);
     assert_eq!((created[0], created.last(), deleted.last()), (0, deleted.first(), Some(&0)));
     assert_eq!(deleted[0], usize::try_from(PARTITIONS).unwrap());
     for counts in [created, deleted] {
         assert!(counts.windows(2).all(|pair| pair[0].abs_diff(pair[1]) <= PER_STEP_MAX), "{counts:?}");
     }
+}
+
+#[test]
+fn a_deletion_takes_shorter_steps_than_a_creation_that_a_client_waits_for() {
+    fn timed_step(node: &mut Node) -> bool {
+        let us = Cell::new(0);
+        node.step(testing::NOW, &|| Instant(us.replace(us.get() + 1)), &mut |_| {})
+    }
+    let most = |counts: Vec<usize>| counts.windows(2).map(|pair| pair[0].abs_diff(pair[1])).max().unwrap();
+    let mut node = testing::started();
+    let created = most(counts_after(&mut node, testing::topic("large", PARTITIONS), timed_step));
+    let deleted = most(counts_after(&mut node, MetadataRecord::TopicDeletion(TOPIC), timed_step));
+    assert!(created > 250 && deleted < 175, "{created} and {deleted} logs in a step, each in 1 µs");
 }
 
 #[test]
