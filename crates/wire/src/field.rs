@@ -36,7 +36,7 @@ impl Shape {
         Self { nullable, ..self }
     }
 
-    fn length_len(self, plain: usize) -> usize {
+    pub(crate) fn length_len(self, plain: usize) -> usize {
         if self.flexible { 1 } else { plain }
     }
 }
@@ -472,7 +472,7 @@ fn read_length(reader: &mut Reader<'_>, shape: Shape) -> Result<Option<usize>, D
     if shape.flexible { reader.compact_length() } else { Reader::plain_length(reader.i32()?) }
 }
 
-fn write_length(out: &mut Vec<u8>, length: usize, shape: Shape) -> Result<(), EncodeError> {
+pub(crate) fn write_length(out: &mut Vec<u8>, length: usize, shape: Shape) -> Result<(), EncodeError> {
     if shape.flexible {
         write_compact_length(out, length)
     } else {

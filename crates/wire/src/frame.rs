@@ -2,7 +2,8 @@
 
 use crate::api::{ApiKey, RequestBody};
 use crate::errors::{DecodeError, EncodeError, RequestError};
-use crate::field::{Field, Shape};
+use crate::field::{Field, Shape, write_length};
+use crate::messages::fetch::FetchResponse;
 use crate::reader::Reader;
 use crate::schema::{Message, Request, Response};
 
@@ -73,6 +74,47 @@ pub fn encode_response<'a>(
         }
         Ok(())
     })
+}
+
+/// Encodes a response to a Fetch without its records, so that the caller need not copy them.
+///
+/// The records in `response` are empty. `sizes` has their real size for each of its partitions. Returns the bytes of the frame before
+/// the records of each partition that has any, and then the rest.
+///
+/// # Errors
+/// Those of [`Message::encode`].
+///
+/// # Panics
+/// If a partition in `response` has records, or null.
+pub fn encode_around_records(
+    response: &FetchResponse<'_>,
+    sizes: &[usize],
+    version: i16,
+    correlation_id: i32,
+) -> Result<Vec<Vec<u8>>, EncodeError> {
+    const SIZE_BYTES: usize = size_of::<i32>();
+    let mut frame = Vec::new();
+    encode_response(&mut frame, response, version, correlation_id)?;
+    // Decoded records point to their place in the frame. So the layout of the message needs no second description.
+    let (_, decoded): (_, FetchResponse<'_>) =
+        decode_response(&frame[SIZE_BYTES..], version).expect("what was encoded can be decoded");
+    let flexible = ApiKey::Fetch.response_header_version(version) >= 1;
+    let shape = Shape { version, flexible, nullable: true };
+    let (mut parts, mut copied) = (Vec::new(), 0);
+    let partitions = decoded.responses.iter().flat_map(|topic| &topic.partitions);
+    for (partition, size) in partitions.zip(sizes).filter(|(_, size)| **size > 0) {
+        let records = partition.records.filter(|records| records.is_empty()).expect("the records are empty");
+        let place = records.as_ptr().addr() - frame.as_ptr().addr();
+        let mut part = frame[copied..place - shape.length_len(SIZE_BYTES)].to_vec();
+        write_length(&mut part, *size, shape)?;
+        parts.push(part);
+        copied = place;
+    }
+    parts.push(frame[copied..].to_vec());
+    let size = parts.iter().map(Vec::len).chain(sizes.iter().copied()).sum::<usize>() - SIZE_BYTES;
+    let size = i32::try_from(size).map_err(|_| EncodeError::TooLarge)?;
+    parts[0][..SIZE_BYTES].copy_from_slice(&size.to_be_bytes());
+    Ok(parts)
 }
 
 /// Appends a whole request to `out`: size, header and body.

@@ -24,7 +24,8 @@ pub use api::{ADVERTISED, ApiKey, ApiVersionRange, KNOWN, RequestBody};
 pub use error_code::ErrorCode;
 pub use errors::{DecodeError, EncodeError, RequestError};
 pub use frame::{
-    RequestHeader, decode_header, decode_request, decode_response, encode_request, encode_response,
+    RequestHeader, decode_header, decode_request, decode_response, encode_around_records, encode_request,
+    encode_response,
 };
 pub use reader::Reader;
 pub use schema::{Message, Request, Response};

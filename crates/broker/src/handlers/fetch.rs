@@ -3,6 +3,9 @@
 //! Partitions are read in the order of the request or of the session. The first batch is returned whole even if it is larger than
 //! every limit, so that no consumer gets stuck before it. In a session (`fetch_sessions`) a response contains only partitions that
 //! have changed.
+//!
+//! A **look** reads all partitions once. If it uses up the budget of a step (`node/fetch_turns.rs`), the fetch is paused, and continues
+//! its look in a later step.
 
 mod plan;
 mod read;
@@ -17,14 +20,18 @@ use milepost_wire::messages::fetch::{
 
 use super::{Context, Handled};
 use crate::fetch_sessions::{SessionId, SessionPartition};
-use crate::node::{ConnectionId, FetchWait, Node, Patience, RequestKey, UnfinishedFetch};
+use crate::node::{Awaited, ConnectionId, FetchWait, Node, Patience, RequestKey, UnfinishedFetch};
 use crate::placement::Broker;
 
 use plan::{FetchPlan, PlanSession};
-use read::{Answer, Answers, Found};
+use read::{Answer, Answers, Found, Progress};
 
 /// The first version whose answers name the leader and its address beside NOT_LEADER and FENCED_LEADER_EPOCH.
 const ENDPOINTS_FROM: i16 = 16;
+/// A response copies this many bytes of records even if they were read in earlier steps, because that is quicker than to avoid it.
+const COPIED_BYTES_MAX: usize = 64 << 10;
+/// What it costs of the budget to encode one partition or to watch it.
+const FINISHED_PARTITION_BYTES: usize = 128;
 
 pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &FetchRequest<'_>) -> Handled {
     end_earlier(node, context.key.connection, SessionId(request.session_id));
@@ -38,7 +45,7 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &FetchReque
     let max_wait_ms = u64::try_from(request.max_wait_ms).unwrap_or(0);
     let deadline = context.now.monotonic.plus_ms(max_wait_ms);
     let patience = if max_wait_ms == 0 { Patience::None } else { Patience::UntilDeadline };
-    answer_or_park(node, context.key.clone(), plan, deadline, patience);
+    Look::new(plan, patience).go_on(node, context.key.clone(), deadline);
     Ok(())
 }
 
@@ -47,14 +54,15 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &FetchReque
 fn end_earlier(node: &mut Node, connection: ConnectionId, session: SessionId) {
     let is_earlier = node.fetch_in_session(session).is_some_and(|wait| wait.key.connection == connection);
     if is_earlier && let Some(wait) = node.take_fetch_in_session(session) {
-        wait.read_again(node, Patience::None);
+        wait.read_again(node, Patience::NoStep);
     }
 }
 
 /// Refuses the fetch that waits in a session which has continued without it, or was closed.
 fn answer_overtaken(node: &mut Node, id: SessionId) {
     if let Some(wait) = node.take_fetch_in_session(id) {
-        refuse_session(node, &wait.key, id.0, ErrorCode::InvalidFetchSessionEpoch);
+        let key = wait.abandon(node);
+        refuse_session(node, &key, id.0, ErrorCode::InvalidFetchSessionEpoch);
     }
 }
 
@@ -71,41 +79,115 @@ struct Unfinished {
 
 impl UnfinishedFetch for Unfinished {
     fn may_be_enough(&self, node: &Node, logs: &LogSet, key: &RequestKey) -> bool {
-        let (_, min_bytes) = bounds(node, key, &self.plan);
+        let (_, min_bytes) = bounds(node, key, &self.plan, 0);
         read::may_be_enough(logs, &self.plan, &self.found, min_bytes)
     }
 
     fn read_again(self: Box<Self>, node: &mut Node, key: RequestKey, deadline: Instant, patience: Patience) {
-        answer_or_park(node, key, self.plan, deadline, patience);
+        Look::new(self.plan, patience).go_on(node, key, deadline);
     }
 }
 
-/// Answers a fetch if there are enough bytes or if it may not wait; otherwise lets it wait.
-fn answer_or_park(node: &mut Node, key: RequestKey, plan: FetchPlan, deadline: Instant, patience: Patience) {
-    let (max_bytes, min_bytes) = bounds(node, &key, &plan);
-    let first = match node.fetch_quota_bytes(&key) {
-        0 => FirstBatch::OnlyIfFits,
-        _ => FirstBatch::AlwaysWhole,
-    };
-    let answers = read::read_all(node, &key, &plan, (max_bytes, first));
-    let nothing_asked = plan.topics.is_empty();
-    if patience == Patience::UntilDeadline
-        && !nothing_asked
-        && !answers.is_complete(min_bytes)
-        && let Some(found) = read::too_little(&plan, &answers, min_bytes)
-    {
-        let (partitions, session) = (plan.partitions(), plan.continues());
-        let fetch = Box::new(Unfinished { plan, found });
-        return node.park_fetch(FetchWait { key, deadline, partitions, session, fetch });
+/// A fetch that reads its partitions.
+struct Look {
+    plan: FetchPlan,
+    patience: Patience,
+    answers: Answers,
+    /// [`Node::last_fetch_wake`] when it read the first partition.
+    since: u64,
+    /// The records that count for the limit of the client already.
+    charged_bytes: usize,
+    /// Whether it has read something in an earlier step.
+    was_paused: bool,
+}
+
+impl UnfinishedFetch for Look {
+    fn may_be_enough(&self, _: &Node, _: &LogSet, _: &RequestKey) -> bool {
+        true
     }
-    respond(node, &key, &plan, &answers);
+
+    fn read_again(
+        mut self: Box<Self>,
+        node: &mut Node,
+        key: RequestKey,
+        deadline: Instant,
+        patience: Patience,
+    ) {
+        self.patience = self.patience.min(patience);
+        self.go_on(node, key, deadline);
+    }
+}
+
+impl Look {
+    fn new(plan: FetchPlan, patience: Patience) -> Self {
+        Self { plan, patience, answers: Answers::default(), since: 0, charged_bytes: 0, was_paused: false }
+    }
+
+    /// Reads as far as the budget allows. After the last partition it responds if there are enough bytes or if it may not wait.
+    fn go_on(mut self, node: &mut Node, key: RequestKey, deadline: Instant) {
+        if self.patience != Patience::NoStep && node.is_fetch_budget_spent() {
+            return self.pause(node, key, deadline);
+        }
+        if !self.was_paused {
+            self.plan.add_session(node, &key);
+            self.since = node.last_fetch_wake();
+        }
+        let (max_bytes, min_bytes) = bounds(node, &key, &self.plan, self.charged_bytes);
+        let first = match node.fetch_quota_bytes(&key) {
+            0 => FirstBatch::OnlyIfFits,
+            _ => FirstBatch::AlwaysWhole,
+        };
+        if self.answers.read_on(node, &key, &self.plan, (max_bytes, first), self.patience) == Progress::Paused
+        {
+            self.was_paused = true;
+            self.answers.own_pieces();
+            if self.answers.bytes >= min_bytes {
+                // These records will be sent, so other fetches of the client must not count on the same part of its limit.
+                self.patience = self.patience.min(Patience::None);
+                self.charge(node, &key);
+            }
+            return self.pause(node, key, deadline);
+        }
+        node.spend_fetch_budget(self.answers.partitions.len() * FINISHED_PARTITION_BYTES);
+        // Changes during each look could otherwise start the next one for ever.
+        let is_overdue = self.was_paused && deadline <= node.called_at();
+        let nothing_asked = self.plan.topics.is_empty();
+        if self.patience == Patience::UntilDeadline
+            && !is_overdue
+            && !nothing_asked
+            && !self.answers.is_complete(min_bytes)
+            && let Some(found) = read::too_little(&self.plan, &self.answers, min_bytes)
+        {
+            let Self { plan, since, .. } = self;
+            let is_downloading = self.answers.partitions.iter().any(|answer| answer.is_downloading);
+            let awaited =
+                if is_downloading { Awaited::Download { since } } else { Awaited::Records { since } };
+            let (partitions, session) = (plan.partitions(), plan.continues());
+            let fetch = Box::new(Unfinished { plan, found });
+            return node.park_fetch(FetchWait { key, deadline, awaited, partitions, session, fetch });
+        }
+        self.charge(node, &key);
+        respond(node, &key, self);
+    }
+
+    fn pause(self, node: &mut Node, key: RequestKey, deadline: Instant) {
+        let read_bytes = self.answers.bytes;
+        let awaited = if self.was_paused { Awaited::NextTurn { read_bytes } } else { Awaited::FirstTurn };
+        let (partitions, session) = (Vec::new(), self.plan.continues());
+        node.park_fetch(FetchWait { key, deadline, awaited, partitions, session, fetch: Box::new(self) });
+    }
+
+    fn charge(&mut self, node: &mut Node, key: &RequestKey) {
+        node.charge_fetch(key, self.answers.bytes - self.charged_bytes);
+        self.charged_bytes = self.answers.bytes;
+    }
 }
 
 /// The largest size of a response, and the size that it waits for.
-fn bounds(node: &Node, key: &RequestKey, plan: &FetchPlan) -> (usize, usize) {
+fn bounds(node: &Node, key: &RequestKey, plan: &FetchPlan, charged_bytes: usize) -> (usize, usize) {
     // A client that has not read its earlier responses gets less, and so does one with a low limit. The first batch is whole even then,
     // unless the client has exceeded its limit.
-    let room = node.answer_room(key).min(node.fetch_quota_bytes(key));
+    let room = node.answer_room(key).min(node.fetch_quota_bytes(key).saturating_add(charged_bytes));
     let max_bytes = plan.max_bytes.min(room);
     // Without any room it still waits for a record: otherwise all consumers at the end of their logs would ask without a pause.
     (max_bytes, plan.min_bytes.min(max_bytes.max(1)))
@@ -144,16 +226,19 @@ fn name(node: &mut Node, key: &RequestKey, plan: &FetchPlan, answers: &Answers) 
     }
 }
 
-fn respond(node: &mut Node, key: &RequestKey, plan: &FetchPlan, answers: &Answers) {
-    node.charge_fetch(key, answers.partitions.iter().map(|answer| answer.records.len()).sum());
-    let named = match name(node, key, plan, answers) {
+fn respond(node: &mut Node, key: &RequestKey, look: Look) {
+    let Look { plan, mut answers, was_paused, .. } = look;
+    let named = match name(node, key, &plan, &answers) {
         Ok(named) => named,
         Err(error_code) => {
             refuse_session(node, key, plan.continues().map_or(0, |id| id.0), error_code);
             return;
         }
     };
-    let mut found = answers.partitions.iter().zip(named.partitions);
+    let is_copied = answers.has_single_pieces() && (!was_paused || answers.bytes <= COPIED_BYTES_MAX);
+    let moved = (!is_copied).then(|| answers.take_pieces());
+    let mut copied = answers.pieces();
+    let mut found = answers.partitions.iter().zip(&named.partitions);
     let leader_epoch = node.leader_epoch().0;
     let mut node_endpoints: Vec<NodeEndpoint<'_>> = Vec::new();
     let mut responses = Vec::with_capacity(plan.topics.len());
@@ -164,7 +249,8 @@ fn respond(node: &mut Node, key: &RequestKey, plan: &FetchPlan, answers: &Answer
                 continue;
             }
             let stale = matches!(answer.error, ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch);
-            let mut data = partition_data(asked.asked.partition, answer);
+            let records = if answer.bytes > 0 { copied.next().unwrap_or_default() } else { &[] };
+            let mut data = partition_data(asked.asked.partition, answer, records);
             if stale
                 && key.version >= ENDPOINTS_FROM
                 && let Some(leader) = asked.found.ok().and_then(|partition| node.leader(key, partition))
@@ -185,7 +271,10 @@ fn respond(node: &mut Node, key: &RequestKey, plan: &FetchPlan, answers: &Answer
     }
     let session_id = named.session_id;
     let response = FetchResponse { session_id, responses, node_endpoints, ..FetchResponse::default() };
-    node.respond(key, &response);
+    let Some(pieces) = moved else { return node.respond(key, &response) };
+    let named = answers.partitions.iter().zip(&named.partitions).filter(|(_, is_named)| **is_named);
+    let sizes: Vec<usize> = named.map(|(answer, _)| answer.bytes).collect();
+    node.respond_with_records(key, &response, &sizes, pieces);
 }
 
 /// Adds the address of a leader that the response names, once.
@@ -195,7 +284,7 @@ fn add_endpoint<'a>(endpoints: &mut Vec<NodeEndpoint<'a>>, Broker { id, host, po
     }
 }
 
-fn partition_data(index: i32, answer: &Answer) -> PartitionData<'_> {
+fn partition_data<'a>(index: i32, answer: &Answer, records: &'a [u8]) -> PartitionData<'a> {
     PartitionData {
         partition_index: index,
         error_code: answer.error,
@@ -204,7 +293,7 @@ fn partition_data(index: i32, answer: &Answer) -> PartitionData<'_> {
         log_start_offset: answer.log_start_offset,
         // Readers of committed records want a list even if it is empty, others none.
         aborted_transactions: answer.aborted.as_ref().map(|aborted| aborted.iter().map(to_wire).collect()),
-        records: Some(&answer.records),
+        records: Some(records),
         diverging_epoch: answer.diverging.map_or_else(EpochEndOffset::default, |(epoch, end)| {
             EpochEndOffset { epoch: epoch.0, end_offset: end.0 }
         }),

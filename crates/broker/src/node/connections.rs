@@ -9,10 +9,11 @@ use hashbrown::HashMap;
 use milepost_log::ProofNumber;
 use milepost_login::Login;
 use milepost_model::Instant;
-use milepost_wire::{ApiKey, RequestHeader, Response, encode_response};
+use milepost_wire::{ApiKey, EncodeError, RequestHeader, Response, encode_response};
 
 use super::memory::{Ceiling, SMALL_REQUEST_BYTES};
 use super::order::Overlap;
+use super::output::Output;
 use super::proofs::{KeptResponse, ProofWaits};
 use super::request::{ConnectionId, HeldFrame, RequestKey};
 use super::request_counts::{RequestCounters, RequestCounts};
@@ -40,7 +41,7 @@ enum Slot {
     /// Not complete, and it will get no answer; the bytes of the request.
     Silent(usize),
     /// Answered, but an earlier request is not.
-    Ready(Vec<u8>),
+    Ready(Box<Output>),
 }
 
 #[derive(Debug)]
@@ -55,9 +56,11 @@ struct Connection {
     asked_bytes: usize,
     /// How many of them get no answer.
     silent: usize,
-    /// Bytes of the answers that wait for earlier ones.
+    /// Bytes of the answers that wait for earlier ones, and of the records that its paused fetches have read.
     ready_bytes: usize,
-    output: Vec<u8>,
+    /// Its fetches that continue in a later step. Further requests wait in the socket meanwhile.
+    paused_fetches: usize,
+    output: Output,
     /// Bytes of the output that the driver has taken and the client has not accepted yet.
     unaccepted_bytes: usize,
     close: bool,
@@ -130,7 +133,8 @@ impl Connections {
             asked_bytes: 0,
             silent: 0,
             ready_bytes: 0,
-            output: Vec::new(),
+            paused_fetches: 0,
+            output: Output::default(),
             unaccepted_bytes: 0,
             close: false,
             is_held: false,
@@ -178,6 +182,7 @@ impl Connections {
             let is_always_accepted = request_bytes <= SMALL_REQUEST_BYTES && has_all_answers;
             !connection.close
                 && !connection.is_held
+                && connection.paused_fetches == 0
                 && !connection.delay.is_paused()
                 && connection.slots.len() - connection.silent < IN_FLIGHT_REQUESTS_MAX
                 && connection.silent < SILENT_REQUESTS_MAX
@@ -328,7 +333,7 @@ impl Connections {
 
     /// Answers a request: the only way out of the node. `encode` appends the whole frame ; it runs only if the connection is still
     /// open. Answers behind an unanswered request wait for it.
-    fn answer(&mut self, key: &RequestKey, encode: impl FnOnce(&mut Vec<u8>)) {
+    fn answer(&mut self, key: &RequestKey, encode: impl FnOnce(&mut Output)) {
         self.requests.note_answered(key);
         let Some(connection) = self.open.get_mut(&key.connection) else { return };
         let (asked_bytes, unsent_bytes) = (connection.asked_bytes, connection.unsent_bytes());
@@ -344,7 +349,7 @@ impl Connections {
             }
             self.with_output.push(key.connection);
         } else {
-            let mut bytes = Vec::new();
+            let mut bytes = Box::<Output>::default();
             encode(&mut bytes);
             let index =
                 usize::try_from(key.sequence - connection.first).expect("a slot's index fits the queue");
@@ -358,10 +363,22 @@ impl Connections {
 
     /// Writes a response into its place in the queue, or keeps it until its proof of ownership is given.
     pub(crate) fn respond<'a, R: Response<'a>>(&mut self, key: &RequestKey, response: &R) {
+        self.respond_with(key, response, |out, response| {
+            encode_response(out.end(), response, key.version, key.correlation_id)
+        });
+    }
+
+    /// As [`Connections::respond`]. `write` appends the frame, or nothing if it fails.
+    pub(super) fn respond_with<'a, R: Response<'a>>(
+        &mut self,
+        key: &RequestKey,
+        response: &R,
+        write: impl FnOnce(&mut Output, &R) -> Result<(), EncodeError>,
+    ) {
         let throttle_time_ms = self.tell_delay(key);
-        let encode = |out: &mut Vec<u8>| match throttle_time_ms {
-            0 => encode_response(out, response, key.version, key.correlation_id),
-            ms => encode_response(out, &response.throttled(ms), key.version, key.correlation_id),
+        let encode = |out: &mut Output| match throttle_time_ms {
+            0 => write(out, response),
+            ms => write(out, &response.throttled(ms)),
         };
         let mut result = Ok(());
         if self.proofs.has(key) {
@@ -384,7 +401,7 @@ impl Connections {
     pub(super) fn respond_proven(&mut self, proven: ProofNumber) {
         for (request, response) in self.proofs.take_proven(proven) {
             response.errors.iter().for_each(|code| self.requests.note_error(request.key.api, *code));
-            self.answer(&request.key, |out| out.extend_from_slice(&response.bytes));
+            self.answer(&request.key, |out| out.append(response.bytes));
         }
     }
 
@@ -424,8 +441,8 @@ impl Connections {
     pub(super) fn respond_raw(&mut self, key: &RequestKey, bytes: &[u8]) {
         let length = u32::try_from(bytes.len()).expect("a message of a login is short");
         self.answer(key, |out| {
-            out.extend_from_slice(&length.to_be_bytes());
-            out.extend_from_slice(bytes);
+            out.end().extend_from_slice(&length.to_be_bytes());
+            out.end().extend_from_slice(bytes);
         });
     }
 
@@ -458,10 +475,11 @@ impl Connections {
     }
 
     fn release(connection: &mut Connection) {
-        while let Some(Slot::Ready(bytes)) = connection.slots.front() {
-            connection.output.extend_from_slice(bytes);
+        while let Some(Slot::Ready(bytes)) =
+            connection.slots.pop_front_if(|slot| matches!(slot, Slot::Ready(_)))
+        {
             connection.ready_bytes -= bytes.len();
-            connection.slots.pop_front();
+            connection.output.append(*bytes);
             connection.first += 1;
         }
     }
@@ -477,6 +495,25 @@ impl Connections {
     pub(crate) fn resume(&mut self, id: ConnectionId) {
         if let Some(connection) = self.open.get_mut(&id) {
             connection.is_held = false;
+            self.with_output.push(id);
+        }
+    }
+
+    /// A fetch continues in a later step. The records that it has read count as an unsent answer until then.
+    pub(super) fn pause_fetch(&mut self, id: ConnectionId, read_bytes: usize) {
+        if let Some(connection) = self.open.get_mut(&id) {
+            connection.paused_fetches += 1;
+            connection.ready_bytes += read_bytes;
+            self.memory.note_answers(0, read_bytes);
+        }
+    }
+
+    /// Undoes [`Connections::pause_fetch`]. The driver learns it from [`Connections::take_with_output`].
+    pub(super) fn resume_fetch(&mut self, id: ConnectionId, read_bytes: usize) {
+        if let Some(connection) = self.open.get_mut(&id) {
+            connection.paused_fetches -= 1;
+            connection.ready_bytes -= read_bytes;
+            self.memory.note_answers(read_bytes, 0);
             self.with_output.push(id);
         }
     }
@@ -507,11 +544,16 @@ impl Connections {
     pub(crate) fn take_output(&mut self, id: ConnectionId, into: &mut Vec<u8>) {
         if let Some(connection) = self.open.get_mut(&id) {
             self.memory.note_answers(connection.output.len(), 0);
-            if into.is_empty() {
-                std::mem::swap(into, &mut connection.output);
-            } else {
-                into.append(&mut connection.output);
-            }
+            connection.output.take_all(into);
+        }
+    }
+
+    /// Moves the beginning of a connection's output to the end of `into`.
+    pub(crate) fn take_some_output(&mut self, id: ConnectionId, into: &mut Vec<u8>) {
+        if let Some(connection) = self.open.get_mut(&id) {
+            let before_bytes = connection.output.len();
+            connection.output.take_some(into);
+            self.memory.note_answers(before_bytes, connection.output.len());
         }
     }
 

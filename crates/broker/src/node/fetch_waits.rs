@@ -1,4 +1,4 @@
-//! Fetches that wait for more records, and the sessions that remember what consumers fetch.
+//! Fetches that wait for more records or for their turn, and the sessions that remember what consumers fetch.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::RangeInclusive;
@@ -8,6 +8,7 @@ use milepost_model::{Budget, Instant, TopicPartition};
 use milepost_wire::ErrorCode;
 
 use super::Node;
+use super::fetch_budget::ReadBudget;
 use super::request::{ConnectionId, RequestKey};
 use crate::fetch_sessions::{Seen, SessionId, SessionPartition, TopicKeys, Update, Updated};
 
@@ -23,15 +24,45 @@ pub(super) enum WakeReason {
     Growth,
     /// Old records have arrived. Only a read can tell their size.
     Download,
+    /// The budget of an earlier step did not let it begin.
+    Turn,
     /// A partition is deleted. The fetch waits no longer.
     Deletion,
 }
 
-/// Whether a fetch that finds too little may wait.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// For what a fetch may wait, from the least to the most.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Patience {
+    /// It gets its response now, with the records that the budget of this step allows.
+    NoStep,
+    /// It reads the records that exist, which may take several steps.
     None,
+    /// It also waits if it finds too little.
     UntilDeadline,
+}
+
+/// For what a fetch waits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Awaited {
+    /// More records. `since` is [`Node::last_fetch_wake`] at the beginning of its last look, which may have taken several steps.
+    Records { since: u64 },
+    /// The same, and some of them are being downloaded.
+    Download { since: u64 },
+    /// A step with some budget, to begin its look.
+    FirstTurn,
+    /// A step with some budget, to continue it.
+    NextTurn { read_bytes: usize },
+}
+
+impl Awaited {
+    /// The records that a fetch holds while it waits for a turn; `None` if it waits for something else.
+    fn paused_bytes(self) -> Option<usize> {
+        match self {
+            Self::Records { .. } | Self::Download { .. } => None,
+            Self::FirstTurn => Some(0),
+            Self::NextTurn { read_bytes } => Some(read_bytes),
+        }
+    }
 }
 
 /// What a fetch reads, and what its last look found.
@@ -39,15 +70,16 @@ pub(crate) trait UnfinishedFetch {
     /// Whether it may find enough now. Reads no records.
     fn may_be_enough(&self, node: &Node, logs: &LogSet, key: &RequestKey) -> bool;
 
-    /// Reads again, and responds if there is enough or if it may not wait.
+    /// Reads again or reads on, and responds if there is enough or if it may not wait.
     fn read_again(self: Box<Self>, node: &mut Node, key: RequestKey, deadline: Instant, patience: Patience);
 }
 
-/// A fetch that found too few bytes.
+/// A fetch that found too few bytes, or is paused because the budget of a step was used up.
 pub(crate) struct FetchWait {
     pub(crate) key: RequestKey,
     pub(crate) deadline: Instant,
-    /// The partitions that it watches.
+    pub(crate) awaited: Awaited,
+    /// The partitions that it watches. A paused fetch watches none.
     pub(crate) partitions: Vec<TopicPartition>,
     /// The session that its response continues.
     pub(crate) session: Option<SessionId>,
@@ -61,7 +93,20 @@ impl FetchWait {
     }
 
     pub(crate) fn read_again(self, node: &mut Node, patience: Patience) {
+        self.end_pause(node);
         self.fetch.read_again(node, self.key, self.deadline, patience);
+    }
+
+    /// Drops what it has read. The caller responds.
+    pub(crate) fn abandon(self, node: &mut Node) -> RequestKey {
+        self.end_pause(node);
+        self.key
+    }
+
+    fn end_pause(&self, node: &mut Node) {
+        if let Some(read_bytes) = self.awaited.paused_bytes() {
+            node.connections.get_mut().resume_fetch(self.key.connection, read_bytes);
+        }
     }
 }
 
@@ -86,6 +131,8 @@ pub(super) struct FetchWaits {
     by_session: BTreeMap<SessionId, u64>,
     /// The number of the last wake.
     last_wake: u64,
+    /// The number of the last wake for a download.
+    last_download: u64,
     /// What `last_wake` was at the last turn of each fetch. A turn looks at all its partitions, so it has seen their growth up to there.
     seen_wakes: BTreeMap<u64, u64>,
     /// The changed partitions whose watchers are not being queued yet.
@@ -98,16 +145,33 @@ pub(super) struct FetchWaits {
     woken: BTreeMap<u64, WakeReason>,
     /// The same in the order in which they were woken, and perhaps some that have ended since.
     turns: VecDeque<u64>,
+    /// The fetches that have read a part, in the order of their next turns, and perhaps some that have ended since.
+    paused: VecDeque<u64>,
+    pub(super) budget: ReadBudget,
 }
 
 impl FetchWaits {
-    /// Waits until one of the partitions grows, or the deadline.
-    pub(super) fn park(&mut self, wait: FetchWait) {
+    fn park(&mut self, wait: FetchWait) {
         self.next += 1;
         for partition in &wait.partitions {
             self.by_partition.insert((*partition, self.next));
         }
-        self.by_deadline.insert((wait.deadline, self.next));
+        // A fetch that is reading gets its response soon, whatever its deadline is.
+        if wait.awaited.paused_bytes().is_none() {
+            self.by_deadline.insert((wait.deadline, self.next));
+        }
+        match wait.awaited {
+            Awaited::NextTurn { .. } => self.paused.push_back(self.next),
+            Awaited::FirstTurn => self.queue_newest(WakeReason::Turn),
+            // It did not watch its partitions between the steps of its look.
+            Awaited::Download { since } if since < self.last_download => {
+                self.queue_newest(WakeReason::Download)
+            }
+            Awaited::Records { since } | Awaited::Download { since } if since < self.last_wake => {
+                self.queue_newest(WakeReason::Growth);
+            }
+            Awaited::Records { .. } | Awaited::Download { .. } => {}
+        }
         self.by_connection.insert((wait.key.connection, self.next));
         if let Some(session) = wait.session {
             self.by_session.insert(session, self.next);
@@ -115,9 +179,35 @@ impl FetchWaits {
         self.waits.insert(self.next, wait);
     }
 
+    fn queue_newest(&mut self, why: WakeReason) {
+        self.woken.insert(self.next, why);
+        self.turns.push_back(self.next);
+    }
+
+    /// Whether fetches have read a part and want to continue.
+    pub(super) fn has_paused(&self) -> bool {
+        !self.paused.is_empty()
+    }
+
+    /// Takes the one of them that has waited longest, if the budget allows another.
+    pub(super) fn take_paused(&mut self) -> Option<FetchWait> {
+        while let Some(id) = self.paused.pop_front_if(|_| !self.budget.is_spent()) {
+            if let Some(wait) = self.take(id) {
+                return Some(wait);
+            }
+        }
+        None
+    }
+
     /// Wakes the fetches that watch one of these partitions. This visits none of them; [`FetchWaits::queue_watchers`] does.
     pub(super) fn wake(&mut self, partitions: &[TopicPartition], why: WakeReason) {
+        if partitions.is_empty() {
+            return;
+        }
         self.last_wake += 1;
+        if why == WakeReason::Download {
+            self.last_download = self.last_wake;
+        }
         for &partition in partitions {
             if self.by_partition.range((partition, 0)..=(partition, u64::MAX)).next().is_none() {
                 continue;
@@ -162,7 +252,7 @@ impl FetchWaits {
     /// The fetch that was woken first, if the budget allows another.
     fn next_woken(&mut self, budget: &mut Budget<'_>) -> Option<(u64, WakeReason)> {
         while self.turns.pop_front_if(|id| !self.woken.contains_key(id)).is_some() {}
-        let id = self.turns.pop_front_if(|_| budget.take())?;
+        let id = self.turns.pop_front_if(|_| !self.budget.is_spent() && budget.take())?;
         budget.spend(self.waits.get(&id).map_or(0, FetchWait::partition_entries));
         self.seen_wakes.insert(id, self.last_wake);
         self.woken.remove_entry(&id)
@@ -219,10 +309,18 @@ impl FetchWaits {
 }
 
 impl Node {
-    /// Lets a fetch wait until one of its partitions grows, or until its deadline.
+    /// Lets a fetch wait for its turn, or until one of its partitions grows or its deadline passes.
     pub(crate) fn park_fetch(&mut self, wait: FetchWait) {
+        if let Some(read_bytes) = wait.awaited.paused_bytes() {
+            self.connections.get_mut().pause_fetch(wait.key.connection, read_bytes);
+        }
         let owned = self.ownership.as_mut().expect("without an ownership every fetch is refused at once");
         owned.waits.fetches.park(wait);
+    }
+
+    /// A number that grows whenever partitions change.
+    pub(crate) fn last_fetch_wake(&self) -> u64 {
+        self.ownership.as_ref().map_or(0, |owned| owned.waits.fetches.last_wake)
     }
 
     /// Takes the waiting fetches of a connection.
@@ -240,7 +338,7 @@ impl Node {
         self.fetches_mut()?.take_session(session)
     }
 
-    fn fetches_mut(&mut self) -> Option<&mut FetchWaits> {
+    pub(super) fn fetches_mut(&mut self) -> Option<&mut FetchWaits> {
         self.ownership.as_mut().map(|owned| &mut owned.waits.fetches)
     }
 

@@ -206,7 +206,7 @@ impl Node {
         self.set_now(now);
         self.pause();
         let fetches = self.ownership.as_mut().map(|owned| owned.waits.fetches.take_all());
-        fetches.into_iter().flatten().for_each(|wait| wait.read_again(self, Patience::None));
+        fetches.into_iter().flatten().for_each(|wait| wait.read_again(self, Patience::NoStep));
         self.audit_loss(successor, successor.map_or(TakeoverCause::Failure, |_| TakeoverCause::HandOver));
         self.drop_ownership(now);
         if successor.is_none() {

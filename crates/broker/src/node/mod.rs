@@ -24,6 +24,8 @@ mod counters;
 mod disk_waits;
 mod disposal;
 mod durable_waits;
+mod fetch_budget;
+mod fetch_turns;
 mod fetch_waits;
 mod group_waits;
 mod load_waits;
@@ -33,6 +35,7 @@ mod membership;
 mod memory;
 mod opening;
 mod order;
+mod output;
 mod ownership;
 mod producer_id_waits;
 mod proofs;
@@ -79,7 +82,7 @@ pub use counters::Counters;
 pub(crate) use disk_waits::{ChangeResult, DurableWait, GivenUp, Which};
 pub use disposal::Disposal;
 pub(crate) use durable_waits::Edge;
-pub(crate) use fetch_waits::{FetchWait, Patience, UnfinishedFetch};
+pub(crate) use fetch_waits::{Awaited, FetchWait, Patience, UnfinishedFetch};
 pub(crate) use group_waits::{GroupResult, GroupResults};
 pub use logins::LoginCounts;
 use logins::Logins;
@@ -315,6 +318,11 @@ impl Node {
         self.audit.set_now(now);
     }
 
+    /// When the node was called last.
+    pub(crate) fn called_at(&self) -> Instant {
+        self.connections.borrow().now()
+    }
+
     /// Closes a connection once its output is sent.
     pub(crate) fn close(&mut self, id: ConnectionId) {
         self.connections.get_mut().close(id);
@@ -328,6 +336,12 @@ impl Node {
     /// Appends a connection's output to `into`.
     pub fn take_output(&mut self, id: ConnectionId, into: &mut Vec<u8>) {
         self.connections.get_mut().take_output(id, into);
+        self.wake_if_there_is_room();
+    }
+
+    /// As [`Node::take_output`], but takes a large response piece by piece, and so need not copy it. Nothing is left if it appends nothing.
+    pub fn take_some_output(&mut self, id: ConnectionId, into: &mut Vec<u8>) {
+        self.connections.get_mut().take_some_output(id, into);
         self.wake_if_there_is_room();
     }
 

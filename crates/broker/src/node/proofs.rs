@@ -14,6 +14,7 @@ use milepost_model::{Budget, Instant, Now};
 use milepost_wire::{ApiKey, ErrorCode};
 
 use super::Node;
+use super::output::Output;
 use super::request::{ConnectionId, Context, HeldFrame, RequestKey};
 
 /// How long a request waits for its proof while the store does not answer, in milliseconds. A commit waits as long by default.
@@ -93,7 +94,7 @@ fn shows_journal(api: ApiKey) -> bool {
 /// A response that waits.
 #[derive(Debug, Default)]
 pub(super) struct KeptResponse {
-    pub(super) bytes: Vec<u8>,
+    pub(super) bytes: Output,
     /// The errors in it, which count when it leaves.
     pub(super) errors: Vec<ErrorCode>,
 }

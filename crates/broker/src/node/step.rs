@@ -44,6 +44,7 @@ impl Node {
         let held_bytes = self.ownership.as_mut().map_or(0, |owned| {
             owned.waits.checks.refill_budget();
             owned.coordinators.begin_step();
+            owned.waits.fetches.budget.refill();
             owned.waits.checks.results_bytes() + owned.logs.unwritten_bytes()
         });
         self.connections.get_mut().begin_step(held_bytes);
@@ -69,6 +70,7 @@ impl Node {
                 break;
             }
         }
+        self.continue_paused_fetches(now, done);
         self.work_left_at = budgets.upkeep.work_left_at();
         self.log_room(now.monotonic);
         if self.has_metrics_to_collect() {
@@ -93,6 +95,7 @@ impl Node {
             || collects_on
             || budgets.waits.has_left_work()
             || owned.waits.fetches.has_woken()
+            || owned.waits.fetches.has_paused()
             || owned.has_load_work()
             || owned.has_due_coordinators(now)
             || owned.has_open_batches()

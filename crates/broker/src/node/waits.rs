@@ -239,7 +239,10 @@ impl Node {
             Unanswered::Group(wait, results) => self.finish_group_wait(now, wait, results),
             Unanswered::Transaction(wait, results) => self.finish_transaction_wait(now, wait, results),
             // It gets the records that there are.
-            Unanswered::Fetch(wait) => wait.read_again(self, Patience::None),
+            Unanswered::Fetch(wait) => {
+                let is_due = matches!(why, GivenUp::TimedOut);
+                wait.read_again(self, if is_due { Patience::None } else { Patience::NoStep });
+            }
             Unanswered::Unproven(request) => self.refuse_unproven(now, &request),
             Unanswered::FailedLogin(login) => self.refuse_login(login),
             // The client tries again when the connection ends. It would not after an error.

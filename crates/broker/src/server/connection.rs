@@ -32,6 +32,10 @@ const READ_BYTES: usize = 64 * 1024;
 const FIRST_READ_BYTES: usize = 509;
 /// A buffer that grew beyond this for one large frame is given back when it is empty or its connection has to wait.
 const KEEP_BUFFER_BYTES: usize = 256 * 1024;
+/// After this many bytes of responses, other tasks get their turn. A client that reads quickly could otherwise keep the thread.
+const SEND_BYTES: usize = 1 << 20;
+/// A write to a socket takes at least as long as this many bytes of a large one.
+const WRITE_BYTES_MIN: usize = 16 << 10;
 
 /// What holds for a client until it has logged in.
 #[derive(Clone, Copy, Debug)]
@@ -46,9 +50,11 @@ pub(super) struct Sender {
     id: ConnectionId,
     outgoing: Rc<Outgoing>,
     unsent: RefCell<Vec<u8>>,
-    /// What the node knows about the length of `unsent`.
+    /// How much of its beginning is sent already. To remove that would move the rest each time.
+    sent_bytes: Cell<usize>,
+    /// What the node knows about the length of the rest.
     unaccepted_bytes: Cell<usize>,
-    /// Wakes the writer when a socket did not take everything.
+    /// Wakes the writer when something is left to send.
     blocked: Notify,
     /// Wakes the reader when the node takes more.
     resume: Notify,
@@ -68,6 +74,7 @@ impl Sender {
             id,
             outgoing,
             unsent: RefCell::default(),
+            sent_bytes: Cell::new(0),
             unaccepted_bytes: Cell::new(0),
             blocked: Notify::new(),
             resume: Notify::new(),
@@ -107,10 +114,12 @@ impl Sender {
         self.active.set(Instant::now());
     }
 
-    /// Takes the node's output for this connection and sends as much as the socket takes now. Returns that size in bytes.
+    /// Takes the node's output for this connection and sends as much as the socket takes now, up to about [`SEND_BYTES`]. Returns
+    /// that size in bytes.
     pub(super) fn send(&self, node: &mut Node) -> usize {
         if node.has_ended(self.id) {
             *self.unsent.borrow_mut() = Vec::new();
+            self.sent_bytes.set(0);
             self.close();
             return 0;
         }
@@ -118,12 +127,16 @@ impl Sender {
         loop {
             // What the socket does not take yet stays with the node, which bounds it.
             if self.unsent.borrow().is_empty() {
-                node.take_output(self.id, &mut self.unsent.borrow_mut());
+                node.take_some_output(self.id, &mut self.unsent.borrow_mut());
             }
             if self.unsent.borrow().is_empty() {
                 if node.is_closing(self.id) {
                     self.close();
                 }
+                break;
+            }
+            if sent_bytes >= SEND_BYTES {
+                self.blocked.notify_one();
                 break;
             }
             let Ok(count) = self.push() else {
@@ -136,7 +149,7 @@ impl Sender {
                 break;
             }
         }
-        let unaccepted_bytes = self.unsent.borrow().len();
+        let unaccepted_bytes = self.unsent.borrow().len() - self.sent_bytes.get();
         if self.unaccepted_bytes.replace(unaccepted_bytes) != unaccepted_bytes {
             node.note_unaccepted(self.id, unaccepted_bytes);
         }
@@ -153,21 +166,26 @@ impl Sender {
         let mut unsent = self.unsent.borrow_mut();
         let mut sent = 0;
         let result = loop {
-            if sent == unsent.len() {
+            let rest = &unsent[self.sent_bytes.get() + sent..];
+            if rest.is_empty() || sent >= SEND_BYTES {
                 break Ok(sent);
             }
-            match self.outgoing.try_write(&unsent[sent..]) {
+            // A small remainder would need a turn of its own.
+            let next = if rest.len() < 2 * SEND_BYTES { rest } else { &rest[..SEND_BYTES] };
+            match self.outgoing.try_write(next) {
                 Ok(0) => break Err(io::ErrorKind::WriteZero.into()),
                 Ok(count) => sent += count,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => break Ok(sent),
                 Err(error) => break Err(error),
             }
         };
-        unsent.drain(..sent);
+        self.sent_bytes.set(self.sent_bytes.get() + sent);
         if sent > 0 {
             self.note_active();
         }
-        if unsent.is_empty() {
+        if self.sent_bytes.get() == unsent.len() {
+            self.sent_bytes.set(0);
+            unsent.clear();
             if unsent.capacity() > KEEP_BUFFER_BYTES {
                 *unsent = Vec::new();
             }
@@ -258,8 +276,16 @@ async fn write_blocked(shared: Rc<Shared>, sender: Rc<Sender>) {
         while !sender.closed.get() && !sender.unsent.borrow().is_empty() {
             if sender.outgoing.writable().await.is_err() {
                 sender.close();
-            } else {
-                sender.send(&mut shared.node.borrow_mut());
+                break;
+            }
+            let mut sent_bytes = shared.rest_sent_bytes.lock().await;
+            if !sender.closed.get() {
+                *sent_bytes += sender.send(&mut shared.node.borrow_mut()).max(WRITE_BYTES_MIN);
+            }
+            if *sent_bytes >= SEND_BYTES {
+                *sent_bytes = 0;
+                // The other connections that have much to send wait for the lock meanwhile.
+                tokio::task::yield_now().await;
             }
         }
         if sender.closed.get() {

@@ -71,6 +71,8 @@ pub(crate) struct Shared {
     node: RefCell<Node>,
     senders: RefCell<HashMap<ConnectionId, Rc<Sender>, FixedState>>,
     to_send: RefCell<SendQueue>,
+    /// Connections take turns to send the rest of large responses. This counts their bytes since they last let other tasks run.
+    rest_sent_bytes: tokio::sync::Mutex<usize>,
     checks: RefCell<CheckLanes>,
     cleaning: cleaning::Cleaning,
     receiving: Receiving,
@@ -122,6 +124,7 @@ impl Shared {
             node: RefCell::new(node),
             senders: RefCell::default(),
             to_send: RefCell::default(),
+            rest_sent_bytes: tokio::sync::Mutex::default(),
             checks: RefCell::default(),
             long_steps: LongSteps::default(),
             admitted_bytes: Cell::new(0),

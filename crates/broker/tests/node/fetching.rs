@@ -39,7 +39,7 @@ fn first<'a, 'b>(response: &'b FetchResponse<'a>) -> &'b PartitionData<'a> {
     &response.responses[0].partitions[0]
 }
 
-fn base_offsets(data: &PartitionData<'_>) -> Vec<i64> {
+pub(crate) fn base_offsets(data: &PartitionData<'_>) -> Vec<i64> {
     let mut bytes = data.records.expect("never null");
     let mut offsets = Vec::new();
     while !bytes.is_empty() {
@@ -300,11 +300,14 @@ fn a_client_that_takes_no_answers_gets_them_smaller() {
     let all = FetchPartition { partition_max_bytes: i32::MAX, ..partition(0, 0) };
     let request = FetchRequest { max_bytes: i32::MAX, ..fetch("t", vec![all]) };
     broker.send(client, 12, &request);
+    broker.settle_without_sending();
     assert!(!broker.accepts_more(client), "one answer is more than is held for a client that does not read");
     let client = broker.connect();
     let request = FetchRequest { max_bytes: 5_500_000, ..request };
-    broker.send(client, 12, &request);
-    broker.send(client, 12, &request);
+    for _ in 0..2 {
+        broker.send(client, 12, &request);
+        broker.settle_without_sending();
+    }
     broker.settle();
     let count = |frame: crate::harness::Frame| base_offsets(first(&frame.read())).len();
     let frames: Vec<_> = std::iter::from_fn(|| broker.answer(client)).map(count).collect();

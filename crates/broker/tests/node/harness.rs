@@ -338,6 +338,15 @@ impl Broker {
         panic!("the node spins");
     }
 
+    /// Takes steps while the node has work. Nobody takes its output meanwhile.
+    pub(crate) fn settle_without_sending(&mut self) {
+        let now = self.now;
+        assert!(
+            (0..STEPS_MAX).any(|_| !self.node().step(now, &|| now.monotonic, &mut |_| {})),
+            "the node spins"
+        );
+    }
+
     /// One step, whatever it says.
     pub(crate) fn step(&mut self) -> bool {
         let now = self.now;

@@ -26,6 +26,7 @@ mod held_offline;
 mod known_bugs;
 mod known_holes;
 mod large_batches;
+mod large_fetches;
 mod lasting;
 mod left_behind;
 mod log_offsets;

@@ -21,7 +21,7 @@ const CLIENT_ID: (&str, Option<&str>) = ("client-id", Some("test"));
 type Entity<'a> = &'a [(&'a str, Option<&'a str>)];
 
 /// Sets a limit, or removes it.
-fn alter(broker: &mut Broker, entity: Entity<'_>, key: &str, value: Option<f64>) -> ErrorCode {
+pub(crate) fn alter(broker: &mut Broker, entity: Entity<'_>, key: &str, value: Option<f64>) -> ErrorCode {
     let parts = entity.iter().map(|&(entity_type, entity_name)| EntityData { entity_type, entity_name });
     let change = OpData { key, value: value.unwrap_or_default(), remove: value.is_none() };
     let entries = vec![EntryData { entity: parts.collect(), ops: vec![change] }];

@@ -49,6 +49,12 @@ impl PartitionLog {
         Ok(batches.bytes)
     }
 
+    /// Whether the records from this offset on are in memory, so that a read of them uses no file.
+    #[must_use]
+    pub fn is_in_memory(&self, from: Offset) -> bool {
+        self.tail.start().is_some_and(|start| start <= from)
+    }
+
     /// Whether somebody reads the newest records soon after they were written. Such a reader has come as far as the runs in memory.
     pub(crate) fn has_reader_at_end(&self) -> bool {
         self.tail.start().is_some_and(|start| self.read_to >= Some(start))

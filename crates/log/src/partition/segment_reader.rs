@@ -139,7 +139,7 @@ impl SegmentReader<'_> {
     ) -> Result<Batches, ReadError> {
         let mut next = None;
         let mut pieces: Vec<Bytes> = Vec::new();
-        let mut left_bytes = max_bytes;
+        let mut left_bytes = if self.is_read_in_vain(position, max_bytes)? { 0 } else { max_bytes };
         while position < self.end && left_bytes >= HEADER_BYTES {
             let mut piece = self.bytes(position, left_bytes)?;
             let whole_bytes = self.count_whole(position, &piece, end_offset, &mut next)?;
@@ -163,6 +163,17 @@ impl SegmentReader<'_> {
         }
         let bytes = if pieces.len() == 1 { pieces.remove(0) } else { pieces.concat().into() };
         Ok(Batches { bytes, next })
+    }
+
+    /// Whether a large read from the file would end within its first batch. A fetch that is almost full tries that in each partition.
+    fn is_read_in_vain(&self, position: u64, max_bytes: usize) -> Result<bool, ReadError> {
+        if self.file.is_none()
+            || max_bytes <= SCAN_BYTES
+            || position.saturating_add(max_bytes as u64) >= self.end
+        {
+            return Ok(false);
+        }
+        Ok(self.skip(position, &self.bytes(position, SKIP_HEADER_BYTES)?)?.size_bytes > max_bytes as u64)
     }
 
     /// How many bytes of `piece` are whole batches that end below `end_offset`. `next` becomes the offset after them.

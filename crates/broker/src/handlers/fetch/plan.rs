@@ -24,6 +24,7 @@ pub(super) struct FetchPlan {
     pub(super) isolation_level: IsolationLevel,
     pub(super) reader: Reader,
     pub(super) session: PlanSession,
+    /// Empty for a fetch that continues a session, until [`FetchPlan::add_session`].
     pub(super) topics: Vec<TopicPlan>,
 }
 
@@ -73,6 +74,15 @@ impl FetchPlan {
     /// The partitions that exist.
     pub(super) fn partitions(&self) -> Vec<TopicPartition> {
         self.topics.iter().flat_map(|topic| &topic.partitions).filter_map(|plan| plan.found.ok()).collect()
+    }
+
+    /// Adds the partitions of the session that it continues. That waits for the first turn, because a small request may stand for
+    /// thousands of them. The session cannot change meanwhile: another request in it ends this one.
+    pub(super) fn add_session(&mut self, node: &Node, key: &RequestKey) {
+        if let Some(id) = self.continues().filter(|_| self.topics.is_empty()) {
+            let topics = group_by_topic(node.fetch_session_partitions(id));
+            self.topics = topics.into_iter().map(|topic| plan_topic(node, key, self.reader, topic)).collect();
+        }
     }
 
     /// The session that the answer continues.
@@ -131,9 +141,7 @@ pub(super) fn plan(
                 partitions: partitions.collect(),
                 forgotten: forgotten.collect(),
             };
-            let session = continue_session(node, asked_at, &update)?;
-            let topics = group_by_topic(node.fetch_session_partitions(update.id));
-            (session, topics.into_iter().map(|topic| plan_topic(node, context.key, reader, topic)).collect())
+            (continue_session(node, asked_at, &update)?, Vec::new())
         }
     };
     let max_bytes = usize::try_from(request.max_bytes).unwrap_or(0).min(node.settings().fetch_max_bytes);

@@ -1,9 +1,9 @@
-//! Reads the records for a Fetch, partition by partition.
+//! Reads the records for a Fetch, partition by partition and piece by piece, as far as the budget of the step allows.
 
 use bytes::Bytes;
 use milepost_batch::BatchView;
 use milepost_log::{AbortedTransaction, FirstBatch, IsolationLevel, LogSet, PartitionLog, ReadError};
-use milepost_model::{LeaderEpoch, Offset};
+use milepost_model::{LeaderEpoch, Offset, TopicPartition};
 use milepost_wire::ErrorCode;
 use milepost_wire::messages::fetch::FetchPartition;
 
@@ -11,7 +11,13 @@ use super::plan::{FetchPlan, PartitionPlan, find_topic};
 use crate::access::PermittedPartition;
 use crate::errors;
 use crate::fetch_sessions::Seen;
-use crate::node::{Node, RequestKey};
+use crate::node::{Node, Patience, RequestKey};
+
+/// The most that is read at once, unless a single batch is larger. Clients ask for as much of a partition by default.
+const PIECE_BYTES: usize = 1 << 20;
+/// What it costs of the budget to look at a partition, and to find a place in its files.
+const PARTITION_BYTES: usize = 256;
+const FILE_SEARCH_BYTES: usize = 8 << 10;
 
 /// The result for one partition.
 pub(super) struct Answer {
@@ -20,7 +26,10 @@ pub(super) struct Answer {
     pub(super) last_stable_offset: i64,
     pub(super) log_start_offset: i64,
     pub(super) diverging: Option<(LeaderEpoch, Offset)>,
-    pub(super) records: Bytes,
+    /// The size of the records, which are in [`Answers::pieces`].
+    pub(super) bytes: usize,
+    /// The offset after them.
+    end: Option<Offset>,
     /// There are records, and they are being downloaded.
     pub(super) is_downloading: bool,
     /// For readers of committed records: the aborted transactions among the records.
@@ -33,7 +42,7 @@ impl Answer {
     /// What the session remembers of it.
     pub(super) fn seen(&self) -> Seen {
         Seen {
-            has_records: !self.records.is_empty(),
+            has_records: self.bytes > 0,
             high_watermark: self.high_watermark,
             log_start_offset: self.log_start_offset,
             is_trouble: self.error != ErrorCode::None || self.diverging.is_some(),
@@ -47,21 +56,147 @@ impl Answer {
             last_stable_offset: -1,
             log_start_offset: -1,
             diverging: None,
-            records: Bytes::new(),
+            bytes: 0,
+            end: None,
             is_downloading: false,
             aborted: None,
             visible: None,
         }
     }
+
+    /// Adds the next piece of the partition, whose watermarks are newer.
+    fn extend(&mut self, mut next: Self) {
+        if let (Some(known), Some(new)) = (self.aborted.take(), &mut next.aborted) {
+            new.retain(|aborted| Some(aborted.first_offset) >= self.end);
+            new.splice(..0, known);
+        }
+        *self = Self { bytes: self.bytes + next.bytes, ..next };
+    }
 }
 
-/// The results for all partitions, in the order of the plan.
+/// The results so far, in the order of the plan.
+#[derive(Default)]
 pub(super) struct Answers {
     pub(super) partitions: Vec<Answer>,
     pub(super) bytes: usize,
+    /// The records of all partitions. None is empty.
+    pieces: Vec<Bytes>,
+    /// How many of them have memory of their own.
+    owned_pieces: usize,
+    /// The places in the plan of the topic and of its partition that are read next.
+    next: (usize, usize),
+    /// That partition, if the last result has its first pieces.
+    unfinished: Option<TopicPartition>,
+}
+
+/// Whether a look has read all partitions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Progress {
+    Complete,
+    Paused,
+}
+
+/// What a response may still get of a partition.
+#[derive(Clone, Copy)]
+struct Wanted {
+    from: Offset,
+    max_bytes: usize,
+    first: FirstBatch,
 }
 
 impl Answers {
+    /// Reads the next partitions of a plan. The client needs its permissions now, however long the fetch has waited.
+    pub(super) fn read_on(
+        &mut self,
+        node: &mut Node,
+        key: &RequestKey,
+        plan: &FetchPlan,
+        limits: (usize, FirstBatch),
+        patience: Patience,
+    ) -> Progress {
+        while let Some(topic) = plan.topics.get(self.next.0) {
+            let found = find_topic(node, key, plan.reader, &topic.key);
+            while let Some(PartitionPlan { asked, .. }) = topic.partitions.get(self.next.1) {
+                let wanted = (!node.is_fetch_budget_spent()).then(|| self.wanted(asked, limits));
+                if wanted.is_none() && patience != Patience::NoStep {
+                    return Progress::Paused;
+                }
+                node.spend_fetch_budget(PARTITION_BYTES);
+                let partition =
+                    found.as_ref().map_err(|code| *code).and_then(|found| found.partition(asked.partition));
+                let id = partition.as_ref().ok().map(PermittedPartition::id);
+                let read = partition.and_then(|it| read_one(node, &it, asked, plan.isolation_level, wanted));
+                let (answer, piece) = read.unwrap_or_else(|error| {
+                    // Older clients do not know KAFKA_STORAGE_ERROR.
+                    let is_unknown = error == ErrorCode::KafkaStorageError && key.version <= 5;
+                    let error = if is_unknown { ErrorCode::NotLeaderOrFollower } else { error };
+                    (Answer::refused(error), Bytes::new())
+                });
+                self.add(id, wanted, answer, piece);
+            }
+            self.next = (self.next.0 + 1, 0);
+        }
+        Progress::Complete
+    }
+
+    fn wanted(&self, asked: &FetchPartition, (max_bytes, first): (usize, FirstBatch)) -> Wanted {
+        let earlier = self.partitions.last().filter(|_| self.unfinished.is_some());
+        let partition_max_bytes = usize::try_from(asked.partition_max_bytes).unwrap_or(0);
+        let left_bytes = partition_max_bytes.saturating_sub(earlier.map_or(0, |earlier| earlier.bytes));
+        Wanted {
+            from: earlier.and_then(|earlier| earlier.end).unwrap_or(Offset(asked.fetch_offset)),
+            max_bytes: left_bytes.min(max_bytes.saturating_sub(self.bytes)),
+            first: if self.bytes == 0 { first } else { FirstBatch::OnlyIfFits },
+        }
+    }
+
+    fn add(&mut self, id: Option<TopicPartition>, wanted: Option<Wanted>, answer: Answer, piece: Bytes) {
+        let has_more = wanted.is_some_and(|wanted| wanted.max_bytes > PIECE_BYTES)
+            && answer.end.zip(answer.visible).is_some_and(|(end, visible)| end < visible.end);
+        match self.unfinished.take().zip(self.partitions.last_mut()) {
+            None => self.partitions.push(answer),
+            Some((unfinished, earlier)) if id == Some(unfinished) && !piece.is_empty() => {
+                earlier.extend(answer)
+            }
+            // The client gets the earlier pieces. Its next fetch meets the error, or the new topic with the same name.
+            Some(_) => {
+                self.next.1 += 1;
+                return;
+            }
+        }
+        self.bytes += piece.len();
+        self.pieces.extend(Some(piece).filter(|piece| !piece.is_empty()));
+        if has_more {
+            self.unfinished = id;
+        } else {
+            self.next.1 += 1;
+        }
+    }
+
+    /// Gives the pieces memory of their own size. One that is part of a larger buffer would keep all of that, and nothing would count it.
+    /// A piece from a file is not copied.
+    pub(super) fn own_pieces(&mut self) {
+        for piece in &mut self.pieces[self.owned_pieces..] {
+            *piece = Vec::from(std::mem::take(piece)).into_boxed_slice().into();
+        }
+        self.owned_pieces = self.pieces.len();
+    }
+
+    /// Whether no partition has more than one piece.
+    pub(super) fn has_single_pieces(&self) -> bool {
+        self.partitions.iter().filter(|answer| answer.bytes > 0).count() == self.pieces.len()
+    }
+
+    pub(super) fn pieces(&self) -> impl Iterator<Item = &[u8]> {
+        self.pieces.iter().map(|piece| &**piece)
+    }
+
+    pub(super) fn take_pieces(&mut self) -> Vec<Bytes> {
+        self.own_pieces();
+        self.owned_pieces = 0;
+        std::mem::take(&mut self.pieces)
+    }
+
     /// Whether the fetch must not wait: there are enough bytes, or an error that the client must get at once.
     pub(super) fn is_complete(&self, min_bytes: usize) -> bool {
         self.bytes >= min_bytes
@@ -111,9 +246,9 @@ pub(super) fn too_little(plan: &FetchPlan, answers: &Answers, min_bytes: usize) 
         let visible = answer.visible?;
         // This includes a batch that exceeded the limit. For a download the fetch waits.
         let has_more = !answer.is_downloading
-            && end_of(&answer.records).unwrap_or(Offset(partition.asked.fetch_offset)) < visible.end;
+            && answer.end.unwrap_or(Offset(partition.asked.fetch_offset)) < visible.end;
         let more = if has_more { partition.asked.partition_max_bytes } else { 0 };
-        Some(Found { bytes: (answer.records.len() as u64).max(u64::try_from(more).unwrap_or(0)), visible })
+        Some(Found { bytes: (answer.bytes as u64).max(u64::try_from(more).unwrap_or(0)), visible })
     });
     let found: Vec<Found> = found.collect::<Option<_>>()?;
     (found.iter().map(|found| found.bytes).sum::<u64>() < min_bytes as u64).then_some(found)
@@ -143,89 +278,81 @@ fn visible_end(log: &PartitionLog, isolation: IsolationLevel) -> Offset {
     }
 }
 
-/// Reads all partitions of a plan. The client needs its permissions now, however long the fetch has waited.
-pub(super) fn read_all(
-    node: &mut Node,
-    key: &RequestKey,
-    plan: &FetchPlan,
-    (max_bytes, first): (usize, FirstBatch),
-) -> Answers {
-    let mut answers = Answers { partitions: Vec::new(), bytes: 0 };
-    for topic in &plan.topics {
-        let found = find_topic(node, key, plan.reader, &topic.key);
-        for PartitionPlan { asked, .. } in &topic.partitions {
-            let budget = max_bytes.saturating_sub(answers.bytes);
-            let first = if answers.bytes == 0 { first } else { FirstBatch::OnlyIfFits };
-            let partition =
-                found.as_ref().map_err(|code| *code).and_then(|found| found.partition(asked.partition));
-            let read = partition.and_then(|partition| {
-                read_one(node, &partition, asked, plan.isolation_level, (budget, first))
-            });
-            let answer = match read {
-                Ok(answer) => answer,
-                // Older clients do not know KAFKA_STORAGE_ERROR.
-                Err(ErrorCode::KafkaStorageError) if key.version <= 5 => {
-                    Answer::refused(ErrorCode::NotLeaderOrFollower)
-                }
-                Err(error) => Answer::refused(error),
-            };
-            answers.bytes += answer.records.len();
-            answers.partitions.push(answer);
-        }
-    }
-    answers
-}
-
+/// The state of a partition, and its next piece if one is wanted.
 fn read_one(
     node: &mut Node,
     partition: &PermittedPartition<'_>,
     asked: &FetchPartition,
     isolation: IsolationLevel,
-    (budget, first): (usize, FirstBatch),
-) -> Result<Answer, ErrorCode> {
+    wanted: Option<Wanted>,
+) -> Result<(Answer, Bytes), ErrorCode> {
     let log = node.log(partition)?;
     errors::check_leader_epoch(asked.current_leader_epoch, node.leader_epoch())?;
+    let visible = Visible::of(log, isolation);
     let mut answer = Answer {
         error: ErrorCode::None,
         high_watermark: log.high_watermark().0,
         last_stable_offset: log.last_stable_offset().0,
         log_start_offset: log.log_start_offset().0,
         diverging: diverging_epoch(log, asked),
-        records: Bytes::new(),
+        bytes: 0,
+        end: None,
         is_downloading: false,
         aborted: (isolation == IsolationLevel::ReadCommitted).then(Vec::new),
-        visible: Some(Visible::of(log, isolation)),
+        visible: Some(visible),
     };
-    if answer.diverging.is_some() {
-        return Ok(answer);
+    let Some(wanted) = wanted.filter(|_| answer.diverging.is_none()) else {
+        return Ok((answer, Bytes::new()));
+    };
+    let source = if wanted.from < visible.end && !log.is_in_memory(wanted.from) {
+        Source::Files
+    } else {
+        Source::Memory
+    };
+    match read_piece(node, partition, (wanted, source), isolation, &mut answer) {
+        Ok(piece) => Ok((answer, piece)),
+        Err(ReadError::NotLocal) => Ok((Answer { is_downloading: true, ..answer }, Bytes::new())),
+        Err(error) => Err(errors::of_read(&error)),
     }
-    let max_bytes = usize::try_from(asked.partition_max_bytes).unwrap_or(0).min(budget);
-    let from = Offset(asked.fetch_offset);
-    match read_records(node, partition, from, (max_bytes, first), isolation) {
-        Ok((records, aborted)) => {
-            answer.records = records;
-            answer.aborted = answer.aborted.map(|_| aborted);
-        }
-        Err(ReadError::NotLocal) => answer.is_downloading = true,
-        Err(error) => return Err(errors::of_read(&error)),
-    }
-    Ok(answer)
 }
 
-/// The records, and for readers of committed records the aborted transactions among them.
-fn read_records(
+/// Where the next records of a partition are.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Source {
+    Memory,
+    Files,
+}
+
+/// Reads the next records, and describes them in `answer`.
+fn read_piece(
     node: &mut Node,
     partition: &PermittedPartition<'_>,
-    from: Offset,
-    (max_bytes, first): (usize, FirstBatch),
+    (Wanted { from, max_bytes, first }, source): (Wanted, Source),
     isolation: IsolationLevel,
-) -> Result<(Bytes, Vec<AbortedTransaction>), ReadError> {
-    let records = node.read(partition, from, max_bytes, first, isolation)?;
-    let aborted = match end_of(&records).filter(|_| isolation == IsolationLevel::ReadCommitted) {
-        Some(end) => node.aborted_transactions(partition, from, end)?,
-        None => Vec::new(),
-    };
-    Ok((records, aborted))
+    answer: &mut Answer,
+) -> Result<Bytes, ReadError> {
+    if source == Source::Files {
+        node.spend_fetch_budget(FILE_SEARCH_BYTES);
+    }
+    // A batch that is larger than a piece may still fit the response.
+    let piece_first = if max_bytes > PIECE_BYTES { FirstBatch::AlwaysWhole } else { first };
+    let piece_max_bytes = max_bytes.min(PIECE_BYTES);
+    let piece = node.read(partition, from, piece_max_bytes, piece_first, isolation)?;
+    let Some(end) = end_of(&piece) else { return Ok(Bytes::new()) };
+    node.spend_fetch_budget(match source {
+        Source::Memory => piece.len() / 2,
+        // The log has read up to the limit, and dropped the beginning of the next batch.
+        Source::Files if end.0 < answer.high_watermark => piece.len().max(piece_max_bytes),
+        Source::Files => piece.len(),
+    });
+    if piece.len() > max_bytes && first == FirstBatch::OnlyIfFits {
+        return Ok(Bytes::new());
+    }
+    if isolation == IsolationLevel::ReadCommitted {
+        answer.aborted = Some(node.aborted_transactions(partition, from, end)?);
+    }
+    (answer.bytes, answer.end) = (piece.len(), Some(end));
+    Ok(piece)
 }
 
 /// The offset after the last of these batches.

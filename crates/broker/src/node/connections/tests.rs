@@ -32,12 +32,12 @@ fn admit_request_of(
 fn answers_leave_in_request_order() {
     let (mut connections, id) = connected();
     let keys = [(); 3].map(|()| admit(&mut connections, id, 1));
-    connections.answer(&keys[2], |out| out.push(b'c'));
-    connections.answer(&keys[1], |out| out.push(b'b'));
+    connections.answer(&keys[2], |out| out.end().push(b'c'));
+    connections.answer(&keys[1], |out| out.end().push(b'b'));
     let mut sent = Vec::new();
     connections.take_output(id, &mut sent);
     assert!(sent.is_empty(), "the first request is unanswered");
-    connections.answer(&keys[0], |out| out.push(b'a'));
+    connections.answer(&keys[0], |out| out.end().push(b'a'));
     connections.take_output(id, &mut sent);
     assert_eq!(sent, b"abc");
     assert!(!connections.owes_answers(id));
@@ -47,7 +47,7 @@ fn answers_leave_in_request_order() {
 fn a_request_without_answer_does_not_hold_up_the_next() {
     let (mut connections, id) = connected();
     let [first, second] = [(); 2].map(|()| admit(&mut connections, id, 1));
-    connections.answer(&second, |out| out.push(b'b'));
+    connections.answer(&second, |out| out.end().push(b'b'));
     connections.answer_nothing(&first);
     let mut sent = Vec::new();
     connections.take_output(id, &mut sent);
@@ -95,7 +95,7 @@ fn answers_that_wait_in_line_leave_less_room_for_the_next() {
     let (mut connections, id) = connected();
     let [first, second] = [(); 2].map(|()| admit(&mut connections, id, 1));
     assert_eq!(connections.answer_room(id), MEMORY_MAX_BYTES / 2);
-    connections.answer(&second, |out| out.resize(OUTPUT_BYTES_MAX, 0));
+    connections.answer(&second, |out| out.end().resize(OUTPUT_BYTES_MAX, 0));
     assert_eq!(connections.answer_room(id), 0);
     assert!(!connections.accepts(id, 1), "the answer is not sent, though it is not output yet");
     connections.answer_nothing(&first);

@@ -1,5 +1,6 @@
 //! The waits of one connection.
 
+use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
@@ -30,6 +31,25 @@ async fn a_client_that_does_not_log_in_is_disconnected() {
     sender.before_login.set(Some(BeforeLogin { request_max, until: Instant::now() + CLIENT_TIME }));
     let why = until_accepted(&sender, u64::from(u32::MAX), || false).await.unwrap_err();
     assert_eq!(why, "the client did not log in within 30s");
+}
+
+/// The client reads after each turn, so its socket grows and takes more than one turn may send.
+#[tokio::test]
+async fn a_large_response_takes_several_turns_and_stays_in_its_place() {
+    let (sender, mut client) = silent().await;
+    let response: Vec<u8> = (0..=250).collect::<Vec<u8>>().repeat(24 * SEND_BYTES / 251);
+    sender.unsent.borrow_mut().clone_from(&response);
+    let mut received = vec![0; response.len()];
+    let mut sent = 0;
+    while sent < response.len() {
+        assert_eq!(sender.unsent.borrow().len(), response.len(), "the rest is not moved");
+        sender.outgoing.writable().await.unwrap();
+        let count = sender.push().unwrap();
+        assert!(count < 3 * SEND_BYTES, "{count}");
+        client.read_exact(&mut received[sent..sent + count]).await.unwrap();
+        sent += count;
+    }
+    assert!(received == response && sender.unsent.borrow().is_empty());
 }
 
 #[tokio::test]
