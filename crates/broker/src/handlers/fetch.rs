@@ -97,8 +97,8 @@ struct Look {
     since: u64,
     /// The records that count for the limit of the client already.
     charged_bytes: usize,
-    /// Whether it has read something in an earlier step.
-    was_paused: bool,
+    /// When it read the first partition, if that was in an earlier step.
+    begun: Option<Instant>,
 }
 
 impl UnfinishedFetch for Look {
@@ -120,7 +120,7 @@ impl UnfinishedFetch for Look {
 
 impl Look {
     fn new(plan: FetchPlan, patience: Patience) -> Self {
-        Self { plan, patience, answers: Answers::default(), since: 0, charged_bytes: 0, was_paused: false }
+        Self { plan, patience, answers: Answers::default(), since: 0, charged_bytes: 0, begun: None }
     }
 
     /// Reads as far as the budget allows. After the last partition it responds if there are enough bytes or if it may not wait.
@@ -128,7 +128,7 @@ impl Look {
         if self.patience != Patience::NoStep && node.is_fetch_budget_spent() {
             return self.pause(node, key, deadline);
         }
-        if !self.was_paused {
+        if self.begun.is_none() {
             self.plan.add_session(node, &key);
             self.since = node.last_fetch_wake();
         }
@@ -139,7 +139,7 @@ impl Look {
         };
         if self.answers.read_on(node, &key, &self.plan, (max_bytes, first), self.patience) == Progress::Paused
         {
-            self.was_paused = true;
+            self.begun.get_or_insert(node.called_at());
             self.answers.own_pieces();
             if self.answers.bytes >= min_bytes {
                 // These records will be sent, so other fetches of the client must not count on the same part of its limit.
@@ -150,7 +150,7 @@ impl Look {
         }
         node.spend_fetch_budget(self.answers.partitions.len() * FINISHED_PARTITION_BYTES);
         // Changes during each look could otherwise start the next one for ever.
-        let is_overdue = self.was_paused && deadline <= node.called_at();
+        let is_overdue = self.begun.is_some() && deadline <= node.called_at();
         let nothing_asked = self.plan.topics.is_empty();
         if self.patience == Patience::UntilDeadline
             && !is_overdue
@@ -172,7 +172,7 @@ impl Look {
 
     fn pause(self, node: &mut Node, key: RequestKey, deadline: Instant) {
         let read_bytes = self.answers.bytes;
-        let awaited = if self.was_paused { Awaited::NextTurn { read_bytes } } else { Awaited::FirstTurn };
+        let awaited = self.begun.map_or(Awaited::FirstTurn, |begun| Awaited::NextTurn { begun, read_bytes });
         let (partitions, session) = (Vec::new(), self.plan.continues());
         node.park_fetch(FetchWait { key, deadline, awaited, partitions, session, fetch: Box::new(self) });
     }
@@ -227,7 +227,7 @@ fn name(node: &mut Node, key: &RequestKey, plan: &FetchPlan, answers: &Answers) 
 }
 
 fn respond(node: &mut Node, key: &RequestKey, look: Look) {
-    let Look { plan, mut answers, was_paused, .. } = look;
+    let Look { plan, mut answers, begun, .. } = look;
     let named = match name(node, key, &plan, &answers) {
         Ok(named) => named,
         Err(error_code) => {
@@ -235,7 +235,7 @@ fn respond(node: &mut Node, key: &RequestKey, look: Look) {
             return;
         }
     };
-    let is_copied = answers.has_single_pieces() && (!was_paused || answers.bytes <= COPIED_BYTES_MAX);
+    let is_copied = answers.has_single_pieces() && (begun.is_none() || answers.bytes <= COPIED_BYTES_MAX);
     let moved = (!is_copied).then(|| answers.take_pieces());
     let mut copied = answers.pieces();
     let mut found = answers.partitions.iter().zip(&named.partitions);

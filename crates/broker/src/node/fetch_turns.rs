@@ -1,7 +1,7 @@
 //! How fetches share the budget of a step (`fetch_budget`), and the response of one that took several steps.
 //!
-//! Fetches that were woken or have just arrived come first. Those that have read a part take turns with the rest of the budget, after
-//! the step has begun its rounds. So a consumer at the end of a log does not wait until others have caught up.
+//! Fetches that were woken or have just arrived come first. Those that have read a part get the rest of the budget, the oldest first,
+//! after the step has begun its rounds. So a consumer at the end of a log does not wait until others have caught up.
 
 use bytes::Bytes;
 use milepost_model::Now;

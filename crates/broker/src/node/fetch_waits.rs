@@ -50,8 +50,8 @@ pub(crate) enum Awaited {
     Download { since: u64 },
     /// A step with some budget, to begin its look.
     FirstTurn,
-    /// A step with some budget, to continue it.
-    NextTurn { read_bytes: usize },
+    /// A step with some budget, to continue the look that has begun at this time.
+    NextTurn { begun: Instant, read_bytes: usize },
 }
 
 impl Awaited {
@@ -60,7 +60,7 @@ impl Awaited {
         match self {
             Self::Records { .. } | Self::Download { .. } => None,
             Self::FirstTurn => Some(0),
-            Self::NextTurn { read_bytes } => Some(read_bytes),
+            Self::NextTurn { read_bytes, .. } => Some(read_bytes),
         }
     }
 }
@@ -145,8 +145,9 @@ pub(super) struct FetchWaits {
     woken: BTreeMap<u64, WakeReason>,
     /// The same in the order in which they were woken, and perhaps some that have ended since.
     turns: VecDeque<u64>,
-    /// The fetches that have read a part, in the order of their next turns, and perhaps some that have ended since.
-    paused: VecDeque<u64>,
+    /// The fetches that have read a part, by the beginning of their looks. The first one continues until it is complete. If all grew
+    /// together, they would hold more memory, and none could reuse that of a response which is being sent.
+    paused: BTreeSet<(Instant, u64)>,
     pub(super) budget: ReadBudget,
 }
 
@@ -161,7 +162,7 @@ impl FetchWaits {
             self.by_deadline.insert((wait.deadline, self.next));
         }
         match wait.awaited {
-            Awaited::NextTurn { .. } => self.paused.push_back(self.next),
+            Awaited::NextTurn { begun, .. } => _ = self.paused.insert((begun, self.next)),
             Awaited::FirstTurn => self.queue_newest(WakeReason::Turn),
             // It did not watch its partitions between the steps of its look.
             Awaited::Download { since } if since < self.last_download => {
@@ -189,14 +190,10 @@ impl FetchWaits {
         !self.paused.is_empty()
     }
 
-    /// Takes the one of them that has waited longest, if the budget allows another.
+    /// Takes the first of them, if the budget allows another.
     pub(super) fn take_paused(&mut self) -> Option<FetchWait> {
-        while let Some(id) = self.paused.pop_front_if(|_| !self.budget.is_spent()) {
-            if let Some(wait) = self.take(id) {
-                return Some(wait);
-            }
-        }
-        None
+        let (_, id) = *self.paused.first().filter(|_| !self.budget.is_spent())?;
+        self.take(id)
     }
 
     /// Wakes the fetches that watch one of these partitions. This visits none of them; [`FetchWaits::queue_watchers`] does.
@@ -296,6 +293,9 @@ impl FetchWaits {
         let wait = self.waits.remove(&id)?;
         self.woken.remove(&id);
         self.seen_wakes.remove(&id);
+        if let Awaited::NextTurn { begun, .. } = wait.awaited {
+            self.paused.remove(&(begun, id));
+        }
         self.by_deadline.remove(&(wait.deadline, id));
         self.by_connection.remove(&(wait.key.connection, id));
         if let Some(session) = wait.session {

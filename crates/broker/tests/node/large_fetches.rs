@@ -147,6 +147,17 @@ fn a_consumer_at_the_end_does_not_wait_for_those_that_catch_up() {
 }
 
 #[test]
+fn the_oldest_paused_fetch_is_completed_first() {
+    let mut broker = filled(&[], 1, 12);
+    let first = sent(&mut broker, &fetch("t", [0], i32::MAX));
+    broker.sent_after_ms(1);
+    let second = sent(&mut broker, &fetch("t", [0], i32::MAX));
+    (0..4).for_each(|_| _ = broker.step());
+    assert_eq!(counts(&mut broker, first), [12]);
+    assert!(broker.answer(second).is_none());
+}
+
+#[test]
 fn new_fetches_do_not_keep_a_large_one_waiting() {
     let mut broker = filled(&[], 1, 12);
     let large = sent(&mut broker, &fetch("t", [0], i32::MAX));
