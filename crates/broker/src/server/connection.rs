@@ -36,6 +36,8 @@ const KEEP_BUFFER_BYTES: usize = 256 * 1024;
 const SEND_BYTES: usize = 1 << 20;
 /// A write to a socket takes at least as long as this many bytes of a large one.
 const WRITE_BYTES_MIN: usize = 16 << 10;
+/// Half of the free memory that the allocator should keep for large responses; see [`keep_freed_memory`].
+const KEPT_BLOCK_BYTES: usize = 24 << 20;
 
 /// What holds for a client until it has logged in.
 #[derive(Clone, Copy, Debug)]
@@ -283,6 +285,7 @@ async fn write_blocked(shared: Rc<Shared>, sender: Rc<Sender>) {
                 *sent_bytes += sender.send(&mut shared.node.borrow_mut()).max(WRITE_BYTES_MIN);
             }
             if *sent_bytes >= SEND_BYTES {
+                keep_freed_memory();
                 *sent_bytes = 0;
                 // The other connections that have much to send wait for the lock meanwhile.
                 tokio::task::yield_now().await;
@@ -292,6 +295,16 @@ async fn write_blocked(shared: Rc<Shared>, sender: Rc<Sender>) {
             return;
         }
     }
+}
+
+/// Lets the pieces of large responses reuse the memory of earlier ones. New memory costs a page fault for each 4 KiB, which halves the
+/// rate of consumers that catch up.
+///
+/// glibc returns free memory to the system beyond twice the largest block below 32 MiB that was ever freed (`man mallopt`,
+/// `M_MMAP_THRESHOLD`). Nothing is written to this block, so it occupies no memory.
+fn keep_freed_memory() {
+    static ONCE: std::sync::Once = std::sync::Once::new();
+    ONCE.call_once(|| drop(std::hint::black_box(Vec::<u8>::with_capacity(KEPT_BLOCK_BYTES))));
 }
 
 async fn read(shared: &Rc<Shared>, sender: &Rc<Sender>, stream: &mut Stream) -> Result<(), String> {
