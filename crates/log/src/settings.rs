@@ -14,8 +14,8 @@ pub const MAX_RUN_BYTES: u64 = 1 << 20;
 /// A partition writes its waiting runs to its segment file when they have this many bytes.
 pub const WRITE_BEHIND_BYTES: u64 = 64 << 10;
 
-/// The next poll writes waiting runs when those of all partitions have this many bytes together. Above twice this size, none waits for
-/// a poll. That is far below the space that is kept free on the disk for the segments of a round.
+/// The next poll writes waiting runs when those of all partitions have this many bytes together. Above twice this size, a round writes
+/// them itself, or users wait until polls have. That is far below the space that is kept free on the disk for the segments of a round.
 pub const DEFAULT_MAX_UNWRITTEN_BYTES: u64 = 1 << 20;
 
 /// Bytes of users' records that stay in memory after they were written, for consumers at the end of a log. Twice the maximum size

@@ -105,11 +105,12 @@ fn each_poll_writes_the_waiting_batches_of_some_partitions() {
     assert_eq!((files, set.next_deadline()), (300, None));
 }
 
-/// Too many bytes are not left to the next poll.
+/// The limit is twice the setting, and one round.
 #[test]
 fn the_memory_of_waiting_batches_is_limited() {
     let system = SimulatedFileSystem::new(1);
-    let settings = LogSettings { max_unwritten_bytes: 20_000, ..LogSettings::default() };
+    let settings =
+        LogSettings { max_unwritten_bytes: 20_000, max_round_bytes: 60_000, ..LogSettings::default() };
     let mut set = with_partitions(&system, 300, settings);
     settle(&mut set, now(1));
     for _ in 0..3 {
@@ -118,10 +119,43 @@ fn the_memory_of_waiting_batches_is_limited() {
         }
         while set.has_work() {
             set.begin_round(now(2));
-            assert!(set.unwritten_bytes() <= 40_000, "{} bytes wait", set.unwritten_bytes());
+            assert!(set.unwritten_bytes() <= 100_000, "{} bytes wait", set.unwritten_bytes());
             set.poll_within(now(2), &mut Budget::new(20));
         }
     }
+}
+
+#[test]
+fn producers_to_many_partitions_wait_for_their_files_and_internal_logs_do_not() {
+    let system = SimulatedFileSystem::new(1);
+    let settings = LogSettings { max_unwritten_bytes: 20_000, ..LogSettings::default() };
+    let mut set = with_partitions(&system, 1_000, settings);
+    let (user, internal) = (id(0), id(1_000));
+    set.create_partition(internal, "internal-0", LogKind::Internal, PartitionConfig::default())
+        .expect("creates");
+    settle(&mut set, now(1));
+    for number in 0..1_000 {
+        append(&mut set, id(number), &batch(&[&[1; 300]])).expect("appends");
+    }
+    assert!(set.begin_round(now(2)));
+    assert_eq!(segment_files(&system), 64);
+    set.poll(now(2));
+
+    append(&mut set, user, &batch(&[b"later"])).expect("appends");
+    assert!(!set.is_round_due(now(2)) && !set.begin_round(now(2)));
+    assert!(set.can_begin_round(), "a stop must wait for it");
+    append(&mut set, internal, &batch(&[b"commit"])).expect("appends");
+    assert!(set.begin_round(now(2)));
+    set.poll(now(2));
+    let ends = |set: &LogSet| [user, internal].map(|id| set.log(id).expect("exists").high_watermark().0);
+    assert_eq!(ends(&set), [1, 1]);
+
+    while !set.begin_round(now(2)) {
+        assert!(set.is_due(now(2)), "the driver would go to sleep");
+        set.poll(now(2));
+    }
+    set.poll(now(2));
+    assert_eq!(ends(&set), [2, 1]);
 }
 
 #[test]

@@ -139,9 +139,12 @@ impl Ownership {
             || self.transactions.as_ref().is_some_and(Coordinators::has_load_work)
     }
 
-    /// Whether clients cannot continue before some upkeep is done: a load, the logs of a new topic, or the markers of a transaction.
+    /// Whether clients cannot continue before some upkeep is done: a load, the logs of a new topic, markers, or writes of segments.
     pub(super) fn has_awaited_upkeep(&self, now: Now) -> bool {
-        self.has_load_work() || !self.topic_logs.opening.is_empty() || self.markers.has_due(now.monotonic)
+        self.has_load_work()
+            || !self.topic_logs.opening.is_empty()
+            || self.markers.has_due(now.monotonic)
+            || self.logs.is_behind_with_segments()
     }
 
     /// When something is due next.

@@ -145,12 +145,16 @@ impl LogSet {
     /// Whether [`LogSet::begin_round`] would submit a round with appends now.
     #[must_use]
     pub fn is_round_due(&self, now: Now) -> bool {
-        self.can_begin_round() && !self.is_in_interval(now)
+        self.can_begin_round() && !self.is_in_interval(now) && !self.waits_for_segments()
     }
 
     /// Shortens the interval between rounds for a second, because clients already wait for a change of the owner.
     pub fn hurry(&mut self, now: Instant) {
         (self.rounds.interval_end, self.rounds.hurry_end) = (None, now.plus_ms(HURRY_MS));
+    }
+
+    fn waits_for_segments(&self) -> bool {
+        self.is_behind_with_segments() && self.rounds.lanes[LogKind::Internal as usize].is_empty()
     }
 
     fn is_in_interval(&self, now: Now) -> bool {
@@ -165,11 +169,12 @@ impl LogSet {
 
     /// Submits a round with a bounded number of pending bytes, internal logs first, unless the journal has as many rounds in
     /// flight as it allows or the interval after the last one has not ended.
-    /// On a full disk the round has only changes that free space. Returns whether a round was submitted.
-    /// Call it after every [`LogSet::poll`].
+    /// It has only internal logs while [`LogSet::is_behind_with_segments`]. On a full disk the round has only changes that free space.
+    /// Returns whether a round was submitted. Call it after every [`LogSet::poll`].
     pub fn begin_round(&mut self, now: Now) -> bool {
         if self.ended.is_some()
             || !self.has_work()
+            || self.waits_for_segments()
             || self.is_in_interval(now)
             || self.rounds.journal.free_slots() == 0
         {
@@ -234,6 +239,10 @@ impl LogSet {
         };
         let whole = self.settings.max_round_bytes;
         if !self.take_first(whole, &mut selection) {
+            return selection;
+        }
+        if self.is_behind_with_segments() {
+            self.take_from_lane(LogKind::Internal, whole, &mut selection);
             return selection;
         }
         if std::mem::take(&mut self.rounds.users_waited) {

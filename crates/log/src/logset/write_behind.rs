@@ -15,6 +15,8 @@ use crate::settings::{WRITE_BEHIND_BYTES, WRITE_BEHIND_MS};
 
 /// Writing to a file takes as long as looking at this many entries of a [`Budget`]: some ten microseconds.
 pub(super) const ENTRIES_PER_WRITE: usize = 10;
+/// How many partitions a round writes at once because too many bytes wait: about a millisecond.
+const EXCESS_WRITES_MAX: usize = 64;
 
 /// The runs of all partitions that are still to be written.
 #[derive(Debug, Default)]
@@ -24,6 +26,8 @@ pub(super) struct WriteBehind {
     /// The same, ordered by time.
     longest_first: BTreeSet<(Instant, usize)>,
     bytes: u64,
+    /// The last round left its excess to later polls, and no write has failed since then.
+    has_left_excess: bool,
     /// When to try again after the disk was full.
     retry_at: Instant,
     /// Reused memory for runs that are written together.
@@ -81,12 +85,27 @@ impl LogSet {
         }
     }
 
-    /// Writes runs at once if they take far too much memory.
+    /// Whether the records of users wait for a round until polls have written more segments. Those of internal logs do not wait.
+    #[must_use]
+    pub fn is_behind_with_segments(&self) -> bool {
+        self.upkeep.write_behind.has_left_excess && self.has_excess()
+    }
+
+    fn has_excess(&self) -> bool {
+        self.upkeep.write_behind.bytes > self.settings.max_unwritten_bytes.saturating_mul(2)
+    }
+
+    /// Writes the runs of some partitions at once if all runs take far too much memory.
     pub(super) fn write_excess(&mut self) {
-        while self.upkeep.write_behind.bytes > self.settings.max_unwritten_bytes.saturating_mul(2)
+        let mut written = 0;
+        while written < EXCESS_WRITES_MAX
+            && self.has_excess()
             && let Some(slot) = self.upkeep.write_behind.longest_waiting()
             && self.write_partition(slot).is_ok()
-        {}
+        {
+            written += 1;
+        }
+        self.upkeep.write_behind.has_left_excess = written == EXCESS_WRITES_MAX;
     }
 
     /// Writes the runs of some partitions if there are too many or one has waited too long, and on a full disk, which may have even
@@ -103,6 +122,7 @@ impl LogSet {
         {
             budget.spend(ENTRIES_PER_WRITE);
             if self.write_partition(slot).is_err() {
+                self.upkeep.write_behind.has_left_excess = false;
                 self.upkeep.write_behind.retry_at = now.monotonic.plus_ms(WRITE_BEHIND_MS);
                 return;
             }
