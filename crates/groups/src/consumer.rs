@@ -7,7 +7,7 @@
 //!
 //! - `record`, `codec`: the records. `state`: the group that they describe. `index`: what follows from all members.
 //! - `heartbeat`: one heartbeat. Its three steps are `subscription`, `target` and `reconcile`. `assignor` distributes partitions.
-//! - `regex`: the syntax of regular expressions. `resolution`: the topics that they match. `visible`: those that a client may see.
+//! - `regex`: regular expressions. `resolution` and `scan`: the topics that they match. `visible`: those that a client may see.
 //! - `soft`, `member_deadlines`: deadlines. `leave`: members leave. `offsets`, `describe`: other requests about such a group.
 
 mod assignor;
@@ -24,6 +24,7 @@ mod reconcile;
 mod record;
 mod regex;
 mod resolution;
+mod scan;
 mod sizes;
 mod soft;
 mod state;
@@ -38,6 +39,7 @@ pub use record::{
     GroupEpoch, OwnedPartitions, ResolvedRegex, TargetEpoch,
 };
 pub use regex::NamePattern;
+pub(crate) use scan::MatcherSlot;
 pub use topics::{ClusterTopic, ClusterTopics, GroupConfig};
 pub use visible::VisibleTopics;
 

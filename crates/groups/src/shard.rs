@@ -143,7 +143,7 @@ impl Shard for Groups {
                 && let Some(group_id) = decision.soft.pop_due(decision.now.monotonic)
             {
                 budget.spend(decision.soft.session_count(&group_id));
-                on_group_deadline(&mut decision, &group_id);
+                on_group_deadline(&mut decision, &group_id, budget);
             }
             // After a crash, a member must not be gone without the epoch in which the others get its partitions.
             return decision.finish(Atomicity::OneBatch);
@@ -259,13 +259,13 @@ fn consumer_group<'a>(decision: &Decision<'a>, group_id: &str) -> Option<(&'a Ha
 
 /// Does what is due in a group. A group that has just changed its protocol may have deadlines of both. A consumer group may become a
 /// classic one here, so the deadlines of a classic group come first.
-fn on_group_deadline(decision: &mut Decision<'_>, group_id: &Arc<str>) {
+fn on_group_deadline(decision: &mut Decision<'_>, group_id: &Arc<str>, budget: &mut Budget<'_>) {
     decision.look_up_margin(group_id);
     if decision.soft.classic(group_id).is_some() {
         classic::on_deadline(decision, group_id);
     }
     match consumer_group(decision, group_id) {
-        Some((hard, group)) => migration::on_consumer_deadline(decision, hard, group),
+        Some((hard, group)) => migration::on_consumer_deadline(decision, hard, group, budget),
         None => decision.soft.drop_consumer(group_id),
     }
 }

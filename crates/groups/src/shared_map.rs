@@ -49,6 +49,11 @@ impl<K: Ord, V> SharedMap<K, V> {
         visited(self.0.keys())
     }
 
+    /// The keys from `first` on.
+    pub(crate) fn keys_from(&self, first: K) -> impl Iterator<Item = &K> {
+        visited(self.0.range(first..).map(|(key, _)| key))
+    }
+
     pub(crate) fn insert(&mut self, key: K, value: V) {
         self.0.insert_mut(key, value);
     }

@@ -10,7 +10,7 @@ use hashbrown::{HashMap, HashSet};
 use milepost_model::{Instant, KeyedHash, Listings, Now, Sweep, Ticket};
 
 use crate::classic::ClassicSoft;
-use crate::consumer::ConsumerSoft;
+use crate::consumer::{ConsumerSoft, MatcherSlot};
 use crate::hard::HardGroup;
 use crate::margin::Margins;
 use crate::schedule::Schedule;
@@ -40,6 +40,8 @@ pub(crate) struct Soft {
     pub(crate) session_walk: Walk,
     /// Only used while the memory of the server is exhausted.
     pub(crate) margins: Margins,
+    /// For regular expressions that take several turns.
+    pub(crate) matcher_slot: MatcherSlot,
 }
 
 /// A request that waits, in a classic group.
@@ -63,6 +65,7 @@ impl Soft {
             deletion_walk: Walk::default(),
             session_walk: Walk::default(),
             margins: Margins::default(),
+            matcher_slot: MatcherSlot::default(),
         }
     }
 

@@ -3,13 +3,8 @@
 //! The syntax of the crate `regex` is similar. This module translates the differences, and refuses constructs that only one of them has.
 //! Matching takes linear time, and the size of a compiled expression is limited.
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
-
 use regex::{Regex, RegexBuilder};
 
-use super::topics::ClusterTopics;
-use super::visible::VisibleTopics;
 use crate::GroupError;
 
 /// The largest compiled expression, in bytes. Ten thousand alternatives fit. Kafka has no such limit.
@@ -46,13 +41,6 @@ pub(super) fn compile(pattern: &str) -> Result<Regex, GroupError> {
         .nest_limit(NESTING_MAX)
         .build()
         .map_err(|_| GroupError::InvalidRegularExpression)
-}
-
-/// The visible topics that match an expression. An invalid one, which another program may have recorded, matches none.
-pub(super) fn resolve(pattern: &str, topics: &ClusterTopics, visible: &VisibleTopics) -> BTreeSet<Arc<str>> {
-    let Ok(regex) = compile(pattern) else { return BTreeSet::new() };
-    let matching = topics.names().filter(|name| regex.is_match(name) && visible.contains(name));
-    matching.cloned().collect()
 }
 
 /// Translates an expression of RE2 for the crate `regex`. `None`: it is not valid in RE2.

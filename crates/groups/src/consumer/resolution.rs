@@ -1,11 +1,16 @@
 //! Finds the topics that match the regular expressions of a group. A deadline that is due at once does this after the heartbeat with a
 //! new expression, so that the records are the same as in Kafka, which evaluates expressions on another thread.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
+use milepost_model::Budget;
+
+use super::Draft;
 use super::record::{ConsumerChange, ResolvedRegex};
+use super::scan::{Scan, TURN_WORK};
+use super::soft::Resolution;
 use super::subscription::bump_epoch;
-use super::{Draft, VisibleTopics, regex};
 use crate::decision::Decision;
 use crate::settings::NAMES_PER_DECISION;
 
@@ -14,6 +19,9 @@ const REFRESH_PAUSE_MS: u64 = 10_000;
 
 /// How many expressions of a group are evaluated together.
 const REGEXES_TOGETHER_MAX: usize = 64;
+
+/// A whole turn uses the budget of a step.
+const WORK_PER_ENTRY: usize = TURN_WORK / 1_000;
 
 /// Whether an expression of the group has no result yet, or an old one.
 pub(crate) fn wants_resolution(decision: &Decision<'_>, group: &Draft<'_>) -> bool {
@@ -34,35 +42,62 @@ fn is_stale(decision: &Decision<'_>, resolved: &ResolvedRegex) -> bool {
         || age_ms > decision.settings.consumer_regex_refresh_interval_ms
 }
 
-/// Evaluates expressions, and moves the group epoch if their topics have changed. The result is for the whole group, although another
-/// member may see other topics than the one whose request caused the evaluation. Kafka does the same.
-pub(crate) fn resolve(decision: &mut Decision<'_>, draft: &mut Draft<'_>, visible: &VisibleTopics) {
-    let topics = decision.topics;
+/// Evaluates expressions for one turn, and moves the group epoch if their topics have changed. The result is for the whole group, although
+/// another member may see other topics than the one whose request caused the evaluation. Kafka does the same.
+pub(crate) fn resolve(
+    decision: &mut Decision<'_>,
+    draft: &mut Draft<'_>,
+    due: Resolution,
+    budget: &mut Budget<'_>,
+) {
+    let (topics, Resolution { visible, scan, .. }) = (decision.topics, due);
     let is_wanted = |regex: &&Arc<str>| is_wanted(decision, draft, regex);
-    let wanted: Vec<Arc<str>> = draft.subscribed_regexes().filter(is_wanted).cloned().collect();
+    let mut wanted: VecDeque<Arc<str>> = draft.subscribed_regexes().filter(is_wanted).cloned().collect();
+    let mut unfinished = scan.filter(|scan| wanted.contains(&scan.regex));
+    wanted.retain(|regex| unfinished.as_ref().is_none_or(|scan| scan.regex != *regex));
     let together = (NAMES_PER_DECISION / topics.len().max(1)).clamp(1, REGEXES_TOGETHER_MAX);
-    if wanted.len() > together {
-        let now = decision.now.monotonic;
-        decision.soft.change_consumer(draft.group_id(), |group| group.resolve_at(now, visible));
-    }
-    let mut has_changed = false;
-    for regex in wanted.into_iter().take(together) {
-        let matching = regex::resolve(&regex, topics, visible);
-        let known = draft.regexes().get(&regex);
-        let (version, resolved_at) = (topics.version(), decision.now.wall);
-        let mut resolved = Arc::new(ResolvedRegex { topics: matching, version, resolved_at });
-        let change =
-            |resolved: &Arc<_>| ConsumerChange::Regex(Arc::clone(&regex), Some(Arc::clone(resolved)));
-        if !draft.has_memory_for(decision.margin, [&change(&resolved)]) {
-            // The expression gets no further topics. Its version says that some are missing, so it is evaluated again after the pause.
-            let kept = known.into_iter().flat_map(|known| known.topics.intersection(&resolved.topics));
-            resolved = Arc::new(ResolvedRegex { topics: kept.cloned().collect(), version: 0, resolved_at });
+    let (mut work_left, mut finished, mut has_changed) = (TURN_WORK, 0, false);
+    while finished < together
+        && work_left > 0
+        && let Some(mut scan) =
+            unfinished.take().or_else(|| Some(Box::new(Scan::new(wanted.pop_front()?, topics))))
+    {
+        if scan.advance(&visible, &decision.soft.matcher_slot, &mut work_left) {
+            finished += 1;
+            has_changed |= record_result(decision, draft, *scan);
+        } else {
+            unfinished = Some(scan);
         }
-        has_changed |= known.map_or(!resolved.topics.is_empty(), |known| known.topics != resolved.topics);
-        draft.write(change(&resolved));
+    }
+    budget.spend((TURN_WORK - work_left) / WORK_PER_ENTRY);
+    if unfinished.is_some() || !wanted.is_empty() {
+        let at = decision.now.monotonic;
+        decision
+            .soft
+            .change_consumer(draft.group_id(), |group| group.resolve_more_at(at, visible, unfinished));
+        if finished == 0 {
+            return;
+        }
     }
     let hash = draft.hash_of_topics(topics);
     if has_changed || hash != draft.metadata_hash() {
         bump_epoch(draft, hash);
     }
+}
+
+/// Records the result of a complete scan. Returns whether the expression has other topics than before.
+fn record_result(decision: &Decision<'_>, draft: &mut Draft<'_>, scan: Scan) -> bool {
+    let Scan { regex, topics, matching, .. } = scan;
+    let known = draft.regexes().get(&regex);
+    let (version, resolved_at) = (topics.version(), decision.now.wall);
+    let mut resolved = Arc::new(ResolvedRegex { topics: matching, version, resolved_at });
+    let change = |resolved: &Arc<_>| ConsumerChange::Regex(Arc::clone(&regex), Some(Arc::clone(resolved)));
+    if !draft.has_memory_for(decision.margin, [&change(&resolved)]) {
+        // The expression gets no further topics. Its version says that some are missing, so it is evaluated again after the pause.
+        let kept = known.into_iter().flat_map(|known| known.topics.intersection(&resolved.topics));
+        resolved = Arc::new(ResolvedRegex { topics: kept.cloned().collect(), version: 0, resolved_at });
+    }
+    let has_changed = known.map_or(!resolved.topics.is_empty(), |known| known.topics != resolved.topics);
+    draft.write(change(&resolved));
+    has_changed
 }

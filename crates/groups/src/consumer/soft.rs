@@ -9,6 +9,7 @@ use std::sync::Arc;
 use milepost_model::{Instant, Timestamp};
 
 use super::record::{Epoch, ResolvedRegex};
+use super::scan::Scan;
 use super::visible::VisibleTopics;
 use crate::deadlines::Deadlines;
 use crate::request::AwaitedRequest;
@@ -51,7 +52,9 @@ pub(super) struct RefusedTarget {
 pub(crate) struct Resolution {
     at: Instant,
     /// What the client may see whose request caused it.
-    visible: VisibleTopics,
+    pub(super) visible: VisibleTopics,
+    /// The expression that an earlier turn has begun.
+    pub(super) scan: Option<Box<Scan>>,
 }
 
 /// What is due in a group.
@@ -63,8 +66,8 @@ pub(crate) struct Due {
     pub(super) stuck: Vec<(Arc<str>, Epoch)>,
     /// Members that did not join again, or did not fetch their assignment.
     pub(super) missing: Vec<(Arc<str>, AwaitedRequest)>,
-    /// The topics that regular expressions may match, if they must be evaluated.
-    pub(crate) resolves: Option<VisibleTopics>,
+    /// The evaluation of regular expressions.
+    pub(crate) resolves: Option<Resolution>,
 }
 
 impl ConsumerSoft {
@@ -84,8 +87,13 @@ impl ConsumerSoft {
     /// Evaluates regular expressions at this time, unless they will be evaluated before.
     pub(crate) fn resolve_at(&mut self, at: Instant, visible: &VisibleTopics) {
         if self.resolution.as_ref().is_none_or(|known| at < known.at) {
-            self.resolution = Some(Resolution { at, visible: visible.clone() });
+            self.resolution = Some(Resolution { at, visible: visible.clone(), scan: None });
         }
+    }
+
+    /// Continues the evaluation that was due at this time.
+    pub(super) fn resolve_more_at(&mut self, at: Instant, visible: VisibleTopics, scan: Option<Box<Scan>>) {
+        self.resolution = Some(Resolution { at, visible, scan });
     }
 
     /// Notes the permission rules of a member's request. If they have changed, all results of regular expressions are out of date.
@@ -129,7 +137,7 @@ impl ConsumerSoft {
                 .collect(),
             stuck: self.revocations.take_due(now, |_| false),
             missing: self.awaited.take_due(now, |_| false).into_iter().map(|(key, ())| key).collect(),
-            resolves: self.resolution.take_if(|next| next.at <= now).map(|due| due.visible),
+            resolves: self.resolution.take_if(|next| next.at <= now),
         }
     }
 }

@@ -147,6 +147,11 @@ impl ClusterTopics {
         self.topics.keys()
     }
 
+    /// The names from `first` on, in order.
+    pub(crate) fn names_from(&self, first: &Arc<str>) -> impl Iterator<Item = &Arc<str>> {
+        self.topics.keys_from(Arc::clone(first))
+    }
+
     /// The ids of those topics that exist.
     pub(crate) fn ids<'a>(&self, names: impl IntoIterator<Item = &'a Arc<str>>) -> BTreeSet<TopicId> {
         names.into_iter().filter_map(|name| self.topic(name)).map(|topic| topic.id).collect()

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use milepost_model::Ticket;
+use milepost_model::{Budget, Ticket};
 
 use super::downgrade::{self, AfterDowngrade};
 use crate::consumer::{self, ConsumerGroup, Draft};
@@ -61,7 +61,12 @@ pub(super) fn remove_members(
 }
 
 /// Does what is due in a consumer group: removes members that were silent or too slow, and evaluates regular expressions.
-pub(crate) fn on_consumer_deadline(decision: &mut Decision<'_>, hard: &HardGroup, group: &ConsumerGroup) {
+pub(crate) fn on_consumer_deadline(
+    decision: &mut Decision<'_>,
+    hard: &HardGroup,
+    group: &ConsumerGroup,
+    budget: &mut Budget<'_>,
+) {
     let now = decision.now.monotonic;
     let due = decision.soft.change_consumer(hard.id(), |group| group.take_due(now));
     let mut draft = Draft::of(Arc::clone(hard.id()), group);
@@ -76,8 +81,8 @@ pub(crate) fn on_consumer_deadline(decision: &mut Decision<'_>, hard: &HardGroup
         }
         consumer::fence(&mut draft, &leaving, decision.topics);
     }
-    if let Some(visible) = &due.resolves {
-        consumer::resolve(decision, &mut draft, visible);
+    if let Some(resolution) = due.resolves {
+        consumer::resolve(decision, &mut draft, resolution, budget);
     }
     decision.outcome.records.extend(draft.into_records());
 }

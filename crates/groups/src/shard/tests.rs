@@ -18,6 +18,7 @@ use crate::{
 mod cost;
 mod deletion;
 mod expiry;
+mod scans;
 mod shortage;
 
 const START: Now = Now { monotonic: Instant(0), wall: Timestamp(1_700_000_000_000) };

@@ -1,0 +1,93 @@
+//! Compares all topics with one regular expression, in as many turns as that takes.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::regex::NamePattern;
+use super::topics::ClusterTopics;
+use super::visible::VisibleTopics;
+
+/// The work of one turn, about 1.5 ms. The unit is the comparison of one byte of a name.
+pub(super) const TURN_WORK: usize = 300_000;
+/// The work to find the next topic, besides one unit for each byte of its name.
+const TOPIC_WORK: usize = 20;
+/// The work to check the permission for a topic that matches, and to add it to the result.
+const MATCH_WORK: usize = 100;
+/// The work to compile a usual expression, and for each of its bytes.
+const PATTERN_WORK: usize = 2_000;
+const PATTERN_BYTE_WORK: usize = 200;
+
+/// The right to keep a matcher from one turn to the next. A matcher may take some megabytes, so each shard has only one such right. Other
+/// scans compile their expression in each turn.
+#[derive(Debug, Default)]
+pub(crate) struct MatcherSlot(Arc<()>);
+
+impl MatcherSlot {
+    /// The slot is free again when the result is dropped.
+    fn take(&self) -> Option<Self> {
+        (Arc::strong_count(&self.0) == 1).then(|| Self(Arc::clone(&self.0)))
+    }
+}
+
+/// The evaluation of one expression.
+#[derive(Debug)]
+pub(super) struct Scan {
+    pub(super) regex: Arc<str>,
+    /// The topics as they were at the beginning. The result gets their version, so later ones cause another scan.
+    pub(super) topics: ClusterTopics,
+    /// The visible topics that match, so far.
+    pub(super) matching: BTreeSet<Arc<str>>,
+    /// The name with which the next turn begins.
+    next: Arc<str>,
+    kept: Option<(NamePattern, MatcherSlot)>,
+}
+
+impl Scan {
+    pub(super) fn new(regex: Arc<str>, topics: &ClusterTopics) -> Self {
+        Self { regex, topics: topics.clone(), matching: BTreeSet::new(), next: "".into(), kept: None }
+    }
+
+    /// Continues as far as the work allows. Returns whether the scan is complete. An invalid expression, which another program may have
+    /// recorded, matches no topic.
+    pub(super) fn advance(
+        &mut self,
+        visible: &VisibleTopics,
+        slot: &MatcherSlot,
+        work_left: &mut usize,
+    ) -> bool {
+        let mut compile_work = 0;
+        let matcher = self.kept.take().map(|(matcher, _)| matcher).or_else(|| {
+            compile_work = PATTERN_WORK + self.regex.len() * PATTERN_BYTE_WORK;
+            NamePattern::compile(&self.regex).ok()
+        });
+        let unfinished =
+            matcher.and_then(|matcher| Some((self.compare(&matcher, visible, work_left)?, matcher)));
+        // This counts last, so that a long expression also advances.
+        *work_left = work_left.saturating_sub(compile_work);
+        let Some((next, matcher)) = unfinished else { return true };
+        self.next = next;
+        self.kept = slot.take().map(|slot| (matcher, slot));
+        false
+    }
+
+    /// Returns the name at which the work ran out.
+    fn compare(
+        &mut self,
+        matcher: &NamePattern,
+        visible: &VisibleTopics,
+        work_left: &mut usize,
+    ) -> Option<Arc<str>> {
+        for name in self.topics.names_from(&self.next) {
+            if *work_left == 0 {
+                return Some(Arc::clone(name));
+            }
+            let is_match = matcher.matches(name);
+            if is_match && visible.contains(name) {
+                self.matching.insert(Arc::clone(name));
+            }
+            *work_left =
+                work_left.saturating_sub(TOPIC_WORK + name.len() + usize::from(is_match) * MATCH_WORK);
+        }
+        None
+    }
+}
