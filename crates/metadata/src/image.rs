@@ -359,8 +359,8 @@ pub enum MetadataChange {
     GroupConfigsChanged(Arc<GroupConfigs>),
     /// The settings of the brokers changed.
     BrokerConfigsChanged,
-    /// The limits of some clients changed.
-    ClientQuotasChanged,
+    /// The limits of some clients changed. These are the current ones; if empty, the last one was removed.
+    ClientQuotasChanged(Arc<ClientQuotas>),
     /// An ACL was created or deleted.
     AclsChanged,
     /// A user has a new password, or none.
@@ -444,7 +444,7 @@ impl MetadataImage {
     }
 
     /// The groups that have settings, in the order of their ids.
-    pub fn group_configs(&self) -> impl Iterator<Item = &Arc<GroupConfigs>> {
+    pub fn group_configs(&self) -> impl ExactSizeIterator<Item = &Arc<GroupConfigs>> {
         self.groups.values()
     }
 
@@ -557,11 +557,11 @@ impl MetadataImage {
             }
             MetadataRecord::ClientQuotas(quotas) if quotas.limits.is_empty() => {
                 let removed = self.quotas.remove(&quotas.entity);
-                Ok(removed.map(|_| MetadataChange::ClientQuotasChanged))
+                Ok(removed.map(|_| MetadataChange::ClientQuotasChanged(Arc::clone(quotas))))
             }
             MetadataRecord::ClientQuotas(quotas) => {
                 self.quotas.insert(quotas.entity.clone(), Arc::clone(quotas));
-                Ok(Some(MetadataChange::ClientQuotasChanged))
+                Ok(Some(MetadataChange::ClientQuotasChanged(Arc::clone(quotas))))
             }
             MetadataRecord::Acl(acl) => {
                 let is_new = !self.acls.contains(acl) && Arc::make_mut(&mut self.acls).insert(acl);

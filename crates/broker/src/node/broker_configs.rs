@@ -202,7 +202,6 @@ impl Node {
         if let Some(transactions) = &mut owned.transactions {
             transactions.on_metadata_changed(Some(self.settings.transactions.clone()));
         }
-        let topics: Vec<_> = owned.metadata.image().topics().map(|topic| topic.id).collect();
-        topics.into_iter().for_each(|id| owned.topic_logs.open(id));
+        owned.topic_logs.open_all(owned.metadata.image());
     }
 }

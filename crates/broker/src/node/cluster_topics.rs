@@ -26,7 +26,7 @@ impl Ownership {
                 MetadataChange::AclsChanged
                 | MetadataChange::ClusterChanged
                 | MetadataChange::ClusterIdChosen
-                | MetadataChange::ClientQuotasChanged
+                | MetadataChange::ClientQuotasChanged(_)
                 | MetadataChange::CredentialsChanged
                 | MetadataChange::ProducerIdsTaken { .. } => continue,
             }

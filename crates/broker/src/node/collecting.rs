@@ -57,8 +57,8 @@ enum Next {
     Answer(PartitionIndex),
     /// The lags of the groups in an answer.
     Lags(Part),
-    /// The partitions of these topics.
-    Topics(std::vec::IntoIter<Arc<Topic>>),
+    /// The partitions of the topics after this one, in the order of their names.
+    Topics(Option<Arc<Topic>>),
     /// To take the result.
     Nothing,
 }
@@ -156,8 +156,7 @@ fn after_shard(owned: &Ownership, shard: PartitionIndex) -> Next {
     if next.0 < owned.coordinators.partition_count() {
         return Next::Ask(next, None);
     }
-    let topics: Vec<_> = owned.metadata.image().topics().cloned().collect();
-    Next::Topics(topics.into_iter())
+    Next::Topics(None)
 }
 
 impl Node {
@@ -218,16 +217,19 @@ impl Node {
                     }
                 }
             },
-            Next::Topics(topics) => match topics.next() {
-                Some(topic) => {
-                    spend(budget, &topic);
-                    collected.add_topic(self.placement.measure(&owned.logs, &topic));
+            Next::Topics(last) => {
+                match owned.metadata.image().topic_after(last.as_ref().map(|last| &*last.name)) {
+                    Some(topic) => {
+                        spend(budget, topic);
+                        collected.add_topic(self.placement.measure(&owned.logs, topic));
+                        *last = Some(Arc::clone(topic));
+                    }
+                    None => {
+                        collected.brokers = self.placement.measured_brokers();
+                        *next = Next::Nothing;
+                    }
                 }
-                None => {
-                    collected.brokers = self.placement.measured_brokers();
-                    *next = Next::Nothing;
-                }
-            },
+            }
             Next::Answer(_) | Next::Nothing => {}
         }
     }

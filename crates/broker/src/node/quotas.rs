@@ -122,3 +122,29 @@ impl Node {
         self.propose(MetadataRecord::ClientQuotas(Arc::new(quotas)), now)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use milepost_metadata::EntityName;
+
+    use super::*;
+    use crate::node::testing;
+
+    #[test]
+    fn a_change_of_one_quota_copies_no_other() {
+        let mut node = testing::started();
+        let mut set = |number: u64| {
+            let entity =
+                ClientEntity { user: Some(EntityName::Named(number.to_string())), ..ClientEntity::default() };
+            let limits = [(Quota::ProducerBytes.name().to_owned(), "1000".to_owned())].into();
+            testing::write(
+                &mut node,
+                MetadataRecord::ClientQuotas(Arc::new(ClientQuotas { entity, limits })),
+            );
+            allocation_counter::measure(|| testing::settle(&mut node)).count_total
+        };
+        let allocations: Vec<u64> = (0..500).map(&mut set).collect();
+        assert!(allocations[499] < allocations[9] + 100, "{allocations:?}");
+        assert!(node.quotas.limits_clients());
+    }
+}

@@ -125,7 +125,7 @@ impl Node {
                 owned.coordinators.on_topics_deleted(&mut owned.logs, now, &[deleted].into(), budget);
             }
             MetadataChange::ProducerIdsTaken { to, .. } => owned.producer_ids.reserved(to),
-            MetadataChange::ClientQuotasChanged => self.update_quotas(),
+            MetadataChange::ClientQuotasChanged(quotas) => self.quotas.change_limits(quotas),
             // Every request looks at the present ACLs, and every login at the present credentials. The settings of the broker have
             // changed before.
             MetadataChange::AclsChanged

@@ -61,7 +61,7 @@ impl Ownership {
     /// budget is exceeded.
     fn open_next_topic(&mut self, values: &Values, budget: &mut Budget<'_>) -> Option<(Arc<Topic>, Opened)> {
         while !budget.is_exceeded()
-            && let Some((id, first)) = self.topic_logs.opening.pop_front()
+            && let Some((id, first)) = self.topic_logs.next_to_open(self.metadata.image())
         {
             // A topic may have been deleted meanwhile.
             if let Some(topic) = self.metadata.image().topic_by_id(id).cloned()

@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use milepost_log::{LogKind, PartitionConfig};
-use milepost_metadata::Topic;
+use milepost_metadata::{MetadataImage, Topic};
 use milepost_model::TopicId;
 
 use crate::config::{TopicSettings, Values, partition_config};
@@ -24,12 +24,28 @@ pub(super) struct TopicLogs {
     pub(super) unopened: BTreeSet<TopicId>,
     /// Deleted topics, each with the next partition whose log is deleted.
     pub(super) deleting: VecDeque<(Arc<Topic>, i32)>,
+    /// While all topics get new settings of the broker: the topic that gets them next. They follow the order of their names.
+    reopening: Option<Arc<Topic>>,
 }
 
 impl TopicLogs {
     /// A topic is new, or has more partitions or other settings.
     pub(super) fn open(&mut self, topic: TopicId) {
         self.opening.push_back((topic, 0));
+    }
+
+    /// The settings of the broker have changed. A topic that is created later gets them anyway.
+    pub(super) fn open_all(&mut self, image: &MetadataImage) {
+        self.reopening = image.topic_after(None).cloned();
+    }
+
+    /// Removes the next topic to open, with its next partition. Single topics come first, because clients wait for them.
+    pub(super) fn next_to_open(&mut self, image: &MetadataImage) -> Option<(TopicId, i32)> {
+        self.opening.pop_front().or_else(|| {
+            let topic = self.reopening.take()?;
+            self.reopening = image.topic_after(Some(&topic.name)).cloned();
+            Some((topic.id, 0))
+        })
     }
 
     /// A topic is deleted.
@@ -39,6 +55,6 @@ impl TopicLogs {
 
     /// Whether the next step has something to do.
     pub(super) fn has_work(&self) -> bool {
-        !self.opening.is_empty() || !self.deleting.is_empty()
+        !self.opening.is_empty() || !self.deleting.is_empty() || self.reopening.is_some()
     }
 }

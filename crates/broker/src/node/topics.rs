@@ -222,7 +222,7 @@ impl Node {
 
     /// How many groups have settings of their own, for a client that wants to add those of a group.
     pub(crate) fn groups_with_configs_count(&self, _: &GroupPermit<'_>) -> usize {
-        self.image().group_configs().count()
+        self.image().group_configs().len()
     }
 
     /// Refuses to change the settings of a group while an earlier change is not durable.

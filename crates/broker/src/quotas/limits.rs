@@ -57,8 +57,8 @@ impl Quota {
 #[derive(Debug, Default)]
 pub(super) struct Limits {
     all: BTreeMap<ClientEntity, Arc<ClientQuotas>>,
-    /// Limits of new connections, for single addresses and for the others.
-    addresses: BTreeMap<IpAddr, f64>,
+    /// Limits of new connections, for single addresses and for the others. If an address has several spellings, the last in order applies.
+    addresses: BTreeMap<IpAddr, BTreeMap<String, f64>>,
     other_addresses: Option<f64>,
 }
 
@@ -72,20 +72,34 @@ pub(super) struct Limit {
 
 impl Limits {
     pub(super) fn new(all: impl Iterator<Item = Arc<ClientQuotas>>) -> Self {
-        let all = all.map(|quotas| (quotas.entity.clone(), quotas)).collect();
-        let mut limits = Self { all, ..Self::default() };
-        let of_connections = limits.all.keys().filter_map(|entity| {
-            limits.value(Quota::Connections, entity).map(|per_second| (entity.ip.clone(), per_second))
-        });
-        for (ip, per_second) in of_connections.collect::<Vec<_>>() {
-            match ip {
-                Some(EntityName::Named(name)) => {
-                    limits.addresses.extend(name.parse().ok().map(|address: IpAddr| (address, per_second)));
-                }
-                Some(EntityName::Default) | None => limits.other_addresses = Some(per_second),
-            }
-        }
+        let mut limits = Self::default();
+        all.for_each(|quotas| limits.set(quotas));
         limits
+    }
+
+    /// Replaces the limits of the clients with one description. Empty limits remove them.
+    pub(super) fn set(&mut self, quotas: Arc<ClientQuotas>) {
+        let per_second = value_in(&quotas, Quota::Connections);
+        match &quotas.entity.ip {
+            Some(EntityName::Named(name)) => self.set_address(name, per_second),
+            Some(EntityName::Default) => self.other_addresses = per_second,
+            None => {}
+        }
+        if quotas.limits.is_empty() {
+            self.all.remove(&quotas.entity);
+        } else {
+            self.all.insert(quotas.entity.clone(), quotas);
+        }
+    }
+
+    fn set_address(&mut self, name: &str, per_second: Option<f64>) {
+        let Ok(address) = name.parse() else { return };
+        let spellings = self.addresses.entry(address).or_default();
+        spellings.remove(name);
+        spellings.extend(per_second.map(|per_second| (name.to_owned(), per_second)));
+        if spellings.is_empty() {
+            self.addresses.remove(&address);
+        }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -93,8 +107,7 @@ impl Limits {
     }
 
     fn value(&self, quota: Quota, entity: &ClientEntity) -> Option<f64> {
-        let value = self.all.get(entity)?.limits.get(quota.name())?.parse().ok()?;
-        Some(quota.per_second(value))
+        value_in(self.all.get(entity)?, quota)
     }
 
     /// The limit of a user with this client id. The most specific one applies: that of the user with the client id before that of the
@@ -123,9 +136,14 @@ impl Limits {
 
     /// The limit of new connections of an address.
     pub(super) fn of_address(&self, address: IpAddr) -> Option<Limit> {
-        let per_second = self.addresses.get(&address).copied().or(self.other_addresses)?;
+        let own = self.addresses.get(&address).and_then(|spellings| spellings.values().next_back());
+        let per_second = own.copied().or(self.other_addresses)?;
         Some(Limit { per_second, shared_by: address.to_string() })
     }
+}
+
+fn value_in(quotas: &ClientQuotas, quota: Quota) -> Option<f64> {
+    Some(quota.per_second(quotas.limits.get(quota.name())?.parse().ok()?))
 }
 
 #[cfg(test)]
@@ -182,5 +200,23 @@ mod tests {
         let limits = Limits::new([named, quotas(EntityName::Default, "7")].into_iter());
         let per_second = |text: &str| limits.of_address(text.parse().unwrap()).unwrap().per_second;
         assert_eq!((per_second("::1"), per_second("10.0.0.1")), (5.0, 7.0));
+    }
+
+    #[test]
+    fn an_address_keeps_a_limit_until_its_last_spelling_is_removed() {
+        let mut limits = Limits::default();
+        for (spelling, value, expected) in [
+            ("::1", Some("5"), Some(5.0)),
+            ("0::1", Some("7"), Some(5.0)),
+            ("::1", None, Some(7.0)),
+            ("0::1", None, None),
+        ] {
+            let entity =
+                ClientEntity { ip: Some(EntityName::Named(spelling.to_owned())), ..ClientEntity::default() };
+            let limit = value.map(|value| (Quota::Connections.name().to_owned(), value.to_owned()));
+            limits.set(Arc::new(ClientQuotas { entity, limits: limit.into_iter().collect() }));
+            assert_eq!(limits.of_address("::1".parse().unwrap()).map(|limit| limit.per_second), expected);
+        }
+        assert!(limits.is_empty() && limits.addresses.is_empty());
     }
 }

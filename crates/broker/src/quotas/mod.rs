@@ -64,6 +64,12 @@ impl Quotas {
         self.clients.clear();
     }
 
+    /// Replaces the limits of the clients with one description. Empty limits remove them.
+    pub(crate) fn change_limits(&mut self, quotas: Arc<ClientQuotas>) {
+        self.limits.set(quotas);
+        self.clients.clear();
+    }
+
     /// Whether anything must be measured for single clients.
     pub(crate) fn limits_clients(&self) -> bool {
         !self.limits.is_empty()

@@ -152,17 +152,21 @@ fn limits_of_clients_are_replaced_as_a_whole_and_end_with_the_last_one() {
     };
     let (two, one, none) = (quotas(&[("a", "1"), ("b", "2.5")]), quotas(&[("b", "3")]), quotas(&[]));
     let mut image = MetadataImage::default();
+    let change = |record: &MetadataRecord| match record {
+        MetadataRecord::ClientQuotas(quotas) => MetadataChange::ClientQuotasChanged(Arc::clone(quotas)),
+        other => panic!("{other:?}"),
+    };
     assert_eq!(image.replay(&none), Ok(None));
     for record in [&two, &one] {
         let (key, value) = record.encode().unwrap();
         assert_eq!(MetadataRecord::decode(Some(&key), value.as_deref()).as_ref(), Ok(record));
-        assert_eq!(image.replay(record), Ok(Some(MetadataChange::ClientQuotasChanged)));
+        assert_eq!(image.replay(record), Ok(Some(change(record))));
     }
     let limits = &image.quotas_of(&entity).unwrap().limits;
     assert_eq!(limits.iter().collect::<Vec<_>>(), [(&"b".to_owned(), &"3".to_owned())]);
     let (key, value) = none.encode().unwrap();
     assert_eq!((MetadataRecord::decode(Some(&key), None), value), (Ok(none.clone()), None));
-    assert_eq!(image.replay(&none), Ok(Some(MetadataChange::ClientQuotasChanged)));
+    assert_eq!(image.replay(&none), Ok(Some(change(&none))));
     assert_eq!(image, MetadataImage::default());
 }
 

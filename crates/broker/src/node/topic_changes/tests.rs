@@ -1,7 +1,7 @@
 use std::cell::Cell;
 
-use milepost_metadata::MetadataRecord;
-use milepost_model::Instant;
+use milepost_metadata::{BrokerConfigs, MetadataRecord};
+use milepost_model::{Instant, TopicId};
 
 use super::*;
 use crate::node::testing::{self, PER_STEP_MAX, TOPIC};
@@ -59,5 +59,51 @@ fn responses_do_not_wait_for_further_rounds_of_a_large_topic() {
         let before = durable(&node);
         assert!(testing::step(&mut node));
         assert_eq!(durable(&node), before.next());
+    }
+}
+
+fn with_many_topics() -> (Node, Vec<TopicId>) {
+    let mut node = testing::started();
+    let MetadataRecord::Topic(model) = testing::topic("", 1) else { unreachable!() };
+    let ids: Vec<_> = (1_000..4_000_u128).map(|number| TopicId(number.to_be_bytes())).collect();
+    for (number, &id) in ids.iter().enumerate() {
+        let topic = Topic { id, name: format!("t{number}"), ..Topic::clone(&model) };
+        testing::write(&mut node, MetadataRecord::Topic(topic.into()));
+        if number % 100 == 99 {
+            testing::settle(&mut node);
+        }
+    }
+    (node, ids)
+}
+
+#[test]
+fn metrics_are_collected_without_a_list_of_all_topics() {
+    let (mut node, ids) = with_many_topics();
+    let holders = |node: &Node| Arc::strong_count(node.image().topic_by_id(ids[999]).unwrap());
+    let (before, mut steps) = (holders(&node), 0);
+    node.collect_metrics();
+    while node.take_metrics().is_none() {
+        testing::step(&mut node);
+        steps += usize::from(holders(&node) > before);
+    }
+    assert!(steps <= 1, "{steps}");
+}
+
+#[test]
+fn settings_of_the_broker_reach_many_topics_without_a_list_of_them() {
+    let (mut node, ids) = with_many_topics();
+    // The second change comes while the first has reached only some topics.
+    for max_bytes in ["5000", "6000"] {
+        let configs = [("message.max.bytes".to_owned(), max_bytes.to_owned())].into();
+        let set = BrokerConfigs { broker: String::new(), configs };
+        testing::write(&mut node, MetadataRecord::BrokerConfigs(set.into()));
+        assert!(testing::step(&mut node));
+        assert!(node.ownership.as_ref().unwrap().topic_logs.opening.len() <= 1);
+    }
+    testing::settle(&mut node);
+    let logs = &node.ownership.as_ref().unwrap().logs;
+    for topic in ids {
+        let log = logs.log(TopicPartition { topic, partition: PartitionIndex(0) }).unwrap();
+        assert_eq!(log.config().max_message_bytes, 6_000);
     }
 }
