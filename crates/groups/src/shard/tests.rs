@@ -253,7 +253,7 @@ fn offsets_of_a_deleted_topic_are_removed_in_bounded_steps() {
             break;
         }
     }
-    assert_eq!(steps, [&[500, 500, 200 + 250][..], &[250; 9], &[0]].concat());
+    assert_eq!(steps, [&[500, 500, 200 + 100][..], &[100; 24], &[0]].concat());
     assert_eq!(driven.shard.offset_count(), 0);
 }
 
