@@ -32,6 +32,8 @@ const READ_BYTES: usize = 64 * 1024;
 const FIRST_READ_BYTES: usize = 509;
 /// A buffer that grew beyond this for one large frame is given back when it is empty or its connection has to wait.
 const KEEP_BUFFER_BYTES: usize = 256 * 1024;
+/// After this many microseconds, the other requests that a connection has sent wait until the other connections had their turn.
+const TURN_US: u64 = 2_000;
 /// After this many bytes of responses, other tasks get their turn. A client that reads quickly could otherwise keep the thread.
 const SEND_BYTES: usize = 1 << 20;
 /// A write to a socket takes at least as long as this many bytes of a large one.
@@ -319,10 +321,13 @@ async fn read(shared: &Rc<Shared>, sender: &Rc<Sender>, stream: &mut Stream) -> 
         }
         // Frames that were read already come first: the line may have been full when they arrived.
         if !buffer.is_empty()
-            && let admitted_bytes @ 1.. = admit_frames(shared, sender, buffer)?
+            && let admitted_bytes @ 1.. = admit_frames(shared, sender, buffer, TURN_US)?
         {
             reservation = None;
             driver::note_admitted(shared, admitted_bytes).await;
+            if matches!(complete_length(buffer, sender.request_max(shared)), Ok(Some(_))) {
+                tokio::task::yield_now().await;
+            }
             continue;
         }
         let announced_bytes = announced_length(buffer, sender.request_max(shared))?.unwrap_or(0);
@@ -457,9 +462,14 @@ async fn receive(
     }
 }
 
-/// Hands complete frames to the node while it takes them. Returns their size in bytes.
-fn admit_frames(shared: &Rc<Shared>, sender: &Sender, buffer: &mut Vec<u8>) -> Result<usize, String> {
-    let mut used = 0;
+/// Hands complete frames to the node while it takes them, until they have taken `turn_us`. Returns their size in bytes.
+fn admit_frames(
+    shared: &Rc<Shared>,
+    sender: &Sender,
+    buffer: &mut Vec<u8>,
+    turn_us: u64,
+) -> Result<usize, String> {
+    let (mut used, mut used_us) = (0, 0);
     let mut is_held = false;
     let mut node = shared.node.borrow_mut();
     while let Some(length) = complete_length(&buffer[used..], sender.request_max(shared))? {
@@ -471,13 +481,18 @@ fn admit_frames(shared: &Rc<Shared>, sender: &Sender, buffer: &mut Vec<u8>) -> R
         let now = shared.clock.now();
         let admission = node.admit(now, sender.id, &buffer[frame.clone()]);
         let ended = shared.clock.monotonic();
-        node.note_request_time(now, sender.id, ended.us_since(now.monotonic));
+        let took_us = ended.us_since(now.monotonic);
+        node.note_request_time(now, sender.id, took_us);
         shared.long_steps.note(now.monotonic, ended, || request_name(&buffer[frame.clone()]));
         match admission {
             Admission::Admitted => used = frame.end,
             Admission::Close(reason) => return Err(reason),
         }
         sender.note_login(&node);
+        used_us += took_us;
+        if used_us >= turn_us {
+            break;
+        }
     }
     buffer.drain(..used);
     if buffer.capacity() > KEEP_BUFFER_BYTES && (buffer.is_empty() || is_held) {

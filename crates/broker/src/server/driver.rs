@@ -164,4 +164,4 @@ async fn flush_all(shared: &Rc<Shared>) {
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

@@ -1,5 +1,8 @@
 //! The waits of one connection.
 
+use milepost_storage::MemoryDisk;
+use milepost_wire::encode_request;
+use milepost_wire::messages::metadata::MetadataRequest;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpListener, TcpStream};
 
@@ -59,4 +62,16 @@ async fn an_answer_ends_the_idle_time_of_a_connection() {
     sender.unsent.borrow_mut().extend(b"answer");
     sender.push().unwrap();
     assert!(sender.active.get() > opened);
+}
+
+#[tokio::test]
+async fn requests_that_arrive_together_wait_when_the_turn_of_their_connection_has_ended() {
+    let shared = driver::tests::start(&MemoryDisk::new(), &[]);
+    let (mut sender, _client) = silent().await;
+    sender.id = shared.node.borrow_mut().connect(Session::default());
+    let mut frame = Vec::new();
+    encode_request(&mut frame, &MetadataRequest::default(), 12, 1, None).unwrap();
+    let mut buffer = frame.repeat(4);
+    let admitted = [0, u64::MAX].map(|turn_us| admit_frames(&shared, &sender, &mut buffer, turn_us));
+    assert_eq!(admitted, [Ok(frame.len()), Ok(3 * frame.len())]);
 }

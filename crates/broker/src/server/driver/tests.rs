@@ -18,7 +18,7 @@ use crate::server::{SystemClock, SystemRandom};
 use crate::storage::log_settings;
 
 /// A server that has done all it can do without other threads.
-fn start(disk: &MemoryDisk, flags: &[&str]) -> Rc<Shared> {
+pub(in crate::server) fn start(disk: &MemoryDisk, flags: &[&str]) -> Rc<Shared> {
     let mut loader = Loader::default();
     loader.flag("offsets.topic.num.partitions=1").unwrap();
     flags.iter().for_each(|flag| loader.flag(flag).unwrap());
