@@ -166,7 +166,7 @@ impl FetchWaits {
             Awaited::FirstTurn => self.queue_newest(WakeReason::Turn),
             // It did not watch its partitions between the steps of its look.
             Awaited::Download { since } if since < self.last_download => {
-                self.queue_newest(WakeReason::Download)
+                self.queue_newest(WakeReason::Download);
             }
             Awaited::Records { since } | Awaited::Download { since } if since < self.last_wake => {
                 self.queue_newest(WakeReason::Growth);

@@ -156,7 +156,7 @@ impl Answers {
         match self.unfinished.take().zip(self.partitions.last_mut()) {
             None => self.partitions.push(answer),
             Some((unfinished, earlier)) if id == Some(unfinished) && !piece.is_empty() => {
-                earlier.extend(answer)
+                earlier.extend(answer);
             }
             // The client gets the earlier pieces. Its next fetch meets the error, or the new topic with the same name.
             Some(_) => {
