@@ -8,6 +8,7 @@
 mod schema;
 
 mod api;
+mod elements;
 mod error_code;
 mod errors;
 mod field;
@@ -21,6 +22,7 @@ mod testing;
 mod tests;
 
 pub use api::{ADVERTISED, ApiKey, ApiVersionRange, KNOWN, RequestBody};
+pub use elements::{EndsWithArray, encode_around_elements};
 pub use error_code::ErrorCode;
 pub use errors::{DecodeError, EncodeError, RequestError};
 pub use frame::{

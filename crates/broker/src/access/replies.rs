@@ -11,10 +11,11 @@ impl Access<'_, '_> {
     /// There is no wildcard here, so that a new list cannot be forgotten.
     pub(crate) fn filter_groups_reply(&self, reply: &mut GroupsReply) {
         match reply {
-            GroupsReply::ListGroups(groups) => groups.retain(|group| self.sees_group(&group.group_id)),
             GroupsReply::OffsetFetchAll(topics) => topics.retain(|topic| self.sees_topic(&topic.topic)),
             // Only the server itself asks for it.
             GroupsReply::CollectGroups(_)
+            // It is too long for one step. Handlers get it only through `ListedGroups::take_part`, which filters each part.
+            | GroupsReply::ListGroups(_)
             // `consumer_group_describe` asks for each topic, because one forbidden topic hides the members.
             | GroupsReply::DescribeConsumerGroup(_)
             // These say nothing but of what the request named, or of the member that asks.

@@ -13,21 +13,19 @@ use milepost_wire::messages::consumer_group_describe::{
     DescribedConsumerGroup as WireGroup, DescribedConsumerGroupMember, DescribedTopicPartitions,
 };
 
+use super::descriptions::{Describe, describe};
 use super::{Context, Handled};
-use crate::access::{Resource, permit_each};
+use crate::access::Resource;
 use crate::errors;
-use crate::node::{GroupResult, GroupResults, Node, RequestKey};
+use crate::node::{Elements, GroupResult, GroupResults, Node, RequestKey};
 
 /// The number of a member that speaks the classic protocol.
 const CLASSIC_MEMBER: i8 = 0;
 /// The number of one that speaks the consumer protocol.
 const CONSUMER_MEMBER: i8 = 1;
 
-/// What the response repeats.
-#[derive(Debug)]
+/// What the request asks for besides the groups.
 struct Asked {
-    groups: Vec<String>,
-    denied: Vec<(String, ErrorCode)>,
     include_operations: bool,
 }
 
@@ -42,55 +40,64 @@ pub(crate) fn handle(
     context: Context<'_>,
     request: &ConsumerGroupDescribeRequest<'_>,
 ) -> Handled {
-    // Each group once, so that a short request cannot ask for the same long description a million times.
-    let mut seen = BTreeSet::new();
-    let groups = request.group_ids.iter().copied().filter(|group| seen.insert(*group));
     if !node.settings().serves_consumer_groups {
-        let refused = |group_id| WireGroup {
-            error_code: ErrorCode::UnsupportedVersion,
-            group_id,
-            ..WireGroup::default()
-        };
-        let groups = groups.map(refused).collect();
+        let mut seen = BTreeSet::new();
+        let groups = request.group_ids.iter().copied().filter(|group| seen.insert(*group));
+        let groups = groups.map(|group_id| refused(group_id, ErrorCode::UnsupportedVersion, None)).collect();
         let response = ConsumerGroupDescribeResponse { groups, ..ConsumerGroupDescribeResponse::default() };
         node.respond(context.key, &response);
         return Ok(());
     }
-    let access = node.access(context.key);
-    let (groups, denied) = permit_each(groups, |group| access.group(group));
-    let asked = Asked {
-        groups: groups.iter().map(|group| group.id().to_owned()).collect(),
-        denied,
-        include_operations: request.include_authorized_operations,
-    };
-    let describe = |group_id| Request::DescribeConsumerGroup(DescribeGroup { group_id });
-    let parts = groups.into_iter().map(|group| group.ask(describe)).collect();
-    node.ask_all(context.now, context.key, parts, move |node, _, key, results| {
-        finish(node, key, &asked, results);
-    });
+    let asked = Asked { include_operations: request.include_authorized_operations };
+    describe(node, context, asked, &request.group_ids);
     Ok(())
 }
 
-fn finish(node: &mut Node, key: &RequestKey, asked: &Asked, results: GroupResults) {
-    let described: Vec<Described> = results.into_iter().map(|result| described(node, key, result)).collect();
-    let access = node.access(key);
-    let refused = |group_id, error_code, error_message| WireGroup {
-        error_code,
-        error_message,
-        group_id,
-        ..WireGroup::default()
-    };
-    let denied = asked.denied.iter().map(|(group_id, code)| refused(group_id, *code, None));
-    let described = asked.groups.iter().zip(&described).map(|(group_id, described)| match described {
-        Ok((group, topics)) => {
-            let operations = access.operations_if(asked.include_operations, Resource::Group(group_id));
-            to_wire(topics, group_id, group, operations)
-        }
-        Err((code, message)) => refused(group_id, *code, message.as_deref()),
-    });
-    let groups = denied.chain(described).collect();
-    let response = ConsumerGroupDescribeResponse { groups, ..ConsumerGroupDescribeResponse::default() };
-    node.respond(key, &response);
+impl Describe for Asked {
+    fn request(group: DescribeGroup<'_>) -> Request<'_> {
+        Request::DescribeConsumerGroup(group)
+    }
+
+    fn add_denied(key: &RequestKey, denied: &[(String, ErrorCode)], to: &mut Elements) {
+        let groups = denied.iter().map(|(group_id, code)| refused(group_id, *code, None)).collect();
+        to.add(
+            &ConsumerGroupDescribeResponse { groups, ..ConsumerGroupDescribeResponse::default() },
+            key.version,
+        );
+    }
+
+    fn add(
+        &self,
+        node: &Node,
+        key: &RequestKey,
+        groups: &[String],
+        results: GroupResults,
+        to: &mut Elements,
+    ) {
+        let described: Vec<Described> =
+            results.into_iter().map(|result| described(node, key, result)).collect();
+        let access = node.access(key);
+        let described = groups.iter().zip(&described).map(|(group_id, described)| match described {
+            Ok((group, topics)) => {
+                let operations = access.operations_if(self.include_operations, Resource::Group(group_id));
+                to_wire(topics, group_id, group, operations)
+            }
+            Err((code, message)) => refused(group_id, *code, message.as_deref()),
+        });
+        let groups = described.collect();
+        to.add(
+            &ConsumerGroupDescribeResponse { groups, ..ConsumerGroupDescribeResponse::default() },
+            key.version,
+        );
+    }
+
+    fn respond(node: &Node, key: &RequestKey, elements: Elements) {
+        node.respond_with_elements(key, &ConsumerGroupDescribeResponse::default(), elements);
+    }
+}
+
+fn refused<'a>(group_id: &'a str, error_code: ErrorCode, error_message: Option<&'a str>) -> WireGroup<'a> {
+    WireGroup { error_code, error_message, group_id, ..WireGroup::default() }
 }
 
 fn described(node: &Node, key: &RequestKey, result: GroupResult) -> Described {

@@ -3,67 +3,69 @@
 //! From version 6 on, the response has a text that says why a coordinator is not served (its log cannot be read). A group that
 //! does not exist is "Dead" without an error before version 6, and GROUP_ID_NOT_FOUND from then on.
 
-use std::collections::BTreeSet;
-
 use milepost_groups::{DescribeGroup, DescribedGroup, DescribedMember, GroupError, Reply, Request};
 use milepost_wire::ErrorCode;
 use milepost_wire::messages::describe_groups::{
     DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup as WireGroup, DescribedGroupMember,
 };
 
+use super::descriptions::{Describe, describe};
 use super::{Context, Handled};
-use crate::access::{OPERATIONS_NOT_ASKED, Resource, permit_each};
+use crate::access::{OPERATIONS_NOT_ASKED, Resource};
 use crate::errors;
-use crate::node::{GroupResult, GroupResults, Node, RequestKey};
+use crate::node::{Elements, GroupResult, GroupResults, Node, RequestKey};
 
 /// The first version that knows GROUP_ID_NOT_FOUND.
 const GROUP_ID_NOT_FOUND_FROM: i16 = 6;
 
-/// What the response repeats.
-#[derive(Debug)]
+/// What the request asks for besides the groups.
 struct Asked {
-    groups: Vec<String>,
-    denied: Vec<(String, ErrorCode)>,
     include_operations: bool,
 }
 
 pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &DescribeGroupsRequest<'_>) -> Handled {
-    // Each group once, so that a short request cannot ask for the same long description a million times.
-    let mut seen = BTreeSet::new();
-    let names = request.groups.iter().copied().filter(|group| seen.insert(*group));
-    let access = node.access(context.key);
-    let (groups, denied) = permit_each(names, |group| access.group(group));
-    let asked = Asked {
-        groups: groups.iter().map(|group| group.id().to_owned()).collect(),
-        denied,
-        include_operations: request.include_authorized_operations,
-    };
-    let describe = |group_id| Request::DescribeGroup(DescribeGroup { group_id });
-    let parts = groups.into_iter().map(|group| group.ask(describe)).collect();
-    node.ask_all(context.now, context.key, parts, move |node, _, key, results| {
-        finish(node, key, &asked, results);
-    });
+    let asked = Asked { include_operations: request.include_authorized_operations };
+    describe(node, context, asked, &request.groups);
     Ok(())
 }
 
-fn finish(node: &mut Node, key: &RequestKey, asked: &Asked, results: GroupResults) {
-    let described: Vec<Result<DescribedGroup, ErrorCode>> =
-        results.into_iter().map(|result| described(key.version, result)).collect();
-    let access = node.access(key);
-    let failure = |group_id: &String| node.coordinator_failure(&access.group(group_id).ok()?);
-    let failures: Vec<Option<String>> = asked.groups.iter().map(failure).collect();
-    // As in Kafka, denied groups come first.
-    let denied = asked.denied.iter().map(|(group_id, code)| missing(group_id, *code, None, 0));
-    let described =
-        asked.groups.iter().zip(&described).zip(&failures).map(|((group_id, result), failure)| {
-            let operations = access.operations_if(asked.include_operations, Resource::Group(group_id));
+impl Describe for Asked {
+    fn request(group: DescribeGroup<'_>) -> Request<'_> {
+        Request::DescribeGroup(group)
+    }
+
+    fn add_denied(key: &RequestKey, denied: &[(String, ErrorCode)], to: &mut Elements) {
+        let groups = denied.iter().map(|(group_id, code)| missing(group_id, *code, None, 0)).collect();
+        to.add(&DescribeGroupsResponse { groups, ..DescribeGroupsResponse::default() }, key.version);
+    }
+
+    fn add(
+        &self,
+        node: &Node,
+        key: &RequestKey,
+        groups: &[String],
+        results: GroupResults,
+        to: &mut Elements,
+    ) {
+        let described: Vec<Result<DescribedGroup, ErrorCode>> =
+            results.into_iter().map(|result| described(key.version, result)).collect();
+        let access = node.access(key);
+        let failure = |group_id: &String| node.coordinator_failure(&access.group(group_id).ok()?);
+        let failures: Vec<Option<String>> = groups.iter().map(failure).collect();
+        let described = groups.iter().zip(&described).zip(&failures).map(|((group_id, result), failure)| {
+            let operations = access.operations_if(self.include_operations, Resource::Group(group_id));
             match result {
                 Ok(group) => to_wire(group, operations),
                 Err(code) => missing(group_id, *code, failure.as_deref(), operations),
             }
         });
-    let groups = denied.chain(described).collect();
-    node.respond(key, &DescribeGroupsResponse { groups, ..DescribeGroupsResponse::default() });
+        let groups = described.collect();
+        to.add(&DescribeGroupsResponse { groups, ..DescribeGroupsResponse::default() }, key.version);
+    }
+
+    fn respond(node: &Node, key: &RequestKey, elements: Elements) {
+        node.respond_with_elements(key, &DescribeGroupsResponse::default(), elements);
+    }
 }
 
 fn described(version: i16, result: GroupResult) -> Result<DescribedGroup, ErrorCode> {

@@ -5,13 +5,14 @@
 
 use std::collections::BTreeSet;
 
-use milepost_groups::{GroupState, GroupType, ListGroups, ListedGroup, Reply, Request};
-use milepost_wire::ErrorCode;
+use milepost_coordinator::Refusal;
+use milepost_groups::{GroupState, GroupType, ListGroups, ListedGroup};
+use milepost_model::Now;
 use milepost_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup as WireGroup};
 
 use super::{Context, Handled};
 use crate::errors;
-use crate::node::{GroupResults, Node, RequestKey, type_name};
+use crate::node::{Elements, ListedGroups, Node, Pause, RequestKey, type_name};
 
 const TYPES: [GroupType; 2] = [GroupType::Classic, GroupType::Consumer];
 
@@ -20,7 +21,9 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &ListGroups
         states: filter(&request.states_filter, &GroupState::ALL, GroupState::name),
         types: filter(&request.types_filter, &TYPES, type_name),
     };
-    node.ask_every_shard(context.now, context.key, || Request::ListGroups(list.clone()), finish);
+    node.list_groups(context.now, context.key, &list, |node, now, key, listed| {
+        Listing { listed, encoded: Elements::default(), pause: Pause::default() }.take_turn(node, now, key);
+    });
     Ok(())
 }
 
@@ -33,21 +36,39 @@ fn filter<T: Copy>(words: &[&str], all: &[T], name: impl Fn(T) -> &'static str) 
     Some(all.iter().copied().filter(|value| words.contains(&name(*value).to_ascii_lowercase())).collect())
 }
 
-fn finish(node: &mut Node, key: &RequestKey, results: GroupResults) {
-    let mut error_code = ErrorCode::None;
-    let mut groups: Vec<ListedGroup> = Vec::new();
-    for result in results {
-        match result {
-            Ok(Reply::ListGroups(listed)) => groups.extend(listed),
-            Ok(other) => panic!("a coordinator answered ListGroups with {other:?}"),
-            Err(refusal) => error_code = errors::of_listing(refusal, node.first_group_failure()),
+/// A response that is being written.
+struct Listing {
+    listed: ListedGroups,
+    encoded: Elements,
+    pause: Pause,
+}
+
+impl Listing {
+    fn take_turn(mut self, node: &mut Node, now: Now, key: &RequestKey) {
+        let is_pointless = !node.is_owner() || node.has_ended(key.connection);
+        if let Some(refusal) = self.listed.refusal.or(is_pointless.then_some(Refusal::NotCoordinator)) {
+            return self.refuse(node, key, refusal);
         }
+        let part = self.listed.take_part(&node.access(key));
+        let groups = part.iter().map(to_wire).collect();
+        self.encoded.add(&ListGroupsResponse { groups, ..ListGroupsResponse::default() }, key.version);
+        if self.listed.is_empty() {
+            node.end_pause_for(key, self.pause, self.listed);
+            return node.respond_with_elements(key, &ListGroupsResponse::default(), self.encoded);
+        }
+        node.pause_for(key, &mut self.pause, self.listed.size_bytes() + self.encoded.size_bytes());
+        node.next_turn(now, key, |node, now, key| self.take_turn(node, now, key));
     }
-    if error_code != ErrorCode::None {
-        groups.clear();
+
+    fn refuse(mut self, node: &mut Node, key: &RequestKey, refusal: Refusal) {
+        // The lists of the other coordinators may be too long to drop in a step, also in the first turn.
+        if !self.listed.is_empty() {
+            node.pause_for(key, &mut self.pause, 0);
+        }
+        node.end_pause_for(key, self.pause, (self.listed, self.encoded));
+        let error_code = errors::of_listing(refusal, node.first_group_failure());
+        node.respond(key, &ListGroupsResponse { error_code, ..ListGroupsResponse::default() });
     }
-    let groups = groups.iter().map(to_wire).collect();
-    node.respond(key, &ListGroupsResponse { error_code, groups, ..ListGroupsResponse::default() });
 }
 
 fn to_wire(group: &ListedGroup) -> WireGroup<'_> {

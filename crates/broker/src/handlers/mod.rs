@@ -42,6 +42,7 @@ mod describe_servers;
 mod describe_topic_partitions;
 mod describe_transactions;
 mod describe_user_scram_credentials;
+mod descriptions;
 mod elect_leaders;
 mod end_txn;
 mod fetch;

@@ -9,7 +9,7 @@ use hashbrown::HashMap;
 use milepost_log::ProofNumber;
 use milepost_login::Login;
 use milepost_model::Instant;
-use milepost_wire::{ApiKey, EncodeError, RequestHeader, Response, encode_response};
+use milepost_wire::{ApiKey, EncodeError, ErrorCode, RequestHeader, Response, encode_response};
 
 use super::memory::{Ceiling, SMALL_REQUEST_BYTES};
 use super::order::Overlap;
@@ -56,10 +56,10 @@ struct Connection {
     asked_bytes: usize,
     /// How many of them get no answer.
     silent: usize,
-    /// Bytes of the answers that wait for earlier ones, and of the records that its paused fetches have read.
+    /// Bytes of the answers that wait for earlier ones, and of what its paused requests hold.
     ready_bytes: usize,
-    /// Its fetches that continue in a later step. Further requests wait in the socket meanwhile.
-    paused_fetches: usize,
+    /// Its requests that continue in a later step. Further requests wait in the socket meanwhile.
+    paused_requests: usize,
     output: Output,
     /// Bytes of the output that the driver has taken and the client has not accepted yet.
     unaccepted_bytes: usize,
@@ -133,7 +133,7 @@ impl Connections {
             asked_bytes: 0,
             silent: 0,
             ready_bytes: 0,
-            paused_fetches: 0,
+            paused_requests: 0,
             output: Output::default(),
             unaccepted_bytes: 0,
             close: false,
@@ -182,7 +182,7 @@ impl Connections {
             let is_always_accepted = request_bytes <= SMALL_REQUEST_BYTES && has_all_answers;
             !connection.close
                 && !connection.is_held
-                && connection.paused_fetches == 0
+                && connection.paused_requests == 0
                 && !connection.delay.is_paused()
                 && connection.slots.len() - connection.silent < IN_FLIGHT_REQUESTS_MAX
                 && connection.silent < SILENT_REQUESTS_MAX
@@ -363,16 +363,18 @@ impl Connections {
 
     /// Writes a response into its place in the queue, or keeps it until its proof of ownership is given.
     pub(crate) fn respond<'a, R: Response<'a>>(&mut self, key: &RequestKey, response: &R) {
-        self.respond_with(key, response, |out, response| {
+        self.respond_with(key, response, &[], |out, response| {
             encode_response(out.end(), response, key.version, key.correlation_id)
         });
     }
 
-    /// As [`Connections::respond`]. `write` appends the frame, or nothing if it fails.
+    /// As [`Connections::respond`]. `write` appends the frame, or nothing if it fails. `other_errors` are those in the frame
+    /// that `response` lacks.
     pub(super) fn respond_with<'a, R: Response<'a>>(
         &mut self,
         key: &RequestKey,
         response: &R,
+        other_errors: &[ErrorCode],
         write: impl FnOnce(&mut Output, &R) -> Result<(), EncodeError>,
     ) {
         let throttle_time_ms = self.tell_delay(key);
@@ -382,12 +384,13 @@ impl Connections {
         };
         let mut result = Ok(());
         if self.proofs.has(key) {
-            let mut kept = KeptResponse::default();
+            let mut kept = KeptResponse { errors: other_errors.to_vec(), ..KeptResponse::default() };
             response.for_each_error(&mut |code| kept.errors.push(code));
             result = encode(&mut kept.bytes);
             self.proofs.keep(key, kept);
         } else {
             response.for_each_error(&mut |code| self.requests.note_error(key.api, code));
+            other_errors.iter().for_each(|code| self.requests.note_error(key.api, *code));
             self.answer(key, |out| result = encode(out));
         }
         if let Err(error) = result {
@@ -499,21 +502,21 @@ impl Connections {
         }
     }
 
-    /// A fetch continues in a later step. The records that it has read count as an unsent answer until then.
-    pub(super) fn pause_fetch(&mut self, id: ConnectionId, read_bytes: usize) {
+    /// A request continues in a later step. What it holds counts as an unsent answer until then.
+    pub(super) fn pause_request(&mut self, id: ConnectionId, held_bytes: usize) {
         if let Some(connection) = self.open.get_mut(&id) {
-            connection.paused_fetches += 1;
-            connection.ready_bytes += read_bytes;
-            self.memory.note_answers(0, read_bytes);
+            connection.paused_requests += 1;
+            connection.ready_bytes += held_bytes;
+            self.memory.note_answers(0, held_bytes);
         }
     }
 
-    /// Undoes [`Connections::pause_fetch`]. The driver learns it from [`Connections::take_with_output`].
-    pub(super) fn resume_fetch(&mut self, id: ConnectionId, read_bytes: usize) {
+    /// Undoes [`Connections::pause_request`]. The driver learns it from [`Connections::take_with_output`].
+    pub(super) fn resume_request(&mut self, id: ConnectionId, held_bytes: usize) {
         if let Some(connection) = self.open.get_mut(&id) {
-            connection.paused_fetches -= 1;
-            connection.ready_bytes -= read_bytes;
-            self.memory.note_answers(read_bytes, 0);
+            connection.paused_requests -= 1;
+            connection.ready_bytes -= held_bytes;
+            self.memory.note_answers(held_bytes, 0);
             self.with_output.push(id);
         }
     }

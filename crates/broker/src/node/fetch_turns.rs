@@ -47,7 +47,7 @@ impl Node {
         pieces: Vec<Bytes>,
     ) {
         self.audit_response(key, response);
-        self.connections.borrow_mut().respond_with(key, response, |out, response| {
+        self.connections.borrow_mut().respond_with(key, response, &[], |out, response| {
             let around = encode_around_records(response, sizes, key.version, key.correlation_id)?;
             let mut sizes = sizes.iter().copied().filter(|size| *size > 0);
             let mut pieces = pieces.into_iter();

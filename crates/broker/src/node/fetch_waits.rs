@@ -105,7 +105,7 @@ impl FetchWait {
 
     fn end_pause(&self, node: &mut Node) {
         if let Some(read_bytes) = self.awaited.paused_bytes() {
-            node.connections.get_mut().resume_fetch(self.key.connection, read_bytes);
+            node.connections.get_mut().resume_request(self.key.connection, read_bytes);
         }
     }
 }
@@ -312,7 +312,7 @@ impl Node {
     /// Lets a fetch wait for its turn, or until one of its partitions grows or its deadline passes.
     pub(crate) fn park_fetch(&mut self, wait: FetchWait) {
         if let Some(read_bytes) = wait.awaited.paused_bytes() {
-            self.connections.get_mut().pause_fetch(wait.key.connection, read_bytes);
+            self.connections.get_mut().pause_request(wait.key.connection, read_bytes);
         }
         let owned = self.ownership.as_mut().expect("without an ownership every fetch is refused at once");
         owned.waits.fetches.park(wait);

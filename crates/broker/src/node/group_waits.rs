@@ -1,19 +1,77 @@
 //! Requests that wait for the coordinators of groups.
 
 use milepost_coordinator::{Failure, Refusal, ShardStatus};
-use milepost_groups::{Reply, Request};
+use milepost_groups::{ListGroups, ListedGroup, Reply, Request};
 use milepost_model::{Now, PartitionIndex, ProducerIdentity, TopicPartition};
 use milepost_wire::ApiKey;
 
 use super::Node;
 use super::coordinator_waits::{Answered, Answers, single};
 use super::request::RequestKey;
-use crate::access::{GroupPermit, GroupRequest};
+use crate::access::{Access, GroupPermit, GroupRequest};
 
 /// The answer of a coordinator, or of the runtime instead.
 pub(crate) type GroupResult = Answered<Reply>;
 /// The results of a request, one for each coordinator that was asked.
 pub(crate) type GroupResults = Answers<Reply>;
+
+/// How many listed groups a turn looks at, and at how many bytes of their names it ends earlier: about a millisecond.
+const LISTED_PER_TURN: usize = 2_000;
+const LISTED_BYTES_PER_TURN: usize = 128 << 10;
+
+/// The lists of all coordinators. None of them is empty.
+#[derive(Default)]
+pub(crate) struct ListedGroups {
+    /// Why a list is missing.
+    pub(crate) refusal: Option<Refusal>,
+    lists: Vec<std::vec::IntoIter<ListedGroup>>,
+    /// The index of the list that is next.
+    next: usize,
+    count: usize,
+}
+
+impl ListedGroups {
+    fn new(results: GroupResults) -> Self {
+        let mut listed = Self::default();
+        for result in results {
+            match result {
+                Ok(Reply::ListGroups(groups)) if groups.is_empty() => {}
+                Ok(Reply::ListGroups(groups)) => {
+                    listed.count += groups.len();
+                    listed.lists.push(groups.into_iter());
+                }
+                Ok(other) => panic!("a coordinator answered ListGroups with {other:?}"),
+                Err(refusal) => listed.refusal = Some(refusal),
+            }
+        }
+        listed
+    }
+
+    /// Takes the groups of one turn, and returns those that the client may see.
+    pub(crate) fn take_part(&mut self, access: &Access<'_, '_>) -> Vec<ListedGroup> {
+        let (mut part, mut bytes) = (Vec::new(), 0);
+        while let Some(list) = self.lists.get_mut(self.next)
+            && part.len() < LISTED_PER_TURN
+            && bytes < LISTED_BYTES_PER_TURN
+            && let Some(group) = list.next()
+        {
+            self.next += usize::from(list.len() == 0);
+            bytes += group.group_id.len() + group.protocol_type.as_deref().map_or(0, str::len);
+            part.push(group);
+        }
+        part.retain(|group| access.sees_group(&group.group_id));
+        part
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.next == self.lists.len()
+    }
+
+    /// The memory of the lists, until they are dropped. The names belong to the coordinators.
+    pub(crate) fn size_bytes(&self) -> usize {
+        self.count * size_of::<ListedGroup>()
+    }
+}
 
 /// Responds when all coordinators have answered.
 type Respond = Box<dyn FnOnce(&mut Node, Now, &RequestKey, GroupResults)>;
@@ -89,20 +147,21 @@ impl Node {
         self.ask_shards(now, key, Box::new(finish), parts.into_iter());
     }
 
-    /// Asks every coordinator. The guard filters the answers.
-    pub(crate) fn ask_every_shard<'a>(
+    /// Asks every coordinator for its groups.
+    pub(crate) fn list_groups(
         &mut self,
         now: Now,
         key: &RequestKey,
-        request: impl Fn() -> Request<'a>,
-        finish: impl FnOnce(&mut Self, &RequestKey, GroupResults) + 'static,
+        request: &ListGroups,
+        finish: impl FnOnce(&mut Self, Now, &RequestKey, ListedGroups) + 'static,
     ) {
+        let respond: Respond =
+            Box::new(move |node, now, key, results| finish(node, now, key, ListedGroups::new(results)));
         let Some(owned) = &self.ownership else {
-            return finish(self, key, [Err(Refusal::NotCoordinator)].into());
+            return respond(self, now, key, [Err(Refusal::NotCoordinator)].into());
         };
         let shards = (0..owned.coordinators.partition_count()).map(PartitionIndex);
-        let respond: Respond = Box::new(move |node, _, key, results| finish(node, key, results));
-        self.ask_shards(now, key, respond, shards.map(|shard| (shard, request())));
+        self.ask_shards(now, key, respond, shards.map(|shard| (shard, Request::ListGroups(request.clone()))));
     }
 
     fn ask_shards<'a>(

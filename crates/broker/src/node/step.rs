@@ -71,6 +71,7 @@ impl Node {
             }
         }
         self.continue_paused_fetches(now, done);
+        self.continue_long_responses(now, done);
         self.work_left_at = budgets.upkeep.work_left_at();
         self.log_room(now.monotonic);
         if self.has_metrics_to_collect() {
@@ -96,6 +97,7 @@ impl Node {
             || budgets.waits.has_left_work()
             || owned.waits.fetches.has_woken()
             || owned.waits.fetches.has_paused()
+            || !owned.waits.turns.is_empty()
             || owned.has_load_work()
             || owned.has_due_coordinators(now)
             || owned.has_open_batches()

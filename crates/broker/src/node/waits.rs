@@ -23,6 +23,7 @@ use super::fetch_waits::{FetchWait, FetchWaits, Patience, WakeReason};
 use super::group_waits::{GroupResults, GroupWait};
 use super::load_waits::LoadWaits;
 use super::logins::FailedLogin;
+use super::long_responses::{Turn, Turns};
 use super::request::{HeldFrame, RequestKey};
 use super::transactions::{TransactionResults, TransactionWait};
 use super::verification::{HeldRequest, HeldRequests};
@@ -44,6 +45,8 @@ pub(super) struct Waits {
     pub(super) transactions: CoordinatorWaits<TransactionWait, TransactionsReply>,
     /// Fetches that wait for more records.
     pub(super) fetches: FetchWaits,
+    /// Requests for very many groups, between two parts of their response.
+    pub(super) turns: Turns,
 }
 
 /// A request that must get a response although its wait has not ended.
@@ -55,6 +58,7 @@ pub(super) enum Unanswered {
     Group(GroupWait, GroupResults),
     Transaction(TransactionWait, TransactionResults),
     Fetch(FetchWait),
+    Turn(Turn),
     /// Its response has no proof of ownership.
     Unproven(HeldFrame),
     FailedLogin(FailedLogin),
@@ -74,7 +78,7 @@ impl Waits {
     /// Takes all requests of the first kind that has any. A request that is given up may wait for something else then, so call this
     /// until it returns none.
     pub(super) fn take_next(&mut self) -> Vec<Unanswered> {
-        let Self { loads, held, checks, disk, groups, transactions, fetches } = self;
+        let Self { loads, held, checks, disk, groups, transactions, fetches, turns } = self;
         let mut taken: Vec<Unanswered> = held.take_all().into_iter().map(Unanswered::Held).collect();
         if taken.is_empty() {
             taken.extend(loads.take_all().into_iter().map(Unanswered::Load));
@@ -97,6 +101,9 @@ impl Waits {
         if taken.is_empty() {
             taken.extend(fetches.take_all().into_iter().map(Unanswered::Fetch));
         }
+        if taken.is_empty() {
+            taken.extend(turns.drain(..).map(Unanswered::Turn));
+        }
         taken
     }
 
@@ -105,8 +112,8 @@ impl Waits {
         if !(self.is_due(now) && budget.take()) {
             return None;
         }
-        // Another thread always finishes checks, and coordinators have deadlines of their own.
-        let Self { loads, held, checks: _, disk, groups: _, transactions: _, fetches } = self;
+        // Another thread always finishes checks, coordinators have deadlines of their own, and each step gives a turn.
+        let Self { loads, held, checks: _, disk, groups: _, transactions: _, fetches, turns: _ } = self;
         loads
             .take_released()
             .map(Unanswered::Load)
@@ -125,7 +132,7 @@ impl Waits {
 
     /// Whether requests wait only for other clients, once all records are durable.
     pub(super) fn are_settled(&self) -> bool {
-        let Self { loads, held, checks, disk, groups: _, transactions: _, fetches: _ } = self;
+        let Self { loads, held, checks, disk, groups: _, transactions: _, fetches: _, turns: _ } = self;
         loads.next_deadline().is_none()
             && held.next_deadline().is_none()
             && checks.is_empty()
@@ -134,7 +141,7 @@ impl Waits {
 
     /// When the time of the next request is up.
     pub(super) fn next_deadline(&self) -> Option<Instant> {
-        let Self { loads, held, checks: _, disk, groups: _, transactions: _, fetches } = self;
+        let Self { loads, held, checks: _, disk, groups: _, transactions: _, fetches, turns: _ } = self;
         [loads.next_deadline(), held.next_deadline(), disk.next_deadline(), fetches.next_deadline()]
             .into_iter()
             .flatten()
@@ -144,7 +151,7 @@ impl Waits {
     /// A partition is deleted. Wakes its fetches, and returns the other requests that waited for it and now wait for nothing else.
     pub(super) fn forget_partition(&mut self, partition: TopicPartition) -> Vec<Box<dyn DurableWait>> {
         // The others are refused when they continue and do not find the partition.
-        let Self { loads: _, held: _, checks: _, disk, groups: _, transactions: _, fetches } = self;
+        let Self { loads: _, held: _, checks: _, disk, groups: _, transactions: _, fetches, turns: _ } = self;
         let refuse =
             |wait: &mut Box<dyn DurableWait>| wait.refuse(Which::In(partition), GivenUp::TopicDeleted);
         fetches.wake(&[partition], WakeReason::Deletion);
@@ -243,6 +250,7 @@ impl Node {
                 let is_due = matches!(why, GivenUp::TimedOut);
                 wait.read_again(self, if is_due { Patience::None } else { Patience::NoStep });
             }
+            Unanswered::Turn(turn) => turn.take(self, now),
             Unanswered::Unproven(request) => self.refuse_unproven(now, &request),
             Unanswered::FailedLogin(login) => self.refuse_login(login),
             // The client tries again when the connection ends. It would not after an error.

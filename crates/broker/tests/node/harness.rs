@@ -248,7 +248,11 @@ impl Broker {
     }
 
     pub(crate) fn accepts_more(&mut self, client: Client) -> bool {
-        self.node().accepts(client.0, 0)
+        self.accepts(client, 0)
+    }
+
+    pub(crate) fn accepts(&mut self, client: Client, frame_bytes: usize) -> bool {
+        self.node().accepts(client.0, frame_bytes)
     }
 
     /// Sends a request and does not wait.

@@ -32,6 +32,7 @@ mod left_behind;
 mod log_offsets;
 mod logged;
 mod logging_in;
+mod many_groups;
 mod many_waits;
 mod members;
 mod membership;

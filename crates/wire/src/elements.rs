@@ -1,0 +1,57 @@
+//! Encodes a response that ends with a long array, a few elements at a time.
+
+use crate::errors::EncodeError;
+use crate::field::{Field, Shape, write_length};
+use crate::frame::encode_response;
+use crate::messages::consumer_group_describe::ConsumerGroupDescribeResponse;
+use crate::messages::describe_groups::DescribeGroupsResponse;
+use crate::messages::list_groups::ListGroupsResponse;
+use crate::schema::Response;
+
+/// A response whose last field is an array in every version, and that has no tagged fields.
+pub trait EndsWithArray<'a>: Response<'a> {
+    /// Appends only the elements of that array, and returns their number.
+    ///
+    /// # Errors
+    /// A string is longer than the format allows. `out` may then end with a part of an element.
+    fn encode_elements(&self, out: &mut Vec<u8>, version: i16) -> Result<usize, EncodeError>;
+}
+
+macro_rules! ends_with_groups {
+    ($($response:ident),+) => {$(
+        impl<'a> EndsWithArray<'a> for $response<'a> {
+            fn encode_elements(&self, out: &mut Vec<u8>, version: i16) -> Result<usize, EncodeError> {
+                let shape = Shape::of(<Self as crate::schema::Message<'a>>::API, version);
+                self.groups.iter().try_for_each(|group| group.write(out, shape))?;
+                Ok(self.groups.len())
+            }
+        }
+    )+};
+}
+
+ends_with_groups!(ConsumerGroupDescribeResponse, DescribeGroupsResponse, ListGroupsResponse);
+
+/// Returns the bytes of a frame before and after `count` elements that take `elements_bytes`. The array in `response` is empty.
+///
+/// # Errors
+/// Those of [`encode_response`].
+pub fn encode_around_elements<'a, R: EndsWithArray<'a>>(
+    response: &R,
+    count: usize,
+    elements_bytes: usize,
+    version: i16,
+    correlation_id: i32,
+) -> Result<[Vec<u8>; 2], EncodeError> {
+    const SIZE_BYTES: usize = size_of::<i32>();
+    let shape = Shape::of(R::API, version);
+    let mut before = Vec::new();
+    encode_response(&mut before, response, version, correlation_id)?;
+    // Only the empty section of tagged fields follows the array.
+    let after = before.split_off(before.len() - usize::from(shape.flexible));
+    before.truncate(before.len() - shape.length_len(SIZE_BYTES));
+    write_length(&mut before, count, shape)?;
+    let size = before.len() + elements_bytes + after.len() - SIZE_BYTES;
+    let size = i32::try_from(size).map_err(|_| EncodeError::TooLarge)?;
+    before[..SIZE_BYTES].copy_from_slice(&size.to_be_bytes());
+    Ok([before, after])
+}
