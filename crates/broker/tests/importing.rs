@@ -218,6 +218,19 @@ fn a_second_import_into_the_folder_is_refused_and_the_source_is_left_alone() {
 }
 
 #[test]
+fn a_missing_topic_is_named_also_if_a_shard_has_many_groups() {
+    let source = Source::new();
+    let names = (0..).map(|number| format!("g{number}"));
+    let names = names.filter(|name| partition_for(name, 4) == partition_for("g", 4)).take(150);
+    let batches: Vec<_> = names.zip(0..).map(|(name, offset)| offsets_batch(offset, &name, 17)).collect();
+    source.group_log("g", &batches);
+    let target = tempfile::tempdir().unwrap();
+    let imported = run(&Import { mode: Mode::CheckOnly, ..source.order(target.path()) }).unwrap();
+    assert_eq!(imported.committed_offsets, 150);
+    assert_eq!(imported.missing_topics, ["orders"]);
+}
+
+#[test]
 fn a_dry_run_writes_nothing() {
     let source = Source::new();
     source.group_log("g", &[offsets_batch(0, "g", 17)]);

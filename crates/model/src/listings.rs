@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use crate::{Budget, Ticket};
 
-/// How many entries a request for a list looks at when it comes.
-const ENTRIES_AT_ONCE: usize = 100;
+/// How many entries a request for a list looks at when it comes. With the usual 50 shards, that is the budget of one step.
+const ENTRIES_AT_ONCE: usize = 20;
 
 /// Requests for lists that need more than one step. They are answered one after the other, so only one list is in memory.
 ///

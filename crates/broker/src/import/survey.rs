@@ -8,10 +8,7 @@ use std::path::Path;
 
 use milepost_batch::{BatchView, ControlType};
 use milepost_coordinator::{Failure, replay_batch};
-use milepost_groups::{
-    GroupSettings, Groups, ListGroups, OffsetFetch, PartitionsToFetch, Reply, Request, Stability,
-    partition_for,
-};
+use milepost_groups::{CollectGroups, GroupSettings, Groups, Reply, Request, partition_for};
 use milepost_model::{LeaderEpoch, Now, Offset, PartitionIndex, ProducerId, Shard as _, Ticket};
 use milepost_records::offsets::Record;
 
@@ -103,28 +100,13 @@ impl Survey {
 
 /// The topics for which any group has committed offsets.
 fn committed_topics(groups: &mut Groups) -> BTreeSet<String> {
-    let mut ask = |request: Request<'_>| groups.handle(Now::default(), Ticket(0), request).replies;
-    let listed = ask(Request::ListGroups(ListGroups { states: None, types: None }));
-    let ids = listed.into_iter().flat_map(|(_, reply)| match reply {
-        Reply::ListGroups(listed) => listed.into_iter().map(|group| group.group_id).collect(),
-        _ => Vec::new(),
-    });
-    let mut topics = BTreeSet::new();
-    for group_id in ids.collect::<Vec<_>>() {
-        let fetch = OffsetFetch {
-            group_id: &group_id,
-            partitions: PartitionsToFetch::All,
-            stability: Stability::CommittedNow,
-            member_id: None,
-            member_epoch: None,
-        };
-        for (_, reply) in ask(Request::OffsetFetch(fetch)) {
-            if let Reply::OffsetFetchAll(fetched) = reply {
-                topics.extend(fetched.into_iter().map(|topic| topic.topic.to_string()));
-            }
-        }
-    }
-    topics
+    // A shard with many groups would answer a ListGroups only in later steps.
+    let all = Request::CollectGroups(CollectGroups { after: None, entries_max: usize::MAX });
+    let mut replies = groups.handle(Now::default(), Ticket(0), all).replies.into_iter();
+    let Some((_, Reply::CollectGroups(collected))) = replies.next() else {
+        panic!("a shard answers CollectGroups at once")
+    };
+    collected.groups.iter().flat_map(|group| &group.topics).map(|topic| topic.topic.to_string()).collect()
 }
 
 /// The result of the records in one partition of `__consumer_offsets`.
