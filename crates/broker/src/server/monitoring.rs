@@ -198,7 +198,12 @@ mod tests {
         assert_eq!(monitor.live(), Health::Good("alive".to_owned()));
         monitor.last_beat_ms.store(1, Ordering::Relaxed);
         let Health::Bad(why) = monitor.live() else { panic!("it is blocked") };
-        assert!(why.contains("blocked for 65 s"), "{why}");
+        // The real clock goes on during the test.
+        let seconds = 65..=monitor.started.elapsed().as_secs();
+        assert!(
+            seconds.into_iter().any(|seconds| why.contains(&format!("blocked for {seconds} s"))),
+            "{why}"
+        );
     }
 
     #[test]
