@@ -71,7 +71,7 @@ pub(super) fn describe(node: &mut Node, context: Context<'_>, api: impl Describe
 impl<D: Describe> Description<D> {
     fn ask(mut self, node: &mut Node, now: Now, key: &RequestKey) {
         if node.has_ended(key.connection) {
-            node.end_pause_for(key, self.pause, (self.names, self.denied, self.described));
+            node.end_pause_for(key, &mut self.pause, (self.names, self.denied, self.described));
             return node.respond_nothing(key);
         }
         let count = if node.is_owner() { NAMES_PER_TURN } else { usize::MAX };
@@ -101,7 +101,7 @@ impl<D: Describe> Description<D> {
             self.pause(node, key);
             return node.next_turn(now, key, |node, now, key| self.ask(node, now, key));
         }
-        node.end_pause_for(key, self.pause, self.names);
+        node.end_pause_for(key, &mut self.pause, self.names);
         // As in Kafka, denied groups come first.
         self.denied.append(self.described);
         D::respond(node, key, self.denied);

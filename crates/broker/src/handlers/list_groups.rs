@@ -53,7 +53,7 @@ impl Listing {
         let groups = part.iter().map(to_wire).collect();
         self.encoded.add(&ListGroupsResponse { groups, ..ListGroupsResponse::default() }, key.version);
         if self.listed.is_empty() {
-            node.end_pause_for(key, self.pause, self.listed);
+            node.end_pause_for(key, &mut self.pause, self.listed);
             return node.respond_with_elements(key, &ListGroupsResponse::default(), self.encoded);
         }
         node.pause_for(key, &mut self.pause, self.listed.size_bytes() + self.encoded.size_bytes());
@@ -65,7 +65,7 @@ impl Listing {
         if !self.listed.is_empty() {
             node.pause_for(key, &mut self.pause, 0);
         }
-        node.end_pause_for(key, self.pause, (self.listed, self.encoded));
+        node.end_pause_for(key, &mut self.pause, (self.listed, self.encoded));
         let error_code = errors::of_listing(refusal, node.first_group_failure());
         node.respond(key, &ListGroupsResponse { error_code, ..ListGroupsResponse::default() });
     }

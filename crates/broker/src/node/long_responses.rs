@@ -75,8 +75,8 @@ impl Node {
     }
 
     /// A request needs no further turn. If it had several, another thread drops its state.
-    pub(crate) fn end_pause_for(&mut self, key: &RequestKey, pause: Pause, state: impl Send + 'static) {
-        if let Pause(Some(held_bytes)) = pause {
+    pub(crate) fn end_pause_for(&mut self, key: &RequestKey, pause: &mut Pause, state: impl Send + 'static) {
+        if let Some(held_bytes) = pause.0.take() {
             self.connections.get_mut().resume_request(key.connection, held_bytes);
             self.disposal.add(state);
         }
