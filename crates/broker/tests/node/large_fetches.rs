@@ -234,7 +234,7 @@ fn a_session_reads_last_what_a_large_response_contained() {
 }
 
 #[test]
-fn an_aborted_transaction_across_pieces_is_named_once() {
+fn a_partition_ends_with_the_first_piece_that_has_an_aborted_transaction() {
     let mut broker = transacting::with_transactions(&[]);
     let mut producer = transacting::init(&mut broker, 5, "a").expect("a producer");
     let value = "x".repeat(VALUE_BYTES);
@@ -245,11 +245,16 @@ fn an_aborted_transaction_across_pieces_is_named_once() {
         producer = transacting::end(&mut broker, 5, producer, false).expect("it ends");
     }
     transacting::produce(&mut broker, 12, producer, (0, 0), "open").expect("it is added");
-    let frame = broker.ask(12, &FetchRequest { isolation_level: 1, ..fetch("t", [0], i32::MAX) });
-    assert_eq!(offsets(&frame), [Vec::from_iter(0..10)]);
-    let response: FetchResponse<'_> = frame.read();
-    let aborted = response.responses[0].partitions[0].aborted_transactions.iter().flatten();
-    assert_eq!(aborted.map(|aborted| aborted.first_offset).collect::<Vec<_>>(), [0, 5]);
+    let mut read_from = |fetch_offset| {
+        let mut request = FetchRequest { isolation_level: 1, ..fetch("t", [0], i32::MAX) };
+        request.topics[0].partitions[0].fetch_offset = fetch_offset;
+        let frame = broker.ask(12, &request);
+        let response: FetchResponse<'_> = frame.read();
+        let aborted = response.responses[0].partitions[0].aborted_transactions.iter().flatten();
+        (offsets(&frame).concat(), aborted.map(|aborted| aborted.first_offset).collect::<Vec<_>>())
+    };
+    assert_eq!(read_from(0), (vec![0, 1, 2], vec![0]));
+    assert_eq!(read_from(3), (vec![3, 4, 5, 6], vec![0, 5]));
 }
 
 #[test]

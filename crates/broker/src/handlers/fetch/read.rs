@@ -63,15 +63,6 @@ impl Answer {
             visible: None,
         }
     }
-
-    /// Adds the next piece of the partition, whose watermarks are newer.
-    fn extend(&mut self, mut next: Self) {
-        if let (Some(known), Some(new)) = (self.aborted.take(), &mut next.aborted) {
-            new.retain(|aborted| Some(aborted.first_offset) >= self.end);
-            new.splice(..0, known);
-        }
-        *self = Self { bytes: self.bytes + next.bytes, ..next };
-    }
 }
 
 /// The results so far, in the order of the plan.
@@ -151,12 +142,16 @@ impl Answers {
     }
 
     fn add(&mut self, id: Option<TopicPartition>, wanted: Option<Wanted>, answer: Answer, piece: Bytes) {
+        // Compaction could remove the marker of an aborted transaction before the next piece. The client would then drop the later
+        // records of that producer.
         let has_more = wanted.is_some_and(|wanted| wanted.max_bytes > PIECE_BYTES)
+            && answer.aborted.as_ref().is_none_or(Vec::is_empty)
             && answer.end.zip(answer.visible).is_some_and(|(end, visible)| end < visible.end);
         match self.unfinished.take().zip(self.partitions.last_mut()) {
             None => self.partitions.push(answer),
+            // The watermarks of the later piece are newer.
             Some((unfinished, earlier)) if id == Some(unfinished) && !piece.is_empty() => {
-                earlier.extend(answer);
+                *earlier = Answer { bytes: earlier.bytes + answer.bytes, ..answer };
             }
             // The client gets the earlier pieces. Its next fetch meets the error, or the new topic with the same name.
             Some(_) => {
