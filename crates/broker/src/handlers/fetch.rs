@@ -151,7 +151,7 @@ impl Look {
         node.spend_fetch_budget(self.answers.partitions.len() * FINISHED_PARTITION_BYTES);
         // Changes during each look could otherwise start the next one for ever.
         let is_overdue = self.begun.is_some() && deadline <= node.called_at();
-        let nothing_asked = self.plan.topics.is_empty();
+        let nothing_asked = self.answers.partitions.is_empty();
         if self.patience == Patience::UntilDeadline
             && !is_overdue
             && !nothing_asked

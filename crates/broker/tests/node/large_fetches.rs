@@ -315,3 +315,12 @@ fn paused_fetches_share_the_limit_of_their_user() {
     let bytes = fetched_by_four(&mut broker);
     assert!((7_000_000..=8_000_000).contains(&bytes), "{bytes}");
 }
+
+/// It used to wait, which a server without an ownership cannot do.
+#[test]
+fn a_fetch_of_a_topic_without_partitions_does_not_wait() {
+    let mut broker = filled(&[], 0, 0);
+    let client = sent(&mut broker, &fetch("t", [], MIB));
+    broker.settle();
+    assert!(counts(&mut broker, client).is_empty());
+}
