@@ -421,8 +421,8 @@ impl LogSet {
         self.rounds.is_in_flight() || (self.has_work() && self.rounds.is_held_back())
     }
 
-    /// Whether [`LogSet::begin_round`] would submit a round with appends, now or at the end of the interval between rounds. Otherwise
-    /// the work waits for a round in flight, or for space on the disk.
+    /// Whether [`LogSet::begin_round`] would submit a round with appends, now, at the end of the interval between rounds, or
+    /// when polls have written more segments. Otherwise the work waits for a round in flight, or for space on the disk.
     #[must_use]
     pub fn can_begin_round(&self) -> bool {
         self.has_work() && self.space() != Space::Full && self.rounds.journal.free_slots() > 0

@@ -105,7 +105,12 @@ impl LogSet {
         {
             written += 1;
         }
-        self.upkeep.write_behind.has_left_excess = written == EXCESS_WRITES_MAX;
+        let write_behind = &mut self.upkeep.write_behind;
+        write_behind.has_left_excess = written == EXCESS_WRITES_MAX;
+        if write_behind.has_left_excess {
+            // The disk takes writes again, and users wait for the next ones.
+            write_behind.retry_at = Instant::default();
+        }
     }
 
     /// Writes the runs of some partitions if there are too many or one has waited too long, and on a full disk, which may have even
