@@ -22,6 +22,8 @@ const REGEXES_TOGETHER_MAX: usize = 64;
 
 /// A whole turn uses the budget of a step.
 const WORK_PER_ENTRY: usize = TURN_WORK / 1_000;
+/// How often a scan looks whether it can keep its matcher now.
+const SLOT_PAUSE_MS: u64 = 10;
 
 /// Whether an expression of the group has no result yet, or an old one.
 pub(crate) fn wants_resolution(decision: &Decision<'_>, group: &Draft<'_>) -> bool {
@@ -59,6 +61,7 @@ pub(crate) fn resolve(
     let (mut work_left, mut finished, mut has_changed) = (TURN_WORK, 0, false);
     while finished < together
         && work_left > 0
+        && !is_waiting(decision, unfinished.as_deref())
         && let Some(mut scan) =
             unfinished.take().or_else(|| Some(Box::new(Scan::new(wanted.pop_front()?, topics))))
     {
@@ -71,7 +74,8 @@ pub(crate) fn resolve(
     }
     budget.spend((TURN_WORK - work_left) / WORK_PER_ENTRY);
     if unfinished.is_some() || !wanted.is_empty() {
-        let at = decision.now.monotonic;
+        let pause_ms = if is_waiting(decision, unfinished.as_deref()) { SLOT_PAUSE_MS } else { 0 };
+        let at = decision.now.monotonic.plus_ms(pause_ms);
         decision
             .soft
             .change_consumer(draft.group_id(), |group| group.resolve_more_at(at, visible, unfinished));
@@ -83,6 +87,10 @@ pub(crate) fn resolve(
     if has_changed || hash != draft.metadata_hash() {
         bump_epoch(draft, hash);
     }
+}
+
+fn is_waiting(decision: &Decision<'_>, scan: Option<&Scan>) -> bool {
+    scan.is_some_and(|scan| scan.waits_for(&decision.soft.matcher_slot))
 }
 
 /// Records the result of a complete scan. Returns whether the expression has other topics than before.

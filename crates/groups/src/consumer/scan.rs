@@ -18,14 +18,18 @@ const PATTERN_WORK: usize = 2_000;
 const PATTERN_BYTE_WORK: usize = 200;
 
 /// The right to keep a matcher from one turn to the next. A matcher may take some megabytes, so each shard has only one such right. Other
-/// scans compile their expression in each turn.
+/// scans wait for it after their first turn, because compiling in each turn could take much longer than the turn.
 #[derive(Debug, Default)]
 pub(crate) struct MatcherSlot(Arc<()>);
 
 impl MatcherSlot {
+    fn is_free(&self) -> bool {
+        Arc::strong_count(&self.0) == 1
+    }
+
     /// The slot is free again when the result is dropped.
     fn take(&self) -> Option<Self> {
-        (Arc::strong_count(&self.0) == 1).then(|| Self(Arc::clone(&self.0)))
+        self.is_free().then(|| Self(Arc::clone(&self.0)))
     }
 }
 
@@ -45,6 +49,11 @@ pub(super) struct Scan {
 impl Scan {
     pub(super) fn new(regex: Arc<str>, topics: &ClusterTopics) -> Self {
         Self { regex, topics: topics.clone(), matching: BTreeSet::new(), next: "".into(), kept: None }
+    }
+
+    /// Whether it cannot continue before another scan is complete.
+    pub(super) fn waits_for(&self, slot: &MatcherSlot) -> bool {
+        !self.next.is_empty() && self.kept.is_none() && !slot.is_free()
     }
 
     /// Continues as far as the work allows. Returns whether the scan is complete. An invalid expression, which another program may have

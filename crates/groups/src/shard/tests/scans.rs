@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use milepost_model::{Now, Shard, TopicId};
 
-use super::{Driven, START, first_heartbeat};
+use super::{Driven, START, first_heartbeat, later};
 use crate::{
     ClusterTopics, ConsumerChange, ConsumerGroupHeartbeat, GroupSettings, Record, Request, ResolvedRegex,
     visits,
@@ -48,15 +48,18 @@ fn step(driven: &mut Driven, now: Now) -> BTreeMap<Arc<str>, Arc<ResolvedRegex>>
 #[test]
 fn a_step_looks_at_a_bounded_number_of_topics() {
     let mut driven = with_numbered_topics(100_000);
-    // Only one of the groups can keep its matcher.
+    // Only one of the groups can keep its matcher. The other one waits.
     subscribe(&mut driven, "g", ".*000");
     subscribe(&mut driven, "h", r"topic-\d*777");
     let mut results = BTreeMap::new();
-    while driven.has_due_work(START) {
-        visits::take();
-        results.extend(step(&mut driven, START));
-        let visits = visits::take();
-        assert!(visits < 20_000, "{visits}");
+    for (now, complete) in [(START, 1), (later(10), 2)] {
+        while driven.has_due_work(now) {
+            visits::take();
+            results.extend(step(&mut driven, now));
+            let visits = visits::take();
+            assert!(visits < 20_000, "{visits}");
+        }
+        assert_eq!(results.len(), complete);
     }
     assert_eq!(results.values().map(|result| result.topics.len()).collect::<Vec<_>>(), [99, 100]);
 }
