@@ -341,7 +341,8 @@ impl Node {
         self.wake_if_there_is_room();
     }
 
-    /// As [`Node::take_output`], but takes a large response piece by piece, and so need not copy it. Nothing is left if it appends nothing.
+    /// As [`Node::take_output`], but takes a large response piece by piece, and so need not copy it. It appends nothing only
+    /// if the output is empty.
     pub fn take_some_output(&mut self, id: ConnectionId, into: &mut Vec<u8>) {
         self.connections.get_mut().take_some_output(id, into);
         self.wake_if_there_is_room();
