@@ -52,7 +52,7 @@ fn described(frame: &Frame) -> Vec<(String, ErrorCode)> {
 /// Asserts that a frame has the bytes of a response that is encoded at once.
 fn assert_usual<'a>(frame: &Frame, response: &impl Response<'a>, version: i16) {
     let mut usual = Vec::new();
-    encode_response(&mut usual, response, version, 0).unwrap();
+    encode_response(&mut usual, response, version, 0).expect("it can be encoded");
     assert!(frame.bytes()[4..] == usual[8..], "version {version}");
 }
 
