@@ -52,7 +52,9 @@ fn a_step_looks_at_a_bounded_number_of_topics() {
     subscribe(&mut driven, "g", ".*000");
     subscribe(&mut driven, "h", r"topic-\d*777");
     let mut results = BTreeMap::new();
-    for (now, complete) in [(START, 1), (later(10), 2)] {
+    // Both begin.
+    (0..3).for_each(|ms| results.extend(step(&mut driven, later(ms))));
+    for (now, complete) in [(later(2), 1), (later(12), 2)] {
         while driven.has_due_work(now) {
             visits::take();
             results.extend(step(&mut driven, now));
