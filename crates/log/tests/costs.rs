@@ -159,6 +159,28 @@ fn producers_to_many_partitions_wait_for_their_files_and_internal_logs_do_not() 
 }
 
 #[test]
+fn producers_do_not_wait_for_the_next_retry_when_a_full_disk_has_room_again() {
+    let system = SimulatedFileSystem::new(1);
+    let settings = LogSettings { max_unwritten_bytes: 20_000, ..LogSettings::default() };
+    let mut set = with_partitions(&system, 1_000, settings);
+    settle(&mut set, now(1));
+    for number in 0..1_000 {
+        append(&mut set, id(number), &batch(&[&[1; 300]])).expect("appends");
+    }
+    assert!(set.begin_round(now(2)));
+    system.set_capacity(Some(0));
+    set.poll(now(2));
+    assert!(!set.is_due(now(2)), "the next attempt has to wait");
+
+    system.set_capacity(None);
+    set.poll_within(now(3), &mut Budget::new(0));
+    append(&mut set, id(0), &batch(&[b"later"])).expect("appends");
+    assert!(set.begin_round(now(3)));
+    assert!(set.is_behind_with_segments());
+    assert!(set.next_deadline() <= Some(now(3).monotonic), "users would wait for a second");
+}
+
+#[test]
 fn each_step_of_the_cleaner_looks_at_some_logs() {
     let disk = MemoryDisk::new();
     // The cleaner reads everything from files.
