@@ -10,14 +10,17 @@ use crate::tally::Tally;
 /// The first requests of other traffic that always has one.
 pub(crate) struct Limited<T> {
     traffic: T,
-    unsent: u64,
+    /// For each connection, so that a fast one does not send the requests of a slow one.
+    unsent: Vec<u64>,
     unanswered: u64,
 }
 
 impl<T> Limited<T> {
-    /// The first `requests` requests.
-    pub(crate) fn new(traffic: T, requests: u64) -> Self {
-        Self { traffic, unsent: requests, unanswered: requests }
+    /// The first `requests` requests, dealt to the connections in turn.
+    pub(crate) fn new(traffic: T, requests: u64, connections: usize) -> Self {
+        let connections = connections as u64;
+        let unsent = (0..connections).map(|index| (requests + connections - 1 - index) / connections);
+        Self { traffic, unsent: unsent.collect(), unanswered: requests }
     }
 }
 
@@ -29,12 +32,12 @@ impl<T: Traffic> Traffic for Limited<T> {
         now: Instant,
         out: &mut Vec<u8>,
     ) -> Result<Next, EncodeError> {
-        if self.unsent == 0 {
+        if self.unsent[connection] == 0 {
             return Ok(Next::Idle);
         }
         let next = self.traffic.request(connection, correlation_id, now, out)?;
         if next == Next::Send {
-            self.unsent -= 1;
+            self.unsent[connection] -= 1;
         }
         Ok(next)
     }
@@ -46,5 +49,32 @@ impl<T: Traffic> Traffic for Limited<T> {
 
     fn is_done(&self) -> bool {
         self.unanswered == 0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    struct Endless;
+
+    impl Traffic for Endless {
+        fn request(&mut self, _: usize, _: i32, _: Instant, _: &mut Vec<u8>) -> Result<Next, EncodeError> {
+            Ok(Next::Send)
+        }
+
+        fn response(&mut self, _: Arrived<'_>, _: &mut Tally) -> Result<(), DecodeError> {
+            Ok(())
+        }
+    }
+
+    #[test]
+    fn a_fast_connection_leaves_the_others_their_share() {
+        let mut limited = Limited::new(Endless, 7, 3);
+        let sent = [0, 1, 2].map(|connection| {
+            let next = || limited.request(connection, 0, Instant::now(), &mut Vec::new()).unwrap();
+            std::iter::repeat_with(next).take_while(|next| *next == Next::Send).count()
+        });
+        assert_eq!(sent, [3, 2, 2]);
     }
 }

@@ -148,7 +148,7 @@ fn measure(crowd: &Crowd, honest: &mut Load<Paced<Committing>>) -> Result<Measur
 fn fill_topic(client: &mut Client) -> Result<(), BenchError> {
     let batch = produce::batch(BATCH_RECORDS, RECORD_BYTES, Codec::None);
     let (producing, leaders) = Producing::prepare(client, TOPIC.to_owned(), 1, batch)?;
-    Load::open(&leaders, 5, Limited::new(producing, BATCHES))?.finish(FILL_TIMEOUT)?;
+    Load::open(&leaders, 5, Limited::new(producing, BATCHES, leaders.len()))?.finish(FILL_TIMEOUT)?;
     Ok(())
 }
 

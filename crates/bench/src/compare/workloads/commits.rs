@@ -69,6 +69,7 @@ const PREPARATION_LIMIT: Duration = Duration::from_secs(900);
 /// Sends this number of commits, the groups in turn.
 pub(crate) fn commit(server: &Server, shape: Shape, commits: u64) -> Result<(), BenchError> {
     let traffic = Committing::prepare(&mut Client::connect(server.address())?, shape)?;
-    let mut load = Load::open(&traffic.addresses(), 1, Limited::new(traffic, commits))?;
+    let addresses = traffic.addresses();
+    let mut load = Load::open(&addresses, 1, Limited::new(traffic, commits, addresses.len()))?;
     refuse_errors(&load.finish(PREPARATION_LIMIT)?)
 }
