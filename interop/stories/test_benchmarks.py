@@ -1,4 +1,4 @@
-"""`bench compare` runs its workloads on the bare server and on the large one. No story judges a figure."""
+"""`bench compare` runs its workloads on the bare server and on milepost. No story judges a figure."""
 
 import json
 import subprocess
@@ -16,6 +16,8 @@ pytestmark = pytest.mark.own_binary
         ("bare", "commits-1,offset-fetch,members,rebalance-classic,tail-1"),
         ("bare-appending", "tail-1"),
         ("large", "commits-1"),
+        ("milepost", "stall-produce,stall-produce-wide,stall-fetch,stall-list-offsets"),
+        ("milepost", "stall-list-groups,stall-describe-groups,stall-offset-fetch,stall-regex"),
         ("unsynced", "tail-1"),
     ],
 )

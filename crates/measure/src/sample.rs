@@ -14,6 +14,8 @@ pub enum Metric {
     FirstAnswerMs,
     /// From the start of the process until every group has answered.
     AllAnswersMs,
+    /// The slowest small request of one client, while the server works for another one.
+    LongestWaitMs,
     /// How long something took that happens once.
     TimeMs,
     /// Successful requests.
@@ -50,6 +52,7 @@ impl Metric {
             Self::BytesPerOffset => "memory per offset, bytes",
             Self::FirstAnswerMs => "first answer, ms",
             Self::AllAnswersMs => "all groups answer, ms",
+            Self::LongestWaitMs => "longest wait of another client, ms",
             Self::TimeMs => "time, ms",
             Self::RequestsPerSecond => "requests/s",
             Self::CommitsPerSecond => "commits/s",

@@ -7,6 +7,7 @@ pub(super) mod offset_fetch;
 mod produce;
 mod rebalance;
 mod restart;
+mod stalls;
 mod tail;
 
 use std::time::Duration;
@@ -36,6 +37,14 @@ pub(crate) const ALL: &[Workload] = &[
     produce::ZSTD,
     restart::WORKLOAD,
     memory::WORKLOAD,
+    stalls::records::PRODUCE,
+    stalls::records::PRODUCE_WIDE,
+    stalls::records::FETCH,
+    stalls::records::SEARCH,
+    stalls::groups::LIST,
+    stalls::groups::DESCRIBE,
+    stalls::groups::OFFSETS,
+    stalls::groups::EXPRESSION,
 ];
 
 /// One workload.
