@@ -277,6 +277,18 @@ impl<S: Shard> Coordinators<S> {
         self.prefer(partition);
     }
 
+    /// Lets the driver exchange jobs with a shard, if that is active. `change` must only touch soft state; it may set deadlines.
+    pub fn change_soft_state<T>(
+        &mut self,
+        partition: PartitionIndex,
+        change: impl FnOnce(&mut S) -> T,
+    ) -> Option<T> {
+        let index = self.index(partition)?;
+        let result = change(self.shards[index].shard_mut()?);
+        self.refresh_bookkeeping(index);
+        Some(result)
+    }
+
     /// A client waits for this shard. If it is being loaded, it comes before the others.
     pub fn prefer(&mut self, partition: PartitionIndex) {
         if let Some(index) = self.index(partition)

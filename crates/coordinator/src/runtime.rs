@@ -114,6 +114,13 @@ impl<S: Shard> ShardRuntime<S> {
         }
     }
 
+    pub(crate) fn shard_mut(&mut self) -> Option<&mut S> {
+        match &mut self.state {
+            State::Active(active) if active.is_ready => Some(&mut active.shard),
+            _ => None,
+        }
+    }
+
     /// The size and duration of the last load; `None` before the first is complete.
     pub fn loaded(&self) -> Option<Loaded> {
         self.loaded

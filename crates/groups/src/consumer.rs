@@ -7,7 +7,7 @@
 //!
 //! - `record`, `codec`: the records. `state`: the group that they describe. `index`: what follows from all members.
 //! - `heartbeat`: one heartbeat. Its three steps are `subscription`, `target` and `reconcile`. `assignor` distributes partitions.
-//! - `regex`: regular expressions. `resolution` and `scan`: the topics that they match. `visible`: those that a client may see.
+//! - `regex`: regular expressions. `resolution`, `scan`, `scan_job`: the topics that they match. `visible`: those that a client may see.
 //! - `soft`, `member_deadlines`: deadlines. `leave`: members leave. `offsets`, `describe`: other requests about such a group.
 
 mod assignor;
@@ -25,6 +25,7 @@ mod record;
 mod regex;
 mod resolution;
 mod scan;
+mod scan_job;
 mod sizes;
 mod soft;
 mod state;
@@ -40,6 +41,8 @@ pub use record::{
 };
 pub use regex::NamePattern;
 pub(crate) use scan::MatcherSlot;
+pub use scan_job::ScanJob;
+pub(crate) use scan_job::ScanJobs;
 pub use topics::{ClusterTopic, ClusterTopics, GroupConfig};
 pub use visible::VisibleTopics;
 
@@ -54,7 +57,7 @@ pub(crate) use leave::{fence, go_away, leaving_member};
 pub(crate) use member_deadlines::{on_loaded, overdue_members};
 pub(crate) use offsets::{check_commit, check_fetch, check_transactional_commit};
 pub(crate) use reconcile::{SubscriptionChange, reconcile, waits_for_memory};
-pub(crate) use resolution::resolve;
+pub(crate) use resolution::{finish_job, resolve};
 pub(crate) use soft::ConsumerSoft;
 pub(crate) use state::ConsumerGroup;
 pub(crate) use subscription::{Changed, update_epoch, update_member};

@@ -50,7 +50,7 @@ mod walk;
 pub use consumer::{
     Assignment, Assignor, ClassicMember, ClusterTopic, ClusterTopics, ConsumerChange, ConsumerMember,
     ConsumerRecord, CurrentAssignment, Epoch, GroupConfig, GroupEpoch, NamePattern, OwnedPartitions,
-    ResolvedRegex, TargetEpoch, VisibleTopics,
+    ResolvedRegex, ScanJob, TargetEpoch, VisibleTopics,
 };
 pub use counts::{GroupCensus, GroupCounts};
 pub use error::{EmbeddedRefusal, GroupError, OffsetRefused};

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use milepost_model::{Generation, LeaderEpoch, Offset, PartitionIndex, ProducerIdentity, TopicId};
 
-use crate::GroupState;
 use crate::consumer::{Assignment, Epoch, VisibleTopics};
+use crate::{GroupError, GroupState};
 
 /// One request to a shard.
 #[derive(Clone, Debug)]
@@ -188,6 +188,9 @@ pub struct ConsumerGroupHeartbeat<'a> {
     pub subscribed_topics: Option<Vec<&'a str>>,
     /// The regular expression that it subscribes to; empty for none.
     pub subscribed_regex: Option<&'a str>,
+    /// Whether that expression is valid, if the caller knows it. Otherwise the shard compiles one that is new to the group, however long
+    /// that takes.
+    pub regex_check: Option<Result<(), GroupError>>,
     /// The topics that the client may see. Regular expressions of the group match no others if this request causes their evaluation.
     pub visible_topics: VisibleTopics,
     /// The assignor that it prefers.

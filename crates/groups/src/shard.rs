@@ -7,7 +7,7 @@ use milepost_model::{
     ProducerIdentity, Room, Shard, Ticket, TransactionEnd, WallClock,
 };
 
-use crate::consumer::{ClusterTopics, ConsumerGroup};
+use crate::consumer::{ClusterTopics, ConsumerGroup, ScanJob};
 use crate::decision::{Decision, GroupOutcome};
 use crate::hard::{Hard, HardGroup};
 use crate::margin::Margins;
@@ -72,6 +72,25 @@ impl Groups {
     #[must_use]
     pub fn describe_hard_state(&self) -> String {
         self.hard.describe()
+    }
+
+    /// Whether a member of a group subscribes by this regular expression. That may not be durable yet, so no client may learn it.
+    #[must_use]
+    pub fn has_regex(&self, group_id: &str, regex: &str) -> bool {
+        let group = self.hard.group(group_id).and_then(HardGroup::consumer);
+        group.is_some_and(|group| group.subscriber_count(regex) > 0)
+    }
+
+    /// The next evaluation of a regular expression that is not [cheap](crate::NamePattern::is_cheap). [`Shard::on_deadline`] creates such
+    /// jobs, and only for groups that get heartbeats. Call [`ScanJob::run`] on any thread, and then [`Groups::finish_scan_job`].
+    #[must_use]
+    pub fn take_scan_job(&mut self) -> Option<ScanJob> {
+        self.soft.scan_jobs.take()
+    }
+
+    /// Takes a job back. If it is complete, a deadline is due at once. Otherwise it waits behind the other jobs.
+    pub fn finish_scan_job(&mut self, job: ScanJob) {
+        consumer::finish_job(&mut self.soft, job);
     }
 
     fn begin(&mut self, now: Now) -> Decision<'_> {

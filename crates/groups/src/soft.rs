@@ -10,7 +10,7 @@ use hashbrown::{HashMap, HashSet};
 use milepost_model::{Instant, KeyedHash, Listings, Now, Sweep, Ticket};
 
 use crate::classic::ClassicSoft;
-use crate::consumer::{ConsumerSoft, MatcherSlot};
+use crate::consumer::{ConsumerSoft, MatcherSlot, ScanJobs};
 use crate::hard::HardGroup;
 use crate::margin::Margins;
 use crate::schedule::Schedule;
@@ -42,6 +42,8 @@ pub(crate) struct Soft {
     pub(crate) margins: Margins,
     /// For regular expressions that take several turns.
     pub(crate) matcher_slot: MatcherSlot,
+    /// For regular expressions that may be costly.
+    pub(crate) scan_jobs: ScanJobs,
 }
 
 /// A request that waits, in a classic group.
@@ -66,6 +68,7 @@ impl Soft {
             session_walk: Walk::default(),
             margins: Margins::default(),
             matcher_slot: MatcherSlot::default(),
+            scan_jobs: ScanJobs::default(),
         }
     }
 

@@ -125,6 +125,7 @@ fn beats(groups: &mut Groups, id: &str, epoch: i32, now: Now) -> Result<Epoch, m
         rebalance_timeout_ms: None,
         subscribed_topics: None,
         subscribed_regex: None,
+        regex_check: None,
         visible_topics: VisibleTopics::All,
         server_assignor: None,
         owned: None,

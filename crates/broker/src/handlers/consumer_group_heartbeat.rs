@@ -1,14 +1,15 @@
 //! ConsumerGroupHeartbeat (68), versions 0–1: members of consumer groups (KIP-848).
 
 use milepost_groups::{
-    Assignment, ConsumerGroupHeartbeat, Epoch, GroupError, HeartbeatStep, HowToLeave, Reply, Request,
+    Assignment, ConsumerGroupHeartbeat, Epoch, GroupError, HeartbeatStep, HowToLeave, NamePattern, Reply,
+    Request,
 };
 use milepost_model::PartitionIndex;
-use milepost_wire::ErrorCode;
 use milepost_wire::messages::consumer_group_heartbeat::{
     ConsumerGroupHeartbeatAssignment, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse,
     ConsumerGroupHeartbeatTopicPartitions,
 };
+use milepost_wire::{ErrorCode, RequestBody};
 
 use super::{Context, Handled};
 use crate::errors;
@@ -30,10 +31,25 @@ pub(crate) fn handle(
         refuse(node, context.key, GroupError::InvalidRequest);
         return Ok(());
     };
-    if let Err(code) = ask(node, context, request, step) {
+    if let Err(code) = ask(node, context, request, step, None) {
         respond_error(node, context.key, code, Some(code.name()));
     }
     Ok(())
+}
+
+/// Asks the coordinator when another thread has checked the regular expression. The coordinator reports an invalid one, because other
+/// errors come first.
+fn ask_later(node: &mut Node, context: Context<'_>, regex: &str, step: HeartbeatStep) {
+    node.check_pattern_later(context, regex, move |node, context, body, checked| {
+        let RequestBody::ConsumerGroupHeartbeat(request) = body else {
+            unreachable!("the same frame was a ConsumerGroupHeartbeat")
+        };
+        match checked.map(|checked| ask(node, context, &request, step, Some(checked))) {
+            Ok(Ok(())) => {}
+            Ok(Err(code)) => respond_error(node, context.key, code, Some(code.name())),
+            Err(refusal) => finish(node, context.key, Err(refusal)),
+        }
+    });
 }
 
 fn ask(
@@ -41,12 +57,25 @@ fn ask(
     context: Context<'_>,
     request: &ConsumerGroupHeartbeatRequest<'_>,
     step: HeartbeatStep,
+    mut regex_check: Option<Result<(), GroupError>>,
 ) -> Result<(), ErrorCode> {
     let access = node.access(context.key);
     let group = access.group(request.group_id)?;
     // One topic that the client may not describe spoils the subscription, as in Kafka.
     for topic in request.subscribed_topic_names.iter().flatten() {
         access.topic(topic)?;
+    }
+    if let Some(regex) = request.subscribed_topic_regex
+        && regex_check.is_none()
+        && !matches!(step, HeartbeatStep::Leave(_))
+        && !NamePattern::is_cheap(regex)
+    {
+        if node.is_new_regex(&group, regex) {
+            ask_later(node, context, regex, step);
+            return Ok(());
+        }
+        // Also if this request replaces the only member that has it.
+        regex_check = Some(Ok(()));
     }
     let visible_topics = access.visible_topics();
     let is_given_an_id = context.key.version < OWN_MEMBER_ID_FROM && step == HeartbeatStep::Join;
@@ -70,6 +99,7 @@ fn ask(
             rebalance_timeout_ms: Some(request.rebalance_timeout_ms).filter(|&timeout_ms| timeout_ms != -1),
             subscribed_topics: request.subscribed_topic_names.clone(),
             subscribed_regex: request.subscribed_topic_regex,
+            regex_check,
             visible_topics,
             server_assignor: request.server_assignor,
             owned,

@@ -4,8 +4,10 @@
 //! An unknown state in the filter is no error: it matches nothing, and the response lists it. The pattern of version 2 must match a
 //! whole transactional id.
 
-use milepost_groups::NamePattern;
-use milepost_model::ProducerId;
+use std::sync::Arc;
+
+use milepost_groups::{GroupError, NamePattern};
+use milepost_model::{Now, ProducerId};
 use milepost_transactions::{ListTransactions, ListedTransaction, Reply, Request, TransactionState};
 use milepost_wire::ErrorCode;
 use milepost_wire::messages::list_transactions::{
@@ -20,7 +22,24 @@ use crate::node::{Node, RequestKey, TransactionResults};
 #[derive(Debug)]
 struct Asked {
     unknown_states: Vec<String>,
-    pattern: Option<NamePattern>,
+    pattern: Option<Pattern>,
+}
+
+#[derive(Debug)]
+enum Pattern {
+    Cheap(NamePattern),
+    /// Another thread compiles it, when the ids are known.
+    Costly(String),
+}
+
+impl Pattern {
+    fn new(text: &str) -> Result<Self, GroupError> {
+        if NamePattern::is_cheap(text) {
+            NamePattern::compile(text).map(Self::Cheap)
+        } else {
+            Ok(Self::Costly(text.to_owned()))
+        }
+    }
 }
 
 pub(crate) fn handle(
@@ -30,7 +49,7 @@ pub(crate) fn handle(
 ) -> Handled {
     let (states, unknown) = TransactionState::named(&request.state_filters);
     let pattern = request.transactional_id_pattern.filter(|pattern| !pattern.is_empty());
-    let Ok(pattern) = pattern.map(NamePattern::compile).transpose() else {
+    let Ok(pattern) = pattern.map(Pattern::new).transpose() else {
         refuse(node, context.key, ErrorCode::InvalidRegularExpression);
         return Ok(());
     };
@@ -41,12 +60,13 @@ pub(crate) fn handle(
         longer_than_ms: (request.duration_filter >= 0).then_some(request.duration_filter),
     };
     let asked = Asked { unknown_states: unknown.into_iter().map(str::to_owned).collect(), pattern };
-    let finish = move |node: &mut Node, _, key: &RequestKey, results| finish(node, key, &asked, results);
+    let finish =
+        move |node: &mut Node, now, key: &RequestKey, results| finish(node, now, key, asked, results);
     node.ask_every_transaction_shard(context.now, context.key, || Request::List(list.clone()), finish);
     Ok(())
 }
 
-fn finish(node: &mut Node, key: &RequestKey, asked: &Asked, results: TransactionResults) {
+fn finish(node: &mut Node, now: Now, key: &RequestKey, asked: Asked, results: TransactionResults) {
     let mut listed: Vec<ListedTransaction> = Vec::new();
     for result in results {
         match result {
@@ -57,12 +77,41 @@ fn finish(node: &mut Node, key: &RequestKey, asked: &Asked, results: Transaction
             }
         }
     }
-    if let Some(pattern) = &asked.pattern {
-        listed.retain(|transaction| pattern.matches(&transaction.transactional_id));
+    let Asked { unknown_states, pattern } = asked;
+    match pattern {
+        None => respond(node, key, &unknown_states, listed.iter()),
+        Some(Pattern::Cheap(pattern)) => {
+            let matching = listed.iter().filter(|transaction| pattern.matches(&transaction.transactional_id));
+            respond(node, key, &unknown_states, matching);
+        }
+        Some(Pattern::Costly(pattern)) => {
+            let ids = listed.iter().map(|transaction| Arc::clone(&transaction.transactional_id)).collect();
+            node.match_later(now, key, &pattern, ids, move |node, _, key, result| match result {
+                Ok(Ok(matches)) => {
+                    // The permissions may have changed meanwhile.
+                    let access = node.access(key);
+                    let matching = listed.iter().zip(matches).filter_map(|(transaction, is_match)| {
+                        (is_match && access.sees_transactional_id(&transaction.transactional_id))
+                            .then_some(transaction)
+                    });
+                    respond(node, key, &unknown_states, matching);
+                }
+                Ok(Err(invalid)) => refuse(node, key, errors::of_group(invalid)),
+                Err(refusal) => refuse(node, key, errors::of_listing(refusal, None)),
+            });
+        }
     }
+}
+
+fn respond<'a>(
+    node: &Node,
+    key: &RequestKey,
+    unknown_states: &[String],
+    listed: impl Iterator<Item = &'a ListedTransaction>,
+) {
     let response = ListTransactionsResponse {
-        unknown_state_filters: asked.unknown_states.iter().map(String::as_str).collect(),
-        transaction_states: listed.iter().map(state).collect(),
+        unknown_state_filters: unknown_states.iter().map(String::as_str).collect(),
+        transaction_states: listed.map(state).collect(),
         ..ListTransactionsResponse::default()
     };
     node.respond(key, &response);

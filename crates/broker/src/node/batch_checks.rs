@@ -356,7 +356,7 @@ impl Node {
         self.connections.get_mut().close(connection);
     }
 
-    /// Runs all checks and the jobs of the cleaner and of loads in this thread, for a driver that has no others. Returns whether there were any.
+    /// Runs all checks and all other jobs in this thread, for a driver that has no others. Returns whether there were any.
     pub fn run_checks(&mut self, now: Now) -> bool {
         let mut any = false;
         for mut checks in self.take_checks() {
@@ -372,6 +372,11 @@ impl Node {
         while let Some(job) = self.take_load_job() {
             any = true;
             self.finish_load_job(job.run());
+        }
+        while let Some(mut job) = self.take_pattern_job() {
+            any = true;
+            job.run(&mut || true);
+            self.finish_pattern_job(now, job);
         }
         any
     }

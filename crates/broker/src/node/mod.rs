@@ -38,6 +38,7 @@ mod opening;
 mod order;
 mod output;
 mod ownership;
+mod pattern_jobs;
 mod producer_id_waits;
 mod proofs;
 mod quotas;
@@ -95,6 +96,7 @@ pub use membership::{ClusterCounts, OwnerCounts, Succession, TakeoverCause};
 pub use milepost_metadata::{FORMAT_LEVEL_MAX, FORMAT_LEVEL_MIN};
 pub use opening::{LogOpener, OpenedLogs, StartError};
 use ownership::{LastKnown, Ownership};
+pub use pattern_jobs::PatternJob;
 pub use request::{Admission, ConnectionId};
 pub(crate) use request::{CloseConnection, Context, Handled, RequestKey};
 pub use request_counts::RequestCounts;
@@ -261,7 +263,7 @@ impl Node {
     }
 
     /// A client disconnected. Requests that have begun still take effect, and their answers are dropped. The node drops a
-    /// request that waits for its turn, and a Produce whose batches are not open yet unless it has `acks=0`.
+    /// request that waits for its turn or its regular expression, and a Produce whose batches are not open yet unless it has `acks=0`.
     pub fn disconnect(&mut self, id: ConnectionId) {
         self.connections.get_mut().disconnect(id);
         self.audit.disconnect(id);
@@ -270,6 +272,7 @@ impl Node {
         self.wake_if_there_is_room();
         if let Some(owned) = &mut self.ownership {
             owned.waits.checks.disconnect(id);
+            owned.waits.patterns.disconnect(id);
             drop(owned.waits.fetches.take_connection(id));
         }
     }

@@ -100,6 +100,7 @@ impl Ownership {
     pub(super) fn expire_groups(&mut self, now: Now, budget: &mut Budget<'_>) {
         if is_due(&self.coordinators, now) {
             self.coordinators.on_deadline(&mut self.logs, now, budget);
+            self.waits.patterns.may_have_scans = true;
             self.skipped_offset_sweeps.log(self.coordinators.counts().skipped_sweeps, "offsets");
         }
     }

@@ -10,6 +10,7 @@
 
 use std::rc::Rc;
 
+use milepost_coordinator::Refusal;
 use milepost_groups::Reply as GroupsReply;
 use milepost_model::{Budget, Instant, Now, TopicPartition};
 use milepost_transactions::Reply as TransactionsReply;
@@ -24,6 +25,7 @@ use super::group_waits::{GroupResults, GroupWait};
 use super::load_waits::LoadWaits;
 use super::logins::FailedLogin;
 use super::long_responses::{Turn, Turns};
+use super::pattern_jobs::{PatternWait, PatternWaits};
 use super::request::{HeldFrame, RequestKey};
 use super::transactions::{TransactionResults, TransactionWait};
 use super::verification::{HeldRequest, HeldRequests};
@@ -37,6 +39,8 @@ pub(super) struct Waits {
     pub(super) held: HeldRequests,
     /// Produce and ListOffsets requests whose batches are being opened.
     pub(super) checks: CheckWaits,
+    /// Requests with a costly regular expression.
+    pub(super) patterns: PatternWaits,
     /// Requests whose response is sent when something is durable, and producers that wait for a producer id.
     pub(super) disk: DurableWaits<Box<dyn DurableWait>>,
     /// Requests to coordinators of groups.
@@ -54,6 +58,7 @@ pub(super) enum Unanswered {
     Load(HeldFrame),
     Held(Rc<HeldRequest>),
     Checks(HeldForChecks),
+    Pattern(PatternWait),
     Disk(Box<dyn DurableWait>),
     Group(GroupWait, GroupResults),
     Transaction(TransactionWait, TransactionResults),
@@ -78,13 +83,16 @@ impl Waits {
     /// Takes all requests of the first kind that has any. A request that is given up may wait for something else then, so call this
     /// until it returns none.
     pub(super) fn take_next(&mut self) -> Vec<Unanswered> {
-        let Self { loads, held, checks, disk, groups, transactions, fetches, turns } = self;
+        let Self { loads, held, checks, patterns, disk, groups, transactions, fetches, turns } = self;
         let mut taken: Vec<Unanswered> = held.take_all().into_iter().map(Unanswered::Held).collect();
         if taken.is_empty() {
             taken.extend(loads.take_all().into_iter().map(Unanswered::Load));
         }
         if taken.is_empty() {
             taken.extend(checks.take_all().into_iter().map(Unanswered::Checks));
+        }
+        if taken.is_empty() {
+            taken.extend(patterns.take_all().into_iter().map(Unanswered::Pattern));
         }
         if taken.is_empty() {
             taken.extend(disk.take_all().into_iter().map(Unanswered::Disk));
@@ -112,8 +120,9 @@ impl Waits {
         if !(self.is_due(now) && budget.take()) {
             return None;
         }
-        // Another thread always finishes checks, coordinators have deadlines of their own, and each step gives a turn.
-        let Self { loads, held, checks: _, disk, groups: _, transactions: _, fetches, turns: _ } = self;
+        // Another thread always finishes checks and patterns, coordinators have deadlines of their own, and each step gives a turn.
+        let Self { loads, held, checks: _, patterns: _, disk, groups: _, transactions: _, fetches, turns: _ } =
+            self;
         loads
             .take_released()
             .map(Unanswered::Load)
@@ -132,7 +141,9 @@ impl Waits {
 
     /// Whether requests wait only for other clients, once all records are durable.
     pub(super) fn are_settled(&self) -> bool {
-        let Self { loads, held, checks, disk, groups: _, transactions: _, fetches: _, turns: _ } = self;
+        // A request that waits for its pattern has had no effect, and must not delay a hand-over.
+        let Self { loads, held, checks, patterns: _, disk, groups: _, transactions: _, fetches: _, turns: _ } =
+            self;
         loads.next_deadline().is_none()
             && held.next_deadline().is_none()
             && checks.is_empty()
@@ -141,7 +152,8 @@ impl Waits {
 
     /// When the time of the next request is up.
     pub(super) fn next_deadline(&self) -> Option<Instant> {
-        let Self { loads, held, checks: _, disk, groups: _, transactions: _, fetches, turns: _ } = self;
+        let Self { loads, held, checks: _, patterns: _, disk, groups: _, transactions: _, fetches, turns: _ } =
+            self;
         [loads.next_deadline(), held.next_deadline(), disk.next_deadline(), fetches.next_deadline()]
             .into_iter()
             .flatten()
@@ -151,7 +163,17 @@ impl Waits {
     /// A partition is deleted. Wakes its fetches, and returns the other requests that waited for it and now wait for nothing else.
     pub(super) fn forget_partition(&mut self, partition: TopicPartition) -> Vec<Box<dyn DurableWait>> {
         // The others are refused when they continue and do not find the partition.
-        let Self { loads: _, held: _, checks: _, disk, groups: _, transactions: _, fetches, turns: _ } = self;
+        let Self {
+            loads: _,
+            held: _,
+            checks: _,
+            patterns: _,
+            disk,
+            groups: _,
+            transactions: _,
+            fetches,
+            turns: _,
+        } = self;
         let refuse =
             |wait: &mut Box<dyn DurableWait>| wait.refuse(Which::In(partition), GivenUp::TopicDeleted);
         fetches.wake(&[partition], WakeReason::Deletion);
@@ -239,6 +261,7 @@ impl Node {
             Unanswered::Load(request) => self.end_load_wait(now, &request),
             Unanswered::Held(held) => self.give_up_held(now, &held),
             Unanswered::Checks(held) => self.give_up_checks(now, held, why),
+            Unanswered::Pattern(wait) => self.end_pattern_wait(now, wait, Err(Refusal::NotCoordinator)),
             Unanswered::Disk(mut wait) => {
                 wait.refuse(Which::All, why);
                 wait.finish(self, now);

@@ -6,7 +6,9 @@ use std::rc::Rc;
 use tokio::time::Sleep;
 
 use super::long_steps::StepParts;
-use super::{PanicGuard, ServeError, Shared, audit, checks, cleaning, loading, monitoring, takeover};
+use super::{
+    PanicGuard, ServeError, Shared, audit, checks, cleaning, loading, monitoring, patterns, takeover,
+};
 use crate::node::Phase;
 
 /// How long a stop waits for clients to read their last responses, in milliseconds.
@@ -99,6 +101,7 @@ fn deliver(shared: &Rc<Shared>) {
     checks::start(shared);
     cleaning::start(shared);
     loading::start(shared);
+    patterns::start(shared);
     monitoring::deliver(shared);
     audit::deliver(shared);
     let started = shared.clock.monotonic();

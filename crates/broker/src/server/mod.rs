@@ -20,6 +20,7 @@ mod listen;
 mod loading;
 mod long_steps;
 mod monitoring;
+mod patterns;
 mod peers;
 mod random;
 mod receiving;
@@ -75,6 +76,8 @@ pub(crate) struct Shared {
     rest_sent_bytes: tokio::sync::Mutex<usize>,
     checks: RefCell<CheckLanes>,
     cleaning: cleaning::Cleaning,
+    /// How many jobs with regular expressions other threads are running.
+    pattern_jobs: Cell<usize>,
     receiving: Receiving,
     handshakes: Handshakes,
     /// The keys of identity providers, for each listener whose clients have tokens.
@@ -129,6 +132,7 @@ impl Shared {
             long_steps: LongSteps::default(),
             admitted_bytes: Cell::new(0),
             cleaning: cleaning::Cleaning::default(),
+            pattern_jobs: Cell::new(0),
             clock,
             work: Arc::clone(&work),
             journal_lost: Notify::new(),
@@ -254,6 +258,7 @@ impl Bound {
                 checks::THREADS_MAX
                     + cleaning::THREADS_MAX
                     + loading::THREADS_MAX
+                    + patterns::THREADS_MAX
                     + handshake::THREADS_MAX
                     + takeover::THREADS_MAX
                     + cluster::THREADS_MAX

@@ -10,6 +10,7 @@ mod cluster;
 mod committed_offsets;
 mod consumer_groups;
 mod coordinator_trouble;
+mod costly_patterns;
 mod counted;
 mod crowd;
 mod deleting_records;

@@ -8,7 +8,7 @@ use milepost_records::offsets::consumer_group::MemberState;
 
 use super::reconcile::{self, SubscriptionChange};
 use super::record::{Assignment, ConsumerChange, ConsumerMember, CurrentAssignment, Epoch};
-use super::{Assignor, Draft, VisibleTopics, leave, resolution, subscription, target};
+use super::{Assignor, Draft, NamePattern, VisibleTopics, leave, resolution, subscription, target};
 use crate::decision::Decision;
 use crate::request::{ConsumerGroupHeartbeat, HeartbeatStep, HowToLeave};
 use crate::{ConsumerHeartbeat, GroupError};
@@ -72,8 +72,12 @@ pub(crate) fn check_heartbeat<'a>(
     let changed = match updated {
         Cow::Borrowed(_) => subscription::Changed::default(),
         Cow::Owned(updated) => {
-            let settings = decision.settings;
-            subscription::update_member(&mut draft, settings, &member_id, known.as_deref(), updated)?
+            let (settings, before) = (decision.settings, known.as_deref());
+            let changed = subscription::update_member(&mut draft, settings, &member_id, before, updated);
+            if let Some(regex) = request.subscribed_regex.filter(|_| changed.has_new_regex) {
+                request.regex_check.unwrap_or_else(|| NamePattern::compile(regex).map(drop))?;
+            }
+            changed
         }
     };
     draft.check_memory(decision.margin)?;
@@ -291,6 +295,7 @@ pub(crate) fn note_topics_checked(decision: &mut Decision<'_>, draft: &Draft<'_>
             group.checked_version = Some(version);
         }
         group.note_rules(visible, draft.regexes());
+        group.awaited_scan.take_if(|awaited| draft.subscriber_count(&awaited.regex) == 0);
     });
     if resolution::wants_resolution(decision, draft) {
         decision.soft.change_consumer(draft.group_id(), |group| group.resolve_at(now, visible));

@@ -11,13 +11,41 @@ use crate::GroupError;
 const COMPILED_BYTES_MAX: usize = 4 << 20;
 /// The deepest nesting of groups.
 const NESTING_MAX: u32 = 100;
+/// The longest cheap expression, in bytes.
+const CHEAP_BYTES_MAX: usize = 256;
+/// The most classes, alternatives and repetitions in a cheap expression. Each can double the states that the matcher builds while it
+/// compares names.
+const CHEAP_CHOICES_MAX: usize = 10;
 
 /// A pattern for whole names, in the syntax of RE2.
 #[derive(Clone, Debug)]
 pub struct NamePattern(Regex);
 
 impl NamePattern {
-    /// Compiles a pattern that a client sent.
+    /// Whether a pattern is plainly cheap to compile and to compare, so that an event loop may do both. It need not be valid. Many other
+    /// patterns are cheap too, but only compiling them would show that.
+    #[must_use]
+    pub fn is_cheap(pattern: &str) -> bool {
+        if pattern.len() > CHEAP_BYTES_MAX || !pattern.is_ascii() {
+            return false;
+        }
+        let (mut rest, mut choices) = (pattern.as_bytes(), 0);
+        while !rest.is_empty() {
+            let (taken_bytes, more_choices) = match rest {
+                [b'(', b'?', b':', ..] => (3, 0),
+                // Counted repetitions copy their operand. Flags, these classes and word boundaries need the tables of Unicode.
+                [b'{', ..] | [b'(', b'?', ..] | [b'\\', b'p' | b'P' | b'b' | b'B', ..] => return false,
+                [b'\\', escaped, ..] => (2, usize::from(b"dDsSwW".contains(escaped))),
+                [b'.' | b'[' | b'|' | b'*' | b'+' | b'?', ..] => (1, 1),
+                _ => (1, 0),
+            };
+            rest = &rest[taken_bytes..];
+            choices += more_choices;
+        }
+        choices <= CHEAP_CHOICES_MAX
+    }
+
+    /// Compiles a pattern that a client sent. That can take a tenth of a second or more, unless it [is cheap](Self::is_cheap).
     ///
     /// # Errors
     /// [`GroupError::InvalidRegularExpression`].
@@ -33,7 +61,7 @@ impl NamePattern {
 }
 
 /// Compiles the expression of a subscription.
-pub(super) fn compile(pattern: &str) -> Result<Regex, GroupError> {
+fn compile(pattern: &str) -> Result<Regex, GroupError> {
     let translated = translate(pattern).ok_or(GroupError::InvalidRegularExpression)?;
     RegexBuilder::new(&format!(r"\A(?:{translated})\z"))
         .size_limit(COMPILED_BYTES_MAX)
@@ -213,7 +241,7 @@ fn translate_class<'a>(class: &'a str, translated: &mut String) -> Option<&'a st
 
 #[cfg(test)]
 mod tests {
-    use super::compile;
+    use super::{NamePattern, compile};
 
     fn matches(pattern: &str, name: &str) -> bool {
         compile(pattern).unwrap_or_else(|_| panic!("{pattern} is refused")).is_match(name)
@@ -264,6 +292,21 @@ mod tests {
             "(?<=a)", r"\1", r"\C", r"\Z", r"\u0041", "(?x)a b", "(?R)a", "a{2,1}", "a\\",
         ] {
             assert!(compile(pattern).is_err(), "{pattern} is taken");
+        }
+    }
+
+    #[test]
+    fn only_short_and_simple_expressions_count_as_cheap() {
+        let (name, dots) = ("a".repeat(256), ".".repeat(10));
+        for pattern in
+            ["", "(", "a\\", "orders.*", r"^prod\..*\.(?:eu|us)-\d+$", r"a\{9\}", r"\\p", &name, &dots]
+        {
+            assert!(NamePattern::is_cheap(pattern), "{pattern}");
+        }
+        let too_many = [".", "[a]", "a|", "a*", "a+", "a?", r"\w"].map(|choice| choice.repeat(11));
+        let others = [r"\pL", r"[\PL]", r"\Q\\E\pL", "a{9}", r"(?i)[\D]", r"a\b", "é", &format!("{name}a")];
+        for pattern in too_many.iter().map(String::as_str).chain(others) {
+            assert!(!NamePattern::is_cheap(pattern), "{pattern}");
         }
     }
 

@@ -4,15 +4,19 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use milepost_model::Budget;
+use milepost_model::{Budget, Instant};
 
 use super::Draft;
 use super::record::{ConsumerChange, ResolvedRegex};
+use super::regex::NamePattern;
 use super::scan::{Scan, TURN_WORK};
+use super::scan_job::{AwaitedScan, ScanJob};
 use super::soft::Resolution;
 use super::subscription::bump_epoch;
+use super::visible::VisibleTopics;
 use crate::decision::Decision;
 use crate::settings::NAMES_PER_DECISION;
+use crate::soft::Soft;
 
 /// How long a result is used although topics were added since, in milliseconds. Often many topics are added together.
 const REFRESH_PAUSE_MS: u64 = 10_000;
@@ -57,6 +61,10 @@ pub(crate) fn resolve(
     let mut wanted: VecDeque<Arc<str>> = draft.subscribed_regexes().filter(is_wanted).cloned().collect();
     let mut unfinished = scan.filter(|scan| wanted.contains(&scan.regex));
     wanted.retain(|regex| unfinished.as_ref().is_none_or(|scan| scan.regex != *regex));
+    if let Some(costly) = wanted.iter().find(|regex| !NamePattern::is_cheap(regex)) {
+        begin_job(decision, draft.group_id(), costly, &visible);
+        wanted.retain(|regex| NamePattern::is_cheap(regex));
+    }
     let together = (NAMES_PER_DECISION / topics.len().max(1)).clamp(1, REGEXES_TOGETHER_MAX);
     let (mut work_left, mut finished, mut has_changed) = (TURN_WORK, 0, false);
     while finished < together
@@ -79,14 +87,46 @@ pub(crate) fn resolve(
         decision
             .soft
             .change_consumer(draft.group_id(), |group| group.resolve_more_at(at, visible, unfinished));
-        if finished == 0 {
-            return;
-        }
+    }
+    if finished == 0 {
+        return;
     }
     let hash = draft.hash_of_topics(topics);
     if has_changed || hash != draft.metadata_hash() {
         bump_epoch(draft, hash);
     }
+}
+
+/// Leaves an expression to a job, unless the group has one or the shard has too many.
+fn begin_job(decision: &mut Decision<'_>, group_id: &Arc<str>, regex: &Arc<str>, visible: &VisibleTopics) {
+    let soft = &mut *decision.soft;
+    if soft.consumer(group_id).is_some_and(|group| group.awaited_scan.is_none()) && soft.scan_jobs.make_room()
+    {
+        let awaited = Arc::new(AwaitedScan { regex: Arc::clone(regex) });
+        soft.scan_jobs.push(ScanJob {
+            group_id: Arc::clone(group_id),
+            awaited: Arc::downgrade(&awaited),
+            visible: visible.clone(),
+            scan: Box::new(Scan::new(Arc::clone(regex), decision.topics)),
+        });
+        soft.change_consumer(group_id, |group| group.awaited_scan = Some(awaited));
+    }
+}
+
+/// Takes a job back after a turn. The next deadline records a complete result, if the group still waits for it.
+pub(crate) fn finish_job(soft: &mut Soft, job: ScanJob) {
+    let awaited = soft.consumer(&job.group_id).and_then(|group| group.awaited_scan.as_ref());
+    if awaited.is_none_or(|awaited| Arc::as_ptr(awaited) != job.awaited.as_ptr()) {
+        return;
+    }
+    if !job.scan.is_complete {
+        return soft.scan_jobs.push(job);
+    }
+    soft.change_consumer(&job.group_id, |group| {
+        group.awaited_scan = None;
+        // No heartbeat can replace an evaluation that is due so early.
+        group.resolve_more_at(Instant::default(), job.visible, Some(job.scan));
+    });
 }
 
 fn is_waiting(decision: &Decision<'_>, scan: Option<&Scan>) -> bool {

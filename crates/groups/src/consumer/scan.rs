@@ -1,4 +1,5 @@
-//! Compares all topics with one regular expression, in as many turns as that takes.
+//! Compares all topics with one regular expression, in as many turns as that takes. The shard takes the turns of a cheap expression, and a
+//! job those of any other (`scan_job`).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -44,16 +45,19 @@ pub(super) struct Scan {
     /// The name with which the next turn begins.
     next: Arc<str>,
     kept: Option<(NamePattern, MatcherSlot)>,
+    /// A job has compared all topics.
+    pub(super) is_complete: bool,
 }
 
 impl Scan {
     pub(super) fn new(regex: Arc<str>, topics: &ClusterTopics) -> Self {
-        Self { regex, topics: topics.clone(), matching: BTreeSet::new(), next: "".into(), kept: None }
+        let (topics, matching) = (topics.clone(), BTreeSet::new());
+        Self { regex, topics, matching, next: "".into(), kept: None, is_complete: false }
     }
 
     /// Whether it cannot continue before another scan is complete.
     pub(super) fn waits_for(&self, slot: &MatcherSlot) -> bool {
-        !self.next.is_empty() && self.kept.is_none() && !slot.is_free()
+        !self.is_complete && !self.next.is_empty() && self.kept.is_none() && !slot.is_free()
     }
 
     /// Continues as far as the work allows. Returns whether the scan is complete. An invalid expression, which another program may have
@@ -64,13 +68,20 @@ impl Scan {
         slot: &MatcherSlot,
         work_left: &mut usize,
     ) -> bool {
+        if self.is_complete {
+            *work_left = work_left.saturating_sub(self.matching.len() * MATCH_WORK);
+            return true;
+        }
         let mut compile_work = 0;
         let matcher = self.kept.take().map(|(matcher, _)| matcher).or_else(|| {
             compile_work = PATTERN_WORK + self.regex.len() * PATTERN_BYTE_WORK;
             NamePattern::compile(&self.regex).ok()
         });
-        let unfinished =
-            matcher.and_then(|matcher| Some((self.compare(&matcher, visible, work_left)?, matcher)));
+        let spend = |work| {
+            *work_left = work_left.saturating_sub(work);
+            *work_left > 0
+        };
+        let unfinished = matcher.and_then(|matcher| Some((self.compare(&matcher, visible, spend)?, matcher)));
         // This counts last, so that a long expression also advances.
         *work_left = work_left.saturating_sub(compile_work);
         let Some((next, matcher)) = unfinished else { return true };
@@ -79,23 +90,32 @@ impl Scan {
         false
     }
 
-    /// Returns the name at which the work ran out.
+    /// Compiles the expression, and compares names until `goes_on` ends the turn. It keeps no matcher.
+    pub(super) fn advance_in_job(&mut self, visible: &VisibleTopics, mut goes_on: impl FnMut() -> bool) {
+        let matcher = NamePattern::compile(&self.regex).ok();
+        match matcher.and_then(|matcher| self.compare(&matcher, visible, |_| goes_on())) {
+            Some(next) => self.next = next,
+            None => self.is_complete = true,
+        }
+    }
+
+    /// Passes the work for each name to `goes_on`. Returns the name before which that ended the turn.
     fn compare(
         &mut self,
         matcher: &NamePattern,
         visible: &VisibleTopics,
-        work_left: &mut usize,
+        mut goes_on: impl FnMut(usize) -> bool,
     ) -> Option<Arc<str>> {
+        let mut has_turn = true;
         for name in self.topics.names_from(&self.next) {
-            if *work_left == 0 {
+            if !has_turn {
                 return Some(Arc::clone(name));
             }
             let is_match = matcher.matches(name);
             if is_match && visible.contains(name) {
                 self.matching.insert(Arc::clone(name));
             }
-            *work_left =
-                work_left.saturating_sub(TOPIC_WORK + name.len() + usize::from(is_match) * MATCH_WORK);
+            has_turn = goes_on(TOPIC_WORK + name.len() + usize::from(is_match) * MATCH_WORK);
         }
         None
     }

@@ -10,6 +10,7 @@ use milepost_model::{Instant, Timestamp};
 
 use super::record::{Epoch, ResolvedRegex};
 use super::scan::Scan;
+use super::scan_job::AwaitedScan;
 use super::visible::VisibleTopics;
 use crate::deadlines::Deadlines;
 use crate::request::AwaitedRequest;
@@ -30,6 +31,8 @@ pub(crate) struct ConsumerSoft {
     pub(super) refused_target: Option<RefusedTarget>,
     /// The next evaluation of regular expressions.
     pub(crate) resolution: Option<Resolution>,
+    /// The job that evaluates a costly expression. A group has one at a time.
+    pub(super) awaited_scan: Option<Arc<AwaitedScan>>,
     /// The version of the permission rules that the members' requests had last.
     rules_version: u64,
     /// The results of regular expressions that were found under older rules.
@@ -106,7 +109,7 @@ impl ConsumerSoft {
             self.rules_version = visible.rules_version();
             self.old_results = results.clone();
             // It would be an evaluation under the old rules.
-            self.resolution = None;
+            (self.resolution, self.awaited_scan) = (None, None);
         }
     }
 

@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
+use super::Draft;
 use super::record::{ConsumerChange, ConsumerMember, Epoch, GroupEpoch};
 use super::topics::ClusterTopics;
-use super::{Draft, regex};
-use crate::{GroupError, GroupSettings};
+use crate::GroupSettings;
 
 /// The consequences of what a member says about itself.
 #[derive(Clone, Copy, Debug, Default)]
@@ -15,6 +15,8 @@ pub(crate) struct Changed {
     pub(crate) subscription: bool,
     /// Another assignment is needed.
     pub(crate) needs_assignment: bool,
+    /// It has a regular expression that is new to the group, and may be invalid.
+    pub(crate) has_new_regex: bool,
 }
 
 /// Records a member, if it differs from `before`, which is `None` for a new member.
@@ -24,9 +26,9 @@ pub(crate) fn update_member(
     member_id: &Arc<str>,
     before: Option<&ConsumerMember>,
     after: ConsumerMember,
-) -> Result<Changed, GroupError> {
+) -> Changed {
     if before == Some(&after) {
-        return Ok(Changed::default());
+        return Changed::default();
     }
     let names_changed = match before {
         Some(before) => before.subscribed_topics != after.subscribed_topics,
@@ -36,33 +38,26 @@ pub(crate) fn update_member(
     let new_regex = after.subscribed_regex.clone();
     let assignor_before = draft.preferred_assignor(settings);
     draft.write(ConsumerChange::Member(Arc::clone(member_id), Some(Arc::new(after))));
-    let regex_resolved = update_regex(draft, old_regex.as_ref(), new_regex.as_ref())?;
+    let regex_resolved = update_regex(draft, old_regex.as_ref(), new_regex.as_ref());
     let assignor_changed = draft.preferred_assignor(settings) != assignor_before;
-    Ok(Changed {
-        subscription: names_changed || old_regex != new_regex,
+    let regex_changed = old_regex != new_regex;
+    Changed {
+        subscription: names_changed || regex_changed,
         needs_assignment: names_changed || regex_resolved || assignor_changed,
-    })
+        has_new_regex: regex_changed && new_regex.is_some_and(|regex| draft.subscriber_count(&regex) == 1),
+    }
 }
 
 /// Follows a member's change from one regular expression to another. Returns whether that changes its topics at once. An expression
 /// that is new to the group is evaluated later, and the epoch moves then.
-fn update_regex(
-    draft: &mut Draft<'_>,
-    old: Option<&Arc<str>>,
-    new: Option<&Arc<str>>,
-) -> Result<bool, GroupError> {
+fn update_regex(draft: &mut Draft<'_>, old: Option<&Arc<str>>, new: Option<&Arc<str>>) -> bool {
     if old == new {
-        return Ok(false);
+        return false;
     }
     if let Some(old) = old.filter(|old| draft.subscriber_count(old) == 0) {
         draft.write(ConsumerChange::Regex(Arc::clone(old), None));
     }
-    let Some(new) = new else { return Ok(true) };
-    if draft.subscriber_count(new) > 1 {
-        return Ok(draft.regexes().contains_key(new));
-    }
-    regex::compile(new)?;
-    Ok(false)
+    new.is_none_or(|new| draft.subscriber_count(new) > 1 && draft.regexes().contains_key(new))
 }
 
 /// Moves the group epoch, if it must or if the topics have changed since it last moved.

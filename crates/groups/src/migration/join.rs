@@ -101,7 +101,7 @@ fn join(
     let subscription = Subscription::decode(metadata).map_err(|_| GroupError::InconsistentGroupProtocol)?;
     let after = updated(before.as_deref(), request, &subscription);
     let (settings, topics) = (decision.settings, decision.topics);
-    let changed = consumer::update_member(&mut draft, settings, &member_id, before.as_deref(), after)?;
+    let changed = consumer::update_member(&mut draft, settings, &member_id, before.as_deref(), after);
     draft.check_memory(decision.margin)?;
     if changed.subscription || !consumer::is_checked(decision, request.group_id) {
         consumer::update_epoch(&mut draft, topics, changed.subscription);

@@ -342,6 +342,7 @@ fn first_heartbeat(member_id: &str) -> ConsumerGroupHeartbeat<'_> {
         rebalance_timeout_ms: Some(60_000),
         subscribed_topics: Some(vec!["t"]),
         subscribed_regex: None,
+        regex_check: None,
         visible_topics: VisibleTopics::All,
         server_assignor: None,
         owned: Some(Assignment::default()),

@@ -313,6 +313,7 @@ fn consumer(machine: &mut Machine, words: &Words<'_>) -> Step {
         rebalance_timeout_ms: rebalance_ms.map(|ms| i32::try_from(ms).unwrap()),
         subscribed_topics: names,
         subscribed_regex: words.get("regex"),
+        regex_check: None,
         visible_topics: words.visible_topics(),
         server_assignor: words.get("assignor"),
         owned,

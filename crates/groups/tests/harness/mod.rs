@@ -151,6 +151,10 @@ impl Machine {
             self.advance_to(due.max(self.now.monotonic));
             let outcome = self.shard.on_deadline(self.now, self.clock.look(self.now), &mut Budget::default());
             all.add(self.apply(outcome, None));
+            while let Some(mut job) = self.shard.take_scan_job() {
+                job.run(&mut || true);
+                self.shard.finish_scan_job(job);
+            }
         }
         panic!("a deadline comes again and again at {:?}", self.now);
     }

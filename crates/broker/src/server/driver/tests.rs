@@ -3,6 +3,7 @@
 use milepost_batch::{BatchBuilder, BatchOptions};
 use milepost_model::Offset;
 use milepost_storage::{MemoryDisk, MemoryEngine};
+use milepost_wire::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
 use milepost_wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use milepost_wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
@@ -114,4 +115,35 @@ fn another_thread_decompresses_a_large_batch_of_a_load() {
         tokio::time::timeout(std::time::Duration::from_secs(60), loaded).await.expect("the load ends");
     });
     assert_eq!(shared.node.borrow_mut().counters().census.offsets, 300);
+}
+
+#[test]
+fn one_other_thread_compiles_costly_regular_expressions() {
+    let shared = start(&MemoryDisk::new(), &[]);
+    for regex in ["a{1}", "a{2}", "a{3}"] {
+        let heartbeat = ConsumerGroupHeartbeatRequest {
+            group_id: regex,
+            member_id: "m",
+            rebalance_timeout_ms: 60_000,
+            subscribed_topic_regex: Some(regex),
+            topic_partitions: Some(Vec::new()),
+            ..Default::default()
+        };
+        admit(&shared, 1, &heartbeat);
+    }
+    settle(&shared);
+    let groups = || shared.node.borrow_mut().counters().census.groups.values().sum::<u64>();
+    assert_eq!(groups(), 0, "the steps leave the expressions alone");
+    run_tasks(async {
+        let joined = async {
+            while groups() < 3 {
+                deliver(&shared);
+                assert_eq!(shared.pattern_jobs.get(), 1);
+                shared.work.notified().await;
+                settle(&shared);
+            }
+        };
+        // Only a failure waits this long.
+        tokio::time::timeout(std::time::Duration::from_secs(60), joined).await.expect("all members join");
+    });
 }

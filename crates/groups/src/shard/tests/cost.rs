@@ -115,6 +115,7 @@ impl Consumer {
             rebalance_timeout_ms: joins.then_some(60_000),
             subscribed_topics: joins.then(|| vec!["t"]),
             subscribed_regex: None,
+            regex_check: None,
             visible_topics: VisibleTopics::All,
             server_assignor: None,
             owned: Some(self.owned.clone()),

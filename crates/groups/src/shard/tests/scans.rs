@@ -8,7 +8,7 @@ use milepost_model::{Now, Shard, TopicId};
 use super::{Driven, START, first_heartbeat, later};
 use crate::{
     ClusterTopics, ConsumerChange, ConsumerGroupHeartbeat, GroupSettings, Record, Request, ResolvedRegex,
-    visits,
+    VisibleTopics, visits,
 };
 
 fn topics(version: i64, names: impl Iterator<Item = String>) -> Arc<ClusterTopics> {
@@ -86,4 +86,87 @@ fn a_scan_ends_when_its_expression_has_no_subscriber() {
         results.extend(step(&mut driven, START));
     }
     assert_eq!(results.into_keys().collect::<Vec<_>>(), ["topic-1".into()]);
+}
+
+/// Runs the next job for one turn of two names, and hands it in. Returns whether there was one.
+fn take_turn(driven: &mut Driven) -> bool {
+    let Some(mut job) = driven.shard.take_scan_job() else { return false };
+    let mut answers = [true, false].into_iter();
+    job.run(&mut || answers.next().unwrap());
+    driven.shard.finish_scan_job(job);
+    true
+}
+
+#[test]
+fn a_costly_expression_is_evaluated_by_a_job_in_turns() {
+    let mut driven = with_numbered_topics(5);
+    subscribe(&mut driven, "g", r"\pL{5}-[124]");
+    for _ in 0..3 {
+        assert!(step(&mut driven, START).is_empty() && !driven.has_due_work(START));
+        // Heartbeats neither add a job nor let it begin again.
+        subscribe(&mut driven, "g", r"\pL{5}-[124]");
+        assert!(step(&mut driven, START).is_empty());
+        assert!(take_turn(&mut driven));
+    }
+    assert!(!take_turn(&mut driven));
+    subscribe(&mut driven, "g", r"\pL{5}-[124]");
+    let topics = &step(&mut driven, START)[r"\pL{5}-[124]"].topics;
+    assert_eq!(*topics, ["topic-1".into(), "topic-2".into(), "topic-4".into()].into());
+}
+
+#[test]
+fn a_job_ends_when_its_expression_has_no_subscriber() {
+    let mut driven = with_numbered_topics(5);
+    subscribe(&mut driven, "g", r"\pL");
+    assert!(step(&mut driven, START).is_empty() && take_turn(&mut driven));
+    subscribe(&mut driven, "g", "topic-1");
+    assert_eq!(step(&mut driven, START).len(), 1);
+    assert!(!take_turn(&mut driven));
+}
+
+#[test]
+fn the_result_of_a_job_under_old_permissions_is_dropped() {
+    let mut driven = with_numbered_topics(2);
+    subscribe(&mut driven, "g", r"\pL+-.");
+    assert!(step(&mut driven, START).is_empty());
+    let mut old = driven.shard.take_scan_job().unwrap();
+    let is_visible = Arc::new(|name: &str| name == "topic-1");
+    let heartbeat = ConsumerGroupHeartbeat {
+        subscribed_topics: None,
+        subscribed_regex: Some(r"\pL+-."),
+        visible_topics: VisibleTopics::Permitted { rules_version: 1, is_visible },
+        ..first_heartbeat("m")
+    };
+    let _ = driven.handle(START, Request::ConsumerGroupHeartbeat(heartbeat));
+    assert!(step(&mut driven, START).is_empty());
+    old.run(&mut || true);
+    driven.shard.finish_scan_job(old);
+    assert!(step(&mut driven, START).is_empty() && take_turn(&mut driven));
+    assert_eq!(step(&mut driven, START)[r"\pL+-."].topics, ["topic-1".into()].into());
+}
+
+#[test]
+fn groups_beyond_the_queue_of_jobs_get_theirs_at_a_later_heartbeat() {
+    let mut driven = with_numbered_topics(1);
+    for expected in [64, 6, 0] {
+        (0..70).for_each(|number| subscribe(&mut driven, &format!("g{number}"), "a{2}"));
+        while driven.has_due_work(START) {
+            step(&mut driven, START);
+        }
+        assert_eq!(std::iter::from_fn(|| take_turn(&mut driven).then_some(())).count(), expected);
+    }
+}
+
+#[test]
+fn the_shard_does_not_compile_an_expression_that_its_caller_has_checked() {
+    let mut driven = with_numbered_topics(1);
+    let heartbeat = ConsumerGroupHeartbeat {
+        subscribed_regex: Some(r"\pL("),
+        regex_check: Some(Ok(())),
+        ..first_heartbeat("m")
+    };
+    let _ = driven.handle(START, Request::ConsumerGroupHeartbeat(heartbeat));
+    assert!(driven.shard.has_regex("g", r"\pL("));
+    assert!(step(&mut driven, START).is_empty() && take_turn(&mut driven));
+    assert!(step(&mut driven, START)[r"\pL("].topics.is_empty());
 }
