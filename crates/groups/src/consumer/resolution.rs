@@ -21,9 +21,6 @@ use crate::soft::Soft;
 /// How long a result is used although topics were added since, in milliseconds. Often many topics are added together.
 const REFRESH_PAUSE_MS: u64 = 10_000;
 
-/// How many expressions of a group are evaluated together.
-const REGEXES_TOGETHER_MAX: usize = 64;
-
 /// A whole turn uses the budget of a step.
 const WORK_PER_ENTRY: usize = TURN_WORK / 1_000;
 /// How often a scan looks whether it can keep its matcher now.
@@ -65,7 +62,7 @@ pub(crate) fn resolve(
         begin_job(decision, draft.group_id(), costly, &visible);
         wanted.retain(|regex| NamePattern::is_cheap(regex));
     }
-    let together = (NAMES_PER_DECISION / topics.len().max(1)).clamp(1, REGEXES_TOGETHER_MAX);
+    let together = (NAMES_PER_DECISION / topics.len().max(1)).max(1);
     let (mut work_left, mut finished, mut has_changed) = (TURN_WORK, 0, false);
     while finished < together
         && work_left > 0

@@ -14,8 +14,8 @@ pub(super) const TURN_WORK: usize = 300_000;
 const TOPIC_WORK: usize = 20;
 /// The work to check the permission for a topic that matches, and to add it to the result.
 const MATCH_WORK: usize = 100;
-/// The work to compile a usual expression, and for each of its bytes.
-const PATTERN_WORK: usize = 2_000;
+/// The work to compile a cheap expression, about 0.3 ms, and for each of its bytes.
+const PATTERN_WORK: usize = 60_000;
 const PATTERN_BYTE_WORK: usize = 200;
 
 /// The right to keep a matcher from one turn to the next. A matcher may take some megabytes, so each shard has only one such right. Other

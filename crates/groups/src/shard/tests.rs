@@ -444,7 +444,7 @@ fn regular_expressions_are_evaluated_once_each_in_bounded_steps() {
         let outcome = driven.shard.on_deadline(START, clock, &mut Budget::default());
         steps.push(driven.apply(outcome).records.len());
     }
-    assert_eq!(steps, [64, 6]);
+    assert_eq!(steps, [5; 14]);
 }
 
 #[test]
