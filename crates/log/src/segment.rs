@@ -280,6 +280,23 @@ impl Segment {
         Ok(())
     }
 
+    /// As [`Segment::write`], without a copy of the batches.
+    pub(crate) fn write_shared(
+        &mut self,
+        store: &mut dyn SegmentStore,
+        directory: &std::sync::Arc<str>,
+        position: u64,
+        bytes: &bytes::Bytes,
+        end: Extent,
+    ) -> Result<(), StoreError> {
+        let file = self.open(store, directory, FileKind::Log)?;
+        store.write_shared(file, position, bytes)?;
+        self.files[FileKind::Log as usize].dirty = true;
+        self.write_indexes(store, directory, end)?;
+        self.set_written(end);
+        Ok(())
+    }
+
     /// Writes the last time index entry of a sealed segment.
     pub(crate) fn finish_writing(
         &mut self,

@@ -7,6 +7,8 @@
 use std::fmt;
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use crate::Waker;
 
 /// The name of a segment file: a folder below the data folder, and a file name in it.
@@ -119,6 +121,14 @@ pub trait SegmentStore: Send {
     /// [`StoreError::Full`] or [`StoreError::Io`]. An engine may also keep the bytes in memory and meet the error later. Then further writes and
     /// checkpoints fail, and reads still return the bytes.
     fn write(&mut self, file: FileId, at: u64, bytes: &[u8]) -> Result<(), StoreError>;
+
+    /// As [`SegmentStore::write`]. An engine that keeps the bytes in memory need not copy them.
+    ///
+    /// # Errors
+    /// Those of [`SegmentStore::write`].
+    fn write_shared(&mut self, file: FileId, at: u64, bytes: &Bytes) -> Result<(), StoreError> {
+        self.write(file, at, bytes)
+    }
 
     /// Reads up to `into.len()` bytes at `at`; fewer only at the file's end. The result of the newest
     /// [`LOCAL_DOWNLOADS_MIN`] downloads is always local.

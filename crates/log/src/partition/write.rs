@@ -3,6 +3,7 @@
 use milepost_storage::{SegmentStore, StoreError};
 
 use super::PartitionLog;
+use crate::settings::WRITE_BEHIND_BYTES;
 
 impl PartitionLog {
     /// Writes the runs that are not in their segment files yet, those of one segment with one write. `buffer` is reused
@@ -28,8 +29,14 @@ impl PartitionLog {
                 runs().for_each(|run| buffer.extend_from_slice(&run.batches));
             }
             let bytes = if count > 1 { &buffer[..] } else { &first.batches[..] };
+            // A small run would keep the memory of its neighbours.
+            let is_shared = count == 1 && first.size_bytes() >= WRITE_BEHIND_BYTES;
             self.with_files(index, |segment, directory| {
-                segment.write(store, directory, first.position, bytes, end)
+                if is_shared {
+                    segment.write_shared(store, directory, first.position, &first.batches, end)
+                } else {
+                    segment.write(store, directory, first.position, bytes, end)
+                }
             })?;
             self.tail.set_written(count);
         }

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use super::checkpoint::CheckpointJob;
 use super::core::{Core, locked};
 use super::maintenance::Maintenance;
@@ -132,6 +134,23 @@ impl LocalSegments {
         Ok(handle)
     }
 
+    /// `keep` returns the same bytes for the queue.
+    fn write_or_queue(
+        &mut self,
+        file: FileId,
+        at: u64,
+        bytes: &[u8],
+        keep: impl FnOnce() -> Bytes,
+    ) -> Result<(), StoreError> {
+        self.core.check_not_poisoned()?;
+        let (path, handle) = (self.path(file), self.handle(file)?);
+        if self.takes_direct_write(bytes.len() as u64) {
+            return write_all(&*handle, bytes, at)
+                .map_err(|error| self.core.store_error("write", &path, error));
+        }
+        self.core.queue_write(Write { path, handle, at, bytes: keep() }, self.open_files)
+    }
+
     /// Whether the caller performs a write of this size itself. If so, it is counted.
     fn takes_direct_write(&mut self, size_bytes: u64) -> bool {
         let queue_bytes = self.core.settings.write_queue_bytes;
@@ -221,13 +240,11 @@ impl SegmentStore for LocalSegments {
     }
 
     fn write(&mut self, file: FileId, at: u64, bytes: &[u8]) -> Result<(), StoreError> {
-        self.core.check_not_poisoned()?;
-        let (path, handle) = (self.path(file), self.handle(file)?);
-        if self.takes_direct_write(bytes.len() as u64) {
-            return write_all(&*handle, bytes, at)
-                .map_err(|error| self.core.store_error("write", &path, error));
-        }
-        self.core.queue_write(Write { path, handle, at, bytes: bytes.to_vec() }, self.open_files)
+        self.write_or_queue(file, at, bytes, || Bytes::copy_from_slice(bytes))
+    }
+
+    fn write_shared(&mut self, file: FileId, at: u64, bytes: &Bytes) -> Result<(), StoreError> {
+        self.write_or_queue(file, at, bytes, || bytes.clone())
     }
 
     fn read(&self, file: FileId, at: u64, into: &mut [u8]) -> Result<usize, StoreError> {

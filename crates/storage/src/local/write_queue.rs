@@ -9,6 +9,8 @@ use std::io;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 
+use bytes::Bytes;
+
 use super::core::{Core, locked};
 use crate::StoreError;
 use crate::file_system::{Concurrency, File, FileHandle, is_full, read_full, write_all};
@@ -23,7 +25,7 @@ pub(super) struct Write {
     pub(super) path: Arc<str>,
     pub(super) handle: FileHandle,
     pub(super) at: u64,
-    pub(super) bytes: Vec<u8>,
+    pub(super) bytes: Bytes,
 }
 
 impl Write {
@@ -305,7 +307,8 @@ mod tests {
         *locked(&core.journal_waker) = Some(Arc::new(move || _ = counter.fetch_add(1, Ordering::SeqCst)));
         let queue = |path: &str| {
             let handle = system.open(path, OpenMode::Emptied).unwrap();
-            core.queue_write(Write { path: path.into(), handle, at: 0, bytes: vec![1; 1500] }, 10).unwrap();
+            core.queue_write(Write { path: path.into(), handle, at: 0, bytes: vec![1; 1500].into() }, 10)
+                .unwrap();
             journal.free_slots() == 0
         };
         let state = || (journal.free_slots() == 0, wakes.load(Ordering::SeqCst));

@@ -172,3 +172,16 @@ fn the_caller_writes_a_little_in_each_round_unless_writes_are_queued() {
     });
     assert_eq!(stored_bytes, [100, 200, 200]);
 }
+
+#[test]
+fn the_queue_keeps_shared_bytes_without_a_copy_until_they_are_written() {
+    let (system, mut engine, file) = with_queued(CONTENT);
+    let shared = bytes::Bytes::from(vec![8; 300]);
+    engine.segments.write_shared(file, CONTENT.len() as u64, &shared).unwrap();
+    assert!(!shared.is_unique());
+    let expected = [CONTENT, &shared].concat();
+    assert_eq!(read(&engine, file, 0, 1_000), expected);
+    engine.segments.begin_checkpoint(&[file], Vec::new());
+    wait_checkpoint(&mut *engine.segments);
+    assert!(system.files()[PATH] == expected && shared.is_unique());
+}
