@@ -164,6 +164,7 @@ fn the_server_on_real_sockets() {
         assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::None);
     }
     large_compressed_batches_keep_their_place(&mut early);
+    requests_of_many_megabytes_keep_their_place(&mut early);
     nonsense_ends_its_own_connection_only(port, &mut early);
     a_client_that_does_not_read_gets_everything_later(port, &mut early);
     one_record_answers_more_fetches_than_a_step_can_send(port, &mut early);
@@ -399,4 +400,24 @@ fn waiting_consumers(port: u16, fetch: &FetchRequest<'_>) -> Vec<Connection> {
         consumer.send(12, fetch);
     }
     consumers
+}
+
+/// Large and small requests arrive together, so one read has the end of a frame and the beginning of the next.
+fn requests_of_many_megabytes_keep_their_place(producer: &mut Connection) {
+    create_topic(producer, "wide");
+    let mut builder = BatchBuilder::new(BatchOptions::default());
+    builder.append(Timestamp(1), None, Some(&vec![7; 900_000]), &[]).expect("it fits");
+    let (batch, counts) = (builder.build(Offset::ZERO), [1, 6, 3, 1]);
+    for count in counts {
+        let mut request = produce_request("wide", &batch);
+        request.topic_data = vec![request.topic_data[0].clone(); count];
+        producer.send(9, &request);
+    }
+    let mut offsets = Vec::new();
+    for _ in counts {
+        let frame = producer.receive().expect("an answer");
+        let topics = read::<ProduceResponse<'_>>(&frame, 9).1.responses;
+        offsets.extend(topics.iter().map(|topic| topic.partition_responses[0].base_offset));
+    }
+    assert_eq!(offsets, Vec::from_iter(0..11));
 }

@@ -69,6 +69,7 @@ mod sync_group;
 mod txn_offset_commit;
 mod write_txn_markers;
 
+use bytes::Bytes;
 use milepost_log::IsolationLevel;
 use milepost_login::Framing;
 use milepost_model::Now;
@@ -92,8 +93,17 @@ fn isolation_level(number: i8) -> IsolationLevel {
 impl Node {
     /// Admits one request frame, without its length.
     pub fn admit(&mut self, now: Now, id: ConnectionId, frame: &[u8]) -> Admission {
+        self.admit_frame(now, id, frame, None)
+    }
+
+    /// As [`Node::admit`]. If the request has to wait, the node keeps the frame without a copy.
+    pub fn admit_shared(&mut self, now: Now, id: ConnectionId, frame: &Bytes) -> Admission {
+        self.admit_frame(now, id, frame, Some(frame))
+    }
+
+    fn admit_frame(&mut self, now: Now, id: ConnectionId, frame: &[u8], shared: Option<&Bytes>) -> Admission {
         self.set_now(now);
-        match dispatch(self, now, id, frame) {
+        match dispatch(self, now, id, frame, shared) {
             Ok(()) => Admission::Admitted,
             Err(CloseConnection(reason)) => {
                 self.close(id);
@@ -104,7 +114,13 @@ impl Node {
 }
 
 /// Decodes a frame, gives it its place in the queue, and passes it to the handler of its API: now, or when its turn comes.
-fn dispatch(node: &mut Node, now: Now, connection: ConnectionId, frame: &[u8]) -> Handled {
+fn dispatch(
+    node: &mut Node,
+    now: Now,
+    connection: ConnectionId,
+    frame: &[u8],
+    shared: Option<&Bytes>,
+) -> Handled {
     check_size(frame)?;
     let framing = node.check_login(now, connection, frame);
     if framing.map_err(|why| CloseConnection(why.to_owned()))? == Framing::Raw {
@@ -120,7 +136,7 @@ fn dispatch(node: &mut Node, now: Now, connection: ConnectionId, frame: &[u8]) -
         Err(error) => return Err(CloseConnection(error.to_string())),
     };
     let key = admit(node, now, connection, &header, frame)?;
-    let context = Context::new(now, &key, header.client_id, frame, handle);
+    let context = Context::new(now, &key, header.client_id, frame, handle).sharing(shared);
     tracing::trace!(target: REQUEST_LOG, api = %key.api, version = key.version, client_id = context.client_id);
     if node.begins_now(context) { handle(node, context, body) } else { Ok(()) }
 }

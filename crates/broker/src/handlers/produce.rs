@@ -3,11 +3,13 @@
 //! Both acks=1 and acks=all wait for the disk. With acks=0 there is no response, and an error closes the connection, because the
 //! client cannot learn of it otherwise. Such a request also keeps its place in line until it is durable, because a read after it must
 //! find its records. The batches of a transaction may have to wait before they are appended (`transactional`).
+//!
+//! A large request appends its batches in turns, one in each step. Each turn asks for the permits again, and for the verification.
 
 mod transactional;
 
 use milepost_batch::{BatchError, BatchView, Codec};
-use milepost_log::{AppendError, Appended};
+use milepost_log::{AppendError, Appended, BatchCheck};
 use milepost_model::{Now, Offset, PartitionIndex, TopicId, TopicPartition};
 use milepost_wire::messages::produce::{
     BatchIndexAndErrorMessage, PartitionProduceData, PartitionProduceResponse, ProduceRequest,
@@ -28,6 +30,11 @@ const ADMIN_CLIENT_ID: &str = "__admin_client";
 const ZSTD_FROM: i16 = 7;
 /// The first version that names topics by id.
 const TOPIC_IDS_FROM: i16 = 13;
+/// The most bytes that a turn appends, unless its first batch is larger: about a millisecond. The requests of clients with default settings
+/// need only one turn.
+const TURN_BYTES: usize = 3 << 19;
+/// Each turn decodes the whole request. So that this is never most of the work, a turn may append this much for each batch of the request.
+const TURN_BYTES_PER_BATCH: usize = 64;
 
 /// The results of one produce so far.
 #[derive(Debug)]
@@ -67,6 +74,8 @@ struct Progress {
     needs: Vec<(TopicPartition, Offset)>,
     /// The checks of the batches that come next.
     checked: Checked,
+    /// The size of the batches that this turn has tried to append.
+    turn_bytes: usize,
 }
 
 impl Progress {
@@ -127,7 +136,7 @@ fn verify(
     request: &ProduceRequest<'_>,
     progress: Progress,
 ) -> Handled {
-    match transactional::to_verify(node, context, request) {
+    match transactional::to_verify(node, context, request, progress.position()) {
         Ok(None) => write(node, context, request, &Verdicts::default(), progress),
         Ok(Some(asked)) => {
             node.hold(context, asked, |node, context, body, verdicts| {
@@ -154,7 +163,7 @@ fn resume(
     }
 }
 
-/// Appends the batches that are open.
+/// Appends the batches that are open, as many as a turn allows.
 fn write(
     node: &mut Node,
     context: Context<'_>,
@@ -162,22 +171,51 @@ fn write(
     verdicts: &Verdicts,
     mut progress: Progress,
 ) -> Handled {
+    let turn_bytes_max = if node.is_owner() { turn_bytes_max(request) } else { usize::MAX };
     for (topic, data) in batches(request).skip(progress.position()) {
+        let stored_bytes = progress.checked.get(&progress.position()).map_or(0, BatchCheck::held_bytes);
+        let bytes = data.records.map_or(0, <[u8]>::len).max(stored_bytes);
+        if progress.turn_bytes > 0 && progress.turn_bytes + bytes > turn_bytes_max {
+            wait_for_turn(node, context, progress);
+            return Ok(());
+        }
         let check = progress.checked.remove(&progress.position());
         let result = match may_write(node, context, (request.acks, verdicts), (topic, data)) {
-            Ok((partition, batch)) => match node.append(&partition, batch.bytes(), check, context.now) {
-                Err(AppendError::Unopened) => return open(node, context, request, progress),
-                Err(error) => Err(errors::of_append(&error)),
-                Ok(appended) => {
-                    progress.needs.push((partition.id(), appended.last_offset));
-                    Ok(Written::new(partition.id(), &appended))
+            Ok((partition, batch)) => {
+                let appended = node.append(&partition, batch.bytes(), check, context.now);
+                if matches!(appended, Err(AppendError::Unopened)) {
+                    return open(node, context, request, progress);
                 }
-            },
+                progress.turn_bytes += bytes;
+                appended.map_err(|error| errors::of_append(&error)).map(|appended| {
+                    progress.needs.push((partition.id(), appended.last_offset));
+                    Written::new(partition.id(), &appended)
+                })
+            }
             Err(refusal) => Err(refusal),
         };
         progress.results.push(result);
     }
     conclude(node, context, request, progress)
+}
+
+fn turn_bytes_max(request: &ProduceRequest<'_>) -> usize {
+    let count: usize = request.topic_data.iter().map(|topic| topic.partition_data.len()).sum();
+    TURN_BYTES.max(count * TURN_BYTES_PER_BATCH)
+}
+
+/// Continues in a later step. A marker may end the transaction meanwhile, so the verdicts of this turn do not count then.
+fn wait_for_turn(node: &mut Node, context: Context<'_>, progress: Progress) {
+    let held_bytes = progress.checked.values().map(BatchCheck::held_bytes).sum();
+    node.next_turn_with_frame(context, held_bytes, |node, context, body| {
+        let request = produce_request(body);
+        if request.acks != 0 && node.has_ended(context.key.connection) {
+            // Nothing was promised, and the client may be sending the same records over another connection.
+            node.respond_nothing(context.key);
+            return Ok(());
+        }
+        verify(node, context, &request, Progress { turn_bytes: 0, ..progress })
+    });
 }
 
 /// Refuses the batches that are not written, and responds.

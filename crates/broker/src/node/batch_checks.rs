@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use bytes::Bytes;
 use milepost_batch::BatchView;
 use milepost_log::{BatchCheck, BatchRules, ReadError, Searched, TimeSearch};
 use milepost_model::{Now, TopicPartition};
@@ -43,7 +44,7 @@ pub(super) struct Done {
 #[derive(Debug)]
 pub struct BatchChecks {
     connection: ConnectionId,
-    frame: Arc<[u8]>,
+    frame: Bytes,
     /// In the order of the request.
     pending: VecDeque<(usize, BatchRules)>,
     searches: Vec<(TopicPartition, TimeSearch)>,
@@ -178,8 +179,8 @@ impl CheckWaits {
     }
 
     /// The request that waits for the checks of this frame.
-    fn take(&mut self, connection: ConnectionId, frame: &Arc<[u8]>) -> Option<HeldForChecks> {
-        let is_same = |held: &HeldForChecks| Arc::ptr_eq(held.frame.frame(), frame);
+    fn take(&mut self, connection: ConnectionId, frame: &Bytes) -> Option<HeldForChecks> {
+        let is_same = |held: &HeldForChecks| held.frame.frame().as_ptr() == frame.as_ptr();
         self.held.get(&connection).is_some_and(is_same).then(|| self.held.remove(&connection))?
     }
 
@@ -235,7 +236,7 @@ impl BatchChecks {
     }
 
     fn check(&mut self, run: &mut Run) -> bool {
-        let frame = Arc::clone(&self.frame);
+        let frame = self.frame.clone();
         let Ok((_, RequestBody::Produce(request))) = decode_request(&frame) else { return true };
         let batches: Vec<_> = request.topic_data.iter().flat_map(|topic| &topic.partition_data).collect();
         while let Some((position, rules)) = self.pending.front().copied()
@@ -303,7 +304,7 @@ impl Node {
         let held = HeldForChecks { frame: HeldFrame::new(context), resume, answer };
         let checks = BatchChecks {
             connection,
-            frame: Arc::clone(held.frame.frame()),
+            frame: held.frame.frame().clone(),
             pending: VecDeque::new(),
             searches: Vec::new(),
             done: Done::default(),

@@ -1,16 +1,16 @@
-//! Responses with very many groups. Each turn adds a part, and each step gives one request a turn.
+//! Requests with very many groups, records or searches. Each turn handles a part, and each step gives one request a turn.
 //!
 //! A request gets its first turn at once, so a short one never waits here. After that its connection sends no further request, which
 //! could overtake it, and what it holds counts as an unsent answer.
 
 use std::collections::VecDeque;
 
-use milepost_model::Now;
-use milepost_wire::{EncodeError, EndsWithArray, ErrorCode, encode_around_elements};
+use milepost_model::{Instant, Now};
+use milepost_wire::{ApiKey, EncodeError, EndsWithArray, ErrorCode, RequestBody, encode_around_elements};
 
 use super::Node;
 use super::output::Output;
-use super::request::RequestKey;
+use super::request::{Context, Handled, HeldFrame, RequestKey};
 
 /// Elements of the array at the end of a response.
 #[derive(Debug, Default)]
@@ -56,6 +56,11 @@ type Continue = Box<dyn FnOnce(&mut Node, Now, &RequestKey)>;
 pub(super) struct Turn(RequestKey, Continue);
 
 impl Turn {
+    /// Whether the request writes records. It may go on without its client, and a hand-over waits for it.
+    pub(super) fn writes(&self) -> bool {
+        matches!(self.0.api, ApiKey::Produce | ApiKey::DeleteGroups)
+    }
+
     pub(super) fn take(self, node: &mut Node, now: Now) {
         (self.1)(node, now, &self.0);
     }
@@ -95,14 +100,41 @@ impl Node {
         }
     }
 
-    /// Gives the next request its turn. Those whose client is gone only end, so they do not count.
-    pub(super) fn continue_long_responses(&mut self, now: Now, done: &mut dyn FnMut(&'static str)) {
+    /// As [`Node::next_turn`], for a request that needs its frame again. It holds `held_bytes` besides that.
+    pub(crate) fn next_turn_with_frame(
+        &mut self,
+        context: Context<'_>,
+        held_bytes: usize,
+        then: impl FnOnce(&mut Self, Context<'_>, RequestBody<'_>) -> Handled + 'static,
+    ) {
+        let held = HeldFrame::new(context);
+        self.connections.get_mut().pause_request(context.key.connection, held_bytes);
+        self.next_turn(context.now, context.key, move |node, now, key| {
+            node.connections.get_mut().resume_request(key.connection, held_bytes);
+            let handled = held.decode(now).and_then(|(context, body)| then(node, context, body));
+            node.handled_later(key.connection, handled);
+            // To return the memory of a large frame takes milliseconds.
+            if held.frame().is_unique() {
+                node.disposal.add(held.frame().clone());
+            }
+        });
+    }
+
+    /// Gives the next request its turn. Reads whose client is gone only end, so they do not count.
+    pub(super) fn continue_long_responses(
+        &mut self,
+        now: Now,
+        clock: &dyn Fn() -> Instant,
+        done: &mut dyn FnMut(&'static str),
+    ) {
         while let Some(turn) = self.ownership.as_mut().and_then(|owned| owned.waits.turns.pop_front()) {
-            let is_wanted = !self.has_ended(turn.0.connection);
+            let (connection, begun) = (turn.0.connection, clock());
+            let is_wanted = turn.writes() || !self.has_ended(connection);
             turn.take(self, now);
             if is_wanted {
                 self.release_answers(now);
-                return done("listing and describing groups");
+                self.note_request_time(now, connection, clock().us_since(begun));
+                return done("a part of a large request");
             }
         }
     }

@@ -263,7 +263,8 @@ impl Node {
     }
 
     /// A client disconnected. Requests that have begun still take effect, and their answers are dropped. The node drops a
-    /// request that waits for its turn or its regular expression, and a Produce whose batches are not open yet unless it has `acks=0`.
+    /// request that waits for its turn or its regular expression, and the batches of a Produce that still wait for a check or a step,
+    /// unless it has `acks=0`.
     pub fn disconnect(&mut self, id: ConnectionId) {
         self.connections.get_mut().disconnect(id);
         self.audit.disconnect(id);
@@ -392,6 +393,9 @@ impl Node {
         };
         // In this order: another thread may end a backlog between the two calls.
         if owned.has_open_batches() || owned.logs.is_flushing() || owned.logs.can_begin_round() {
+            return;
+        }
+        if owned.waits.has_writing_turn() {
             return;
         }
         match self.stopping {

@@ -2,8 +2,8 @@
 
 use std::fmt;
 use std::rc::Rc;
-use std::sync::Arc;
 
+use bytes::Bytes;
 use milepost_model::{Instant, Now};
 use milepost_wire::{ApiKey, RequestBody, decode_request};
 
@@ -61,8 +61,8 @@ pub(crate) struct Context<'a> {
     pub(crate) client_id: &'a str,
     /// The bytes of the request, for requests that must wait before they take effect.
     frame: &'a [u8],
-    /// The same bytes if the request was held before, so that they are not copied again.
-    held: Option<&'a Arc<[u8]>>,
+    /// The same bytes if the driver has shared them or the request was held before, so that they are not copied.
+    held: Option<&'a Bytes>,
     /// Handles the request when its turn comes.
     handle: Handle,
 }
@@ -76,6 +76,11 @@ impl<'a> Context<'a> {
         handle: Handle,
     ) -> Self {
         Self { now, key, client_id: client_id.unwrap_or(""), frame, held: None, handle }
+    }
+
+    /// `held` has the bytes of the frame.
+    pub(crate) fn sharing(self, held: Option<&'a Bytes>) -> Self {
+        Self { held, ..self }
     }
 
     /// The latest time at which the request is answered, durable or not. `timeout_ms` is the timeout in the request.
@@ -93,7 +98,7 @@ impl<'a> Context<'a> {
 /// A request that waits before it takes effect. Its bytes are not printed, because they may contain a password.
 pub(crate) struct HeldFrame {
     pub(crate) key: RequestKey,
-    frame: Arc<[u8]>,
+    frame: Bytes,
     handle: Handle,
 }
 
@@ -105,11 +110,11 @@ impl fmt::Debug for HeldFrame {
 
 impl HeldFrame {
     pub(crate) fn new(context: Context<'_>) -> Self {
-        let frame = context.held.map_or_else(|| context.frame.into(), Arc::clone);
+        let frame = context.held.map_or_else(|| Bytes::copy_from_slice(context.frame), Bytes::clone);
         Self { key: context.key.clone(), frame, handle: context.handle }
     }
 
-    pub(super) fn frame(&self) -> &Arc<[u8]> {
+    pub(super) fn frame(&self) -> &Bytes {
         &self.frame
     }
 
@@ -121,7 +126,7 @@ impl HeldFrame {
         let Self { key, frame, handle } = self;
         let (header, body) = decode_request(frame).map_err(|error| CloseConnection(error.to_string()))?;
         let context = Context::new(now, key, header.client_id, frame, *handle);
-        Ok((Context { held: Some(frame), ..context }, body))
+        Ok((context.sharing(Some(frame)), body))
     }
 
     /// Handles the request now.

@@ -71,7 +71,7 @@ impl Node {
             }
         }
         self.continue_paused_fetches(now, done);
-        self.continue_long_responses(now, done);
+        self.continue_long_responses(now, clock, done);
         self.work_left_at = budgets.upkeep.work_left_at();
         self.log_room(now.monotonic);
         if self.has_metrics_to_collect() {

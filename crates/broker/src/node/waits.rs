@@ -49,7 +49,7 @@ pub(super) struct Waits {
     pub(super) transactions: CoordinatorWaits<TransactionWait, TransactionsReply>,
     /// Fetches that wait for more records.
     pub(super) fetches: FetchWaits,
-    /// Requests for very many groups, between two parts of their response.
+    /// Large requests, between two of their parts.
     pub(super) turns: Turns,
 }
 
@@ -145,9 +145,15 @@ impl Waits {
         let Self { loads, held, checks, patterns: _, disk, groups: _, transactions: _, fetches: _, turns: _ } =
             self;
         loads.next_deadline().is_none()
+            && !self.has_writing_turn()
             && held.next_deadline().is_none()
             && checks.is_empty()
             && disk.next_deadline().is_none()
+    }
+
+    /// Whether a request will write more records in a later step.
+    pub(super) fn has_writing_turn(&self) -> bool {
+        self.turns.iter().any(Turn::writes)
     }
 
     /// When the time of the next request is up.

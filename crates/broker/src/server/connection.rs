@@ -8,6 +8,7 @@ use std::rc::Rc;
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
+use bytes::Bytes;
 use milepost_wire::ApiKey;
 use tokio::sync::Notify;
 use tokio::time::{Instant, Sleep};
@@ -32,6 +33,10 @@ const READ_BYTES: usize = 64 * 1024;
 const FIRST_READ_BYTES: usize = 509;
 /// A buffer that grew beyond this for one large frame is given back when it is empty or its connection has to wait.
 const KEEP_BUFFER_BYTES: usize = 256 * 1024;
+/// A larger frame takes milliseconds to copy. It is received in parts, into a buffer that the node then gets.
+const LARGE_FRAME_BYTES: usize = 2 << 20;
+/// After each such part of a large frame, other tasks get their turn.
+const RECEIVE_PART_BYTES: usize = 256 << 10;
 /// After this many microseconds, the other requests that a connection has sent wait until the other connections had their turn.
 const TURN_US: u64 = 2_000;
 /// After this many bytes of responses, other tasks get their turn. A client that reads quickly could otherwise keep the thread.
@@ -338,8 +343,14 @@ async fn read(shared: &Rc<Shared>, sender: &Rc<Sender>, stream: &mut Stream) -> 
             }
             sender.note_active();
         }
+        let parts = buffer.len() / RECEIVE_PART_BYTES;
         if !receive(shared, sender, incoming, &mut idle, reservation.as_ref(), buffer).await? {
             return Ok(());
+        }
+        if announced_bytes > LARGE_FRAME_BYTES && buffer.len() / RECEIVE_PART_BYTES > parts {
+            // The reservation covers this. A buffer that doubles is copied each time. The last read needs room beyond the frame.
+            buffer.reserve_exact((LENGTH_BYTES + announced_bytes + READ_BYTES).saturating_sub(buffer.len()));
+            tokio::task::yield_now().await;
         }
     }
 }
@@ -477,18 +488,26 @@ fn admit_frames(
         if is_held {
             break;
         }
-        let frame = used + LENGTH_BYTES..used + LENGTH_BYTES + length;
+        let place = used + LENGTH_BYTES..used + LENGTH_BYTES + length;
+        let large = (length > LARGE_FRAME_BYTES).then(|| take_front(buffer, place.end).slice(place.clone()));
+        let frame = large.as_deref().unwrap_or_else(|| &buffer[place.clone()]);
         let now = shared.clock.now();
-        let admission = node.admit(now, sender.id, &buffer[frame.clone()]);
+        let admission = match &large {
+            Some(frame) => node.admit_shared(now, sender.id, frame),
+            None => node.admit(now, sender.id, frame),
+        };
         let ended = shared.clock.monotonic();
         let took_us = ended.us_since(now.monotonic);
         node.note_request_time(now, sender.id, took_us);
-        shared.long_steps.note(now.monotonic, ended, || request_name(&buffer[frame.clone()]));
+        shared.long_steps.note(now.monotonic, ended, || request_name(frame));
         match admission {
-            Admission::Admitted => used = frame.end,
+            Admission::Admitted => used = place.end,
             Admission::Close(reason) => return Err(reason),
         }
         sender.note_login(&node);
+        if large.is_some() {
+            return Ok(used);
+        }
         used_us += took_us;
         if used_us >= turn_us {
             break;
@@ -499,6 +518,12 @@ fn admit_frames(
         buffer.shrink_to(0);
     }
     Ok(used)
+}
+
+/// Takes the first bytes of a buffer together with its memory. Only the rest is copied.
+fn take_front(buffer: &mut Vec<u8>, bytes: usize) -> Bytes {
+    let rest = buffer.split_off(bytes);
+    std::mem::replace(buffer, rest).into()
 }
 
 fn request_name(frame: &[u8]) -> String {

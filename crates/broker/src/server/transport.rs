@@ -8,6 +8,7 @@ use std::rc::Rc;
 use std::task::Poll;
 use std::time::Duration;
 
+use bytes::BufMut as _;
 use rustls::Connection;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpStream;
@@ -15,6 +16,8 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 
 /// How much is read from an encrypted connection at once. A record of TLS has at most a little more than 16 KiB.
 const WIRE_BYTES: usize = 32 * 1024;
+/// The most that one read takes from a connection without encryption. A socket can hold many times as much.
+const READ_BYTES_MAX: usize = 1 << 20;
 /// How much is encrypted at once.
 const ENCRYPT_BYTES: usize = 64 * 1024;
 
@@ -112,7 +115,8 @@ impl Incoming {
             Self::Plaintext(stream) => {
                 // Unlike `try_read`, this notes that a read which did not fill the buffer left nothing behind, so that the
                 // socket is not asked a second time for each request.
-                let mut reading = pin!(stream.read_buf(buffer));
+                let mut buffer = buffer.limit(READ_BYTES_MAX);
+                let mut reading = pin!(stream.read_buf(&mut buffer));
                 let once = std::future::poll_fn(|context| Poll::Ready(reading.as_mut().poll(context))).await;
                 match once {
                     Poll::Pending => None,

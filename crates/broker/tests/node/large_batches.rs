@@ -40,7 +40,7 @@ fn only(mut all: Vec<BatchChecks>) -> BatchChecks {
 }
 
 /// The results of the next answer, which must be to a Produce.
-fn produced(broker: &mut Broker, client: Client) -> Vec<Result<i64, ErrorCode>> {
+pub(crate) fn produced(broker: &mut Broker, client: Client) -> Vec<Result<i64, ErrorCode>> {
     let frame = broker.answer(client).expect("an answer");
     let response: ProduceResponse<'_> = frame.read();
     let partitions = response.responses.iter().flat_map(|topic| &topic.partition_responses);

@@ -28,6 +28,7 @@ mod known_bugs;
 mod known_holes;
 mod large_batches;
 mod large_fetches;
+mod large_produces;
 mod lasting;
 mod left_behind;
 mod log_offsets;

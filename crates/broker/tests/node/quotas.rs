@@ -16,7 +16,7 @@ use milepost_wire::{ApiKey, ErrorCode};
 use crate::harness::{Broker, batch, produce_request};
 
 /// The name with which the client of these tests describes itself.
-const CLIENT_ID: (&str, Option<&str>) = ("client-id", Some("test"));
+pub(crate) const CLIENT_ID: (&str, Option<&str>) = ("client-id", Some("test"));
 
 type Entity<'a> = &'a [(&'a str, Option<&'a str>)];
 

@@ -32,7 +32,7 @@ pub(super) fn permit<'k>(
     node.access(context.key).transactional_id(id)
 }
 
-/// What must be verified before the batches are appended, if anything.
+/// What must be verified before the batches from this position on are appended, if anything.
 ///
 /// # Errors
 /// An error of the whole request, as in Kafka: the client may not use the transactional id, or there are several producers.
@@ -40,27 +40,26 @@ pub(super) fn to_verify(
     node: &Node,
     context: Context<'_>,
     request: &ProduceRequest<'_>,
+    from: usize,
 ) -> Result<Option<ToVerify>, ErrorCode> {
     let mut producer: Option<ProducerIdentity> = None;
     let mut transactional_id = None;
     let mut partitions = Vec::new();
-    for topic in &request.topic_data {
-        for data in &topic.partition_data {
-            let Some(named) = transactional_producer(data.records) else { continue };
-            if producer.is_none() {
-                transactional_id = Some(permit(node, context, request)?);
-            }
-            if producer.is_some_and(|known| known != named) {
-                return Err(ErrorCode::InvalidProducerIdMapping);
-            }
-            producer = Some(named);
-            // `write` refuses the batches that cannot be written.
-            let Ok((topic, partition)) = super::resolve(node, context, topic, data.index) else { continue };
-            let is_refused = topic.is_internal && context.client_id != super::ADMIN_CLIENT_ID;
-            let log = node.log(&partition);
-            if !is_refused && log.is_ok_and(|log| log.ongoing_transaction(named).is_none()) {
-                partitions.push((topic.name.clone(), PartitionIndex(data.index)));
-            }
+    for (topic, data) in super::batches(request).skip(from) {
+        let Some(named) = transactional_producer(data.records) else { continue };
+        if producer.is_none() {
+            transactional_id = Some(permit(node, context, request)?);
+        }
+        if producer.is_some_and(|known| known != named) {
+            return Err(ErrorCode::InvalidProducerIdMapping);
+        }
+        producer = Some(named);
+        // `write` refuses the batches that cannot be written.
+        let Ok((topic, partition)) = super::resolve(node, context, topic, data.index) else { continue };
+        let is_refused = topic.is_internal && context.client_id != super::ADMIN_CLIENT_ID;
+        let log = node.log(&partition);
+        if !is_refused && log.is_ok_and(|log| log.ongoing_transaction(named).is_none()) {
+            partitions.push((topic.name.clone(), PartitionIndex(data.index)));
         }
     }
     let verification =
