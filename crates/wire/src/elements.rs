@@ -4,11 +4,13 @@ use crate::errors::EncodeError;
 use crate::field::{Field, Shape, write_length};
 use crate::frame::encode_response;
 use crate::messages::consumer_group_describe::ConsumerGroupDescribeResponse;
+use crate::messages::delete_groups::DeleteGroupsResponse;
 use crate::messages::describe_groups::DescribeGroupsResponse;
 use crate::messages::list_groups::ListGroupsResponse;
+use crate::messages::offset_fetch::OffsetFetchResponse;
 use crate::schema::Response;
 
-/// A response whose last field is an array in every version, and that has no tagged fields.
+/// A response whose last field is an array in every version, and that has no tagged fields. For OffsetFetch, that holds from version 8 on.
 pub trait EndsWithArray<'a>: Response<'a> {
     /// Appends only the elements of that array, and returns their number.
     ///
@@ -17,19 +19,25 @@ pub trait EndsWithArray<'a>: Response<'a> {
     fn encode_elements(&self, out: &mut Vec<u8>, version: i16) -> Result<usize, EncodeError>;
 }
 
-macro_rules! ends_with_groups {
-    ($($response:ident),+) => {$(
+macro_rules! ends_with_array {
+    ($($response:ident.$array:ident),+) => {$(
         impl<'a> EndsWithArray<'a> for $response<'a> {
             fn encode_elements(&self, out: &mut Vec<u8>, version: i16) -> Result<usize, EncodeError> {
                 let shape = Shape::of(<Self as crate::schema::Message<'a>>::API, version);
-                self.groups.iter().try_for_each(|group| group.write(out, shape))?;
-                Ok(self.groups.len())
+                self.$array.iter().try_for_each(|element| element.write(out, shape))?;
+                Ok(self.$array.len())
             }
         }
     )+};
 }
 
-ends_with_groups!(ConsumerGroupDescribeResponse, DescribeGroupsResponse, ListGroupsResponse);
+ends_with_array!(
+    ConsumerGroupDescribeResponse.groups,
+    DeleteGroupsResponse.results,
+    DescribeGroupsResponse.groups,
+    ListGroupsResponse.groups,
+    OffsetFetchResponse.groups
+);
 
 /// Returns the bytes of a frame before and after `count` elements that take `elements_bytes`. The array in `response` is empty.
 ///

@@ -1,7 +1,7 @@
-//! DeleteGroups (42), versions 0–3. A coordinator deletes as many groups as one step may take, and is asked again for the others. A
-//! very large group takes several steps.
+//! DeleteGroups (42), versions 0–3. Each turn asks the coordinators for some of the groups. A coordinator deletes as many as one step may
+//! take, and is asked again for the others. A very large group takes several steps.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use milepost_groups::{DeleteGroups, Reply, Request};
 use milepost_model::{Now, PartitionIndex};
@@ -10,71 +10,102 @@ use milepost_wire::messages::delete_groups::{
     DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse,
 };
 
+use super::names::Names;
 use super::{Context, Handled};
 use crate::access::{GroupPermit, permit_each};
 use crate::errors;
-use crate::node::{GroupResults, Node, RequestKey};
+use crate::node::{Elements, GroupResults, Node, Pause, RequestKey};
 
-/// What the response repeats.
-#[derive(Debug, Default)]
-struct Asked {
-    /// The groups of each shard, in the order in which the shards are asked.
-    shards: Vec<Vec<String>>,
-    /// The results so far.
-    results: Vec<(String, ErrorCode)>,
+/// How many groups a turn asks for. That is more than a description takes, because each turn waits for the disk.
+const NAMES_PER_TURN: usize = 1_000;
+
+/// How far a request has come.
+struct Deletion {
+    names: Names,
+    /// The groups that their coordinators have left to a later turn.
+    left: Vec<String>,
+    denied: Elements,
+    answered: Elements,
+    pause: Pause,
 }
 
 pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &DeleteGroupsRequest<'_>) -> Handled {
-    let mut seen = BTreeSet::new();
-    let names = request.groups_names.iter().copied().filter(|group_id| seen.insert(*group_id));
-    ask(node, context.now, context.key, Asked::default(), names);
+    let (left, denied, answered, pause) = Default::default();
+    let names = Names::new(&request.groups_names);
+    Deletion { names, left, denied, answered, pause }.ask(node, context.now, context.key);
     Ok(())
 }
 
-/// Asks the coordinators of these groups to delete them.
-fn ask<'k>(
-    node: &mut Node,
-    now: Now,
-    key: &'k RequestKey,
-    mut asked: Asked,
-    names: impl Iterator<Item = &'k str>,
-) {
-    let access = node.access(key);
-    let (groups, denied) = permit_each(names, |group| access.group(group));
-    asked.results.extend(denied);
-    let mut shards: BTreeMap<PartitionIndex, Vec<GroupPermit<'_>>> = BTreeMap::new();
-    for group in groups {
-        shards.entry(node.shard_of(group.id())).or_default().push(group);
+impl Deletion {
+    /// Asks the coordinators of the next groups to delete them.
+    fn ask(mut self, node: &mut Node, now: Now, key: &RequestKey) {
+        let mut names = std::mem::take(&mut self.left);
+        let count = if node.is_owner() { NAMES_PER_TURN - names.len() } else { usize::MAX };
+        names.extend(self.names.take(count).into_iter().map(str::to_owned));
+        let access = node.access(key);
+        let (groups, denied) = permit_each(names.iter().map(String::as_str), |group| access.group(group));
+        add(&denied, key, &mut self.denied);
+        let mut shards: BTreeMap<PartitionIndex, Vec<GroupPermit<'_>>> = BTreeMap::new();
+        for group in groups {
+            shards.entry(node.shard_of(group.id())).or_default().push(group);
+        }
+        if !self.names.is_empty() {
+            self.pause(node, key);
+        }
+        let owned =
+            |groups: &Vec<GroupPermit<'_>>| groups.iter().map(|group| group.id().to_owned()).collect();
+        let asked: Vec<Vec<String>> = shards.values().map(owned).collect();
+        let delete = |group_ids| Request::DeleteGroups(DeleteGroups { group_ids });
+        let parts = shards.into_values().map(|groups| GroupPermit::ask_together(groups, delete)).collect();
+        node.ask_all(now, key, parts, move |node, now, key, answers| {
+            self.note(key, asked, answers);
+            self.finish_turn(node, now, key);
+        });
     }
-    let owned = |groups: &Vec<GroupPermit<'_>>| groups.iter().map(|group| group.id().to_owned()).collect();
-    asked.shards = shards.values().map(owned).collect();
-    let delete = |group_ids| Request::DeleteGroups(DeleteGroups { group_ids });
-    let parts = shards.into_values().map(|groups| GroupPermit::ask_together(groups, delete)).collect();
-    node.ask_all(now, key, parts, move |node, now, key, results| finish(node, now, key, asked, results));
+
+    /// `asked` has the groups of each shard, in the order of the answers.
+    fn note(&mut self, key: &RequestKey, asked: Vec<Vec<String>>, answers: GroupResults) {
+        let mut results = Vec::new();
+        for (mut groups, answered) in asked.into_iter().zip(answers) {
+            let codes: Vec<ErrorCode> = match answered {
+                Ok(Reply::DeleteGroups(results)) => results
+                    .into_iter()
+                    .map(|result| result.err().map_or(ErrorCode::None, errors::of_group))
+                    .collect(),
+                Ok(other) => panic!("a coordinator answered DeleteGroups with {other:?}"),
+                Err(refusal) => vec![errors::of_runtime(refusal); groups.len()],
+            };
+            self.left.extend(groups.split_off(codes.len()));
+            results.extend(groups.into_iter().zip(codes));
+        }
+        add(&results, key, &mut self.answered);
+    }
+
+    fn pause(&mut self, node: &mut Node, key: &RequestKey) {
+        let held_bytes = self.names.size_bytes() + self.denied.size_bytes() + self.answered.size_bytes();
+        node.pause_for(key, &mut self.pause, held_bytes);
+    }
+
+    fn finish_turn(mut self, node: &mut Node, now: Now, key: &RequestKey) {
+        if !(self.names.is_empty() && self.left.is_empty()) {
+            self.pause(node, key);
+            return node.next_turn(now, key, |node, now, key| self.ask(node, now, key));
+        }
+        node.end_pause_for(key, &mut self.pause, self.names);
+        // As in Kafka, denied groups come first.
+        self.denied.append(self.answered);
+        node.respond_with_elements(key, &DeleteGroupsResponse::default(), self.denied);
+    }
 }
 
-fn finish(node: &mut Node, now: Now, key: &RequestKey, mut asked: Asked, answers: GroupResults) {
-    let mut left = Vec::new();
-    for (mut groups, answered) in std::mem::take(&mut asked.shards).into_iter().zip(answers) {
-        let codes: Vec<ErrorCode> = match answered {
-            Ok(Reply::DeleteGroups(results)) => results
-                .into_iter()
-                .map(|result| result.err().map_or(ErrorCode::None, errors::of_group))
-                .collect(),
-            Ok(other) => panic!("a coordinator answered DeleteGroups with {other:?}"),
-            Err(refusal) => vec![errors::of_runtime(refusal); groups.len()],
-        };
-        left.extend(groups.split_off(codes.len()));
-        asked.results.extend(groups.into_iter().zip(codes));
-    }
-    if !left.is_empty() {
-        return ask(node, now, key, asked, left.iter().map(String::as_str));
-    }
-    let results = asked.results.iter().map(|(group_id, error_code)| DeletableGroupResult {
+fn add(results: &[(String, ErrorCode)], key: &RequestKey, to: &mut Elements) {
+    let results = results.iter().map(|(group_id, error_code)| DeletableGroupResult {
         group_id,
         error_code: *error_code,
         error_message: None,
     });
-    let response = DeleteGroupsResponse { results: results.collect(), ..DeleteGroupsResponse::default() };
-    node.respond(key, &response);
+    to.add(
+        &DeleteGroupsResponse { results: results.collect(), ..DeleteGroupsResponse::default() },
+        key.version,
+    );
 }

@@ -1,19 +1,16 @@
 //! What DescribeGroups and ConsumerGroupDescribe share: they ask for permits and descriptions, and encode them, a part in each turn.
 
-use std::collections::BTreeSet;
-
 use milepost_groups::{DescribeGroup, Request};
 use milepost_model::Now;
 use milepost_wire::ErrorCode;
 
 use super::Context;
+use super::names::Names;
 use crate::access::permit_each;
 use crate::node::{Elements, GroupResults, Node, Pause, RequestKey};
 
 /// How many names a turn looks at: about a millisecond for groups with few members.
 const NAMES_PER_TURN: usize = 500;
-/// About what a name takes in a set, besides its bytes.
-const SEEN_NAME_BYTES: usize = 48;
 
 /// How an API describes groups.
 pub(super) trait Describe: 'static {
@@ -27,31 +24,6 @@ pub(super) trait Describe: 'static {
     fn respond(node: &Node, key: &RequestKey, elements: Elements);
 }
 
-/// The names in a request. They share a buffer, because an allocation for each would take too long for one step.
-struct Names {
-    text: String,
-    lengths: std::vec::IntoIter<usize>,
-    taken_bytes: usize,
-    /// Each group is described once, so that a short request cannot ask for the same long description a million times.
-    seen: BTreeSet<Box<str>>,
-}
-
-impl Names {
-    /// The new ones among the next `count` names.
-    fn take(&mut self, count: usize) -> Vec<&str> {
-        let Self { text, lengths, taken_bytes, seen } = self;
-        let names = lengths.take(count).map(|length| {
-            *taken_bytes += length;
-            &text[*taken_bytes - length..*taken_bytes]
-        });
-        names.filter(|name| seen.insert((*name).into())).collect()
-    }
-
-    fn size_bytes(&self) -> usize {
-        self.text.len() + self.taken_bytes + self.seen.len() * SEEN_NAME_BYTES
-    }
-}
-
 struct Description<D> {
     api: D,
     names: Names,
@@ -61,9 +33,7 @@ struct Description<D> {
 }
 
 pub(super) fn describe(node: &mut Node, context: Context<'_>, api: impl Describe, names: &[&str]) {
-    let lengths: Vec<usize> = names.iter().map(|name| name.len()).collect();
-    let names =
-        Names { text: names.concat(), lengths: lengths.into_iter(), taken_bytes: 0, seen: BTreeSet::new() };
+    let names = Names::new(names);
     let (denied, described, pause) = Default::default();
     Description { api, names, denied, described, pause }.ask(node, context.now, context.key);
 }
@@ -79,7 +49,7 @@ impl<D: Describe> Description<D> {
         let names: Vec<String> = self.names.take(count).into_iter().map(str::to_owned).collect();
         let (permits, denied) = permit_each(names.iter().map(String::as_str), |group| access.group(group));
         D::add_denied(key, &denied, &mut self.denied);
-        if self.names.lengths.len() > 0 {
+        if !self.names.is_empty() {
             self.pause(node, key);
         }
         let groups: Vec<String> = permits.iter().map(|group| group.id().to_owned()).collect();
@@ -97,7 +67,7 @@ impl<D: Describe> Description<D> {
     }
 
     fn finish_turn(mut self, node: &mut Node, now: Now, key: &RequestKey) {
-        if self.names.lengths.len() > 0 {
+        if !self.names.is_empty() {
             self.pause(node, key);
             return node.next_turn(now, key, |node, now, key| self.ask(node, now, key));
         }

@@ -58,6 +58,7 @@ mod list_offsets;
 mod list_partition_reassignments;
 mod list_transactions;
 mod metadata;
+mod names;
 mod offset_commit;
 mod offset_delete;
 mod offset_fetch;
@@ -212,7 +213,7 @@ fn handle_body(node: &mut Node, context: Context<'_>, body: RequestBody<'_>) -> 
         Body::ConsumerGroupHeartbeat(request) => consumer_group_heartbeat::handle(node, context, &request),
         Body::ConsumerGroupDescribe(request) => consumer_group_describe::handle(node, context, &request),
         Body::OffsetCommit(request) => offset_commit::handle(node, context, &request),
-        Body::OffsetFetch(request) => offset_fetch::handle(node, context, &request),
+        Body::OffsetFetch(request) => offset_fetch::handle(node, context, request),
         Body::ListGroups(request) => list_groups::handle(node, context, &request),
         Body::DescribeGroups(request) => describe_groups::handle(node, context, &request),
         Body::DeleteGroups(request) => delete_groups::handle(node, context, &request),

@@ -3,6 +3,8 @@
 //! "Never committed" is a success with offset −1. That number exists only here. An error of the coordinator is on each partition in
 //! version 1, on the response in versions 2–7, and on the group from version 8 on.
 
+mod turns;
+
 use std::rc::Rc;
 
 use milepost_coordinator::Refusal;
@@ -10,7 +12,7 @@ use milepost_groups::{
     CommittedOffset, Epoch, FetchedTopic, GroupError, OffsetFetch, PartitionToFetch, PartitionsToFetch,
     Reply, Request, Stability,
 };
-use milepost_model::{PartitionIndex, TopicId};
+use milepost_model::{Now, PartitionIndex, TopicId};
 use milepost_wire::ErrorCode;
 use milepost_wire::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics, OffsetFetchResponse,
@@ -72,11 +74,28 @@ struct FoundTopic {
     partitions: Vec<(i32, Result<Option<CommittedOffset>, ErrorCode>)>,
 }
 
-pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &OffsetFetchRequest<'_>) -> Handled {
-    let asked = Asked(Rc::new(asked_groups(node, context, request)));
+pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: OffsetFetchRequest<'_>) -> Handled {
+    if turns::are_needed(&request) {
+        return turns::begin(node, context, request);
+    }
+    ask(node, context.now, context.key, &request, |node, _, key, asked, results| {
+        finish(node, key, asked, results);
+    });
+    Ok(())
+}
+
+/// Asks the coordinators of the groups that the client may describe.
+fn ask(
+    node: &mut Node,
+    now: Now,
+    key: &RequestKey,
+    request: &OffsetFetchRequest<'_>,
+    then: impl FnOnce(&mut Node, Now, &RequestKey, &Asked, GroupResults) + 'static,
+) {
+    let asked = Asked(Rc::new(asked_groups(node, key, request)));
     let stability = if request.require_stable { Stability::RequireStable } else { Stability::CommittedNow };
     let groups = Rc::clone(&asked.0);
-    let access = node.access(context.key);
+    let access = node.access(key);
     let permitted = groups.iter().filter(|group| group.denied.is_none());
     let parts = permitted
         .filter_map(|group| {
@@ -84,10 +103,7 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &OffsetFetc
             Some(permit.ask(|group_id| Request::OffsetFetch(group.request(group_id, stability))))
         })
         .collect();
-    node.ask_all(context.now, context.key, parts, move |node, _, key, results| {
-        finish(node, key, &asked, results);
-    });
-    Ok(())
+    node.ask_all(now, key, parts, move |node, now, key, results| then(node, now, key, &asked, results));
 }
 
 impl AskedGroup {
@@ -117,8 +133,8 @@ impl AskedGroup {
     }
 }
 
-fn asked_groups(node: &Node, context: Context<'_>, request: &OffsetFetchRequest<'_>) -> Vec<AskedGroup> {
-    let (version, access) = (context.key.version, node.access(context.key));
+fn asked_groups(node: &Node, key: &RequestKey, request: &OffsetFetchRequest<'_>) -> Vec<AskedGroup> {
+    let (version, access) = (key.version, node.access(key));
     // A name means the topic that has it now. An offset of an earlier topic of that name, whose removal a crash prevented, does not
     // count. If no topic has the name, all offsets that are left count.
     let by_name = |name: &str, partitions: &[i32]| AskedTopic {
@@ -136,7 +152,7 @@ fn asked_groups(node: &Node, context: Context<'_>, request: &OffsetFetchRequest<
         return vec![AskedGroup { group_id, denied, member: (None, None), topics }];
     }
     let by_id = |id: TopicId, partitions: &[i32]| {
-        let found = node.topic_by_id(context.key, id);
+        let found = node.topic_by_id(key, id);
         AskedTopic {
             name: found.as_ref().map(|topic| topic.name.clone()).unwrap_or_default(),
             id,
@@ -165,16 +181,25 @@ fn asked_groups(node: &Node, context: Context<'_>, request: &OffsetFetchRequest<
     request.groups.iter().map(group).collect()
 }
 
-fn finish(node: &mut Node, key: &RequestKey, asked: &Asked, results: GroupResults) {
+fn found_groups(node: &Node, key: &RequestKey, asked: &Asked, results: GroupResults) -> Vec<Found> {
     let mut results = results.into_iter();
     let mut one = |group: &AskedGroup| match group.denied {
         Some(code) => refused(key.version, group, code),
         None => found(node, key, group, results.next().expect("one result for each permitted group")),
     };
-    let found: Vec<Found> = asked.0.iter().map(&mut one).collect();
+    asked.0.iter().map(&mut one).collect()
+}
+
+/// The response from version 8 on.
+fn groups_to_wire<'a>(asked: &'a Asked, found: &'a [Found]) -> OffsetFetchResponse<'a> {
+    let groups = asked.0.iter().zip(found).map(|(group, found)| group_to_wire(group, found)).collect();
+    OffsetFetchResponse { groups, ..OffsetFetchResponse::default() }
+}
+
+fn finish(node: &mut Node, key: &RequestKey, asked: &Asked, results: GroupResults) {
+    let found = found_groups(node, key, asked, results);
     if key.version >= GROUPS_FROM {
-        let groups = asked.0.iter().zip(&found).map(|(group, found)| group_to_wire(group, found)).collect();
-        node.respond(key, &OffsetFetchResponse { groups, ..OffsetFetchResponse::default() });
+        node.respond(key, &groups_to_wire(asked, &found));
         return;
     }
     let found = found.first().expect("a request of these versions names one group");

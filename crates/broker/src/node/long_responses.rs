@@ -140,18 +140,27 @@ impl Node {
     }
 
     /// As [`Node::respond`], without a copy of the elements. The array in `response` is empty.
-    pub(crate) fn respond_with_elements<'a>(
+    pub(crate) fn respond_with_elements<'a, R: EndsWithArray<'a>>(
         &self,
         key: &RequestKey,
-        response: &impl EndsWithArray<'a>,
+        response: &R,
         elements: Elements,
     ) {
         let Elements { bytes, count, errors, failure } = elements;
-        self.audit_response(key, response);
+        let elements_bytes = bytes.len();
+        let around = |response: &R| {
+            failure.clone().map_or(Ok(()), Err)?;
+            encode_around_elements(response, count, elements_bytes, key.version, key.correlation_id)
+        };
+        self.audit_frame(key, |frame| {
+            let [before, after] = around(response)?;
+            frame.extend(before);
+            bytes.slices().for_each(|part| frame.extend_from_slice(part));
+            frame.extend(after);
+            Ok(())
+        });
         self.connections.borrow_mut().respond_with(key, response, &errors, |out, response| {
-            failure.map_or(Ok(()), Err)?;
-            let [before, after] =
-                encode_around_elements(response, count, bytes.len(), key.version, key.correlation_id)?;
+            let [before, after] = around(response)?;
             out.end().extend(before);
             out.append(bytes);
             out.end().extend(after);

@@ -43,6 +43,11 @@ impl Output {
         }
     }
 
+    /// The bytes in their order.
+    pub(super) fn slices(&self) -> impl Iterator<Item = &[u8]> {
+        self.parts.iter().chain([&self.end]).map(Vec::as_slice)
+    }
+
     /// Moves the first part to the end of `into`, and the next ones while they are small.
     pub(super) fn take_some(&mut self, into: &mut Vec<u8>) {
         self.take_part(into);

@@ -22,7 +22,7 @@ mod trail;
 mod transactions;
 mod users;
 
-use milepost_wire::{ApiKey, ErrorCode, RequestBody, Response, encode_response};
+use milepost_wire::{ApiKey, EncodeError, ErrorCode, RequestBody, Response, encode_response};
 
 use super::{Context, Node, Phase, RequestKey};
 use crate::audit::{AuditBatch, Change, Resource};
@@ -60,11 +60,20 @@ impl Node {
 
     /// A request gets its response.
     pub(super) fn audit_response<'a, R: Response<'a>>(&self, key: &RequestKey, response: &R) {
+        self.audit_frame(key, |frame| encode_response(frame, response, key.version, key.correlation_id));
+    }
+
+    /// As [`Node::audit_response`]. `encode` appends the frame of the response, if the audit log needs it.
+    pub(super) fn audit_frame(
+        &self,
+        key: &RequestKey,
+        encode: impl FnOnce(&mut Vec<u8>) -> Result<(), EncodeError>,
+    ) {
         let Some(mut trail) = self.audit.trail() else { return };
         let Some((client, drafts)) = trail.take(key) else { return };
         let mut frame = Vec::new();
         // If the response cannot be written, the change may have happened all the same.
-        let is_encoded = encode_response(&mut frame, response, key.version, key.correlation_id).is_ok();
+        let is_encoded = encode(&mut frame).is_ok();
         let frame = if is_encoded { &frame[4..] } else { &[] };
         let outcomes = match key.api {
             ApiKey::DeleteAcls => acls::deleted(frame, key.version),
