@@ -25,6 +25,10 @@ const EARLIEST_PENDING_UPLOAD: i64 = -6;
 
 /// From the first partition that waits for another thread, the handler looks at this many, so that their batches are searched together.
 const PARTITIONS_AHEAD_MAX: usize = 256;
+/// A turn ends after this many lookups in logs: about 2 ms if all of them read files.
+const LOOKUPS_PER_TURN: usize = 200;
+/// Each turn decodes the whole request. So that this is never most of the work, a turn may have a lookup for this many of its partitions.
+const PARTITIONS_PER_LOOKUP: usize = 200;
 
 type Found = Option<(Offset, Option<Timestamp>, Option<LeaderEpoch>)>;
 
@@ -43,7 +47,7 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &ListOffset
 }
 
 /// Looks the remaining partitions up, with the permissions that the client has now. Responds unless other threads have to search batches
-/// first.
+/// first, or the searches need another turn.
 fn continue_with(
     node: &mut Node,
     context: Context<'_>,
@@ -52,8 +56,10 @@ fn continue_with(
     mut searches: TimeSearches,
 ) {
     let isolation_level = super::isolation_level(request.isolation_level);
+    let count: usize = request.topics.iter().map(|topic| topic.partitions.len()).sum();
+    let lookups_max = LOOKUPS_PER_TURN.max(count / PARTITIONS_PER_LOOKUP);
     for (position, (name, asked)) in partitions(request).enumerate().skip(progress.done.len()) {
-        if position == progress.done.len() + PARTITIONS_AHEAD_MAX {
+        if position == progress.done.len() + PARTITIONS_AHEAD_MAX || searches.lookups() >= lookups_max {
             break;
         }
         let result = if progress.repeated.contains(&position) {
@@ -65,7 +71,7 @@ fn continue_with(
             progress.done.push(response(asked.partition_index, result));
         }
     }
-    if searches.are_complete() {
+    if progress.done.len() == count {
         let mut done = progress.done.into_iter();
         let topics = request.topics.iter().map(|topic| ListOffsetsTopicResponse {
             name: topic.name,
@@ -74,13 +80,26 @@ fn continue_with(
         let response = ListOffsetsResponse { topics: topics.collect(), ..ListOffsetsResponse::default() };
         return node.respond(context.key, &response);
     }
+    if searches.are_complete() {
+        let held_bytes = size_of_val(&progress.done[..]) + searches.size_bytes();
+        return node.next_turn_with_frame(context, held_bytes, |node, context, body| {
+            if node.has_ended(context.key.connection) {
+                node.respond_nothing(context.key);
+            } else {
+                continue_with(node, context, &list_request(body), progress, searches.for_next_turn());
+            }
+            Ok(())
+        });
+    }
     node.search_large_batches(context, searches, |node, context, body, searches| {
-        let RequestBody::ListOffsets(request) = body else {
-            unreachable!("the same frame was a ListOffsets")
-        };
-        continue_with(node, context, &request, progress, searches);
+        continue_with(node, context, &list_request(body), progress, searches);
         Ok(())
     });
+}
+
+fn list_request(body: RequestBody<'_>) -> ListOffsetsRequest<'_> {
+    let RequestBody::ListOffsets(request) = body else { unreachable!("the same frame was a ListOffsets") };
+    request
 }
 
 /// All partitions of a request, each with the name of its topic.

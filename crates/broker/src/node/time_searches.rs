@@ -27,12 +27,29 @@ pub(crate) struct TimeSearches {
     pending_bytes: usize,
     /// The code for unfinished searches, if the request may not wait any longer.
     refusal: Option<ErrorCode>,
+    /// How often this turn has looked into a log.
+    lookups: usize,
 }
 
 impl TimeSearches {
     /// Whether all searches so far have their results.
     pub(crate) fn are_complete(&self) -> bool {
         self.pending.is_empty()
+    }
+
+    /// How often this turn has looked into a log. Each time may read files.
+    pub(crate) fn lookups(&self) -> usize {
+        self.lookups
+    }
+
+    /// The state for the next turn.
+    pub(crate) fn for_next_turn(self) -> Self {
+        Self { lookups: 0, ..self }
+    }
+
+    /// About the memory of the results.
+    pub(crate) fn size_bytes(&self) -> usize {
+        self.results.len() * size_of::<(TopicPartition, Result<Searched, ErrorCode>)>()
     }
 
     fn note(&mut self, id: TopicPartition, result: Result<Searched, ReadError>) {
@@ -69,6 +86,7 @@ impl Node {
             if searches.pending_bytes >= pending_bytes_max {
                 return Ok(None);
             }
+            searches.lookups += 1;
             let result = match owned.logs.search_by_time(id, target, from) {
                 Ok(Some(search)) => {
                     let Some(result) = owned.waits.checks.search_if_short(&search) else {

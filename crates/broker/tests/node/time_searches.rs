@@ -148,3 +148,29 @@ fn a_stop_does_not_wait_for_a_search() {
     broker.stop();
     assert_eq!(finish(&mut broker, client), (0, vec![Err(ErrorCode::KafkaStorageError)]));
 }
+
+#[test]
+fn a_step_searches_a_bounded_number_of_partitions() {
+    let mut broker = with_batch(700, &batch_at(Codec::None, 1, &[10, 20]));
+    let client = broker.main();
+    for (timestamp, expected) in [(START_MS + 20, (3, 1)), (-1, (0, 2))] {
+        broker.send(client, 7, &list(700, timestamp));
+        let mut steps = 0;
+        while !broker.accepts_more(client) {
+            assert!(steps < 10 && broker.take_checks().is_empty(), "the batches are small");
+            broker.step();
+            steps += 1;
+        }
+        assert_eq!((steps, finish(&mut broker, client).1), (expected.0, vec![Ok(expected.1); 700]));
+    }
+}
+
+#[test]
+fn the_end_of_the_ownership_refuses_the_partitions_of_later_turns() {
+    let mut broker = with_batch(500, &batch_at(Codec::None, 1, &[10, 20]));
+    let (client, now) = (broker.main(), broker.now());
+    broker.send(client, 7, &list(500, START_MS + 20));
+    broker.node().resign(now, Some("other"));
+    let (_, offsets) = finish(&mut broker, client);
+    assert_eq!([offsets[0], offsets[499]], [Ok(1), Err(ErrorCode::NotLeaderOrFollower)]);
+}
