@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use milepost_coordinator::{Coordinators, Refusal, ShardRuntime};
 use milepost_groups::{GroupError, Groups, NamePattern, ScanJob};
-use milepost_model::{Now, PartitionIndex};
+use milepost_model::{Instant, Now, PartitionIndex};
 use milepost_wire::RequestBody;
 
 use super::Node;
@@ -18,6 +18,9 @@ use crate::access::GroupPermit;
 
 /// The most requests that wait. Further ones are refused with a code on which clients try again.
 const WAITING_MAX: usize = 64;
+/// How long a request waits for the check of its pattern, in milliseconds. The driver does not read from a paused connection, so it would not
+/// notice that the client has given up. A later heartbeat could then undo one that the client has sent over a new connection.
+const CHECK_WAIT_MAX_MS: u64 = 5_000;
 
 /// Whether each name matches, or that the pattern is invalid.
 pub(crate) type Matches = Result<Vec<bool>, GroupError>;
@@ -38,6 +41,7 @@ enum Work {
 /// The job of a request.
 #[derive(Debug)]
 struct Comparison {
+    client: ConnectionId,
     /// Shared with the request, and with no other.
     pattern: Arc<str>,
     names: Vec<Arc<str>>,
@@ -46,6 +50,15 @@ struct Comparison {
 }
 
 impl PatternJob {
+    /// The connection that has asked for this work, for [`Node::note_request_time`]. The scan of a group has none.
+    #[must_use]
+    pub fn client(&self) -> Option<ConnectionId> {
+        match &self.0 {
+            Work::Request(comparison) => Some(comparison.client),
+            Work::Scan(..) => None,
+        }
+    }
+
     /// Takes one turn: compiles the expression, and compares names with it. It asks `goes_on` after each name.
     pub fn run(&mut self, goes_on: &mut dyn FnMut() -> bool) {
         match &mut self.0 {
@@ -82,6 +95,8 @@ pub(super) struct PatternWait {
     job: Option<Comparison>,
     /// It counts as an unsent answer.
     held_bytes: usize,
+    /// A comparison of names has none: it changes nothing, and many names take long.
+    deadline: Option<Instant>,
     resume: Resume,
 }
 
@@ -107,6 +122,21 @@ pub(super) struct PatternWaits {
 impl PatternWaits {
     pub(super) fn take_all(&mut self) -> Vec<PatternWait> {
         self.waiting.drain(..).collect()
+    }
+
+    pub(super) fn next_deadline(&self) -> Option<Instant> {
+        self.waiting.iter().filter_map(|wait| wait.deadline).min()
+    }
+
+    pub(super) fn take_expired(&mut self, now: Instant) -> Option<PatternWait> {
+        let index =
+            self.waiting.iter().position(|wait| wait.deadline.is_some_and(|deadline| deadline <= now))?;
+        self.waiting.remove(index)
+    }
+
+    /// A connection gets one place. It may have sent many listings before the first one paused it.
+    fn has_room_for(&self, connection: ConnectionId) -> bool {
+        self.waiting.len() < WAITING_MAX && self.waiting.iter().all(|wait| wait.key.connection != connection)
     }
 
     /// Drops the requests of a client that has disconnected. They have had no effect.
@@ -190,15 +220,17 @@ impl Node {
         let Some(waits) = self.ownership.as_mut().map(|owned| &mut owned.waits.patterns) else {
             return resume(self, now, key, Err(Refusal::NotCoordinator));
         };
-        if waits.waiting.len() >= WAITING_MAX {
+        if !waits.has_room_for(key.connection) {
             return resume(self, now, key, Err(Refusal::Busy));
         }
         let held_bytes = names.iter().map(|name| size_of_val(name) + name.len()).sum();
         self.connections.get_mut().pause_request(key.connection, held_bytes);
         let pattern: Arc<str> = pattern.into();
-        let job = Some(Comparison { pattern: Arc::clone(&pattern), names, matches: Ok(Vec::new()) });
+        let deadline = names.is_empty().then(|| now.monotonic.plus_ms(CHECK_WAIT_MAX_MS));
+        let client = key.connection;
+        let job = Some(Comparison { client, pattern: Arc::clone(&pattern), names, matches: Ok(Vec::new()) });
         let (key, resume) = (key.clone(), Box::new(resume));
-        waits.waiting.push_back(PatternWait { key, pattern, job, held_bytes, resume });
+        waits.waiting.push_back(PatternWait { key, pattern, job, held_bytes, deadline, resume });
     }
 
     /// The job whose turn it is. The driver calls [`PatternJob::run`] once, on any thread, and then [`Node::finish_pattern_job`].

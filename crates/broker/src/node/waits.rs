@@ -120,13 +120,14 @@ impl Waits {
         if !(self.is_due(now) && budget.take()) {
             return None;
         }
-        // Another thread always finishes checks and patterns, coordinators have deadlines of their own, and each step gives a turn.
-        let Self { loads, held, checks: _, patterns: _, disk, groups: _, transactions: _, fetches, turns: _ } =
+        // Another thread always finishes checks, coordinators have deadlines of their own, and each step gives a turn.
+        let Self { loads, held, checks: _, patterns, disk, groups: _, transactions: _, fetches, turns: _ } =
             self;
         loads
             .take_released()
             .map(Unanswered::Load)
             .or_else(|| held.take_expired(now).map(Unanswered::Held))
+            .or_else(|| patterns.take_expired(now).map(Unanswered::Pattern))
             .or_else(|| disk.take_expired(now).map(Unanswered::Disk))
             .or_else(|| {
                 let fetch = fetches.take_expired(now)?;
@@ -158,12 +159,18 @@ impl Waits {
 
     /// When the time of the next request is up.
     pub(super) fn next_deadline(&self) -> Option<Instant> {
-        let Self { loads, held, checks: _, patterns: _, disk, groups: _, transactions: _, fetches, turns: _ } =
+        let Self { loads, held, checks: _, patterns, disk, groups: _, transactions: _, fetches, turns: _ } =
             self;
-        [loads.next_deadline(), held.next_deadline(), disk.next_deadline(), fetches.next_deadline()]
-            .into_iter()
-            .flatten()
-            .min()
+        [
+            loads.next_deadline(),
+            held.next_deadline(),
+            patterns.next_deadline(),
+            disk.next_deadline(),
+            fetches.next_deadline(),
+        ]
+        .into_iter()
+        .flatten()
+        .min()
     }
 
     /// A partition is deleted. Wakes its fetches, and returns the other requests that waited for it and now wait for nothing else.
@@ -267,7 +274,10 @@ impl Node {
             Unanswered::Load(request) => self.end_load_wait(now, &request),
             Unanswered::Held(held) => self.give_up_held(now, &held),
             Unanswered::Checks(held) => self.give_up_checks(now, held, why),
-            Unanswered::Pattern(wait) => self.end_pattern_wait(now, wait, Err(Refusal::NotCoordinator)),
+            Unanswered::Pattern(wait) => {
+                let refusal = if why == GivenUp::TimedOut { Refusal::Busy } else { Refusal::NotCoordinator };
+                self.end_pattern_wait(now, wait, Err(refusal));
+            }
             Unanswered::Disk(mut wait) => {
                 wait.refuse(Which::All, why);
                 wait.finish(self, now);

@@ -23,14 +23,19 @@ pub(super) fn start(shared: &Rc<Shared>) {
 async fn run(shared: Rc<Shared>, mut job: PatternJob) {
     let _guard = PanicGuard(Rc::clone(&shared));
     let work = tokio::task::spawn_blocking(move || {
-        // The time begins after compiling, so that a turn also advances on a slow machine.
+        let started = Instant::now();
+        // The turn begins after compiling, so that a turn also advances on a slow machine.
         let mut began = None;
         job.run(&mut || began.get_or_insert_with(Instant::now).elapsed() < TURN);
-        job
+        (job, started.elapsed())
     });
     match work.await {
-        Ok(job) => {
+        Ok((job, took)) => {
             let now = shared.clock.now();
+            if let Some(client) = job.client() {
+                let took_us = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
+                shared.node.borrow_mut().note_request_time(now, client, took_us);
+            }
             shared.node.borrow_mut().finish_pattern_job(now, job);
             let work = || "requests with regular expressions".to_owned();
             shared.long_steps.note(now.monotonic, shared.clock.monotonic(), work);

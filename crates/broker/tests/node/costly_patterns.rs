@@ -158,6 +158,38 @@ fn the_heartbeat_of_a_client_that_left_has_no_effect() {
 }
 
 #[test]
+fn a_heartbeat_is_refused_before_its_client_gives_up_and_has_no_effect_later() {
+    let mut broker = start();
+    let client = subscribe(&mut broker, "g", "m", COSTLY);
+    let job = take_job(&mut broker);
+    broker.pass_ms(4_900);
+    assert_eq!(code(&mut broker, client), None);
+    broker.pass_ms(200);
+    assert_eq!(code(&mut broker, client), Some(ErrorCode::CoordinatorNotAvailable));
+    finish(&mut broker, job);
+    assert!(broker.accepts_more(client));
+    assert_eq!(group_count(&mut broker), 0);
+}
+
+#[test]
+fn one_connection_cannot_fill_the_queue() {
+    let mut broker = with_transactions(&[]);
+    init(&mut broker, 5, "a").expect("a producer");
+    broker.hold_checks();
+    let flooder = broker.connect();
+    for number in 0..64 {
+        let pattern = format!("a{{{number}}}");
+        let request =
+            ListTransactionsRequest { transactional_id_pattern: Some(&pattern), ..Default::default() };
+        broker.send(flooder, 2, &request);
+    }
+    broker.settle();
+    let member = subscribe(&mut broker, "g", "m", COSTLY);
+    (0..2).for_each(|_| assert!(take_turn(&mut broker)));
+    assert_eq!(code(&mut broker, member), Some(ErrorCode::None));
+}
+
+#[test]
 fn a_stop_does_not_wait_for_a_job() {
     let mut broker = start();
     let client = subscribe(&mut broker, "g", "m", COSTLY);
@@ -175,7 +207,9 @@ fn an_owner_that_is_replaced_refuses_the_requests_that_wait() {
     let client = subscribe(&mut far.brokers[0], "g", "m", COSTLY);
     let job = take_job(&mut far.brokers[0]);
     far.start_another();
-    far.pass_ms(11_000);
+    // A write shows the old owner that it is replaced.
+    subscribe(&mut far.brokers[0], "h", "m", "cheap");
+    far.pass_ms(1_000);
     assert_eq!(code(&mut far.brokers[0], client), Some(ErrorCode::NotCoordinator));
     finish(&mut far.brokers[0], job);
 }
