@@ -30,9 +30,11 @@ const ADMIN_CLIENT_ID: &str = "__admin_client";
 const ZSTD_FROM: i16 = 7;
 /// The first version that names topics by id.
 const TOPIC_IDS_FROM: i16 = 13;
-/// The most bytes that a turn appends, unless its first batch is larger: about a millisecond. The requests of clients with default settings
-/// need only one turn.
+/// The most bytes that a turn appends, unless its first batch is larger: about a millisecond. A request of 1 MiB, the default limit of
+/// clients, needs only one turn unless it has hundreds of batches.
 const TURN_BYTES: usize = 3 << 19;
+/// A smaller batch takes as long as one of this size.
+const BATCH_BYTES_MIN: usize = 2 << 10;
 /// Each turn decodes the whole request. So that this is never most of the work, a turn may append this much for each batch of the request.
 const TURN_BYTES_PER_BATCH: usize = 64;
 
@@ -174,7 +176,7 @@ fn write(
     let turn_bytes_max = if node.is_owner() { turn_bytes_max(request) } else { usize::MAX };
     for (topic, data) in batches(request).skip(progress.position()) {
         let stored_bytes = progress.checked.get(&progress.position()).map_or(0, BatchCheck::held_bytes);
-        let bytes = data.records.map_or(0, <[u8]>::len).max(stored_bytes);
+        let bytes = data.records.map_or(0, <[u8]>::len).max(stored_bytes).max(BATCH_BYTES_MIN);
         if progress.turn_bytes > 0 && progress.turn_bytes + bytes > turn_bytes_max {
             wait_for_turn(node, context, progress);
             return Ok(());

@@ -65,6 +65,18 @@ fn a_step_appends_about_a_megabyte_and_later_requests_wait() {
 }
 
 #[test]
+fn thousands_of_small_batches_take_several_steps() {
+    let mut broker = started();
+    let (client, small) = (broker.main(), batch(&["x"]));
+    let mut request = to_each("t", 1, &small);
+    request.topic_data = vec![request.topic_data[0].clone(); 2_000];
+    broker.send(client, 9, &request);
+    assert!(!broker.accepts_more(client));
+    broker.settle();
+    assert_eq!(produced(&mut broker, client), (0..2_000).map(Ok).collect::<Vec<_>>());
+}
+
+#[test]
 fn a_request_of_a_megabyte_needs_no_further_step() {
     let mut broker = started();
     let client = broker.main();
