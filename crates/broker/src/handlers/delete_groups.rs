@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use milepost_coordinator::Refusal;
 use milepost_groups::{DeleteGroups, Reply, Request};
 use milepost_model::{Now, PartitionIndex};
 use milepost_wire::ErrorCode;
@@ -40,7 +41,7 @@ impl Deletion {
     /// Asks the coordinators of the next groups to delete them.
     fn ask(mut self, node: &mut Node, now: Now, key: &RequestKey) {
         let mut names = std::mem::take(&mut self.left);
-        let count = if node.is_owner() { NAMES_PER_TURN - names.len() } else { usize::MAX };
+        let count = NAMES_PER_TURN - names.len();
         names.extend(self.names.take(count).into_iter().map(str::to_owned));
         let access = node.access(key);
         let (groups, denied) = permit_each(names.iter().map(String::as_str), |group| access.group(group));
@@ -49,9 +50,8 @@ impl Deletion {
         for group in groups {
             shards.entry(node.shard_of(group.id())).or_default().push(group);
         }
-        if !self.names.is_empty() {
-            self.pause(node, key);
-        }
+        // Also in the last turn: a coordinator may leave groups, and a commit behind this request would then be deleted.
+        self.pause(node, key);
         let owned =
             |groups: &Vec<GroupPermit<'_>>| groups.iter().map(|group| group.id().to_owned()).collect();
         let asked: Vec<Vec<String>> = shards.values().map(owned).collect();
@@ -89,8 +89,27 @@ impl Deletion {
     fn finish_turn(mut self, node: &mut Node, now: Now, key: &RequestKey) {
         if !(self.names.is_empty() && self.left.is_empty()) {
             self.pause(node, key);
-            return node.next_turn(now, key, |node, now, key| self.ask(node, now, key));
+            return node.next_turn(now, key, |node, now, key| self.take_next_turn(node, now, key));
         }
+        self.respond(node, key);
+    }
+
+    /// Each turn waits for the storage, so all of them could take longer than a hand-over may. The client asks the next owner for the rest.
+    fn take_next_turn(mut self, node: &mut Node, now: Now, key: &RequestKey) {
+        if node.is_owner() && !node.is_leaving() {
+            return self.ask(node, now, key);
+        }
+        let access = node.access(key);
+        let rest = self.left.iter().map(String::as_str).chain(self.names.take(usize::MAX));
+        let (groups, denied) = permit_each(rest, |group| access.group(group));
+        let code = errors::of_runtime(Refusal::NotCoordinator);
+        let refused: Vec<_> = groups.iter().map(|group| (group.id().to_owned(), code)).collect();
+        add(&denied, key, &mut self.denied);
+        add(&refused, key, &mut self.answered);
+        self.respond(node, key);
+    }
+
+    fn respond(mut self, node: &mut Node, key: &RequestKey) {
         node.end_pause_for(key, &mut self.pause, self.names);
         // As in Kafka, denied groups come first.
         self.denied.append(self.answered);

@@ -149,7 +149,7 @@ impl Node {
         let Elements { bytes, count, errors, failure } = elements;
         let elements_bytes = bytes.len();
         let around = |response: &R| {
-            failure.clone().map_or(Ok(()), Err)?;
+            failure.map_or(Ok(()), Err)?;
             encode_around_elements(response, count, elements_bytes, key.version, key.correlation_id)
         };
         self.audit_frame(key, |frame| {

@@ -9,10 +9,10 @@ use milepost_metadata::{
 use milepost_model::{Instant, Now, Offset};
 use milepost_wire::ErrorCode;
 
-use super::Node;
 use super::fetch_waits::Patience;
 use super::opening::StartError;
 use super::ownership::Ownership;
+use super::{Node, Phase};
 use crate::access::ClusterPermit;
 use crate::errors::Refusal;
 use crate::placement::{Server, ServerState};
@@ -189,6 +189,11 @@ impl Node {
     /// Admits requests again.
     pub fn end_pause(&mut self) {
         self.membership.is_paused = false;
+    }
+
+    /// Whether a stop or a hand-over waits for the requests that have begun.
+    pub(crate) fn is_leaving(&self) -> bool {
+        self.membership.is_paused || self.phase == Phase::Stopping
     }
 
     /// Whether no request waits for the storage. Fetches may wait for records, and members for each other.

@@ -310,6 +310,32 @@ fn a_step_deletes_a_bounded_number_of_groups_and_the_audit_log_has_all() {
 }
 
 #[test]
+fn a_hand_over_does_not_wait_for_the_rest_of_a_deletion() {
+    let names = names(SOME);
+    let mut broker = filled(Broker::start(&[]), &names);
+    let client = broker.main();
+    broker.send(client, 2, &delete(&names));
+    broker.node().pause();
+    broker.settle();
+    assert!(broker.node().is_settled());
+    let results = deleted(&broker.answer(client).unwrap());
+    assert_eq!(results.len(), SOME);
+    assert_eq!([results[0].1, results[1_000].1], [ErrorCode::None, ErrorCode::NotCoordinator]);
+}
+
+#[test]
+fn a_commit_does_not_overtake_a_deletion_that_a_coordinator_interrupts() {
+    let names = names(1_000);
+    let mut broker = filled(Broker::start(&["offsets.topic.num.partitions=1"]), &names);
+    let client = broker.main();
+    broker.send(client, 2, &delete(&names));
+    broker.send(client, 8, &commit(&names[999], 2));
+    broker.settle();
+    while broker.answer(client).is_some() {}
+    assert_eq!(listed(&broker.ask(5, &ListGroupsRequest::default())), Ok(vec![names[999].clone()]));
+}
+
+#[test]
 fn a_deletion_goes_on_without_its_client() {
     let names = names(SOME);
     let mut broker = filled(Broker::start(&[]), &names);
@@ -341,6 +367,6 @@ fn a_stop_and_the_end_of_an_ownership_answer_unfinished_fetches_and_deletions() 
         assert_eq!(groups[SOME - 1].error_code, ErrorCode::NotCoordinator);
         let results = deleted(&broker.answer(deleting).unwrap());
         assert_eq!((results.len(), results[0].1), (SOME, ErrorCode::None));
-        assert!(!resigns || results[SOME - 1].1 == ErrorCode::NotCoordinator);
+        assert_eq!(results[SOME - 1].1, ErrorCode::NotCoordinator);
     }
 }
