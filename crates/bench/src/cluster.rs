@@ -109,17 +109,21 @@ pub(crate) fn coordinators_once(
 
 /// The address of the leader of each of a topic's first `partitions` partitions.
 pub(crate) fn leaders(client: &mut Client, topic: &str, partitions: u32) -> Result<Vec<String>, BenchError> {
+    when_ready(|| {
+        leaders_once(client, topic, partitions)?
+            .map_err(|code| BenchError::Refused { what: format!("cannot find the leaders of {topic}"), code })
+    })
+}
+
+/// Repeats an attempt for a while, as long as the server refuses it with an error that passes.
+pub(crate) fn when_ready<T>(mut attempt: impl FnMut() -> Result<T, BenchError>) -> Result<T, BenchError> {
     let give_up = Instant::now() + READY_TIMEOUT;
     loop {
-        match leaders_once(client, topic, partitions)? {
-            Ok(addresses) => return Ok(addresses),
-            Err(code) if code.is_retriable() && Instant::now() < give_up => std::thread::sleep(RETRY_PAUSE),
-            Err(code) => {
-                return Err(BenchError::Refused {
-                    what: format!("cannot find the leaders of {topic}"),
-                    code,
-                });
+        match attempt() {
+            Err(BenchError::Refused { code, .. }) if code.is_retriable() && Instant::now() < give_up => {
+                std::thread::sleep(RETRY_PAUSE);
             }
+            result => return result,
         }
     }
 }

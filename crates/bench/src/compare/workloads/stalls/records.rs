@@ -80,7 +80,8 @@ impl Batches {
         cluster::create_topic(&mut client, TOPIC, self.partitions)?;
         cluster::leaders(&mut client, TOPIC, self.partitions)?;
         let batch = produce::batch(self.records, RECORD_BYTES, Codec::None);
-        self.produce(&mut client, &batch)?;
+        // Kafka names the leaders before they have created their logs.
+        cluster::when_ready(|| self.produce(&mut client, &batch))?;
         Ok(batch)
     }
 
