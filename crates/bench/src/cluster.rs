@@ -53,22 +53,11 @@ pub(crate) fn delete_topic(client: &mut Client, name: &str) -> Result<(), BenchE
 
 /// The address (HOST:PORT) of each group's coordinator, in the order of the groups.
 pub(crate) fn coordinators(client: &mut Client, groups: &[String]) -> Result<Vec<String>, BenchError> {
-    let give_up = Instant::now() + READY_TIMEOUT;
+    let refused =
+        |code| BenchError::Refused { what: "cannot find the coordinators of the groups".to_owned(), code };
     let mut found = Vec::with_capacity(groups.len());
-    while found.len() < groups.len() {
-        let asked = &groups[found.len()..groups.len().min(found.len() + GROUPS_PER_REQUEST)];
-        match coordinators_once(client, asked)? {
-            Ok(addresses) => found.extend(addresses),
-            Err(code) if code.is_retriable() && Instant::now() < give_up => {
-                std::thread::sleep(RETRY_PAUSE);
-            }
-            Err(code) => {
-                return Err(BenchError::Refused {
-                    what: "cannot find the coordinators of the groups".to_owned(),
-                    code,
-                });
-            }
-        }
+    for asked in groups.chunks(GROUPS_PER_REQUEST) {
+        found.extend(when_ready(|| coordinators_once(client, asked)?.map_err(refused))?);
     }
     Ok(found)
 }
@@ -115,7 +104,7 @@ pub(crate) fn leaders(client: &mut Client, topic: &str, partitions: u32) -> Resu
     })
 }
 
-/// Repeats an attempt for a while, as long as the server refuses it with an error that passes.
+/// Repeats an attempt for a while, as long as the server refuses it with a retriable error.
 pub(crate) fn when_ready<T>(mut attempt: impl FnMut() -> Result<T, BenchError>) -> Result<T, BenchError> {
     let give_up = Instant::now() + READY_TIMEOUT;
     loop {
