@@ -1,6 +1,9 @@
 """kafka-get-offsets and kafka-delete-records; kafka-log-dirs, kafka-cluster, kafka-broker-api-versions and two more."""
 
 import json
+import time
+
+from harness import batches, wire
 
 
 def offsets(shell, *flags):
@@ -21,12 +24,18 @@ def delete_records(shell, tmp_path, *places):
 
 def test_offsets_by_time(shell, name):
     shell.create(name)
-    shell.type_records(name, "one", "two", "three")
-    of_topic = lambda time: offsets(shell, "--topic", name, "--time", time).get((name, 0))
-    assert offsets(shell, "--topic", name) == {(name, 0): 3}
-    assert [of_topic(time) for time in ("-1", "latest")] == [3, 3]
-    assert [of_topic(time) for time in ("-2", "earliest", "earliest-local", "0")] == [0, 0, 0, 0]
-    assert [of_topic(time) for time in ("-3", "max-timestamp")] == [2, 2]
+    # A producer's clock would give two records the same millisecond only by chance.
+    start_ms = int(time.time() * 1000) - 60_000
+    with shell.server.connect() as connection:
+        for later_ms in (0, 20, 20, 10):
+            batch = batches.batch([b"a record"], timestamp=start_ms + later_ms)
+            assert wire.produce(connection, name, 0, batch)[0] == wire.NO_ERROR
+    of_topic = lambda at: offsets(shell, "--topic", name, "--time", at).get((name, 0))
+    assert offsets(shell, "--topic", name) == {(name, 0): 4}
+    assert [of_topic(at) for at in ("-1", "latest")] == [4, 4]
+    assert [of_topic(at) for at in ("-2", "earliest", "earliest-local", "0")] == [0, 0, 0, 0]
+    assert [of_topic(at) for at in ("-3", "max-timestamp")] == [1, 1], "the first record with the largest timestamp"
+    assert [of_topic(start_ms + later_ms) for later_ms in (0, 10, 20, 21)] == [0, 1, 1, None]
     assert of_topic("4102444800000") is None, "nothing is younger than the year 2100"
     assert of_topic("latest-tiered") is None
 
