@@ -1,5 +1,6 @@
 """A proxy between a client and the server that records the client's bytes."""
 
+import contextlib
 import socket
 import threading
 import time
@@ -26,7 +27,12 @@ class Proxy:
                 client, _ = self.listener.accept()
             except OSError:
                 return
-            server = socket.create_connection(self.target())
+            try:
+                server = socket.create_connection(self.target())
+            except ConnectionError:
+                # The server is down. The client learns that, and its next attempt needs this thread.
+                client.close()
+                continue
             threading.Thread(target=self._forward, args=(client, server, self.sent), daemon=True).start()
             threading.Thread(target=self._forward, args=(server, client, None), daemon=True).start()
 
@@ -50,4 +56,8 @@ class Proxy:
                     pass
 
     def close(self):
+        """Refuses new connections."""
+        # Linux keeps a closed socket listening while a thread waits in `accept`. macOS does not, and rejects the call.
+        with contextlib.suppress(OSError):
+            self.listener.shutdown(socket.SHUT_RDWR)
         self.listener.close()
