@@ -1,6 +1,7 @@
 """`milepost doctor`: findings that need time, or an old client, to appear, on any cluster."""
 
 import json
+import re
 import time
 
 import pytest
@@ -77,7 +78,9 @@ def test_what_goes_on_between_two_looks(cli, server, topic):
         wire_admin.delete_records(connection, topic, 0, 3)
         ran = looks.rest()
     said = {(one["rule"], one["group"]): one["says"] for one in json.loads(ran.out)["findings"]}
-    assert said[("stuck-rebalance", waiting)].startswith("the group was in state CompletingRebalance, and 5 s later"), ran
+    # The doctor reports the time that it measured, which is longer on a busy machine.
+    stuck = re.match(r"the group was in state CompletingRebalance, and (\d+) s later", said[("stuck-rebalance", waiting)])
+    assert stuck and int(stuck[1]) >= LOOK_SECONDS, ran
     assert ("stuck-rebalance", well) not in said
     assert "retention came 3 records closer" in said[("shrinking-margin", losing)], ran
     assert not [rule for rule, _ in found(cli, losing) if rule in ("stuck-rebalance", "shrinking-margin")]

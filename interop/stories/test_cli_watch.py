@@ -1,6 +1,7 @@
 """`group watch` at a terminal."""
 
 import json
+import time
 
 import pytest
 
@@ -132,6 +133,7 @@ def test_without_a_terminal_it_says_what_to_use_instead(cli, topic):
 
 
 def test_a_line_for_each_look(cli, topic):
+    start_ms = int(time.time() * 1000)
     ran = cli.run("group", "watch", topic, "--format", "json", "--count", "2", "--interval", "0.2")
     first, second = ran.json_lines()
     for look in (first, second):
@@ -142,7 +144,9 @@ def test_a_line_for_each_look(cli, topic):
     assert first["groups"][0]["consumed_per_second"] is None, "it takes two looks"
     assert second["groups"][0]["consumed_per_second"] == 0
     assert second["groups"][0]["catch_up"] == "never"
-    assert second["time_ms"] > first["time_ms"]
+    # After a slow first look, the second starts at once and can end in the same millisecond.
+    assert start_ms <= first["time_ms"] <= second["time_ms"] <= time.time() * 1000
+    assert second["time_ms"] >= start_ms + 200
 
 
 def test_rates_are_those_of_the_program_that_reads(cli, topic):

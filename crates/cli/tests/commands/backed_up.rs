@@ -16,6 +16,8 @@ use milepost_model::{Offset, PartitionIndex, Timestamp};
 use crate::support::{Server, eventually, run_alone};
 
 const PARTITIONS: i32 = 3;
+/// Longer than a stall of a shared disk. The clients also retry for this long after the test has killed the server.
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Small files, so that segments are removed, journal files are used again, and checkpoints follow each other while a backup runs.
 const SETTINGS: [&str; 6] = [
     "--set",
@@ -43,7 +45,7 @@ impl Load {
             load.acknowledged.push(Arc::clone(&acknowledged));
             let address: Address = server.bootstrap.parse().unwrap();
             load.clients.push(std::thread::spawn(move || {
-                let options = Options { timeout: Duration::from_secs(2), ..Options::default() };
+                let options = Options { timeout: CLIENT_TIMEOUT, ..Options::default() };
                 let mut cluster = Cluster::connect(vec![address], options).unwrap();
                 write(&mut cluster, partition, &stop, &acknowledged);
             }));
@@ -147,8 +149,8 @@ fn backups_under_load_have_every_acknowledged_record_and_committed_offset() {
             run_alone(&["backup", "--data-dir", path(&data), path(&to), "--format", "json"], backups.path());
         assert!(ran.json()["bytes"].as_u64().unwrap() > 1_000_000);
     }
+    eventually("the load goes on", || load.now().iter().zip(&before[2]).all(|(now, before)| now > before));
     let at_the_end = load.now();
-    assert!(at_the_end.iter().zip(&before[2]).all(|(end, before)| end > before), "the load went on");
     // Dropping a server kills it.
     let folder = {
         let mut server = server;
