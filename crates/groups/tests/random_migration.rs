@@ -110,6 +110,7 @@ struct Client {
 
 struct Run {
     machine: Machine,
+    policy: MigrationPolicy,
     lives: u32,
     clients: Vec<Option<Client>>,
     topics: usize,
@@ -129,6 +130,7 @@ impl Run {
         };
         let mut run = Self {
             machine: Machine::new(settings),
+            policy,
             lives: 0,
             clients: vec![None; CLIENTS],
             topics: 0,
@@ -352,13 +354,25 @@ impl Run {
         }
     }
 
-    /// Checks that all partitions are assigned after one more client has joined and all clients have behaved well for a while.
-    fn settle(&mut self, protocol: Protocol) {
-        self.machine.is_full = false;
+    /// Starts the last client and lets all clients behave well for a while. Returns whether it became a member.
+    fn join_last(&mut self, protocol: Protocol) -> bool {
         self.begin(CLIENTS - 1, protocol);
         for _ in 0..40 {
             (0..3).for_each(|_| self.operate(&Operation::Round));
             self.command("tick 2s");
+        }
+        self.clients[CLIENTS - 1].as_ref().is_some_and(Client::is_settled)
+    }
+
+    /// Checks that all partitions are assigned after one more client has joined and all clients have behaved well for a while.
+    fn settle(&mut self, protocol: Protocol) {
+        self.machine.is_full = false;
+        let is_member = self.join_last(protocol);
+        let forbids_upgrade = matches!(self.policy, MigrationPolicy::Downgrade | MigrationPolicy::Disabled);
+        // The server does not watch the topics of a classic group, and the leaders of this test do not either. If the policy refuses
+        // the last client, a classic one must start the rebalance that assigns new partitions.
+        if !is_member && protocol == Protocol::Consumer && forbids_upgrade && self.topics > 0 {
+            self.join_last(Protocol::Classic);
         }
         let mut shared_out = BTreeSet::new();
         let settled = self.clients.iter().flatten().filter(|client| client.is_settled());
@@ -495,4 +509,15 @@ fn classic_members_alone_come_to_a_target_that_waited_for_its_time() {
         Leave { client: 1 },
     ];
     run(MigrationPolicy::Upgrade, Protocol::Classic, &operations);
+}
+
+/// The property test found this: a topic grew, and the policy refused the client that should have started a rebalance.
+#[test]
+fn a_classic_group_that_cannot_upgrade_assigns_new_partitions_in_its_next_rebalance() {
+    use Operation::*;
+    let begin = Begin { client: 0, protocol: Protocol::Classic };
+    let operations = [begin, Round, Round, Tick { ms: 3000 }, Round, NextTopics];
+    for policy in [MigrationPolicy::Downgrade, MigrationPolicy::Disabled] {
+        assert_eq!(run(policy, Protocol::Consumer, &operations).upgrades, 0);
+    }
 }
