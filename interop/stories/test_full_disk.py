@@ -113,6 +113,9 @@ def check_nothing_is_lost(server, load):
 def test_filled_by_another_program(server, small_disk, name):
     load = Load(server, name)
     assert load.once() == (wire.NO_ERROR, wire.NO_ERROR)
+    idle = f"{name}-idle"
+    wire.find_coordinator(load.connection, idle)
+    assert wire.commit(load.connection, idle, {(name, 0): (7, "")}) == {(name, 0): wire.NO_ERROR}
     filler = fill(small_disk, leave_bytes=0)
     produced, committed = load.until_refused()
     assert produced in PRODUCE_REFUSED and committed in COMMIT_REFUSED
@@ -120,8 +123,13 @@ def test_filled_by_another_program(server, small_disk, name):
     # What needs no room goes on.
     connection, topic = load.connection, load.topic
     assert server.running()
+    # The server loads a shard again if it cannot append the shard's open batch.
+    wait_until(lambda: wire.fetch_offsets(connection, topic, None)[1] != wire.COORDINATOR_LOAD_IN_PROGRESS, "the shard did not load")
     assert wire.heartbeat(connection, topic, *load.membership) == wire.NO_ERROR
-    assert wire.committed(connection, topic, topic) == load.committed
+    assert wire.committed(connection, idle, topic) == 7
+    # If the server accepted a commit just before it found the disk full, the offsets of that group wait for space.
+    found, error = wire.fetch_offsets(connection, topic, [(topic, 0)])
+    assert error == wire.NOT_COORDINATOR or (error, found) == (wire.NO_ERROR, {(topic, 0): (load.committed, LONG)})
     assert wire.end_offset(connection, topic) == load.records
     error, _, data = wire.fetch(connection, topic, 0, load.records - 1)
     assert error == wire.NO_ERROR and [base for base, *_ in batches.headers(data)] == [load.records - 1]

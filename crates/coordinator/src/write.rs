@@ -195,7 +195,7 @@ impl<S: Shard> Active<S> {
         let base = self.batch.base();
         let batch = self.batch.take(compressor);
         let appended = logs
-            .append(id, &batch, AppendOrigin::Coordinator, now)
+            .append_replayed(id, &batch, now)
             .map_err(|error| Unwritten::Broken(format!("cannot append the batch at {base}: {error}")))?;
         let last = self.batch.base().plus(-1);
         if appended.base_offset != base || appended.last_offset != last {

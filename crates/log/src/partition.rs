@@ -501,6 +501,11 @@ impl PartitionLog {
         self.pending.front()
     }
 
+    /// Whether an item waits that no round takes on a full disk.
+    pub(crate) fn has_pending_that_needs_space(&self) -> bool {
+        !self.pending.iter().all(Pending::frees_space)
+    }
+
     /// Removes and returns the next item for a round.
     pub(crate) fn take_pending(&mut self) -> Option<Pending> {
         let taken = self.pending.pop_front();

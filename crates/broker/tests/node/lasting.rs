@@ -37,10 +37,17 @@ fn commit(broker: &mut Broker, position: i64) -> ErrorCode {
     frame.read::<OffsetCommitResponse<'_>>().topics[0].partitions[0].error_code
 }
 
-fn committed(broker: &mut Broker) -> i64 {
+fn offset_fetch_request(group_id: &str) -> OffsetFetchRequest<'_> {
     let topics = vec![OffsetFetchRequestTopic { name: "t", partition_indexes: vec![0] }];
-    let request = OffsetFetchRequest { group_id: "g", topics: Some(topics), ..OffsetFetchRequest::default() };
-    let frame = broker.ask(5, &request);
+    OffsetFetchRequest { group_id, topics: Some(topics), ..OffsetFetchRequest::default() }
+}
+
+fn committed(broker: &mut Broker) -> i64 {
+    committed_by(broker, "g")
+}
+
+fn committed_by(broker: &mut Broker, group_id: &str) -> i64 {
+    let frame = broker.ask(5, &offset_fetch_request(group_id));
     frame.read::<OffsetFetchResponse<'_>>().topics[0].partitions[0].committed_offset
 }
 
@@ -214,6 +221,53 @@ fn a_full_disk_refuses_writes_serves_the_rest_and_heals() {
     assert_eq!(commit(&mut broker, 2), ErrorCode::None);
     broker.crash();
     assert_eq!((fetched(&mut broker).0, committed(&mut broker)), (2, 2));
+}
+
+/// A node whose disk became full under load: commit 2 of `g` was in flight, commit 3 waited for the next round, and commit 4 had just arrived.
+/// The group `idle` is in the same shard and has committed 7.
+fn filled_while_committing() -> (Broker, [Client; 3]) {
+    let mut broker = Broker::start(&["offsets.topic.num.partitions=1"]);
+    broker.create_topic("t", 1);
+    broker.ask(8, &OffsetCommitRequest { group_id: "idle", ..commit_request(7) });
+    let clients = [broker.connect(), broker.connect(), broker.connect()];
+    broker.disk.set_pace(Pace::Held);
+    for (client, position) in clients.into_iter().zip(2..) {
+        broker.settle();
+        broker.send(client, 8, &commit_request(position));
+    }
+    broker.disk.complete();
+    broker.disk.set_pace(Pace::AtOnce);
+    broker.set_space(Space::Full);
+    (broker, clients)
+}
+
+#[test]
+fn commits_that_wait_for_space_do_not_block_other_groups_of_their_shard() {
+    let (mut broker, _) = filled_while_committing();
+    assert_eq!(committed_by(&mut broker, "idle"), 7);
+    assert_eq!(commit(&mut broker, 5), ErrorCode::CoordinatorNotAvailable, "a new commit is refused at once");
+}
+
+#[test]
+fn commits_that_wait_for_space_time_out_and_hide_the_offsets_of_their_group_until_they_are_durable() {
+    const COMMIT_TIMEOUT_MS: u64 = 5_000;
+    let (mut broker, clients) = filled_while_committing();
+    let reader = broker.main();
+    broker.send(reader, 5, &offset_fetch_request("g"));
+    broker.pass_ms(COMMIT_TIMEOUT_MS);
+    let codes = clients.map(|client| {
+        let frame = broker.answer(client).expect("an answer");
+        frame.read::<OffsetCommitResponse<'_>>().topics[0].partitions[0].error_code
+    });
+    let timed_out = ErrorCode::CoordinatorNotAvailable;
+    assert_eq!(codes, [ErrorCode::None, timed_out, timed_out]);
+    let frame = broker.answer(reader).expect("the request timed out");
+    assert_eq!(frame.read::<OffsetFetchResponse<'_>>().error_code, ErrorCode::NotCoordinator);
+
+    broker.set_space(Space::Ready);
+    assert_eq!(committed(&mut broker), 4);
+    broker.crash();
+    assert_eq!(committed(&mut broker), 4);
 }
 
 #[test]

@@ -252,7 +252,34 @@ impl LogSet {
         origin: AppendOrigin,
         now: Now,
     ) -> Result<Appended, AppendError> {
-        self.append_with(id, batch, origin, Checking::Now, now)
+        let slot = self.appendable(id)?;
+        self.append_to(slot, batch, origin, Checking::Now, now)
+    }
+
+    /// Like [`LogSet::append`] for a batch whose records a coordinator has already replayed. On a full disk, the log accepts it if
+    /// earlier batches of the partition wait for space: after a refusal the coordinator would load again, and that load would wait
+    /// for them too. The coordinator must begin no further batch while [`LogSet::space`] is [`Space::Full`].
+    ///
+    /// # Errors
+    /// Those of [`LogSet::append`].
+    pub fn append_replayed(
+        &mut self,
+        id: TopicPartition,
+        batch: &[u8],
+        now: Now,
+    ) -> Result<Appended, AppendError> {
+        let slot = match self.appendable(id) {
+            Err(AppendError::DiskFull) => self.slot_waiting_for_space(id).ok_or(AppendError::DiskFull)?,
+            other => other?,
+        };
+        self.append_to(slot, batch, AppendOrigin::Coordinator, Checking::Now, now)
+    }
+
+    fn slot_waiting_for_space(&self, id: TopicPartition) -> Option<usize> {
+        self.partitions.slot(id).filter(|slot| {
+            let partition = self.partitions.at(*slot);
+            partition.offline().is_none() && partition.has_pending_that_needs_space()
+        })
     }
 
     /// Like [`LogSet::append`] for a client's batch, but never decompresses it. Such a batch ([`crate::BatchRules::opens`]) needs the
@@ -267,19 +294,19 @@ impl LogSet {
         check: Option<BatchCheck>,
         now: Now,
     ) -> Result<Appended, AppendError> {
-        self.append_with(id, batch, AppendOrigin::Client, Checking::Before(check), now)
+        let slot = self.appendable(id)?;
+        self.append_to(slot, batch, AppendOrigin::Client, Checking::Before(check), now)
     }
 
-    fn append_with(
+    fn append_to(
         &mut self,
-        id: TopicPartition,
+        slot: usize,
         batch: &[u8],
         origin: AppendOrigin,
         checking: Checking,
         now: Now,
     ) -> Result<Appended, AppendError> {
         let context = self.append_context(now);
-        let slot = self.appendable(id)?;
         if origin == AppendOrigin::Client && self.rounds.pending_bytes > self.settings.max_pending_bytes {
             return Err(AppendError::Overloaded);
         }
