@@ -52,8 +52,8 @@ def fill(folder, leave_bytes):
 
 @pytest.fixture
 def server(new_server, small_disk):
-    """Only its data lies on the small disk, not its log."""
-    one = new_server()
+    """Only its data lies on the small disk, not its log. All groups share one shard."""
+    one = new_server(settings={"offsets.topic.num.partitions": "1"})
     one.data = os.path.join(small_disk, "data")
     yield one.start()
     one.end()
@@ -94,7 +94,8 @@ class Load:
         """One may still find room where the other does not; full is when neither does."""
         for _ in range(TRIES):
             codes = self.once()
-            if wire.NO_ERROR not in codes:
+            # The server loads a shard again if it cannot append the shard's open batch.
+            if wire.NO_ERROR not in codes and wire.COORDINATOR_LOAD_IN_PROGRESS not in codes:
                 return codes
         raise AssertionError("the disk is never full")
 
@@ -123,8 +124,6 @@ def test_filled_by_another_program(server, small_disk, name):
     # What needs no room goes on.
     connection, topic = load.connection, load.topic
     assert server.running()
-    # The server loads a shard again if it cannot append the shard's open batch.
-    wait_until(lambda: wire.fetch_offsets(connection, topic, None)[1] != wire.COORDINATOR_LOAD_IN_PROGRESS, "the shard did not load")
     assert wire.heartbeat(connection, topic, *load.membership) == wire.NO_ERROR
     assert wire.committed(connection, idle, topic) == 7
     # If the server accepted a commit just before it found the disk full, the offsets of that group wait for space.
