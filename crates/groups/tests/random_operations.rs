@@ -393,7 +393,7 @@ proptest! {
     }
 
     #[test]
-    fn so_it_is_with_transactions(operations in prop::collection::vec(any_operation(), 1..80)) {
+    fn a_replay_with_transactions_is_the_live_state(operations in prop::collection::vec(any_operation(), 1..80)) {
         run(&operations);
     }
 }

@@ -1,6 +1,6 @@
 //! The guard: who asks, and what the client may do.
 //!
-//! A handler reaches a topic, a group, a transactional id or the cluster only through `Node`'s doors, and each door takes a
+//! A handler reaches a topic, a group, a transactional id or the cluster only through methods of `Node` that take a
 //! permit. Only this module creates permits, from the session of a request and the name that it asks for, before anybody looks
 //! whether the name exists. A permit borrows from its request, so nothing that waits can keep one: a request that resumes asks
 //! again. [`Needs`] says which operations each API needs. [`Authorizer`] decides by the ACLs, or allows everything if the server has

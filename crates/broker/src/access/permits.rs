@@ -1,4 +1,4 @@
-//! Permits: proofs that the guard was asked. `Node`'s doors take them.
+//! Permits: proofs that the guard was asked. The methods of `Node` that handlers call take them.
 
 use std::marker::PhantomData;
 use std::ops::Deref;

@@ -27,7 +27,8 @@ const EARLIEST_PENDING_UPLOAD: i64 = -6;
 const PARTITIONS_AHEAD_MAX: usize = 256;
 /// A turn ends after this many lookups in logs: about 2 ms if all of them read files.
 const LOOKUPS_PER_TURN: usize = 200;
-/// Each turn decodes the whole request. So that this is never most of the work, a turn may have a lookup for this many of its partitions.
+/// A very large request gets more lookups in each turn: its number of partitions divided by this. Each turn decodes the whole request, and
+/// decoding would otherwise take most of the time.
 const PARTITIONS_PER_LOOKUP: usize = 200;
 
 type Found = Option<(Offset, Option<Timestamp>, Option<LeaderEpoch>)>;

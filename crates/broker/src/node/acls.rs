@@ -1,4 +1,4 @@
-//! The doors to the ACLs.
+//! The methods with which handlers read and change ACLs.
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
-//! The doors to the records of partitions. Without an ownership they refuse with NOT_LEADER_OR_FOLLOWER, and clients look for the
-//! new leader.
+//! The methods with which handlers read and write the records of partitions. Without an ownership they refuse with
+//! NOT_LEADER_OR_FOLLOWER, and clients look for the new leader.
 
 use bytes::Bytes;
 use milepost_batch::Marker;

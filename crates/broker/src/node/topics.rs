@@ -1,4 +1,4 @@
-//! The doors to topics and to the metadata log.
+//! The methods with which handlers read and change topics and the metadata log.
 //!
 //! Handlers see what is durable: a topic that a crash could undo is shown to nobody. Without an ownership they see what the node
 //! knew last, and every change is refused with NOT_CONTROLLER.
