@@ -42,9 +42,8 @@ def test_getting_started_works(own_server, pytestconfig, tmp_path):
 
     not_run = {
         "cargo install --locked --path crates/cli": nothing,
-        "milepost serve": serve,
-        # This line would end the servers of all stories.
-        "kill -9 $(pidof milepost)": kill,
+        "milepost serve &": serve,
+        "kill -9 $!": kill,
     }
     assert reader.follow(DOCS / "getting-started.md", not_run) > 4
 
