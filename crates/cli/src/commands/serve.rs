@@ -24,6 +24,7 @@ use crate::settings::server_properties;
 use crate::{exit_code, failure, output, quote};
 
 mod cluster;
+mod lines;
 
 /// The environment variable of `--add-scram`.
 const ADD_SCRAM: &str = "MILEPOST_ADD_SCRAM";
@@ -177,15 +178,12 @@ pub(super) fn log_warnings() {
 fn start_log(filter: &str, format: LogFormat) -> Result<(), Failure> {
     let targets =
         log_targets(filter).map_err(|why| Failure::Configuration(format!("--log {filter}: {why}")))?;
-    let colours = Palette::of_stderr() == Palette::Coloured;
-    let lines = tracing_subscriber::fmt::layer().with_ansi(colours).with_writer(std::io::stderr);
     let registry = tracing_subscriber::registry();
     match format {
-        LogFormat::Text => registry.with(lines.with_filter(targets)).init(),
-        LogFormat::Json => {
-            let lines = lines.json().flatten_event(true).with_current_span(false).with_span_list(false);
-            registry.with(lines.with_filter(targets)).init();
+        LogFormat::Text => {
+            registry.with(lines::text(std::io::stderr, Palette::of_stderr()).with_filter(targets)).init();
         }
+        LogFormat::Json => registry.with(lines::json(std::io::stderr).with_filter(targets)).init(),
     }
     Ok(())
 }
