@@ -127,14 +127,16 @@ impl Part {
     }
 }
 
-/// The lags of a group in a topic. `None`: the topic was deleted, and these offsets will be, too.
+/// The lags of a group in a topic. `None`: it has no position there, or the topic was deleted, and these offsets will be, too.
 fn lags(owned: &Ownership, offsets: &CollectedOffsets, budget: &mut Budget<'_>) -> Option<GroupTopic> {
     let topic = owned.metadata.image().topic(&offsets.topic)?;
     if offsets.topic_id.is_some_and(|id| id != topic.id) {
         return None;
     }
     spend(budget, topic);
-    let mut committed = offsets.offsets.iter().peekable();
+    // Clients take a negative offset for none.
+    let mut committed = offsets.offsets.iter().filter(|(_, offset)| offset.0 >= 0).peekable();
+    committed.peek()?;
     let partitions = (0..topic.partition_count).map(|partition| {
         let offset = committed.next_if(|(index, _)| index.0 == partition).map(|(_, offset)| offset.0);
         let log = topics::partition(topic, partition).and_then(|id| owned.logs.log(id));

@@ -76,6 +76,24 @@ fn a_group_has_its_lag_and_members() {
 }
 
 #[test]
+fn a_negative_offset_is_no_offset() {
+    let mut broker = Broker::start(&[]);
+    broker.create_topic("t", 3);
+    (0..3)
+        .for_each(|partition| _ = broker.produce("t", partition, &batch(&["a", "b"])).expect("it is stored"));
+    for (partition, offset) in [(0, -1), (1, 1), (2, -1_001)] {
+        commit(&mut broker, "some", partition..partition + 1, offset);
+    }
+    commit(&mut broker, "none", 0..3, -1);
+    let metrics = collect(&mut broker);
+    let topic = &group(&metrics, "some").topics[0];
+    let positions: Vec<_> = topic.partitions.iter().map(|one| (one.offset, one.lag)).collect();
+    assert_eq!(positions, [(None, None), (Some(1), Some(1)), (None, None)]);
+    assert_eq!((topic.offset_sum, topic.lag_sum), (1, 1));
+    assert!(group(&metrics, "none").topics.is_empty(), "as in the exporter");
+}
+
+#[test]
 fn only_what_is_durable_is_shown() {
     let mut broker = Broker::start(&[]);
     broker.create_topic("t", 1);
