@@ -60,6 +60,11 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value | humanize }} logins per second fail on {{ $labels.instance }}"
+      - alert: MilepostAuditEventsDropped
+        expr: increase(milepost_audit_dropped_events_total[15m]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "Events are missing in the audit log of {{ $labels.instance }}"
       - alert: MilepostSeriesOmitted
         expr: sum by (instance) (milepost_metrics_omitted_series) > 0
         for: 10m
@@ -85,6 +90,12 @@ groups:
           summary: "{{ $labels.instance }} took over from a server that failed"
   - name: kafka-groups
     rules:
+      - alert: ExporterLostCluster
+        expr: milepost_exporter_up == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "The cluster does not answer the exporter {{ $labels.instance }}, so the alerts about its groups are silent"
       - alert: GroupLagGrows
         expr: kafka_consumergroup_lag_sum > 1000 and deriv(kafka_consumergroup_lag_sum[15m]) > 0
         for: 15m

@@ -141,11 +141,11 @@ fn a_server_shows_its_state_and_groups_also_beside_clients_that_do_not_go_on() {
     check_audit_log(&server, begun);
 }
 
-/// The log contains the topic and both commits, soon after their answers.
+/// The log contains the start, the topic and both commits, soon after their answers.
 fn check_audit_log(server: &Server, begun: Instant) {
     loop {
         let log = std::fs::read_to_string(server.folder.path().join("audit.log")).unwrap_or_default();
-        if log.lines().count() == 3 {
+        if log.lines().count() == 4 {
             assert!(log.contains(": CreateTopics topic t: partitions none -> 1\n"), "{log}");
             assert!(log.ends_with(": OffsetCommit group \"bil\\\"ling\": t-0 0 -> 0\n"), "{log}");
             return;

@@ -41,11 +41,14 @@ struct Ports {
     certified: u16,
     tokens: u16,
     unencrypted: u16,
+    audit: tempfile::NamedTempFile,
 }
 
 /// Starts a server that runs until the test process ends. Tokens are checked with the keys at this address.
 fn serve(keys: String) -> Ports {
     let (tell, told) = std::sync::mpsc::channel();
+    let audit = tempfile::NamedTempFile::new().expect("a file");
+    let audit_setting = format!("milepost.audit.file={}", audit.path().display());
     std::thread::spawn(move || {
         let mut loader = Loader::default();
         for flag in [
@@ -56,6 +59,7 @@ fn serve(keys: String) -> Ports {
              UNENCRYPTED:SASL_PLAINTEXT"
                 .to_owned(),
             "offsets.topic.num.partitions=1".to_owned(),
+            audit_setting,
             format!("ssl.keystore.key={FIXTURES}/server-key.pem"),
             format!("ssl.keystore.certificate.chain={FIXTURES}/server.pem"),
             "listener.name.certified.ssl.client.auth=required".to_owned(),
@@ -88,7 +92,7 @@ fn serve(keys: String) -> Ports {
     let ports: Vec<u16> =
         told.recv().expect("the listeners").iter().map(|listener| listener.address.port).collect();
     let [plaintext, secure, certified, tokens, unencrypted] = ports[..] else { panic!("five listeners") };
-    Ports { plaintext, secure, certified, tokens, unencrypted }
+    Ports { plaintext, secure, certified, tokens, unencrypted, audit }
 }
 
 fn tls(identity: Option<(&str, &str)>) -> Tls {
@@ -123,6 +127,28 @@ fn until_closed(port: u16, sent: &[u8]) -> Vec<u8> {
     // A reset ends the connection too.
     let _ = stream.read_to_end(&mut received);
     received
+}
+
+#[test]
+fn the_audit_log_has_accepted_and_refused_certificates() {
+    let ports = serve(format!("file://{IDENTITY_PROVIDER}/identity-provider.json"));
+    let with = |identity| connect(ports.certified, Security { tls: Some(tls(identity)), login: None });
+    with(Some(("client.pem", "client-key.pem"))).expect("a certificate");
+    with(Some(("server.pem", "server-key.pem"))).expect_err("another authority has signed it");
+    with(None).expect_err("none");
+    let begun = std::time::Instant::now();
+    loop {
+        let log = std::fs::read_to_string(ports.audit.path()).expect("the file exists");
+        let refused = "TlsHandshake user \"\" failed with SASL_AUTHENTICATION_FAILED (";
+        let has = |why: &str| log.lines().any(|line| line.contains(refused) && line.contains(why));
+        if has("invalid peer certificate") && has("no certificates") {
+            let accepted = log.lines().find(|line| line.contains("TlsHandshake")).expect("the first");
+            assert!(accepted.contains("User:CN=") && !accepted.contains("failed"), "{log}");
+            return;
+        }
+        assert!(begun.elapsed() < PATIENCE, "{log}");
+        std::thread::sleep(Duration::from_millis(20));
+    }
 }
 
 #[test]

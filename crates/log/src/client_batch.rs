@@ -5,8 +5,8 @@
 //! bytes and the rules are still the same.
 
 use milepost_batch::{
-    AppendRules, BatchView, Codec, Compression, Cost, InvalidBatch, MAX_DECOMPRESSED_BYTES, ValidBatch,
-    recompress, validate_client_batch_within,
+    AppendRules, BatchView, Codec, Compression, Cost, InvalidBatch, ValidBatch, recompress,
+    validate_client_batch_within,
 };
 
 use crate::error::AppendError;
@@ -17,6 +17,8 @@ pub struct BatchRules {
     pub(crate) append: AppendRules,
     /// `compression.type`; `None` if batches are stored as the client compressed them.
     pub(crate) compression: Option<Compression>,
+    /// The most that a check before the append decompresses.
+    pub(crate) opened_bytes_max: usize,
 }
 
 /// A batch that may be appended.
@@ -46,6 +48,12 @@ pub struct BatchCheck {
 }
 
 impl BatchRules {
+    /// The same rules for a caller that has no more memory than this for the decompressed records of a batch.
+    #[must_use]
+    pub fn within(self, memory_bytes: usize) -> Self {
+        Self { opened_bytes_max: self.opened_bytes_max.min(memory_bytes), ..self }
+    }
+
     /// Whether a check has to decompress or compress the batch.
     #[must_use]
     pub fn opens(&self, batch: &BatchView<'_>) -> bool {
@@ -60,7 +68,7 @@ impl BatchRules {
     /// Checks one batch.
     #[must_use]
     pub fn check(self, batch: &BatchView<'_>) -> BatchCheck {
-        self.check_within(batch, &mut { MAX_DECOMPRESSED_BYTES })
+        self.check_within(batch, &mut { self.opened_bytes_max })
     }
 
     /// Checks one batch if that takes no longer than `budget_ns`, from which the time is subtracted. Both are estimates
@@ -68,7 +76,7 @@ impl BatchRules {
     #[must_use]
     pub fn check_if_short(self, batch: &BatchView<'_>, budget_ns: &mut usize) -> Option<BatchCheck> {
         let cost = self.cost(batch);
-        let bytes_max = cost.bytes_within(*budget_ns)?;
+        let bytes_max = cost.bytes_within(*budget_ns)?.min(self.opened_bytes_max);
         if batch.usual_records_bytes() > bytes_max {
             return None;
         }
@@ -113,10 +121,10 @@ impl BatchRules {
         Ok(Storable { valid, recompressed: Some(recompressed) })
     }
 
-    /// Whether these rules are the same as `other`, except for the time.
+    /// Whether these rules are the same as `other`, except for the time and the memory.
     fn agrees_with(&self, other: &Self) -> bool {
         let append = AppendRules { now: other.append.now, ..self.append };
-        Self { append, ..*self } == *other
+        Self { append, opened_bytes_max: other.opened_bytes_max, ..*self } == *other
     }
 }
 

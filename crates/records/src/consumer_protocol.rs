@@ -61,6 +61,34 @@ impl<'a> Subscription<'a> {
     }
 }
 
+/// How many topics and partitions [`Subscription::decode`] would read, up to the first malformed byte. It allocates nothing.
+#[must_use]
+pub fn element_count(subscription: &[u8]) -> usize {
+    fn count(reader: &mut Reader<'_>, elements: &mut usize) -> Result<(), DecodeError> {
+        let version = read_version(reader)?;
+        for _ in 0..reader.array_length(Format::Plain, "topics")? {
+            reader.string(Format::Plain, "topic")?;
+            *elements += 1;
+        }
+        reader.nullable_bytes(Format::Plain, "userData")?;
+        if version < OWNED_PARTITIONS_FROM {
+            return Ok(());
+        }
+        for _ in 0..reader.array_length(Format::Plain, "ownedPartitions")? {
+            reader.string(Format::Plain, "topic")?;
+            *elements += 1;
+            for _ in 0..reader.array_length(Format::Plain, "partitions")? {
+                reader.i32("partition")?;
+                *elements += 1;
+            }
+        }
+        Ok(())
+    }
+    let mut elements = 0;
+    let _malformed = count(&mut Reader::new(subscription), &mut elements);
+    elements
+}
+
 /// The version of a subscription, at most the newest known one. Its member can read this version.
 ///
 /// # Errors

@@ -23,6 +23,9 @@ pub enum DecodeError {
     /// An array with more elements than the rest of the message can contain.
     #[error("an array has more elements than fit in the message")]
     ArrayTooLong,
+    /// The elements of the arrays would take more memory than the receiver allows.
+    #[error("the message has too many elements")]
+    TooManyElements,
     /// A string that is not UTF-8.
     #[error("a string is not valid UTF-8")]
     InvalidUtf8,

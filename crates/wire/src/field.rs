@@ -318,6 +318,7 @@ impl<'a> Nullable<'a> for &'a str {
         if length > MAX_STRING_BYTES {
             return Err(DecodeError::StringTooLong);
         }
+        reader.names_bytes += length;
         std::str::from_utf8(reader.take(length)?).map(Some).map_err(|_| DecodeError::InvalidUtf8)
     }
 
@@ -446,6 +447,8 @@ impl<'a, T: Field<'a>> Nullable<'a> for Vec<T> {
         if count > reader.remaining() / T::min_len(element).max(1) {
             return Err(DecodeError::ArrayTooLong);
         }
+        reader.reserve_elements(count)?;
+        let names_bytes = reader.names_bytes;
         // Elements may need about twenty times as much memory as their bytes. So the first allocation never exceeds the number of bytes
         // that are left, or one element. It grows only as elements are decoded.
         let room = (reader.remaining() / size_of::<T>().max(1)).max(1);
@@ -455,6 +458,7 @@ impl<'a, T: Field<'a>> Nullable<'a> for Vec<T> {
                 elements.reserve_exact((count - read).min(read.max(4)));
             }
             elements.push(T::read(reader, element)?);
+            reader.names_bytes = names_bytes;
         }
         Ok(Some(elements))
     }

@@ -48,7 +48,19 @@ pub fn decode_header<'a>(reader: &mut Reader<'a>) -> Result<RequestHeader<'a>, R
 /// [`RequestError::UnsupportedVersion`] contains the header, because ApiVersions answers such requests. After the other errors there is
 /// no answer.
 pub fn decode_request(frame: &[u8]) -> Result<(RequestHeader<'_>, RequestBody<'_>), RequestError<'_>> {
-    let mut reader = Reader::new(frame);
+    decode_request_within(frame, usize::MAX)
+}
+
+/// As [`decode_request`], for a receiver that has `room_bytes` to handle the elements of all arrays. An element of one byte can take
+/// hundreds, so the size of the frame says little about that.
+///
+/// # Errors
+/// Also [`DecodeError::TooManyElements`], before the array that does not fit takes any memory.
+pub fn decode_request_within(
+    frame: &[u8],
+    room_bytes: usize,
+) -> Result<(RequestHeader<'_>, RequestBody<'_>), RequestError<'_>> {
+    let mut reader = Reader::with_room(frame, room_bytes);
     let header = decode_header(&mut reader)?;
     if !header.api_key.serves(header.api_version) {
         return Err(RequestError::UnsupportedVersion(header));

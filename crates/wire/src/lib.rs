@@ -26,8 +26,8 @@ pub use elements::{EndsWithArray, encode_around_elements};
 pub use error_code::ErrorCode;
 pub use errors::{DecodeError, EncodeError, RequestError};
 pub use frame::{
-    RequestHeader, decode_header, decode_request, decode_response, encode_around_records, encode_request,
-    encode_response,
+    RequestHeader, decode_header, decode_request, decode_request_within, decode_response,
+    encode_around_records, encode_request, encode_response,
 };
-pub use reader::Reader;
+pub use reader::{ELEMENT_BYTES, Reader};
 pub use schema::{Message, Request, Response};

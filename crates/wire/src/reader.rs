@@ -2,17 +2,38 @@
 
 use crate::errors::DecodeError;
 
+/// The most memory that handling one element of an array takes: the element itself, what a handler derives from it, and its part of the answer.
+pub const ELEMENT_BYTES: usize = 512;
+/// How often a handler may copy the names that an element belongs to, such as the group and the topic of a partition.
+const NAME_COPIES: usize = 2;
+
 /// The bytes of a frame that are not decoded yet.
 #[derive(Clone, Debug)]
 pub struct Reader<'a> {
     rest: &'a [u8],
+    /// The memory that further elements of arrays may take.
+    room_bytes: usize,
+    /// The length of the strings so far in the present structure and in those around it.
+    pub(crate) names_bytes: usize,
 }
 
 impl<'a> Reader<'a> {
     /// A cursor at the start of `bytes`.
     #[must_use]
     pub fn new(bytes: &'a [u8]) -> Self {
-        Self { rest: bytes }
+        Self::with_room(bytes, usize::MAX)
+    }
+
+    /// As [`Reader::new`]. It refuses arrays whose elements would together take more than `room_bytes` to handle.
+    pub(crate) fn with_room(bytes: &'a [u8], room_bytes: usize) -> Self {
+        Self { rest: bytes, room_bytes, names_bytes: 0 }
+    }
+
+    /// An array with this many elements begins.
+    pub(crate) fn reserve_elements(&mut self, count: usize) -> Result<(), DecodeError> {
+        let bytes = count.saturating_mul(ELEMENT_BYTES + NAME_COPIES * self.names_bytes);
+        self.room_bytes = self.room_bytes.checked_sub(bytes).ok_or(DecodeError::TooManyElements)?;
+        Ok(())
     }
 
     /// How many bytes are not decoded yet.
@@ -99,9 +120,11 @@ impl<'a> Reader<'a> {
             let tag = self.unsigned_varint()?;
             let size = self.unsigned_varint()?;
             let size = usize::try_from(size).map_err(|_| DecodeError::Truncated)?;
-            let mut value = Reader::new(self.take(size)?);
+            let rest = self.take(size)?;
+            let mut value = Reader { rest, ..*self };
             if known(tag, &mut value)? {
                 value.finish()?;
+                self.room_bytes = value.room_bytes;
             }
         }
         Ok(())

@@ -169,18 +169,11 @@ impl<'n, 'k> Access<'n, 'k> {
         if self.has_any(rights, named) {
             return Ok(());
         }
-        let session = &self.key.session;
-        tracing::info!(
-            "denied {} to {} from {}: it may not use {named:?}",
-            self.key.api,
-            session.principal,
-            session.host
-        );
         // Without a right on the named resource itself, the cluster is what the client would need.
         let needs_cluster =
             !rights.is_empty() && rights.iter().all(|right| !matches!(right, Right::Named(_)));
         let code = if needs_cluster { ErrorCode::ClusterAuthorizationFailed } else { denied(named) };
-        self.audit.note_denied(self.key, named, code);
+        self.audit.note_denied(self.key, named, code, || needs::one_of(rights));
         Err(code)
     }
 

@@ -17,6 +17,19 @@ pub(super) enum Right {
     AnyTopic(Operation),
 }
 
+/// Rights of which one is enough, for a log that names the resource.
+pub(super) fn one_of(rights: &[Right]) -> String {
+    let text = |right: &Right| match right {
+        Right::Named(operation) => format!("{operation:?}"),
+        Right::Cluster(operation) => format!("{operation:?} on the cluster"),
+        Right::AnyTopic(operation) => format!("{operation:?} on any topic"),
+    };
+    if rights.is_empty() {
+        return "a right that this API does not have".to_owned();
+    }
+    rights.iter().rev().map(text).collect::<Vec<_>>().join(", or ")
+}
+
 /// What the client of a request must be allowed to do with each kind of resource. One of the rights is enough. Without any,
 /// the API has no use for the kind, and the guard refuses it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -21,6 +21,7 @@ struct Line<'a> {
     error: Option<&'a str>,
     count: u64,
     changes: Vec<ChangeFields<'a>>,
+    detail: Option<&'a str>,
 }
 
 #[derive(Serialize)]
@@ -63,12 +64,13 @@ fn write_event(out: &mut String, event: &Event, changes: &[Change]) {
         client_id: &client.client_id,
         address: &client.address,
         listener: &client.listener,
-        api: &event.api.to_string(),
+        api: &event.action.to_string(),
         resource_type: event.resource.kind,
         resource: &event.resource.name,
         error: event.error.map(ErrorCode::name),
         count: event.count,
         changes: changes.iter().map(fields).collect(),
+        detail: event.detail.as_deref(),
     };
     write_line(out, &line);
 }

@@ -1,4 +1,4 @@
-//! The audit log: who changed what by hand, and what was refused.
+//! The audit log: who changed what by hand, who logged in, and what was refused.
 //!
 //! The node creates an [`Event`] when it responds, so the result is known and durable (`node::audit`). `server::audit` writes the events
 //! as lines, for people ([`AuditBatch::to_text`]) or as JSON ([`AuditBatch::to_json`]). Without the setting `milepost.audit.file` there are no events.
@@ -9,7 +9,8 @@ mod event;
 mod json;
 mod text;
 
-pub use event::{AuditBatch, Change, Client, Event, Resource, Value};
+pub(crate) use event::cut;
+pub use event::{Action, AuditBatch, Change, Client, Event, Resource, Value};
 
 /// How many changes a line has at most. Programs that collect logs cut long lines.
 const CHANGES_PER_LINE: usize = 100;
@@ -53,7 +54,7 @@ mod tests {
             listener: "SASL_SSL".to_owned(),
         };
         let (time, resource) = (Timestamp(1_766_336_531_042), Resource::group(name));
-        Event { time, client, api: ApiKey::OffsetCommit, resource, changes, error: None, count: 1 }
+        Event { changes, ..Event::new(time, client, ApiKey::OffsetCommit, resource) }
     }
 
     fn change(name: &str, old: Option<i64>, new: Option<i64>) -> Change {
@@ -76,7 +77,7 @@ mod tests {
 1970-01-01T00:00:00.000Z 12 events are missing: there were too many at once
 ";
         assert_eq!(batch.to_text(), text);
-        let json = r#"{"time":"2025-12-21T17:02:11.042Z","principal":"User:ops","client_id":"kafka cli","address":"10.1.2.3","listener":"SASL_SSL","api":"OffsetCommit","resource_type":"group","resource":"billing","error":null,"count":1,"changes":[{"name":"orders-0","old":120,"new":40},{"name":"orders-1","old":null,"new":7}]}"#;
+        let json = r#"{"time":"2025-12-21T17:02:11.042Z","principal":"User:ops","client_id":"kafka cli","address":"10.1.2.3","listener":"SASL_SSL","api":"OffsetCommit","resource_type":"group","resource":"billing","error":null,"count":1,"changes":[{"name":"orders-0","old":120,"new":40},{"name":"orders-1","old":null,"new":7}],"detail":null}"#;
         assert_eq!(batch.to_json().lines().next(), Some(json));
         assert_eq!(
             batch.to_json().lines().last(),
@@ -89,6 +90,7 @@ mod tests {
         let odd = "a\n2025 \u{85}\u{2028}\u{202e}\u{e0001}\u{1b}[31m\"";
         let mut event = event(odd, vec![change(odd, None, None), change("none -> 5, x", None, None)]);
         event.client.client_id = "x, listener OTHER): DeleteTopics topic t".to_owned();
+        event.detail = Some(odd.to_owned());
         let batch = batch(vec![event]);
         let is_safe = |text: &str| {
             text.lines().count() == 1
@@ -103,6 +105,13 @@ mod tests {
         );
         let parsed: serde_json::Value = serde_json::from_str(&batch.to_json()).unwrap();
         assert_eq!(parsed["resource"], odd);
+    }
+
+    #[test]
+    fn long_names_are_cut_once_and_stay_different() {
+        let [one, other] = ["a", "b"].map(|end| cut(&("ü".repeat(9_999) + end)).into_owned());
+        assert!(one != other && one.len() < 300 && one.contains("ü...(19999 bytes, "), "{one}");
+        assert_eq!(cut(&one), one);
     }
 
     #[test]

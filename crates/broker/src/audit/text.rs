@@ -30,11 +30,14 @@ fn write_line(out: &mut String, event: &Event, changes: &[Change]) {
         out,
         "{} {principal} from {address} (client {client_id}, listener {listener}): {} {kind} {name}",
         moment(event.time),
-        event.api
+        event.action
     );
     if let Some(error) = event.error {
         out.push_str(" failed with ");
         out.push_str(error.name());
+    }
+    if let Some(detail) = &event.detail {
+        let _infallible = write!(out, " ({detail:?})");
     }
     if event.count > 1 {
         let _infallible = write!(out, " ({} times)", event.count);

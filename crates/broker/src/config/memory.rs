@@ -32,9 +32,14 @@ pub struct MemoryLimits {
     pub recent_records_bytes: usize,
     /// Groups, offsets, topics, producers and transactional ids; `None` without a ceiling.
     pub state_bytes: Option<usize>,
+    /// One request, or its answer, while the server handles it; `None` without a ceiling.
+    pub one_request_bytes: Option<usize>,
 }
 
 impl MemoryLimits {
+    /// What messages call [`MemoryLimits::one_request_bytes`].
+    pub(crate) const ONE_REQUEST: &str = "a quarter of milepost.memory.max.bytes";
+
     /// Reads the limits out of checked values. The state gets at least a quarter of the ceiling, whatever the other settings are.
     pub(super) fn read(values: &Values) -> Self {
         // The last quarter of the machine is for what is not counted: the program, connections, indexes, and gaps in the heap.
@@ -48,6 +53,7 @@ impl MemoryLimits {
         let buffers = Self::buffers(values, share);
         Self {
             state_bytes: Some(ceiling.saturating_sub(buffers.buffers_bytes()).max(ceiling / 4)),
+            one_request_bytes: Some(ceiling / 4),
             ..buffers
         }
     }
@@ -65,6 +71,7 @@ impl MemoryLimits {
             acls_bytes: share(Acls::BYTES_MAX),
             recent_records_bytes: share(DEFAULT_MAX_RECENT_BYTES as usize),
             state_bytes: None,
+            one_request_bytes: None,
         }
     }
 
@@ -172,7 +179,11 @@ mod tests {
     fn the_buffers_shrink_to_half_of_a_small_ceiling_and_the_state_gets_the_rest() {
         let unlimited = limits(None, &[]).unwrap();
         assert_eq!(unlimited.state_bytes, None);
-        let large = MemoryLimits { state_bytes: Some((3_072 - 776) * MIB), ..unlimited };
+        let large = MemoryLimits {
+            state_bytes: Some((3_072 - 776) * MIB),
+            one_request_bytes: Some(768 * MIB),
+            ..unlimited
+        };
         assert_eq!(limits(Some(4_096), &[]), Ok(large));
         let small = limits(Some(4_096), &[(CEILING, 388)]).unwrap();
         assert_eq!((small.requests_bytes, small.acls_bytes), (128 * MIB, 16 * MIB));

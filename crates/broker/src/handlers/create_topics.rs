@@ -13,7 +13,7 @@ use crate::access::{Access, NewTopicPermit};
 use crate::config::{TOPIC_SETTINGS, TopicSettings, Values, check_topic_configs};
 use crate::errors::Refusal;
 use crate::handlers::describe_configs;
-use crate::node::{ChangeResult, NewTopic, Node, RequestKey};
+use crate::node::{AnswerSize, ChangeResult, NewTopic, Node, RequestKey};
 use crate::topics;
 
 /// The result for one topic, until the answer leaves.
@@ -37,6 +37,10 @@ struct Topic {
 }
 
 pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &CreateTopicsRequest<'_>) -> Handled {
+    // The answer has all settings of each topic.
+    let mut answer = AnswerSize::default();
+    answer.add::<CreatableTopicConfigs<'_>>(request.topics.len() * TOPIC_SETTINGS.len(), 0);
+    node.check_answer(answer)?;
     let repeated = repeated_names(request);
     let size = topics::check_partitions_of_request(total_partitions(node, request));
     let mut done = BTreeSet::new();

@@ -18,7 +18,7 @@ use crate::config::{
     is_dynamic, is_without_effect,
 };
 use crate::config_changes::ResourceType;
-use crate::node::Node;
+use crate::node::{AnswerSize, Node};
 use crate::topics;
 
 const SOURCE_TOPIC: i8 = 1;
@@ -67,24 +67,32 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &DescribeCo
     // As in Kafka, denied resources come last.
     found.sort_by_key(|(_, found)| found.as_ref().err().is_some_and(|code| is_denial(*code)));
     let values = &node.settings().values;
-    let results = found
-        .iter()
-        .map(|(resource, found)| {
-            let error_code = found.as_ref().err().copied().unwrap_or(ErrorCode::None);
-            DescribeConfigsResult {
-                error_code,
-                error_message: (error_code != ErrorCode::None).then(|| error_code.name()),
-                resource_type: resource.resource_type,
-                resource_name: resource.resource_name,
-                configs: found
-                    .as_ref()
-                    .map_or_else(|_| Vec::new(), |described| entries(values, described, resource, wish)),
-            }
-        })
-        .collect();
+    let (mut results, mut size) = (Vec::with_capacity(found.len()), AnswerSize::default());
+    for (resource, found) in &found {
+        let error_code = found.as_ref().err().copied().unwrap_or(ErrorCode::None);
+        let configs = found
+            .as_ref()
+            .map_or_else(|_| Vec::new(), |described| entries(values, described, resource, wish));
+        configs.iter().for_each(|entry| add_size(&mut size, entry));
+        node.check_answer(size)?;
+        results.push(DescribeConfigsResult {
+            error_code,
+            error_message: (error_code != ErrorCode::None).then(|| error_code.name()),
+            resource_type: resource.resource_type,
+            resource_name: resource.resource_name,
+            configs,
+        });
+    }
     let response = DescribeConfigsResponse { results, ..DescribeConfigsResponse::default() };
     node.respond(context.key, &response);
     Ok(())
+}
+
+fn add_size(size: &mut AnswerSize, entry: &DescribeConfigsResourceResult<'_>) {
+    let texts = [Some(entry.name), entry.value, entry.documentation].into_iter().flatten();
+    size.add::<DescribeConfigsResourceResult<'_>>(1, texts.map(str::len).sum());
+    let texts = entry.synonyms.iter().flat_map(|synonym| synonym.value.into_iter().chain([synonym.name]));
+    size.add::<DescribeConfigsSynonym<'_>>(entry.synonyms.len(), texts.map(str::len).sum());
 }
 
 fn is_denial(code: ErrorCode) -> bool {

@@ -7,7 +7,7 @@ use milepost_wire::messages::describe_producers::{
 };
 
 use super::{Context, Handled};
-use crate::node::Node;
+use crate::node::{AnswerSize, Node};
 use crate::topics;
 
 pub(crate) fn handle(
@@ -15,18 +15,15 @@ pub(crate) fn handle(
     context: Context<'_>,
     request: &DescribeProducersRequest<'_>,
 ) -> Handled {
-    let topics = request
-        .topics
-        .iter()
-        .map(|topic| TopicResponse {
-            name: topic.name,
-            partitions: topic
-                .partition_indexes
-                .iter()
-                .map(|index| describe(node, context, topic.name, *index))
-                .collect(),
-        })
-        .collect();
+    let (mut topics, mut size) = (Vec::with_capacity(request.topics.len()), AnswerSize::default());
+    for topic in &request.topics {
+        let partitions = topic.partition_indexes.iter().map(|index| {
+            let partition = describe(node, context, topic.name, *index);
+            size.add::<ProducerState>(partition.active_producers.len(), 0);
+            node.check_answer(size).map(|()| partition)
+        });
+        topics.push(TopicResponse { name: topic.name, partitions: partitions.collect::<Result<_, _>>()? });
+    }
     let response = DescribeProducersResponse { topics, ..DescribeProducersResponse::default() };
     node.respond(context.key, &response);
     Ok(())

@@ -10,7 +10,7 @@ use milepost_wire::messages::find_coordinator::{
 };
 
 use super::{Context, Handled};
-use crate::node::{Node, RequestKey};
+use crate::node::{Node, Notice, RequestKey};
 
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
@@ -86,7 +86,8 @@ fn partition_of(
                 return Ok(partition);
             }
             if let Err(error) = node.propose_transactions_topic(context.now) {
-                tracing::warn!("cannot create __transaction_state: {error}");
+                let what = "cannot create __transaction_state".to_owned();
+                node.log_notice(Notice::of_request(context.key, what, error.to_string()).warning());
             }
             Err(ErrorCode::CoordinatorNotAvailable)
         }

@@ -1,8 +1,9 @@
 //! JoinGroup (11), versions 0–9. The response may come much later, as the result of another member's request.
 
 use milepost_groups::{JoinGroup, JoinProtocol, JoinedMember, NewMember, Reply, Request, StaticLeader};
-use milepost_wire::ErrorCode;
+use milepost_records::consumer_protocol;
 use milepost_wire::messages::join_group::{JoinGroupRequest, JoinGroupResponse, JoinGroupResponseMember};
+use milepost_wire::{ELEMENT_BYTES, ErrorCode};
 
 use super::{Context, Handled};
 use crate::errors;
@@ -20,7 +21,18 @@ struct Asked {
     member_id: String,
 }
 
+/// The coordinator decodes the subscriptions of consumers, so their elements count like those of the request.
+fn check_subscriptions(node: &Node, request: &JoinGroupRequest<'_>) -> Handled {
+    let subscriptions = request.protocols.iter().filter(|_| request.protocol_type == "consumer");
+    let elements = subscriptions.map(|protocol| consumer_protocol::element_count(protocol.metadata)).max();
+    if elements.unwrap_or(0).saturating_mul(ELEMENT_BYTES) > node.request_room_bytes() {
+        return Err(node.beyond_request_room("the topics and partitions in the subscription"));
+    }
+    Ok(())
+}
+
 pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &JoinGroupRequest<'_>) -> Handled {
+    check_subscriptions(node, request)?;
     let version = context.key.version;
     let access = node.access(context.key);
     let group = match access.group(request.group_id) {

@@ -15,7 +15,8 @@ use milepost_wire::messages::metadata::{
 
 use super::{Context, Handled};
 use crate::access::{NewTopicPermit, OPERATIONS_NOT_ASKED, PermittedTopic, Resource};
-use crate::node::{ChangeResult, NewTopic, Node, RequestKey};
+use crate::errors::Refusal;
+use crate::node::{ChangeResult, NewTopic, Node, Notice, RequestKey};
 use crate::topics;
 
 /// The first version that tells clients that their listener is not advertised.
@@ -152,7 +153,7 @@ fn create_missing<'k>(
     let (mut missing, mut reasons) = (Vec::new(), Reasons::new());
     for name in names.iter().copied().filter(|name| is_missing(node, context, name)) {
         match node.access(context.key).new_topic(name) {
-            Ok(permit) if can_be_created(node, &permit) => missing.push(permit),
+            Ok(permit) if can_be_created(node, context.key, &permit) => missing.push(permit),
             Ok(permit) if is_being_created(node, &permit) => {
                 reasons.insert(name.to_owned(), ErrorCode::LeaderNotAvailable);
             }
@@ -163,8 +164,7 @@ fn create_missing<'k>(
     let partition_count = node.settings().num_partitions;
     let count = i64::from(partition_count).saturating_mul(missing.len() as i64);
     if let Err(refusal) = topics::check_partitions_of_request(count) {
-        let why = refusal.message.unwrap_or_default();
-        tracing::warn!("did not auto-create {} topics: {why}", missing.len());
+        warn(node, context.key, format!("did not auto-create {} topics", missing.len()), refusal);
         return reasons;
     }
     for permit in missing {
@@ -178,8 +178,7 @@ fn create_missing<'k>(
             Err(refusal) if refusal.code == ErrorCode::PolicyViolation => break,
             Err(refusal) => {
                 // The others would fail for the same reason.
-                let why = refusal.message.unwrap_or_default();
-                tracing::warn!("cannot auto-create topic {}: {why}", permit.name());
+                warn(node, context.key, format!("cannot auto-create topic {}", permit.name()), refusal);
                 break;
             }
         }
@@ -187,6 +186,11 @@ fn create_missing<'k>(
         node.audit_auto_created(context.key, permit.name());
     }
     reasons
+}
+
+fn warn(node: &Node, key: &RequestKey, what: String, refusal: Refusal) {
+    let why = refusal.message.unwrap_or_default().to_string();
+    node.log_notice(Notice::of_request(key, what, why).warning());
 }
 
 /// Whether the client may know that the topic does not exist, and it does not.
@@ -200,12 +204,12 @@ fn is_being_created(node: &Node, permit: &NewTopicPermit<'_>) -> bool {
     node.check_new_topic(permit).is_err_and(|refusal| refusal.code == ErrorCode::TopicAlreadyExists)
 }
 
-fn can_be_created(node: &Node, permit: &NewTopicPermit<'_>) -> bool {
+fn can_be_created(node: &Node, key: &RequestKey, permit: &NewTopicPermit<'_>) -> bool {
     let Err(refusal) = node.check_new_topic(permit) else { return true };
     let name = permit.name();
     // Invalid names and topics that are being created need no line in the log.
     if refusal.code == ErrorCode::InvalidTopicException && topics::check_name(name).is_ok() {
-        tracing::warn!("did not auto-create topic {name}: {}", refusal.message.unwrap_or_default());
+        warn(node, key, format!("did not auto-create topic {name}"), refusal);
     }
     false
 }

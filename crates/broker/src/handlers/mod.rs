@@ -74,7 +74,7 @@ use bytes::Bytes;
 use milepost_log::IsolationLevel;
 use milepost_login::Framing;
 use milepost_model::Now;
-use milepost_wire::{ApiKey, RequestBody, RequestError, RequestHeader, decode_request};
+use milepost_wire::{ApiKey, DecodeError, RequestBody, RequestError, RequestHeader, decode_request_within};
 
 use crate::node::{Admission, CloseConnection, ConnectionId, Context, Handled, Node, RequestKey};
 
@@ -127,8 +127,12 @@ fn dispatch(
     if framing.map_err(|why| CloseConnection(why.to_owned()))? == Framing::Raw {
         return sasl_authenticate::handle_raw(node, now, connection, frame);
     }
-    let (header, body) = match decode_request(frame) {
+    let room_bytes = node.request_room_bytes().saturating_sub(frame.len());
+    let (header, body) = match decode_request_within(frame, room_bytes) {
         Ok(request) => request,
+        Err(RequestError::Malformed(DecodeError::TooManyElements)) => {
+            return Err(node.beyond_request_room("the names and partitions in the request"));
+        }
         Err(RequestError::UnsupportedVersion(header)) if header.api_key == ApiKey::ApiVersions => {
             let key = admit(node, now, connection, &RequestHeader { api_version: 0, ..header }, frame)?;
             api_versions::refuse_version(node, &key);
@@ -149,7 +153,7 @@ fn handle(node: &mut Node, context: Context<'_>, body: RequestBody<'_>) -> Handl
     }
     node.request_proof(context);
     node.audit_request(context, &body);
-    handle_body(node, context, body).inspect_err(|_| node.audit_closed(context.key))
+    handle_body(node, context, body).inspect_err(|_| node.audit_unanswered(context.key))
 }
 
 fn handle_body(node: &mut Node, context: Context<'_>, body: RequestBody<'_>) -> Handled {

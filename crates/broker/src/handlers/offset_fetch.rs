@@ -5,6 +5,7 @@
 
 mod turns;
 
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use milepost_coordinator::Refusal;
@@ -22,7 +23,7 @@ use milepost_wire::messages::offset_fetch::{
 
 use super::{Context, Handled};
 use crate::errors;
-use crate::node::{GroupResult, GroupResults, Node, RequestKey};
+use crate::node::{AnswerSize, GroupResult, GroupResults, Node, RequestKey};
 
 /// The first version that asks for several groups.
 const GROUPS_FROM: i16 = 8;
@@ -74,7 +75,10 @@ struct FoundTopic {
     partitions: Vec<(i32, Result<Option<CommittedOffset>, ErrorCode>)>,
 }
 
-pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: OffsetFetchRequest<'_>) -> Handled {
+pub(crate) fn handle(node: &mut Node, context: Context<'_>, mut request: OffsetFetchRequest<'_>) -> Handled {
+    // All offsets of a group only once, so that a short request cannot ask for them a million times.
+    let mut seen = BTreeSet::new();
+    request.groups.retain(|group| group.topics.is_some() || seen.insert(group.group_id));
     if turns::are_needed(&request) {
         return turns::begin(node, context, request);
     }
@@ -196,8 +200,20 @@ fn groups_to_wire<'a>(asked: &'a Asked, found: &'a [Found]) -> OffsetFetchRespon
     OffsetFetchResponse { groups, ..OffsetFetchResponse::default() }
 }
 
+/// Checks that the answer still fits with these groups. A request can repeat a partition whose offset has long metadata.
+fn check_size(node: &Node, mut size: AnswerSize, found: &[Found]) -> Handled {
+    for topic in found.iter().flat_map(|group| &group.topics) {
+        let metadata_bytes = topic.partitions.iter().map(|(_, offset)| to_wire(offset).2.len()).sum();
+        size.add::<OffsetFetchResponsePartitions<'_>>(topic.partitions.len(), metadata_bytes);
+    }
+    node.check_answer(size)
+}
+
 fn finish(node: &mut Node, key: &RequestKey, asked: &Asked, results: GroupResults) {
     let found = found_groups(node, key, asked, results);
+    if let Err(refusal) = check_size(node, AnswerSize::default(), &found) {
+        return node.handled_later(key.connection, Err(refusal));
+    }
     if key.version >= GROUPS_FROM {
         node.respond(key, &groups_to_wire(asked, &found));
         return;

@@ -118,7 +118,8 @@ fn closed_batches<'k>(
 ) -> Vec<ClosedBatch<'k>> {
     let closed = batches(request).enumerate().skip(from).filter_map(|(position, part)| {
         let (partition, batch) = may_write(node, context, (request.acks, &Verdicts::default()), part).ok()?;
-        let rules = node.log(&partition).ok()?.batch_rules(context.now.wall);
+        let rules =
+            node.log(&partition).ok()?.batch_rules(context.now.wall).within(node.request_room_bytes());
         rules.opens(&batch).then_some(ClosedBatch { position, rules, batch })
     });
     closed.collect()

@@ -236,11 +236,13 @@ impl Node {
         self.random.fill(&mut random);
         let mut connections = self.connections.borrow_mut();
         let Some(login) = connections.login_mut(key.connection) else { return Step::OutOfPlace };
-        let was_logged_in = login.user().is_some();
+        let (was_logged_in, was_refused) = (login.user().is_some(), login.refusal().is_some());
         let step =
             login.authenticate(now.monotonic, message, &Stored(self.image().credentials()), &nonce(random));
         drop(connections);
-        self.note_step(key, was_logged_in, &step);
+        if !was_refused {
+            self.note_step(key, was_logged_in, &step);
+        }
         step
     }
 
@@ -259,15 +261,12 @@ impl Node {
                     (&mut counts.successful, "logged in")
                 };
                 *count += 1;
+                self.audit.note_login(key, user, was_logged_in);
                 tracing::debug!("user {user:?} from {host} {what}");
             }
             Step::Refused(Refusal { user, why, .. }) => {
                 self.logins.counts.failed += 1;
-                self.audit.note_failed_login(key, user.as_deref().unwrap_or_default());
-                tracing::info!(
-                    "a login of user {:?} from {host} failed: {why}",
-                    user.as_deref().unwrap_or("")
-                );
+                self.audit.note_failed_login(key, user.as_deref().unwrap_or_default(), why);
             }
             Step::Continue(_) | Step::Check(_) | Step::Close(_) | Step::OutOfPlace => {}
         }

@@ -47,6 +47,7 @@ mod records;
 mod release;
 mod request;
 mod request_counts;
+mod request_room;
 mod round_times;
 mod start;
 mod step;
@@ -71,7 +72,7 @@ use milepost_model::{Instant, Now};
 use milepost_storage::Waker;
 use milepost_wire::{RequestHeader, Response};
 
-pub(crate) use audit::Audit;
+pub(crate) use audit::{Audit, Notice};
 pub use batch_checks::BatchChecks;
 pub(crate) use batch_checks::{Answer, Checked, ClosedBatch};
 use broker_configs::StartValues;
@@ -100,6 +101,7 @@ pub use pattern_jobs::PatternJob;
 pub use request::{Admission, ConnectionId};
 pub(crate) use request::{CloseConnection, Context, Handled, RequestKey};
 pub use request_counts::RequestCounts;
+pub(crate) use request_room::AnswerSize;
 use stored_state::RoomLog;
 pub use stored_state::StoredState;
 pub(crate) use time_searches::TimeSearches;
@@ -213,6 +215,7 @@ impl Node {
 
     /// Ends a request that gets no response (Produce with acks=0).
     pub(crate) fn respond_nothing(&self, key: &RequestKey) {
+        self.audit_unanswered(key);
         self.connections.borrow_mut().answer_nothing(key);
     }
 

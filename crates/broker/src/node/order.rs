@@ -135,9 +135,9 @@ impl Node {
     }
 
     /// Closes the connection if a request that had to wait is invalid.
-    pub(super) fn handled_later(&mut self, connection: ConnectionId, handled: Handled) {
+    pub(crate) fn handled_later(&mut self, connection: ConnectionId, handled: Handled) {
         if let Err(CloseConnection(reason)) = handled {
-            tracing::info!("closing a connection: {reason}");
+            self.log_notice(super::Notice::new("closing a connection".to_owned(), reason));
             self.connections.get_mut().close(connection);
         }
     }

@@ -50,10 +50,7 @@ impl Node {
     /// Creates a node that owns no journal yet.
     #[must_use]
     pub fn new(settings: BrokerSettings, log_settings: LogSettings, mut random: Box<dyn Random>) -> Self {
-        let audit = settings
-            .audit
-            .as_ref()
-            .map(|_| Audit::new(&settings.listeners, KeyedHash::new(random::hash_key(random.as_mut()))));
+        let audit_key = settings.audit.as_ref().map(|_| random::hash_key(random.as_mut()));
         Self {
             start_values: StartValues::new(&settings),
             // The first ownership brings a secret key.
@@ -78,7 +75,7 @@ impl Node {
             work_left_at: None,
             room_log: RoomLog::default(),
             disposal: Disposal::default(),
-            audit: audit.unwrap_or_default(),
+            audit: Audit::new(&settings.listeners, audit_key),
             settings,
         }
     }

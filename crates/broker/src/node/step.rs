@@ -41,6 +41,7 @@ impl Node {
         self.connections.get_mut().note_sent(|| now.monotonic);
         self.connections.get_mut().set_now(now.monotonic);
         self.audit.set_now(now);
+        self.audit.log_due_sums();
         let held_bytes = self.ownership.as_mut().map_or(0, |owned| {
             owned.waits.checks.refill_budget();
             owned.coordinators.begin_step();

@@ -77,7 +77,10 @@ impl Node {
         let Some(login) = self.connections.get_mut().login_mut(connection) else { return };
         let was_logged_in = login.user().is_some();
         let step = login.finish_check(now, checked);
-        self.note_step(&key, was_logged_in, &step);
+        // A refusal counts at once, because the client may leave instead of confirming it.
+        let refused = login.refusal().cloned().map(Step::Refused);
+        self.audit.set_now(now);
+        self.note_step(&key, was_logged_in, refused.as_ref().unwrap_or(&step));
         let handled = resume(self, now, &key, step);
         self.handled_later(connection, handled);
     }

@@ -6,9 +6,11 @@ use std::rc::Rc;
 use tokio::net::{TcpListener, TcpStream};
 
 use super::admission::{self, Admitted};
+use super::handshake::Failure;
 use super::listen::Entrance;
 use super::transport::{self, Stream};
 use super::{PanicGuard, Shared, connection, forward};
+use crate::node::{Notice, Principal};
 
 /// Runs as long as the server accepts connections.
 pub(super) async fn run(shared: Rc<Shared>, socket: TcpListener, entrance: Rc<Entrance>) {
@@ -49,14 +51,18 @@ fn open(shared: &Rc<Shared>, entrance: &Rc<Entrance>, stream: TcpStream, peer: S
     let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());
     let mut admitted = match admission::admit(shared, entrance, peer) {
         Ok(admitted) => admitted,
-        Err(why) => return tracing::warn!("closing a new connection from {peer}: {why}"),
+        Err(why) => return shared.log(Notice::of_peer(peer, "closing a new connection", &why).warning()),
     };
     // Only the owner knows the present quotas.
     let is_forwarded = shared.cluster.is_some() && !shared.node.borrow().is_owner();
     let charge = || shared.node.borrow_mut().charge_connection(shared.clock.now(), peer.ip());
     let delay_ms = if is_forwarded { 0 } else { charge() };
     if delay_ms > 0 {
-        tracing::info!("closing a new connection from {peer}: its connection_creation_rate is exceeded");
+        shared.log(Notice::of_peer(
+            peer,
+            "closing a new connection",
+            "its connection_creation_rate is exceeded",
+        ));
         shared.peers.hold(stream, delay_ms);
         return;
     }
@@ -69,13 +75,26 @@ fn open(shared: &Rc<Shared>, entrance: &Rc<Entrance>, stream: TcpStream, peer: S
     };
     tokio::task::spawn_local(async move {
         let _guard = PanicGuard(Rc::clone(&shared));
+        let note = |result: Result<&Principal, &str>| {
+            shared.node.borrow_mut().note_certificate(shared.clock.now(), (entrance.id, peer), result);
+            shared.work.notify_one();
+        };
         match shared.handshakes.run(&tls, stream).await {
             Ok((stream, principal)) => {
+                if principal != Principal::default() {
+                    note(Ok(&principal));
+                }
                 admitted.principal = principal;
                 admitted.unproven.take_if(|_| entrance.request_max.is_none());
                 begin(shared, entrance, transport::encrypted(stream), admitted);
             }
-            Err(reason) => tracing::info!("closing the connection from {peer}: {reason}"),
+            Err(failure) => {
+                let (Failure::Certificate(why) | Failure::Other(why)) = &failure;
+                if matches!(failure, Failure::Certificate(_)) {
+                    note(Err(why));
+                }
+                shared.log(Notice::of_peer(peer, "closing the connection", why));
+            }
         }
     });
 }

@@ -2,28 +2,37 @@
 //!
 //! The thread gets one batch at a time. Meanwhile further events wait in the node, which limits their number. The file is opened again for
 //! each batch, so programs such as logrotate can rename it.
+//!
+//! The first line of a run is `Start`, and the last one `Stop`. Without that line, events of the run can be missing.
 
 use std::cell::Cell;
 use std::fs::File;
 use std::io::{self, Write as _};
 use std::os::fd::AsFd as _;
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
+use milepost_model::Timestamp;
 use tokio::sync::Notify;
 
 use super::{ServeError, Shared};
-use crate::audit::AuditBatch;
+use crate::audit::{Action, AuditBatch, Change, Client, Event, Resource, Value, cut};
 use crate::config::{AuditFormat, AuditSettings, AuditTarget};
+use crate::node::Node;
 
 /// The pause before the thread tries again to write, for example because the disk is full.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// How long a stop waits for each of the last two batches.
+/// How long a stop waits for each of the last batches.
 const STOP_PATIENCE: Duration = Duration::from_secs(2);
 /// Who can read a new file: its owner and its group.
 const MODE: u32 = 0o640;
+/// How much of the end of the file a start reads: more than a `Stop` line has.
+const TAIL_BYTES: u64 = 8 << 10;
+/// What a `Start` line says after a crash.
+const NOT_STOPPED: &str = "the last run has no Stop line, so its last events can be missing";
 
 /// The driver's side of the thread.
 pub(super) struct AuditWriter {
@@ -54,11 +63,12 @@ fn open(target: &AuditTarget) -> io::Result<File> {
 }
 
 impl AuditWriter {
-    /// Starts the thread. It wakes the driver after each batch.
-    pub(super) fn start(settings: AuditSettings, driver: Arc<Notify>) -> io::Result<Self> {
+    /// Starts the thread, which writes `started` first. It wakes the driver after each batch.
+    pub(super) fn start(settings: AuditSettings, started: Event, driver: Arc<Notify>) -> io::Result<Self> {
         let (batches, received) = channel();
         let (tell, written) = channel();
         let write = move || {
+            write_start(&settings, started);
             for batch in received {
                 write(&settings, &batch);
                 let _stopped = tell.send(());
@@ -79,8 +89,8 @@ impl AuditWriter {
     }
 
     /// Writes the last events. Returns whether that was possible in this time.
-    fn finish(&self, last: Option<AuditBatch>, patience: Duration) -> bool {
-        [last, None].into_iter().all(|next| {
+    fn finish(&self, last: impl IntoIterator<Item = AuditBatch>, patience: Duration) -> bool {
+        last.into_iter().map(Some).chain([None]).all(|next| {
             let is_ready = !self.is_writing.get() || self.written.recv_timeout(patience).is_ok();
             self.is_writing.set(!is_ready);
             self.deliver(|| next);
@@ -96,13 +106,73 @@ pub(super) fn deliver(shared: &Shared) {
     }
 }
 
-/// Writes the last events of a server that stops.
-pub(super) fn finish(shared: &Shared) {
-    if let Some(writer) = &shared.audit {
-        let last = shared.node.borrow_mut().take_audit();
-        if !writer.finish(last, STOP_PATIENCE) {
-            tracing::error!("the last events are missing in the audit log: it could not be written in time");
+/// Writes the last events of a server that stops. `failure`: why, unless it was asked to.
+pub(super) fn finish(shared: &Shared, failure: Option<&str>) {
+    let last = shared.node.borrow_mut().take_last_audit();
+    let Some(writer) = &shared.audit else { return };
+    let stopped = of_server(&shared.node.borrow(), shared.clock.now().wall, Action::Stop);
+    let stopped = Event { detail: failure.map(|why| cut(why).into_owned()), ..stopped };
+    if !writer.finish(last.into_iter().chain([alone(stopped)]), STOP_PATIENCE) {
+        tracing::error!("the last events are missing in the audit log: it could not be written in time");
+    }
+}
+
+/// The first event of a run.
+pub(super) fn started(node: &Node, time: Timestamp) -> Event {
+    let new = Some(Value::Text(env!("CARGO_PKG_VERSION").to_owned()));
+    let changes = vec![Change { name: "version".to_owned(), old: None, new }];
+    Event { changes, ..of_server(node, time, Action::Start) }
+}
+
+/// A server of a cluster has a name, a single one only its `node.id`.
+fn of_server(node: &Node, time: Timestamp, action: Action) -> Event {
+    let placement = node.placement();
+    let name = placement.me().map_or_else(|| placement.controller_id().to_string(), |me| me.name.clone());
+    Event::new(time, Client::server(&name), action, Resource::new("server", name))
+}
+
+fn alone(event: Event) -> AuditBatch {
+    AuditBatch { time: event.time, events: vec![event], dropped: 0 }
+}
+
+fn write_start(settings: &AuditSettings, mut started: Event) {
+    let tail = match &settings.target {
+        AuditTarget::Output => String::new(),
+        AuditTarget::File(path) => tail(path).unwrap_or_else(|error| {
+            if error.kind() != io::ErrorKind::NotFound {
+                tracing::warn!("cannot read whether the audit log ends with a Stop line: {error}");
+            }
+            String::new()
+        }),
+    };
+    if let Some(last) = tail.lines().last() {
+        if !tail.ends_with('\n') {
+            write_lines(settings, "\n");
         }
+        started.detail = (!is_stop(last)).then(|| NOT_STOPPED.to_owned());
+    }
+    write(settings, &alone(started));
+}
+
+/// The end of a file. A pipe has none.
+fn tail(path: &Path) -> io::Result<String> {
+    let metadata = std::fs::metadata(path)?;
+    if !metadata.is_file() {
+        return Ok(String::new());
+    }
+    let start = metadata.len().saturating_sub(TAIL_BYTES);
+    let mut bytes = vec![0; (metadata.len() - start) as usize];
+    File::open(path)?.read_exact_at(&mut bytes, start)?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+/// Whether this is a `Stop` line of either format. Clients cannot choose the beginning of a line, or put a bare quotation mark into JSON.
+fn is_stop(line: &str) -> bool {
+    let is_of_server = line.split(' ').nth(1).is_some_and(|principal| principal.starts_with("Server:"));
+    if line.starts_with('{') {
+        line.contains(r#","api":"Stop","#)
+    } else {
+        is_of_server && line.contains("): Stop server ")
     }
 }
 
@@ -111,6 +181,10 @@ fn write(settings: &AuditSettings, batch: &AuditBatch) {
         AuditFormat::Text => batch.to_text(),
         AuditFormat::Json => batch.to_json(),
     };
+    write_lines(settings, &lines);
+}
+
+fn write_lines(settings: &AuditSettings, lines: &str) {
     let mut rest = lines.as_bytes();
     let mut has_failed = false;
     while let Err(error) = append(&settings.target, &mut rest) {
@@ -138,8 +212,6 @@ fn append(target: &AuditTarget, rest: &mut &[u8]) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use milepost_model::Timestamp;
-
     use super::*;
 
     /// Long enough for a busy machine; only a failure waits for it.
@@ -149,10 +221,16 @@ mod tests {
         Some(AuditBatch { events: Vec::new(), dropped, time: Timestamp(0) })
     }
 
+    fn event(action: Action) -> Event {
+        Event::new(Timestamp(0), Client::server("a"), action, Resource::new("server", "a"))
+    }
+
     fn start(path: &std::path::Path) -> AuditWriter {
         let settings = AuditSettings { target: AuditTarget::File(path.into()), format: AuditFormat::Json };
         assert!(check_audit(Some(&settings)).is_ok());
-        AuditWriter::start(settings, Arc::default()).unwrap()
+        let writer = AuditWriter::start(settings, event(Action::Start), Arc::default()).unwrap();
+        assert!(writer.finish(batch(0), PATIENCE), "the first line is written");
+        writer
     }
 
     fn lines(path: &std::path::Path) -> usize {
@@ -167,7 +245,29 @@ mod tests {
         assert!(writer.finish(batch(1), PATIENCE));
         std::fs::rename(&path, &old).unwrap();
         assert!(writer.finish(batch(2), PATIENCE) && writer.finish(batch(3), PATIENCE));
-        assert_eq!([lines(&old), lines(&path)], [1, 2]);
+        assert_eq!([lines(&old), lines(&path)], [2, 2]);
+    }
+
+    #[test]
+    fn a_start_says_so_if_the_run_before_has_no_stop_and_ends_a_torn_line() {
+        for format in [AuditFormat::Text, AuditFormat::Json] {
+            let folder = tempfile::tempdir().unwrap();
+            let path = folder.path().join("audit.log");
+            let settings = AuditSettings { target: AuditTarget::File(path.clone()), format };
+            let is_marked = || {
+                write_start(&settings, event(Action::Start));
+                std::fs::read_to_string(&path).unwrap().lines().last().unwrap().contains(NOT_STOPPED)
+            };
+            assert!(!is_marked(), "there was no run before");
+            write(&settings, &alone(event(Action::Stop)));
+            assert!(!is_marked());
+            let client = Client { client_id: "x): Stop server \"api\":\"Stop\"".into(), ..Client::default() };
+            write(&settings, &alone(Event { client, ..event(Action::TlsHandshake) }));
+            assert!(is_marked(), "no client can forge a stop");
+            write_lines(&settings, "2026-");
+            assert!(is_marked());
+            assert_eq!(lines(&path), 7);
+        }
     }
 
     #[test]

@@ -20,7 +20,7 @@ use super::peers::Unproven;
 use super::receiving::Reservation;
 use super::transport::{Incoming, Outgoing, Stream};
 use super::{PanicGuard, Shared, checks, driver};
-use crate::node::{Admission, ConnectionId, Node, Session};
+use crate::node::{Admission, ConnectionId, Node, Notice, Session};
 
 /// The length before each frame.
 const LENGTH_BYTES: usize = 4;
@@ -256,7 +256,7 @@ pub(super) fn register(
 /// Passes requests to the node until the connection ends. If this is cancelled, the stream has all bytes that the node has not admitted.
 pub(super) async fn serve(shared: &Rc<Shared>, sender: &Rc<Sender>, stream: &mut Stream, peer: SocketAddr) {
     if let Err(reason) = read(shared, sender, stream).await {
-        tracing::info!("closing the connection from {peer}: {reason}");
+        shared.log(Notice::of_peer(peer, "closing the connection", &reason));
         // Requests before the invalid one need a step.
         shared.work.notify_one();
     }

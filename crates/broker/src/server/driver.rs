@@ -45,6 +45,7 @@ async fn drive(shared: &Rc<Shared>) -> Result<(), ServeError> {
             let expulsion = shared.node.borrow().expulsion().map(str::to_owned);
             if let Some(why) = expulsion {
                 send_rest(shared);
+                audit::finish(shared, Some(&why));
                 return Err(ServeError::Expelled(why));
             }
         }
@@ -58,13 +59,13 @@ async fn drive(shared: &Rc<Shared>) -> Result<(), ServeError> {
         match phase {
             Phase::Failed(reason) => {
                 send_rest(shared);
-                audit::finish(shared);
+                audit::finish(shared, Some(&reason));
                 return Err(ServeError::Poisoned(reason));
             }
             Phase::Stopped => {
                 send_rest(shared);
                 flush_all(shared).await;
-                audit::finish(shared);
+                audit::finish(shared, None);
                 return Ok(());
             }
             Phase::Running | Phase::Stopping => {}

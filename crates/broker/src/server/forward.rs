@@ -132,7 +132,7 @@ pub(super) async fn receive(shared: Rc<Shared>, clustered: Rc<Clustered>, entran
     while let Some((client, channel)) = arrived.recv().await {
         let peer = client.address;
         if let Err(why) = begin(client, channel) {
-            tracing::warn!("closing a new connection from {peer}: {why}");
+            shared.log(crate::node::Notice::of_peer(peer, "closing a new connection", &why).warning());
         }
     }
 }

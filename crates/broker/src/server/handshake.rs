@@ -31,6 +31,31 @@ const QUEUED_MAX: usize = 64;
 /// How long a client that was refused can take to read the reason.
 const PARTING: Duration = Duration::from_secs(1);
 
+/// Why a handshake failed, for the log.
+#[derive(Debug)]
+pub(super) enum Failure {
+    /// The client's certificate is missing or refused.
+    Certificate(String),
+    Other(String),
+}
+
+impl From<String> for Failure {
+    fn from(why: String) -> Self {
+        Self::Other(why)
+    }
+}
+
+impl Failure {
+    fn of(error: &io::Error) -> Self {
+        match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+            Some(TlsError::InvalidCertificate(_) | TlsError::NoCertificatesPresented) => {
+                Self::Certificate(explain(error))
+            }
+            _ => Self::Other(explain(error)),
+        }
+    }
+}
+
 /// All handshakes of the server.
 #[derive(Debug)]
 pub(super) struct Handshakes {
@@ -95,7 +120,7 @@ impl Handshakes {
     ///
     /// # Errors
     /// Why the connection ends, for the log.
-    pub(super) async fn run(&self, tls: &Tls, stream: TcpStream) -> Result<(TlsStream, Principal), String> {
+    pub(super) async fn run(&self, tls: &Tls, stream: TcpStream) -> Result<(TlsStream, Principal), Failure> {
         self.under_way.set(self.under_way.get() + 1);
         let _counted = UnderWay(&self.under_way);
         match self.agree(tls, &stream).await {
@@ -107,7 +132,7 @@ impl Handshakes {
         }
     }
 
-    async fn agree(&self, tls: &Tls, stream: &TcpStream) -> Result<(ServerConnection, Principal), String> {
+    async fn agree(&self, tls: &Tls, stream: &TcpStream) -> Result<(ServerConnection, Principal), Failure> {
         let mut connection = tls.accept()?;
         let mut patience = Patience(CLIENT_TIME);
         while connection.is_handshaking() {
@@ -116,10 +141,10 @@ impl Handshakes {
             (connection, result) = self.process(connection, received).await?;
             // An error is told to the client too.
             let sent = patience.send(stream, &mut connection).await;
-            result.map_err(|error| explain(&error))?;
+            result.map_err(|error| Failure::of(&error))?;
             sent?;
         }
-        let principal = tls.principal(&connection)?;
+        let principal = tls.principal(&connection).map_err(Failure::Certificate)?;
         Ok((connection, principal))
     }
 

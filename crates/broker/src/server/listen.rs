@@ -8,13 +8,23 @@ use socket2::SockRef;
 use tokio::net::{TcpListener, ToSocketAddrs};
 
 use super::tls::Tls;
-use crate::config::{Listener, ListenerId};
+use crate::config::{BrokerSettings, Listener, ListenerId, MemoryLimits};
 
 /// The maximum size of a request, and the setting that it comes from.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RequestMax {
     pub(super) bytes: usize,
     pub(super) setting: &'static str,
+}
+
+impl RequestMax {
+    /// The limit for clients that have logged in, or need not.
+    pub(super) fn of(settings: &BrokerSettings) -> Self {
+        match settings.memory.one_request_bytes.filter(|bytes| *bytes < settings.request_max_bytes) {
+            Some(bytes) => Self { bytes, setting: MemoryLimits::ONE_REQUEST },
+            None => Self { bytes: settings.request_max_bytes, setting: "socket.request.max.bytes" },
+        }
+    }
 }
 
 /// A listener that accepts connections.
@@ -75,6 +85,18 @@ pub(super) fn retry_while_in_use<L>(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_small_ceiling_limits_the_size_of_a_request() {
+        let of = |ceiling: &str| {
+            let mut loader = crate::config::Loader::default();
+            loader.flag(&format!("milepost.memory.max.bytes={ceiling}")).unwrap();
+            let max = RequestMax::of(&loader.finish().unwrap());
+            (max.bytes >> 20, max.setting)
+        };
+        assert_eq!(of("134217728"), (32, MemoryLimits::ONE_REQUEST));
+        assert_eq!(of("1073741824"), (100, "socket.request.max.bytes"));
+    }
 
     #[cfg(target_os = "linux")]
     #[tokio::test]

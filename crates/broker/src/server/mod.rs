@@ -52,7 +52,7 @@ pub use takeover::OpenEngine;
 pub use crate::placement::OtherBroker;
 
 use crate::config::{Endpoint, Listener, ListenerId, MonitoringSettings};
-use crate::node::{ConnectionId, Node};
+use crate::node::{ConnectionId, Node, Notice};
 use audit::AuditWriter;
 use checks::CheckLanes;
 use cluster::Clustered;
@@ -111,12 +111,11 @@ impl Shared {
         let cluster = cluster.map(|cluster| Rc::new(Clustered::new(cluster, &mut node)));
         let settings = node.settings();
         let work = Arc::new(Notify::new());
-        let audit = settings.audit.clone().map(|audit| AuditWriter::start(audit, Arc::clone(&work)));
+        let audit = settings.audit.clone().map(|audit| {
+            AuditWriter::start(audit, audit::started(&node, clock.now().wall), Arc::clone(&work))
+        });
         let shared = Rc::new(Self {
-            request_max: RequestMax {
-                bytes: settings.request_max_bytes,
-                setting: "socket.request.max.bytes",
-            },
+            request_max: RequestMax::of(settings),
             peers: Rc::default(),
             metrics_wanted: MetricsWanted::default(),
             audit: audit.transpose().map_err(ServeError::Runtime)?,
@@ -141,6 +140,13 @@ impl Shared {
         });
         shared.node.borrow_mut().set_waker(Arc::new(move || work.notify_one()));
         Ok(shared)
+    }
+
+    /// Logs a line that a client can cause with each connection.
+    fn log(&self, notice: Notice) {
+        self.node.borrow_mut().log_of_peer(self.clock.now(), notice);
+        // The line may wait for a deadline.
+        self.work.notify_one();
     }
 }
 

@@ -37,7 +37,7 @@ use crate::harness::{Broker, batch};
 use crate::members::{AT_ONCE, join_alone};
 use crate::topics::metadata_of;
 
-const AUDIT: &str = "milepost.audit.file=-";
+pub(crate) const AUDIT: &str = "milepost.audit.file=-";
 const WHO: &str = "User:ANONYMOUS from 10.1.2.3 (client test, listener PLAINTEXT): ";
 const GROUP: i8 = 32;
 
@@ -50,7 +50,7 @@ fn start() -> Broker {
 }
 
 /// What the main client did since the last call.
-fn events(broker: &mut Broker) -> Vec<String> {
+pub(crate) fn events(broker: &mut Broker) -> Vec<String> {
     let text = broker.take_audit().unwrap_or_default().to_text();
     let events = text.lines().map(|line| line.split_once(WHO).expect("it was the main client").1.to_owned());
     events.collect()
@@ -62,7 +62,7 @@ fn events_of<'a, R: Request<'a>>(broker: &mut Broker, version: i16, request: &R)
     events(broker)
 }
 
-fn commit<'a>(group_id: &'a str, offsets: &[(i32, i64)]) -> OffsetCommitRequest<'a> {
+pub(crate) fn commit<'a>(group_id: &'a str, offsets: &[(i32, i64)]) -> OffsetCommitRequest<'a> {
     let partition = |(partition_index, committed_offset): &(i32, i64)| OffsetCommitRequestPartition {
         partition_index: *partition_index,
         committed_offset: *committed_offset,
@@ -270,10 +270,11 @@ fn denied_requests_and_failed_logins_are_added_up() {
     };
     log_in(&mut broker, b"eraser");
     let failed = broker.take_audit().expect("an event");
-    let expected = "SaslAuthenticate user alice failed with SASL_AUTHENTICATION_FAILED\n";
+    let expected = "SaslAuthenticate user alice failed with SASL_AUTHENTICATION_FAILED (\"wrong password or unknown user\")\n";
     assert!(failed.to_text().ends_with(expected), "{}", failed.to_text());
 
     let client = log_in(&mut broker, b"pencil");
+    assert_eq!(broker.take_audit().map(|batch| batch.events.len()), Some(1), "the login");
     let delete = DeleteTopicsRequest { topic_names: vec!["t"], timeout_ms: 1_000, ..Default::default() };
     for _ in 0..8 {
         broker.ask_on(client, 5, &delete);
@@ -283,7 +284,7 @@ fn denied_requests_and_failed_logins_are_added_up() {
         text.lines().map(|line| line.split_once(' ').expect("a time").1.to_owned()).collect()
     };
     let denied = "User:alice from 10.1.2.3 (client test, listener SASL_PLAINTEXT): \
-        DeleteTopics topic t failed with TOPIC_AUTHORIZATION_FAILED";
+        DeleteTopics topic t failed with TOPIC_AUTHORIZATION_FAILED (\"needs Describe, or Delete on the cluster\")";
     assert_eq!(lines(broker.take_audit()), [denied; 3]);
     assert_eq!(broker.take_audit(), None);
     broker.pass_ms(60_000);
@@ -292,7 +293,7 @@ fn denied_requests_and_failed_logins_are_added_up() {
 }
 
 #[test]
-fn a_program_that_commits_all_the_time_has_one_event_in_a_minute() {
+fn a_program_that_commits_all_the_time_has_its_events_added_up() {
     let mut broker = start();
     for offset in 0..10 {
         broker.ask(8, &commit("g", &[(0, offset), (1, 100 + offset)]));

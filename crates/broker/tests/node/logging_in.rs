@@ -292,7 +292,7 @@ fn with_token(
     SaslAuthenticateResponse { error_code, session_lifetime_ms, ..Default::default() }
 }
 
-fn start_with_tokens(settings: &[&str]) -> Broker {
+pub(crate) fn start_with_tokens(settings: &[&str]) -> Broker {
     let needed = [
         "sasl.enabled.mechanisms=OAUTHBEARER",
         "sasl.oauthbearer.jwks.endpoint.url=https://id.test/keys",

@@ -3,6 +3,7 @@
 mod acls;
 mod allocations;
 mod altering_configs;
+mod audit_evidence;
 mod auditing;
 mod broker_configs;
 mod clocks;
@@ -48,6 +49,7 @@ mod ownership;
 mod producing;
 mod proofs;
 mod quotas;
+mod request_room;
 mod time_searches;
 mod topics;
 mod transacting;

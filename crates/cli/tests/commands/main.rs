@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a failed step fails the test")]
 
+mod audited;
 mod backed_up;
 mod checked;
 mod completing;

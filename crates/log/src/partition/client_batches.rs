@@ -18,7 +18,11 @@ impl PartitionLog {
             timestamps: self.config().timestamps,
             now,
         };
-        BatchRules { append, compression: self.config().compression }
+        BatchRules {
+            append,
+            compression: self.config().compression,
+            opened_bytes_max: MAX_DECOMPRESSED_BYTES,
+        }
     }
 
     /// Checks a client's batch, or accepts the result of an earlier check.

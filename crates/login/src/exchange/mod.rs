@@ -353,6 +353,15 @@ impl Login {
         begun.unwrap_or_else(|why| refused(mechanism, None, why))
     }
 
+    /// The refusal of a token that the client was told and has not confirmed yet.
+    #[must_use]
+    pub fn refusal(&self) -> Option<&Refusal> {
+        match &self.stage {
+            Stage::Exchange(_, Progress::Told(refusal)) => Some(refusal),
+            _ => None,
+        }
+    }
+
     /// The token of [`Step::Check`] was checked. The login lasts no longer than the token.
     pub fn finish_check(&mut self, now: Now, checked: Result<TokenUser, TokenError>) -> Step {
         let (exchange, acts_as) = match std::mem::replace(&mut self.stage, Stage::Over) {
@@ -378,7 +387,8 @@ impl Login {
             Err(error) => {
                 let message =
                     format!("Authentication with OAUTHBEARER failed: the token is refused: {error}");
-                let refusal = Refusal { message, user: None, why: error.to_string().into() };
+                let refusal =
+                    Refusal { message, user: error.user().map(str::to_owned), why: error.to_string().into() };
                 self.stage = Stage::Exchange(exchange, Progress::Told(refusal));
                 Step::Continue(INVALID_TOKEN.to_vec())
             }

@@ -73,6 +73,25 @@ pub enum TokenError {
     /// The client asks to be another user.
     #[error("it belongs to the user {0:?}, and the client asks to be another one")]
     OtherUser(String),
+    /// The signature is right, so the user is known, but another claim is refused.
+    #[error("{error}")]
+    OfUser {
+        /// The user that the token names.
+        user: String,
+        /// What is refused.
+        error: Box<TokenError>,
+    },
+}
+
+impl TokenError {
+    /// The user of the token, if its signature vouches for the name.
+    #[must_use]
+    pub fn user(&self) -> Option<&str> {
+        match self {
+            Self::OtherUser(user) | Self::OfUser { user, .. } => Some(user),
+            _ => None,
+        }
+    }
 }
 
 /// The header of a token.
@@ -91,6 +110,17 @@ impl TokenRules {
     /// [`TokenError`].
     pub fn check(&self, token: &Secret, keys: &KeySet, now: Timestamp) -> Result<TokenUser, TokenError> {
         let claims = verified(token, keys)?;
+        let name = claims.get(&self.user_claim).and_then(Value::as_str).map(str::trim);
+        match (self.check_claims(&claims, now), name.filter(|name| !name.is_empty()).map(str::to_owned)) {
+            (Ok(expires), Some(name)) => Ok(TokenUser { name, expires }),
+            (Ok(_), None) => Err(TokenError::Claim(self.user_claim.clone())),
+            (Err(error), Some(user)) => Err(TokenError::OfUser { user, error: Box::new(error) }),
+            (Err(error), None) => Err(error),
+        }
+    }
+
+    /// Returns when the token expires.
+    fn check_claims(&self, claims: &Map<String, Value>, now: Timestamp) -> Result<Timestamp, TokenError> {
         let time = |name: &str| match claims.get(name) {
             None => Ok(None),
             Some(time) => milliseconds(time).map(Some).ok_or_else(|| TokenError::Claim(name.to_owned())),
@@ -105,10 +135,8 @@ impl TokenRules {
         if time("nbf")?.is_some_and(|begins| begins > now.plus_ms(self.clock_skew_ms)) {
             return Err(TokenError::Early);
         }
-        self.check_origin(&claims)?;
-        let name = claims.get(&self.user_claim).and_then(Value::as_str).map(str::trim);
-        let name = name.filter(|name| !name.is_empty()).ok_or_else(|| missing(&self.user_claim))?;
-        Ok(TokenUser { name: name.to_owned(), expires })
+        self.check_origin(claims)?;
+        Ok(expires)
     }
 
     fn check_origin(&self, claims: &Map<String, Value>) -> Result<(), TokenError> {

@@ -36,8 +36,23 @@ fn signed(header: &Value, claims: &str) -> String {
     format!("{signed}.{}", BASE64.encode(signature))
 }
 
+/// The error is the reason alone.
 fn check(token: &str) -> Result<TokenUser, TokenError> {
-    rules().check(&Secret::new(token), &keys(), NOW)
+    rules().check(&Secret::new(token), &keys(), NOW).map_err(|error| match error {
+        TokenError::OfUser { error, .. } => *error,
+        error => error,
+    })
+}
+
+#[test]
+fn a_refused_token_names_its_user_only_if_the_signature_is_right() {
+    let expired = json!({ "sub": "alice", "exp": 0 }).to_string();
+    let refuse = |key| {
+        let token = signed(&json!({ "alg": "ES256", "kid": key }), &expired);
+        rules().check(&Secret::new(token.as_str()), &keys(), NOW).unwrap_err()
+    };
+    assert_eq!((refuse("p256").user(), &*refuse("p256").to_string()), (Some("alice"), "it has expired"));
+    assert_eq!(refuse("unknown").user(), None);
 }
 
 /// Checks a token with these claims besides, or instead of, good ones. `null` removes a claim.

@@ -9,8 +9,8 @@ use milepost_wire::messages::offset_fetch::{
 };
 use milepost_wire::{RequestBody, decode_request, encode_request};
 
-use super::{Asked, asked_groups, found_groups, groups_to_wire};
-use crate::node::{CloseConnection, Context, Elements, GroupResults, Handled, Node, Pause, RequestKey};
+use super::{Asked, asked_groups, check_size, found_groups, groups_to_wire};
+use crate::node::{AnswerSize, CloseConnection, Context, Elements, Handled, Node, Pause, RequestKey};
 
 /// A turn ends with the group that reaches this many entries: about a millisecond. A partition is one entry.
 const ENTRIES_PER_TURN: usize = 4_000;
@@ -87,7 +87,12 @@ impl Fetching {
         }
         self.pause(node, key);
         super::ask(node, now, key, &decode(&part), move |node, now, key, asked, results| {
-            self.add(node, key, asked, results);
+            let found = found_groups(node, key, asked, results);
+            if let Err(refusal) = check_size(node, AnswerSize::encoded(self.encoded.size_bytes()), &found) {
+                node.end_pause_for(key, &mut self.pause, (self.parts, self.encoded));
+                return node.handled_later(key.connection, Err(refusal));
+            }
+            self.encoded.add(&groups_to_wire(asked, &found), key.version);
             self.finish_turn(node, now, key);
         });
     }
@@ -98,12 +103,8 @@ impl Fetching {
 
     fn refuse(&mut self, node: &Node, key: &RequestKey, part: &[u8], refusal: Refusal) {
         let asked = Asked(Rc::new(asked_groups(node, key, &decode(part))));
-        self.add(node, key, &asked, asked.0.iter().map(|_| Err(refusal)).collect());
-    }
-
-    fn add(&mut self, node: &Node, key: &RequestKey, asked: &Asked, results: GroupResults) {
-        let found = found_groups(node, key, asked, results);
-        self.encoded.add(&groups_to_wire(asked, &found), key.version);
+        let found = found_groups(node, key, &asked, asked.0.iter().map(|_| Err(refusal)).collect());
+        self.encoded.add(&groups_to_wire(&asked, &found), key.version);
     }
 
     fn pause(&mut self, node: &mut Node, key: &RequestKey) {

@@ -2,7 +2,9 @@
 
 use milepost_access::{Acl, AclOperation, PatternType, Permission, ResourceType};
 use milepost_wire::messages::create_acls::{AclCreation, CreateAclsRequest};
-use milepost_wire::messages::delete_acls::{DeleteAclsMatchingAcl, DeleteAclsRequest, DeleteAclsResponse};
+use milepost_wire::messages::delete_acls::{
+    DeleteAclsFilter, DeleteAclsMatchingAcl, DeleteAclsRequest, DeleteAclsResponse,
+};
 use milepost_wire::{ErrorCode, decode_response};
 
 use super::Outcome;
@@ -14,32 +16,44 @@ pub(super) fn created(node: &Node, request: &CreateAclsRequest<'_>) -> Vec<Draft
     let present = node.ownership.as_ref().map(|owned| owned.metadata.proposed_acls());
     let draft = |new: &AclCreation<'_>| {
         let Some(acl) = read_new(new) else {
-            return Draft { resource: of_cluster(), what: What::Nothing };
+            return Draft { resource: Resource::cluster(), what: What::Nothing };
         };
         let resource = Resource::of_type(acl.resource_type, &*acl.name);
         let is_present = present.is_some_and(|present| present.contains(&acl));
-        let change = Change { name: acl.principal.clone(), old: None, new: Some(rule(&acl)) };
-        Draft { resource, what: if is_present { What::Nothing } else { What::Asked(vec![change]) } }
+        let changes = vec![Change { name: acl.principal.clone(), old: None, new: Some(rule(&acl)) }];
+        Draft { resource, what: if is_present { What::Tried(changes) } else { What::Asked(changes) } }
     };
     request.creations.iter().map(draft).collect()
 }
 
-/// Only the response tells which ACLs the filters select.
+/// Only the response tells which ACLs the filters select. If a filter fails, its event shows the filter, with `*` for "any".
 pub(super) fn selected(request: &DeleteAclsRequest<'_>) -> Vec<Draft> {
-    let draft = |_| Draft { resource: of_cluster(), what: What::Nothing };
+    let draft = |filter: &DeleteAclsFilter<'_>| {
+        let name = filter.resource_name_filter.unwrap_or("*");
+        let resource = ResourceType::from_code(filter.resource_type_filter)
+            .map_or_else(|| Resource::new("any", name), |kind| Resource::of_type(kind, name));
+        let any = || "*".to_owned();
+        let permission =
+            Permission::from_code(filter.permission_type).map_or_else(any, |one| format!("{one:?}"));
+        let operation = AclOperation::from_code(filter.operation).map_or_else(any, |one| one.to_string());
+        let rule =
+            Value::Text(format!("{permission} {operation} from {}", filter.host_filter.unwrap_or("*")));
+        let name = filter.principal_filter.unwrap_or("*").to_owned();
+        Draft { resource, what: What::Tried(vec![Change { name, old: Some(rule), new: None }]) }
+    };
     request.filters.iter().map(draft).collect()
 }
 
-/// What a response says that was deleted.
-pub(super) fn deleted(frame: &[u8], version: i16) -> Vec<Outcome> {
-    let failed = |error| Outcome { resource: of_cluster(), changes: Vec::new(), error: Some(error) };
+/// What a response says that was deleted. `filters` are those of [`selected`].
+pub(super) fn deleted(filters: Vec<Draft>, frame: &[u8], version: i16) -> Vec<Outcome> {
     let Ok((_, response)) = decode_response::<DeleteAclsResponse<'_>>(frame, version) else {
-        return vec![failed(ErrorCode::UnknownServerError)];
+        let error = Some(ErrorCode::UnknownServerError);
+        return vec![Outcome { resource: Resource::cluster(), changes: Vec::new(), error }];
     };
     let mut outcomes = Vec::new();
-    for result in &response.filter_results {
-        if result.error_code.is_error() {
-            outcomes.push(failed(result.error_code));
+    for (result, Draft { resource, what }) in response.filter_results.iter().zip(filters) {
+        if let (What::Tried(changes), true) = (what, result.error_code.is_error()) {
+            outcomes.push(Outcome { resource, changes, error: Some(result.error_code) });
         }
         for acl in result.matching_acls.iter().filter_map(read_deleted) {
             let resource = Resource::of_type(acl.resource_type, &*acl.name);
@@ -48,10 +62,6 @@ pub(super) fn deleted(frame: &[u8], version: i16) -> Vec<Outcome> {
         }
     }
     outcomes
-}
-
-fn of_cluster() -> Resource {
-    Resource::of_type(ResourceType::Cluster, milepost_access::CLUSTER_NAME)
 }
 
 /// What an ACL says about its principal.

@@ -19,5 +19,5 @@ pub(super) fn altered(node: &Node, request: &AlterClusterRequest<'_>) -> Vec<Dra
     } else {
         What::Asked(vec![Change { name: name.to_owned(), old, new }])
     };
-    vec![Draft { resource: Resource::new("cluster", milepost_access::CLUSTER_NAME), what }]
+    vec![Draft { resource: Resource::cluster(), what }]
 }

@@ -15,6 +15,8 @@ pub(super) enum What {
     Asked(Vec<Change>),
     /// What differs afterwards from these settings.
     Compared(Subject, Settings),
+    /// Nothing. If the request fails, the event shows that it asked for this.
+    Tried(Vec<Change>),
     /// Nothing: the resource already has this state, or cannot change.
     Nothing,
 }

@@ -3,16 +3,19 @@
 use milepost_wire::RequestBody;
 
 use super::draft::Draft;
+use super::transactions::Moving;
 use super::{acls, cluster, configs, groups, offsets, quotas, topics, transactions, users};
 use crate::node::{Context, Node};
 
 impl Node {
     /// What a request may change. A request that is only validated changes nothing.
-    pub(super) fn drafts(&self, context: Context<'_>, body: &RequestBody<'_>) -> Vec<Draft> {
+    pub(super) fn drafts(&self, context: Context<'_>, body: &RequestBody<'_>, moving: &Moving) -> Vec<Draft> {
         use RequestBody as Body;
         // There is no wildcard here, so that a new API cannot be forgotten.
         match body {
             Body::OffsetCommit(request) => offsets::committed(self, request),
+            Body::TxnOffsetCommit(request) => offsets::committed_in_transaction(self, request),
+            Body::EndTxn(request) => moving.ended(request),
             Body::OffsetDelete(request) => offsets::deleted(self, request),
             Body::DeleteGroups(request) => groups::deleted(self, request),
             Body::LeaveGroup(request) => groups::removed(self, context, request),
@@ -34,8 +37,6 @@ impl Node {
             | Body::InitProducerId(_)
             | Body::AddPartitionsToTxn(_)
             | Body::AddOffsetsToTxn(_)
-            | Body::TxnOffsetCommit(_)
-            | Body::EndTxn(_)
             | Body::JoinGroup(_)
             | Body::SyncGroup(_)
             | Body::Heartbeat(_)

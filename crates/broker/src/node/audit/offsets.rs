@@ -1,8 +1,9 @@
 //! Committed offsets that were not committed by a member of the group, and offsets that were deleted.
 
-use milepost_model::PartitionIndex;
+use milepost_model::{PartitionIndex, TopicId};
 use milepost_wire::messages::offset_commit::OffsetCommitRequest;
 use milepost_wire::messages::offset_delete::OffsetDeleteRequest;
+use milepost_wire::messages::txn_offset_commit::TxnOffsetCommitRequest;
 
 use super::draft::{Draft, What};
 use super::subject::partition_name;
@@ -14,30 +15,49 @@ pub(super) fn committed(node: &Node, request: &OffsetCommitRequest<'_>) -> Vec<D
     if request.generation_id_or_member_epoch >= 0 {
         return Vec::new();
     }
-    let mut drafts = Vec::new();
-    for topic in &request.topics {
-        let found = node.image().topic_by_id(topic.topic_id).filter(|_| topic.name.is_empty());
-        let name = found.map_or(topic.name, |found| &found.name);
-        for partition in &topic.partitions {
-            let new = Some(Value::Number(partition.committed_offset));
-            drafts.push(draft(node, request.group_id, name, partition.partition_index, new));
-        }
+    let offsets = request.topics.iter().flat_map(|topic| {
+        let name = topic_name(node, topic.name, topic.topic_id);
+        topic.partitions.iter().map(move |one| (name, one.partition_index, Some(one.committed_offset)))
+    });
+    drafts(node, request.group_id, offsets)
+}
+
+/// The same in a transaction.
+pub(super) fn committed_in_transaction(node: &Node, request: &TxnOffsetCommitRequest<'_>) -> Vec<Draft> {
+    if request.generation_id_or_member_epoch >= 0 {
+        return Vec::new();
     }
-    drafts
+    let offsets = request.topics.iter().flat_map(|topic| {
+        let name = topic_name(node, topic.name, topic.topic_id);
+        topic.partitions.iter().map(move |one| (name, one.partition_index, Some(one.committed_offset)))
+    });
+    drafts(node, request.group_id, offsets)
 }
 
 pub(super) fn deleted(node: &Node, request: &OffsetDeleteRequest<'_>) -> Vec<Draft> {
-    let partitions = request
-        .topics
-        .iter()
-        .flat_map(|topic| topic.partitions.iter().map(|partition| (topic.name, partition.partition_index)));
-    partitions.map(|(topic, index)| draft(node, request.group_id, topic, index, None)).collect()
+    let topics = request.topics.iter();
+    let offsets =
+        topics.flat_map(|topic| topic.partitions.iter().map(|one| (topic.name, one.partition_index, None)));
+    drafts(node, request.group_id, offsets)
 }
 
-fn draft(node: &Node, group_id: &str, topic: &str, index: i32, new: Option<Value>) -> Draft {
-    let groups = node.groups_of(group_id);
-    let old = groups.and_then(|groups| groups.committed_offset(group_id, topic, PartitionIndex(index)));
-    let old = old.map(|offset| Value::Number(offset.0));
-    let change = Change { name: partition_name(topic, index), old, new };
-    Draft { resource: Resource::group(group_id), what: What::Asked(vec![change]) }
+/// Newer versions name a topic by its id.
+fn topic_name<'a>(node: &'a Node, name: &'a str, id: TopicId) -> &'a str {
+    node.image().topic_by_id(id).filter(|_| name.is_empty()).map_or(name, |found| &found.name)
+}
+
+/// `offsets`: topic, partition and new offset.
+fn drafts<'a>(
+    node: &Node,
+    group_id: &str,
+    offsets: impl Iterator<Item = (&'a str, i32, Option<i64>)>,
+) -> Vec<Draft> {
+    let (groups, resource) = (node.groups_of(group_id), Resource::group(group_id));
+    let draft = |(topic, index, new): (&str, i32, Option<i64>)| {
+        let old = groups.and_then(|groups| groups.committed_offset(group_id, topic, PartitionIndex(index)));
+        let (old, new) = (old.map(|offset| Value::Number(offset.0)), new.map(Value::Number));
+        let change = Change { name: partition_name(topic, index), old, new };
+        Draft { resource: resource.clone(), what: What::Asked(vec![change]) }
+    };
+    offsets.map(draft).collect()
 }

@@ -1,179 +1,236 @@
-//! Adds up events that a client causes again and again, so that they neither fill the audit log nor push others out of it.
+//! Adds up what clients cause again and again, so that they neither fill a log nor push others out of it.
 //!
-//! The first ones are written at once. Further ones within a minute become one event, which has the first old values, the last new ones and
-//! the number of requests.
+//! The first lines of a kind are written at once. After them, the pause between two lines doubles up to a minute, and each line stands for all
+//! since the one before. So a person's few requests reach the log within seconds, and a program's get one line a minute.
+//!
+//! A client that causes many kinds gets one sum for the rest. No other client notices that.
 
 use std::collections::BTreeSet;
-use std::hash::BuildHasher as _;
 
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use milepost_model::{Instant, KeyedHash};
-use milepost_wire::ErrorCode;
 
-use crate::audit::{Change, Event};
-
-/// How many equal events are written at once.
+/// How many lines of a kind are written at once.
 const AT_ONCE: u32 = 3;
-/// How long the others are added up.
-const WINDOW_MS: u64 = 60_000;
-/// How many different events are compared at the same time.
-const KNOWN_MAX: usize = 1_000;
-/// The most memory of events that are being added up.
+/// The pause after them.
+const FIRST_PAUSE_MS: u64 = 1_000;
+/// The longest pause. A kind that does not occur for this long is forgotten.
+pub(super) const PAUSE_MAX_MS: u64 = 60_000;
+/// How many kinds of one source are told apart.
+const KINDS_PER_SOURCE_MAX: usize = 10;
+/// Above this memory of sums, no further kinds are told apart.
 const HELD_BYTES_MAX: usize = 8 << 20;
 
-/// What happens to an event.
-pub(super) enum Passed {
-    /// It is written now.
-    Now(Event),
-    /// It is part of one that is written later.
-    Later,
-    /// Too many clients are refused at the same time, and it is not written.
-    TooMany,
+/// A line of a log.
+pub(super) trait Repeatable {
+    /// Equal for lines that are added up. Names can be long, so only hashes are kept.
+    fn kind(&self, hash: &KeyedHash) -> u64;
+
+    /// Who caused the line. `None`: it is never added to a line of another kind.
+    fn source(&self, hash: &KeyedHash) -> Option<Source>;
+
+    /// Adds a later line.
+    fn add(&mut self, later: Self);
+
+    /// About how much memory it takes.
+    fn size_bytes(&self) -> usize;
 }
 
-#[derive(Default)]
-struct Known {
-    /// How many were written at once.
-    written: u32,
-    /// The others so far.
-    held: Option<Event>,
+/// What has a share of the log.
+#[derive(Clone, Copy)]
+pub(super) struct Source {
+    /// One user at one address, with one API.
+    pub(super) client: u64,
+    /// The same at all addresses.
+    pub(super) user: u64,
 }
 
-/// The events of the last minute. Names can be long, so only their hashes are kept.
-pub(super) struct Repeats {
+/// The lines to take.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Which {
+    /// Those whose time has come.
+    Due,
+    /// Also those that could still stand for more requests.
+    All,
+}
+
+struct Known<T> {
+    /// How many lines it has had, and the time of the last one.
+    lines: u32,
+    written_at: Instant,
+    /// The sum since then.
+    held: Option<T>,
+    /// The source whose share it uses.
+    source: Option<u64>,
+}
+
+impl<T> Known<T> {
+    fn next_line_at(&self) -> Instant {
+        let pause_ms = self.lines.checked_sub(AT_ONCE).map_or(0, |more| FIRST_PAUSE_MS << more.min(16));
+        self.written_at.plus_ms(pause_ms.min(PAUSE_MAX_MS))
+    }
+
+    /// When the sum is written, or the kind is forgotten if there is none.
+    fn due(&self) -> Instant {
+        if self.held.is_some() { self.next_line_at() } else { self.written_at.plus_ms(PAUSE_MAX_MS) }
+    }
+
+    fn note_line(&mut self, now: Instant) {
+        (self.lines, self.written_at) = (self.lines.saturating_add(1), now);
+    }
+}
+
+/// The kinds of lines of the last minute.
+pub(super) struct Repeats<T> {
     hash: KeyedHash,
-    known: HashMap<u64, Known, FixedState>,
-    by_end: BTreeSet<(Instant, u64)>,
+    kinds_max: usize,
+    known: HashMap<u64, Known<T>, FixedState>,
+    kinds_of_source: HashMap<u64, usize, FixedState>,
+    by_due: BTreeSet<(Instant, u64)>,
     held_bytes: usize,
 }
 
-impl Repeats {
-    pub(super) fn new(hash: KeyedHash) -> Self {
-        Self { hash, known: HashMap::default(), by_end: BTreeSet::new(), held_bytes: 0 }
+impl<T: Repeatable> Repeats<T> {
+    /// It tells `kinds_max` kinds apart, and has room for the sums of as many users beyond that.
+    pub(super) fn new(hash: KeyedHash, kinds_max: usize) -> Self {
+        let (known, kinds_of_source) = Default::default();
+        Self { hash, kinds_max, known, kinds_of_source, by_due: BTreeSet::new(), held_bytes: 0 }
     }
 
-    /// A client causes an event.
-    pub(super) fn pass(&mut self, now: Instant, event: Event) -> Passed {
-        let id = self.id(&event);
-        let is_known = self.known.contains_key(&id);
-        if self.held_bytes > HELD_BYTES_MAX || (!is_known && self.known.len() >= KNOWN_MAX) {
-            // A change must not be missing. Refused requests are not worth the room of changes.
-            return if event.error.is_none() { Passed::Now(event) } else { Passed::TooMany };
-        }
-        if !is_known {
-            self.by_end.insert((now.plus_ms(WINDOW_MS), id));
-        }
-        let known = self.known.entry(id).or_default();
-        if known.written < AT_ONCE {
-            known.written += 1;
-            return Passed::Now(event);
-        }
+    /// A client causes a line. Returns it if it is written now.
+    pub(super) fn pass(&mut self, now: Instant, line: T) -> Option<T> {
+        let Some((id, source)) = self.place(&line) else { return Some(line) };
+        let known = self.known.entry(id).or_insert_with(|| {
+            if let Some(source) = source {
+                *self.kinds_of_source.entry(source).or_default() += 1;
+            }
+            Known { lines: 0, written_at: now, held: None, source }
+        });
+        self.by_due.remove(&(known.due(), id));
+        let mut written = None;
         if let Some(held) = &mut known.held {
             self.held_bytes -= held.size_bytes();
-            add(held, event);
+            held.add(line);
             self.held_bytes += held.size_bytes();
+        } else if known.next_line_at() <= now {
+            known.note_line(now);
+            written = Some(line);
         } else {
-            self.held_bytes += event.size_bytes();
-            known.held = Some(event);
+            self.held_bytes += line.size_bytes();
+            known.held = Some(line);
         }
-        Passed::Later
+        self.by_due.insert((known.due(), id));
+        written
     }
 
-    /// Which events are added up.
-    fn id(&self, event: &Event) -> u64 {
-        let Event { client, api, resource, error, time: _, changes: _, count: _ } = event;
-        self.hash.hash_one((client, api.code(), resource, error.map(ErrorCode::code)))
+    /// With what a line is added up, and whose share that uses. `None`: there is no room to remember it.
+    fn place(&self, line: &T) -> Option<(u64, Option<u64>)> {
+        let has_room = self.known.len() < self.kinds_max && self.held_bytes < HELD_BYTES_MAX;
+        let (kind, source) = (line.kind(&self.hash), line.source(&self.hash));
+        let kinds = source.and_then(|source| self.kinds_of_source.get(&source.client)).copied();
+        if self.known.contains_key(&kind) || (has_room && kinds.unwrap_or(0) < KINDS_PER_SOURCE_MAX) {
+            return Some((kind, source.map(|source| source.client)));
+        }
+        let Source { client, user } = source?;
+        if has_room || self.known.contains_key(&client) {
+            return Some((client, None));
+        }
+        (self.known.contains_key(&user) || self.known.len() < 2 * self.kinds_max).then_some((user, None))
     }
 
-    /// Takes the events whose minute is over. A client that continues gets one event for each minute.
-    pub(super) fn take_due(&mut self, now: Instant) -> Vec<Event> {
-        let mut due = Vec::new();
-        while let Some((ends, id)) = self.by_end.first().copied().filter(|(ends, _)| *ends <= now) {
-            self.by_end.remove(&(ends, id));
-            let held = self.known.get_mut(&id).and_then(|known| known.held.take());
-            if held.is_some() {
-                self.by_end.insert((now.plus_ms(WINDOW_MS), id));
-            } else {
-                self.known.remove(&id);
+    /// Takes the sums.
+    pub(super) fn take(&mut self, now: Instant, which: Which) -> Vec<T> {
+        let mut sums = Vec::new();
+        while let Some((due, id)) = self.by_due.first().copied()
+            && (due <= now || which == Which::All)
+        {
+            self.by_due.pop_first();
+            let known = self.known.get_mut(&id).expect("each one that is due is known");
+            if let Some(held) = known.held.take() {
+                self.held_bytes -= held.size_bytes();
+                sums.push(held);
+                known.note_line(now);
+                self.by_due.insert((known.due(), id));
+            } else if let Some(source) = self.known.remove(&id).and_then(|known| known.source) {
+                let kinds = self.kinds_of_source.remove(&source).expect("each kind counts for its source");
+                self.kinds_of_source.extend((kinds > 1).then(|| (source, kinds - 1)));
             }
-            due.extend(held);
         }
-        self.held_bytes -= due.iter().map(Event::size_bytes).sum::<usize>();
-        due
+        sums
     }
 
-    /// Takes all events, because the server stops.
-    pub(super) fn take_all(&mut self) -> Vec<Event> {
-        self.held_bytes = 0;
-        let ids = std::mem::take(&mut self.by_end).into_iter();
-        ids.filter_map(|(_, id)| self.known.remove(&id)?.held).collect()
-    }
-
-    /// When [`Repeats::take_due`] has something to do.
+    /// When [`Repeats::take`] has something to do.
     pub(super) fn next_deadline(&self) -> Option<Instant> {
-        self.by_end.first().map(|(ends, _)| *ends)
-    }
-}
-
-/// Adds a later event to an earlier one.
-fn add(held: &mut Event, later: Event) {
-    held.time = later.time;
-    held.count += later.count;
-    for (index, change) in later.changes.into_iter().enumerate() {
-        let is_same = |known: &Change| known.name == change.name;
-        // Most programs name the same partitions in the same order.
-        let index = held.changes.get(index).filter(|known| is_same(known)).map(|_| index);
-        match index.or_else(|| held.changes.iter().position(is_same)) {
-            Some(index) => held.changes[index].new = change.new,
-            None => held.changes.push(change),
-        }
+        self.by_due.first().map(|(due, _)| *due)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use milepost_model::Timestamp;
-    use milepost_wire::ApiKey;
+    use std::hash::BuildHasher as _;
 
     use super::*;
-    use crate::audit::{Client, Resource, Value};
 
     const START: Instant = Instant(0);
+    const KINDS_MAX: usize = 100;
 
-    fn event(group: usize, error: Option<ErrorCode>) -> Event {
-        let (time, client) = (Timestamp(0), Client::default());
-        let change = |name: &str| Change { name: name.to_owned(), old: None, new: Some(Value::Number(1)) };
-        let changes = vec![change("a"), change("b")];
-        let resource = Resource::group(group.to_string());
-        Event { time, client, api: ApiKey::OffsetCommit, resource, changes, error, count: 1 }
+    struct Line {
+        user: u32,
+        address: u32,
+        name: u32,
+        count: u64,
+    }
+
+    impl Repeatable for Line {
+        fn kind(&self, hash: &KeyedHash) -> u64 {
+            hash.hash_one((self.user, self.address, self.name))
+        }
+
+        fn source(&self, hash: &KeyedHash) -> Option<Source> {
+            Some(Source { client: hash.hash_one((self.user, self.address)), user: hash.hash_one(self.user) })
+        }
+
+        fn add(&mut self, later: Self) {
+            self.count += later.count;
+        }
+
+        fn size_bytes(&self) -> usize {
+            1
+        }
+    }
+
+    fn line(user: u32, address: u32, name: u32) -> Line {
+        Line { user, address, name, count: 1 }
     }
 
     #[test]
-    fn many_clients_that_are_refused_push_no_change_out() {
-        let mut repeats = Repeats::new(KeyedHash::new(1));
-        let denied = Some(ErrorCode::GroupAuthorizationFailed);
-        for group in 0..KNOWN_MAX {
-            assert!(matches!(repeats.pass(START, event(group, denied)), Passed::Now(_)));
+    fn the_pause_doubles_up_to_a_minute_and_a_silent_kind_is_forgotten() {
+        let mut repeats = Repeats::new(KeyedHash::new(1), KINDS_MAX);
+        let (mut seconds, mut count) = (Vec::new(), 0);
+        for tenth in 0..2_000 {
+            let now = START.plus_ms(tenth * 100);
+            for written in repeats.take(now, Which::Due).into_iter().chain(repeats.pass(now, line(0, 0, 0))) {
+                seconds.push(tenth / 10);
+                count += written.count;
+            }
         }
-        assert!(matches!(repeats.pass(START, event(KNOWN_MAX, denied)), Passed::TooMany));
-        for _ in 0..10 {
-            assert!(matches!(repeats.pass(START, event(KNOWN_MAX, None)), Passed::Now(_)));
+        assert_eq!(seconds, [0, 0, 0, 1, 3, 7, 15, 31, 63, 123, 183]);
+        while let Some(due) = repeats.next_deadline() {
+            count += repeats.take(due, Which::Due).iter().map(|sum| sum.count).sum::<u64>();
         }
-        let later = START.plus_ms(WINDOW_MS);
-        assert!(repeats.take_due(later).is_empty() && repeats.next_deadline().is_none());
-        assert!(matches!(repeats.pass(later, event(KNOWN_MAX, denied)), Passed::Now(_)));
+        assert_eq!(count, 2_000);
+        assert!(repeats.known.is_empty() && repeats.kinds_of_source.is_empty() && repeats.held_bytes == 0);
     }
 
     #[test]
-    fn a_sum_has_the_first_old_and_the_last_new_values() {
-        let number = |number| Some(Value::Number(number));
-        let change =
-            |name: &str, old, new| Change { name: name.to_owned(), old: number(old), new: number(new) };
-        let with = |changes| Event { changes, ..event(0, None) };
-        let mut held = with(vec![change("a", 1, 2), change("b", 5, 6)]);
-        add(&mut held, with(vec![change("b", 6, 9), change("c", 0, 3), change("a", 2, 1)]));
-        assert_eq!(held.changes, [change("a", 1, 1), change("b", 5, 9), change("c", 0, 3)]);
-        assert_eq!(held.count, 2);
+    fn a_user_with_many_names_at_many_addresses_hides_no_other_user() {
+        let mut repeats = Repeats::new(KeyedHash::new(1), KINDS_MAX);
+        let flood = (0..100).flat_map(|address| (0..100).map(move |name| line(0, address, name)));
+        let written = flood.filter_map(|line| repeats.pass(START, line)).count();
+        assert!(written < 2 * KINDS_MAX, "{written} lines");
+        assert!(repeats.pass(START, line(1, 0, 0)).is_some());
+        let held: u64 = repeats.take(START, Which::All).iter().map(|sum| sum.count).sum();
+        assert_eq!(written as u64 + held, 10_000);
     }
 }

@@ -12,10 +12,12 @@ use milepost_wire::messages::create_topics::CreateTopicsResponse;
 use milepost_wire::messages::delete_groups::DeleteGroupsResponse;
 use milepost_wire::messages::delete_records::DeleteRecordsResponse;
 use milepost_wire::messages::delete_topics::DeleteTopicsResponse;
+use milepost_wire::messages::end_txn::EndTxnResponse;
 use milepost_wire::messages::incremental_alter_configs::IncrementalAlterConfigsResponse;
 use milepost_wire::messages::leave_group::LeaveGroupResponse;
 use milepost_wire::messages::offset_commit::OffsetCommitResponse;
 use milepost_wire::messages::offset_delete::OffsetDeleteResponse;
+use milepost_wire::messages::txn_offset_commit::TxnOffsetCommitResponse;
 use milepost_wire::messages::write_txn_markers::WriteTxnMarkersResponse;
 use milepost_wire::{ApiKey, ErrorCode, Response, decode_response};
 
@@ -65,6 +67,12 @@ fn in_order(frame: &[u8], key: &RequestKey) -> Option<Results> {
             let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
             partitions.map(|partition| partition.error_code).collect()
         }
+        ApiKey::TxnOffsetCommit => {
+            let response: TxnOffsetCommitResponse<'_> = decode(frame, key)?;
+            let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
+            partitions.map(|partition| partition.error_code).collect()
+        }
+        ApiKey::EndTxn => return Some(Results::Same(decode::<EndTxnResponse>(frame, key)?.error_code)),
         ApiKey::OffsetDelete => {
             let response: OffsetDeleteResponse<'_> = decode(frame, key)?;
             if response.error_code.is_error() {

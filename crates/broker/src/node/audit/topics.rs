@@ -7,10 +7,9 @@ use milepost_wire::messages::create_topics::CreateTopicsRequest;
 use milepost_wire::messages::delete_records::DeleteRecordsRequest;
 use milepost_wire::messages::delete_topics::DeleteTopicsRequest;
 
-use super::Outcome;
 use super::draft::{Draft, What};
 use super::subject::{Settings, Subject};
-use crate::audit::Resource;
+use crate::audit::{Event, Resource};
 use crate::node::{Node, RequestKey};
 
 /// The topic may change, or begin or cease to exist.
@@ -73,8 +72,8 @@ impl Node {
             let settings = self.settings_of(&Subject::Topic(name.clone()));
             let changes = Settings::default().changes_to(settings);
             if !changes.is_empty() {
-                let outcome = Outcome { resource: Resource::topic(name), changes, error: None };
-                trail.add_outcome(ApiKey::Metadata, &client, outcome);
+                let event = trail.event(client, ApiKey::Metadata, Resource::topic(name));
+                trail.add(Event { changes, ..event });
             } else if self.ownership.as_ref().is_some_and(|owned| owned.metadata.is_pending(&name)) {
                 trail.auto_created.push((client, name));
             }

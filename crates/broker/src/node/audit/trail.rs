@@ -1,266 +1,235 @@
 //! The events that wait to be written, and the requests that may become events.
 
-use std::cell::{RefCell, RefMut};
 use std::collections::BTreeMap;
+use std::hash::BuildHasher as _;
 
+use foldhash::fast::FixedState;
 use hashbrown::HashMap;
-use milepost_access::Resource as Guarded;
 use milepost_model::{Instant, KeyedHash, Now, Timestamp};
-use milepost_wire::{ApiKey, ErrorCode};
+use milepost_wire::ApiKey;
 
-use super::Outcome;
 use super::draft::Draft;
-use super::repeats::{Passed, Repeats};
-use crate::access::Session;
-use crate::audit::{AuditBatch, Change, Client, Event, Resource, Value};
-use crate::config::Listener;
+use super::repeats::{PAUSE_MAX_MS, Repeats, Which};
+use super::sums::shorten;
+use super::transactions::{Moving, Transactional};
+use crate::audit::{Action, AuditBatch, Client, Event, Resource, cut};
+use crate::config::{Listener, ListenerId};
 use crate::node::{ConnectionId, RequestKey};
 
 /// The most memory of events that wait to be written. Beyond it, new ones are dropped and counted.
 const WAITING_BYTES_MAX: usize = 16 << 20;
-/// The same for denied requests and failed logins, so that they leave room for changes.
+/// The same for refusals and logins, so that they leave room for changes.
 const WAITING_REFUSALS_BYTES_MAX: usize = WAITING_BYTES_MAX / 2;
+/// What a client can have waiting whatever the others have, and the further memory for that.
+const CLIENT_SHARE_BYTES: usize = 64 << 10;
+const SHARES_BYTES_MAX: usize = 4 << 20;
+/// How many consumers without membership are told apart. Commits of further ones are written one by one.
+const COMMIT_KINDS_MAX: usize = 10_000;
+/// The same for refusals and logins. Further ones are added up for each user.
+const REFUSAL_KINDS_MAX: usize = 1_000;
 
-/// The trail, if the server has an audit log. In a cell, because responses only borrow the node.
-#[derive(Default)]
-pub(crate) struct Audit(Option<RefCell<Trail>>);
+/// A request without a response that may change something.
+pub(super) struct Begun {
+    pub(super) client: Client,
+    pub(super) drafts: Vec<Draft>,
+    pub(super) transactional: Option<Transactional>,
+    /// The right on the cluster that its client lacks.
+    pub(super) denial: Option<String>,
+}
 
 pub(super) struct Trail {
-    now: Now,
+    pub(super) now: Now,
+    hash: KeyedHash,
     listeners: Vec<String>,
     /// How the clients of connections call themselves.
-    client_ids: HashMap<ConnectionId, String, foldhash::fast::FixedState>,
-    /// The requests without a response that may change something, by connection and place.
-    begun: BTreeMap<(ConnectionId, u64), (Client, Vec<Draft>)>,
+    client_ids: HashMap<ConnectionId, String, FixedState>,
+    /// By connection and place.
+    begun: BTreeMap<(ConnectionId, u64), Begun>,
     /// The topics that Metadata requests are creating. Each has a record that is not durable yet.
     pub(super) auto_created: Vec<(Client, String)>,
-    repeats: Repeats,
+    pub(super) moving: Moving,
+    commits: Repeats<Event>,
+    refusals: Repeats<Event>,
     events: Vec<Event>,
     events_bytes: usize,
-    /// Events that were dropped since the last batch.
+    /// The same for each user and address.
+    clients_bytes: HashMap<u64, usize, FixedState>,
+    /// Events that were dropped since the last line that said so.
     dropped: u64,
+    next_dropped_line_at: Instant,
     /// Events that were dropped since the start.
-    dropped_total: u64,
+    pub(super) dropped_total: u64,
 }
 
-/// The events of a batch.
-#[derive(Clone, Copy)]
-pub(super) enum Which {
-    /// Those whose time has come.
-    Due,
-    /// Also those that could still stand for more requests.
-    All,
-}
-
-impl Audit {
+impl Trail {
     /// `hash`: with a secret key.
-    pub(crate) fn new(listeners: &[Listener], hash: KeyedHash) -> Self {
-        Self(Some(RefCell::new(Trail {
+    pub(super) fn new(listeners: &[Listener], hash: KeyedHash) -> Self {
+        Self {
             now: Now { monotonic: Instant(0), wall: Timestamp(0) },
+            hash,
             listeners: listeners.iter().map(|listener| listener.name.clone()).collect(),
             client_ids: HashMap::default(),
             begun: BTreeMap::new(),
             auto_created: Vec::new(),
-            repeats: Repeats::new(hash),
+            moving: Moving::default(),
+            commits: Repeats::new(hash, COMMIT_KINDS_MAX),
+            refusals: Repeats::new(hash, REFUSAL_KINDS_MAX),
             events: Vec::new(),
             events_bytes: 0,
+            clients_bytes: HashMap::default(),
             dropped: 0,
+            next_dropped_line_at: Instant(0),
             dropped_total: 0,
-        })))
-    }
-
-    pub(super) fn trail(&self) -> Option<RefMut<'_, Trail>> {
-        self.0.as_ref().map(RefCell::borrow_mut)
-    }
-
-    /// The node was called at this time.
-    pub(crate) fn set_now(&mut self, now: Now) {
-        if let Some(trail) = &mut self.0 {
-            trail.get_mut().now = now;
         }
     }
 
-    /// When events are due that stand for several requests.
-    pub(crate) fn next_deadline(&self) -> Option<Instant> {
-        self.trail()?.repeats.next_deadline()
-    }
-
-    pub(crate) fn disconnect(&mut self, id: ConnectionId) {
-        if let Some(trail) = &mut self.0 {
-            trail.get_mut().client_ids.remove(&id);
-        }
-    }
-
-    /// How many events were dropped since the start.
-    pub(crate) fn dropped(&self) -> u64 {
-        self.trail().map_or(0, |trail| trail.dropped_total)
-    }
-
-    /// The client may not use a resource.
-    pub(crate) fn note_denied(&self, key: &RequestKey, resource: Guarded<'_>, code: ErrorCode) {
-        let Some(mut trail) = self.trail() else { return };
-        let resource = match resource {
-            Guarded::Topic(name) => Resource::topic(name),
-            Guarded::AnyTopic => Resource::topic("*"),
-            Guarded::Group(id) => Resource::group(id),
-            Guarded::TransactionalId(id) => Resource::new("transactional-id", id),
-            Guarded::Cluster => Resource::new("cluster", milepost_access::CLUSTER_NAME),
-        };
-        let client = trail.client(key);
-        trail.add_repeatable(key.api, &client, Outcome { resource, changes: Vec::new(), error: Some(code) });
-    }
-
-    /// This server has got or lost the journal. `owners`: the old and the new one, as far as it knows them.
-    pub(crate) fn note_owner(&self, server: &str, owners: [Option<&str>; 2], cause: &str) {
-        let Some(mut trail) = self.trail() else { return };
-        let change = |name: &str, values: [Option<&str>; 2]| {
-            let [old, new] = values.map(|value| value.map(|text| Value::Text(text.to_owned())));
-            Change { name: name.to_owned(), old, new }
-        };
-        let changes = vec![change("owner", owners), change("cause", [None, Some(cause)])];
-        let resource = Resource::new("cluster", milepost_access::CLUSTER_NAME);
-        let client = Client { principal: format!("Server:{server}"), ..Client::default() };
-        trail.add_outcome(ApiKey::AlterCluster, &client, Outcome { resource, changes, error: None });
-    }
-
-    /// A login failed. `user`: the name that the client gave.
-    pub(crate) fn note_failed_login(&self, key: &RequestKey, user: &str) {
-        let Some(mut trail) = self.trail() else { return };
-        let error = Some(ErrorCode::SaslAuthenticationFailed);
-        let outcome = Outcome { resource: Resource::user(user), changes: Vec::new(), error };
-        let client = trail.client(key);
-        trail.add_repeatable(ApiKey::SaslAuthenticate, &client, outcome);
-    }
-}
-
-impl Trail {
     /// The client of a connection calls itself so.
     pub(super) fn note_client_id(&mut self, connection: ConnectionId, client_id: &str) {
-        let known = self.client_ids.entry(connection).or_default();
-        if known != client_id {
-            client_id.clone_into(known);
+        let (known, client_id) = (self.client_ids.entry(connection).or_default(), cut(client_id));
+        if *known != client_id {
+            *known = client_id.into_owned();
         }
+    }
+
+    pub(super) fn disconnect(&mut self, connection: ConnectionId) {
+        self.client_ids.remove(&connection);
     }
 
     pub(super) fn client(&self, key: &RequestKey) -> Client {
-        let Session { listener, principal, host } = &*key.session;
+        let session = &*key.session;
         Client {
-            principal: principal.to_string(),
+            principal: cut(session.principal.as_str()).into_owned(),
             client_id: self.client_ids.get(&key.connection).cloned().unwrap_or_default(),
-            address: host.trim_start_matches('/').to_owned(),
-            listener: self.listeners.get(listener.0).cloned().unwrap_or_default(),
+            address: session.host.trim_start_matches('/').to_owned(),
+            listener: self.listener(session.listener),
         }
+    }
+
+    pub(super) fn listener(&self, id: ListenerId) -> String {
+        self.listeners.get(id.0).cloned().unwrap_or_default()
     }
 
     /// A request begins that may change something.
-    pub(super) fn begin(&mut self, key: &RequestKey, drafts: Vec<Draft>) {
-        let client = self.client(key);
-        self.begun.insert((key.connection, key.sequence), (client, drafts));
+    pub(super) fn begin(
+        &mut self,
+        key: &RequestKey,
+        drafts: Vec<Draft>,
+        transactional: Option<Transactional>,
+    ) {
+        let begun = Begun { client: self.client(key), drafts, transactional, denial: None };
+        self.begun.insert((key.connection, key.sequence), begun);
+    }
+
+    /// The request, if it may change something.
+    pub(super) fn begun(&mut self, key: &RequestKey) -> Option<&mut Begun> {
+        self.begun.get_mut(&(key.connection, key.sequence))
     }
 
     /// The request has its response. `None`: it could not change anything.
-    pub(super) fn take(&mut self, key: &RequestKey) -> Option<(Client, Vec<Draft>)> {
+    pub(super) fn take(&mut self, key: &RequestKey) -> Option<Begun> {
         self.begun.remove(&(key.connection, key.sequence))
     }
 
-    /// A part of a request has this outcome.
-    pub(super) fn add_outcome(&mut self, api: ApiKey, client: &Client, outcome: Outcome) {
-        match (api, outcome.error) {
-            // It was noted when it was denied.
-            (
-                _,
-                Some(
-                    ErrorCode::TopicAuthorizationFailed
-                    | ErrorCode::GroupAuthorizationFailed
-                    | ErrorCode::TransactionalIdAuthorizationFailed
-                    | ErrorCode::ClusterAuthorizationFailed,
-                ),
-            ) => {}
+    /// An event of this moment, without changes or an error.
+    pub(super) fn event(&self, client: Client, action: impl Into<Action>, resource: Resource) -> Event {
+        Event::new(self.now.wall, client, action, resource)
+    }
+
+    pub(super) fn add(&mut self, mut event: Event) {
+        shorten(&mut event);
+        let now = self.now.monotonic;
+        let written = match event.action {
+            _ if !event.is_change() => self.refusals.pass(now, event),
             // Consumers that are in no group commit in the same way as people.
-            (ApiKey::OffsetCommit, _) => self.add_repeatable(api, client, outcome),
-            _ => {
-                let event = self.event(api, client, outcome);
-                self.push(event);
+            Action::Request(ApiKey::OffsetCommit | ApiKey::TxnOffsetCommit | ApiKey::EndTxn) => {
+                self.commits.pass(now, event)
             }
+            _ => Some(event),
+        };
+        if let Some(event) = written {
+            self.push(event);
         }
-    }
-
-    /// Adds an event that programs can cause again and again.
-    fn add_repeatable(&mut self, api: ApiKey, client: &Client, outcome: Outcome) {
-        let event = self.event(api, client, outcome);
-        match self.repeats.pass(self.now.monotonic, event) {
-            Passed::Now(event) => self.push(event),
-            Passed::Later => {}
-            Passed::TooMany => self.drop_one(),
-        }
-    }
-
-    fn event(&self, api: ApiKey, client: &Client, outcome: Outcome) -> Event {
-        let Outcome { resource, changes, error } = outcome;
-        Event { time: self.now.wall, client: client.clone(), api, resource, changes, error, count: 1 }
     }
 
     fn push(&mut self, event: Event) {
-        let max_bytes = if event.error.is_some() { WAITING_REFUSALS_BYTES_MAX } else { WAITING_BYTES_MAX };
-        if self.events_bytes > max_bytes {
-            return self.drop_one();
+        let id = self.hash.hash_one((&event.client.principal, &event.client.address));
+        let max_bytes = if event.is_change() { WAITING_BYTES_MAX } else { WAITING_REFUSALS_BYTES_MAX };
+        let is_in_share = self.clients_bytes.get(&id).is_none_or(|bytes| *bytes < CLIENT_SHARE_BYTES)
+            && self.events_bytes <= WAITING_BYTES_MAX + SHARES_BYTES_MAX;
+        if self.events_bytes > max_bytes && !is_in_share {
+            return self.drop_events(event.count);
         }
-        self.events_bytes += event.size_bytes();
+        let bytes = event.size_bytes();
+        self.events_bytes += bytes;
+        *self.clients_bytes.entry(id).or_default() += bytes;
         self.events.push(event);
     }
 
-    fn drop_one(&mut self) {
-        self.dropped += 1;
-        self.dropped_total += 1;
+    fn drop_events(&mut self, count: u64) {
+        self.dropped += count;
+        self.dropped_total += count;
+    }
+
+    /// When [`Trail::take_batch`] has sums, or a number of dropped events.
+    pub(super) fn next_deadline(&self) -> Option<Instant> {
+        let dropped = (self.dropped > 0).then_some(self.next_dropped_line_at);
+        Instant::earliest(&[self.commits.next_deadline(), self.refusals.next_deadline(), dropped])
+            // Then the writer is busy, and wakes the driver when it is done.
+            .filter(|due| *due > self.now.monotonic)
     }
 
     /// Takes the events that can be written. `None`: there are none.
     pub(super) fn take_batch(&mut self, which: Which) -> Option<AuditBatch> {
-        let added_up = match which {
-            Which::Due => self.repeats.take_due(self.now.monotonic),
-            Which::All => self.repeats.take_all(),
-        };
-        added_up.into_iter().for_each(|event| self.push(event));
-        if self.events.is_empty() && self.dropped == 0 {
+        let now = self.now.monotonic;
+        if which == Which::All {
+            // Nobody will learn whether these requests took effect.
+            let unanswered = std::mem::take(&mut self.begun).len();
+            self.drop_events(unanswered as u64);
+        }
+        // Sums have their own limit.
+        let sums = self.commits.take(now, which).into_iter().chain(self.refusals.take(now, which));
+        self.events.extend(sums);
+        let mut dropped = 0;
+        if self.dropped > 0 && (which == Which::All || self.next_dropped_line_at <= now) {
+            dropped = std::mem::take(&mut self.dropped);
+            self.next_dropped_line_at = now.plus_ms(PAUSE_MAX_MS);
+        }
+        if self.events.is_empty() && dropped == 0 {
             return None;
         }
-        self.events_bytes = 0;
-        Some(AuditBatch {
-            events: std::mem::take(&mut self.events),
-            dropped: std::mem::take(&mut self.dropped),
-            time: self.now.wall,
-        })
+        (self.events_bytes, self.clients_bytes) = Default::default();
+        Some(AuditBatch { events: std::mem::take(&mut self.events), dropped, time: self.now.wall })
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::audit::{Change, Value};
 
-    fn outcome(error: Option<ErrorCode>) -> Outcome {
+    fn change(trail: &mut Trail, user: &str) {
         let value = Value::Text("x".repeat(100_000));
         let changes = vec![Change { name: "setting".to_owned(), old: None, new: Some(value) }];
-        Outcome { resource: Resource::topic("t"), changes, error }
+        let client = Client { principal: user.to_owned(), ..Client::default() };
+        let event = trail.event(client, ApiKey::IncrementalAlterConfigs, Resource::topic("t"));
+        trail.add(Event { changes, ..event });
     }
 
     #[test]
-    fn events_that_nobody_takes_are_dropped_and_counted_and_refusals_first() {
-        let audit = Audit::new(&[], KeyedHash::new(1));
-        let mut trail = audit.trail().expect("it is on");
-        let mut add = |error| {
-            trail.add_outcome(ApiKey::IncrementalAlterConfigs, &Client::default(), outcome(error));
-            trail.events.len()
+    fn only_the_client_that_fills_the_memory_loses_events_and_one_line_a_minute_counts_them() {
+        let mut trail = Trail::new(&[], KeyedHash::new(1));
+        let mut flood = || {
+            (0..200).for_each(|_| change(&mut trail, "eve"));
+            change(&mut trail, "ops");
+            trail.take_batch(Which::Due).expect("there are events")
         };
-        let refused = (0..1_000).map(|_| add(Some(ErrorCode::InvalidConfig))).last();
-        let all = (0..1_000).map(|_| add(None)).last();
-        assert_eq!((refused, all), (Some(84), Some(168)), "8 MiB and 16 MiB");
-        let batch = trail.take_batch(Which::Due).expect("there are events");
-        assert_eq!((batch.events.len(), batch.dropped, trail.dropped_total), (168, 2_000 - 168, 2_000 - 168));
+        let batch = flood();
+        assert_eq!((batch.events.len(), batch.dropped), (168 + 1, 32), "16 MiB, and the other client");
+        assert_eq!(batch.events[168].client.principal, "ops");
+        assert_eq!(flood().dropped, 0);
         assert_eq!(trail.take_batch(Which::Due), None);
-        trail.add_outcome(ApiKey::IncrementalAlterConfigs, &Client::default(), outcome(None));
-        assert_eq!(
-            trail.take_batch(Which::Due).map(|batch| (batch.events.len(), batch.dropped)),
-            Some((1, 0))
-        );
+        trail.now.monotonic = trail.next_deadline().expect("a line is due");
+        assert_eq!(trail.take_batch(Which::Due).map(|batch| batch.dropped), Some(32));
+        assert_eq!(trail.dropped_total, 64);
     }
 }
