@@ -26,8 +26,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("crc-fast", &[]),
     // Requests to a shared store. The journal of a cluster uses them, adapters answer them.
     ("store", &[]),
-    // Adapters for services. They know nothing of Kafka, and wait for the network on a thread of their own.
-    ("remote", &["store"]),
+    // Adapters for services. They know nothing of Kafka, and wait for the network on a thread of their own. They read certificates as the client does.
+    ("remote", &["login", "store"]),
     ("volumes", &["storage", "store"]),
     // It decides when a server tries to take the journal over. The server tells it where clients connect.
     ("cluster", &["storage", "store", "volumes"]),

@@ -10,7 +10,6 @@
 mod address;
 mod at_once;
 mod backoff;
-mod certificate;
 mod cluster;
 mod connection;
 mod coordinators;

@@ -2,6 +2,7 @@
 
 use std::io;
 
+use milepost_login::certificate::Shown;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::{
@@ -11,7 +12,6 @@ use rustls::pki_types::{CertificateDer, ServerName, SignatureVerificationAlgorit
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error as TlsError, RootCertStore, SignatureScheme};
 
-use crate::certificate::Shown;
 use crate::security::NameCheck;
 
 /// Checks certificates.

@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use milepost_login::certificate::Shown;
 use milepost_login::scram::{Credential, Example, Hash};
 use milepost_login::{
     Framing, KeySet, Kind, Login, LoginModule, Mechanism, Offer, Policy, Step, TokenError, TokenRules, Users,
@@ -12,11 +13,6 @@ use milepost_login::{
 use milepost_model::{Instant, Now, Secret, Timestamp};
 
 use crate::{Memory, Target};
-
-// The client converts some certificates of brokers before it checks them. Nothing outside of its crate can call that.
-#[expect(dead_code, reason = "the checks of a converted certificate need a handshake")]
-#[path = "../../client/src/certificate.rs"]
-mod certificate;
 
 pub(crate) const TARGET: Target = Target {
     name: "login",
@@ -46,7 +42,7 @@ fn parse(input: &[u8]) {
         3 => _ = std::str::from_utf8(content).map(LoginModule::parse),
         4 => check_token(content),
         5 => _ = KeySet::parse(content),
-        _ => _ = certificate::Shown::of(&content.into()),
+        _ => _ = Shown::of(&content.into()),
     }
 }
 

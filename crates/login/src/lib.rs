@@ -8,6 +8,7 @@
 //! requests nor its error codes: the broker translates both.
 
 pub mod bearer;
+pub mod certificate;
 mod compare;
 mod element;
 mod exchange;

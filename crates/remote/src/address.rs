@@ -64,7 +64,9 @@ pub(crate) enum Cloud {
 
 impl Address {
     pub(crate) fn parse(address: &str) -> Result<Self, OpenError> {
-        let scheme = address.split_once("://").map_or("", |(scheme, _)| scheme);
+        let is_word =
+            |text: &&str| text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+:".contains(&byte));
+        let scheme = address.split_once("://").map(|(scheme, _)| scheme).filter(is_word).unwrap_or_default();
         let cloud = match scheme {
             "s3" => Cloud::S3,
             "gs" => Cloud::Google,
@@ -74,6 +76,12 @@ impl Address {
             _ => return Err(OpenError::Unknown(scheme.to_owned())),
         };
         let rest = &address[scheme.len() + "://".len()..];
+        // The messages below repeat the address.
+        if rest.contains(['@', ':', '?', ';']) {
+            return Err(OpenError::Address(format!(
+                "it has credentials, a port or parameters. Use {scheme}://BUCKET/PATH, and set the rest in environment variables"
+            )));
+        }
         let (name, path) = rest.split_once('/').unwrap_or((rest, ""));
         let is_name = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
         if name.is_empty() || !name.bytes().all(is_name) {
@@ -132,7 +140,9 @@ mod tests {
                 "invalid address of a store: \"s3:///path\" has no valid name of a bucket after s3://",
             ),
             ("s3://bucket/a//b", "invalid address of a store: the path in"),
-            ("s3://bucket/a?region=x", "invalid address of a store: the path in"),
+            ("az://container/a?sig=secret", "invalid address of a store: it has credentials"),
+            ("s3://key:secret/x@bucket", "invalid address of a store: it has credentials"),
+            ("password=secret host=https://db", "unknown kind of store: \"\"."),
         ] {
             let error = Address::parse(address).unwrap_err().to_string();
             assert!(error.starts_with(message) && !error.contains("secret"), "{error}");

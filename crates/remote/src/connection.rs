@@ -30,6 +30,14 @@ pub(crate) trait Service: Send + Sync {
 
     /// The address without credentials, for people.
     fn place(&self) -> String;
+
+    /// See [`Store::connections_opened`].
+    fn connections_opened(&self) -> u64;
+
+    /// See [`Store::has_synchronous_standby`].
+    fn has_synchronous_standby(&self) -> Option<bool> {
+        None
+    }
 }
 
 /// A service and the thread on which all its requests run.
@@ -152,5 +160,13 @@ impl Store for Connection {
 
     fn place(&self) -> String {
         self.worker.service.place()
+    }
+
+    fn connections_opened(&self) -> u64 {
+        self.worker.service.connections_opened()
+    }
+
+    fn has_synchronous_standby(&self) -> Option<bool> {
+        self.worker.service.has_synchronous_standby()
     }
 }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use milepost_store::Failure;
 use tokio::time::timeout;
 
-/// The limit for connecting to a server.
+/// The limit for connecting to one address of a server.
 pub(crate) const CONNECT_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// The first limit for a request with little data, unless told otherwise.
@@ -74,13 +74,23 @@ impl Limits {
         let limit = first * (1 << self.growth().doublings(begun));
         let result = timeout(limit, answer).await;
         self.growth().note(Instant::now(), first, begun.elapsed().min(limit));
-        result.map_err(|_| Failure { reason: format!("no answer within {limit:?}") })
+        result.map_err(|_| late(limit))
+    }
+
+    /// The limit for a request with little data, before it grows.
+    pub(crate) fn first(&self) -> Duration {
+        self.small
     }
 
     fn time_for(&self, bytes: u64) -> Duration {
         let beyond_small = bytes.saturating_sub(SMALL_BYTES);
         self.small + Duration::from_millis(beyond_small.saturating_mul(1000) / BYTES_PER_SECOND_MIN)
     }
+}
+
+/// The failure of a request that reached this limit.
+pub(crate) fn late(limit: Duration) -> Failure {
+    Failure { reason: format!("no answer within {limit:?}") }
 }
 
 #[cfg(test)]

@@ -3,8 +3,8 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use futures_util::StreamExt;
 use milepost_store::{Failure, KEYS_PER_LIST_MAX, Key, OBJECT_BYTES_MAX, Reply, Request};
+use object_store::list::{PaginatedListOptions, PaginatedListStore};
 use object_store::path::Path;
 use object_store::{Error, GetOptions, GetRange, ObjectStore, ObjectStoreExt, PutMode};
 
@@ -13,13 +13,15 @@ use crate::connection::{Answer, Service};
 use crate::limits::Limits;
 use crate::reasons::failed;
 
-mod addresses;
 mod answers;
 mod clouds;
+mod connector;
 mod http;
+mod renewal;
 
 use answers::{begins_beyond_end, failure, says_missing};
 pub(crate) use clouds::open;
+use connector::Connector;
 
 /// The order in which a service lists keys.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -29,9 +31,15 @@ enum ListOrder {
     Any,
 }
 
+/// The client of a cloud. Only its listing by pages passes on a start that ends in `/`.
+trait Client: ObjectStore + PaginatedListStore {}
+
+impl<T: ObjectStore + PaginatedListStore> Client for T {}
+
 /// A folder in object storage.
 pub(crate) struct Objects {
-    client: Box<dyn ObjectStore>,
+    client: Box<dyn Client>,
+    connector: Connector,
     bucket: Bucket,
     list_order: ListOrder,
     limits: Limits,
@@ -51,6 +59,10 @@ impl Service for Objects {
 
     fn place(&self) -> String {
         self.bucket.place()
+    }
+
+    fn connections_opened(&self) -> u64 {
+        self.connector.opened()
     }
 }
 
@@ -95,19 +107,30 @@ impl Objects {
     /// Services list whole folders, while a prefix may end within a name. And some, such as the emulator of Azure, ignore where to begin.
     /// So other keys are left out here.
     async fn list(&self, prefix: &Key, after: Option<&Key>) -> Result<Reply, Failure> {
-        let (folder, _) = prefix.as_str().rsplit_once('/').unwrap_or_default();
-        let folder = parsed(&format!("{}{folder}", self.bucket.path))?;
-        let mut pages = match after {
-            Some(after) => self.client.list_with_offset(Some(&folder), &self.path(after)?),
-            None => self.client.list(Some(&folder)),
-        };
-        let mut keys = Vec::new();
-        while keys.len() < KEYS_PER_LIST_MAX || self.list_order == ListOrder::Any {
-            let Some(next) = self.limits.within(0, pages.next()).await? else { break };
-            let path = next.map_err(|error| failure(&error))?.location;
+        let base = &self.bucket.path;
+        let folder = format!("{base}{}", prefix.as_str().trim_end_matches(|last| last != '/'));
+        let folder = Some(folder.as_str()).filter(|folder| !folder.is_empty());
+        let mut is_ordered = self.list_order == ListOrder::Bytes;
+        let offset = after.filter(|_| is_ordered).map(|after| format!("{base}{after}"));
+        let (mut keys, mut page_token) = (Vec::new(), None);
+        loop {
+            let options = PaginatedListOptions {
+                offset: offset.clone(),
+                page_token,
+                ..PaginatedListOptions::default()
+            };
+            let page = self.limits.within(0, self.client.list_paginated(folder, options)).await?;
+            let page = page.map_err(|error| failure(&error))?;
             // Others may keep objects with other names in the bucket.
-            let key = path.as_ref().strip_prefix(&self.bucket.path).and_then(|key| Key::new(key).ok());
-            keys.extend(key.filter(|key| key.as_str().starts_with(prefix.as_str()) && Some(key) > after));
+            let names = page.result.objects.iter().filter_map(|one| one.location.as_ref().strip_prefix(base));
+            let found = names.filter_map(|name| Key::new(name).ok());
+            keys.extend(found.filter(|key| key.as_str().starts_with(prefix.as_str()) && Some(key) > after));
+            // If a server does not keep the order, any page may have the first keys.
+            is_ordered &= keys.is_sorted();
+            page_token = page.page_token.filter(|token| !token.is_empty());
+            if page_token.is_none() || (is_ordered && keys.len() >= KEYS_PER_LIST_MAX) {
+                break;
+            }
         }
         keys.sort_unstable();
         keys.truncate(KEYS_PER_LIST_MAX);

@@ -74,4 +74,8 @@ impl Store for Line {
     fn place(&self) -> String {
         self.store.place()
     }
+
+    fn connections_opened(&self) -> u64 {
+        self.store.connections_opened()
+    }
 }

@@ -120,6 +120,8 @@ pub fn keys_are_listed_in_the_order_of_their_bytes(connect: Connect<'_>) {
     assert_eq!(user.list("a/1", None), ["a/1", "a/10"], "a prefix may end within a name");
     assert_eq!(user.list("a", Some("a/1")), ["a/10", "a/2", "a/b/1", "a0", "a=1", "a_1"]);
     assert_eq!(user.list("a/", Some("a/15")), ["a/2", "a/b/1"], "nobody has to have created `after`");
+    assert_eq!(user.list("a/", Some("a/")), ["a/1", "a/10", "a/2", "a/b/1"], "`after` may be a folder");
+    assert_eq!(user.list("", Some("a/b/")), ["a/b/1", "a0", "a=1", "a_1", "b/1"]);
     assert_eq!(user.list("a/", Some("A")), ["a/1", "a/10", "a/2", "a/b/1"]);
     assert_eq!(user.list("a/", Some("b/1")), [""; 0]);
     assert_eq!(user.list("c/", None), [""; 0]);

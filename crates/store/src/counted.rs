@@ -66,4 +66,12 @@ impl Store for Counted {
     fn place(&self) -> String {
         self.store.place()
     }
+
+    fn connections_opened(&self) -> u64 {
+        self.store.connections_opened()
+    }
+
+    fn has_synchronous_standby(&self) -> Option<bool> {
+        self.store.has_synchronous_standby()
+    }
 }

@@ -127,6 +127,16 @@ pub trait Store: Send {
 
     /// The address of the store without credentials, for people.
     fn place(&self) -> String;
+
+    /// How many network connections this process has opened to the store. It never falls, and has risen before a result that used a new
+    /// connection can be taken. It is cheap.
+    fn connections_opened(&self) -> u64;
+
+    /// Whether the store is a database whose commits wait for a standby, as of its last answer. `None` for other stores, and before the
+    /// first answer.
+    fn has_synchronous_standby(&self) -> Option<bool> {
+        None
+    }
 }
 
 impl fmt::Debug for dyn Store {

@@ -165,6 +165,10 @@ impl Store for Connection {
     fn place(&self) -> String {
         "simulated store".to_owned()
     }
+
+    fn connections_opened(&self) -> u64 {
+        0
+    }
 }
 
 impl Drop for Connection {

@@ -28,15 +28,18 @@ const METADATA_PATHS: [&str; 3] = ["/latest/api/token", "/computeMetadata/", "/m
 /// The failure, for people.
 pub(super) fn failure(error: &Error) -> Failure {
     let text = text(error);
-    if METADATA_PATHS.iter().any(|path| text.contains(path)) {
-        return failed("there are no credentials in the environment, and this machine has none from a cloud");
-    }
     let (before, xml) = text.find("<").map_or((text.as_str(), ""), |at| text.split_at(at));
     let before = before.trim_end_matches([':', ' ', '\u{feff}']);
     let said = [code(xml), element(xml, "Message")].join(" ");
     let reason =
         if said.trim().is_empty() { before.to_owned() } else { format!("{before}: {}", said.trim()) };
-    failed(reason.chars().take(REASON_CHARS_MAX).collect::<String>())
+    let reason: String = reason.chars().take(REASON_CHARS_MAX).collect();
+    if METADATA_PATHS.iter().any(|path| text.contains(path)) {
+        return failed(format!(
+            "there are no credentials in the environment, and this machine got none from a cloud: {reason}"
+        ));
+    }
+    failed(reason)
 }
 
 /// The answer, without the name that the library gives to the error.

@@ -3,36 +3,58 @@
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
-use object_store::aws::AmazonS3Builder;
+use http::HeaderValue;
+use object_store::RetryConfig;
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::azure::MicrosoftAzureBuilder;
 use object_store::gcp::GoogleCloudStorageBuilder;
-use object_store::{ObjectStore, RetryConfig};
 
 use super::answers::text;
+use super::connector::Connector;
 use super::http::Http;
-use super::{ListOrder, Objects};
+use super::renewal::in_background;
+use super::{Client, ListOrder, Objects};
 use crate::Surroundings;
 use crate::address::{Bucket, Cloud, OpenError};
 use crate::limits::Limits;
-use crate::tls::{self, Authorities};
+use crate::tls::{self, Authorities, Verification};
 
 /// The end of the names of buckets in S3 Express One Zone.
 const EXPRESS_SUFFIX: &str = "--x-s3";
 
 /// Opens a folder in object storage.
 pub(crate) fn open(bucket: Bucket, surroundings: &Surroundings) -> Result<Objects, OpenError> {
-    let variables = &surroundings.variables;
-    check_endpoints(variables)?;
-    let http = Http(tls::client(&Authorities::System)?);
+    check_endpoints(&surroundings.variables)?;
+    // As for the tools of the clouds, an empty variable is not set.
+    let mut variables = surroundings.variables.clone();
+    variables.retain(|_, value| !value.is_empty());
+    let http = http(bucket.cloud, &variables)?;
     let is_express = bucket.cloud == Cloud::S3 && bucket.name.ends_with(EXPRESS_SUFFIX);
     let client = match bucket.cloud {
-        Cloud::S3 => s3(&bucket.name, is_express, variables, http),
-        Cloud::Google => google(&bucket.name, variables, http),
-        Cloud::Azure => azure(&bucket.name, variables, http),
+        Cloud::S3 => s3(&bucket.name, is_express, &variables, &http),
+        Cloud::Google => google(&bucket.name, &variables, &http),
+        Cloud::Azure => azure(&bucket.name, &variables, &http),
     };
     let client = client.map_err(|error| OpenError::Cloud { place: bucket.place(), why: text(&error) })?;
     let list_order = if is_express { ListOrder::Any } else { ListOrder::Bytes };
-    Ok(Objects { client, bucket, list_order, limits: Limits::new(surroundings.request_time_max) })
+    let limits = Limits::new(surroundings.request_time_max);
+    Ok(Objects { client, connector: http.connector, bucket, list_order, limits })
+}
+
+fn http(cloud: Cloud, variables: &BTreeMap<String, String>) -> Result<Http, OpenError> {
+    let of_aws = |name: &str| variables.get(name).filter(|_| cloud == Cloud::S3);
+    let mut authorities = Authorities::of_system();
+    if let Some(file) = of_aws("AWS_CA_BUNDLE") {
+        authorities = authorities.and_file("AWS_CA_BUNDLE", file.as_ref())?;
+    }
+    let name = "AWS_CONTAINER_AUTHORIZATION_TOKEN";
+    let invalid =
+        |_| OpenError::Setting { name, why: "it has a line break or another control character".to_owned() };
+    let mut authorization =
+        of_aws(name).map(|token| HeaderValue::from_str(token).map_err(invalid)).transpose()?;
+    authorization.iter_mut().for_each(|token| token.set_sensitive(true));
+    let tls = tls::client(Verification::Full(authorities), None)?;
+    Ok(Http { tls, connector: Connector::default(), authorization })
 }
 
 /// The client panics at an address that it cannot parse.
@@ -51,7 +73,12 @@ fn check_endpoints(variables: &BTreeMap<String, String>) -> Result<(), OpenError
             rest.starts_with(|first: char| first.is_ascii_alphanumeric() || first == '[')
                 && rest.bytes().all(is_allowed)
         }) {
-            let why = format!("{value:?} has another form; use http://HOST:PORT or https://HOST");
+            let shown = if value.contains(['@', '?']) {
+                "an address with credentials".to_owned()
+            } else {
+                format!("{value:?}")
+            };
+            let why = format!("{shown} has another form; use http://HOST:PORT or https://HOST");
             return Err(OpenError::Setting { name, why });
         }
     }
@@ -62,9 +89,12 @@ fn s3(
     name: &str,
     is_express: bool,
     variables: &BTreeMap<String, String>,
-    http: Http,
-) -> object_store::Result<Box<dyn ObjectStore>> {
-    let builder = configured(AmazonS3Builder::new(), "AWS_", variables, AmazonS3Builder::with_config)
+    http: &Http,
+) -> object_store::Result<Box<dyn Client>> {
+    // The library ignores AWS_CONTAINER_CREDENTIALS_FULL_URI without a file with a token. `Http` replaces the empty token of this one.
+    let builder =
+        AmazonS3Builder::new().with_config(AmazonS3ConfigKey::ContainerAuthorizationTokenFile, "/dev/null");
+    let builder = configured(builder, "AWS_", variables, AmazonS3Builder::with_config)
         .with_bucket_name(name)
         .with_s3_express(is_express)
         // Servers in the same network are often reached without TLS: their address says so.
@@ -72,15 +102,16 @@ fn s3(
         // Not every server has the request that deletes many objects.
         .with_disable_bulk_delete(true)
         .with_retry(once())
-        .with_http_connector(http);
-    Ok(Box::new(builder.build()?))
+        .with_http_connector(http.for_credentials());
+    let credentials = in_background(builder.clone().build()?.credentials());
+    Ok(Box::new(builder.with_credentials(credentials).with_http_connector(http.clone()).build()?))
 }
 
 fn google(
     name: &str,
     variables: &BTreeMap<String, String>,
-    http: Http,
-) -> object_store::Result<Box<dyn ObjectStore>> {
+    http: &Http,
+) -> object_store::Result<Box<dyn Client>> {
     let builder = configured(
         GoogleCloudStorageBuilder::new(),
         "GOOGLE_",
@@ -89,26 +120,28 @@ fn google(
     )
     .with_bucket_name(name)
     .with_retry(once())
-    .with_http_connector(http);
-    Ok(Box::new(builder.build()?))
+    .with_http_connector(http.for_credentials());
+    let credentials = in_background(builder.clone().build()?.credentials());
+    Ok(Box::new(builder.with_credentials(credentials).with_http_connector(http.clone()).build()?))
 }
 
 fn azure(
     name: &str,
     variables: &BTreeMap<String, String>,
-    http: Http,
-) -> object_store::Result<Box<dyn ObjectStore>> {
+    http: &Http,
+) -> object_store::Result<Box<dyn Client>> {
     let mut builder =
         configured(MicrosoftAzureBuilder::new(), "AZURE_", variables, MicrosoftAzureBuilder::with_config)
             .with_container_name(name)
             .with_allow_http(true)
             .with_retry(once())
-            .with_http_connector(http);
+            .with_http_connector(http.for_credentials());
     // Where virtual machines and containers of Azure get their identity.
     if let Some(endpoint) = variables.get("IDENTITY_ENDPOINT") {
         builder = builder.with_msi_endpoint(endpoint);
     }
-    Ok(Box::new(builder.build()?))
+    let credentials = in_background(builder.clone().build()?.credentials());
+    Ok(Box::new(builder.with_credentials(credentials).with_http_connector(http.clone()).build()?))
 }
 
 /// Every request is sent once: after a second attempt, the service would refuse a creation because of the first.
@@ -141,9 +174,12 @@ mod tests {
         for valid in ["http://127.0.0.1:9000", "https://s3.example.com/path/", "http://[::1]:9000"] {
             assert!(check(valid).is_ok(), "{valid}");
         }
-        for invalid in ["", "minio:9000", "nonsense", "http://", "http://:9000", "http://a b"] {
+        for invalid in
+            ["", "minio:9000", "nonsense", "http://", "http://:9000", "http://a b", "http://a:secret@b"]
+        {
             let error = check(invalid).unwrap_err().to_string();
             assert!(error.starts_with("invalid setting AWS_ENDPOINT_URL of the store"), "{error}");
+            assert!(!error.contains("secret"), "{error}");
         }
     }
 }

@@ -3,10 +3,11 @@
 
 use std::time::Duration;
 
+use http::HeaderValue;
+use http::header::AUTHORIZATION;
 use http_body_util::BodyExt;
 use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::client::legacy::connect::dns::GaiResolver;
-use hyper_util::client::legacy::{Client, connect};
+use hyper_util::client::legacy::Client;
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody, HttpResponse,
@@ -15,42 +16,57 @@ use object_store::client::{
 use object_store::{ClientConfigKey, ClientOptions};
 use rustls::ClientConfig;
 
-use super::addresses::InTurn;
-use crate::limits::CONNECT_TIME_MAX;
+use super::connector::Connector;
 
 /// Unused connections are closed after this time. S3 closes them after about 20 s.
 const IDLE_TIME_MAX: Duration = Duration::from_secs(15);
 
 /// Creates the clients of one store.
-#[derive(Debug)]
-pub(super) struct Http(pub(super) ClientConfig);
+#[derive(Clone, Debug)]
+pub(super) struct Http {
+    pub(super) tls: ClientConfig,
+    pub(super) connector: Connector,
+    /// Replaces an empty `Authorization`, which is left out otherwise.
+    pub(super) authorization: Option<HeaderValue>,
+}
+
+impl Http {
+    /// The same for a service with credentials, whose connections do not count as those to the store.
+    pub(super) fn for_credentials(&self) -> Self {
+        Self { connector: Connector::default(), ..self.clone() }
+    }
+}
 
 #[derive(Debug)]
-struct Service(Client<HttpsConnector<connect::HttpConnector<InTurn<GaiResolver>>>, HttpRequestBody>);
+struct Service {
+    client: Client<HttpsConnector<Connector>, HttpRequestBody>,
+    authorization: Option<HeaderValue>,
+}
 
 impl HttpConnector for Http {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
-        let mut connector = connect::HttpConnector::new_with_resolver(InTurn::new(GaiResolver::new()));
-        connector.enforce_http(false);
-        connector.set_nodelay(true);
-        connector.set_connect_timeout(Some(CONNECT_TIME_MAX));
-        let https = HttpsConnectorBuilder::new().with_tls_config(self.0.clone());
+        let https = HttpsConnectorBuilder::new().with_tls_config(self.tls.clone());
         // Some credentials may only come over TLS.
         let allows_http = options.get_config_value(&ClientConfigKey::AllowHttp).as_deref() == Some("true");
         let https = if allows_http { https.https_or_http() } else { https.https_only() };
-        let connector = https.enable_http1().wrap_connector(connector);
+        let connector = https.enable_http1().wrap_connector(self.connector.clone());
         let client = Client::builder(TokioExecutor::new())
             .pool_timer(TokioTimer::new())
             .pool_idle_timeout(IDLE_TIME_MAX)
             .build(connector);
-        Ok(HttpClient::new(Service(client)))
+        Ok(HttpClient::new(Service { client, authorization: self.authorization.clone() }))
     }
 }
 
 #[async_trait::async_trait]
 impl HttpService for Service {
-    async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        let response = self.0.request(request).await.map_err(|error| {
+    async fn call(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let headers = request.headers_mut();
+        if headers.get(AUTHORIZATION).is_some_and(HeaderValue::is_empty) {
+            headers.remove(AUTHORIZATION);
+            headers.extend(self.authorization.clone().map(|token| (AUTHORIZATION, token)));
+        }
+        let response = self.client.request(request).await.map_err(|error| {
             let kind = if error.is_connect() { HttpErrorKind::Connect } else { HttpErrorKind::Unknown };
             HttpError::new(kind, error)
         })?;

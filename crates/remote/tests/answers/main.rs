@@ -10,6 +10,7 @@ use bytes::Bytes;
 use milepost_remote::{Surroundings, open_store};
 use milepost_store::{Failure, Key, Reply, Request, Store, Unfit, ask, check};
 
+mod credentials;
 mod server;
 
 use server::{Answer, Server};
@@ -169,6 +170,7 @@ fn missing_credentials_are_named() {
         Surroundings { variables: variables.into(), request_time_max: Duration::from_secs(60) };
     let failure = ask(&mut *open_store("s3://bucket", &surroundings).unwrap().connect(), get()).unwrap_err();
     assert!(failure.to_string().starts_with("there are no credentials in the environment"), "{failure}");
+    assert!(failure.to_string().ends_with("Forbidden As it is."), "{failure}");
     let error = open_store("az://bucket", &surroundings).err().unwrap().to_string();
     assert!(error.starts_with("cannot use az://bucket: Account must be specified. Check the env"), "{error}");
 }
@@ -196,4 +198,29 @@ fn a_server_without_conditional_writes_is_refused_at_the_start() {
     let server = Server::answering(Answer::IgnoreConditions);
     let mut connect = || connect("s3", &server, Duration::from_secs(60));
     assert!(matches!(check(&mut connect, 1), Err(Unfit::SeveralWinners { winners: 20 })));
+}
+
+#[test]
+fn a_list_begins_after_a_folder_with_its_slash() {
+    let folder = Key::new("journal/0/1/").unwrap();
+    let body = "<ListBucketResult></ListBucketResult>".to_owned();
+    let request = Request::List { prefix: folder.clone(), after: Some(folder) };
+    let (result, requests) = answered("s3", request, Answer::Refusal { status: 200, body });
+    assert_eq!(result, Ok(Reply::Listed(Vec::new())));
+    let line = requests[0].replace("%2f", "/").replace(' ', "&");
+    assert!(
+        line.contains("start-after=path/journal/0/1/&") && line.contains("prefix=path/journal/0/1/&"),
+        "{line}"
+    );
+}
+
+#[test]
+fn a_connection_counts_before_its_first_result() {
+    let server = Server::answering(Answer::Success);
+    let mut store = connect("s3", &server, Duration::from_secs(60));
+    assert_eq!(store.connections_opened(), 0);
+    for _ in 0..3 {
+        assert_eq!(ask(&mut *store, create()), Ok(Reply::Created));
+        assert!((1..=3).contains(&store.connections_opened()));
+    }
 }

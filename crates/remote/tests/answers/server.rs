@@ -28,7 +28,7 @@ pub(crate) struct Server {
 }
 
 struct Seen {
-    answer: Answer,
+    answer: Mutex<Answer>,
     requests: Mutex<Vec<String>>,
     objects: Mutex<BTreeMap<String, Vec<u8>>>,
 }
@@ -38,7 +38,11 @@ impl Server {
     pub(crate) fn answering(answer: Answer) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener.local_addr().unwrap().port();
-        let seen = Arc::new(Seen { answer, requests: Mutex::default(), objects: Mutex::default() });
+        let seen = Arc::new(Seen {
+            answer: Mutex::new(answer),
+            requests: Mutex::default(),
+            objects: Mutex::default(),
+        });
         let shared = Arc::clone(&seen);
         thread::spawn(move || {
             for stream in listener.incoming() {
@@ -47,6 +51,10 @@ impl Server {
             }
         });
         Self { port, seen }
+    }
+
+    pub(crate) fn answer_from_now_on(&self, answer: Answer) {
+        *self.seen.answer.lock().unwrap() = answer;
     }
 
     pub(crate) fn url(&self) -> String {
@@ -74,7 +82,8 @@ impl Seen {
             let mut body = vec![0; length.map_or(0, |length| length.parse().unwrap())];
             reader.read_exact(&mut body).unwrap();
             self.requests.lock().unwrap().push(head.clone());
-            let (status, body) = match &self.answer {
+            let answer = self.answer.lock().unwrap().clone();
+            let (status, body) = match &answer {
                 Answer::Success => (200, Vec::new()),
                 Answer::Refusal { status, body } => (*status, body.clone().into_bytes()),
                 Answer::Slow(time) => {

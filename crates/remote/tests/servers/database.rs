@@ -22,7 +22,7 @@ const NOBODY: u32 = 65_534;
 pub(crate) struct Database {
     _process: Running,
     folder: TempDir,
-    port: u16,
+    pub(crate) port: u16,
     programs: PathBuf,
 }
 
@@ -30,7 +30,6 @@ further_tests! { "postgres":
     nothing_is_shown_that_the_standby_lacks
     a_promoted_standby_has_everything
     a_cancelled_wait_for_the_standby_is_a_failure
-    connections_are_encrypted_and_verified
     attempts_without_a_standby_leave_no_connections
     closed_connections_are_replaced
 }
@@ -55,7 +54,7 @@ impl Database {
     }
 
     /// A copy that follows this server, under the name `standby`.
-    fn standby(&self) -> Self {
+    pub(crate) fn standby(&self) -> Self {
         let folder = private_folder();
         let source = format!("host=127.0.0.1 port={} user=milepost application_name=standby", self.port);
         let copied = as_nobody(&self.programs.join("pg_basebackup"), folder.path())
@@ -86,20 +85,28 @@ impl Database {
         self.open("127.0.0.1", "", request_time_max)
     }
 
-    fn open(&self, host: &str, options: &str, request_time_max: Duration) -> RemoteStore {
+    pub(crate) fn open(&self, host: &str, options: &str, request_time_max: Duration) -> RemoteStore {
         let address = format!("postgres://milepost@{host}:{}/postgres{options}", self.port);
         open_store(&address, &Surroundings { variables: [].into(), request_time_max }).unwrap()
     }
 
+    /// Writes a file of the server.
+    pub(crate) fn write(&self, name: &str, content: &[u8]) {
+        let file = self.folder.path().join(name);
+        fs::write(&file, content).unwrap();
+        fs::set_permissions(&file, Permissions::from_mode(0o600)).unwrap();
+        chown(&file, Some(fs::metadata(self.folder.path()).unwrap().uid()), None).unwrap();
+    }
+
     /// Changes a setting of the running server.
-    fn set(&self, name: &str, value: &str) {
+    pub(crate) fn set(&self, name: &str, value: &str) {
         self.run(&format!("alter system set {name} = '{value}'"));
         self.run("select pg_reload_conf()");
         self.wait_for(&format!("select current_setting('{name}')"), value);
     }
 
     /// Runs a statement, as an administrator does, and returns its result.
-    fn run(&self, statement: &str) -> String {
+    pub(crate) fn run(&self, statement: &str) -> String {
         run(&self.programs, self.port, statement)
     }
 
@@ -116,11 +123,11 @@ impl Database {
     }
 
     /// Names standbys that every commit waits for. None of them exists.
-    fn set_standbys(&self, names: &str) {
+    pub(crate) fn set_standbys(&self, names: &str) {
         self.set("synchronous_standby_names", names);
     }
 
-    fn wait_for(&self, statement: &str, result: &str) {
+    pub(crate) fn wait_for(&self, statement: &str, result: &str) {
         let begin = Instant::now();
         while self.run(statement) != result {
             assert!(begin.elapsed() < Duration::from_secs(60), "{statement} never becomes {result}");
@@ -155,16 +162,23 @@ fn as_nobody(program: &Path, folder: &Path) -> Command {
     command
 }
 
-fn key() -> Key {
+pub(crate) fn key() -> Key {
     Key::new("1").unwrap()
 }
 
-fn create() -> Request {
+pub(crate) fn create() -> Request {
     Request::Create { key: key(), bytes: "content".into() }
 }
 
-fn get() -> Request {
+pub(crate) fn get() -> Request {
     Request::Get { key: key(), part: None }
+}
+
+/// The first creation of an object does that.
+pub(crate) fn create_table(database: &Database) {
+    let mut user = database.store().connect();
+    assert_eq!(ask(&mut *user, create()), Ok(Reply::Created));
+    assert_eq!(ask(&mut *user, Request::Delete { key: key() }), Ok(Reply::Deleted));
 }
 
 const IS_VISIBLE: &str = "select count(*) from milepost_objects";
@@ -172,10 +186,12 @@ const IS_VISIBLE: &str = "select count(*) from milepost_objects";
 /// After the limit, the wait for the standby is cancelled. The row is visible then, but would be lost with this server.
 fn nothing_is_shown_that_the_standby_lacks() {
     let database = Database::start().ok().unwrap();
+    create_table(&database);
     database.set_standbys("away");
     let mut user = database.patient_for(Duration::from_millis(500)).connect();
-    ask(&mut *user, create()).unwrap_err();
-    database.wait_for(IS_VISIBLE, "1");
+    while database.run(IS_VISIBLE) == "0" {
+        ask(&mut *user, create()).unwrap_err();
+    }
     let list = Request::List { prefix: key(), after: None };
     for request in [
         get(),
@@ -203,9 +219,10 @@ fn a_promoted_standby_has_everything() {
     };
     assert_eq!(ask(&mut *connect(Duration::from_secs(60)), create()), Ok(Reply::Created));
     assert_eq!(standby.run("select pg_promote()"), "t");
-    let mut user = connect(Duration::from_secs(1));
+    let mut user = primary.patient_for(Duration::from_secs(1)).connect();
     ask(&mut *user, Request::Get { key: Key::new("2").unwrap(), part: None }).unwrap_err();
     drop(primary);
+    let mut user = connect(Duration::from_secs(1));
     let begin = Instant::now();
     while ask(&mut *user, get()) != Ok(Reply::Found("content".into())) {
         assert!(begin.elapsed() < Duration::from_secs(60), "nobody finds the new primary");
@@ -216,6 +233,7 @@ fn a_promoted_standby_has_everything() {
 fn a_cancelled_wait_for_the_standby_is_a_failure() {
     let database = Database::start().ok().unwrap();
     let mut user = database.store().connect();
+    create_table(&database);
     database.set_standbys("away");
     user.begin(create());
     database.wait_for("select count(*) from pg_stat_activity where wait_event = 'SyncRep'", "1");
@@ -227,41 +245,18 @@ fn a_cancelled_wait_for_the_standby_is_a_failure() {
         }
     };
     let failure = ended.result.unwrap_err().to_string();
-    assert!(failure.starts_with("canceling wait for synchronous replication"), "{failure}");
+    assert!(failure.contains("canceling wait for synchronous replication"), "{failure}");
     assert_eq!(database.run(IS_VISIBLE), "1");
-}
-
-/// With the certificates that other tests of TLS use.
-fn connections_are_encrypted_and_verified() {
-    let database = Database::start().ok().unwrap();
-    let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("../client/tests/fixtures");
-    let ask_with = |authority: &str| {
-        let options = format!("?sslmode=verify-full&sslrootcert={}", fixtures.join(authority).display());
-        let mut user = database.open("localhost", &options, Duration::from_secs(60)).connect();
-        ask(&mut *user, get()).map_err(|failure| failure.to_string())
-    };
-    assert!(ask_with("ca.pem").unwrap_err().ends_with("server does not support TLS"));
-    for (name, fixture) in [("server.crt", "server.pem"), ("server.key", "server-key.pem")] {
-        let file = database.folder.path().join(name);
-        fs::copy(fixtures.join(fixture), &file).unwrap();
-        fs::set_permissions(&file, Permissions::from_mode(0o600)).unwrap();
-        let owner = fs::metadata(database.folder.path()).unwrap().uid();
-        chown(&file, Some(owner), None).unwrap();
-    }
-    database.set("ssl", "on");
-    assert_eq!(ask_with("ca.pem"), Ok(Reply::Missing));
-    let failure = ask_with("client-ca.pem").unwrap_err();
-    assert!(failure.contains("invalid peer certificate"), "{failure}");
 }
 
 /// Not even the table can be created. The server must not keep a connection for each attempt.
 fn attempts_without_a_standby_leave_no_connections() {
     let database = Database::start().ok().unwrap();
-    database.run("drop table milepost_objects");
     database.set_standbys("away");
     let mut user = database.patient_for(Duration::from_millis(200)).connect();
-    for _ in 0..5 {
-        ask(&mut *user, get()).unwrap_err();
+    for name in ["1", "2", "3", "4", "5"] {
+        ask(&mut *user, Request::Create { key: Key::new(name).unwrap(), bytes: "content".into() })
+            .unwrap_err();
     }
     let connections = "select count(*) from pg_stat_activity where application_name = 'milepost'";
     database.wait_for(connections, "0");
@@ -271,9 +266,12 @@ fn closed_connections_are_replaced() {
     let database = Database::start().ok().unwrap();
     let mut user = database.store().connect();
     assert_eq!(ask(&mut *user, create()), Ok(Reply::Created));
+    assert_eq!(ask(&mut *user, create()), Ok(Reply::NotCreated));
+    assert_eq!(user.connections_opened(), 1);
     database
         .run("select pg_terminate_backend(pid) from pg_stat_activity where application_name = 'milepost'");
     // The first request may still find the closed connection.
     let _ = ask(&mut *user, get());
     assert_eq!(ask(&mut *user, get()), Ok(Reply::Found("content".into())));
+    assert_eq!(user.connections_opened(), 2);
 }

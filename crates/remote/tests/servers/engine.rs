@@ -146,4 +146,8 @@ impl Store for Unreliable {
     fn place(&self) -> String {
         self.store.place()
     }
+
+    fn connections_opened(&self) -> u64 {
+        self.store.connections_opened()
+    }
 }

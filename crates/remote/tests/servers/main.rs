@@ -25,8 +25,12 @@ macro_rules! further_tests {
 
 mod database;
 mod engine;
+mod failover;
 mod gateway;
+mod logins;
 mod process;
+mod relay;
+mod table;
 
 use database::Database;
 use gateway::Gateway;
@@ -40,7 +44,9 @@ fn main() -> ExitCode {
     let mut trials = conformance("s3", gateway.as_ref().map(Gateway::store));
     trials.extend(conformance("postgres", database.as_ref().map(Database::store)));
     trials.extend(gateway::TESTS.iter().map(|(name, test)| trial(name, gateway.as_ref().map(|_| *test))));
-    trials.extend(database::TESTS.iter().map(|(name, test)| trial(name, database.as_ref().map(|_| *test))));
+    for (name, test) in [database::TESTS, failover::TESTS, logins::TESTS, table::TESTS].concat() {
+        trials.push(trial(name, database.as_ref().map(|_| test)));
+    }
     trials.extend(engine::trials("s3", &gateway.as_ref().map(Gateway::fresh)));
     trials.extend(engine::trials("postgres", &database.as_ref().map(Database::fresh)));
     if let Ok(address) = std::env::var("STORE") {

@@ -20,7 +20,11 @@ fn an_unreliable_store_is_never_accused_of_breaking_the_contract() {
         check(&mut || store.connect(), seed)
     });
     let (passed, failed): (Vec<_>, Vec<_>) = results.partition(Result::is_ok);
-    assert!(failed.iter().all(|result| matches!(result, Err(Unfit::Fails { .. }))), "{failed:?}");
+    let is_failure = |result: &Result<(), Unfit>| match result {
+        Err(Unfit::Keeps { reason }) => reason == "the store refuses requests",
+        other => matches!(other, Err(Unfit::Fails { .. })),
+    };
+    assert!(failed.iter().all(is_failure), "{failed:?}");
     assert!(passed.len() > 290, "only {} of 300 starts succeeded", passed.len());
 }
 
@@ -31,23 +35,36 @@ fn a_store_that_is_down_is_named_as_such() {
     assert!(unfit.to_string().starts_with("the store fails: the store refuses requests. Check"), "{unfit}");
 }
 
+fn check_with(flaw: Flaw) -> Result<(), Unfit> {
+    let objects = Arc::default();
+    let mut user = 0;
+    let mut connect = || {
+        user += 1;
+        let objects = Arc::clone(&objects);
+        Box::new(Flawed { objects, flaw, user, requests: 0, ended: Vec::new() }) as Box<dyn Store>
+    };
+    check(&mut connect, 7)
+}
+
+#[test]
+fn stores_that_list_read_or_delete_wrongly_are_refused() {
+    let refused = |flaw| check_with(flaw).unwrap_err();
+    for flaw in [Flaw::NeedsAnExistingStart, Flaw::IgnoresTheStart, Flaw::ListsBackwards] {
+        assert!(matches!(refused(flaw), Unfit::ListsWrongly { .. }));
+    }
+    assert_eq!(refused(Flaw::IgnoresRanges), Unfit::WrongPart);
+    assert_eq!(refused(Flaw::RefusesDeletions), Unfit::Keeps { reason: "AccessDenied".to_owned() });
+    assert!(matches!(refused(Flaw::IgnoresDeletions), Unfit::Keeps { .. }));
+}
+
+#[test]
+fn a_store_may_need_a_slash_after_the_folder_where_a_list_begins() {
+    assert_eq!(check_with(Flaw::ListsNothingAfterAFolderWithoutSlash), Ok(()));
+}
+
 #[test]
 fn stores_that_break_the_contract_are_refused() {
-    let refused = |flaw| {
-        let objects = Arc::default();
-        let mut users = 0;
-        let mut connect = || {
-            users += 1;
-            Box::new(Flawed {
-                objects: Arc::clone(&objects),
-                flaw,
-                user: users,
-                requests: 0,
-                ended: Vec::new(),
-            }) as Box<dyn Store>
-        };
-        check(&mut connect, 7).unwrap_err()
-    };
+    let refused = |flaw| check_with(flaw).unwrap_err();
     assert_eq!(refused(Flaw::IgnoresTheCondition), Unfit::SeveralWinners { winners: CONTENDERS });
     assert_eq!(refused(Flaw::LetsTwoWin), Unfit::SeveralWinners { winners: 2 });
     assert_eq!(refused(Flaw::ReplacesLater), Unfit::Replaces);
@@ -67,6 +84,13 @@ enum Flaw {
     ReadsFromACache,
     ListsLate,
     FindsEverything,
+    NeedsAnExistingStart,
+    IgnoresTheStart,
+    ListsBackwards,
+    ListsNothingAfterAFolderWithoutSlash,
+    IgnoresRanges,
+    RefusesDeletions,
+    IgnoresDeletions,
 }
 
 /// Answers at once.
@@ -93,6 +117,26 @@ impl Flawed {
         }
         if wins { Reply::Created } else { Reply::NotCreated }
     }
+
+    fn list(&self, prefix: &Key, after: Option<&Key>) -> Vec<Key> {
+        let objects = self.objects.lock().unwrap();
+        let is_folder = |name: &Key| objects.keys().any(|key| key.as_str().starts_with(&format!("{name}/")));
+        let after = match (self.flaw, after) {
+            (Flaw::NeedsAnExistingStart, Some(after)) if !objects.contains_key(after) => return Vec::new(),
+            (Flaw::ListsNothingAfterAFolderWithoutSlash, Some(after)) if is_folder(after) => {
+                return Vec::new();
+            }
+            (Flaw::IgnoresTheStart, _) => None,
+            _ => after,
+        };
+        let keys =
+            objects.keys().filter(|key| key.as_str().starts_with(prefix.as_str()) && Some(*key) > after);
+        if self.flaw == Flaw::ListsBackwards {
+            keys.rev().cloned().collect()
+        } else {
+            keys.cloned().collect()
+        }
+    }
 }
 
 impl Store for Flawed {
@@ -102,18 +146,24 @@ impl Store for Flawed {
             Request::Create { key, bytes } => self.create(key, bytes),
             Request::Get { .. } if self.flaw == Flaw::FindsEverything => Reply::Found(Bytes::new()),
             Request::Get { .. } if self.flaw == Flaw::ReadsFromACache => Reply::Missing,
-            Request::Get { key, .. } => {
-                self.objects.lock().unwrap().get(&key).cloned().map_or(Reply::Missing, Reply::Found)
-            }
+            Request::Get { key, part } => match (self.objects.lock().unwrap().get(&key), part) {
+                (Some(bytes), Some(part)) if self.flaw != Flaw::IgnoresRanges => {
+                    Reply::Found(bytes.slice(part.start as usize..bytes.len().min(part.end as usize)))
+                }
+                (found, _) => found.cloned().map_or(Reply::Missing, Reply::Found),
+            },
             Request::List { .. } if self.flaw == Flaw::ListsLate => Reply::Listed(Vec::new()),
-            Request::List { .. } => Reply::Listed(self.objects.lock().unwrap().keys().cloned().collect()),
+            Request::List { prefix, after } => Reply::Listed(self.list(&prefix, after.as_ref())),
+            Request::Delete { .. } if self.flaw == Flaw::IgnoresDeletions => Reply::Deleted,
             Request::Delete { key } => {
                 self.objects.lock().unwrap().remove(&key);
                 Reply::Deleted
             }
         };
         let id = RequestId(self.requests);
-        self.ended.push(Ended { id, result: Ok(reply) });
+        let is_refused = self.flaw == Flaw::RefusesDeletions && reply == Reply::Deleted;
+        let result = if is_refused { Err(Failure { reason: "AccessDenied".to_owned() }) } else { Ok(reply) };
+        self.ended.push(Ended { id, result });
         id
     }
 
@@ -127,5 +177,9 @@ impl Store for Flawed {
 
     fn place(&self) -> String {
         "flawed store".to_owned()
+    }
+
+    fn connections_opened(&self) -> u64 {
+        0
     }
 }

@@ -113,4 +113,8 @@ impl Store for Copying<'_> {
     fn place(&self) -> String {
         self.store.place()
     }
+
+    fn connections_opened(&self) -> u64 {
+        self.store.connections_opened()
+    }
 }

@@ -88,6 +88,10 @@ impl Store for Interrupted {
     fn place(&self) -> String {
         self.0.place()
     }
+
+    fn connections_opened(&self) -> u64 {
+        self.0.connections_opened()
+    }
 }
 
 impl World {

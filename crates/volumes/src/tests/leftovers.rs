@@ -104,6 +104,10 @@ impl Store for Refusing {
     fn place(&self) -> String {
         self.store.place()
     }
+
+    fn connections_opened(&self) -> u64 {
+        self.store.connections_opened()
+    }
 }
 
 #[test]

@@ -92,6 +92,10 @@ impl<F: FnMut(&Request) + Send> Store for Watched<F> {
     fn place(&self) -> String {
         self.0.place()
     }
+
+    fn connections_opened(&self) -> u64 {
+        self.0.connections_opened()
+    }
 }
 
 /// The engine of a copy.

@@ -1,5 +1,5 @@
-//! Brokers' certificates that Java and OpenSSL accept and webpki refuses, although their signatures are valid: certificates
-//! of X.509 version 1, which `openssl x509 -req` creates; certificates with the broker's name only in the common name of the subject;
+//! Servers' certificates that Java and OpenSSL accept and webpki refuses, although their signatures are valid: certificates
+//! of X.509 version 1, which `openssl x509 -req` creates; certificates with the server's name only in the common name of the subject;
 //! and certificates that are marked as an authority, which `openssl req -x509` creates.
 //!
 //! Such a certificate is converted to a form that webpki accepts: version 3, with the common name among the alternative names,
@@ -8,10 +8,11 @@
 
 use der::asn1::AnyRef;
 use der::{Encode as _, Tag};
-use milepost_login::{content, parts};
-use rustls::pki_types::{
+use rustls_pki_types::{
     AlgorithmIdentifier, CertificateDer, DnsName, InvalidSignature, SignatureVerificationAlgorithm,
 };
+
+use crate::element::{content, parts};
 
 /// The tags of optional parts of a certificate.
 const VERSION: u8 = 0xa0;
@@ -31,8 +32,9 @@ const DNS_NAME: u8 = 0x82;
 
 /// A certificate in the form that webpki accepts.
 #[derive(Debug)]
-pub(crate) struct Shown {
-    pub(crate) certificate: CertificateDer<'static>,
+pub struct Shown {
+    /// The converted certificate.
+    pub certificate: CertificateDer<'static>,
     /// The signed part, converted and in its original form.
     shown: Vec<u8>,
     signed: Vec<u8>,
@@ -40,7 +42,7 @@ pub(crate) struct Shown {
 
 impl Shown {
     /// Converts a certificate. `None` if that is not necessary, or if the certificate cannot be parsed.
-    pub(crate) fn of(certificate: &CertificateDer<'_>) -> Option<Self> {
+    pub fn of(certificate: &CertificateDer<'_>) -> Option<Self> {
         let [signed, algorithm, signature] = parts(certificate)?.try_into().ok()?;
         let shown = version_3(signed)?;
         if shown == signed {
@@ -51,14 +53,14 @@ impl Shown {
     }
 
     /// An algorithm that checks the signature of this certificate over the original bytes.
-    pub(crate) fn over_signed<'a>(&'a self, algorithm: &'a dyn SignatureVerificationAlgorithm) -> Signed<'a> {
+    pub fn over_signed<'a>(&'a self, algorithm: &'a dyn SignatureVerificationAlgorithm) -> Signed<'a> {
         Signed { algorithm, certificate: self }
     }
 }
 
 /// See [`Shown::over_signed`].
 #[derive(Debug)]
-pub(crate) struct Signed<'a> {
+pub struct Signed<'a> {
     algorithm: &'a dyn SignatureVerificationAlgorithm,
     certificate: &'a Shown,
 }
