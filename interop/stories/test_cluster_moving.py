@@ -188,3 +188,26 @@ def test_a_backup_under_load_is_restored_to_a_new_cluster(stores, tmp_path):
     left, right = map(set, history.visible.values())
     assert left == right >= {(one.producer, one.number) for one in transactions if one.outcome == "committed"}
     assert history.log[-1].epoch > last_epoch, "clients of the old cluster would ignore the new one"
+
+
+@pytest.mark.parametrize("stores", ["postgres"], indirect=True)
+def test_a_database_without_a_standby_is_reported_and_its_password_is_not(stores):
+    (single, _), plain = crashed_server(stores), stores.new()
+    address = plain.replace("milepost@", "milepost:very-secret@")
+    imported = stores.run("import", "--from", single.data, "--store", address).ok()
+    assert "the cluster has format level 1; " in imported and "milepost cluster upgrade" in imported
+    server = stores.serve(address)
+    assert f" store={plain} " in server.ready_line
+    bootstrap = ("--bootstrap", f"127.0.0.1:{server.port}")
+    assert "warning: the database has no synchronous standby" in stores.run("cluster", "status", *bootstrap).ok()
+    status = stores.run("cluster", "status", "--format", "json", *bootstrap).json()
+    assert (status["store_synchronous_standby"], status["format_level"]) == (False, 1)
+    assert "store-without-standby" in stores.run("doctor", "--history", "0", *bootstrap).out
+    psql = ("psql", "--dbname", plain, "--command", "drop table milepost_objects")
+    assert stores.server.spawn(*psql).wait() == 0
+    wait_until(lambda: "the table milepost_objects has vanished" in server.log_tail(1000), "the log does not name the table")
+    log = server.log_tail(1000)
+    assert "the database has no synchronous standby" in log and "very-secret" not in log
+    for wrong in (f"{address}-missing", f"{address}?sslmode=maybe"):
+        refused = stores.run("serve", "--store", wrong, "--node", "b", "--listen", "127.0.0.1:0", "--data-dir", single.data + "-b")
+        assert refused.code != 0 and "very-secret" not in refused.out + refused.err, refused

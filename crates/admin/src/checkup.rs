@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::groups::{self, GroupDescription, GroupKind, Pending};
 use milepost_client::topics::{self, Settings};
-use milepost_client::{ClientError, Cluster, Metadata, TopicPartition};
+use milepost_client::{ClientError, Cluster, Metadata, TopicPartition, servers};
 use milepost_doctor as doctor;
 use milepost_model::{PartitionIndex, partition_for};
 
@@ -44,6 +44,7 @@ pub struct Checkup {
 pub fn gather(cluster: &mut Cluster, names: &[String]) -> Result<Checkup, ClientError> {
     let mut checkup = Checkup::default();
     checkup.look_at_cluster(cluster)?;
+    checkup.look_at_store(cluster)?;
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     for part in names.chunks(GROUPS_AT_ONCE) {
         checkup.look_at_groups(cluster, part)?;
@@ -118,6 +119,17 @@ impl Checkup {
             number("offsets.topic.num.partitions").and_then(|count| usize::try_from(count).ok());
         self.facts.cluster.offsets_topic =
             self.topics(cluster, &[OFFSETS_TOPIC], &metadata)?.remove(OFFSETS_TOPIC);
+        Ok(())
+    }
+
+    fn look_at_store(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
+        match servers::status(cluster) {
+            Ok(status) => self.facts.cluster.store_has_standby = status.store_has_standby,
+            // Only a milepost cluster has a store.
+            Err(ClientError::NoVersion { .. }) => {}
+            Err(ClientError::Stopped) => return Err(ClientError::Stopped),
+            Err(error) => self.miss("the store", Reason::from(error)),
+        }
         Ok(())
     }
 

@@ -27,6 +27,8 @@ pub struct Status {
     pub format_level: i16,
     /// Whether the store answers the owner.
     pub is_store_reachable: bool,
+    /// Whether the store is a database whose commits wait for a standby; `None` for object storage, or if the owner does not tell.
+    pub store_has_standby: Option<bool>,
     /// The server to which the owner is about to hand over.
     pub successor: Option<String>,
     /// Why the owner gave its last hand-over up.
@@ -118,6 +120,7 @@ impl Status {
             epoch: answer.epoch,
             format_level: answer.format_level,
             is_store_reachable: answer.is_store_reachable,
+            store_has_standby: (answer.store_has_standby >= 0).then_some(answer.store_has_standby > 0),
             successor: answer.successor.map(str::to_owned),
             hand_over_failure: answer.hand_over_failure.map(str::to_owned),
             servers: servers.collect(),

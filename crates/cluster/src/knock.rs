@@ -1,11 +1,15 @@
 //! Questions that go through the store, because a link cannot answer them.
 //!
 //! ```text
-//! cluster/knock/<run>     another server asks whether this process lives; the process deletes the object
-//! cluster/probe/<random>  a server tests whether it can write, and deletes the object
+//! cluster/knock/<run>      another server asks whether this process lives; it has a random number, and the process deletes it
+//! cluster/answer/<random>  the process has seen the knock with this number
+//! cluster/probe/<random>   a server tests whether it can write
 //! ```
 //!
 //! A cut line and a machine without power look the same on a link. A knock tells them apart, also if the owner is idle.
+//!
+//! The deletion of the knock counts as an answer too, and older servers know no other. But it may come late, because Google's storage allows
+//! one change a second for each key.
 
 use std::io;
 use std::sync::Arc;
@@ -15,13 +19,14 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use milepost_store::{Failure, Key, Reply, Request, Store, ask};
 
-use crate::Shared;
+use crate::litter::Litter;
 use crate::member::Run;
 use crate::messages::Role;
+use crate::{Connect, Shared};
 
 /// How often an owner looks for a knock.
 const LOOK_INTERVAL: Duration = Duration::from_millis(300);
-/// The requests of an answer: a look that just missed the knock, the next one, and the deletion.
+/// The requests of an answer: a look that just missed the knock, the next one, and the answer itself.
 const ANSWER_REQUESTS: u32 = 3;
 /// How often the knocking server looks for the answer.
 const POLL: Duration = Duration::from_millis(100);
@@ -34,25 +39,72 @@ fn random() -> Result<u64, Failure> {
     getrandom::u64().map_err(|error| Failure { reason: format!("cannot get random numbers: {error}") })
 }
 
+/// The key of the answer to a knock with this content.
+fn answer_key(knock: &[u8]) -> Key {
+    let number = std::str::from_utf8(knock).ok().and_then(|text| text.parse().ok());
+    key("answer", number.unwrap_or_default())
+}
+
 /// Answers knocks while this server owns the journal or takes it over.
 pub(crate) fn answer(shared: &Arc<Shared>) -> io::Result<()> {
     let shared = Arc::clone(shared);
     let answer = move || {
-        let (mut store, key) = ((shared.connect)(), key("knock", shared.me.run.0));
+        let mut door = Door::new(&shared.connect, shared.me.run, shared.litter.clone());
         loop {
             thread::sleep(LOOK_INTERVAL);
+            shared.note_store_standby(door.store.has_synchronous_standby());
             if shared.state().claimed_role() == Role::Waiting {
                 continue;
             }
-            let answered = read(&mut *store, &key).and_then(|found| {
-                found.map(|_| ask(&mut *store, Request::Delete { key: key.clone() })).transpose()
-            });
-            if let Err(failure) = answered {
+            if let Err(failure) = door.look() {
                 tracing::debug!("cannot look for questions of other servers: {failure}");
             }
         }
     };
     thread::Builder::new().name("milepost-knocks".into()).spawn(answer).map(drop)
+}
+
+/// The side of the process that is asked.
+struct Door {
+    store: Box<dyn Store>,
+    /// For deletions of the knock, which nothing waits for.
+    deleter: Box<dyn Store>,
+    knock: Key,
+    /// The last answer. It stays as long as its knock does.
+    answered: Option<Key>,
+    /// Whether the store has confirmed it.
+    is_created: bool,
+    litter: Litter,
+}
+
+impl Door {
+    fn new(connect: &Connect, run: Run, litter: Litter) -> Self {
+        Self {
+            store: connect(),
+            deleter: connect(),
+            knock: key("knock", run.0),
+            answered: None,
+            is_created: false,
+            litter,
+        }
+    }
+
+    fn look(&mut self) -> Result<(), Failure> {
+        let answer = read(&mut *self.store, &self.knock)?.map(|knock| answer_key(&knock));
+        if let Some(old) = self.answered.take_if(|old| Some(&*old) != answer.as_ref()) {
+            self.litter.add(old);
+        }
+        // After a deletion that failed, this look has found the knock again.
+        self.deleter.take_ended();
+        let Some(answer) = answer else { return Ok(()) };
+        self.deleter.begin(Request::Delete { key: self.knock.clone() });
+        if self.answered.replace(answer.clone()).is_none() || !self.is_created {
+            self.is_created = false;
+            let created = ask(&mut *self.store, Request::Create { key: answer, bytes: "alive".into() })?;
+            self.is_created = created == Reply::Created;
+        }
+        Ok(())
+    }
 }
 
 fn read(store: &mut dyn Store, key: &Key) -> Result<Option<Bytes>, Failure> {
@@ -63,24 +115,52 @@ fn read(store: &mut dyn Store, key: &Key) -> Result<Option<Bytes>, Failure> {
 }
 
 /// Whether a process owns the journal or takes it over, and reaches the store. It has `patience`, besides the time of its requests.
-pub(crate) fn is_answered(store: &mut dyn Store, run: Run, patience: Duration) -> Result<bool, Failure> {
+pub(crate) fn is_answered(
+    connect: &Connect,
+    litter: &Litter,
+    run: Run,
+    patience: Duration,
+) -> Result<bool, Failure> {
+    let (mut store, mut second) = (connect(), connect());
     let (key, begun) = (key("knock", run.0), Instant::now());
     let own = Bytes::from(random()?.to_string());
-    let created = ask(store, Request::Create { key: key.clone(), bytes: own.clone() })?;
+    let created = ask(&mut *store, Request::Create { key: key.clone(), bytes: own.clone() })?;
     let took = begun.elapsed();
-    // The knock of another server serves as well.
-    let knock = if created == Reply::Created { Some(own) } else { read(store, &key)? };
-    let knock = knock.ok_or_else(|| Failure { reason: "it refuses to create an object".to_owned() })?;
-    let until = begun + took + answer_time(patience, took, || write_time(store))?;
+    let knock = if created == Reply::Created { own } else { open_knock(&mut *store, &key)? };
+    let until = begun + took + answer_time(patience, took, || write_time(&mut *store, litter))?;
     loop {
         thread::sleep(POLL.min(until.saturating_duration_since(Instant::now())));
         let is_last = until <= Instant::now();
-        if read(store, &key)?.as_ref() != Some(&knock) {
+        // Side by side, because a takeover waits for both.
+        second.begin(Request::Get { key: answer_key(&knock), part: None });
+        if read(&mut *store, &key)?.as_ref() != Some(&knock) || is_found(&mut *second)? {
             return Ok(true);
         }
         if is_last {
             return Ok(false);
         }
+    }
+}
+
+/// The knock of another server, which serves as well. One that has its answer says nothing about the present, and must go first.
+fn open_knock(store: &mut dyn Store, key: &Key) -> Result<Bytes, Failure> {
+    let failure = |reason: &str| Failure { reason: reason.to_owned() };
+    let knock = read(store, key)?.ok_or_else(|| failure("it refuses to create an object"))?;
+    if read(store, &answer_key(&knock))?.is_none() {
+        return Ok(knock);
+    }
+    // The process may have ended before its deletion succeeded.
+    ask(store, Request::Delete { key: key.clone() })?;
+    Err(failure("the last question was still in the store"))
+}
+
+/// Waits for the only read in flight.
+fn is_found(store: &mut dyn Store) -> Result<bool, Failure> {
+    loop {
+        if let Some(ended) = store.take_ended().pop() {
+            return Ok(matches!(ended.result?, Reply::Found(_)));
+        }
+        store.wait(POLL);
     }
 }
 
@@ -94,28 +174,18 @@ fn answer_time(
     Ok(patience + request * ANSWER_REQUESTS)
 }
 
-fn write_time(store: &mut dyn Store) -> Result<Duration, Failure> {
+fn write_time(store: &mut dyn Store, litter: &Litter) -> Result<Duration, Failure> {
     let begun = Instant::now();
-    probe(store).map(|()| begun.elapsed())
+    probe(store, litter).map(|()| begun.elapsed())
 }
 
 /// Tests whether this server can write to the store. A full store still answers reads.
-pub(crate) fn probe(store: &mut dyn Store) -> Result<(), Failure> {
+pub(crate) fn probe(store: &mut dyn Store, litter: &Litter) -> Result<(), Failure> {
     let key = key("probe", random()?);
     let created = ask(store, Request::Create { key: key.clone(), bytes: "probe".into() });
-    ask(store, Request::Delete { key })?;
+    litter.add(key);
     created.map(drop)
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_store_that_is_still_slow_gives_the_owner_more_time() {
-        let ms = Duration::from_millis;
-        assert_eq!(answer_time(ms(700), ms(50), || panic!("a quick knock is enough")), Ok(ms(850)));
-        assert_eq!(answer_time(ms(700), ms(15_000), || Ok(ms(100))), Ok(ms(1_000)));
-        assert_eq!(answer_time(ms(700), ms(3_000), || Ok(ms(6_000))), Ok(ms(9_700)));
-    }
-}
+mod tests;

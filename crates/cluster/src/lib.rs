@@ -11,6 +11,7 @@ mod claims;
 mod keys;
 mod knock;
 mod link;
+mod litter;
 mod member;
 mod messages;
 mod places;
@@ -40,6 +41,7 @@ pub use messages::{Client, Login};
 pub use state::{Cause, Standby, View};
 
 use keys::Keys;
+use litter::Litter;
 use messages::{Hello, Role};
 use state::State;
 
@@ -88,6 +90,7 @@ pub struct Cluster(Arc<Shared>);
 
 struct Shared {
     requests: RequestCounts,
+    litter: Litter,
     connect: Connect,
     me: Member,
     keys: Keys,
@@ -139,6 +142,7 @@ impl Cluster {
         };
         let shared = Arc::new(Shared {
             requests,
+            litter: Litter::start(connect()).map_err(JoinError::Link)?,
             connect,
             me,
             keys,
@@ -151,6 +155,7 @@ impl Cluster {
             missed_calls: AtomicU64::new(0),
             server: OnceLock::new(),
         });
+        shared.note_store_standby((shared.connect)().has_synchronous_standby());
         link::answer(&shared, links).map_err(JoinError::Link)?;
         succession::check_place(&shared)?;
         knock::answer(&shared).map_err(JoinError::Link)?;
@@ -289,6 +294,22 @@ impl Shared {
         self.changed.notify_all();
         if let Some(server) = self.server.get() {
             server.wake();
+        }
+    }
+
+    fn note_store_standby(&self, has_one: Option<bool>) {
+        let before = self.state().store_has_standby;
+        if before == has_one {
+            return;
+        }
+        self.change(|state| state.store_has_standby = has_one);
+        if has_one == Some(false) {
+            tracing::warn!(
+                "the database has no synchronous standby, so a failover or the loss of its disk loses acknowledged data; name a standby in \
+                 synchronous_standby_names, unless the service copies its disks synchronously"
+            );
+        } else if before.is_some() {
+            tracing::info!("the database has a synchronous standby now");
         }
     }
 

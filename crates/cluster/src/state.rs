@@ -46,6 +46,8 @@ pub struct View {
     pub standbys: Vec<Standby>,
     /// The names of all servers that ever joined, by their ids.
     pub names: BTreeMap<i32, String>,
+    /// Whether the store is a database whose commits wait for a standby; `None` for object storage.
+    pub store_has_standby: Option<bool>,
     /// The cause of this server's last takeover.
     pub cause: Cause,
     /// The name of the server that it took over from.
@@ -85,6 +87,7 @@ pub(crate) struct State {
     /// The number of tests of the store that this server has asked for.
     pub(crate) probes: u64,
     pub(crate) is_probing: bool,
+    pub(crate) store_has_standby: Option<bool>,
     pub(crate) is_leaving: bool,
     /// Whether the event loop hangs.
     pub(crate) is_stuck: bool,
@@ -163,6 +166,7 @@ impl State {
             lost: self.lost,
             standbys: self.standbys(me),
             names: self.names.clone(),
+            store_has_standby: self.store_has_standby,
             cause: self.cause,
             predecessor: self.predecessor.clone(),
             expulsion: self.expulsion.clone(),

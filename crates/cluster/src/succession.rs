@@ -158,7 +158,7 @@ impl Turn<'_> {
                 break end;
             }
             let patience = shared.failover_time - shared.silence();
-            match knock::is_answered(&mut *(shared.connect)(), member.run, patience) {
+            match knock::is_answered(&shared.connect, &shared.litter, member.run, patience) {
                 Ok(false) => break end,
                 Ok(true) => return self.note_alive(member, &watch, &end),
                 // Nobody can take over without the store, and the link may work again.

@@ -127,7 +127,8 @@ impl<'a> Watch<'a> {
         let is_idle = self.probe.as_ref().is_none_or(JoinHandle::is_finished);
         if is_idle && self.probed.load(Ordering::Relaxed) != number {
             let (mut store, probed) = ((self.shared.connect)(), Arc::clone(&self.probed));
-            let probe = move || match knock::probe(&mut *store) {
+            let litter = self.shared.litter.clone();
+            let probe = move || match knock::probe(&mut *store, &litter) {
                 Ok(()) => probed.store(number, Ordering::Relaxed),
                 Err(failure) => tracing::debug!("cannot write to the store: {failure}"),
             };

@@ -36,6 +36,8 @@ pub struct ClusterFacts {
     pub offsets_partitions: Option<usize>,
     /// The topic `__consumer_offsets`; `None` if it does not exist yet.
     pub offsets_topic: Option<TopicFacts>,
+    /// For a milepost cluster on a database: whether commits of that database wait for a standby.
+    pub store_has_standby: Option<bool>,
 }
 
 /// The groups in an earlier collection.

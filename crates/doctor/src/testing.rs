@@ -33,6 +33,7 @@ pub(crate) fn well() -> Facts {
             metadata_max_bytes: Some(4096),
             offsets_partitions: Some(2),
             offsets_topic: Some(topic("compact", 2)),
+            store_has_standby: None,
         },
         topics: BTreeMap::from([("t".to_owned(), topic("delete", 1))]),
         groups: vec![GroupFacts {

@@ -54,6 +54,7 @@ fn describe<'n>(
         epoch: node.leader_epoch().0,
         format_level: node.format_level(),
         is_store_reachable: node.is_store_reachable(),
+        store_has_standby: node.store_has_standby(&permit).map_or(-1, i8::from),
         successor: if let HandOver::Wanted(_, name) = hand_over { Some(name) } else { None },
         hand_over_failure: if let HandOver::Failed(why) = hand_over { Some(why) } else { None },
         servers: described.collect(),

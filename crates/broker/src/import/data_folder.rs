@@ -64,6 +64,7 @@ fn start_and_stop(
     let metadata = MetadataLog::load(&mut logs)?;
     let mut found =
         Imported { cluster_id: metadata.image().cluster_id().map(str::to_owned), ..Imported::default() };
+    found.format_level = metadata.image().format_level();
     for topic in metadata.image().topics() {
         let partitions = topic.partitions().count();
         if topic.name == OFFSETS_TOPIC {

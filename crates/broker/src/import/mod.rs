@@ -96,6 +96,8 @@ pub struct Progress {
 pub struct Imported {
     /// The id of the cluster, which stays the same. `None` if the source does not contain it.
     pub cluster_id: Option<String>,
+    /// The format level of the result.
+    pub format_level: i16,
     /// Partitions of `__consumer_offsets`.
     pub offsets_partitions: usize,
     /// The number of groups that a server finds in the result.
@@ -140,6 +142,7 @@ pub fn import(
         target::write(&import.to, &source, &survey, settings, target::Surroundings { clock, random, tell })?;
     }
     Ok(Imported {
+        format_level: milepost_metadata::FORMAT_LEVEL_MIN,
         cluster_id: source.cluster_id,
         offsets_partitions: source.offsets.partitions.len(),
         groups: survey.groups,

@@ -108,6 +108,7 @@ pub(super) struct Membership {
     takeovers: [u64; 3],
     clients: usize,
     store_requests: [(&'static str, u64); 4],
+    store_has_standby: Option<bool>,
     expulsion: Option<String>,
 }
 
@@ -136,6 +137,15 @@ impl Node {
     /// The number of the server's requests to the store, by kind.
     pub fn set_store_requests(&mut self, counts: [(&'static str, u64); 4]) {
         self.membership.store_requests = counts;
+    }
+
+    /// Whether the store is a database whose commits wait for a standby; `None` for object storage.
+    pub fn set_store_has_standby(&mut self, has_one: Option<bool>) {
+        self.membership.store_has_standby = has_one;
+    }
+
+    pub(crate) fn store_has_standby(&self, _: &ClusterPermit<'_>) -> Option<bool> {
+        self.membership.store_has_standby
     }
 
     /// The server will stop, so load balancers should send no clients.

@@ -109,6 +109,7 @@ fn tell(node: &mut Node, view: &View, me: &Member) {
             Cause::Failure => TakeoverCause::Failure,
         },
     });
+    node.set_store_has_standby(view.store_has_standby);
     if let Some(why) = &view.expulsion {
         node.expel(why.clone());
     }

@@ -99,6 +99,8 @@ const TAKEOVER_COLUMNS: &[Column<Takeover>] = &[
     Column::new("CAUSE", |row| row.cause.as_str().into()),
 ];
 
+const NO_STANDBY: &str = "warning: the database has no synchronous standby, so a failover or the loss of its disk loses acknowledged data\n";
+
 /// Runs the command.
 pub(crate) fn run(command: &Command) -> Result<(), Failure> {
     match command {
@@ -125,7 +127,8 @@ fn status(flags: &Status) -> Result<(), Failure> {
     if has_words {
         let store = if status.is_store_reachable { "answers" } else { "does not answer" };
         let (id, level) = (visible(&status.cluster_id), status.format_level);
-        output::print(&format!("cluster {id}, format level {level}; the store {store}\n\n"))?;
+        let warning = if status.store_has_standby == Some(false) { NO_STANDBY } else { "" };
+        output::print(&format!("cluster {id}, format level {level}; the store {store}\n{warning}\n"))?;
     }
     let document = ClusterStatus::from(status);
     flags.report.show(

@@ -9,6 +9,7 @@ use milepost_broker::config::Loader;
 use milepost_broker::import::{
     self, Import as Order, Imported, Mode, Progress, Scope, Stage, Unclean, is_data_folder, read_data_folder,
 };
+use milepost_broker::node::FORMAT_LEVEL_MAX;
 use milepost_broker::random::Random as _;
 use milepost_broker::server::{SystemClock, SystemRandom};
 use milepost_remote::RemoteStore;
@@ -142,6 +143,17 @@ fn failed(error: impl Display) -> Failure {
     Failure::Failed(error.to_string())
 }
 
+/// The import keeps the level of its source, so that older servers can run the cluster.
+fn level_sentence(level: i16) -> String {
+    if level >= FORMAT_LEVEL_MAX {
+        return format!("the cluster has format level {level}, the newest\n");
+    }
+    let upgrade = quote::command("cluster upgrade", [], "");
+    format!(
+        "the cluster has format level {level}; when its servers run, raise it to {FORMAT_LEVEL_MAX}: {upgrade}\n"
+    )
+}
+
 fn sentences(import: &Import, imported: &Imported) -> String {
     let verb = if import.dry_run { "would import" } else { "imported" };
     let partitions: usize = imported.topics.iter().map(|(_, partitions)| partitions).sum();
@@ -185,6 +197,7 @@ fn sentences(import: &Import, imported: &Imported) -> String {
         // The address may contain a password.
         text +=
             "to start the cluster, run milepost serve with the same --store, and a --node for each server\n";
+        text += &level_sentence(imported.format_level);
     } else if !import.dry_run {
         let flag = quote::flag("--data-dir", &import.data_dir.to_string_lossy());
         text += &format!("to start the server: {}\n", quote::command("serve", [], &flag));

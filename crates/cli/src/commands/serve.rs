@@ -221,13 +221,13 @@ fn serve_until_stopped(serve: &Serve) -> Result<(), Failure> {
     let clock = SystemClock::default();
     let log_settings = storage::log_settings(&settings);
     if let Some(store) = &serve.cluster.store {
-        let Some(open) = cluster::join(serve, store, &mut bound, &mut settings)? else {
+        let Some((open, place)) = cluster::join(serve, store, &mut bound, &mut settings)? else {
             tracing::info!("stopped before the server joined its cluster");
             return Ok(());
         };
         let log_settings = storage::cluster_log_settings(&settings, store);
         let node = Node::new(settings, log_settings, Box::new(SystemRandom));
-        announce(&bound, serve)?;
+        announce(&bound, serve, Some(&place))?;
         return serve_node(bound, node, clock, open);
     }
     let in_folder =
@@ -246,7 +246,7 @@ fn serve_until_stopped(serve: &Serve) -> Result<(), Failure> {
     let (node, report) = Node::start(engine, settings, log_settings, Box::new(SystemRandom), clock.now())
         .map_err(|error| in_folder(&error))?;
     storage::report_recovery(&report);
-    announce(&bound, serve)?;
+    announce(&bound, serve, None)?;
     serve_node(bound, node, clock, open)
 }
 
@@ -341,15 +341,15 @@ fn listen_addresses(listeners: &[Listener]) -> String {
     }
 }
 
-/// Prints the first line on standard output, which scripts wait for.
-fn announce(bound: &Bound, serve: &Serve) -> Result<(), Failure> {
+/// Prints the first line on standard output, which scripts wait for. `store` is an address without secrets.
+fn announce(bound: &Bound, serve: &Serve, store: Option<&str>) -> Result<(), Failure> {
     let durability = match serve.durability {
         DurabilityFlag::Sync => "sync",
         DurabilityFlag::Os => "os",
     };
     let metrics = bound.monitoring_address().map(|address| format!(" metrics={address}")).unwrap_or_default();
     let kafka = if serve.kafka_environment { format!("\n{KAFKA_IS_READY}") } else { String::new() };
-    let data = match (&serve.cluster.store, &serve.cluster.node) {
+    let data = match (store, &serve.cluster.node) {
         (Some(store), Some(node)) => format!("store={store} node={node}"),
         _ => format!("data={} durability={durability}", serve.data_dir.display()),
     };

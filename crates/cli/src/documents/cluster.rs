@@ -21,6 +21,8 @@ pub(crate) struct ClusterStatus {
     format_level: i16,
     /// Whether the store answers the owner.
     store_reachable: bool,
+    /// Whether commits of the database wait for a standby; null for object storage, or if the owner is too old to tell.
+    store_synchronous_standby: Option<bool>,
     /// The owner, the other servers in the order in which they take over, and the absent ones.
     pub(crate) servers: Vec<Server>,
     /// The last ten takeovers, oldest first; none below format level 2.
@@ -85,6 +87,7 @@ impl From<Status> for ClusterStatus {
             epoch: status.epoch,
             format_level: status.format_level,
             store_reachable: status.is_store_reachable,
+            store_synchronous_standby: status.store_has_standby,
             servers: servers.collect(),
             takeovers: takeovers.collect(),
         }

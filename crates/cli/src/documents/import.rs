@@ -13,6 +13,8 @@ pub(crate) struct Import {
     written: bool,
     /// Cluster id of the broker; null if its folder does not name one.
     cluster_id: Option<String>,
+    /// Format level at which a cluster begins with this data.
+    format_level: i16,
     /// Number of groups.
     groups: usize,
     /// Number of committed offsets.
@@ -62,6 +64,7 @@ impl Import {
         Self {
             written: mode == Mode::Write,
             cluster_id: imported.cluster_id.clone(),
+            format_level: imported.format_level,
             groups: imported.groups,
             committed_offsets: imported.committed_offsets,
             offsets_partitions: imported.offsets_partitions,

@@ -32,6 +32,7 @@ mod reader_without_membership;
 mod rebalances_without_progress;
 mod rewinds;
 mod shrinking_margin;
+mod store_without_standby;
 mod stuck_rebalance;
 mod topic_gone;
 mod undecodable_records;
@@ -56,6 +57,7 @@ pub struct Rule {
 /// All rules.
 pub const RULES: &[Rule] = &[
     offsets_topic_one_replica::RULE,
+    store_without_standby::RULE,
     offsets_topic_below_min_in_sync::RULE,
     offsets_topic_under_replicated::RULE,
     offsets_topic_not_compacted::RULE,

@@ -60,16 +60,17 @@ fn name(text: &str) -> Result<String, String> {
     Err(format!("use 1 to {NAME_BYTES_MAX} letters, digits, dots, hyphens and underscores"))
 }
 
-/// Joins the cluster. Returns what opens the storage, which waits until this server takes the journal over. `None`: the server was stopped
-/// before the store answered.
+/// Joins the cluster. Returns what opens the storage, which waits until this server takes the journal over, and the address of the store
+/// without secrets. `None`: the server was stopped before the store answered.
 pub(super) fn join(
     serve: &Serve,
     store: &str,
     bound: &mut Bound,
     settings: &mut BrokerSettings,
-) -> Result<Option<OpenEngine>, Failure> {
+) -> Result<Option<(OpenEngine, String)>, Failure> {
     let remote = open_store(store, &Surroundings::of_this_process())
-        .map_err(|error| Failure::Configuration(format!("--store {store}: {error}")))?;
+        .map_err(|error| Failure::Configuration(format!("--store: {error}")))?;
+    let place = remote.connect().place();
     let (id, source) = settings.values.get(broker_setting("node.id"));
     let broker_id = (source > Source::Default).then(|| id.trim().parse().ok()).flatten();
     let advertised = bound.listeners().iter().filter_map(|listener| {
@@ -94,8 +95,8 @@ pub(super) fn join(
     let join = move || Cluster::join(Arc::new(move || remote.connect()), joined);
     let Some(cluster) = bound.unless_stopped(join) else { return Ok(None) };
     let cluster =
-        cluster.map_err(|error| Failure::Start(format!("cannot join the cluster in {store}: {error}")))?;
+        cluster.map_err(|error| Failure::Start(format!("cannot join the cluster in {place}: {error}")))?;
     settings.set_node_id(cluster.me().id);
     bound.join(cluster.clone());
-    Ok(Some(Arc::new(move || cluster.open_engine())))
+    Ok(Some((Arc::new(move || cluster.open_engine()), place)))
 }
