@@ -3,6 +3,8 @@
 //! A request has a limit for its time and for the size of its answer, follows no redirect, and blocks the thread. So a service can
 //! neither keep the caller busy nor send it elsewhere with its credentials. Errors never contain what was sent.
 
+mod proxy;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -100,16 +102,16 @@ pub fn send(
     if request.url.starts_with("https:") {
         config = config.tls_config(tls(authorities)?);
     }
-    if url.starts_with("http://127.0.0.1:") || url.starts_with("http://localhost:") {
-        // A proxy would ask its own machine.
-        config = config.proxy(None);
-    }
+    let uri =
+        http::Uri::try_from(request.url).map_err(|error| unreachable(http::Error::from(error).into()))?;
+    let proxy = proxy::choose(&uri, |name| std::env::var(name).ok());
+    config = config.proxy(proxy.map_err(|why| HttpError::Unreachable { url: url.clone(), why })?);
     let method = match request.method {
         Method::Get => http::Method::GET,
         Method::Post(_) => http::Method::POST,
         Method::Put => http::Method::PUT,
     };
-    let mut built = http::Request::builder().method(method).uri(request.url);
+    let mut built = http::Request::builder().method(method).uri(uri);
     for (name, value) in request.headers {
         built = built.header(*name, *value);
     }
