@@ -7,8 +7,8 @@ use std::sync::Arc;
 use milepost_login::certificate::Shown;
 use milepost_login::scram::{Credential, Example, Hash};
 use milepost_login::{
-    Framing, KeySet, Kind, Login, LoginModule, Mechanism, Offer, Policy, Step, TokenError, TokenRules, Users,
-    certificate_subject, pem,
+    Audience, Framing, KeySet, Kind, Login, LoginModule, Mechanism, Offer, Policy, Step, TokenError,
+    TokenRules, Users, certificate_subject, pem,
 };
 use milepost_model::{Instant, Now, Secret, Timestamp};
 
@@ -50,7 +50,7 @@ fn parse(input: &[u8]) {
 fn check_token(token: &[u8]) {
     const KEYS: &[u8] = include_bytes!("../../login/tests/fixtures/identity-provider.json");
     let rules = TokenRules {
-        audiences: vec!["kafka".to_owned()],
+        audience: Audience::OneOf(vec!["kafka".to_owned()]),
         issuer: Some("https://id.test".to_owned()),
         user_claim: "sub".to_owned(),
         clock_skew_ms: 0,

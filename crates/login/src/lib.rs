@@ -34,4 +34,4 @@ pub use new_user::NewUser;
 pub use passwords::Passwords;
 pub use principal_rules::PrincipalRules;
 pub use subject::{certificate_public_key, certificate_subject};
-pub use token::{KeySet, TokenError, TokenRules, TokenUser};
+pub use token::{Audience, KeySet, TokenError, TokenRules, TokenUser};

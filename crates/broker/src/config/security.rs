@@ -123,7 +123,7 @@ impl Security {
                 // The login decides who the client is, whatever its certificate says.
                 Some(TlsSettings {
                     principal_rules: PrincipalRules::default(),
-                    ..settings.tls(own.unwrap_or("none"))?
+                    ..settings.tls(own.map_or("none", str::trim))?
                 })
             }
             SecurityProtocol::Plaintext | SecurityProtocol::SaslPlaintext => None,
@@ -214,5 +214,25 @@ impl Settings<'_> {
             failure_delay_ms: number(self.text(FAILURE_DELAY_MS)),
             request_max_bytes: usize::try_from(number(self.text(MAX_RECEIVE_SIZE))).unwrap_or(usize::MAX),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Loader;
+
+    #[test]
+    fn a_blank_after_required_does_not_make_client_certificates_optional() {
+        let variables = [
+            ("MILEPOST_LISTENERS", "SASL_SSL://h:1"),
+            ("MILEPOST_SSL_KEYSTORE_LOCATION", "server.pem"),
+            ("MILEPOST_SSL_TRUSTSTORE_LOCATION", "ca.pem"),
+            ("MILEPOST_LISTENER_NAME_SASL_SSL_SSL_CLIENT_AUTH", "required "),
+        ];
+        let mut loader = Loader::default();
+        loader.environment(variables.into_iter().map(|(name, value)| (name.into(), value.into()))).unwrap();
+        let tls = loader.finish().unwrap().listeners.remove(0).security.tls.unwrap();
+        assert_eq!(tls.client_auth, ClientAuth::Required(Pem::File("ca.pem".into())));
     }
 }

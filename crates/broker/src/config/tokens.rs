@@ -3,7 +3,7 @@
 
 use std::path::PathBuf;
 
-use milepost_login::{Mechanism, TokenRules};
+use milepost_login::{Audience, Mechanism, TokenRules};
 
 use super::error::ConfigError;
 use super::listener_settings::{
@@ -42,19 +42,22 @@ pub struct TokenSettings {
 impl Settings<'_> {
     pub(super) fn tokens(&self) -> Result<TokenSettings, ConfigError> {
         let text = |name| self.of_mechanism(name, Mechanism::OauthBearer);
-        let expected = |name, unless| {
-            let value = text(name);
-            if value.is_empty() && text(unless) == "false" {
-                let why = format!("OAUTHBEARER needs it, or {unless}=true");
-                return Err(self.error(name, value, why));
-            }
-            Ok(value)
+        let unverified = |name, unless| match text(unless) {
+            "true" => Ok(()),
+            _ => Err(self.error(name, text(name), format!("OAUTHBEARER needs it, or {unless}=true"))),
         };
         let url = text(KEYS_URL);
         let keys = key_source(url).map_err(|why| self.error(KEYS_URL, url, why))?;
+        let audiences: Vec<String> = words(text(AUDIENCE)).map(str::to_owned).collect();
         let rules = TokenRules {
-            audiences: words(expected(AUDIENCE, ANY_AUDIENCE)?).map(str::to_owned).collect(),
-            issuer: Some(expected(ISSUER, ANY_ISSUER)?.to_owned()).filter(|issuer| !issuer.is_empty()),
+            audience: match audiences[..] {
+                [] => unverified(AUDIENCE, ANY_AUDIENCE).map(|()| Audience::Any)?,
+                _ => Audience::OneOf(audiences),
+            },
+            issuer: match text(ISSUER) {
+                "" => unverified(ISSUER, ANY_ISSUER).map(|()| None)?,
+                issuer => Some(issuer.to_owned()),
+            },
             user_claim: text(USER_CLAIM).to_owned(),
             clock_skew_ms: i64::try_from(number(text(CLOCK_SKEW_SECONDS)) * 1000).unwrap_or(i64::MAX),
         };
@@ -132,7 +135,7 @@ mod tests {
         assert_eq!(read.authorities, Some(Pem::File("/ca.pem".into())));
         assert_eq!((read.refresh_ms, read.retry_ms, read.retry_max_ms), (3_600_000, 100, 10_000));
         let rules = TokenRules {
-            audiences: vec!["kafka".to_owned(), "other".to_owned()],
+            audience: Audience::OneOf(vec!["kafka".to_owned(), "other".to_owned()]),
             issuer: Some("https://id.test".to_owned()),
             user_claim: "sub".to_owned(),
             clock_skew_ms: 30_000,
@@ -148,7 +151,7 @@ mod tests {
             (ISSUER, ""),
             (ANY_ISSUER, "true"),
         ]);
-        assert_eq!((open.rules.audiences, open.rules.issuer, open.authorities), (Vec::new(), None, None));
+        assert_eq!((open.rules.audience, open.rules.issuer, open.authorities), (Audience::Any, None, None));
     }
 
     /// CVE-2026-110952 and CVE-2026-33557: Kafka accepted tokens for others, and tokens without a signature, unless it was told not to.
@@ -158,6 +161,7 @@ mod tests {
             (vec![(KEYS_URL, "")], "needs the public keys"),
             (vec![(KEYS_URL, "ftp://id.test")], "expected https://"),
             (vec![(AUDIENCE, "")], "or sasl.oauthbearer.allow.unverified.audience=true"),
+            (vec![(AUDIENCE, " , ")], "or sasl.oauthbearer.allow.unverified.audience=true"),
             (vec![(ISSUER, "")], "or sasl.oauthbearer.allow.unverified.issuer=true"),
             (vec![("sasl.server.callback.handler.class", "com.example.Own")], "String must be one of"),
         ] {

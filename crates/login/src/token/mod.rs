@@ -18,11 +18,20 @@ pub use keys::KeySet;
 /// How much of a text in a token an error repeats.
 const SHOWN_LETTERS: usize = 100;
 
+/// The services that a token may be for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Audience {
+    /// Any service, or none.
+    Any,
+    /// At least one of these.
+    OneOf(Vec<String>),
+}
+
 /// What a token must say besides its signature.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TokenRules {
-    /// The services that a token may be for. If there are none, a token for any service is accepted.
-    pub audiences: Vec<String>,
+    /// The services that a token may be for.
+    pub audience: Audience,
     /// The required issuer. `None` accepts any issuer whose key is known.
     pub issuer: Option<String>,
     /// The claim with the name of the user.
@@ -140,13 +149,11 @@ impl TokenRules {
     }
 
     fn check_origin(&self, claims: &Map<String, Value>) -> Result<(), TokenError> {
-        let is_expected = |one: &Value| self.audiences.iter().any(|expected| one.as_str() == Some(expected));
         let audience = claims.get("aud").unwrap_or(&Value::Null);
-        let is_for_us = match audience {
-            Value::Array(several) => several.iter().any(is_expected),
-            one => is_expected(one),
-        };
-        if !self.audiences.is_empty() && !is_for_us {
+        let named = audience.as_array().map_or(std::slice::from_ref(audience), Vec::as_slice);
+        if let Audience::OneOf(expected) = &self.audience
+            && !expected.iter().any(|name| named.iter().any(|one| one.as_str() == Some(name)))
+        {
             return Err(TokenError::Audience(shortened(&audience.to_string())));
         }
         let issuer = claims.get("iss").unwrap_or(&Value::Null);

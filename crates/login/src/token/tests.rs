@@ -16,7 +16,7 @@ const NOW_SECONDS: i64 = NOW.0 / 1000;
 
 fn rules() -> TokenRules {
     TokenRules {
-        audiences: vec!["kafka".to_owned()],
+        audience: Audience::OneOf(vec!["kafka".to_owned()]),
         issuer: Some("https://id.test".to_owned()),
         user_claim: "sub".to_owned(),
         clock_skew_ms: 30_000,
