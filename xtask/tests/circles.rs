@@ -21,6 +21,7 @@ const CRATES: &[&str] = &[
     "metrics",
     "model",
     "records",
+    "settings",
     "transactions",
 ];
 

@@ -15,6 +15,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("batch", &["model"]),
     ("records", &["model"]),
     ("login", &["model"]),
+    // The server and the command line read properties files and placeholders in the same way.
+    ("settings", &[]),
     // It reads certificates as every other side of a connection does.
     ("http", &["login"]),
     ("groups", &["model", "records"]),
@@ -47,6 +49,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "records",
             "login",
             "http",
+            "settings",
             "groups",
             "transactions",
             "storage",
@@ -71,7 +74,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         "cli",
         &[
             "model", "broker", "client", "http", "admin", "doctor", "records", "batch", "metrics", "cluster",
-            "remote", "volumes", "testing",
+            "remote", "volumes", "testing", "settings",
         ],
     ),
     ("measure", &[]),
@@ -84,7 +87,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         "fuzzing",
         &[
             "model", "wire", "batch", "records", "login", "groups", "metrics", "storage", "log", "broker",
-            "client", "admin", "volumes", "cluster", "testing",
+            "client", "admin", "volumes", "cluster", "testing", "settings",
         ],
     ),
     ("xtask", &[]),
@@ -100,6 +103,7 @@ const WITHOUT_ASYNC: &[&str] = &[
     "records",
     "login",
     "http",
+    "settings",
     "groups",
     "transactions",
     "storage",

@@ -36,6 +36,14 @@ pub enum ConfigError {
         /// What is wrong with it.
         why: String,
     },
+    /// A placeholder in the value cannot be resolved.
+    #[error("{name}: {why}")]
+    Placeholder {
+        /// The setting.
+        name: String,
+        /// The reason.
+        why: String,
+    },
     /// The file cannot be read.
     #[error("cannot read the configuration file {path}: {why}")]
     File {

@@ -7,6 +7,11 @@ use super::setting::{Setting, setting};
 /// What stands before the name of a listener and the name of a setting.
 pub(super) const PREFIX: &str = "listener.name.";
 
+/// The full name of a setting for a listener or one of its mechanisms. An empty scope stands for all listeners.
+pub(super) fn scoped_name(scope: &str, name: &str) -> String {
+    if scope.is_empty() { name.to_owned() } else { format!("{PREFIX}{scope}.{name}") }
+}
+
 /// Whether a setting can also differ between the mechanisms of a listener: `listener.name.external.plain.connections.max.reauth.ms`.
 pub(super) fn is_for_mechanisms(name: &str) -> bool {
     [MAX_REAUTH_MS, JAAS_CONFIG, CALLBACK_HANDLER].contains(&name) || name.starts_with("sasl.oauthbearer.")

@@ -9,7 +9,7 @@ use milepost_login::Mechanism;
 
 use super::endpoint::Endpoint;
 use super::error::{ConfigError, HIDDEN};
-use super::listener_settings::{JAAS_CONFIG, PREFIX, is_for_mechanisms};
+use super::listener_settings::{JAAS_CONFIG, PREFIX, is_for_mechanisms, scoped_name};
 use super::lookup::broker_setting;
 use super::security::{Security, SecurityProtocol};
 use super::value::{Values, plain_scope};
@@ -110,8 +110,7 @@ impl fmt::Display for Listener {
 /// Refuses settings for a listener that does not exist, and for a mechanism where the setting has none.
 fn check_scopes(values: &Values, listeners: &[(Listener, SecurityProtocol)]) -> Result<(), ConfigError> {
     let refuse = |scope: &str, name: &str, why: String| {
-        let name = if scope.is_empty() { name.to_owned() } else { format!("{PREFIX}{scope}.{name}") };
-        Err(ConfigError::Value { name, value: HIDDEN.to_owned(), why })
+        Err(ConfigError::Value { name: scoped_name(scope, name), value: HIDDEN.to_owned(), why })
     };
     for (name, scope) in values.scopes() {
         let mut scopes = listeners.iter().map(|(listener, _)| plain_scope(&listener.name));

@@ -1,11 +1,15 @@
 //! Reads settings from a TOML file, the environment and the command line. Later sources override earlier ones.
+//!
+//! Placeholders are resolved at the end, because any source may declare their providers. Changes that clients send never come here.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use milepost_settings::{PROVIDERS, Providers, has_placeholder, is_provider_setting};
+
 use super::error::{ConfigError, HIDDEN};
 use super::kind::Kind;
-use super::listener_settings::{LISTENER_SETTINGS, PREFIX};
+use super::listener_settings::{LISTENER_SETTINGS, PREFIX, scoped_name};
 use super::lookup::broker_setting;
 use super::memory;
 use super::reported::{Given, ReportedSetting, reported_setting};
@@ -26,6 +30,10 @@ pub struct Loader {
     values: Values,
     /// Values that follow from other settings, in the order of those settings' names.
     indirect: BTreeMap<(&'static str, Source), (&'static Setting, String)>,
+    /// The settings of single providers, and their sources.
+    of_providers: BTreeMap<String, (String, Source)>,
+    /// Reported settings whose values have placeholders, with the value and the place.
+    unresolved: BTreeMap<(&'static str, Source), (&'static ReportedSetting, String, String)>,
     /// Settings that were given and have no effect, for people.
     notices: Vec<String>,
 }
@@ -137,8 +145,41 @@ impl Loader {
     /// The settings in force.
     ///
     /// # Errors
-    /// [`ConfigError`] where values contradict each other.
+    /// [`ConfigError`] where values contradict each other, or a placeholder has no valid value.
     pub fn finish(mut self) -> Result<BrokerSettings, ConfigError> {
+        let of_single = self.of_providers.iter().map(|(name, (value, _))| (name.as_str(), value.as_str()));
+        let names = (PROVIDERS, self.values.get(broker_setting(PROVIDERS)).0);
+        let mut providers = Providers::new(of_single.chain([names]));
+        let settings = self.resolve(&mut providers).and_then(|()| {
+            self.values.providers = providers.clone();
+            self.into_settings()
+        });
+        settings.map_err(|error| match error {
+            ConfigError::Value { name, value, why } => {
+                ConfigError::Value { name, value: providers.hide(&value), why: providers.hide(&why) }
+            }
+            other => other,
+        })
+    }
+
+    /// Resolves and checks the values that have placeholders.
+    fn resolve(&mut self, providers: &mut Providers) -> Result<(), ConfigError> {
+        let mut resolve = |name: &str, text: &str| {
+            providers.resolve(text).map_err(|why| ConfigError::Placeholder { name: name.to_owned(), why })
+        };
+        self.values.resolve(|bare_name, scope, text| {
+            let name = scoped_name(scope, bare_name);
+            let value = resolve(&name, text)?;
+            let setting = find(scope, bare_name).expect("only known settings have values");
+            check(&name, setting, &value).map(|()| value)
+        })?;
+        for ((name, source), (reported, text, place)) in std::mem::take(&mut self.unresolved) {
+            self.set_reported(reported, &resolve(name, &text)?, source, &place)?;
+        }
+        Ok(())
+    }
+
+    fn into_settings(mut self) -> Result<BrokerSettings, ConfigError> {
         // In reverse order, log.retention.minutes comes before log.retention.hours, and Kafka prefers it.
         for ((_, source), (setting, value)) in self.indirect.into_iter().rev() {
             self.values.set_indirectly(setting, value, source);
@@ -150,6 +191,12 @@ impl Loader {
     }
 
     fn set(&mut self, name: &str, value: String, source: Source, place: &str) -> Result<(), ConfigError> {
+        if is_provider_setting(name) {
+            if self.of_providers.get(name).is_none_or(|(_, other)| *other <= source) {
+                self.of_providers.insert(name.to_owned(), (value, source));
+            }
+            return Ok(());
+        }
         let (scope, bare_name) = split_scope(name);
         if let Some(entry) = unserved(bare_name) {
             let (name, place) = (name.to_owned(), place.to_owned());
@@ -162,6 +209,11 @@ impl Loader {
             };
         }
         if let Some(reported) = reported_setting(name) {
+            if has_placeholder(&value) {
+                self.unresolved.insert((reported.name, source), (reported, value, place.to_owned()));
+                return Ok(());
+            }
+            self.unresolved.remove(&(reported.name, source));
             return self.set_reported(reported, &value, source, place);
         }
         let setting = find(scope, bare_name).ok_or_else(|| ConfigError::Unknown {
@@ -169,7 +221,9 @@ impl Loader {
             place: place.to_owned(),
             nearest: nearest(name),
         })?;
-        check(name, setting, &value)?;
+        if !has_placeholder(&value) {
+            check(name, setting, &value)?;
+        }
         self.values.set(setting, scope, value, source);
         Ok(())
     }

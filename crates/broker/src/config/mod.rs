@@ -29,6 +29,7 @@ mod settings;
 mod shared;
 mod tokens;
 mod topic;
+mod transaction_settings;
 mod typed;
 mod unserved;
 mod value;

@@ -3,7 +3,7 @@
 use super::kind::Kind;
 
 /// A setting of the broker or of a listener.
-#[derive(Debug)]
+#[derive(Clone, Copy, Debug)]
 pub struct Setting {
     /// Its name, as Kafka spells it.
     pub name: &'static str,
@@ -23,4 +23,13 @@ pub(super) const fn setting(
     documentation: &'static str,
 ) -> Setting {
     Setting { name, kind, default, documentation }
+}
+
+/// Two parts of a table as one, which has `ROWS` rows.
+pub(super) const fn joined<const ROWS: usize>(first: &[Setting], second: &[Setting]) -> [Setting; ROWS] {
+    let mut all = [first[0]; ROWS];
+    let (begin, end) = all.split_at_mut(first.len());
+    begin.copy_from_slice(first);
+    end.copy_from_slice(second);
+    all
 }

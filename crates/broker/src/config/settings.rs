@@ -1,13 +1,18 @@
 //! The table of broker settings. Names, defaults and bounds are Kafka's unless the text says otherwise.
 
 use super::kind::{COUNT, INT_MAX, Kind, MS_INT, MS_LONG};
-use super::setting::{Setting, setting};
+use super::setting::{Setting, joined, setting};
+use super::transaction_settings::TRANSACTION_SETTINGS;
 
 /// The only authorizer, under the name of Kafka's.
 const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
 /// Every broker setting, sorted by name.
-pub const BROKER_SETTINGS: &[Setting] = &[
+pub const BROKER_SETTINGS: &[Setting] =
+    &joined::<{ GENERAL.len() + TRANSACTION_SETTINGS.len() }>(GENERAL, TRANSACTION_SETTINGS);
+
+/// All but those of transactions.
+const GENERAL: &[Setting] = &[
     setting(
         "advertised.listeners",
         Kind::Text,
@@ -31,6 +36,12 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         Kind::Boolean,
         "true",
         "Create a topic when a client requests the metadata of one that does not exist.",
+    ),
+    setting(
+        "config.providers",
+        Kind::Text,
+        "",
+        "Names of the providers of placeholders in other settings, separated by commas: env, file, directory, or any name with one of Kafka's three classes in config.providers.NAME.class.",
     ),
     setting(
         "connections.max.idle.ms",
@@ -445,61 +456,6 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         "",
         "With an authorizer: principals that can do everything, separated by semicolons, such as User:admin;User:ops.",
     ),
-    setting(
-        "transaction.abort.timed.out.transaction.cleanup.interval.ms",
-        COUNT,
-        "10000",
-        "How often to look for transactions that exceeded their timeout, and abort them.",
-    ),
-    setting(
-        "transaction.max.timeout.ms",
-        COUNT,
-        "900000",
-        "Maximum transaction timeout that a producer can request.",
-    ),
-    setting(
-        "transaction.partition.verification.enable",
-        Kind::Boolean,
-        "true",
-        "Whether to reject a transactional batch if its partition was not added to the transaction. Applies to producers that do not use transaction version 2 (KIP-890).",
-    ),
-    setting(
-        "transaction.remove.expired.transaction.cleanup.interval.ms",
-        COUNT,
-        "3600000",
-        "How often to look for expired transactional ids, and remove them.",
-    ),
-    setting(
-        "transaction.state.log.min.isr",
-        Kind::Int { min: 1, max: 1 },
-        "1",
-        "In-sync replicas that a write to __transaction_state requires. Always 1: the server is a single node.",
-    ),
-    setting(
-        "transaction.state.log.num.partitions",
-        COUNT,
-        "50",
-        "Partitions of __transaction_state, which is created with the first transactional id. Cannot be changed afterwards, because it determines the coordinator of each transactional id.",
-    ),
-    setting(
-        "transaction.state.log.replication.factor",
-        Kind::Int { min: 1, max: 1 },
-        "1",
-        "Replicas of __transaction_state. Always 1: the server is a single node.",
-    ),
-    setting(
-        "transaction.state.log.segment.bytes",
-        Kind::Int { min: 1_048_576, max: INT_MAX },
-        "104857600",
-        "Maximum size of a segment of __transaction_state.",
-    ),
-    setting(
-        "transaction.two.phase.commit.enable",
-        Kind::OneOf(&["false"]),
-        "false",
-        "Whether producers can use transactions without a timeout (KIP-939). Not supported.",
-    ),
-    setting("transactional.id.expiration.ms", COUNT, "604800000", "Lifetime of an unused transactional id."),
 ];
 
 #[cfg(test)]

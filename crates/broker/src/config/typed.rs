@@ -96,14 +96,16 @@ pub struct BrokerSettings {
 }
 
 impl BrokerSettings {
-    /// Creates a user when the server starts, unless the user exists: `SCRAM-SHA-256=[name=alice,password=secret]`.
+    /// Creates a user when the server starts, unless the user exists: `SCRAM-SHA-256=[name=alice,password=secret]`. The text may have
+    /// placeholders.
     ///
     /// # Errors
     /// What is wrong with the text, for people.
     pub fn add_first_user(&mut self, text: &str, random: &mut dyn Random) -> Result<(), String> {
         let mut salt = [0; SALT_BYTES];
         random.fill(&mut salt);
-        self.first_users.push(NewUser::parse(text, salt)?);
+        let text = self.values.providers.resolve(text)?;
+        self.first_users.push(NewUser::parse(&text, salt)?);
         Ok(())
     }
 

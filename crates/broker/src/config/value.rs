@@ -1,8 +1,11 @@
 //! Values as text, with a kind and a source, as in Kafka's configuration APIs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use milepost_settings::{Providers, has_placeholder};
+
+use super::kind::Kind;
 use super::setting::Setting;
 
 /// Where a value comes from. Later variants override earlier ones.
@@ -37,6 +40,10 @@ pub struct Values {
     changed: Changes,
     /// The memory that the process may use, if it is known.
     pub(super) machine_bytes: Option<usize>,
+    /// The providers of placeholders.
+    pub(super) providers: Providers,
+    /// The settings that had a placeholder in their value for all listeners.
+    provided: BTreeSet<&'static str>,
 }
 
 impl fmt::Debug for Values {
@@ -95,7 +102,33 @@ impl Values {
 
     /// These values with other changes instead of the earlier ones.
     pub(super) fn changed_to(&self, changed: Changes) -> Self {
-        Self { set: self.set.clone(), changed, machine_bytes: self.machine_bytes }
+        Self { changed, ..self.clone() }
+    }
+
+    /// Replaces each value that has a placeholder by the result of `resolve`, which also gets the name and the scope.
+    pub(super) fn resolve<E>(
+        &mut self,
+        mut resolve: impl FnMut(&'static str, &str, &str) -> Result<String, E>,
+    ) -> Result<(), E> {
+        for (name, scopes) in &mut self.set {
+            for (scope, (value, _)) in scopes.iter_mut().filter(|(_, (value, _))| has_placeholder(value)) {
+                *value = resolve(name, scope, value)?;
+                self.provided.extend(scope.is_empty().then_some(*name));
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether no client may see the value: a password, or free text from a provider, which may contain one.
+    #[must_use]
+    pub fn is_sensitive(&self, setting: &Setting) -> bool {
+        setting.kind == Kind::Password || (setting.kind == Kind::Text && self.provided.contains(setting.name))
+    }
+
+    /// A message with placeholders in the place of their values.
+    #[must_use]
+    pub fn hide_secrets(&self, message: &str) -> String {
+        self.providers.hide(message)
     }
 
     /// The value that was set for a listener alone.

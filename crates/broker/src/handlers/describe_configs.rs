@@ -260,10 +260,10 @@ fn broker_entry<'a>(
 ) -> DescribeConfigsResourceResult<'a> {
     DescribeConfigsResourceResult {
         name: setting.name,
-        value: shown(setting, values.get(setting).0),
+        value: shown(values, setting, values.get(setting).0),
         read_only: !is_dynamic(setting),
         config_source: broker_source(values, setting),
-        is_sensitive: setting.kind == Kind::Password,
+        is_sensitive: values.is_sensitive(setting),
         synonyms: if wish.synonyms { broker_synonyms(values, setting) } else { Vec::new() },
         config_type: type_code(setting.kind),
         documentation: wish.documentation.then_some(setting.documentation),
@@ -337,15 +337,15 @@ fn default_synonyms<'a>(name: &'static str, value: &'a str) -> Vec<DescribeConfi
 fn broker_synonyms<'a>(values: &'a Values, setting: &'static Setting) -> Vec<DescribeConfigsSynonym<'a>> {
     let synonym = |(value, source)| DescribeConfigsSynonym {
         name: setting.name,
-        value: shown(setting, value),
+        value: shown(values, setting, value),
         source: source_code(source),
     };
     values.levels(setting).map(synonym).collect()
 }
 
-/// The value, unless it is a password. Nobody gets those.
-fn shown<'a>(setting: &Setting, value: &'a str) -> Option<&'a str> {
-    (setting.kind != Kind::Password).then_some(value)
+/// The value, unless it is sensitive. Nobody gets those.
+fn shown<'a>(values: &Values, setting: &Setting, value: &'a str) -> Option<&'a str> {
+    (!values.is_sensitive(setting)).then_some(value)
 }
 
 /// Where a topic's value comes from, as Kafka numbers it.

@@ -46,6 +46,7 @@ mod metrics;
 mod one_node;
 mod order;
 mod ownership;
+mod placeholders;
 mod producing;
 mod proofs;
 mod quotas;

@@ -210,8 +210,10 @@ fn serve_until_stopped(serve: &Serve) -> Result<(), Failure> {
     };
     // The ports come first: if one is in use, the server must not touch the folder.
     let mut bound = Bound::listen(&settings.listeners).map_err(|error| match error {
-        ServeError::Certificates { .. } => Failure::Configuration(error.to_string()),
-        _ => Failure::Start(error.to_string()),
+        ServeError::Certificates { .. } => {
+            Failure::Configuration(settings.values.hide_secrets(&error.to_string()))
+        }
+        _ => Failure::Start(settings.values.hide_secrets(&error.to_string())),
     })?;
     bound.open_monitoring(&settings.monitoring).map_err(|error| Failure::Start(error.to_string()))?;
     check_audit(settings.audit.as_ref()).map_err(|error| Failure::Start(error.to_string()))?;

@@ -3,8 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use milepost_client::{NameCheck, Roots, Security, Tls, TlsOptions, is_pem};
+use milepost_settings::Providers;
 
-use super::login::login;
+use super::login::{TOKEN_COMMAND, login};
 use super::profile::CLIENT_CONFIG;
 use super::{Properties, properties};
 use crate::failure::Failure;
@@ -36,8 +37,20 @@ impl ClientSettings {
             below.append(&mut settings);
             settings = below;
         }
-        understand(&settings).map_err(Failure::Usage)
+        let mut providers = Providers::new(settings.iter().map(|(name, value)| (&**name, &**value)));
+        for (name, value) in settings.iter_mut().filter(|(name, _)| takes_placeholders(name)) {
+            *value = providers.resolve(value).map_err(|why| Failure::Usage(format!("{name}: {why}")))?;
+        }
+        understand(&settings).map_err(|why| Failure::Usage(providers.hide(&why)))
     }
+}
+
+/// Whether a setting concerns connections. Others may have providers that only their own program knows. In a command, `${A:-b}` is
+/// for the shell.
+fn takes_placeholders(name: &str) -> bool {
+    const NAMES: [&str; 4] = ["bootstrap.servers", "client.id", "metadata.broker.list", "security.protocol"];
+    const PREFIXES: [&str; 4] = ["enable.ssl.", "https.", "sasl.", "ssl."];
+    name != TOKEN_COMMAND && (NAMES.contains(&name) || PREFIXES.iter().any(|prefix| name.starts_with(prefix)))
 }
 
 fn understand(settings: &Properties) -> Result<ClientSettings, String> {

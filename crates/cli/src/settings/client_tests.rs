@@ -97,3 +97,14 @@ fn a_byte_order_mark_before_the_protocol_does_not_disable_tls() {
     let Login::Plain(user) = &login else { panic!("{login:?}") };
     assert_eq!((user.name.as_str(), user.password.as_str()), ("ops", "ab\"cé"));
 }
+
+#[test]
+fn only_the_settings_of_connections_need_values_for_their_placeholders() {
+    let of = |name| ClientSettings::of(settings(&[(name, "${vault:a}")]));
+    for name in ["sasl.password", "sasl.jaas.config", "ssl.key.pem", "bootstrap.servers"] {
+        assert!(matches!(of(name), Err(Failure::Usage(why)) if why.starts_with(name)), "{name}");
+    }
+    for name in ["basic.auth.user.info", TOKEN_COMMAND] {
+        assert!(of(name).is_ok(), "{name}");
+    }
+}

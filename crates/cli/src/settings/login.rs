@@ -11,7 +11,7 @@ use crate::credentials::{Endpoint, TokenOrigin, aws_login};
 
 const MECHANISMS: &str = "use PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or AWS_MSK_IAM";
 /// A command that prints a token. Only milepost has this setting.
-const TOKEN_COMMAND: &str = "sasl.oauthbearer.token.command";
+pub(super) const TOKEN_COMMAND: &str = "sasl.oauthbearer.token.command";
 const TOKEN_URL: &str = "sasl.oauthbearer.token.endpoint.url";
 /// With this class, Java's clients use tokens of AWS. The brokers of AWS accept both mechanisms.
 const AWS_TOKENS: &str = "software.amazon.msk.auth.iam.IAMOAuthBearerLoginCallbackHandler";

@@ -4,8 +4,6 @@
 //! The tools of librdkafka read such files without escapes, so the settings that only librdkafka has are read verbatim.
 //! This matters for Windows paths and passwords.
 
-use std::iter::Peekable;
-
 use milepost_admin::formats::text;
 
 use super::Properties;
@@ -21,8 +19,6 @@ const VERBATIM: [&str; 8] = [
     "ssl.certificate.location",
     "ssl.key.location",
 ];
-/// What Java treats as white space.
-const BLANKS: [char; 3] = [' ', '\t', '\u{c}'];
 
 /// Reads all lines; the last one of a name counts. A byte order mark selects the encoding. Java would treat it as a
 /// part of the first name, and ignore that setting.
@@ -32,26 +28,12 @@ const BLANKS: [char; 3] = [' ', '\t', '\u{c}'];
 pub(super) fn parse(bytes: &[u8]) -> Result<Properties, String> {
     let marked = text::marked(bytes).transpose()?;
     let text = marked.clone().unwrap_or_else(|| bytes.iter().copied().map(char::from).collect());
-    let text = text.replace("\r\n", "\n").replace('\r', "\n");
-    let mut settings = Properties::new();
-    let mut lines = text.split('\n').enumerate().peekable();
-    while let Some((index, line)) = lines.next() {
-        let line = line.trim_start_matches(BLANKS);
-        if line.is_empty() || line.starts_with(['#', '!']) {
-            continue;
-        }
-        if let Some((name, value)) = verbatim(line) {
-            let value = if marked.is_none() { utf8(value) } else { value.to_owned() };
-            settings.insert(name.to_owned(), value);
-            continue;
-        }
-        let line = whole(line, &mut lines);
-        let (name, value) = split(&line);
-        let read = |part: &str| unescape(part).map_err(|why| format!("line {}: {why}", index + 1));
-        let (name, value) = (read(name)?, read(value)?);
-        // Java keeps white space at the end, but no setting that is used here has any.
-        settings.insert(name, value.trim_end().to_owned());
-    }
+    let mut settings = milepost_settings::properties::parse(&text, |line| {
+        let (name, value) = verbatim(line)?;
+        Some((name.to_owned(), if marked.is_none() { utf8(value) } else { value.to_owned() }))
+    })?;
+    // Java keeps white space at the end, but no setting that is used here has any.
+    settings.values_mut().for_each(|value| value.truncate(value.trim_end().len()));
     Ok(settings)
 }
 
@@ -66,61 +48,6 @@ fn verbatim(line: &str) -> Option<(&str, &str)> {
 fn utf8(text: &str) -> String {
     let bytes: Result<Vec<u8>, _> = text.chars().map(u8::try_from).collect();
     bytes.ok().and_then(|bytes| String::from_utf8(bytes).ok()).unwrap_or_else(|| text.to_owned())
-}
-
-/// A line and those that continue it.
-fn whole<'a>(line: &str, lines: &mut Peekable<impl Iterator<Item = (usize, &'a str)>>) -> String {
-    let mut whole = line.to_owned();
-    // Two backslashes are an escaped backslash.
-    while (whole.len() - whole.trim_end_matches('\\').len()) % 2 == 1 {
-        whole.pop();
-        match lines.next() {
-            Some((_, next)) => whole.push_str(next.trim_start_matches(BLANKS)),
-            None => break,
-        }
-    }
-    whole
-}
-
-/// Splits a line at the first equals sign, colon or white space without a backslash before it.
-fn split(line: &str) -> (&str, &str) {
-    let mut is_escaped = false;
-    let end = line.find(|letter: char| {
-        let is_end = !is_escaped && (matches!(letter, '=' | ':') || BLANKS.contains(&letter));
-        is_escaped = letter == '\\' && !is_escaped;
-        is_end
-    });
-    let (name, rest) = line.split_at(end.unwrap_or(line.len()));
-    let rest = rest.trim_start_matches(BLANKS);
-    (name, rest.strip_prefix(['=', ':']).unwrap_or(rest).trim_start_matches(BLANKS))
-}
-
-fn unescape(text: &str) -> Result<String, String> {
-    // Characters beyond the first 65,536 are written as two escapes.
-    let mut units: Vec<u16> = Vec::with_capacity(text.len());
-    let mut letters = text.chars();
-    while let Some(letter) = letters.next() {
-        let letter = match letter {
-            '\\' => match letters.next() {
-                Some('u') => {
-                    let digits: String = letters.by_ref().take(4).collect();
-                    let is_whole = digits.len() == 4 && digits.chars().all(|digit| digit.is_ascii_hexdigit());
-                    let unit = u16::from_str_radix(&digits, 16).ok().filter(|_| is_whole);
-                    units.push(unit.ok_or("expected four hexadecimal digits after \\u")?);
-                    continue;
-                }
-                Some('t') => '\t',
-                Some('n') => '\n',
-                Some('r') => '\r',
-                Some('f') => '\u{c}',
-                Some(other) => other,
-                None => continue,
-            },
-            letter => letter,
-        };
-        units.extend_from_slice(letter.encode_utf16(&mut [0; 2]));
-    }
-    Ok(String::from_utf16_lossy(&units))
 }
 
 #[cfg(test)]

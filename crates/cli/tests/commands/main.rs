@@ -25,6 +25,7 @@ mod meant;
 mod offsets_dumped;
 mod offsets_kept;
 mod peeked;
+mod placeholders;
 mod producing;
 mod proxy;
 mod reaching;

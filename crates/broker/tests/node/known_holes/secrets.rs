@@ -33,11 +33,14 @@ fn set(
 /// to clients without permission. CVE-2026-112375 is the same in another request.
 #[test]
 fn cve_2024_31141_variables_in_the_settings_of_a_request_are_text() {
-    let mut broker = acls::start();
+    let mut broker = Broker::start(&[acls::AUTHORIZER, "super.users=User:ANONYMOUS", "config.providers=env"]);
+    broker.create_topic("orders", 1);
     let (admin, alice) = (broker.main(), broker.connect_as(Principal::user("alice")));
     let variable = "${env:CARGO_MANIFEST_DIR}";
     let (code, why) = set(&mut broker, admin, (TOPIC, "orders"), ("retention.ms", variable));
     assert_eq!(code, ErrorCode::InvalidConfig);
+    assert!(why.contains(variable) && !why.contains(env!("CARGO_MANIFEST_DIR")), "{why}");
+    let (_, why) = set(&mut broker, admin, (BROKER, "1"), ("max.connections.per.ip.overrides", variable));
     assert!(why.contains(variable) && !why.contains(env!("CARGO_MANIFEST_DIR")), "{why}");
     let (code, why) = set(&mut broker, alice, (TOPIC, "orders"), ("retention.ms", variable));
     assert_eq!(code, ErrorCode::TopicAuthorizationFailed);
