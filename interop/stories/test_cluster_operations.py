@@ -1,5 +1,8 @@
 """Planned changes of a cluster, and a store that is down: clients keep their connections, their identities and their groups."""
 
+import base64
+import hashlib
+import hmac
 import itertools
 import json
 import os
@@ -27,7 +30,7 @@ NO_AUTO = {"enable_auto_commit": "false", "auto_offset_reset": "earliest"}
 PATIENT = ("--failover-ms", "30000")
 OUTAGE_SECONDS = int(os.environ.get("OUTAGE_SECONDS", 0))
 OLD = ["--max-format-level", "1"]
-SASL_HANDSHAKE, CREATE_ACLS, SASL_AUTHENTICATE = 17, 30, 36
+SASL_HANDSHAKE, CREATE_ACLS, SASL_AUTHENTICATE, ALTER_USERS = 17, 30, 36, 51
 # The first bytes of a seal in the store.
 SEAL = b"MPob\x01\x03"
 GROUP_AUTHORIZATION_FAILED = 30
@@ -237,6 +240,79 @@ def test_the_owner_knows_the_user_address_and_listener_of_each_client(start, cli
         ("User:ANONYMOUS", "successor", None, "b"),
         ("Server:c", "owner", "c", "b"),
     ]
+
+
+def logged_in_as_alice(port):
+    connection = encrypted(port, "127.0.0.1")
+
+    def authenticate(message):
+        answer = connection.ask(SASL_AUTHENTICATE, 0, wire.blob(message))
+        assert (answer.i16(), answer.text() or "") == (wire.NO_ERROR, "")
+        return answer.blob()
+
+    assert connection.ask(SASL_HANDSHAKE, 1, wire.text("SCRAM-SHA-256")).i16() == wire.NO_ERROR
+    first = b"n=alice,r=story"
+    challenge = authenticate(b"n,," + first)
+    nonce, salt, iterations = (field[2:] for field in challenge.split(b","))
+    salted = hashlib.pbkdf2_hmac("sha256", secured.SCRAM_PASSWORD.encode(), base64.b64decode(salt), int(iterations))
+    key, last = hmac.digest(salted, b"Client Key", "sha256"), b"c=biws,r=" + nonce
+    signature = hmac.digest(hashlib.sha256(key).digest(), b",".join([first, challenge, last]), "sha256")
+    authenticate(last + b",p=" + base64.b64encode(bytes(a ^ b for a, b in zip(key, signature, strict=True))))
+    return connection
+
+
+def test_deleting_a_user_ends_its_connections_at_all_servers(start, tmp_path):
+    ports = {one: free_port() for one in NAMES}
+    user = f"SCRAM-SHA-256=[name=alice,password={secured.SCRAM_PASSWORD}]"
+    cluster, operator = start(("--add-scram", user), settings=secure_settings(tmp_path, ports))
+    # These wait at their servers, and the next owner has not seen them.
+    silent = [logged_in_as_alice(port) for port in ports.values()]
+    active = [logged_in_as_alice(port) for port in ports.values()]
+    operator.hand_over("b")
+    for connection in active:
+        wire.api_versions(connection)
+    with logged_in(ports["c"], "127.0.0.1") as bob:
+        # No tags in the header, one deletion for SCRAM-SHA-256, no new password.
+        bob.ask(ALTER_USERS, 0, b"\0\2\6alice\1\0\1\0")
+        for connection in active:
+            assert connection.closed_by_server()
+        for connection in silent:
+            with pytest.raises((wire.Closed, OSError)):
+                wire.metadata_error(connection, "any")
+        wire.api_versions(bob)
+    for connection in active + silent:
+        connection.socket.close()
+    assert "deleted user" in cluster.servers["b"].whole_log()
+
+
+def test_a_server_without_the_authorizer_never_serves_a_cluster_with_acls(start, name):
+    authorizer = {
+        "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "allow.everyone.if.no.acl.found": "true",
+    }
+    cluster, operator = start(settings=lambda server, _port: {} if server == "b" else authorizer)
+    a, b, c = cluster.servers.values()
+
+    def is_denied(server):
+        with server.connect() as connection:
+            return commit(connection, name, name, 1) == GROUP_AUTHORIZATION_FAILED
+
+    with a.connect() as connection:
+        allow_reading(connection, name, "User:bob", "*")
+    assert b.wait() == 1
+    assert "set authorizer.class.name" in b.log_tail(1)
+    assert operator.run("hand-over", "--to", "b").code != 0
+    with pytest.raises(DidNotStart):
+        b.start()
+    assert (operator.status()["owner"], is_denied(c)) == ("a", True)
+
+    # It is the first server after a stop of all. Each now waits for --failover-ms, because the last owner might live.
+    assert (c.stop(), a.stop()) == (0, 0)
+    b.flags[-1] = c.flags[-1] = "1200"
+    b.join()
+    assert b.wait() == 1
+    assert "the data has ACLs" in b.log_tail(1)
+    assert is_denied(c.join())
 
 
 def test_two_format_levels_take_over_from_each_other_until_the_raise(start, name):

@@ -52,6 +52,9 @@ pub enum JoinError {
         /// The newest level of this server.
         max: i16,
     },
+    /// This server would not check clients as the owner does.
+    #[error("{0}")]
+    Unprotected(&'static str),
     /// The links cannot be encrypted.
     #[error("cannot make the key for links between servers: {0}")]
     Keys(#[from] rustls::Error),

@@ -15,6 +15,7 @@ mod litter;
 mod member;
 mod messages;
 mod places;
+mod protection;
 mod state;
 mod succession;
 #[cfg(test)]
@@ -38,6 +39,7 @@ pub use channel::Channel;
 pub use claims::JoinError;
 pub use member::{Address, Member, Run};
 pub use messages::{Client, Login};
+pub use protection::Checks;
 pub use state::{Cause, Standby, View};
 
 use keys::Keys;
@@ -63,6 +65,8 @@ pub struct JoinSettings {
     pub rack: Option<String>,
     /// The newest format level that it understands.
     pub format_level_max: i16,
+    /// The checks of clients that it does not make.
+    pub lacking: Checks,
     /// How long an owner may give no sign of life before this server replaces it.
     pub failover_time: Duration,
     /// The host at which other servers reach it.
@@ -139,6 +143,7 @@ impl Cluster {
             rack: settings.rack,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             format_level_max: settings.format_level_max,
+            lacking: settings.lacking,
         };
         let shared = Arc::new(Shared {
             requests,
@@ -224,6 +229,11 @@ impl Cluster {
     /// Tells the other servers the format level. Those that do not understand it end.
     pub fn set_format_level(&self, level: i16) {
         self.0.change(|state| state.format_level = Some(level));
+    }
+
+    /// Tells the other servers which checks of clients a successor must make. Those that lack one end.
+    pub fn require(&self, checks: Checks) {
+        self.0.change(|state| state.required = checks);
     }
 
     /// Asks the standbys to test the store, until [`Cluster::end_probe`]; see [`Standby::reaches_store`].

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::protection::Checks;
+
 /// Where clients of a listener, or other servers, connect to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Address {
@@ -40,6 +42,9 @@ pub struct Member {
     /// The newest format level that it understands.
     #[serde(default)]
     pub format_level_max: i16,
+    /// The checks of clients that it does not make.
+    #[serde(default)]
+    pub lacking: Checks,
 }
 
 impl Member {

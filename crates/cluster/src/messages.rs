@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use serde::{Deserialize, Serialize};
 
 use crate::member::{Member, Run};
+use crate::protection::Checks;
 
 /// The first message of a connection.
 #[derive(Debug, Serialize, Deserialize)]
@@ -41,6 +42,9 @@ pub(crate) struct Beat {
     pub(crate) end: Option<(u64, u64)>,
     /// The format level of the cluster, if the sender knows it.
     pub(crate) format_level: Option<i16>,
+    /// The checks of clients that a successor must make.
+    #[serde(default)]
+    pub(crate) required: Checks,
     /// The number of a request to test the store.
     pub(crate) probe: Option<u64>,
 }
@@ -80,4 +84,7 @@ pub struct Login {
     pub mechanism: String,
     /// The rest of its lifetime; `None` if it never expires.
     pub left_ms: Option<u64>,
+    /// The salt of the user's password at the earlier owner, if it told one.
+    #[serde(default)]
+    pub salt: Option<Vec<u8>>,
 }

@@ -9,6 +9,7 @@ use milepost_volumes::{JournalEnd, Progress};
 
 use crate::member::{Member, Run};
 use crate::messages::{Beat, Report, Role};
+use crate::protection::Checks;
 
 /// A server that is ready to take over from this one.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -84,6 +85,8 @@ pub(crate) struct State {
     /// The progress of this server's last ownership.
     pub(crate) progress: Progress,
     pub(crate) format_level: Option<i16>,
+    /// The checks of clients that a successor of this server must make.
+    pub(crate) required: Checks,
     /// The number of tests of the store that this server has asked for.
     pub(crate) probes: u64,
     pub(crate) is_probing: bool,
@@ -124,7 +127,8 @@ impl State {
         let mut line: Vec<Standby> = Vec::new();
         for (member, report) in self.links.values().filter(|(_, report)| !report.is_leaving) {
             let is_new = member.name != me.name && line.iter().all(|one| one.member.name != member.name);
-            if is_new && self.format_level.is_none_or(|level| level <= member.format_level_max) {
+            let is_fit = self.required.objection(member.lacking).is_none();
+            if is_new && is_fit && self.format_level.is_none_or(|level| level <= member.format_level_max) {
                 let reaches_store = self.is_probing && report.probed == self.probes;
                 line.push(Standby { member: member.clone(), is_warm: report.is_warm, reaches_store });
             }
@@ -145,6 +149,7 @@ impl State {
             is_handing_over: self.successors.is_some(),
             end: self.handed_to.as_ref().and(self.handed_at).map(|end| (end.volume, end.free)),
             format_level: self.format_level,
+            required: self.required,
             probe: self.is_probing.then_some(self.probes),
         }
     }

@@ -32,6 +32,7 @@ impl World {
             link_port: 0,
             rack: None,
             format_level_max: 1,
+            lacking: Checks::default(),
             failover_time: PATIENCE,
             advertised_host: "127.0.0.1".to_owned(),
             addresses: Vec::new(),
@@ -212,6 +213,27 @@ fn a_server_that_is_too_old_is_refused_or_ends() {
     assert_eq!(owner.view().standbys, []);
     wait_until("it is told to end", || old.view().expulsion.is_some());
     assert!(matches!(world.try_join("c", |_| {}), Err(JoinError::FormatLevel { level: 2, max: 1 })));
+}
+
+#[test]
+fn a_server_that_lacks_a_check_of_the_owner_is_refused_or_ends_and_another_takes_over() {
+    let authorizer = Checks { authorizer: true, logins: false };
+    for (checks, words) in
+        [(authorizer, "no authorizer"), (Checks { authorizer: false, logins: true }, "a login")]
+    {
+        let world = World::new();
+        let join_without = |name| world.try_join(name, |settings| settings.lacking = checks);
+        let (owner, open, good) = (world.join("a"), join_without("b").unwrap(), world.join("c"));
+        let _engine = owner.open_engine().unwrap();
+        let [never, next] = [&open, &good].map(|server| follow(server, &owner));
+        owner.require(checks);
+        assert_eq!(owner.0.state().line(owner.me()), [good.me().clone()]);
+        wait_until("it is told to end", || open.view().expulsion.is_some_and(|why| why.contains(words)));
+        assert!(matches!(join_without("d"), Err(JoinError::Unprotected(_))));
+        owner.hand_over(good.me());
+        assert_eq!(next.join().unwrap().unwrap(), 2);
+        assert!(!never.is_finished());
+    }
 }
 
 #[test]

@@ -149,7 +149,7 @@ pub(crate) fn open(shared: &Shared, member: &Member, hello: &Hello) -> io::Resul
     Ok((channel, beat))
 }
 
-/// Checks that this server understands the data of the cluster, and that no other process has its name. `silent` is a process with this
+/// Checks that this server understands and protects the data of the cluster, and that no other process has its name. `silent` is a process with this
 /// name that did not answer: the owner lists it for a moment after its end.
 pub(crate) fn check_place(
     shared: &Shared,
@@ -160,6 +160,9 @@ pub(crate) fn check_place(
     let me = &shared.me;
     if let Some(level) = beat.format_level.filter(|level| *level > me.format_level_max) {
         return Err(JoinError::FormatLevel { level, max: me.format_level_max });
+    }
+    if let Some(why) = beat.required.objection(me.lacking) {
+        return Err(JoinError::Unprotected(why));
     }
     let mut all = [owner].into_iter().chain(&beat.line);
     if let Some(other) = all.find(|other| other.name == me.name && other.run != me.run)

@@ -363,8 +363,10 @@ pub enum MetadataChange {
     ClientQuotasChanged(Arc<ClientQuotas>),
     /// An ACL was created or deleted.
     AclsChanged,
-    /// A user has a new password, or none.
+    /// A user has a new password, or the secret of logins was chosen.
     CredentialsChanged,
+    /// The user with this name has lost the password of the mechanism with this number.
+    CredentialDeleted(String, i8),
 }
 
 /// The state after all records up to some offset.
@@ -577,7 +579,7 @@ impl MetadataImage {
             }
             MetadataRecord::ScramCredentialDeletion { user, mechanism } => {
                 let was_there = self.credentials.remove(user, *mechanism);
-                Ok(was_there.then_some(MetadataChange::CredentialsChanged))
+                Ok(was_there.then(|| MetadataChange::CredentialDeleted(user.clone(), *mechanism)))
             }
             MetadataRecord::FormatLevel(level) => self.replay_level(*level).map(Some),
             MetadataRecord::Takeovers(all) => {

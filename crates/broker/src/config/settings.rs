@@ -360,6 +360,12 @@ const GENERAL: &[Setting] = &[
         "Maximum number of time series about groups and topics in /metrics. Above it, the server first leaves out single partitions of groups. This setting does not exist in Kafka.",
     ),
     setting(
+        "milepost.security.ignore",
+        Kind::List(&["acls", "users"]),
+        "",
+        "What a single server may ignore in its data, separated by commas: acls if it has no authorizer, users if it has no login. Otherwise it serves such data only on loopback addresses. It has no effect in a cluster. This setting does not exist in Kafka.",
+    ),
+    setting(
         "milepost.store.cache.bytes",
         Kind::Long { min: 1_048_576, max: i64::MAX },
         "10737418240",

@@ -28,6 +28,7 @@ impl Ownership {
                 | MetadataChange::ClusterIdChosen
                 | MetadataChange::ClientQuotasChanged(_)
                 | MetadataChange::CredentialsChanged
+                | MetadataChange::CredentialDeleted(..)
                 | MetadataChange::ProducerIdsTaken { .. } => continue,
             }
             has_changed = true;

@@ -164,6 +164,11 @@ impl Connections {
         self.open.get(&id)?.login.as_deref()
     }
 
+    /// The connections whose listener wants a login, in no certain order.
+    pub(super) fn logins(&self) -> impl Iterator<Item = (ConnectionId, &Login)> {
+        self.open.iter().filter_map(|(id, connection)| Some((*id, connection.login.as_deref()?)))
+    }
+
     pub(super) fn login_mut(&mut self, id: ConnectionId) -> Option<&mut Login> {
         self.open.get_mut(&id)?.login.as_deref_mut()
     }

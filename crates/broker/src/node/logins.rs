@@ -1,11 +1,11 @@
 //! Who the clients are: their logins, the credentials that check them, and failed logins whose answers are held back.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use milepost_login::scram::{Credential, Example, Hash, Iterations, NONCE_BYTES, nonce};
 use milepost_login::{Authenticated, Framing, Handshake, Kind, MovedLogin, NewUser, Refusal, Step, Users};
-use milepost_metadata::{Credentials, MetadataLog, MetadataRecord, ScramCredential};
+use milepost_metadata::{Credentials, MetadataChange, MetadataLog, MetadataRecord, ScramCredential};
 use milepost_model::{Instant, Now, Offset, Secret};
 use milepost_wire::ApiKey;
 
@@ -168,14 +168,56 @@ impl Node {
     /// # Errors
     /// Why the connection cannot move.
     pub fn login_to_move(&self, now: Now, id: ConnectionId) -> Result<Option<MovedLogin>, &'static str> {
-        self.connections.borrow().login(id).map_or(Ok(None), |login| login.to_move(now.monotonic))
+        let moved =
+            self.connections.borrow().login(id).map_or(Ok(None), |login| login.to_move(now.monotonic))?;
+        Ok(moved.map(|moved| MovedLogin { salt: self.salt_of(&moved).map(<[u8]>::to_vec), ..moved }))
     }
 
-    /// The client of a new connection has logged in at an earlier owner. That counts if the listener has the mechanism.
+    /// The salt of the stored credential that the login has used, if there is one.
+    fn salt_of(&self, login: &MovedLogin) -> Option<&[u8]> {
+        let code = mechanism_code(login.mechanism.hash()?);
+        let known = self.image().credentials().scram_of(&login.user).find(|known| known.mechanism == code);
+        known.map(|known| known.salt.as_slice())
+    }
+
+    /// The client of a new connection has logged in at an earlier owner. That counts if the listener has the mechanism, and the user
+    /// was not deleted meanwhile: a silent connection has no owner that could close it.
     pub fn resume_login(&mut self, now: Now, id: ConnectionId, moved: MovedLogin) {
+        // With another salt, the user may have been deleted and created again.
+        let is_same = |salt: &[u8]| moved.salt.as_deref().is_none_or(|earlier| earlier == salt);
+        if moved.mechanism.hash().is_some() && !self.salt_of(&moved).is_some_and(is_same) {
+            return tracing::info!("user {:?} was deleted or changed, and must log in again", moved.user);
+        }
         let (connections, principal) = (self.connections.get_mut(), Principal::user(&moved.user));
         if connections.login_mut(id).is_some_and(|login| login.resume(now.monotonic, moved)) {
             connections.set_principal(id, principal);
+        }
+    }
+
+    /// Closes the connections whose logins rest on credentials that these changes delete.
+    pub(super) fn disconnect_deleted_users(&mut self, changes: &[MetadataChange]) {
+        let mut deleted: BTreeMap<&str, Vec<i8>> = BTreeMap::new();
+        for change in changes {
+            if let MetadataChange::CredentialDeleted(user, mechanism) = change {
+                deleted.entry(user).or_default().push(*mechanism);
+            }
+        }
+        if deleted.is_empty() {
+            return;
+        }
+        let connections = self.connections.get_mut();
+        let mut of_users: BTreeMap<&str, BTreeSet<ConnectionId>> = BTreeMap::new();
+        for (id, login) in connections.logins() {
+            if let Some((hash, user)) = login.credential()
+                && let Some((user, mechanisms)) = deleted.get_key_value(user)
+                && mechanisms.contains(&mechanism_code(hash))
+            {
+                of_users.entry(user).or_default().insert(id);
+            }
+        }
+        for (user, ids) in of_users {
+            tracing::info!(connections = ids.len(), "closing the connections of the deleted user {user:?}");
+            ids.into_iter().for_each(|id| connections.close(id));
         }
     }
 

@@ -41,6 +41,7 @@ mod ownership;
 mod pattern_jobs;
 mod producer_id_waits;
 mod proofs;
+mod protection;
 mod quotas;
 mod readiness;
 mod records;

@@ -41,6 +41,9 @@ pub enum StartError {
         /// The newest level of this server.
         max: i16,
     },
+    /// The data has ACLs or users, and the server would not use them.
+    #[error("{0}")]
+    Unprotected(String),
     /// The number of coordinators would change.
     #[error(
         "{setting} is {asked}, but this data folder has {present}; set it to {present}: it determines the coordinator \
@@ -63,6 +66,7 @@ impl StartError {
         matches!(
             self,
             Self::FormatLevel { .. }
+                | Self::Unprotected(_)
                 | Self::Partitions { .. }
                 | Self::Metadata(LoadError::Invalid { source: LevelUnknown(_) | UnknownType(_), .. })
         )

@@ -105,6 +105,7 @@ impl Node {
         if !owned.metadata.has_pending() {
             self.logins.awaits_records = false;
         }
+        self.disconnect_deleted_users(&changes);
         changes.into_iter().for_each(|change| self.apply_change(now, change, budget));
         self.update_topic_logs(now, budget);
     }
@@ -127,9 +128,10 @@ impl Node {
             MetadataChange::ProducerIdsTaken { to, .. } => owned.producer_ids.reserved(to),
             MetadataChange::ClientQuotasChanged(quotas) => self.quotas.change_limits(quotas),
             // Every request looks at the present ACLs, and every login at the present credentials. The settings of the broker have
-            // changed before.
+            // changed before, and the connections of deleted users are closed.
             MetadataChange::AclsChanged
             | MetadataChange::CredentialsChanged
+            | MetadataChange::CredentialDeleted(..)
             | MetadataChange::GroupConfigsChanged(_)
             | MetadataChange::BrokerConfigsChanged
             | MetadataChange::ClusterChanged

@@ -134,6 +134,7 @@ impl Node {
         let Some((mut logs, mut metadata, prepared)) = opened.into_parts() else { return Ok(()) };
         let Prepared { cluster_topics, topic_logs } = prepared;
         self.check_format_level(metadata.image())?;
+        self.check_protection(metadata.image())?;
         self.use_values(self.start_values.with_changes(metadata.image()));
         logs.update_settings(&self.present_log_settings());
         metadata.store_time(&mut logs, now);

@@ -3,11 +3,11 @@
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
-use milepost_cluster::{Address, Cause, Cluster, Member, View};
+use milepost_cluster::{Address, Cause, Checks, Cluster, Member, View};
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::Instant;
 
-use crate::config::Endpoint;
+use crate::config::{Endpoint, Protection};
 use crate::node::{Node, Succession, TakeoverCause};
 use crate::placement::{OtherBroker, Server, ServerState};
 
@@ -22,6 +22,7 @@ pub(super) struct Clustered {
     pub(super) view: RefCell<View>,
     version: Cell<u64>,
     format_level: Cell<Option<i16>>,
+    required: Cell<Protection>,
     owned_since: Cell<Option<Instant>>,
     /// Whether the node of this server answers clients.
     pub(super) is_serving: Cell<bool>,
@@ -46,6 +47,7 @@ impl Clustered {
             view: RefCell::default(),
             version: Cell::new(0),
             format_level: Cell::new(None),
+            required: Cell::default(),
             owned_since: Cell::new(None),
             is_serving: Cell::new(false),
             must_leave: Cell::new(false),
@@ -80,6 +82,10 @@ impl Clustered {
             if self.format_level.replace(Some(level)) != Some(level) {
                 self.cluster.set_format_level(level);
             }
+        }
+        let required = node.required_protection();
+        if self.required.replace(required) != required {
+            self.cluster.require(Checks { authorizer: required.authorizer, logins: required.logins });
         }
         let since = node.is_owner().then(|| self.owned_since.get().unwrap_or_else(Instant::now));
         self.owned_since.set(since);

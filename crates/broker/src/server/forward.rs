@@ -269,10 +269,11 @@ impl Visit {
     async fn serve(&mut self, stream: &mut Stream) -> io::Result<Next> {
         let (shared, clustered) = (Rc::clone(&self.shared), Rc::clone(&self.clustered));
         let sender = connection::register(&shared, &self.entrance, stream, &mut self.admitted);
-        if let Some(Login { user, mechanism, left_ms }) = self.login() {
-            let moved = Mechanism::named(&mechanism).map(|mechanism| MovedLogin { user, mechanism, left_ms });
+        if let Some(Login { user, mechanism, left_ms, salt }) = self.login() {
+            let moved =
+                Mechanism::named(&mechanism).map(|mechanism| MovedLogin { user, mechanism, left_ms, salt });
             let mut node = shared.node.borrow_mut();
-            // A client whose login this listener does not accept is disconnected at its next request.
+            // A client whose login the node does not accept is disconnected at its next request.
             moved.into_iter().for_each(|login| node.resume_login(shared.clock.now(), sender.id(), login));
             sender.note_login(&node);
         }
@@ -287,10 +288,11 @@ impl Visit {
             return Ok(Next::Close);
         }
         self.client.login =
-            login.map_err(io::Error::other)?.map(|MovedLogin { user, mechanism, left_ms }| Login {
+            login.map_err(io::Error::other)?.map(|MovedLogin { user, mechanism, left_ms, salt }| Login {
                 user,
                 mechanism: mechanism.name().to_owned(),
                 left_ms,
+                salt,
             });
         self.moved_at = Instant::now();
         match self.origin {

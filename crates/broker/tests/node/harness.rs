@@ -46,7 +46,7 @@ pub(crate) fn operations(numbers: &[i32]) -> i32 {
 
 /// One client's connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Client(ConnectionId);
+pub(crate) struct Client(pub(crate) ConnectionId);
 
 /// One answer.
 pub(crate) struct Frame {

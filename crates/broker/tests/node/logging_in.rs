@@ -22,10 +22,10 @@ use milepost_wire::{ErrorCode, Request};
 
 use crate::harness::{Broker, Client, batch, produce_request};
 
-const LISTENERS: [&str; 2] =
+pub(crate) const LISTENERS: [&str; 2] =
     ["listeners=SASL_PLAINTEXT://h:9092", "advertised.listeners=SASL_PLAINTEXT://broker.test:9092"];
-const MECHANISMS: &str = "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256";
-const USERS: &str = "listener.name.sasl_plaintext.plain.sasl.jaas.config=\
+pub(crate) const MECHANISMS: &str = "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256";
+pub(crate) const USERS: &str = "listener.name.sasl_plaintext.plain.sasl.jaas.config=\
     org.apache.kafka.common.security.plain.PlainLoginModule required user_a=\"b\" user_alice=\"secret\";";
 /// How long the answer to a failed login takes.
 const DELAY_MS: u64 = 100;

@@ -310,6 +310,13 @@ fn environment() -> impl Iterator<Item = (String, String)> {
 }
 
 fn warn_if_open(settings: &BrokerSettings) {
+    let protection = settings.protection();
+    if protection.logins && !protection.authorizer {
+        tracing::warn!(
+            "this server has logins but no authorizer: every user can do everything, and change the passwords of others; \
+             set authorizer.class.name and super.users"
+        );
+    }
     for listener in settings.listeners.iter().filter(|listener| !listener.address.is_loopback()) {
         if !listener.security.identifies_clients() {
             tracing::warn!(

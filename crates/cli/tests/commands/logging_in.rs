@@ -87,3 +87,20 @@ fn commands_log_in_with_tokens() {
     );
     assert!(!refused.stderr.contains("hidden"));
 }
+
+#[test]
+fn a_server_with_logins_and_no_authorizer_warns() {
+    let folder = tempfile::tempdir().unwrap();
+    // The server cannot create a folder below a file, so it ends after its warnings.
+    std::fs::write(folder.path().join("file"), "").unwrap();
+    let warns = |settings: &[&str]| {
+        let mut flags = vec!["serve", "--listen", "127.0.0.1:0", "--data-dir", "file/data"];
+        flags.extend(settings.iter().flat_map(|setting| ["--set", *setting]));
+        let ran = run_alone(&flags, folder.path());
+        assert_eq!(ran.code, 1, "{ran:?}");
+        ran.stderr.contains("every user can do everything")
+    };
+    let logins = "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT";
+    let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    assert_eq!([warns(&[logins]), warns(&[logins, authorizer]), warns(&[])], [true, false, false]);
+}

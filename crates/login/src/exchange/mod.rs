@@ -165,6 +165,8 @@ pub struct MovedLogin {
     pub mechanism: Mechanism,
     /// The rest of its lifetime; `None` if it never expires.
     pub left_ms: Option<u64>,
+    /// The salt of the user's stored credential when the connection left its server. That server adds it, unless it is an old version.
+    pub salt: Option<Vec<u8>>,
 }
 
 /// A login that has begun.
@@ -219,6 +221,18 @@ impl Login {
         self.session.as_ref().map(|session| session.user.as_str())
     }
 
+    /// The stored credential on which this login rests, by its hash and user. An exchange has its own copy from the challenge on.
+    #[must_use]
+    pub fn credential(&self) -> Option<(Hash, &str)> {
+        match (&self.session, &self.stage) {
+            (Some(session), _) => Some((session.mechanism.hash()?, &session.user)),
+            (None, Stage::Exchange(exchange, Progress::Challenged(challenge))) => {
+                Some((exchange.offer.mechanism.hash()?, &challenge.user))
+            }
+            (None, _) => None,
+        }
+    }
+
     /// The login for another server; `None` before it has begun.
     ///
     /// # Errors
@@ -229,11 +243,12 @@ impl Login {
             user,
             mechanism,
             left_ms: ends.map(|ends| ends.max(now).ms_since(now)),
+            salt: None,
         }))
     }
 
     /// Continues a login of another server. Returns whether the listener has its mechanism.
-    pub fn resume(&mut self, now: Instant, MovedLogin { user, mechanism, left_ms }: MovedLogin) -> bool {
+    pub fn resume(&mut self, now: Instant, MovedLogin { user, mechanism, left_ms, .. }: MovedLogin) -> bool {
         let is_offered = self.policy.offers.iter().any(|offer| offer.mechanism == mechanism);
         let ends = left_ms.map(|left_ms| now.plus_ms(left_ms));
         self.session = is_offered.then_some(Session { user, mechanism, renewable: now, ends });

@@ -241,7 +241,7 @@ fn credentials_come_change_and_go() {
     }
     assert_eq!(selected(credentials, 3, "a"), None);
     let deletion = MetadataRecord::ScramCredentialDeletion { user: "b".to_owned(), mechanism: 1 };
-    assert_eq!(image.replay(&deletion), Ok(Some(MetadataChange::CredentialsChanged)));
+    assert_eq!(image.replay(&deletion), Ok(Some(MetadataChange::CredentialDeleted("b".to_owned(), 1))));
     assert_eq!(image.replay(&deletion), Ok(None));
     assert!(image.credentials().scram_of("b").eq([&set[2]]));
     assert_eq!(selected(image.credentials(), 1, "pencil of b").as_ref(), Some(&set[0]));

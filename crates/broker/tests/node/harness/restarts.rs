@@ -126,9 +126,14 @@ impl Broker {
 
     /// Starts again with another setting; why it does not, if so.
     pub(crate) fn restart_with(&mut self, setting: &str) -> Result<(), String> {
+        self.restart_with_all(&[setting])
+    }
+
+    /// The same with several settings.
+    pub(crate) fn restart_with_all(&mut self, settings: &[&str]) -> Result<(), String> {
         self.node = None;
         let mut loader = Loader::default();
-        loader.flag(setting).expect("a known setting");
+        settings.iter().for_each(|setting| loader.flag(setting).expect("a known setting"));
         let settings = loader.finish().expect("settings that fit");
         let engine = MemoryEngine::open(&self.disk).expect("nobody else has the disk");
         let logs = log_settings(&settings);

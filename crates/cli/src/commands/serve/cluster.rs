@@ -7,7 +7,7 @@ use clap::{Args, value_parser};
 use milepost_broker::config::{BrokerSettings, Endpoint, Source, broker_setting};
 use milepost_broker::node::{FORMAT_LEVEL_MAX, FORMAT_LEVEL_MIN};
 use milepost_broker::server::{Bound, OpenEngine};
-use milepost_cluster::{Address, Cluster, JoinSettings};
+use milepost_cluster::{Address, Checks, Cluster, JoinSettings};
 use milepost_remote::{Surroundings, open_store};
 use milepost_volumes::VolumeSettings;
 
@@ -79,12 +79,14 @@ pub(super) fn join(
     });
     let addresses: Vec<Address> = advertised.collect();
     let first = bound.listeners().first().map(|listener| listener.address.host.clone());
+    let protection = settings.protection();
     let joined = JoinSettings {
         name: serve.cluster.node.clone().unwrap_or_default(),
         broker_id,
         link_port: serve.cluster.link_port.unwrap_or(0),
         rack: serve.cluster.rack.clone(),
         format_level_max: serve.cluster.max_format_level,
+        lacking: Checks { authorizer: !protection.authorizer, logins: !protection.logins },
         failover_time: Duration::from_millis(serve.cluster.failover_ms),
         link_host: first.clone().unwrap_or_default(),
         advertised_host: addresses.first().map(|address| address.host.clone()).or(first).unwrap_or_default(),
