@@ -3,6 +3,7 @@
 //!
 //! The server that accepted the connection does the handshake of TLS. The owner does the login and applies all rules, with the client's
 //! address and listener. Requests are never forwarded twice: an owner that has handed over returns the connection (`relay`).
+//! After a failure of the owner, only a connection without a login and without open requests goes on.
 
 use std::io;
 use std::rc::Rc;
@@ -29,6 +30,8 @@ const OWNER_TIME: Duration = Duration::from_secs(30);
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// How long an owner that has handed over may take to return a connection.
 const RETURN_TIME: Duration = Duration::from_secs(10);
+/// If the owner still answers this long after it has closed a channel, it meant to close the connection.
+const FAILURE_TIME: Duration = Duration::from_millis(500);
 /// A server that stops forwards for this long, and closes its connections over the same time again, in milliseconds.
 const LINGER_MS: u64 = 500;
 /// After this time without an owner, the requests of a client that has left are dropped. Before, it may just expect no response.
@@ -334,17 +337,22 @@ impl Visit {
             if clustered.view.borrow().lost != Some(owner.run) {
                 sleep(RETURN_TIME).await;
             }
+            io::Error::other(format!("the owner {} is gone", owner.name))
         };
-        let relayed = tokio::select! {
-            biased;
-            relayed = relay::relay(stream, channel, idle, self.turn_to_close()) => relayed?,
-            () = gone => return Err(io::Error::other(format!("the owner {} is gone", owner.name))),
-        };
-        let Relayed::Returned(login) = relayed else { return Ok(Next::Close) };
-        (self.client.login, self.moved_at) = (login, Instant::now());
-        // The link tells of the hand-over a moment later.
+        // The link tells of a hand-over or a failure a moment after the channel.
         let told = clustered.until(|| clustered.view.borrow().owner.as_ref() != Some(owner));
-        let _still_owner = timeout(RETRY_PAUSE, told).await;
-        Ok(Next::FindOwner)
+        let relayed = relay::relay(stream, channel, idle, self.turn_to_close(), gone).await?;
+        match relayed {
+            Relayed::Returned(login) => {
+                (self.client.login, self.moved_at) = (login, Instant::now());
+                let _still_owner = timeout(RETRY_PAUSE, told).await;
+                Ok(Next::FindOwner)
+            }
+            // A client that loses all connections at once takes the cluster for down. A login ends with the owner that knew it.
+            Relayed::Interrupted if self.entrance.request_max.is_none() => {
+                Ok(timeout(FAILURE_TIME, told).await.map_or(Next::Close, |()| Next::FindOwner))
+            }
+            Relayed::Interrupted | Relayed::Closed => Ok(Next::Close),
+        }
     }
 }

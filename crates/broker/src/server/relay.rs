@@ -33,6 +33,8 @@ const LAST_RESPONSES_TIME: Duration = Duration::from_secs(1);
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Relayed {
     Closed,
+    /// The owner's side has ended while every request had its response.
+    Interrupted,
     /// The client's stream has the requests for the next owner.
     Returned(Option<Login>),
 }
@@ -64,12 +66,14 @@ impl Frames {
     }
 }
 
-/// Forwards requests and responses. After `stop` it forwards no more requests, and ends when all have their responses.
+/// Forwards requests and responses. After `stop` it forwards no more requests, and ends when all have their responses. After
+/// `gone` it expects nothing more from the owner.
 pub(super) async fn relay(
     client: &mut Stream,
     mut owner: Stream,
     idle: Duration,
     stop: impl Future<Output = ()>,
+    gone: impl Future<Output = io::Error>,
 ) -> io::Result<Relayed> {
     let (requests, responses) = (Frames::default(), Frames::default());
     let (returning, delivered, answered) = (Notify::new(), Notify::new(), Cell::new(0));
@@ -117,13 +121,22 @@ pub(super) async fn relay(
         read_to_end(&mut owner.incoming, &mut owner.unread, RETURNED_BYTES_MAX).await.map(|()| true)
     };
     let is_returned = tokio::select! {
-        ended = up => ended.map(|()| false)?,
-        is_returned = down => is_returned?,
+        ended = up => return ended.map(|()| Relayed::Closed),
+        is_returned = down => is_returned,
+        error = gone => Err(error),
     };
-    if !is_returned {
-        return Ok(Relayed::Closed);
+    match is_returned {
+        Ok(true) => take_back(client, &owner.unread[RETURN.len()..]),
+        _ if requests.missing.get() == 0 && answered.get() == requests.complete.get() => {
+            Ok(Relayed::Interrupted)
+        }
+        ended => ended.map(|_| Relayed::Closed),
     }
-    let mut parts = owner.unread[RETURN.len()..].splitn(2, |byte| *byte == b'\n');
+}
+
+/// Puts the requests that an owner has returned before those that the client has sent since.
+fn take_back(client: &mut Stream, returned: &[u8]) -> io::Result<Relayed> {
+    let mut parts = returned.splitn(2, |byte| *byte == b'\n');
     let login = serde_json::from_slice(parts.next().unwrap_or_default())?;
     client.unread = [parts.next().unwrap_or_default(), &client.unread].concat();
     Ok(Relayed::Returned(login))
@@ -154,6 +167,8 @@ async fn read_to_end(incoming: &mut Incoming, bytes: &mut Vec<u8>, max_bytes: us
 
 #[cfg(test)]
 mod tests {
+    use std::future::pending;
+
     use tokio::net::{TcpListener, TcpStream};
 
     use super::super::transport::plaintext;
@@ -180,10 +195,33 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn only_a_connection_without_open_requests_outlasts_its_owner() {
+        const FRAME: [u8; 5] = [0, 0, 0, 1, 7];
+        for (sent, received, expected) in [
+            (5, 5, Relayed::Interrupted),
+            (5, 4, Relayed::Closed),
+            (9, 5, Relayed::Closed),
+            (10, 5, Relayed::Closed),
+        ] {
+            let ((client, mut accepted), (channel, mut owner)) = (pair().await, pair().await);
+            client.outgoing.write_all(&FRAME.repeat(2)[..sent]).await.unwrap();
+            let fail = async move {
+                while owner.unread.len() < sent {
+                    owner.incoming.read(&mut owner.unread).await.unwrap();
+                }
+                owner.outgoing.write_all(&FRAME[..received]).await.unwrap();
+            };
+            let (ended, ()) =
+                tokio::join!(relay(&mut accepted, channel, Duration::MAX, pending(), pending()), fail);
+            assert_eq!(ended.unwrap(), expected, "{sent} and {received} bytes");
+        }
+    }
+
+    #[tokio::test]
     async fn a_client_cannot_speak_for_a_server() {
         let ((client, mut accepted), (channel, mut owner)) = (pair().await, pair().await);
         client.outgoing.write_all(&[&RETURN[..], b"{\"user\":\"admin\"}\n"].concat()).await.unwrap();
-        let ended = relay(&mut accepted, channel, Duration::MAX, std::future::pending()).await;
+        let ended = relay(&mut accepted, channel, Duration::MAX, pending(), pending()).await;
         assert_eq!(ended.unwrap_err().to_string(), "invalid request length");
         assert_eq!(owner.incoming.read(&mut owner.unread).await.unwrap(), 0);
     }
