@@ -91,11 +91,13 @@ impl Checkup {
 
     fn look_at_cluster(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
         let metadata = cluster.metadata(Some(&[OFFSETS_TOPIC]))?;
-        let broker = metadata.brokers.first();
+        // With a topic, a cluster of milepost also lists its absent servers.
+        let brokers = cluster.metadata(Some(&[]))?.brokers;
+        let broker = brokers.first();
         let facts = &mut self.facts.cluster;
-        facts.brokers = metadata.brokers.len();
+        facts.brokers = brokers.len();
         facts.address = broker.map(|broker| broker.address.to_string()).unwrap_or_default();
-        let settings = match topics::settings_of_a_broker(cluster, &metadata.brokers) {
+        let settings = match topics::settings_of_a_broker(cluster, &brokers) {
             Some(Ok(settings)) => settings,
             Some(Err(ClientError::Stopped)) => return Err(ClientError::Stopped),
             Some(Err(error)) => {

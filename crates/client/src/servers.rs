@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use milepost_model::Timestamp;
-use milepost_wire::messages::alter_cluster::{AlterClusterRequest, AlterClusterResponse, HAND_OVER, UPGRADE};
+use milepost_wire::messages::alter_cluster::{
+    AlterClusterRequest, AlterClusterResponse, FORGET, HAND_OVER, UPGRADE,
+};
 use milepost_wire::messages::describe_servers::{DescribeServersRequest, DescribeServersResponse};
 use milepost_wire::{ApiKey, ErrorCode};
 
@@ -152,7 +154,7 @@ pub fn hand_over(cluster: &mut Cluster, successor: &str) -> Result<Status, Clien
     alter(
         cluster,
         &what,
-        &AlterClusterRequest { action: HAND_OVER, successor, ..AlterClusterRequest::default() },
+        &AlterClusterRequest { action: HAND_OVER, server: successor, ..AlterClusterRequest::default() },
     )?;
     loop {
         let status = status(cluster)?;
@@ -178,8 +180,17 @@ pub fn hand_over(cluster: &mut Cluster, successor: &str) -> Result<Status, Clien
 pub fn upgrade(cluster: &mut Cluster, upgrade: Upgrade) -> Result<(), ClientError> {
     let Upgrade { format_level, ignore_absent, validate_only } = upgrade;
     let request =
-        AlterClusterRequest { action: UPGRADE, successor: "", format_level, ignore_absent, validate_only };
+        AlterClusterRequest { action: UPGRADE, server: "", format_level, ignore_absent, validate_only };
     alter(cluster, &format!("cannot upgrade to format level {format_level}"), &request)
+}
+
+/// Removes an absent server from the cluster, until it joins again.
+///
+/// # Errors
+/// If the cluster refuses or does not answer.
+pub fn forget(cluster: &mut Cluster, server: &str) -> Result<(), ClientError> {
+    let request = AlterClusterRequest { action: FORGET, server, ..AlterClusterRequest::default() };
+    alter(cluster, &format!("cannot forget {server}"), &request)
 }
 
 fn alter(cluster: &mut Cluster, what: &str, request: &AlterClusterRequest<'_>) -> Result<(), ClientError> {

@@ -25,6 +25,8 @@ const BEFORE_SEED: [u8; 16] = [0x30, 0x2e, 2, 1, 0, 0x30, 5, 6, 3, 0x2b, 0x65, 0
 pub(crate) struct Keys {
     client: Arc<ClientConfig>,
     server: Arc<ServerConfig>,
+    /// Identifies the key, and is no secret.
+    pub(crate) fingerprint: u64,
 }
 
 impl Keys {
@@ -34,6 +36,7 @@ impl Keys {
         let private = PrivateKeyDer::Pkcs8([&BEFORE_SEED, seed.as_ref()].concat().into());
         let key = provider.key_provider.load_private_key(private)?;
         let public = key.public_key().expect("an Ed25519 key has a public part").to_vec();
+        let fingerprint = u64::from_be_bytes(*public.last_chunk().expect("an Ed25519 key has 32 bytes"));
         let own = Arc::new(CertifiedKey::new(vec![public.clone().into()], key));
         let algorithms = provider.signature_verification_algorithms;
         let same = Arc::new(SameKey { public: public.into(), algorithms });
@@ -48,7 +51,7 @@ impl Keys {
             .with_client_cert_verifier(same)
             .with_cert_resolver(Arc::new(AlwaysResolvesServerRawPublicKeys::new(own)));
         server.send_tls13_tickets = 0;
-        Ok(Self { client: Arc::new(client), server: Arc::new(server) })
+        Ok(Self { client: Arc::new(client), server: Arc::new(server), fingerprint })
     }
 
     pub(crate) fn connect(&self) -> Result<Connection, Error> {

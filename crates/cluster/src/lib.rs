@@ -174,6 +174,12 @@ impl Cluster {
         self.0.requests.by_kind()
     }
 
+    /// A number that all servers of the cluster share. A restored cluster has another one, although its id is the same.
+    #[must_use]
+    pub fn store_fingerprint(&self) -> u64 {
+        self.0.keys.fingerprint
+    }
+
     /// This server.
     #[must_use]
     pub fn me(&self) -> &Member {

@@ -184,6 +184,8 @@ fn a_stranger_is_not_linked() {
     stream.write_all(b"\0\0\0\x05\"Ask\"").unwrap();
     assert_eq!(stream.read(&mut [0; 8]).unwrap_or(0), 0, "the server closes the link");
     let of_other_store = World::new().join("b");
+    assert_ne!(of_other_store.store_fingerprint(), server.store_fingerprint());
+    assert_eq!(world.join("c").store_fingerprint(), server.store_fingerprint());
     assert!(watch::open(&of_other_store.0, server.me(), &Hello::Ask).is_err());
     assert!(watch::open(&world.join("b").0, server.me(), &Hello::Ask).is_ok());
 }

@@ -187,8 +187,12 @@ impl Broker {
     /// Sends a request of test mode itself, and returns the response. Neither frame has a length.
     pub(crate) fn exchange(&mut self, frame: &[u8]) -> Result<Vec<u8>, Error> {
         let principal = Principal::user(INSPECTOR);
-        let id =
-            self.node.connect(Session { listener: ListenerId(1), principal, host: "/127.0.0.1".to_owned() });
+        let id = self.node.connect(Session {
+            listener: ListenerId(1),
+            principal,
+            host: "/127.0.0.1".to_owned(),
+            is_forwarded: false,
+        });
         let mut response = Vec::new();
         let answered = match self.node.admit(self.clock.now(), id, frame) {
             Admission::Close(reason) => Err(Error::Failed(reason)),

@@ -1,8 +1,10 @@
-//! AlterCluster (32001), version 0: begins a hand-over, or raises the format level.
+//! AlterCluster (32001), version 0: begins a hand-over, raises the format level, or forgets a server.
 
 use milepost_model::Offset;
 use milepost_wire::ErrorCode;
-use milepost_wire::messages::alter_cluster::{AlterClusterRequest, AlterClusterResponse, HAND_OVER, UPGRADE};
+use milepost_wire::messages::alter_cluster::{
+    AlterClusterRequest, AlterClusterResponse, FORGET, HAND_OVER, UPGRADE,
+};
 
 use super::{Context, Handled};
 use crate::errors::Refusal;
@@ -26,7 +28,7 @@ fn alter(
     let servers = node.servers(&permit)?;
     match request.action {
         HAND_OVER => {
-            let successor = successor(servers, request.successor)?.clone();
+            let successor = successor(&servers, request.server)?.clone();
             if node.wanted_successor().is_some_and(|id| id != successor.id) {
                 let why = "a hand-over to another server is in progress; try again";
                 return Err(Refusal::with_message(ErrorCode::ReassignmentInProgress, why));
@@ -38,17 +40,23 @@ fn alter(
         }
         UPGRADE if request.format_level == node.format_level() => Ok(None),
         UPGRADE => {
-            check_level(servers, node.format_level(), request)
+            check_level(&servers, node.format_level(), request)
                 .map_err(|why| Refusal::with_message(ErrorCode::FeatureUpdateFailed, why))?;
             let raise = || node.raise_format_level(&permit, request.format_level, context.now);
             (!request.validate_only).then(raise).transpose()
+        }
+        FORGET if node.has_forgotten(request.server) => Ok(None),
+        FORGET => {
+            check_absent(&servers, request.server)?;
+            let forget = || node.forget_server(&permit, request.server, context.now);
+            (!request.validate_only).then(forget).transpose()
         }
         action => Err(Refusal::with_message(ErrorCode::InvalidRequest, format!("unknown action {action}"))),
     }
 }
 
-fn successor<'s>(servers: &'s [Server], name: &str) -> Result<&'s Server, Refusal> {
-    let present = || servers.iter().filter(|server| server.state != ServerState::Absent);
+fn successor<'s>(servers: &[&'s Server], name: &str) -> Result<&'s Server, Refusal> {
+    let present = || servers.iter().copied().filter(|server| server.state != ServerState::Absent);
     present().find(|server| server.name == name).ok_or_else(|| {
         let names: Vec<&str> = present().map(|server| server.name.as_str()).collect();
         let why = format!("no running server has this name; choose one of {}", names.join(", "));
@@ -56,7 +64,21 @@ fn successor<'s>(servers: &'s [Server], name: &str) -> Result<&'s Server, Refusa
     })
 }
 
-fn check_level(servers: &[Server], present: i16, request: &AlterClusterRequest<'_>) -> Result<(), String> {
+fn check_absent(servers: &[&Server], name: &str) -> Result<(), Refusal> {
+    let absent = servers.iter().filter(|server| server.state == ServerState::Absent);
+    let absent: Vec<&str> = absent.map(|server| server.name.as_str()).collect();
+    let why = match &absent[..] {
+        names if names.contains(&name) => return Ok(()),
+        _ if servers.iter().any(|server| server.name == name) => {
+            "the server is running; stop it first".to_owned()
+        }
+        [] => "no server has this name, and none is absent".to_owned(),
+        names => format!("no server has this name; choose one of {}", names.join(", ")),
+    };
+    Err(Refusal::with_message(ErrorCode::InvalidRequest, why))
+}
+
+fn check_level(servers: &[&Server], present: i16, request: &AlterClusterRequest<'_>) -> Result<(), String> {
     if request.format_level < present {
         return Err(format!("the cluster has level {present}, and a level cannot be lowered"));
     }
@@ -65,7 +87,7 @@ fn check_level(servers: &[Server], present: i16, request: &AlterClusterRequest<'
             Err(format!("the server {name} understands only levels up to {max}; update it first"))
         }
         None if !request.ignore_absent => Err(format!(
-            "the server {name} is absent, so its version is unknown; start it, or use --ignore-absent"
+            "the server {name} is absent, so its version is unknown; start it, remove it with `milepost cluster forget {name}`, or use --ignore-absent"
         )),
         _ => Ok(()),
     })

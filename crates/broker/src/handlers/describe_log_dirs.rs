@@ -25,8 +25,12 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &DescribeLo
         }
     };
     let device = node.device(&permit);
-    let wanted = wanted(node, context, request);
-    let bytes = |known: Option<u64>| known.and_then(|bytes| i64::try_from(bytes).ok()).unwrap_or(-1);
+    // Tools add the sizes of all brokers up. Another server still needs a folder: Java takes a response without one for a denial.
+    let is_own = !context.key.session.is_forwarded;
+    let wanted = if is_own { wanted(node, context, request) } else { Vec::new() };
+    let bytes = |known: Option<u64>| {
+        known.filter(|_| is_own).and_then(|bytes| i64::try_from(bytes).ok()).unwrap_or(-1)
+    };
     let result = DescribeLogDirsResult {
         error_code: if node.is_owner() { ErrorCode::None } else { ErrorCode::KafkaStorageError },
         log_dir: &device.path,

@@ -2,6 +2,8 @@
 //!
 //! A shard that is loading, or whose log could not be read, fails the whole request: a list that silently lacks groups is worse
 //! than none.
+//!
+//! Clients ask every broker and join the answers, so in a cluster only the clients of the owner itself get the groups.
 
 use std::collections::BTreeSet;
 
@@ -17,6 +19,10 @@ use crate::node::{Elements, ListedGroups, Node, Pause, RequestKey, type_name};
 const TYPES: [GroupType; 2] = [GroupType::Classic, GroupType::Consumer];
 
 pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &ListGroupsRequest<'_>) -> Handled {
+    if context.key.session.is_forwarded {
+        node.respond(context.key, &ListGroupsResponse::default());
+        return Ok(());
+    }
     let list = ListGroups {
         states: filter(&request.states_filter, &GroupState::ALL, GroupState::name),
         types: filter(&request.types_filter, &TYPES, type_name),

@@ -1,5 +1,5 @@
 //! ListTransactions (66), versions 0–2: the transactional ids of all shards that the client may see. A shard that cannot answer
-//! fails the whole request, as in ListGroups.
+//! fails the whole request, and a forwarded client gets none, as in ListGroups.
 //!
 //! An unknown state in the filter is no error: it matches nothing, and the response lists it. The pattern of version 2 must match a
 //! whole transactional id.
@@ -60,6 +60,10 @@ pub(crate) fn handle(
         longer_than_ms: (request.duration_filter >= 0).then_some(request.duration_filter),
     };
     let asked = Asked { unknown_states: unknown.into_iter().map(str::to_owned).collect(), pattern };
+    if context.key.session.is_forwarded {
+        respond(node, context.key, &asked.unknown_states, std::iter::empty());
+        return Ok(());
+    }
     let finish =
         move |node: &mut Node, now, key: &RequestKey, results| finish(node, now, key, asked, results);
     node.ask_every_transaction_shard(context.now, context.key, || Request::List(list.clone()), finish);

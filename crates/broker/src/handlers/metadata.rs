@@ -16,11 +16,16 @@ use milepost_wire::messages::metadata::{
 use super::{Context, Handled};
 use crate::access::{NewTopicPermit, OPERATIONS_NOT_ASKED, PermittedTopic, Resource};
 use crate::errors::Refusal;
-use crate::node::{ChangeResult, NewTopic, Node, Notice, RequestKey};
+use crate::node::{BrokerUse, ChangeResult, NewTopic, Node, Notice, RequestKey};
 use crate::topics;
 
 /// The first version that tells clients that their listener is not advertised.
 const LISTENER_NOT_FOUND_FROM: i16 = 6;
+/// The first version that lists absent servers. KafkaJS uses the one before: its admin client names topics too, and its other clients
+/// return to their bootstrap addresses.
+const ABSENT_BROKERS_FROM: i16 = 7;
+/// The first version of clients that bootstrap again (KIP-1102). librdkafka uses it, and lists groups at all brokers that it knows.
+const REBOOTSTRAP_FROM: i16 = 13;
 
 /// The topics that the client asks for.
 enum Wanted<'a> {
@@ -65,7 +70,8 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &MetadataRe
         of_topics: request.include_topic_authorized_operations,
         of_cluster: request.include_cluster_authorized_operations,
     };
-    let (error_code, entries) = match &wanted(key.version, request) {
+    let wanted = wanted(key.version, request);
+    let (error_code, entries) = match &wanted {
         Wanted::All => (ErrorCode::None, node.visible_topics(key).into_iter().map(Entry::Topic).collect()),
         Wanted::Names(names) => {
             let may_create =
@@ -84,14 +90,25 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &MetadataRe
         Wanted::Ids(ids) => (ErrorCode::None, by_ids(node, context, ids)),
         Wanted::Malformed => (ErrorCode::InvalidRequest, refuse_all(request)),
     };
-    respond(node, key, error_code, &entries, operations);
+    let names_topics = !matches!(wanted, Wanted::All) && !entries.is_empty();
+    let used = if names_topics { use_with_topics(key) } else { BrokerUse::Each };
+    respond(node, key, error_code, &entries, operations, used);
     Ok(())
 }
 
 fn finish(node: &mut Node, key: &RequestKey, creating: &[Creating]) {
     let Creating { names, reasons, operations } = creating.first().expect("`handle` passes one");
     let entries = by_names(node, key, &names.iter().map(String::as_str).collect(), reasons);
-    respond(node, key, ErrorCode::None, &entries, *operations);
+    respond(node, key, ErrorCode::None, &entries, *operations, use_with_topics(key));
+}
+
+/// Producers and consumers name their topics. Admin clients ask for none or for all before they send a request to each broker.
+fn use_with_topics(key: &RequestKey) -> BrokerUse {
+    match key.version {
+        REBOOTSTRAP_FROM.. => BrokerUse::Both,
+        ABSENT_BROKERS_FROM.. => BrokerUse::AnyOne,
+        _ => BrokerUse::Each,
+    }
 }
 
 fn respond(
@@ -100,14 +117,17 @@ fn respond(
     error_code: ErrorCode,
     entries: &[Entry<'_>],
     operations: Operations,
+    used: BrokerUse,
 ) {
     let topics = entries.iter().map(|entry| to_wire(node, key, entry, operations.of_topics)).collect();
     let placement = node.placement();
-    let brokers = placement.brokers(key.session.listener).map(|broker| MetadataResponseBroker {
+    let running = placement.brokers(key.session.listener).map(|broker| (broker, placement.rack(broker.id)));
+    let absent = node.absent_brokers(key.session.listener, used);
+    let brokers = running.chain(absent).map(|(broker, rack)| MetadataResponseBroker {
         node_id: broker.id,
         host: broker.host,
         port: broker.port,
-        rack: placement.rack(broker.id),
+        rack,
     });
     let response = MetadataResponse {
         brokers: brokers.collect(),

@@ -12,6 +12,7 @@ use milepost_wire::ErrorCode;
 use super::fetch_waits::Patience;
 use super::opening::StartError;
 use super::ownership::Ownership;
+use super::roster::Roster;
 use super::{Node, Phase};
 use crate::access::ClusterPermit;
 use crate::errors::Refusal;
@@ -99,6 +100,7 @@ pub(crate) enum HandOver {
 #[derive(Debug, Default)]
 pub(super) struct Membership {
     pub(super) succession: Succession,
+    pub(super) roster: Roster,
     /// The node admits nothing.
     pub(super) is_paused: bool,
     pub(super) is_leaving: bool,
@@ -122,6 +124,7 @@ impl Node {
     /// The standbys in the order in which they take over, and the absent servers.
     pub fn set_other_servers(&mut self, others: Vec<Server>) {
         self.placement.set_other_servers(others);
+        self.membership.roster.compared = None;
     }
 
     /// The other owners of the journal.
@@ -304,6 +307,7 @@ impl Node {
             level = levels.min().unwrap_or(level);
             records.extend((level > image.format_level()).then_some(MetadataRecord::FormatLevel(level)));
         }
+        membership.roster.begin_ownership(now.monotonic);
         let Succession { predecessor, cause, .. } = &membership.succession;
         if level >= TAKEOVERS_FROM_LEVEL {
             let (epoch, server) = (owned.logs.leader_epoch(), me.name.clone());
@@ -331,7 +335,7 @@ impl Node {
             store_requests: self.membership.store_requests,
             forwarded: self.membership.clients.saturating_sub(self.connection_count()),
             owned: self.is_owner().then(|| OwnerCounts {
-                servers: self.placement.servers().iter().map(|server| server.state).collect(),
+                servers: self.remembered_servers().map(|server| server.state).collect(),
                 format_level: self.format_level(),
                 is_store_reachable: self.is_store_reachable(),
             }),
@@ -342,11 +346,11 @@ impl Node {
     ///
     /// # Errors
     /// If this node does not own the journal of a cluster.
-    pub(crate) fn servers(&self, _: &ClusterPermit<'_>) -> Result<&[Server], Refusal> {
+    pub(crate) fn servers(&self, _: &ClusterPermit<'_>) -> Result<Vec<&Server>, Refusal> {
         match self.placement.servers() {
             [] => Err(Refusal::with_message(ErrorCode::InvalidRequest, "this server runs without --store")),
             _ if !self.is_owner() => Err(ErrorCode::NotController.into()),
-            servers => Ok(servers),
+            _ => Ok(self.remembered_servers().collect()),
         }
     }
 

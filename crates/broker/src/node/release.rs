@@ -146,9 +146,10 @@ impl Node {
         self.expire_unproven(now, waits);
         done("answering requests");
         let room = self.room();
+        // A stop and a hand-over wait until nothing is written any more.
+        let may_write = self.phase == Phase::Running && !self.membership.is_paused;
         if let Some(owned) = &mut self.ownership {
-            // A stop and a hand-over wait until nothing is written any more.
-            if self.phase == Phase::Running && !self.membership.is_paused {
+            if may_write {
                 owned.metadata.store_time(&mut owned.logs, now);
             }
             owned.coordinators.set_room(room);
@@ -157,6 +158,9 @@ impl Node {
             owned.expire_transactions(now, budget);
             done("deadlines of transactions");
             owned.check_if_due(now.monotonic);
+        }
+        if may_write {
+            self.keep_roster(now);
         }
         self.check_store(now.monotonic);
         self.write_due_markers(now, budget);

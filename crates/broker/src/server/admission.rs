@@ -14,6 +14,8 @@ pub(super) struct Admitted {
     pub(super) peer: SocketAddr,
     /// Its user by TLS.
     pub(super) principal: Principal,
+    /// Whether it is connected to another server.
+    pub(super) is_forwarded: bool,
     pub(super) unproven: Option<Unproven>,
     _place: Place,
 }
@@ -37,7 +39,7 @@ pub(super) fn admit_forwarded(
     }
     let must_log_in = entrance.request_max.is_some() && client.login.is_none();
     let unproven = must_log_in.then(|| expect_proof(shared)).transpose()?;
-    Ok(Admitted { principal: Principal::user(&client.user), unproven, ..admitted })
+    Ok(Admitted { principal: Principal::user(&client.user), is_forwarded: true, unproven, ..admitted })
 }
 
 fn enter(shared: &Shared, peer: SocketAddr) -> Result<Admitted, String> {
@@ -45,7 +47,7 @@ fn enter(shared: &Shared, peer: SocketAddr) -> Result<Admitted, String> {
     let open = shared.cluster.as_ref().map_or(node.connection_count(), |clustered| clustered.clients.get());
     let place =
         shared.peers.enter(&node.settings().connections, open + shared.handshakes.under_way(), peer.ip())?;
-    Ok(Admitted { peer, principal: Principal::default(), unproven: None, _place: place })
+    Ok(Admitted { peer, principal: Principal::default(), is_forwarded: false, unproven: None, _place: place })
 }
 
 fn expect_proof(shared: &Shared) -> Result<Unproven, String> {

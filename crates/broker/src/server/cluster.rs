@@ -42,6 +42,7 @@ pub(super) struct Clustered {
 impl Clustered {
     pub(super) fn new(cluster: Cluster, node: &mut Node) -> Self {
         node.join_cluster(server(cluster.me(), ServerState::Owner));
+        node.set_store_fingerprint(cluster.store_fingerprint());
         Self {
             cluster,
             view: RefCell::default(),

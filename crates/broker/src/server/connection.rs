@@ -240,7 +240,12 @@ pub(super) fn register(
 ) -> Rc<Sender> {
     // Kafka writes a client's host as Java prints an address without a name: a slash, then the address.
     let host = format!("/{}", client.peer.ip());
-    let session = Session { listener: entrance.id, principal: client.principal.clone(), host };
+    let session = Session {
+        listener: entrance.id,
+        principal: client.principal.clone(),
+        host,
+        is_forwarded: client.is_forwarded,
+    };
     let id = shared.node.borrow_mut().connect(session);
     let sender = Rc::new(Sender::new(id, Rc::clone(&stream.outgoing)));
     let limits = entrance

@@ -53,6 +53,7 @@ mod proofs;
 mod protected_data;
 mod quotas;
 mod request_room;
+mod roster;
 mod time_searches;
 mod topics;
 mod transacting;

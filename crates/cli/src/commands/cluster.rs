@@ -7,7 +7,9 @@ use milepost_model::Timestamp;
 
 use crate::cluster_flags::{ClusterFlags, Format};
 use crate::documents::VERSION;
-use crate::documents::cluster::{ClusterHandOver, ClusterStatus, ClusterUpgrade, Server, Takeover};
+use crate::documents::cluster::{
+    ClusterForget, ClusterHandOver, ClusterStatus, ClusterUpgrade, Server, Takeover,
+};
 use crate::failure::Failure;
 use crate::palette::Palette;
 use crate::report::{IfEmpty, ReportFlags};
@@ -30,6 +32,10 @@ pub(crate) enum Command {
     ///
     /// Until then the cluster writes nothing that the older version cannot read, so you can go back to it. A raise cannot be undone.
     Upgrade(Upgrade),
+    /// Remove a server that is gone for good
+    ///
+    /// The server must be absent. Clients are no longer told of it, and an upgrade does not wait for it. If it starts again, it joins as before.
+    Forget(Forget),
 }
 
 /// The flags of `cluster status`.
@@ -78,6 +84,19 @@ pub(crate) struct Upgrade {
     cluster: ClusterFlags,
 }
 
+/// The flags of `cluster forget`.
+#[derive(Debug, Args)]
+pub(crate) struct Forget {
+    /// Name of the server
+    #[arg(value_name = "SERVER")]
+    server: String,
+    /// Output format
+    #[arg(long, value_enum, default_value_t = Format::Text)]
+    format: Format,
+    #[command(flatten)]
+    cluster: ClusterFlags,
+}
+
 struct ServerRow<'a>(&'a Server);
 
 impl<'a> ServerRow<'a> {
@@ -107,6 +126,7 @@ pub(crate) fn run(command: &Command) -> Result<(), Failure> {
         Command::Status(flags) => status(flags),
         Command::HandOver(flags) => hand_over(flags),
         Command::Upgrade(flags) => upgrade(flags),
+        Command::Forget(flags) => forget(flags),
     }
 }
 
@@ -190,5 +210,14 @@ fn upgrade(flags: &Upgrade) -> Result<(), Failure> {
         }),
         Format::Text if old == new => output::print(&format!("the cluster has format level {old} already\n")),
         Format::Text => output::print(&format!("{verb} the format level from {old} to {new}\n")),
+    }
+}
+
+fn forget(flags: &Forget) -> Result<(), Failure> {
+    let (mut cluster, _) = connect(&flags.cluster)?;
+    servers::forget(&mut cluster, &flags.server)?;
+    match flags.format {
+        Format::Json => output::print_json(&ClusterForget { version: VERSION, server: flags.server.clone() }),
+        Format::Text => output::print(&format!("forgot the server {}\n", visible(&flags.server))),
     }
 }

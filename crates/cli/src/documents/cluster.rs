@@ -121,3 +121,13 @@ pub(crate) struct ClusterUpgrade {
     /// Whether the command only checked the raise.
     pub(crate) dry_run: bool,
 }
+
+/// A server that the cluster has forgotten.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct ClusterForget {
+    /// Version of the document.
+    pub(crate) version: u32,
+    /// Name of the server.
+    pub(crate) server: String,
+}

@@ -90,6 +90,7 @@ fn all() -> Vec<Described> {
         described::<cluster::ClusterStatus>(&["cluster status"], Form::Document),
         described::<cluster::ClusterHandOver>(&["cluster hand-over"], Form::Document),
         described::<cluster::ClusterUpgrade>(&["cluster upgrade"], Form::Document),
+        described::<cluster::ClusterForget>(&["cluster forget"], Form::Document),
         described::<backup::Backup>(&["backup"], Form::Document),
     ]
 }

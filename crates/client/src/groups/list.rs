@@ -8,10 +8,11 @@ use milepost_wire::{ApiKey, ErrorCode};
 use super::GroupKind;
 use crate::address::Address;
 use crate::backoff::Backoff;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Target};
 use crate::connection::Connection;
 use crate::deadline::Deadline;
 use crate::error::ClientError;
+use crate::metadata::{self, Broker};
 
 /// The first version that filters by state and returns states.
 const STATES_FROM: i16 = 4;
@@ -51,16 +52,58 @@ pub struct Listed {
     pub refused: Vec<ClientError>,
 }
 
-/// Asks all brokers at the same time. If one does not answer, only its own groups are missing.
+/// Asks all brokers at the same time. If one does not answer, only its own groups are missing. In a cluster of milepost, only the owner
+/// of the journal is asked.
 ///
 /// # Errors
 /// If the cluster does not answer at all.
 pub fn list(cluster: &mut Cluster, filter: &ListFilter) -> Result<Listed, ClientError> {
     let deadline = cluster.deadline();
+    let brokers = cluster.metadata(Some(&[]))?.brokers;
+    let listed =
+        if cluster.with(Target::Any, deadline, |connection| Ok(connection.has(ApiKey::DescribeServers)))? {
+            ask_owner(cluster, filter, deadline)?
+        } else {
+            ask_each(cluster, brokers, filter, deadline)?
+        };
+    for group in listed.groups.values() {
+        cluster.remember_coordinator(&group.group, &group.coordinator);
+    }
+    Ok(listed)
+}
+
+/// The owner is the controller. A server that has just handed over lists nothing, so an empty list counts only if the owner has stayed.
+fn ask_owner(cluster: &mut Cluster, filter: &ListFilter, deadline: Deadline) -> Result<Listed, ClientError> {
+    let answer = cluster.with(Target::Controller, deadline, |connection| {
+        let groups = ask(connection, filter, deadline)?;
+        if groups.is_empty()
+            && metadata::ask(connection, Some(&[]), deadline)?
+                .controller
+                .is_some_and(|owner| owner != *connection.address())
+        {
+            let what = format!("groups of {}", connection.address());
+            return Err(ClientError::refused(what, ErrorCode::NotCoordinator, None));
+        }
+        Ok(groups)
+    });
+    let mut listed = Listed::default();
+    match answer {
+        Ok(groups) => listed.groups.extend(groups.into_iter().map(|one| (one.group.clone(), one))),
+        Err(ClientError::Stopped) => return Err(ClientError::Stopped),
+        Err(error) => listed.refused.push(error),
+    }
+    Ok(listed)
+}
+
+fn ask_each(
+    cluster: &mut Cluster,
+    brokers: Vec<Broker>,
+    filter: &ListFilter,
+    deadline: Deadline,
+) -> Result<Listed, ClientError> {
     let until = cluster.patience.until(deadline);
     let stop = cluster.options().stop.clone();
     let mut backoff = Backoff::default();
-    let brokers = cluster.metadata(Some(&[]))?.brokers;
     let mut open: BTreeMap<Address, ()> = brokers.into_iter().map(|broker| (broker.address, ())).collect();
     let mut listed = Listed::default();
     while !open.is_empty() {
@@ -88,9 +131,6 @@ pub fn list(cluster: &mut Cluster, filter: &ListFilter) -> Result<Listed, Client
                 BTreeMap::new()
             }
         };
-    }
-    for group in listed.groups.values() {
-        cluster.remember_coordinator(&group.group, &group.coordinator);
     }
     Ok(listed)
 }

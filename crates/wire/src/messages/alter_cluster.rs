@@ -6,13 +6,15 @@ use crate::error_code::ErrorCode;
 pub const HAND_OVER: i8 = 1;
 /// The action that raises the format level.
 pub const UPGRADE: i8 = 2;
+/// The action that forgets an absent server.
+pub const FORGET: i8 = 3;
 
 messages! {
     /// Changes a cluster. Sending it twice does no more than sending it once.
     pub struct AlterClusterRequest<'a>: request of AlterCluster {
         action: i8 [0..],
-        /// For a hand-over: the name of the next owner.
-        successor: &'a str [0..],
+        /// The name of the next owner, or of the server to forget.
+        server: &'a str [0..],
         /// For an upgrade: the new level.
         format_level: i16 [0..],
         /// For an upgrade: absent servers need not understand the level.

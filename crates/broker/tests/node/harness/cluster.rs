@@ -14,6 +14,14 @@ impl Broker {
         broker
     }
 
+    /// A client of another server.
+    pub(crate) fn connect_forwarded(&mut self) -> super::Client {
+        let session = milepost_broker::node::Session { is_forwarded: true, ..Default::default() };
+        let id = self.node().connect(session);
+        self.lines.insert(id, super::Line::default());
+        super::Client(id)
+    }
+
     /// Another server takes over. An error is the reason for which it must end.
     pub(crate) fn replace_with(&mut self, me: Server, settings: &[&str]) -> Result<(), String> {
         self.replace_unloaded(me, settings)?;
