@@ -32,6 +32,7 @@ def pytest_addoption(parser):
     group.addoption("--packages", help="a folder with finished packages, to test instead of new ones")
     group.addoption("--brew", help="the program of a Homebrew in which a story may install and remove milepost")
     group.addoption("--java-class-path", help="the class path of the Java client programs")
+    group.addoption("--old-java-class-path", help="the class path of the steady load with the Java client 3.6")
     group.addoption("--javascript", help="the folder of the JavaScript client programs")
     group.addoption("--go", help="the folder of the Go client programs")
     group.addoption("--rust", help="the folder of the Rust client programs")

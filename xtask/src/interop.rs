@@ -15,6 +15,8 @@ pub(crate) struct Kit {
     pub(crate) python: Option<PathBuf>,
     /// The class path of the programs that are Java clients.
     pub(crate) java_class_path: Option<String>,
+    /// The class path of the steady load with an old Java client.
+    pub(crate) old_java_class_path: Option<String>,
     /// The class path of Kafka's command-line tools and the program that runs them.
     pub(crate) tools_class_path: Option<String>,
     /// The folder of the JavaScript member programs.
@@ -34,6 +36,7 @@ impl Kit {
             "a JDK with Maven (javac, mvn)",
             "the stories of the Java client and of Kafka Streams",
         )?;
+        let old_java_class_path = java::set_up_old_client(workspace)?;
         let tools_class_path = or_skip(
             java::set_up_tools(workspace)?,
             "a JDK with Maven (javac, mvn)",
@@ -80,7 +83,7 @@ impl Kit {
             "docker-compose with Podman's plugin dnsname",
             "the stories of clusters in containers",
         )?;
-        Ok(Self { python, java_class_path, tools_class_path, javascript, go, rust })
+        Ok(Self { python, java_class_path, old_java_class_path, tools_class_path, javascript, go, rust })
     }
 }
 

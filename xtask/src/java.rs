@@ -22,11 +22,21 @@ pub(crate) fn set_up_clients(workspace: &Workspace) -> Result<Option<String>, Ta
     let jars = fetch(&workspace.root.join("interop/java/pom.xml"), &folder)?;
     compile(
         workspace,
-        &["Containers.java", "Member.java", "Rush.java", "WordCount.java"],
+        &["Containers.java", "Member.java", "Rush.java", "Steady.java", "WordCount.java"],
         &jars,
         &folder.join("classes"),
     )
     .map(Some)
+}
+
+/// The same for the steady load with the Java client 3.6, which never returns to its bootstrap addresses.
+pub(crate) fn set_up_old_client(workspace: &Workspace) -> Result<Option<String>, TaskError> {
+    if !is_installed() {
+        return Ok(None);
+    }
+    let folder = workspace.interop_cache().join("java-3.6");
+    let jars = fetch(&workspace.root.join("interop/java/3.6/pom.xml"), &folder)?;
+    compile(workspace, &["Steady.java"], &jars, &folder.join("classes")).map(Some)
 }
 
 /// Fetches Kafka's command-line tools, compiles the program that runs them, and returns the class path; `None` without

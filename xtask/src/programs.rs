@@ -22,7 +22,7 @@ pub(crate) fn build_go(workspace: &Workspace) -> Result<Option<PathBuf>, TaskErr
             .env("GOTOOLCHAIN", "local")
             .args(["build", "-mod=readonly", "-o"])
             .arg(&folder)
-            .args(["./franz-go", "./sarama", "./kafka-go", "./testcontainers"]),
+            .args(["./franz-go", "./sarama", "./kafka-go", "./steady", "./testcontainers"]),
     )?;
     Ok(Some(folder))
 }

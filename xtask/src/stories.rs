@@ -195,11 +195,14 @@ pub(crate) fn run(workspace: &Workspace, kit: &Kit, request: &Request<'_>) -> Re
             command.arg("--kafka").arg(this_program);
         }
     }
-    if let Some(class_path) = &kit.java_class_path {
-        command.arg("--java-class-path").arg(class_path);
-    }
-    if let Some(class_path) = &kit.tools_class_path {
-        command.arg("--tools-class-path").arg(class_path);
+    for (option, class_path) in [
+        ("--java-class-path", &kit.java_class_path),
+        ("--old-java-class-path", &kit.old_java_class_path),
+        ("--tools-class-path", &kit.tools_class_path),
+    ] {
+        if let Some(class_path) = class_path {
+            command.arg(option).arg(class_path);
+        }
     }
     for (option, folder) in [("--javascript", &kit.javascript), ("--go", &kit.go), ("--rust", &kit.rust)] {
         if let Some(folder) = folder {
