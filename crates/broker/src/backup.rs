@@ -11,7 +11,7 @@ use milepost_log::{LogSet, LogSettings, OpenError, read_covered, read_files};
 use milepost_model::Now;
 use milepost_storage::{
     CopyError, DocumentReader, FileSystem, LocalEngine, LossPolicy, NewFolder, RealFileSystem,
-    UnchangedFolder, raise_open_files_max,
+    UnchangedFolder, create_private_folder, raise_open_files_max,
 };
 
 pub use milepost_storage::Copied;
@@ -39,6 +39,9 @@ pub enum BackupError {
     /// A server cannot start with the copy, because the data folder is damaged.
     #[error("the data folder is damaged: {0}")]
     Damaged(#[from] OpenError),
+    /// The copy would need two folders that are one on its file system.
+    #[error(transparent)]
+    SharedFolder(OpenError),
     /// A folder cannot be created or renamed.
     #[error("cannot {action} {}: {source}", path.display())]
     Folder {
@@ -93,7 +96,7 @@ pub fn backup(
     let mut incomplete = to.clone().into_os_string();
     incomplete.push(INCOMPLETE);
     let incomplete = PathBuf::from(incomplete);
-    match fs::create_dir(&incomplete) {
+    match create_private_folder(&incomplete) {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
             return Err(BackupError::Incomplete(incomplete));
         }
@@ -137,7 +140,10 @@ fn copy(
     };
     let opened = LocalEngine::open(Arc::new(view(to)?), settings_of_views(LossPolicy::Refuse));
     let engine = opened.map_err(CopyError::from)?;
-    let (logs, report) = LogSet::open(engine, LogSettings::default(), now)?;
+    let (logs, report) = LogSet::open(engine, LogSettings::default(), now).map_err(|error| match error {
+        OpenError::SharedFolder(..) => BackupError::SharedFolder(error),
+        _ => BackupError::Damaged(error),
+    })?;
     let folder = |id| logs.log(id).map_or_else(String::new, |log| log.directory().to_owned());
     let offline = report.offline.into_iter().map(|(id, reason)| (folder(id), reason)).collect();
     Ok(Backup { copied, offline })

@@ -15,6 +15,7 @@ mod errors;
 mod fetch_sessions;
 mod handlers;
 pub mod import;
+pub mod input;
 pub mod metrics;
 pub mod node;
 mod placement;

@@ -4,7 +4,8 @@ use std::path::PathBuf;
 
 use milepost_log::{LogSettings, RecoveryReport, read_covered};
 use milepost_storage::{
-    AcquireError, Engine, LocalEngine, LocalSettings, LossPolicy, grow_descriptor_table, raise_open_files_max,
+    AcquireError, Engine, LocalEngine, LocalSettings, LossPolicy, Mismatch, RealFileSystem,
+    grow_descriptor_table, make_private, raise_open_files_max,
 };
 
 pub use milepost_storage::{Durability, FlushMode};
@@ -54,7 +55,22 @@ pub fn open(folder: &DataFolder) -> Result<Engine, AcquireError> {
         ..LocalSettings::default()
     };
     raise_open_files_max();
-    LocalEngine::open_folder(&folder.path, settings.with_write_queue())
+    let system = RealFileSystem::new(&folder.path);
+    if folder.accept_loss && LocalEngine::exists(&system)? {
+        for Mismatch { place, reason } in LocalEngine::backup_mismatches(&system)? {
+            tracing::warn!("accepting an incomplete backup: {place}: {reason}");
+        }
+    }
+    let engine = LocalEngine::open_folder(&folder.path, settings.with_write_queue())?;
+    let path = folder.path.display();
+    match make_private(&folder.path) {
+        Ok(true) => tracing::info!("other users could read the data in {path}; now only its owner can"),
+        Ok(false) => {}
+        Err(error) => tracing::warn!(
+            "other users may be able to read the data in {path}: cannot change its rights: {error}"
+        ),
+    }
+    Ok(engine)
 }
 
 /// Prepares the process of a server for many connections and files. Call it before the first thread starts.

@@ -8,7 +8,8 @@ use std::thread;
 use std::time::Duration;
 
 use milepost_storage::{
-    AcquireError, Durability, Engine, FlushMode, LocalEngine, LocalSettings, RealFileSystem, SegmentStore,
+    AcquireError, DistinctFolders, Durability, Engine, FileSystem as _, FlushMode, LocalEngine,
+    LocalSettings, RealFileSystem, SegmentStore,
 };
 use milepost_store::Store;
 use milepost_volumes::{Contender, Followed, JournalEnd, Owner, Progress, Standby};
@@ -104,7 +105,7 @@ pub(crate) fn random() -> std::io::Result<u128> {
 fn create_cache(shared: &Shared) -> Result<Box<dyn SegmentStore>, AcquireError> {
     let parent = &shared.cache_folder;
     let failed = |source| AcquireError::Io { action: format!("use the folder {}", parent.display()), source };
-    std::fs::create_dir_all(parent).map_err(failed)?;
+    RealFileSystem::new(parent).create_directory("").map_err(failed)?;
     let last = shared.state().cache.take();
     for entry in std::fs::read_dir(parent).map_err(failed)?.flatten() {
         let (name, path) = (entry.file_name(), entry.path());
@@ -130,7 +131,7 @@ fn create_cache(shared: &Shared) -> Result<Box<dyn SegmentStore>, AcquireError> 
     };
     let segments = LocalEngine::open_folder(&folder, settings)?.segments;
     shared.state().cache = Some(folder);
-    Ok(segments)
+    Ok(Box::new(DistinctFolders::new(segments)))
 }
 
 fn remove(folder: &Path) {

@@ -177,6 +177,12 @@ pub enum OpenError {
         /// A description of the damage.
         reason: &'static str,
     },
+    /// The folders of two partitions differ only in case, and the file system ignores that.
+    #[error(
+        "{0} and {1} are one folder on this file system, which ignores case; put the original data on a file system that tells them \
+         apart, and use it there or delete one of the two topics"
+    )]
+    SharedFolder(String, String),
     /// The segment store failed.
     #[error(transparent)]
     Store(#[from] StoreError),

@@ -15,6 +15,7 @@
 pub mod conformance;
 #[cfg(any(test, feature = "simulated"))]
 mod dice;
+mod distinct_folders;
 mod file_system;
 mod journal;
 mod local;
@@ -25,6 +26,10 @@ mod segments;
 #[cfg(any(test, feature = "simulated"))]
 mod simulated_store;
 
+pub use distinct_folders::DistinctFolders;
+#[cfg(any(test, feature = "simulated"))]
+pub use file_system::ignoring_case::IgnoringCase;
+pub use file_system::private::{create_private_folder, make_private};
 pub use file_system::real::{RealFileSystem, grow_descriptor_table, raise_open_files_max};
 #[cfg(any(test, feature = "simulated"))]
 pub use file_system::simulated::{Bugs, Operation, SECTOR_BYTES, SimulatedFileSystem};
@@ -36,7 +41,7 @@ pub use journal::{
 };
 pub use local::{
     Copied, CopyError, Covered, DocumentReader, Durability, EngineState, FlushMode, LocalEngine,
-    LocalSettings, LossPolicy, MAX_OPEN_FILES, NewFolder, ReadCovered, ReadFiles,
+    LocalSettings, LossPolicy, MAX_OPEN_FILES, Mismatch, NewFolder, ReadCovered, ReadFiles,
 };
 pub use memory::{FileAccesses, MemoryDisk, MemoryEngine, Pace};
 pub use ownership::{OwnershipProof, ProofNumber, ProofRequest};

@@ -5,6 +5,7 @@
 //! - `milepost.format` with the version of the format, and `.lock`; both are locked while an engine is open;
 //! - `journal/<20 digits>.journal`, the journal files in use, and `….spare`, files prepared for later use;
 //! - `checkpoint`, the document of the last finished checkpoint, which is replaced atomically;
+//! - `milepost.contents`, the list of files, in a backup until its first start;
 //! - `.reserve`, which is deleted when the device is full, so that a last checkpoint has space.
 //!
 //! A round costs one write and one sync. The engine fills a journal file with zeros and syncs it before it uses it, and
@@ -24,7 +25,9 @@ use crate::file_system::unchanged::UnchangedFolder;
 use crate::file_system::{FileSystem, LockGuard, OpenMode, write_all};
 use crate::{AcquireError, Engine, Place, Replay, RoundNumber};
 
+mod case;
 mod checkpoint;
+mod contents;
 mod continuity;
 mod copy;
 mod core;
@@ -45,11 +48,13 @@ mod tests;
 mod write_queue;
 mod writer;
 
+pub use contents::Mismatch;
 pub use copy::{Copied, CopyError, DocumentReader, ReadFiles};
 pub use new_folder::{EngineState, NewFolder};
 pub use settings::{Covered, Durability, FlushMode, LocalSettings, LossPolicy, MAX_OPEN_FILES, ReadCovered};
 
 use self::core::{Core, locked};
+use folder::Format;
 use maintenance::Maintenance;
 pub(crate) use names::is_segment_part;
 use names::{FORMAT, JOURNAL, JournalName, LOCK};
@@ -95,6 +100,14 @@ impl LocalEngine {
         folder::foreign_files(system)
     }
 
+    /// How a backup differs from its list of files. Nothing for any other data folder.
+    ///
+    /// # Errors
+    /// [`AcquireError::Io`], [`AcquireError::Version`].
+    pub fn backup_mismatches(system: &dyn FileSystem) -> Result<Vec<Mismatch>, AcquireError> {
+        contents::mismatches(system)
+    }
+
     /// Copies the data folder `from`, also while a server uses it, to the empty folder `to`. The copy has every round that was
     /// durable before the call, and can be opened. Files that are missing in the folder are missing in the copy.
     ///
@@ -109,14 +122,26 @@ impl LocalEngine {
         copy::copy(from, to, reader, tell)
     }
 
-    /// Opens a data folder: locks it, reads the journal, and starts a new journal file with the next epoch.
+    /// Opens a data folder: locks it, reads the journal, and starts a new journal file with the next epoch. A backup must be complete,
+    /// and becomes an ordinary data folder.
     ///
     /// # Errors
     /// [`AcquireError`]. A read-only or full folder is `Io`, with the path.
     pub fn open(system: Arc<dyn FileSystem>, settings: LocalSettings) -> Result<Engine, AcquireError> {
         system.create_directory("").map_err(|error| io_error(&*system, "create folder", "", error))?;
         let first_lock = lock(&*system, LOCK)?;
-        folder::check_format(&*system)?;
+        if folder::check_format(&*system, Format::Data)? == Format::Backup {
+            contents::restore(&*system, settings.loss)?;
+        }
+        Self::start(system, settings, first_lock)
+    }
+
+    /// Opens a locked folder whose format is known.
+    fn start(
+        system: Arc<dyn FileSystem>,
+        settings: LocalSettings,
+        first_lock: LockGuard,
+    ) -> Result<Engine, AcquireError> {
         // People delete lock files that look forgotten. Nobody deletes the other file: without it, no engine opens the folder.
         let second_lock = lock(&*system, FORMAT)?;
         let checkpoint = checkpoint::read(&*system)?;

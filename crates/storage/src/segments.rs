@@ -167,6 +167,14 @@ pub trait SegmentStore: Send {
     /// [`StoreError::Io`].
     fn list(&self) -> Result<Vec<FileName>, StoreError>;
 
+    /// Whether folders whose names differ only in case are one folder. [`SegmentStore::list`] then has the spelling that created it.
+    ///
+    /// # Errors
+    /// [`StoreError::Io`].
+    fn ignores_case(&self) -> Result<bool, StoreError> {
+        Ok(false)
+    }
+
     /// Begins a checkpoint: makes these files durable as they are now, with the folders that name them (including all
     /// removals), and then replaces the checkpoint document atomically. Only one runs at a time.
     ///

@@ -18,7 +18,7 @@ use milepost_metadata::{
 };
 use milepost_model::{LeaderEpoch, Now, Offset, Shard, TopicPartition};
 use milepost_storage::{
-    AcquireError, Engine, FileSystem as _, FoundRound, LocalEngine, LossPolicy, Place, StoreError,
+    AcquireError, Engine, FileSystem as _, FoundRound, LocalEngine, LossPolicy, Mismatch, Place, StoreError,
     UnchangedFolder,
 };
 use milepost_transactions::{TransactionSettings, Transactions};
@@ -43,6 +43,9 @@ pub enum CheckError {
     /// A file cannot be read, or the scratch file cannot be written.
     #[error(transparent)]
     Store(#[from] StoreError),
+    /// Two folders of partitions are one on this file system.
+    #[error(transparent)]
+    SharedFolder(OpenError),
 }
 
 /// Something that was found.
@@ -174,8 +177,21 @@ fn open_engine(
     checked: &mut Checked,
 ) -> Result<Option<(Engine, Journal)>, CheckError> {
     let open = |loss| LocalEngine::open(Arc::clone(folder) as _, settings_of_views(loss));
-    let (mut engine, journal) = match open(LossPolicy::Refuse) {
-        Ok(engine) => (engine, Journal::Complete),
+    let first_attempt = LocalEngine::backup_mismatches(&**folder).and_then(|mismatches| {
+        if mismatches.is_empty() {
+            return Ok((open(LossPolicy::Refuse)?, Journal::Complete));
+        }
+        for Mismatch { place, reason } in mismatches {
+            checked.add(Finding::new(&rules::BACKUP, reason).at(place));
+        }
+        Ok((open(LossPolicy::Accept)?, Journal::Cut))
+    });
+    let (mut engine, journal) = match first_attempt {
+        Ok(opened) => opened,
+        Err(AcquireError::NotDataFolder { why }) => {
+            checked.add(Finding::new(&rules::FORMAT, fault(&why)));
+            return Ok(None);
+        }
         Err(AcquireError::Version { found, expected }) => {
             checked.add(Finding::new(&rules::FORMAT, format!("found {found}, expected {expected}")));
             return Ok(None);
@@ -193,7 +209,9 @@ fn open_engine(
         },
         Err(error) => return Err(error.into()),
     };
-    if let Some(torn) = engine.replay.torn_tail.take() {
+    // In an incomplete backup, no crash has cut the journal.
+    let is_cut_backup = checked.findings.first().is_some_and(|finding| *finding.rule == rules::BACKUP);
+    if let Some(torn) = engine.replay.torn_tail.take().filter(|_| !is_cut_backup) {
         let says = format!("{} bytes after the last complete write", torn.bytes);
         checked.add(Finding::new(&rules::TORN_TAIL, says).at(torn.place));
     }
@@ -222,6 +240,7 @@ fn open_logs(engine: Engine, now: Now, checked: &mut Checked) -> Result<Option<L
     match LogSet::open(engine, LogSettings::default(), now) {
         Ok((logs, _)) => Ok(Some(logs)),
         Err(OpenError::Store(error)) => Err(error.into()),
+        Err(error @ OpenError::SharedFolder(..)) => Err(CheckError::SharedFolder(error)),
         Err(OpenError::Journal(error)) => Err(error.into()),
         Err(error) => {
             checked.add(Finding::new(&rules::UNRECOVERABLE, fault(&error.to_string())));

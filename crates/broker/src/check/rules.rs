@@ -33,6 +33,7 @@ const fn notice(id: &'static str, why: &'static str, fix: &'static str) -> Rule 
 /// All rules, in the order of the documentation.
 pub const RULES: &[&Rule] = &[
     &FORMAT,
+    &BACKUP,
     &UNRECOVERABLE,
     &JOURNAL,
     &ROUND,
@@ -53,6 +54,11 @@ pub(super) const FORMAT: Rule = damage(
     "other-format",
     "This version of milepost cannot open the folder.",
     "Use the version that wrote the folder. If a file is missing, restore it from a backup.",
+);
+pub(super) const BACKUP: Rule = damage(
+    "backup-incomplete",
+    "The folder does not have exactly the files that the backup wrote. The server does not start with it.",
+    "Copy the backup again into an empty folder. If there is no better copy, start the server with --accept-loss.",
 );
 pub(super) const UNRECOVERABLE: Rule = damage(
     "start-impossible",

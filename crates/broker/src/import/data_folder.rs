@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use milepost_log::{LogSet, LogSettings, read_covered, read_files};
-use milepost_metadata::MetadataLog;
+use milepost_metadata::{METADATA_DIRECTORY, MetadataLog};
 use milepost_model::Now;
 use milepost_storage::{LocalEngine, LossPolicy, UnchangedFolder, WholeCheckpoint};
 
@@ -19,10 +19,12 @@ use crate::topics::OFFSETS_TOPIC;
 /// A checkpoint that failed waits for a later time, which does not come here. Otherwise the logs are idle for a turn or two.
 const IDLE_TURNS_MAX: u32 = 100;
 
-/// Whether milepost wrote this folder.
+/// Whether milepost wrote this folder. A part of one must not pass for the folder of a Kafka broker, which has folders of partitions too.
 #[must_use]
 pub fn is_data_folder(folder: &Path) -> bool {
-    folder.join("milepost.format").exists()
+    ["milepost.format", "milepost.contents", "journal", METADATA_DIRECTORY]
+        .iter()
+        .any(|name| folder.join(name).exists())
 }
 
 /// Checks the folder of a stopped server, and returns its content. `scratch` are empty files without names, for what a start would

@@ -54,13 +54,12 @@ impl Source {
 #[must_use]
 pub fn is_brokers_folder(folder: &Path) -> bool {
     !super::is_data_folder(folder)
-        && !folder.join("journal").exists()
         && (folder.join("meta.properties").exists() || folder.join("__consumer_offsets-0").exists())
 }
 
 /// Finds the topics in a folder.
 pub(super) fn find(folder: &Path, scope: Scope, unclean: Unclean) -> Result<Source, ImportError> {
-    if folder.join("milepost.format").exists() {
+    if super::is_data_folder(folder) {
         return Err(ImportError::Ours(folder.to_owned()));
     }
     let cluster_id = cluster_id(folder)?;
@@ -156,11 +155,8 @@ fn log_starts(folder: &Path) -> Result<BTreeMap<(String, i32), Offset>, ImportEr
 }
 
 fn read_text(path: &Path) -> Result<Option<String>, ImportError> {
-    match fs::metadata(path) {
-        Ok(file) if file.len() > TEXT_FILE_BYTES_MAX => {
-            Err(ImportError::damaged(path, TEXT_FILE_BYTES_MAX, "the file is too large"))
-        }
-        Ok(_) => fs::read_to_string(path).map(Some).map_err(ImportError::read(path)),
+    match crate::input::read_text(path, TEXT_FILE_BYTES_MAX) {
+        Ok(text) => Ok(Some(text)),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(ImportError::read(path)(error)),
     }

@@ -15,12 +15,19 @@ use crate::partition::PartitionLog;
 /// The seed of the hash table. Its order never leaves this module.
 const TABLE_SEED: u64 = 0x6d69_6c65_706f_7374;
 
+/// The name of a folder in lower case, and as it is. Some file systems ignore case, so no new folder may share the first with another.
+type DirectoryKey = (String, Arc<str>);
+
+fn key(directory: &Arc<str>) -> DirectoryKey {
+    (directory.to_ascii_lowercase(), Arc::clone(directory))
+}
+
 pub(super) struct Partitions {
     slots: Vec<Option<PartitionLog>>,
     free_slots: Vec<usize>,
     by_id: HashMap<TopicPartition, usize, FixedState>,
     /// Folders that exist or may still exist, with the slot of the partition that uses it.
-    directories: BTreeMap<Arc<str>, Option<usize>>,
+    directories: BTreeMap<DirectoryKey, Option<usize>>,
     /// The producers of all slots.
     producer_count: usize,
 }
@@ -121,7 +128,7 @@ impl Partitions {
 
     /// Adds a partition and returns its slot.
     pub(super) fn insert(&mut self, partition: PartitionLog) -> usize {
-        let (id, directory) = (partition.id(), partition.shared_directory().clone());
+        let (id, directory) = (partition.id(), key(partition.shared_directory()));
         self.producer_count += partition.producers().len();
         let slot = match self.free_slots.pop() {
             Some(slot) => {
@@ -148,13 +155,13 @@ impl Partitions {
         let partition = self.slots[slot].take().expect("only used slots are named");
         self.free_slots.push(slot);
         self.producer_count -= partition.producers().len();
-        self.directories.insert(partition.shared_directory().clone(), None);
+        self.directories.insert(key(partition.shared_directory()), None);
         partition
     }
 
     /// The folder for a new partition: the preferred one, or one with the topic's id if that is taken.
     pub(super) fn unused_directory(&self, id: TopicPartition, wanted: &str) -> Arc<str> {
-        if !self.directories.contains_key(wanted) {
+        if !self.is_taken(wanted) {
             return wanted.into();
         }
         // Long enough for any id, and within the 255 bytes that file systems allow.
@@ -163,22 +170,33 @@ impl Partitions {
         while !wanted.is_char_boundary(end) {
             end -= 1;
         }
-        format!("{}.{id}", &wanted[..end]).into()
+        let mut directory = format!("{}.{id}", &wanted[..end]);
+        // A topic may have even this name, but none with a plus.
+        while self.is_taken(&directory) {
+            directory.push('+');
+        }
+        directory.into()
+    }
+
+    /// Whether a folder has this name, in any case.
+    fn is_taken(&self, directory: &str) -> bool {
+        let first: DirectoryKey = (directory.to_ascii_lowercase(), "".into());
+        self.directories.range(&first..).next().is_some_and(|((lower, _), _)| *lower == first.0)
     }
 
     /// Prevents new partitions from using a folder that has files of an earlier one.
     pub(super) fn reserve_directory(&mut self, directory: &Arc<str>) {
-        self.directories.insert(directory.clone(), None);
+        self.directories.insert(key(directory), None);
     }
 
     /// Whether a segment of a partition has this file.
     pub(super) fn is_in_use(&self, file: &FileName) -> bool {
-        let slot = self.directories.get(&file.directory).copied().flatten();
+        let slot = self.directories.get(&key(&file.directory)).copied().flatten();
         slot.is_some_and(|slot| self.at(slot).has_file(file))
     }
 
     /// A folder was removed: a new partition may use its name.
-    pub(super) fn forget_directory(&mut self, directory: &str) {
-        self.directories.remove(directory);
+    pub(super) fn forget_directory(&mut self, directory: &Arc<str>) {
+        self.directories.remove(&key(directory));
     }
 }

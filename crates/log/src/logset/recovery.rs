@@ -7,6 +7,7 @@
 mod images;
 mod missed_timestamps;
 mod restore;
+mod spelling;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -78,7 +79,8 @@ impl LogSet {
             settings,
             ended: None,
         };
-        let existing: BTreeSet<_> = set.store.list()?.into_iter().collect();
+        let directories = recovered.partitions.values().map(|image| &image.directory);
+        let existing = spelling::existing_files(set.store.as_ref(), directories)?;
         if !set.settings.has_bug(PlantedBug::SegmentsTrusted) {
             let images = || recovered.partitions.values();
             let named: BTreeSet<_> = images().flat_map(named_files).collect();

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
+use super::private::{create_private_folder, file_options};
 use super::{Concurrency, File, FileHandle, FileSystem, Listed, LockGuard, OpenMode};
 
 /// For how long, and for how many written bytes, the last answer about free space is used again. The engine asks at
@@ -43,7 +44,7 @@ pub fn grow_descriptor_table(count: u64) -> io::Result<()> {
     Ok(())
 }
 
-/// The folder at a path.
+/// The folder at a path. Only the owner can use the files and folders that it creates.
 pub struct RealFileSystem {
     root: PathBuf,
     written_bytes: Arc<AtomicU64>,
@@ -108,14 +109,14 @@ impl File for RealFile {
     }
 }
 
-/// Creates a folder and those above it, each durable in its parent.
-fn create_with_parents(path: &Path) -> io::Result<()> {
+/// Creates a folder and those above it, each durable in its parent. Those above it get the usual rights.
+fn create_with_parents(path: &Path, create: fn(&Path) -> io::Result<()>) -> io::Result<()> {
     if path.is_dir() {
         return Ok(());
     }
     let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    create_with_parents(parent)?;
-    match fs::create_dir(path) {
+    create_with_parents(parent, |path| fs::create_dir(path))?;
+    match create(path) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
         _ => fs::File::open(parent)?.sync_all(),
     }
@@ -123,8 +124,7 @@ fn create_with_parents(path: &Path) -> io::Result<()> {
 
 impl FileSystem for RealFileSystem {
     fn open(&self, path: &str, mode: OpenMode) -> io::Result<FileHandle> {
-        let mut options = fs::OpenOptions::new();
-        options.read(true).write(true);
+        let mut options = file_options();
         if mode == OpenMode::Emptied {
             options.create(true).truncate(true);
         }
@@ -142,9 +142,9 @@ impl FileSystem for RealFileSystem {
 
     fn create_directory(&self, path: &str) -> io::Result<()> {
         if path.is_empty() {
-            return create_with_parents(&self.root);
+            return create_with_parents(&self.root, create_private_folder);
         }
-        match fs::create_dir(self.at(path)) {
+        match create_private_folder(&self.at(path)) {
             Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
             _ => Ok(()),
         }
@@ -179,8 +179,7 @@ impl FileSystem for RealFileSystem {
     }
 
     fn lock(&self, path: &str) -> io::Result<Option<LockGuard>> {
-        let file =
-            fs::OpenOptions::new().read(true).write(true).create(true).truncate(false).open(self.at(path))?;
+        let file = file_options().create(true).truncate(false).open(self.at(path))?;
         match file.try_lock() {
             Ok(()) => Ok(Some(Box::new(file))),
             Err(fs::TryLockError::WouldBlock) => Ok(None),

@@ -7,19 +7,21 @@
 //!
 //! A server also removes files that the checkpoint names, after a later round says so. Then the copy has that round, and not the file.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::fmt;
 use std::io;
 use std::sync::Arc;
 
+use super::case::NewDirectories;
 use super::continuity::SKIPPED_EPOCHS;
+use super::folder::Format;
 use super::frame::{
     FRAME_ALIGNMENT_BYTES, FileHeader, FileIdentity, FrameHeader, HEADER_BLOCK_BYTES, HeaderRead,
 };
-use super::names::{FORMAT, JOURNAL, JournalName};
+use super::names::{FORMAT, JOURNAL, JournalName, LOCK};
 use super::recovery::MAX_FILE_BYTES;
 use super::settings::{FlushMode, LocalSettings, ReadCovered};
-use super::{LocalEngine, checkpoint, folder, io_error};
+use super::{LocalEngine, checkpoint, contents, folder, io_error, lock};
 use crate::file_system::{
     FileHandle, FileSystem, Listed, LockGuard, OpenMode, is_out_of_descriptors, read_full, read_whole,
     write_all,
@@ -137,28 +139,30 @@ pub(super) fn copy(
     if !folder::exists(from)? {
         return Err(CopyError::NotADataFolder { path: from.place("") });
     }
-    folder::check_format(from)?;
+    if folder::check_format(from, Format::Data)? == Format::Backup {
+        contents::require_complete(from)?;
+    }
     let pinned = pin(from, reader)?;
     let mut progress = Copied { of: pinned.journal.len() + pinned.segments.len(), ..Copied::default() };
     let target = &**to;
-    folder::check_format(target)?;
+    folder::check_format(target, Format::Backup)?;
     for file in &pinned.journal {
         progress.bytes += copy_journal_file(from, target, file)?;
         progress.files += 1;
         tell(progress);
     }
     let highest_epoch = pinned.journal.iter().map(|file| file.header.epoch).max().unwrap_or(0);
-    let mut directories = BTreeMap::new();
+    let (mut directories, mut created) = (BTreeSet::new(), NewDirectories::default());
     for (name, length_bytes, handle) in pinned.segments {
-        if directories.insert(name.directory.to_string(), ()).is_none() {
-            let made = target.create_directory(&name.directory);
+        if directories.insert(name.directory.to_string()) {
+            let made = created.create(target, &name.directory);
             made.map_err(|error| io_error(target, "create folder", &name.directory, error))?;
         }
         progress.bytes += copy_segment_file(from, target, &name, length_bytes, &*handle)?;
         progress.files += 1;
         tell(progress);
     }
-    for directory in directories.keys().map(String::as_str).chain([JOURNAL, ""]) {
+    for directory in directories.iter().map(String::as_str).chain([JOURNAL, ""]) {
         target
             .sync_directory(directory)
             .map_err(|error| io_error(target, "sync folder", directory, error))?;
@@ -166,13 +170,13 @@ pub(super) fn copy(
     if let Some(document) = &pinned.document {
         checkpoint::write(target, document)?;
     }
-    start_once(to, reader, highest_epoch)?;
+    complete(to, reader, highest_epoch)?;
     Ok(progress)
 }
 
-/// Starts an engine in the copy. It checks that the journal continues the checkpoint, and begins an epoch that the original will not
-/// reach soon: clients ignore an epoch that is lower than one they have seen.
-pub(super) fn start_once(
+/// Starts an engine in the copy, and then lists its files. The start checks that the journal continues the checkpoint, and begins an epoch
+/// that the original will not reach soon: clients ignore an epoch that is lower than one they have seen.
+pub(super) fn complete(
     to: &Arc<dyn FileSystem>,
     reader: DocumentReader,
     highest_epoch: u32,
@@ -186,7 +190,8 @@ pub(super) fn start_once(
         read_covered: Some(reader.covered),
         ..LocalSettings::default()
     };
-    LocalEngine::open(Arc::clone(to), settings).map(drop)
+    drop(LocalEngine::start(Arc::clone(to), settings, lock(&**to, LOCK)?)?);
+    contents::write(&**to)
 }
 
 /// Opens everything, again and again until the checkpoint stays the same meanwhile.

@@ -4,8 +4,8 @@ use std::io;
 
 use super::io_error;
 use super::names::{
-    CHECKPOINT, CHECKPOINT_TEMPORARY, FORMAT, FORMAT_TEMPORARY, FORMAT_TEXT, JOURNAL, JournalName,
-    LOST_AND_FOUND, damaged_path,
+    BACKUP_FORMAT_TEXT, CHECKPOINT, CHECKPOINT_TEMPORARY, CONTENTS, FORMAT, FORMAT_TEMPORARY, FORMAT_TEXT,
+    JOURNAL, JournalName, LOST_AND_FOUND, damaged_path,
 };
 use crate::AcquireError;
 use crate::file_system::{FileSystem, Listed, OpenMode, read_whole, write_all};
@@ -32,8 +32,7 @@ pub(super) fn exists(system: &dyn FileSystem) -> Result<bool, AcquireError> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
         listed => listed.map_err(|error| io_error(system, "list", "", error))?,
     };
-    let ours = [Listed::File(FORMAT.to_owned()), Listed::Directory(JOURNAL.to_owned())];
-    Ok(ours.iter().any(|entry| listed.contains(entry)))
+    Ok(listed.iter().any(is_telling))
 }
 
 /// The files that neither the engine nor a partition can have. Nothing reads or removes them.
@@ -57,32 +56,63 @@ pub(super) fn foreign_files(system: &dyn FileSystem) -> Result<Vec<String>, Acqu
     Ok(found)
 }
 
-/// Checks the format of the folder, and turns an empty folder into a data folder.
+/// What [`FORMAT`] says of a folder.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Format {
+    /// An engine may have changed it.
+    Data,
+    /// It has exactly the files that [`CONTENTS`] lists.
+    Backup,
+}
+
+impl Format {
+    const fn text(self) -> &'static str {
+        match self {
+            Self::Data => FORMAT_TEXT,
+            Self::Backup => BACKUP_FORMAT_TEXT,
+        }
+    }
+}
+
+/// The format of the folder; `None` if it has no [`FORMAT`].
+pub(super) fn read_format(system: &dyn FileSystem) -> Result<Option<Format>, AcquireError> {
+    let file = match system.open(FORMAT, OpenMode::Existing) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        opened => opened.map_err(|error| io_error(system, "open", FORMAT, error))?,
+    };
+    let text =
+        read_whole(&*file, MAX_FORMAT_BYTES).map_err(|error| io_error(system, "read", FORMAT, error))?;
+    let known = [Format::Data, Format::Backup].into_iter().find(|format| text == format.text().as_bytes());
+    known.map(Some).ok_or_else(|| AcquireError::Version {
+        found: format!("{:?}", String::from_utf8_lossy(&text).trim_end()),
+        expected: format!("{:?} in {FORMAT}", FORMAT_TEXT.trim_end()),
+    })
+}
+
+/// Returns the format of the folder. An empty one gets the format `new`.
 ///
 /// A folder with other files is refused, because recovery would remove files that nothing names.
-pub(super) fn check_format(system: &dyn FileSystem) -> Result<(), AcquireError> {
+pub(super) fn check_format(system: &dyn FileSystem, new: Format) -> Result<Format, AcquireError> {
     let failed = |action: &str, path: &str, error| io_error(system, action, path, error);
-    match system.open(FORMAT, OpenMode::Existing) {
-        Ok(file) => {
-            let text = read_whole(&*file, MAX_FORMAT_BYTES).map_err(|error| failed("read", FORMAT, error))?;
-            if text != FORMAT_TEXT.as_bytes() {
-                return Err(AcquireError::Version {
-                    found: format!("{:?}", String::from_utf8_lossy(&text).trim_end()),
-                    expected: format!("{:?} in {FORMAT}", FORMAT_TEXT.trim_end()),
-                });
-            }
+    let format = read_format(system)?;
+    if format.is_none() {
+        let listed = system.list("").map_err(|error| failed("list", "", error))?;
+        if let Some(why) = found(&listed) {
+            return Err(AcquireError::NotDataFolder { why });
         }
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            let listed = system.list("").map_err(|error| failed("list", "", error))?;
-            if let Some(why) = found(&listed) {
-                return Err(AcquireError::NotDataFolder { why });
-            }
-            make_ours(system).map_err(|error| failed("write", FORMAT, error))?;
-        }
-        Err(error) => return Err(failed("open", FORMAT, error)),
+        write_format(system, new)?;
     }
     system.create_directory(JOURNAL).map_err(|error| failed("create folder", JOURNAL, error))?;
-    system.sync_directory("").map_err(|error| failed("sync folder", "", error))
+    system.sync_directory("").map_err(|error| failed("sync folder", "", error))?;
+    Ok(format.unwrap_or(new))
+}
+
+/// Whether only a data folder has this entry.
+fn is_telling(entry: &Listed) -> bool {
+    match entry {
+        Listed::File(name) => name == FORMAT || name == CONTENTS,
+        Listed::Directory(name) => name == JOURNAL,
+    }
 }
 
 /// Why a folder without [`FORMAT`] is refused, if it is not empty.
@@ -91,7 +121,7 @@ fn found(listed: &[Listed]) -> Option<String> {
         return None;
     }
     let foreign = listed.iter().find_map(foreign)?;
-    Some(if listed.contains(&Listed::Directory(JOURNAL.to_owned())) {
+    Some(if listed.iter().any(is_telling) {
         format!("the file {FORMAT} is missing from this data folder; restore it from a backup")
     } else {
         format!(
@@ -106,12 +136,16 @@ fn foreign(entry: &Listed) -> Option<&str> {
     (!harmless).then_some(name)
 }
 
-fn make_ours(system: &dyn FileSystem) -> io::Result<()> {
-    let file = system.open(FORMAT_TEMPORARY, OpenMode::Emptied)?;
-    write_all(&*file, FORMAT_TEXT.as_bytes(), 0)?;
-    file.sync_data()?;
-    system.rename(FORMAT_TEMPORARY, FORMAT)?;
-    system.sync_directory("")
+/// Writes or replaces [`FORMAT`], atomically.
+pub(super) fn write_format(system: &dyn FileSystem, format: Format) -> Result<(), AcquireError> {
+    let write = || {
+        let file = system.open(FORMAT_TEMPORARY, OpenMode::Emptied)?;
+        write_all(&*file, format.text().as_bytes(), 0)?;
+        file.sync_data()?;
+        system.rename(FORMAT_TEMPORARY, FORMAT)?;
+        system.sync_directory("")
+    };
+    write().map_err(|error| io_error(system, "write", FORMAT, error))
 }
 
 /// Renames journal files whose damage was accepted, so that the next start ignores them. People can still examine them.

@@ -8,6 +8,10 @@ pub(super) const FORMAT: &str = "milepost.format";
 pub(super) const FORMAT_TEMPORARY: &str = "milepost.format.tmp";
 /// The content of [`FORMAT`].
 pub(super) const FORMAT_TEXT: &str = "milepost data folder, format 1\n";
+/// The content of [`FORMAT`] in a backup that no engine has opened yet.
+pub(super) const BACKUP_FORMAT_TEXT: &str = "milepost backup, format 1\n";
+/// Lists the files of such a backup.
+pub(super) const CONTENTS: &str = "milepost.contents";
 /// The reserve file.
 pub(super) const RESERVE: &str = ".reserve";
 /// The checkpoint document.

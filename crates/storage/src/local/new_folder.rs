@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 
-use super::copy::{DocumentReader, start_once};
+use super::case::NewDirectories;
+use super::copy::{DocumentReader, complete};
+use super::folder::Format;
 use super::frame::{FileHeader, FileIdentity, Filled, FramePlace, HEADER_BLOCK_BYTES, encode_frame};
 use super::names::{JOURNAL, JournalName, is_segment_part};
 use super::{checkpoint, folder, io_error};
@@ -29,11 +31,12 @@ pub struct EngineState {
     pub rounds: Vec<FoundRound>,
 }
 
-/// A folder that becomes a data folder. It must not be used before [`NewFolder::finish`] has returned.
+/// A folder that becomes a backup. No engine opens it before [`NewFolder::finish`] has returned.
 pub struct NewFolder {
     system: Arc<dyn FileSystem>,
     reader: DocumentReader,
     created: BTreeSet<FileName>,
+    directories: NewDirectories,
 }
 
 impl NewFolder {
@@ -42,8 +45,8 @@ impl NewFolder {
     /// # Errors
     /// [`AcquireError`].
     pub fn begin(system: Arc<dyn FileSystem>, reader: DocumentReader) -> Result<Self, AcquireError> {
-        folder::check_format(&*system)?;
-        Ok(Self { system, reader, created: BTreeSet::new() })
+        folder::check_format(&*system, Format::Backup)?;
+        Ok(Self { system, reader, created: BTreeSet::new(), directories: NewDirectories::default() })
     }
 
     /// Writes a part of a segment file. Parts may come in any order, and replace earlier ones.
@@ -62,7 +65,7 @@ impl NewFolder {
         if !self.created.insert(name.clone()) {
             return self.system.open(&name.to_string(), OpenMode::Existing);
         }
-        self.system.create_directory(&name.directory)?;
+        self.directories.create(&*self.system, &name.directory)?;
         self.system.open(&name.to_string(), OpenMode::Emptied)
     }
 
@@ -96,7 +99,7 @@ impl NewFolder {
         if let Some(document) = &state.document {
             checkpoint::write(&*system, document)?;
         }
-        start_once(&system, self.reader, state.epoch)?;
+        complete(&system, self.reader, state.epoch)?;
         Ok(journal_bytes)
     }
 

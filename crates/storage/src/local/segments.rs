@@ -304,6 +304,10 @@ impl SegmentStore for LocalSegments {
         Ok(names)
     }
 
+    fn ignores_case(&self) -> Result<bool, StoreError> {
+        super::case::is_ignored(&*self.core.system).map_err(|error| self.core.store_error("check", "", error))
+    }
+
     fn begin_checkpoint(&mut self, files: &[FileId], document: Vec<u8>) {
         {
             let mut state = locked(&self.core.checkpoint);

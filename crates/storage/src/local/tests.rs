@@ -1,5 +1,6 @@
 //! The local engine on real and simulated files, through crashes, damage and full disks.
 
+mod backups;
 mod continuity;
 mod copying;
 mod crash;
