@@ -2,6 +2,7 @@
 
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 import tempfile
@@ -121,6 +122,30 @@ def test_from_a_data_folder_to_a_cluster_and_back(stores):
     stores.run("backup", "--store", address, back.data).ok()
     stores.run("check", back.data).ok()
     wait_until_it_shows(back.start(), before)
+
+
+def test_a_server_follows_its_cluster_to_a_restored_store_and_to_no_other(stores: Stores, tmp_path: pathlib.Path) -> None:
+    original, restored, other = stores.new(), stores.new(), stores.new()
+    server, stranger = stores.serve(original), stores.serve(other)
+    for one in (server, stranger):
+        wait_until(pathlib.Path(one.data, "cluster-id").exists)
+    (cluster_id,) = re.findall(r"founded the cluster (\S+)", server.whole_log())
+    stores.run("backup", "--store", original, tmp_path / "backup").ok()
+    assert server.stop() == 0
+
+    serve = ("serve", "--listen", "127.0.0.1:0", "--node", "b", "--store")
+    new_machine = ("--data-dir", tmp_path / "new", "--set", f"milepost.cluster.id={cluster_id}")
+    for address, words in [(restored, "the store is empty"), (other, "the store has the cluster")]:
+        for flags in (("--data-dir", server.data), new_machine):
+            refused = stores.run(*serve, address, *flags)
+            assert refused.code == 1 and words in refused.err and cluster_id in refused.err, refused
+
+    shutil.copytree(tmp_path / "backup", tmp_path / "half", ignore=shutil.ignore_patterns("milepost.*"))
+    refused = stores.run("import", "--from", tmp_path / "half", "--store", restored)
+    assert refused.code == 1 and "it is damaged" in refused.err, refused
+    stores.run("import", "--from", tmp_path / "backup", "--store", restored).ok()
+    server.flags = ["--store", restored, "--node", "a", "--set", f"milepost.cluster.id={cluster_id}"]
+    assert f"joined the cluster {cluster_id}" in server.join().whole_log()
 
 
 def test_a_damaged_folder_is_not_imported(stores):

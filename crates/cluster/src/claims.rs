@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! cluster/secret          32 random bytes
+//! cluster/identity        the id of the cluster
 //! cluster/id/<id>         the name of the server with this id
 //! ```
 
@@ -15,7 +16,8 @@ use milepost_store::{Failure, Key, Reply, Request, Store, Unfit, ask};
 
 /// The largest id. More servers would not help a cluster.
 const ID_MAX: i32 = 1_000;
-const ATTEMPTS: usize = 10;
+pub(crate) const ATTEMPTS: usize = 10;
+pub(crate) const SECRET: &str = "cluster/secret";
 
 /// Why a server cannot join its cluster.
 #[derive(Debug, thiserror::Error)]
@@ -26,6 +28,9 @@ pub enum JoinError {
     /// A request failed several times.
     #[error("the store fails: {}", .0.reason)]
     Request(#[from] Failure),
+    /// The store does not have the cluster of this server. The text says what to do.
+    #[error("{0}")]
+    OtherCluster(String),
     /// Another server has the id.
     #[error("node.id={id} belongs to the server {owner}; choose another id, or leave the setting out")]
     IdTaken {
@@ -82,7 +87,7 @@ pub enum JoinError {
 pub(crate) fn secret(store: &mut dyn Store) -> Result<Vec<u8>, JoinError> {
     let mut new = vec![0; 32];
     getrandom::fill(&mut new)?;
-    Ok(create_or_read(store, "cluster/secret", &new.into())?.to_vec())
+    Ok(create_or_read(store, SECRET, &new.into())?.to_vec())
 }
 
 /// The id of the server with this name, which stays the same for ever.
@@ -122,7 +127,7 @@ pub(crate) fn names(store: &mut dyn Store) -> Result<BTreeMap<i32, String>, Fail
 }
 
 /// Creates an object if there is none, and returns the one that exists.
-fn create_or_read(store: &mut dyn Store, key: &str, bytes: &Bytes) -> Result<Bytes, Failure> {
+pub(crate) fn create_or_read(store: &mut dyn Store, key: &str, bytes: &Bytes) -> Result<Bytes, Failure> {
     let key = Key::new(key).expect("a fixed word and a number");
     let mut last = Failure { reason: "it refuses to create an object".to_owned() };
     for _ in 0..ATTEMPTS {

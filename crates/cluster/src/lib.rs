@@ -8,6 +8,7 @@
 
 mod channel;
 mod claims;
+mod identity;
 mod keys;
 mod knock;
 mod link;
@@ -37,11 +38,13 @@ use milepost_volumes::VolumeSettings;
 
 pub use channel::Channel;
 pub use claims::JoinError;
+pub use identity::{name_cluster, named_cluster};
 pub use member::{Address, Member, Run};
 pub use messages::{Client, Login};
 pub use protection::Checks;
 pub use state::{Cause, Standby, View};
 
+use identity::Identity;
 use keys::Keys;
 use litter::Litter;
 use messages::{Hello, Role};
@@ -55,6 +58,8 @@ pub type Connect = Arc<dyn Fn() -> Box<dyn Store> + Send + Sync>;
 pub struct JoinSettings {
     /// Its name, which no other server of the cluster has.
     pub name: String,
+    /// The id of the only cluster that it may join; `None` for that of its cache, or any.
+    pub cluster_id: Option<String>,
     /// Its id for Kafka's clients; `None` for the first free one.
     pub broker_id: Option<i32>,
     /// Where it listens for links, without a port.
@@ -98,6 +103,7 @@ struct Shared {
     connect: Connect,
     me: Member,
     keys: Keys,
+    identity: Arc<Identity>,
     failover_time: Duration,
     cache_folder: PathBuf,
     volumes: VolumeSettings,
@@ -124,8 +130,9 @@ impl Cluster {
         let counts = requests.clone();
         let connect: Connect = Arc::new(move || counts.watch(connect()));
         let run = getrandom::u64()?;
-        milepost_store::check(&mut || connect(), run).map_err(JoinError::Store)?;
-        let keys = Keys::new(&claims::secret(&mut *connect())?)?;
+        let check = || milepost_store::check(&mut || connect(), run).map(drop).map_err(JoinError::Store);
+        let identity = Arc::new(Identity::admit(&connect, &settings, check)?);
+        let keys = Keys::new(identity.secret())?;
         let id = claims::claim_id(&mut *connect(), &settings.name, settings.broker_id)?;
         let names = claims::names(&mut *connect())?;
         let links =
@@ -151,6 +158,7 @@ impl Cluster {
             connect,
             me,
             keys,
+            identity,
             failover_time: settings.failover_time,
             cache_folder: settings.cache_folder,
             volumes: settings.volumes,
@@ -163,6 +171,7 @@ impl Cluster {
         shared.note_store_standby((shared.connect)().has_synchronous_standby());
         link::answer(&shared, links).map_err(JoinError::Link)?;
         succession::check_place(&shared)?;
+        identity::learn(&shared).map_err(JoinError::Link)?;
         knock::answer(&shared).map_err(JoinError::Link)?;
         watchdog::start(&shared).map_err(JoinError::Link)?;
         Ok(Self(shared))
@@ -184,6 +193,19 @@ impl Cluster {
     #[must_use]
     pub fn me(&self) -> &Member {
         &self.0.me
+    }
+
+    /// The id of the only cluster whose journal this server may use, if it knew one when it joined.
+    #[must_use]
+    pub fn expected_id(&self) -> Option<&str> {
+        self.0.identity.expected_id()
+    }
+
+    /// This server owns the journal, which has this durable id. Only the first call counts.
+    pub fn set_cluster_id(&self, id: &str) {
+        if self.0.identity.note_owned(id) {
+            self.0.change(|_| ());
+        }
     }
 
     /// Waits until the journal has no owner that answers, then takes it over and opens it.

@@ -15,7 +15,7 @@ use crate::messages::{Hello, Role};
 use crate::state::{Cause, State};
 use crate::warm::{Warm, random};
 use crate::watch::{self, End, Watch};
-use crate::{Shared, knock};
+use crate::{Shared, identity, knock};
 
 /// The pause before another attempt to reach the store, or an owner that lives.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -43,6 +43,7 @@ pub(crate) fn open_engine(shared: &Shared) -> Result<Engine, AcquireError> {
         match taken {
             Ok((engine, progress)) => {
                 shared.state().progress = progress;
+                shared.identity.note_takeover(engine.journal.epoch());
                 tracing::info!("took the journal over, with epoch {}", engine.journal.epoch());
                 return Ok(engine);
             }
@@ -111,7 +112,7 @@ impl Turn<'_> {
                 // The servers behind this one wait for it from now on.
                 shared.set_role(Role::TakingOver);
             }
-            let owner = match warm.find_owner() {
+            let owner = match identity::find_owner(shared, || warm.find_owner()) {
                 Err(error @ AcquireError::Io { .. }) => {
                     tracing::warn!("cannot find the owner of the journal: {error}");
                     thread::sleep(PAUSE);

@@ -6,6 +6,8 @@ use std::time::Instant;
 
 use milepost_store::{SimulatedStore, StoreFaults};
 
+mod identities;
+
 use super::*;
 use crate::messages::Report;
 
@@ -27,6 +29,7 @@ impl World {
     fn try_join(&self, name: &str, change: impl FnOnce(&mut JoinSettings)) -> Result<Cluster, JoinError> {
         let mut settings = JoinSettings {
             name: name.to_owned(),
+            cluster_id: None,
             broker_id: None,
             link_host: "127.0.0.1".to_owned(),
             link_port: 0,

@@ -127,8 +127,9 @@ impl<'a> Watch<'a> {
         let is_idle = self.probe.as_ref().is_none_or(JoinHandle::is_finished);
         if is_idle && self.probed.load(Ordering::Relaxed) != number {
             let (mut store, probed) = ((self.shared.connect)(), Arc::clone(&self.probed));
-            let litter = self.shared.litter.clone();
-            let probe = move || match knock::probe(&mut *store, &litter) {
+            let (litter, identity) = (self.shared.litter.clone(), Arc::clone(&self.shared.identity));
+            // A successor that is told the end of the journal does not look at the store again.
+            let probe = move || match identity.confirm(&mut *store).and_then(|()| knock::probe(&mut *store, &litter)) {
                 Ok(()) => probed.store(number, Ordering::Relaxed),
                 Err(failure) => tracing::debug!("cannot write to the store: {failure}"),
             };

@@ -99,11 +99,11 @@ impl MetadataLog {
     ///
     /// # Errors
     /// [`ProposeError`].
-    pub fn propose_first_records(
+    pub fn propose_first_records<Id: ToString>(
         &mut self,
         logs: &mut LogSet,
         offsets: &Arc<Topic>,
-        new_cluster_id: impl FnOnce() -> TopicId,
+        new_cluster_id: impl FnOnce() -> Id,
         now: Now,
     ) -> Result<FirstRecords, ProposeError> {
         let mut records = Vec::new();

@@ -336,6 +336,12 @@ const GENERAL: &[Setting] = &[
         "Bytes of journal between two checkpoints. A smaller value makes recovery faster. In a cluster the default is 16777216. This setting does not exist in Kafka.",
     ),
     setting(
+        "milepost.cluster.id",
+        Kind::Text,
+        "",
+        "ID of the cluster that this server belongs to. The server refuses a store or data folder that is empty or has another cluster, so set this after the first start. This setting does not exist in Kafka.",
+    ),
+    setting(
         "milepost.group.commits.per.second",
         COUNT,
         "2147483647",

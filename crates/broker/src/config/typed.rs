@@ -75,6 +75,8 @@ pub struct BrokerSettings {
     pub connections_max_idle_ms: u64,
     /// Journal bytes between two checkpoints.
     pub checkpoint_journal_bytes: u64,
+    /// The id of the only cluster that this server may serve; `None` for any.
+    pub cluster_id: Option<String>,
     /// The size of the cache of a server in a cluster.
     pub store_cache_bytes: u64,
     /// The shortest time between two writes of a cluster.
@@ -188,6 +190,7 @@ impl BrokerSettings {
                 .min(ms("group.consumer.min.session.timeout.ms")),
             connections_max_idle_ms: ms("connections.max.idle.ms"),
             checkpoint_journal_bytes: ms("milepost.checkpoint.journal.bytes"),
+            cluster_id: Some(text("milepost.cluster.id")).filter(|id| !id.is_empty()),
             store_cache_bytes: ms("milepost.store.cache.bytes"),
             store_write_interval_ms: ms("milepost.store.write.interval.ms"),
             retention_check_interval_ms: ms("log.retention.check.interval.ms"),

@@ -44,6 +44,22 @@ pub enum StartError {
     /// The data has ACLs or users, and the server would not use them.
     #[error("{0}")]
     Unprotected(String),
+    /// The data is that of another cluster.
+    #[error(
+        "the data belongs to the cluster {found}, but this server to {expected}; check --store, --data-dir and milepost.cluster.id"
+    )]
+    OtherCluster {
+        /// The cluster of this server.
+        expected: String,
+        /// The cluster of the data.
+        found: String,
+    },
+    /// The data folder is new, and the server belongs to a cluster that exists.
+    #[error(
+        "the data folder is empty, but milepost.cluster.id is {0}; check --data-dir or restore a backup, or leave the setting out to \
+         begin without data"
+    )]
+    NoCluster(String),
     /// The number of coordinators would change.
     #[error(
         "{setting} is {asked}, but this data folder has {present}; set it to {present}: it determines the coordinator \
@@ -67,6 +83,7 @@ impl StartError {
             self,
             Self::FormatLevel { .. }
                 | Self::Unprotected(_)
+                | Self::OtherCluster { .. }
                 | Self::Partitions { .. }
                 | Self::Metadata(LoadError::Invalid { source: LevelUnknown(_) | UnknownType(_), .. })
         )

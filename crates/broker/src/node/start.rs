@@ -133,6 +133,7 @@ impl Node {
     fn lead(&mut self, opened: OpenedLogs, now: Now) -> Result<(), StartError> {
         let Some((mut logs, mut metadata, prepared)) = opened.into_parts() else { return Ok(()) };
         let Prepared { cluster_topics, topic_logs } = prepared;
+        self.check_cluster_id(metadata.image().cluster_id())?;
         self.check_format_level(metadata.image())?;
         self.check_protection(metadata.image())?;
         self.use_values(self.start_values.with_changes(metadata.image()));
@@ -174,6 +175,18 @@ impl Node {
         Ok(())
     }
 
+    /// Refuses the data of another cluster. A server with a store has refused an empty one before it took the journal over.
+    fn check_cluster_id(&self, found: Option<&str>) -> Result<(), StartError> {
+        let Some(expected) = self.settings.cluster_id.clone() else { return Ok(()) };
+        match found {
+            Some(found) if found != expected => {
+                Err(StartError::OtherCluster { expected, found: found.to_owned() })
+            }
+            None if self.placement.me().is_none() => Err(StartError::NoCluster(expected)),
+            _ => Ok(()),
+        }
+    }
+
     /// The shards of `__consumer_offsets`, which then load.
     fn offsets_coordinators(
         &mut self,
@@ -207,7 +220,8 @@ impl Node {
         offsets: &Arc<Topic>,
         now: Now,
     ) -> Result<(), StartError> {
-        let new_id = || random::uuid(self.random.as_mut());
+        let known_id = self.settings.cluster_id.clone();
+        let new_id = || known_id.unwrap_or_else(|| random::uuid(self.random.as_mut()).to_string());
         let first = owned.metadata.propose_first_records(&mut owned.logs, offsets, new_id, now)?;
         if first == FirstRecords::Proposed {
             owned.open_logs(offsets, 0, &self.settings.values, &mut Budget::new(usize::MAX));

@@ -79,6 +79,9 @@ impl Clustered {
         }
         node.set_clients(self.clients.get());
         if node.is_owner() {
+            if let Some(id) = node.cluster_id() {
+                self.cluster.set_cluster_id(id);
+            }
             let level = node.format_level();
             if self.format_level.replace(Some(level)) != Some(level) {
                 self.cluster.set_format_level(level);

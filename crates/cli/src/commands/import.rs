@@ -18,7 +18,7 @@ use milepost_volumes::VolumeSettings;
 use super::backup::{scratch, store};
 use crate::cluster_flags::Format;
 use crate::documents;
-use crate::failure::Failure;
+use crate::failure::{Failure, say};
 use crate::meter::{Meter, Reading};
 use crate::output;
 use crate::paths::folder;
@@ -100,6 +100,11 @@ fn into_store(import: &Import, address: &str, meter: &mut Meter) -> Result<Impor
     }
     let store = store(address)?;
     milepost_volumes::require_new(&mut *store.connect()).map_err(failed)?;
+    if let Some(id) = milepost_cluster::named_cluster(&mut *store.connect()).map_err(failed)? {
+        return Err(failed(format!(
+            "the store still has objects of the cluster {id}; specify a new path or database"
+        )));
+    }
     if is_ours {
         return upload(&import.from, &store, import.mode(), meter);
     }
@@ -126,6 +131,13 @@ fn upload(folder: &Path, store: &RemoteStore, mode: Mode, meter: &mut Meter) -> 
                 meter.show(Reading { verb: "uploaded", done, of, things: "files", bytes });
             });
         uploaded.map_err(failed)?;
+        if let Some(id) = &imported.cluster_id
+            && let Err(error) = milepost_cluster::name_cluster(&mut *store.connect(), id)
+        {
+            say(&format!(
+                "the import is complete, and the first server will record the id of the cluster: {error}"
+            ));
+        }
     }
     Ok(imported)
 }

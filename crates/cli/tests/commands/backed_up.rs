@@ -211,3 +211,89 @@ fn a_damaged_partition_is_reported_and_the_others_are_copied() {
     let restored = Server::start_in(restored);
     assert_eq!(restored.run(&["consume", "kept", "--until-end"]).lines(), ["one"]);
 }
+
+/// A server with a record, and its backup in the folder `copy`.
+fn backed_up() -> Server {
+    let server = Server::start();
+    server.run(&["topic", "create", "t"]).ok();
+    server.run_with(&["produce", "t"], "one\n").ok();
+    run_alone(&["backup", "--data-dir", "data", "copy"], server.folder.path()).ok();
+    server
+}
+
+#[test]
+fn half_a_backup_is_not_sound_and_no_server_starts_with_it() {
+    let server = backed_up();
+    let folder = server.folder.path();
+    let run = |command: &str| run_alone(&command.split(' ').collect::<Vec<_>>(), folder);
+    assert_eq!(run("check copy --format json").json()["findings"], serde_json::json!([]));
+    let journal = std::fs::read_dir(folder.join("copy/journal")).unwrap().map(|file| file.unwrap().path());
+    let mut journal: Vec<_> = journal.filter(|path| path.extension().unwrap() == "journal").collect();
+    journal.sort();
+    std::fs::remove_file(journal.pop().unwrap()).unwrap();
+    let cut = std::fs::File::options().write(true).open(journal.pop().unwrap()).unwrap();
+    cut.set_len(cut.metadata().unwrap().len() - 100).unwrap();
+    for (missing, rule) in [
+        (None, "backup-incomplete"),
+        (Some("milepost.contents"), "backup-incomplete"),
+        (Some("milepost.format"), "other-format"),
+    ] {
+        missing.into_iter().for_each(|name| std::fs::remove_file(folder.join("copy").join(name)).unwrap());
+        let checked = run("check copy --format csv");
+        assert!(checked.code == 1 && checked.stdout.contains(rule), "{checked:?}");
+        assert!(!checked.stdout.contains("torn-tail"), "{checked:?}");
+        for command in [
+            "serve --listen 127.0.0.1:0 --data-dir copy",
+            "backup --data-dir copy again",
+            "import --from copy",
+        ] {
+            assert_eq!(run(command).code, 1, "{command} without {missing:?}");
+        }
+    }
+}
+
+#[test]
+fn the_data_folder_and_its_backup_are_private() {
+    use std::os::unix::fs::PermissionsExt as _;
+    fn open_to_others(path: &Path) -> Vec<std::path::PathBuf> {
+        let is_open = std::fs::metadata(path).is_ok_and(|found| found.permissions().mode() & 0o077 != 0);
+        let below = std::fs::read_dir(path)
+            .into_iter()
+            .flatten()
+            .flat_map(|entry| open_to_others(&entry.unwrap().path()));
+        below.chain(is_open.then(|| path.to_owned())).collect()
+    }
+    let mut server = backed_up();
+    server.stop();
+    let folder = std::mem::replace(&mut server.folder, tempfile::tempdir().unwrap());
+    let [data, copy] = ["data", "copy"].map(|name| folder.path().join(name));
+    assert_eq!([open_to_others(&data), open_to_others(&copy)].concat(), Vec::<std::path::PathBuf>::new());
+    std::fs::set_permissions(&data, std::fs::Permissions::from_mode(0o755)).unwrap();
+    let _server = Server::start_in(folder);
+    assert!(open_to_others(&data).is_empty());
+}
+
+#[test]
+fn a_server_with_a_cluster_id_starts_only_with_the_data_of_that_cluster() {
+    let server = backed_up();
+    server.run(&["group", "create", "g", "0", "--topic", "t", "--yes"]).ok();
+    let exported = server.run(&["group", "export", "--all"]).lines();
+    let header: serde_json::Value = serde_json::from_str(&exported[0]).unwrap();
+    let setting = format!("milepost.cluster.id={}", header["cluster_id"].as_str().unwrap());
+    for (data, setting, words) in [
+        ("empty", setting.as_str(), "the data folder is empty"),
+        ("copy", "milepost.cluster.id=other", "this server to other"),
+    ] {
+        let ran = run_alone(
+            &["serve", "--listen", "127.0.0.1:0", "--data-dir", data, "--set", setting],
+            server.folder.path(),
+        );
+        assert!(ran.code == 1 && ran.stderr.contains(words), "{ran:?}");
+    }
+    let restored = tempfile::tempdir().unwrap();
+    std::fs::rename(server.folder.path().join("copy"), restored.path().join("data")).unwrap();
+    assert_eq!(
+        Server::start_with(restored, &["--set", &setting]).run(&["consume", "t", "--until-end"]).lines(),
+        ["one"]
+    );
+}

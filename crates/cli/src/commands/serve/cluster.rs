@@ -82,6 +82,7 @@ pub(super) fn join(
     let protection = settings.protection();
     let joined = JoinSettings {
         name: serve.cluster.node.clone().unwrap_or_default(),
+        cluster_id: settings.cluster_id.clone(),
         broker_id,
         link_port: serve.cluster.link_port.unwrap_or(0),
         rack: serve.cluster.rack.clone(),
@@ -99,6 +100,7 @@ pub(super) fn join(
     let cluster =
         cluster.map_err(|error| Failure::Start(format!("cannot join the cluster in {place}: {error}")))?;
     settings.set_node_id(cluster.me().id);
+    settings.cluster_id = cluster.expected_id().map(str::to_owned);
     bound.join(cluster.clone());
     Ok(Some((Arc::new(move || cluster.open_engine()), place)))
 }
