@@ -1,20 +1,25 @@
-//! Standard output: buffered, and aware of a closed pipe.
+//! Standard output: buffered, and aware of a closed pipe. Pipes and files get exact bytes, a terminal no control codes of others.
 
-use std::io::{self, BufWriter, Stdout, Write};
+use std::io::{self, BufWriter, IsTerminal as _, Stdout, Write};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde::Serialize;
 
 use crate::failure::Failure;
+use crate::visible::{Notation, for_terminal};
 
 /// Standard output of a command.
 pub(crate) struct Output {
     out: BufWriter<Stdout>,
+    /// `None` unless it is a terminal.
+    notation: Option<Notation>,
 }
 
 impl Output {
-    pub(crate) fn new() -> Self {
-        Self { out: BufWriter::with_capacity(64 << 10, io::stdout()) }
+    pub(crate) fn new(notation: Notation) -> Self {
+        let stdout = io::stdout();
+        let notation = stdout.is_terminal().then_some(notation);
+        Self { out: BufWriter::with_capacity(64 << 10, stdout), notation }
     }
 
     /// Writes into the buffer.
@@ -22,7 +27,14 @@ impl Output {
         &mut self,
         write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
     ) -> Result<(), Failure> {
-        write(&mut self.out).map_err(|error| Failure::output(&error))
+        let written = match self.notation {
+            None => write(&mut self.out),
+            Some(notation) => {
+                let mut bytes = Vec::new();
+                write(&mut bytes).and_then(|()| self.out.write_all(for_terminal(&bytes, notation).as_bytes()))
+            }
+        };
+        written.map_err(|error| Failure::output(&error))
     }
 
     /// Writes out the buffer.
@@ -40,16 +52,21 @@ impl Output {
     }
 }
 
-/// Prints a whole answer.
+/// Prints a whole answer for people.
 pub(crate) fn print(text: &str) -> Result<(), Failure> {
-    let mut output = Output::new();
+    print_in(Notation::Coloured, text)
+}
+
+/// Prints a whole answer, in this notation if it goes to a terminal.
+pub(crate) fn print_in(notation: Notation, text: &str) -> Result<(), Failure> {
+    let mut output = Output::new(notation);
     output.write(|out| out.write_all(text.as_bytes()))?;
     output.flush()
 }
 
 /// Writes a JSON object on one line.
 pub(crate) fn print_line(object: &impl Serialize) -> Result<(), Failure> {
-    let mut output = Output::new();
+    let mut output = Output::new(Notation::Json);
     output.write(|out| write_line(object, out))?;
     output.flush()
 }
@@ -64,5 +81,5 @@ pub(crate) fn write_line(object: &impl Serialize, out: &mut dyn Write) -> io::Re
 pub(crate) fn print_json(document: &impl Serialize) -> Result<(), Failure> {
     let document = serde_json::to_value(document)
         .map_err(|error| Failure::Failed(format!("cannot write the answer as JSON: {error}")))?;
-    print(&format!("{document:#}\n"))
+    print_in(Notation::Json, &format!("{document:#}\n"))
 }

@@ -7,23 +7,34 @@ use milepost_admin::TimeError;
 
 use crate::visible::is_hidden;
 
-/// Quotes text for a shell. Control characters are written in ANSI-C quotes, which bash, zsh and ksh support.
+/// Quotes text for a shell. Control characters are written in ANSI-C quotes, which bash, zsh and ksh support. No shell can pass a NUL, so
+/// check names from a cluster with [`can_be_passed`] first.
 pub(crate) fn quoted(text: &str) -> String {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_./:,@+=".contains(letter);
-    if !text.is_empty() && text.chars().all(is_plain) {
+    // zsh replaces `=ls` with the path of that program.
+    if !text.is_empty() && !text.starts_with('=') && text.chars().all(is_plain) {
         return text.to_owned();
     }
     if text.contains(is_hidden) {
         return ansi_quoted(text);
     }
-    format!("'{}'", text.replace('\'', "'\\''"))
+    // In fish, a backslash has a meaning within single quotes too.
+    let inner = text.split('\'').map(|part| part.replace('\\', r"'\\'"));
+    format!("'{}'", inner.collect::<Vec<_>>().join(r"'\''"))
+}
+
+/// Whether a program can get this word as an argument. A shell cuts a word at a NUL, and the rest may be the name of something else.
+pub(crate) fn can_be_passed(word: &str) -> bool {
+    !word.contains('\0')
 }
 
 fn ansi_quoted(text: &str) -> String {
     let mut quoted = "$'".to_owned();
     for letter in text.chars() {
         match letter {
-            '\\' | '\'' => quoted.extend(['\\', letter]),
+            '\\' => quoted.push_str(r"\\"),
+            // A shell without such quotes would end the word at `\'`, and run what follows.
+            '\'' => quoted.push_str(r"\047"),
             // Write bytes, because the way in which a shell writes a code point depends on its locale.
             _ if is_hidden(letter) => {
                 for byte in letter.encode_utf8(&mut [0; 4]).bytes() {
@@ -122,11 +133,15 @@ mod tests {
         assert_eq!(quoted("a:9092,b:9092"), "a:9092,b:9092");
         assert_eq!(quoted("it's"), "'it'\\''s'");
         assert_eq!(quoted(""), "''");
+        assert_eq!([quoted("=ls"), quoted("a=b")], ["'=ls'", "a=b"]);
+        assert_eq!([quoted(r"a\'"), quoted("\n'")], [r"'a'\\''\'''", r"$'\012\047'"]);
     }
 
     #[test]
     fn a_shell_reads_a_quoted_word_unchanged() {
-        for word in ["it's\n\\n \u{1b}[31m$(no)", "\u{202e}é数\u{9b}", "$(no) `no` $no \"x\"", "\u{7f}7"] {
+        for word in
+            ["it's\n\\n \u{1b}[31m$(no)", "\u{202e}é数\u{9b}", "$(no) `no` $no \"x\"", "\u{7f}7", r"a\'\"]
+        {
             let quoted = quoted(word);
             assert!(!quoted.contains(is_hidden), "{quoted:?}");
             let script = format!("printf %s {quoted}");

@@ -16,6 +16,7 @@
 use std::borrow::Borrow;
 
 use clap::{Args, ValueEnum};
+use milepost_admin::formats::formula;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -23,6 +24,7 @@ use crate::failure::{Failure, say};
 use crate::output::{self, Output};
 use crate::palette::Palette;
 use crate::table::{self, Cell, Column, Headings};
+use crate::visible::Notation;
 
 /// The formats of listings and descriptions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -109,7 +111,12 @@ impl ReportFlags {
             }
             return Ok(());
         }
-        output::print(&self.rendered(document, columns, rows, Palette::of_stdout())?)
+        let notation = match self.format {
+            ReportFormat::Table | ReportFormat::Wide => Notation::Coloured,
+            ReportFormat::Json => Notation::Json,
+            ReportFormat::Yaml | ReportFormat::Csv => Notation::Text,
+        };
+        output::print_in(notation, &self.rendered(document, columns, rows, Palette::of_stdout())?)
     }
 
     fn rendered<Row>(
@@ -204,7 +211,7 @@ impl LongDocument {
             before.push_str(&format!("{},", layout.field(name, &layout.text(value, 2))));
         }
         before.push_str(&layout.field(array, "["));
-        Ok(Self { output: Output::new(), layout, array, before })
+        Ok(Self { output: Output::new(Notation::Json), layout, array, before })
     }
 
     /// Writes the next element.
@@ -268,7 +275,8 @@ fn csv(headings: &[&str], shown: Headings, rows: &[Vec<Cell>]) -> Result<String,
         writer.write_record(headings).map_err(|error| failed(&error))?;
     }
     for row in rows {
-        writer.write_record(row.iter().map(|cell| cell.text.as_str())).map_err(|error| failed(&error))?;
+        let fields: Vec<_> = row.iter().map(|cell| formula::marked(&cell.text)).collect();
+        writer.write_record(fields.iter().map(|field| field.as_bytes())).map_err(|error| failed(&error))?;
     }
     let bytes = writer.into_inner().map_err(|error| failed(&error))?;
     String::from_utf8(bytes).map_err(|error| failed(&error))

@@ -1,7 +1,7 @@
 //! A file of offsets in any of the supported formats, which is detected from the content.
 
 use std::collections::BTreeMap;
-use std::io::{BufRead, Read as _};
+use std::io::{BufRead, ErrorKind};
 use std::path::Path;
 
 use milepost_client::TopicPartition;
@@ -22,8 +22,10 @@ pub enum OffsetFile {
 
 /// The path that means standard input.
 const STANDARD_INPUT: &str = "-";
-/// The maximum size of a file with rows: the maximum number of rows, with long names.
-const FILE_BYTES_MAX: u64 = 2 << 30;
+/// The maximum size of a file with rows, which is in memory as a whole. That is enough for millions of rows.
+const FILE_BYTES_MAX: usize = 256 << 20;
+/// The maximum length of a line in it. Names have at most 32 KiB.
+const LINE_BYTES_MAX: usize = 1 << 20;
 /// The byte order mark of UTF-8.
 const MARK: &[u8] = "\u{feff}".as_bytes();
 
@@ -47,13 +49,7 @@ fn parse(input: &mut dyn BufRead) -> Result<OffsetFile, String> {
         input.consume(mark);
         return snapshot::read(input).map(OffsetFile::Snapshot);
     }
-    let mut bytes = Vec::new();
-    let read = input.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes).map_err(|error| error.to_string())?;
-    if u64::try_from(read).is_ok_and(|read| read > FILE_BYTES_MAX) {
-        return Err(format!("the file is too large; the limit is {FILE_BYTES_MAX} bytes"));
-    }
-    let text = text::decode(&bytes)?;
-    drop(bytes);
+    let text = text::decode(&read_bounded(input, FILE_BYTES_MAX)?)?;
     let mut begin = text.as_str();
     while !begin.is_empty() && (kafka_csv::is_comment(begin) || table::is_remark(first_line(begin))) {
         begin = &begin[first_line(begin).len()..];
@@ -69,6 +65,31 @@ fn parse(input: &mut dyn BufRead) -> Result<OffsetFile, String> {
         Some(separator) => apart(kafka_csv::read(&text, separator)?),
         None if table::is_headings(first) => apart(table::read(&text)?),
         None => apart(rpk::read(&text)?),
+    }
+}
+
+/// Reads all of the input. What has no lines is refused long before `max_bytes`.
+fn read_bounded(input: &mut dyn BufRead, max_bytes: usize) -> Result<Vec<u8>, String> {
+    let (mut bytes, mut line_start) = (Vec::new(), 0);
+    loop {
+        let piece = match input.fill_buf() {
+            Ok([]) => return Ok(bytes),
+            Ok(piece) => piece,
+            Err(error) if error.kind() == ErrorKind::Interrupted => continue,
+            Err(error) => return Err(error.to_string()),
+        };
+        let count = piece.len();
+        if bytes.len() + count > max_bytes {
+            return Err(format!("the file is too large; the limit is {max_bytes} bytes, so split it"));
+        }
+        if let Some(end) = piece.iter().rposition(|byte| matches!(byte, b'\n' | b'\r')) {
+            line_start = bytes.len() + end + 1;
+        }
+        bytes.extend_from_slice(piece);
+        input.consume(count);
+        if bytes.len() - line_start > LINE_BYTES_MAX {
+            return Err(format!("a line is too long; the limit is {LINE_BYTES_MAX} bytes"));
+        }
     }
 }
 
@@ -138,6 +159,15 @@ mod tests {
                 assert_eq!(parse(&mut marked.as_slice()).as_ref(), Ok(&plain), "{text:?}");
             }
         }
+    }
+
+    #[test]
+    fn input_without_an_end_is_refused_early() {
+        let endless = |byte| std::io::BufReader::new(std::io::repeat(byte));
+        assert_eq!(parse(&mut endless(0)), Err("a line is too long; the limit is 1048576 bytes".to_owned()));
+        assert!(
+            read_bounded(&mut endless(b'\n'), 2 << 20).unwrap_err().contains("the limit is 2097152 bytes")
+        );
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Finds the columns of a table that have the group, the topic, the partition and the offset, by their headings.
 
+use super::formula::unmarked;
 use super::{OffsetRow, row};
 use crate::words::counted;
 
@@ -137,8 +138,8 @@ impl Columns {
         if fields[self.offset].trim() == NOTHING {
             return Ok(None);
         }
-        let group = self.group.map(|index| fields[index]);
-        row(group, fields[self.topic], fields[self.partition], fields[self.offset]).map(Some)
+        let group = self.group.map(|index| unmarked(fields[index]));
+        row(group, unmarked(fields[self.topic]), fields[self.partition], fields[self.offset]).map(Some)
     }
 }
 

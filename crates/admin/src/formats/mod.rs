@@ -2,6 +2,7 @@
 
 pub mod any;
 mod columns;
+pub mod formula;
 pub mod kafka_csv;
 pub mod rpk;
 mod table;

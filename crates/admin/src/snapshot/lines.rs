@@ -16,6 +16,8 @@ pub const FORMAT: &str = "milepost-offsets";
 pub const VERSION: u32 = 1;
 /// The maximum length of a line. It must have space for the largest metadata that brokers accept.
 const LINE_BYTES_MAX: u64 = 1 << 20;
+/// The maximum size of a file: the maximum number of rows, with names of the usual length.
+const FILE_BYTES_MAX: u64 = 4 << 30;
 /// The maximum number of rows.
 const ROWS_MAX: usize = 10_000_000;
 
@@ -126,8 +128,12 @@ pub fn read(input: &mut dyn BufRead) -> Result<Snapshot, String> {
     let HeaderLine { name, label, created_ms, cluster_id, .. } = header;
     let header = Header { name, label, created: Timestamp(created_ms), cluster_id };
     let mut snapshot = Snapshot { header, rows: Vec::new() };
-    let mut number = 2;
+    let (mut number, mut size_bytes) = (2, 0);
     while next_line(input, &mut line, number)? {
+        size_bytes += line.len() as u64;
+        if size_bytes > FILE_BYTES_MAX {
+            return Err(format!("the file is too large; the limit is {FILE_BYTES_MAX} bytes"));
+        }
         if !line.trim().is_empty() {
             let row: RowLine =
                 serde_json::from_str(&line).map_err(|error| format!("line {number}: {error}"))?;

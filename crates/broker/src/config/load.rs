@@ -45,7 +45,8 @@ impl Loader {
     /// [`ConfigError`] when it cannot be read, is no TOML, or says something unknown.
     pub fn file(&mut self, path: &Path) -> Result<(), ConfigError> {
         let fail = |why: String| ConfigError::File { path: path.display().to_string(), why };
-        let text = std::fs::read_to_string(path).map_err(|error| fail(error.to_string()))?;
+        let text = crate::input::read_text(path, crate::input::FILE_BYTES_MAX)
+            .map_err(|error| fail(error.to_string()))?;
         let table: toml::Table = text.parse().map_err(|error: toml::de::Error| {
             // The error as a whole quotes the line, which can contain a password.
             let line = text[..error.span().map_or(0, |span| span.start)].lines().count().max(1);

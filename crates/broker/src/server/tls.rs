@@ -186,8 +186,8 @@ fn read<T>(pem: &Pem, parse: fn(&[u8]) -> Result<T, pem::PemError>) -> Result<T,
     match pem {
         Pem::Text(text) => parse(text.expose()).map_err(|error| error.to_string()),
         Pem::File(path) => {
-            let text =
-                std::fs::read(path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+            let text = crate::input::read(path, crate::input::FILE_BYTES_MAX)
+                .map_err(|error| format!("cannot read {}: {error}", path.display()))?;
             if !pem::is_pem(&text) {
                 return Err(format!(
                     "{} is not a PEM file; to convert a PKCS12 key store: openssl pkcs12 -nodes -in STORE -out NEW.pem",

@@ -161,6 +161,19 @@ const COLUMNS: &[Column<documents::Finding>] = &[
 /// The fix as a command line, or in words.
 fn fix(doctor: &Doctor, address: &str, fix: &Fix) -> String {
     let typed = |words: &[String]| words.iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ");
+    let words: Vec<&String> = match fix {
+        Fix::Milepost(command) => command
+            .operands
+            .iter()
+            .chain(command.flags.iter().filter_map(|(_, value)| value.as_ref()))
+            .collect(),
+        Fix::Kafka(words) => words.iter().collect(),
+        Fix::ByHand(_) => Vec::new(),
+    };
+    if !words.into_iter().all(|word| quote::can_be_passed(word)) {
+        return "no shell can pass a name with a NUL character; use a client library, or edit the file of group export and import it"
+            .to_owned();
+    }
     match fix {
         Fix::Milepost(command) => {
             let flag = |(name, value): &(&str, Option<String>)| match value {

@@ -115,7 +115,7 @@ fn run_with_server(test: &Test) -> Result<ExitCode, Failure> {
     }
     let verdict = server.verdict(Question::default())?;
     // Standard output belongs to the command. An error means that nobody reads standard error.
-    let _ = writeln!(io::stderr(), "{verdict}");
+    let _ = writeln!(io::stderr(), "{}", crate::visible::visible_lines(&verdict.to_string()));
     Ok(if code == exit_code::SUCCESS && !verdict.passed { exit_code::verdict_failed() } else { code })
 }
 

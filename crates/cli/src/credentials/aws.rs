@@ -116,7 +116,7 @@ fn read_profile(name: &str, variable: Environment<'_>) -> Result<Option<Profile>
         let home = || Some(PathBuf::from(variable("HOME")?).join(".aws").join(file));
         variable(own).map(PathBuf::from).or_else(home)
     };
-    let read = |path: Option<PathBuf>| match path.map(|path| (std::fs::read_to_string(&path), path)) {
+    let read = |path: Option<PathBuf>| match path.map(|path| (super::read_file(&path), path)) {
         None => Ok(String::new()),
         Some((Ok(text), _)) => Ok(text),
         Some((Err(error), _)) if error.kind() == std::io::ErrorKind::NotFound => Ok(String::new()),

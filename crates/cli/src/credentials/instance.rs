@@ -123,7 +123,7 @@ fn of_service_account(
 }
 
 fn read(path: &str) -> Result<String, String> {
-    std::fs::read_to_string(path).map_err(|error| format!("{path}: {error}"))
+    super::read_file(path.as_ref()).map_err(|error| format!("{path}: {error}"))
 }
 
 fn text(bytes: Vec<u8>) -> Result<String, String> {

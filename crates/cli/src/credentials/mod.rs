@@ -19,3 +19,8 @@ fn time_until(seconds: f64) -> Option<Duration> {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).ok()?;
     Duration::try_from_secs_f64(seconds).ok()?.checked_sub(now)
 }
+
+/// Reads a file with credentials.
+fn read_file(path: &std::path::Path) -> std::io::Result<String> {
+    milepost_broker::input::read_text(path, milepost_broker::input::FILE_BYTES_MAX)
+}

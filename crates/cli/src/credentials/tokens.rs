@@ -58,7 +58,7 @@ impl TokenOrigin {
         let printed = match self {
             Self::Endpoint(endpoint) => return endpoint.fetch(patience),
             Self::File(path) => {
-                std::fs::read_to_string(path).map_err(|error| format!("{}: {error}", path.display()))?
+                super::read_file(path).map_err(|error| format!("{}: {error}", path.display()))?
             }
             Self::Command(command) => process::output_of(command, patience)
                 .map_err(|why| format!("the command in sasl.oauthbearer.token.command: {why}"))?,

@@ -144,7 +144,8 @@ fn store(settings: &Properties, which: &str) -> Result<Option<Vec<u8>>, String> 
 }
 
 pub(super) fn file(path: &str) -> Result<Vec<u8>, String> {
-    std::fs::read(path).map_err(|error| format!("{path}: {error}"))
+    milepost_broker::input::read(path.as_ref(), milepost_broker::input::FILE_BYTES_MAX)
+        .map_err(|error| format!("{path}: {error}"))
 }
 
 #[cfg(test)]

@@ -56,12 +56,5 @@ fn read(path: &std::path::Path) -> Result<Vec<u8>, Failure> {
 
 fn read_small(path: &std::path::Path) -> Result<Vec<u8>, String> {
     const FILE_BYTES_MAX: u64 = 1 << 20;
-    let failed = |why: String| format!("{}: {why}", path.display());
-    let size = std::fs::metadata(path).map_err(|error| failed(error.to_string()))?.len();
-    if size > FILE_BYTES_MAX {
-        return Err(failed(format!(
-            "the file is too large for settings: {size} bytes, at most {FILE_BYTES_MAX}"
-        )));
-    }
-    std::fs::read(path).map_err(|error| failed(error.to_string()))
+    milepost_broker::input::read(path, FILE_BYTES_MAX).map_err(|error| format!("{}: {error}", path.display()))
 }

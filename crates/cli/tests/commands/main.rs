@@ -22,6 +22,7 @@ mod held_offline;
 mod importing;
 mod logging_in;
 mod meant;
+mod odd_text;
 mod offsets_dumped;
 mod offsets_kept;
 mod peeked;

@@ -7,6 +7,7 @@ use milepost_client::{Cluster, groups as client_groups, topics as client_topics}
 
 use super::line;
 use crate::settings;
+use crate::visible::is_hidden;
 
 /// The most names that a shell receives.
 const NAMES_MAX: usize = 10_000;
@@ -75,6 +76,7 @@ fn connect() -> Option<Cluster> {
 
 fn offered(current: &OsStr, names: impl IntoIterator<Item = String>) -> Vec<CompletionCandidate> {
     let typed = current.to_string_lossy();
-    let fitting = names.into_iter().filter(|name| name.starts_with(&*typed));
+    // Shells print the names as they are, and take a line for a name.
+    let fitting = names.into_iter().filter(|name| name.starts_with(&*typed) && !name.contains(is_hidden));
     fitting.take(NAMES_MAX).map(CompletionCandidate::new).collect()
 }

@@ -9,6 +9,7 @@ use milepost_client::{Fetched, Moved, Polled, TopicPartition};
 use super::template::Template;
 use crate::failure::{self, Failure};
 use crate::output::Output;
+use crate::visible::Notation;
 
 /// Whether to read more records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,7 +30,8 @@ pub(super) struct Printer<'a> {
 
 impl<'a> Printer<'a> {
     pub(super) fn new(template: &'a Template, count: Option<u64>) -> Self {
-        Self { template, output: Output::new(), left: count, written: BTreeMap::new() }
+        let notation = if *template == Template::Json { Notation::Json } else { Notation::Text };
+        Self { template, output: Output::new(notation), left: count, written: BTreeMap::new() }
     }
 
     /// Writes records up to the limit, and flushes them.

@@ -5,10 +5,10 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 use milepost_admin::formats::any::OffsetFile;
-use milepost_admin::formats::{OffsetRow, Rows, kafka_csv, rpk};
+use milepost_admin::formats::{OffsetRow, Rows, formula, kafka_csv, rpk};
 use milepost_admin::gather::{self, Origin, Source};
 use milepost_admin::snapshot::{self, Header, Snapshot};
-use milepost_admin::{NameMap, TopicFilter, shown_name};
+use milepost_admin::{NameMap, TopicFilter, few, shown_name};
 use milepost_client::TopicPartition;
 use milepost_client::groups::Committed;
 
@@ -20,9 +20,10 @@ use super::snapshot::captured;
 use super::target_offsets;
 use crate::clock;
 use crate::cluster_flags::ClusterFlags;
-use crate::failure::Failure;
+use crate::failure::{Failure, say};
 use crate::output::Output;
 use crate::report::ReportFlags;
+use crate::visible::Notation;
 
 /// The name in the header of an export.
 const EXPORT_NAME: &str = "export";
@@ -96,18 +97,33 @@ pub(super) fn run_export(export: &Export) -> Result<(), Failure> {
     if export.form == FileFormat::Rpk && groups != 1 {
         return Err(Failure::Usage("the rpk format does not name groups; export a single group".to_owned()));
     }
-    let mut output = Output::new();
+    let mut output =
+        Output::new(if export.form == FileFormat::Jsonl { Notation::Json } else { Notation::Text });
     output.write(|mut out| match export.form {
         FileFormat::Jsonl => snapshot::write(out, &snapshot),
         // As in Kafka's tool, rows omit the group only if the user named a single one. The number of groups does not
         // matter, because the columns of a regular backup must not change with the cluster.
         FileFormat::Csv => {
             let naming = if export.selection.is_one_name() { Naming::Nothing } else { Naming::Group };
-            kafka_csv::write(&mut out, &rows(&snapshot, naming))
+            let rows = rows(&snapshot, naming);
+            warn_of_formulas(&rows);
+            kafka_csv::write(&mut out, &rows)
         }
         FileFormat::Rpk => rpk::write(out, &rows(&snapshot, Naming::Nothing)),
     })?;
     output.flush()
+}
+
+/// Kafka's tool needs the exact names, so the file cannot mark them as text.
+fn warn_of_formulas(rows: &[OffsetRow]) {
+    let names = rows.iter().flat_map(|row| row.group.as_deref().into_iter().chain([&*row.partition.topic]));
+    let formulas: BTreeSet<&str> = names.filter(|name| formula::is_formula(name)).collect();
+    if !formulas.is_empty() {
+        say(&format!(
+            "a spreadsheet would take {} for a formula; for spreadsheets, use group describe --format csv",
+            few(formulas)
+        ));
+    }
 }
 
 /// Whether rows name their group.

@@ -13,6 +13,7 @@ use crate::documents::group_watch::{Group, GroupWatch};
 use crate::failure::Failure;
 use crate::output::Output;
 use crate::report::{Layout, LongDocument};
+use crate::visible::Notation;
 
 /// How often a wait checks for signals and closed pipes.
 const SLICE: Duration = Duration::from_millis(50);
@@ -22,7 +23,7 @@ pub(super) fn run(watch: &Watch, mut cluster: Cluster, subject: &Subject) -> Res
     let stop = cluster.options().stop.clone();
     let begin = Instant::now();
     let mut watched = Watched::default();
-    let output = Output::new();
+    let output = Output::new(Notation::Json);
     let mut done = 0;
     loop {
         let next = Instant::now() + watch.interval;

@@ -20,6 +20,7 @@ use crate::cluster_flags::ClusterFlags;
 use crate::commands::consume::from;
 use crate::failure::Failure;
 use crate::output::Output;
+use crate::visible::Notation;
 use entry::{Entry, Filter, Only};
 use shape::Shape;
 
@@ -92,7 +93,8 @@ pub(super) fn run(dump: &Dump) -> Result<(), Failure> {
         DumpFormat::Kafka3 => Shape::Kafka3,
     };
     let filter = Filter { groups: dump.groups.clone(), topics: dump.topics.clone(), only: dump.only };
-    let mut printer = Printer { shape, filter, output: Output::new() };
+    let notation = if matches!(shape, Shape::Json | Shape::Kafka) { Notation::Json } else { Notation::Text };
+    let mut printer = Printer { shape, filter, output: Output::new(notation) };
     if !dump.paths.is_empty() {
         return log::read_files(&dump.paths, only, &mut printer);
     }

@@ -17,6 +17,7 @@ use crate::documents::Optional;
 use crate::documents::field::Field;
 use crate::documents::offsets_dump as documents;
 use crate::output;
+use crate::visible::visible;
 
 /// The formats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,7 +80,7 @@ fn text(entry: &Entry<'_>, out: &mut dyn Write) -> io::Result<()> {
         What::Control(number) => format!("control record of type {number}"),
         What::Damaged(reason) => format!("damaged: {reason}"),
     };
-    out.write_all(words.as_bytes())?;
+    out.write_all(visible(&words).as_bytes())?;
     if let Some(producer) = entry.producer {
         write!(out, "  producer {}/{}", producer.id.0, producer.epoch.0)?;
     }
