@@ -13,6 +13,7 @@ use milepost_store::Store;
 
 mod address;
 mod connection;
+mod input;
 mod limits;
 mod objects;
 mod postgres;

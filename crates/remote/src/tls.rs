@@ -83,13 +83,15 @@ fn certified_key(identity: &Identity, provider: &CryptoProvider) -> Result<Certi
     let refused = |why: String| {
         unreadable("sslkey", &identity.key, &format!("{why}. Use a PEM key without a password"))
     };
-    let key = PrivateKeyDer::from_pem_file(&identity.key).map_err(|error| refused(error.to_string()))?;
+    let text = crate::input::read(&identity.key).map_err(|error| refused(error.to_string()))?;
+    let key = PrivateKeyDer::from_pem_slice(&text).map_err(|error| refused(error.to_string()))?;
     let key = provider.key_provider.load_private_key(key).map_err(|error| refused(error.to_string()))?;
     Ok(CertifiedKey::new(chain, key))
 }
 
 fn certificates(setting: &'static str, path: &Path) -> Result<Vec<CertificateDer<'static>>, OpenError> {
-    let found: Result<Vec<_>, _> = CertificateDer::pem_file_iter(path).and_then(Iterator::collect);
+    let text = crate::input::read(path).map_err(|error| unreadable(setting, path, &error))?;
+    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&text).collect();
     match found.map_err(|error| unreadable(setting, path, &error))? {
         found if found.is_empty() => Err(unreadable(setting, path, &"it has no certificate in the form PEM")),
         found => Ok(found),

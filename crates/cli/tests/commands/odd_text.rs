@@ -105,6 +105,7 @@ fn a_file_without_an_end_is_refused_with_the_limit() {
         "group import /dev/zero --bootstrap 127.0.0.1:1",
         "group list --bootstrap 127.0.0.1:1 --client-config /dev/zero",
         "group list --bootstrap 127.0.0.1:1 --client-config tls",
+        "backup --store postgres://user@127.0.0.1:1/name?sslmode=verify-full&sslrootcert=/dev/zero copy",
         "serve --listen 127.0.0.1:0 --config /dev/zero",
         "serve --listen 127.0.0.1:0 --config zero.properties",
     ] {

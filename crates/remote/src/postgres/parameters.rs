@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::{fs, io};
+use std::io;
 
 use percent_encoding::percent_decode_str;
 
@@ -133,7 +133,7 @@ fn of_service(
 ) -> Result<Vec<(String, String)>, OpenError> {
     let refused = |why| OpenError::Setting { name: "service", why };
     for file in files {
-        let text = match fs::read_to_string(&file) {
+        let text = match crate::input::read_text(&file) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
             read => read.map_err(|error| refused(format!("{}: {error}", file.display())))?,
         };

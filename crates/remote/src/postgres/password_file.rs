@@ -24,7 +24,7 @@ pub(super) fn find(file: &Path, host: &Host, database: &str, user: &str) -> Resu
         }
         Ok(_) => {}
     }
-    let text = fs::read_to_string(file).map_err(|error| ignored(&error))?;
+    let text = crate::input::read_text(file).map_err(|error| ignored(&error))?;
     Ok(find_in(&text, host, database, user))
 }
 
