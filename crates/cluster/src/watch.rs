@@ -129,10 +129,12 @@ impl<'a> Watch<'a> {
             let (mut store, probed) = ((self.shared.connect)(), Arc::clone(&self.probed));
             let (litter, identity) = (self.shared.litter.clone(), Arc::clone(&self.shared.identity));
             // A successor that is told the end of the journal does not look at the store again.
-            let probe = move || match identity.confirm(&mut *store).and_then(|()| knock::probe(&mut *store, &litter)) {
-                Ok(()) => probed.store(number, Ordering::Relaxed),
-                Err(failure) => tracing::debug!("cannot write to the store: {failure}"),
-            };
+            let probe =
+                move || match identity.confirm(&mut *store).and_then(|()| knock::probe(&mut *store, &litter))
+                {
+                    Ok(()) => probed.store(number, Ordering::Relaxed),
+                    Err(failure) => tracing::debug!("cannot write to the store: {failure}"),
+                };
             self.probe = Some(thread::Builder::new().name("milepost-probe".into()).spawn(probe)?);
         }
         Ok(())

@@ -3,8 +3,8 @@
 //! No message repeats a part of the address, because a password with a separator in it may have ended up anywhere.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
 use std::io;
+use std::path::{Path, PathBuf};
 
 use percent_encoding::percent_decode_str;
 
