@@ -8,7 +8,9 @@ from collections import namedtuple
 LOSSES = ("kill", "terminate", "sleep", "vanish", "cut_from_store")
 OF_A_SERVER = (*LOSSES, "hand_over", "cut_from_servers", "cut_outgoing", "cut_incoming", "delay")
 OF_THE_STORE = ("store_hangs", "store_is_full", "store_is_down", "store_denies_writes")
-KINDS = (*OF_A_SERVER, *OF_THE_STORE, "kill_all")
+# No other fault overlaps with these.
+ALONE = ("kill_all", "store_goes_back", "store_loses_object")
+KINDS = (*OF_A_SERVER, *OF_THE_STORE, *ALONE)
 
 # `victim` counts from the owner, which is 0. `seed` decides the details.
 Fault = namedtuple("Fault", "kind victim seconds seed")
@@ -29,7 +31,7 @@ def plan(seed, count, only=None):
     for turn in itertools.count():
         for kind in dice.sample(KINDS, len(KINDS)):
             faults = [fault(kind, dice.choice([0, 0, 0, 1, 2]) if turn else 0)]
-            if turn and kind != "kill_all" and dice.random() < 0.4:
+            if turn and kind not in ALONE and dice.random() < 0.4:
                 # Often the server that is taking over.
                 victim = dice.choice([one for one in range(3) if one != faults[0].victim or kind in OF_THE_STORE])
                 faults.append(fault(dice.choice(OF_A_SERVER + (() if kind in OF_THE_STORE else OF_THE_STORE)), victim))

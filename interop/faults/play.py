@@ -83,6 +83,7 @@ class Play:
         self.played = Counter()
         self.pauses = defaultdict(list)
         self.handed_over = 0
+        self.losses = Counter()
         self.witnesses = []
 
     @contextlib.contextmanager
@@ -163,6 +164,44 @@ class Play:
 
     def store_denies_writes(self, *_):
         return self.store.denying_writes()
+
+    def takeovers(self):
+        return sum(server.whole_log().count("took the journal over, with epoch") for server in self.servers)
+
+    @contextlib.contextmanager
+    def store_goes_back(self, _server, _dice):
+        """The owner must write again what the store forgets. With a takeover meanwhile that would be lost, so the others sleep."""
+        takeovers = self.takeovers()
+        owner, *others = self.owner_first()
+        with contextlib.ExitStack() as stack:
+            for other in others:
+                stack.enter_context(self.sleep(other, None))
+            self.store.snapshot()
+            yield
+            with contextlib.closing(Client([owner])) as client:
+                if self.takeovers() == takeovers and self.load.commit(client.attempt):
+                    self.store.go_back()
+                    self.losses["steps back of the store"] += 1
+                    wait_until(lambda: self.load.commit(client.attempt), "the owner does not repair the store")
+
+    @contextlib.contextmanager
+    def store_loses_object(self, server, dice):
+        """While no server runs. If the next one needs the object, it must refuse the store until the object is back."""
+        with self.kill_all(server, dice):
+            keys = self.store.keys()
+            # Nothing may prove the loss of the last six rounds.
+            rounds = [key for key in keys if key.startswith("journal/")][-30:-7]
+            lost = dice.choice(rounds + [key for key in keys if key.startswith(("segment/", "checkpoint/"))][-10:] or [f"journal/0/{1:020}/{0:020}"])
+            self.store.rename(lost, f"lost/{lost}")
+            takeovers = self.takeovers()
+            server.spawn()
+            wait_until(lambda: not server.running() or self.takeovers() > takeovers, "the server neither starts nor refuses")
+            if not server.running():
+                refusal = server.log_tail(1)
+                assert server.wait() == REFUSED and (lost in refusal or "cannot join the cluster" in refusal), refusal
+                self.losses["refusals of a store that lacks an object"] += lost in refusal
+                self.store.rename(f"lost/{lost}", lost)
+            yield
 
     def start_servers(self):
         stopped = [server for server in self.servers if server.process is None]
@@ -271,6 +310,7 @@ class Play:
             "acknowledged commits": len(acknowledged(history.committed)),
             "committed offsets read": len(history.offsets_read),
             **Counter(f"transactions {one.outcome}" for one in history.transactions),
+            **self.losses,
             "successful hand-overs": self.handed_over,
             "packets dropped": self.network.dropped,
             "packets delayed": self.network.delayed,

@@ -12,7 +12,8 @@ import threading
 
 from faults.network import ADDRESSES
 from harness.cluster import CREDENTIALS, Store
-from harness.database import Database
+from harness.database import Database, programs
+from harness.patience import wait_until
 
 PORT = 7000
 HOST = f"{ADDRESSES['store']}:{PORT}"
@@ -21,10 +22,11 @@ CHUNK_BYTES = 1 << 16
 
 
 class FaultyStore:
-    """Subclasses have `address` and `environment` for servers, `error` for an answer, `create` and `has_written`."""
+    """Subclasses have `address` and `environment` for servers, `error` for an answer, `create`, `has_written`, `keys` and `rename`."""
 
     def __init__(self, program, folder):
         self.disk = os.path.join(folder, "store")
+        self.earlier = os.path.join(folder, "earlier")
         os.mkdir(self.disk)
         subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={DISK_BYTES}", "store", self.disk], check=True)
         self.server = self.create(program, folder).start()
@@ -91,6 +93,19 @@ class FaultyStore:
         yield
         self.denies_writes = False
 
+    def snapshot(self):
+        """The files as a crash at this moment would leave them."""
+        with self.hanging():
+            shutil.rmtree(self.earlier, ignore_errors=True)
+            subprocess.run(["cp", "-a", self.disk, self.earlier], check=True)
+
+    def go_back(self):
+        with self.down():
+            # The processes of a database may still write while they end.
+            wait_until(lambda: subprocess.run(["find", self.disk, "-mindepth", "1", "-delete"]).returncode == 0, "the disk stays in use")
+            subprocess.run(["cp", "-a", f"{self.earlier}/.", self.disk], check=True)
+        shutil.rmtree(self.earlier)
+
     def recover(self):
         """What an operator does after the disk was full."""
 
@@ -104,6 +119,13 @@ class Objects(FaultyStore):
     @staticmethod
     def has_written(methods, answer):
         return b"PUT " in methods and answer.startswith(b"HTTP/1.1 200")
+
+    def keys(self):
+        root = pathlib.Path(self.disk, "bucket/faults")
+        return sorted(str(path.relative_to(root)) for path in root.rglob("*") if path.is_file())
+
+    def rename(self, key, new):
+        os.renames(*(os.path.join(self.disk, "bucket/faults", name) for name in (key, new)))
 
 
 class Rows(FaultyStore):
@@ -119,6 +141,16 @@ class Rows(FaultyStore):
     @staticmethod
     def has_written(_methods, answer):
         return b"INSERT 0 1\0" in answer
+
+    def sql(self, statement):
+        psql = [os.path.join(programs(), "psql"), "-h", "127.0.0.1", "-p", str(self.server.port), "-U", "milepost", "postgres"]
+        return subprocess.run([*psql, "-Atc", statement], check=True, capture_output=True, text=True).stdout.split()
+
+    def keys(self):
+        return self.sql("select key from milepost_objects order by key")
+
+    def rename(self, key, new):
+        self.sql(f"update milepost_objects set key = '{new}' where key = '{key}'")
 
     def recover(self):
         # PostgreSQL ends if its log has no space, perhaps only in a moment.

@@ -325,7 +325,7 @@ def test_two_format_levels_take_over_from_each_other_until_the_raise(start, name
             assert committed(connection, name) == (offset - 1 if offset else None)
             assert commit(connection, name, name, offset) == wire.NO_ERROR
         status = operator.status()
-        assert (status["owner"], status["format_level"], bool(status["takeovers"])) == (owner, level, level == 2)
+        assert (status["owner"], status["format_level"], bool(status["takeovers"])) == (owner, level, level >= 2)
 
     def update(server):
         del cluster.servers[server].flags[-len(OLD) :]
@@ -351,11 +351,11 @@ def test_two_format_levels_take_over_from_each_other_until_the_raise(start, name
     assert cluster.servers["c"].stop() == 0
     operator.wait_for_warm(1)
     assert "the server c is absent" in operator.run("upgrade", "--yes").err
-    assert operator.run("upgrade", "--ignore-absent", "--dry-run").ok() == "would raise the format level from 1 to 2\n"
-    assert operator.run("upgrade", "--ignore-absent", "--yes").ok() == "raised the format level from 1 to 2\n"
-    is_refused(cluster.servers["c"], "the cluster has format level 2")
+    assert operator.run("upgrade", "--ignore-absent", "--dry-run").ok() == "would raise the format level from 1 to 3\n"
+    assert operator.run("upgrade", "--ignore-absent", "--yes").ok() == "raised the format level from 1 to 3\n"
+    is_refused(cluster.servers["c"], "the cluster has format level 3")
     assert operator.run("hand-over").ok() == "handed the journal over from a to b\n"
-    check("b", 2)
+    check("b", 3)
 
 
 def test_without_the_store_the_owner_stays_or_stops_and_abandoned_requests_are_dropped(start, name):

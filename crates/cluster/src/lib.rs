@@ -21,6 +21,7 @@ mod state;
 mod succession;
 #[cfg(test)]
 mod tests;
+mod verification;
 mod warm;
 mod watch;
 mod watchdog;
@@ -174,6 +175,7 @@ impl Cluster {
         identity::learn(&shared).map_err(JoinError::Link)?;
         knock::answer(&shared).map_err(JoinError::Link)?;
         watchdog::start(&shared).map_err(JoinError::Link)?;
+        verification::start(&shared).map_err(JoinError::Link)?;
         Ok(Self(shared))
     }
 
@@ -257,6 +259,8 @@ impl Cluster {
     /// Tells the other servers the format level. Those that do not understand it end.
     pub fn set_format_level(&self, level: i16) {
         self.0.change(|state| state.format_level = Some(level));
+        let progress = self.0.state().progress.clone();
+        progress.set_format_level(level);
     }
 
     /// Tells the other servers which checks of clients a successor must make. Those that lack one end.

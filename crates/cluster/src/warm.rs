@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use milepost_storage::{
     AcquireError, DistinctFolders, Durability, Engine, FileSystem as _, FlushMode, LocalEngine,
@@ -20,6 +20,8 @@ use crate::{Connect, Shared};
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// The same, for the busiest journal.
 const PAUSE_MIN: Duration = Duration::from_millis(20);
+/// How often the copies are compared with the store.
+const VERIFY_INTERVAL: Duration = Duration::from_secs(10);
 /// Single failures are normal: the owner deletes objects that this server was about to read.
 const FAILURES_BEFORE_WARNING: u32 = 5;
 /// The cache needs no journal, so its files are as small as possible.
@@ -66,8 +68,24 @@ impl Warm {
 
 fn follow(standby: &Standby, store: &mut dyn Store, is_warm: &AtomicBool, dropped: &Receiver<()>) {
     let (mut pause, mut failures) = (Duration::ZERO, 0_u32);
+    let (mut verified_at, mut is_ahead) = (Instant::now(), false);
     while dropped.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
+        if (is_ahead || verified_at.elapsed() >= VERIFY_INTERVAL)
+            // A store that fails is reported below.
+            && let Ok(loss) = standby.verify(store)
+        {
+            verified_at = Instant::now();
+            if let Some(loss) = loss.as_ref().filter(|_| !is_ahead) {
+                is_warm.store(false, Ordering::Relaxed);
+                tracing::error!(
+                    "this server knows more than the store {}, which has lost data: {loss}",
+                    store.place()
+                );
+            }
+            is_ahead = loss.is_some();
+        }
         pause = match standby.follow(store) {
+            Ok(_) if is_ahead => PAUSE_MAX,
             Ok(Followed::Behind) => Duration::ZERO,
             Ok(Followed::Warm { new_objects }) => {
                 failures = 0;

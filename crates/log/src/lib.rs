@@ -29,7 +29,9 @@ pub use cleaner::CleaningJob;
 pub use client_batch::{BatchCheck, BatchRules};
 pub use error::{AppendError, Ended, OpenError, ReadError};
 pub use leader_epochs::EpochStart;
-pub use logset::{LogSet, Progress, RecoveryReport, read_covered, read_files};
+pub use logset::{
+    LogSet, PartitionRemains, Progress, RecoveryReport, read_covered, read_files, read_remains,
+};
 pub use partition::{Appended, CheckedFiles, Damage, DamageKind, PartitionLog};
 #[cfg(feature = "planted-bugs")]
 pub use planted_bug::PlantedBug;

@@ -4,10 +4,11 @@
 //! | --- | --- |
 //! | 1 | all formats of the first version; data without a level has this one |
 //! | 2 | the metadata records FormatLevel and Takeovers |
+//! | 3 | version 2 of rounds and manifests in the store of a cluster (`milepost-volumes`) |
 
 /// The level of data without a record of its level.
 pub const FORMAT_LEVEL_MIN: i16 = 1;
 /// The first level that records takeovers.
 pub const TAKEOVERS_FROM_LEVEL: i16 = 2;
 /// The newest level that this version understands.
-pub const FORMAT_LEVEL_MAX: i16 = 2;
+pub const FORMAT_LEVEL_MAX: i16 = 3;

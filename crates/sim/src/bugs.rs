@@ -43,6 +43,8 @@ pub enum StoreBug {
     ConditionIgnored,
     /// A read that failed says that the object is missing.
     FailureIsMissing,
+    /// New connections are not counted, so the owner does not notice that the store has gone back.
+    ConnectionsNotCounted,
 }
 
 /// A bug in a journal far away.

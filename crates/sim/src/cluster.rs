@@ -15,10 +15,13 @@ const SERVERS_MAX: usize = 5;
 const ATTEMPTS_MAX: usize = 10;
 /// A server that dies during its takeover has sent fewer requests than this.
 const LAST_REQUESTS_MAX: u64 = 8;
+/// The rounds in flight of the first format, and a seal.
+const UNPROVEN_OBJECTS: usize = 7;
 
 pub(crate) struct Cluster {
     store: SimulatedStore,
     settings: VolumeSettings,
+    format_level: i16,
     bug: Option<PlantedBug>,
     dice: Rng,
     /// All servers but the owner.
@@ -52,7 +55,8 @@ impl Cluster {
             ..VolumeSettings::default()
         };
         let others = (0..dice.index(SERVERS_MAX)).map(|_| Other::new(settings)).collect();
-        Self { store, settings, bug, dice, others, attempts: 0, progress: Progress::default() }
+        let format_level = Rng::new(seed, "level").pick(&[2, 3]);
+        Self { store, settings, format_level, bug, dice, others, attempts: 0, progress: Progress::default() }
     }
 
     /// The number of servers.
@@ -74,6 +78,42 @@ impl Cluster {
         let other = &mut self.others[index];
         // A failure only leaves the copies incomplete.
         other.was_warm |= matches!(other.standby.follow(&mut *store), Ok(Followed::Warm { .. }));
+    }
+
+    /// Whether the owner has no write in flight, and has verified the store.
+    pub(crate) fn is_settled(&self) -> bool {
+        self.progress.end().is_some()
+    }
+
+    /// Lets the owner verify the store, as its timer does.
+    pub(crate) fn verify(&self) {
+        self.progress.verify();
+    }
+
+    /// The store loses one of its objects, but none of the last rounds, whose loss nothing would prove. If a server without copies refuses
+    /// the store then, the object comes back. Otherwise no later owner may miss it.
+    pub(crate) fn lose_object(&mut self, counts: &mut Counts) -> Checked {
+        // Requests of the dead owner may bring an object back.
+        while let Some(at) = self.store.next_event_at() {
+            self.store.advance_to(at);
+        }
+        let mut objects = self.store.objects();
+        let journal: Vec<_> =
+            objects.keys().filter(|key| key.as_str().starts_with("journal/")).cloned().collect();
+        let kept = &journal[journal.len().saturating_sub(UNPROVEN_OBJECTS)..];
+        let candidates: Vec<_> = objects.keys().filter(|key| !kept.contains(key)).cloned().collect();
+        let Some(lost) = candidates.get(self.dice.index(candidates.len().max(1))) else { return Ok(()) };
+        self.store.lose(lost);
+        self.progress = Progress::default();
+        match self.attempt(&Other::new(self.settings), None) {
+            Err(refusal) if refusal.what.contains(lost.as_str()) => {
+                counts.refused_losses += 1;
+                self.store
+                    .go_back_to(self.store.objects().into_iter().chain(objects.remove_entry(lost)).collect());
+                Ok(())
+            }
+            taken => taken.map(drop),
+        }
     }
 
     /// Some servers die at any request of their takeover, then one succeeds. The earlier owner takes its place, without copies.
@@ -120,6 +160,7 @@ impl Cluster {
         };
         match looked.and_then(|_| server.standby.take_over(&|| self.connect(requests), &contender, told)) {
             Ok((engine, progress)) => {
+                progress.set_format_level(self.format_level);
                 self.progress = progress;
                 Ok(Some(engine))
             }

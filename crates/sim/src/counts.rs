@@ -47,6 +47,10 @@ pub struct Counts {
     pub replaced_answers: u64,
     /// How often a store far away was down for a while.
     pub outages: u64,
+    /// How often it went back in time.
+    pub steps_back: u64,
+    /// Lost objects for which a server refused it.
+    pub refused_losses: u64,
     /// Takeovers by a server with copies.
     pub warm_takeovers: u64,
     /// Servers that died during their takeover.
@@ -58,7 +62,7 @@ pub struct Counts {
 }
 
 impl Counts {
-    fn all(&mut self) -> [&mut u64; 26] {
+    fn all(&mut self) -> [&mut u64; 28] {
         [
             &mut self.batches_repeated,
             &mut self.member_commits,
@@ -82,6 +86,8 @@ impl Counts {
             &mut self.replaced_refusals,
             &mut self.replaced_answers,
             &mut self.outages,
+            &mut self.steps_back,
+            &mut self.refused_losses,
             &mut self.warm_takeovers,
             &mut self.contenders_died,
             &mut self.takeovers_with_other_clock,

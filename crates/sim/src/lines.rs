@@ -76,6 +76,6 @@ impl Store for Line {
     }
 
     fn connections_opened(&self) -> u64 {
-        self.store.connections_opened()
+        if self.bug == Some(StoreBug::ConnectionsNotCounted) { 0 } else { self.store.connections_opened() }
     }
 }

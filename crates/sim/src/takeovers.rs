@@ -1,4 +1,5 @@
-//! A run of a cluster: rounds take 50 ms, requests fail for a while, and servers take over from each other. In half of the runs
+//! A run of a cluster: rounds take 50 ms, requests fail for a while, the store goes back in time or loses an object, and servers take over
+//! from each other. In half of the runs
 //! each server has a wall clock of its own.
 
 use std::fmt::Display;
@@ -7,7 +8,7 @@ use std::time::Duration;
 use milepost_broker::node::Node;
 use milepost_log::RecoveryReport;
 use milepost_storage::Engine;
-use milepost_store::{SimulatedStore, StoreFaults};
+use milepost_store::{Key, Objects, SimulatedStore, StoreFaults};
 
 use crate::bugs::PlantedBug;
 use crate::check::{Checked, Violation, promise};
@@ -30,6 +31,10 @@ const PAUSE_MS: u64 = 4_500;
 const EVENTS_MIN: u64 = 200;
 /// The longest time without the store, in events.
 const OUTAGE_EVENTS_MAX: u64 = 150;
+/// The most events that the store forgets when it goes back.
+const FORGOTTEN_EVENTS_MAX: u64 = 100;
+/// The most steps that an owner needs to write again what the store has forgotten.
+const REPAIR_STEPS_MAX: u32 = 2_000;
 
 /// How a server becomes the owner of the data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,6 +56,8 @@ struct Run {
     faults: StoreFaults,
     world: World,
     starts: u32,
+    /// Decides what the store loses.
+    losses: Rng,
 }
 
 /// Plays one seed on a store far away.
@@ -82,7 +89,8 @@ pub(crate) fn play(seed: u64, bug: Option<PlantedBug>) -> Result<Report, Violati
     if has_own_clocks {
         world.give_own_clocks(cluster.size());
     }
-    let mut run = Run { bug, servers, cluster, store, faults, world, starts: 0 };
+    let mut run =
+        Run { bug, servers, cluster, store, faults, world, starts: 0, losses: Rng::new(seed, "losses") };
     run.play().map_err(|violation| run.world.explain(violation))?;
     Ok(Report::new(&run.world, run.starts))
 }
@@ -105,6 +113,11 @@ impl Run {
         self.store.configure(self.faults);
         self.world.calm_down()?;
         self.perhaps_pause()?;
+        if self.losses.chance(2) {
+            self.world.note(|| "the store loses an object".to_owned());
+            self.world.oracle.start_tried();
+            self.cluster.lose_object(&mut self.world.counts)?;
+        }
         self.take_over(Takeover::AfterKill)?;
         self.world.disconnect_all();
         self.world.note_files();
@@ -195,7 +208,21 @@ impl Run {
             let begin = faults.below(events);
             begin..begin + 1 + faults.below(OUTAGE_EVENTS_MAX)
         });
+        let forgotten = (outage.is_none() && self.losses.chance(2)).then(|| {
+            let begin = self.losses.below(events - FORGOTTEN_EVENTS_MAX);
+            begin..begin + 1 + self.losses.below(FORGOTTEN_EVENTS_MAX)
+        });
+        let mut earlier = Objects::new();
         for event in 0..events {
+            if forgotten.as_ref().is_some_and(|forgotten| forgotten.start == event) {
+                earlier = self.store.objects();
+            }
+            if forgotten.as_ref().is_some_and(|forgotten| forgotten.end == event) {
+                self.go_back(std::mem::take(&mut earlier));
+            }
+            if self.losses.chance(100) {
+                self.cluster.verify();
+            }
             if outage.as_ref().is_some_and(|outage| outage.start == event) {
                 self.world.note(|| "the store is down".to_owned());
                 self.world.counts.outages += 1;
@@ -221,11 +248,42 @@ impl Run {
                 _ => self.pass_time(),
             }
         }
+        if forgotten.is_some() {
+            self.await_repair()?;
+        }
         // An owner that writes nothing does not notice that it was replaced.
         if outage.is_none_or(|outage| outage.end < events) && self.world.dice.faults.chance(2) {
             self.world.calm_down()?;
         }
         Ok(())
+    }
+
+    /// As a database that fails over to an asynchronous standby. An owner gives up if more than one volume is gone.
+    fn go_back(&mut self, earlier: Objects) {
+        let is_opening = |key: &&Key| {
+            key.as_str().starts_with("journal/") && key.as_str().ends_with("/00000000000000000000")
+        };
+        let volumes = |objects: &Objects| objects.keys().filter(is_opening).count();
+        if volumes(&self.store.objects()) <= volumes(&earlier) + 1 {
+            self.world.note(|| "the store goes back".to_owned());
+            self.world.counts.steps_back += 1;
+            self.world.storage_may_fail = true;
+            self.store.go_back_to(earlier);
+            self.store.break_connections();
+        }
+    }
+
+    /// What the store has forgotten would be lost if the owner died now.
+    fn await_repair(&mut self) -> Checked {
+        for _ in 0..REPAIR_STEPS_MAX {
+            self.world.step();
+            self.world.collect()?;
+            if self.cluster.is_settled() {
+                return Ok(());
+            }
+            self.world.pass_ms(10);
+        }
+        Err(Violation::new("the owner does not repair the store".to_owned()))
     }
 
     fn pass_time(&mut self) {

@@ -190,6 +190,11 @@ fn wrong_answers_of_a_store_are_noticed() {
 }
 
 #[test]
+fn a_store_that_goes_back_behind_a_trusted_connection_is_noticed() {
+    assert_noticed(PlantedBug::Store(StoreBug::ConnectionsNotCounted), "acknowledged data is damaged");
+}
+
+#[test]
 fn a_partition_assigned_before_it_is_revoked_is_noticed() {
     assert_noticed(PlantedBug::Groups(GroupBug::RevocationNotAwaited), "still owns it");
 }

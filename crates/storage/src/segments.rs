@@ -182,6 +182,11 @@ pub trait SegmentStore: Send {
     /// If a checkpoint is running.
     fn begin_checkpoint(&mut self, files: &[FileId], document: Vec<u8>);
 
+    /// Whether the data of removed folders stays in the storage until there are further checkpoints.
+    fn wants_checkpoint(&self) -> bool {
+        false
+    }
+
     /// Returns the progress of the checkpoint.
     fn poll_checkpoint(&mut self) -> CheckpointState;
 

@@ -28,7 +28,7 @@ pub use check::{CONTENDERS, Unfit, check};
 pub use counted::RequestCounts;
 pub use key::{InvalidKey, KEY_BYTES_MAX, Key};
 #[cfg(any(test, feature = "simulated"))]
-pub use simulated::{SimulatedStore, StoreFaults};
+pub use simulated::{Objects, SimulatedStore, StoreFaults};
 
 /// The largest object that [`Request::Create`] accepts, in bytes. Larger files are stored in parts.
 pub const OBJECT_BYTES_MAX: usize = 64 << 20;

@@ -62,6 +62,9 @@ impl StoreFaults {
     }
 }
 
+/// The content of a store.
+pub type Objects = BTreeMap<Key, Bytes>;
+
 /// The store. Clones share it.
 #[derive(Clone)]
 pub struct SimulatedStore(Arc<Mutex<State>>);
@@ -111,8 +114,23 @@ impl SimulatedStore {
 
     /// The objects now.
     #[must_use]
-    pub fn objects(&self) -> BTreeMap<Key, Bytes> {
+    pub fn objects(&self) -> Objects {
         self.state().objects.clone()
+    }
+
+    /// The store loses an object, and tells nobody.
+    pub fn lose(&self, key: &Key) {
+        self.state().objects.remove(key);
+    }
+
+    /// The store goes back to earlier [`SimulatedStore::objects`], as after the restore of a dump. Connections stay.
+    pub fn go_back_to(&self, objects: Objects) {
+        self.state().objects = objects;
+    }
+
+    /// All connections break, as in a failover. The requests in flight fail, and have no effect unless they had one already.
+    pub fn break_connections(&self) {
+        self.state().break_connections();
     }
 
     /// The number of requests so far.
@@ -167,7 +185,7 @@ impl Store for Connection {
     }
 
     fn connections_opened(&self) -> u64 {
-        0
+        self.store.state().reconnections
     }
 }
 

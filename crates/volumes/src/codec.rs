@@ -24,15 +24,25 @@ pub(crate) fn finish(mut out: Vec<u8>) -> Bytes {
     out.into()
 }
 
+/// A version of the formats of journal objects and manifests. Both are always read.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Version {
+    #[default]
+    One = 1,
+    /// From format level 3 on.
+    Two = 2,
+}
+
 /// Checks and removes the checksum, the magic number and the version.
-pub(crate) fn begin(mut bytes: Bytes, magic: u32, version: u8) -> Result<Bytes, Invalid> {
+pub(crate) fn begin(mut bytes: Bytes, magic: u32) -> Result<(Version, Bytes), Invalid> {
     let content_bytes = bytes.len().checked_sub(CRC_BYTES).ok_or(Invalid::Damaged)?;
     let stored = bytes.split_off(content_bytes).get_u32_le();
     if crc32c::crc32c(&bytes) != stored || bytes.try_get_u32_le().ok() != Some(magic) {
         return Err(Invalid::Damaged);
     }
     match bytes.try_get_u8() {
-        Ok(found) if found == version => Ok(bytes),
+        Ok(1) => Ok((Version::One, bytes)),
+        Ok(2) => Ok((Version::Two, bytes)),
         Ok(other) => Err(Invalid::Version(other)),
         Err(_) => Err(Invalid::Damaged),
     }

@@ -10,7 +10,7 @@ use milepost_store::{Reply, Request, Store};
 
 use crate::files::{Manifest, load_manifest};
 use crate::keys::{self, ObjectRef};
-use crate::requests::Requests;
+use crate::requests::{MISSING, Requests};
 use crate::takeover::{End, Head, Sealed};
 
 /// How often the copy continues with a later moment.
@@ -66,8 +66,7 @@ impl Export<'_> {
     /// Copies the files of the present moment. `None` if the journal has just moved to another volume.
     fn attempt(&mut self) -> Result<Option<EngineState>, AcquireError> {
         let Some(Head { volume, end }) = self.requests.find_head()? else {
-            let why = format!("no cluster has used the store {}; check its address", self.requests.0.place());
-            return Err(AcquireError::NotDataFolder { why });
+            return Err(self.requests.without_journal());
         };
         // In an older volume, the first deleted round looks like the end.
         if self.requests.newest_volume()? != Some(volume) {
@@ -77,7 +76,7 @@ impl Export<'_> {
         let found = self.requests.load(&Sealed { volume, objects })?;
         let (manifest, document) = load_manifest(self.requests.0, found.checkpoint)?;
         self.copy_files(&manifest)?;
-        let files = manifest.0.into_iter().map(|(name, file)| (name, file.length())).collect();
+        let files = manifest.files.into_iter().map(|(name, file)| (name, file.length())).collect();
         Ok(Some(EngineState {
             document,
             files,
@@ -97,14 +96,14 @@ impl Export<'_> {
         let objects = missing.chunk_by(|one, next| one.object == next.object).rev();
         let last_of_file: BTreeMap<_, _> =
             objects.clone().flatten().map(|piece| (&piece.file, piece)).collect();
-        let (of, bytes) = (manifest.0.len() + 1, self.written.iter().map(|piece| piece.length).sum());
-        let mut progress = Copied { files: manifest.0.len() - last_of_file.len(), of, bytes };
+        let (of, bytes) = (manifest.files.len() + 1, self.written.iter().map(|piece| piece.length).sum());
+        let mut progress = Copied { files: manifest.files.len() - last_of_file.len(), of, bytes };
         let mut result = Ok(());
         for pieces in objects {
             let key = keys::part(pieces[0].object);
             let Reply::Found(object) = self.requests.ask(&Request::Get { key: key.clone(), part: None })?
             else {
-                result = Err(self.requests.corrupt(&key, "the object is missing"));
+                result = Err(self.requests.corrupt(&key, MISSING));
                 continue;
             };
             for piece in pieces {
@@ -124,7 +123,7 @@ impl Export<'_> {
 
 fn pieces(manifest: &Manifest) -> BTreeSet<Piece> {
     let mut pieces = BTreeSet::new();
-    for (name, file) in &manifest.0 {
+    for (name, file) in &manifest.files {
         let mut in_file = 0;
         for extent in &file.0 {
             let (object, in_object, length) = (extent.object, extent.at, extent.length);

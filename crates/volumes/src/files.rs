@@ -9,6 +9,7 @@ use crate::requests::Requests;
 mod cached;
 mod copies;
 mod downloads;
+mod erasure;
 mod leftovers;
 mod manifest;
 mod segments;

@@ -8,14 +8,21 @@ use milepost_storage::{AcquireError, Copied, FileName, StoreError, WholeCheckpoi
 use milepost_store::Store;
 
 use crate::VolumeSettings;
+use crate::codec::Version;
 use crate::files::{Extent, Manifest, StoredFile};
 use crate::keys::{self, ObjectRef};
 use crate::object::{Body, Object};
 use crate::requests::{Outcome, Requests};
 
-const FIRST_VOLUME: u64 = 1;
+/// The name in the opening of an import.
+pub(crate) const IMPORTER: &str = "import";
 /// An import counts its objects from a random number above this one, so that their keys differ from those of servers and other imports.
 const COUNTS_FROM: u64 = 1 << 62;
+
+/// Whether an import has written this object, and not a server.
+pub(crate) fn is_imported(object: ObjectRef) -> bool {
+    object.count >= COUNTS_FROM
+}
 
 /// Why a store was not filled.
 #[derive(Debug, thiserror::Error)]
@@ -50,6 +57,18 @@ pub fn require_new(store: &mut dyn Store) -> Result<(), ImportError> {
 /// [`ImportError`]. The store has all of the data or none.
 pub fn import(
     store: &mut dyn Store,
+    from: WholeCheckpoint,
+    attempt: u128,
+    settings: &VolumeSettings,
+    tell: &mut dyn FnMut(Copied),
+) -> Result<(), ImportError> {
+    begin_volume(store, 1, from, attempt, settings, tell)
+}
+
+/// Uploads the checkpoint, and opens a volume that needs nothing before it.
+pub(crate) fn begin_volume(
+    store: &mut dyn Store,
+    volume: u64,
     mut from: WholeCheckpoint,
     attempt: u128,
     settings: &VolumeSettings,
@@ -57,7 +76,7 @@ pub fn import(
 ) -> Result<(), ImportError> {
     let mut parts = Parts {
         requests: Requests(store),
-        object: ObjectRef { volume: FIRST_VOLUME, count: COUNTS_FROM + attempt as u64 % COUNTS_FROM },
+        object: ObjectRef { volume, count: COUNTS_FROM + attempt as u64 % COUNTS_FROM },
         bytes: Vec::new(),
         bytes_max: settings.part_bytes,
         progress: Copied { of: from.files.len(), ..Copied::default() },
@@ -66,21 +85,22 @@ pub fn import(
     let mut manifest = Manifest::default();
     for (name, length_bytes) in std::mem::take(&mut from.files) {
         let stored = parts.add(&mut from, &name, length_bytes)?;
-        manifest.0.insert(name, stored);
+        manifest.files.insert(name, stored);
     }
     parts.upload()?;
     let Parts { mut requests, object, .. } = parts;
-    requests.upload(&keys::manifest(object), &manifest.encode(&from.document))?;
+    requests.upload(&keys::manifest(object), &manifest.encode(&from.document, Version::One))?;
     let opening = Object {
         attempt,
         epoch: from.epoch,
         round: from.covered.next(),
         trimmed_below: from.covered.next(),
         checkpoint: Some(object),
+        settled_below: None,
         // Without an address, the first server takes over at once.
-        body: Body::Opening { node: "import".to_owned(), about: Bytes::new() },
+        body: Body::Opening { node: IMPORTER.to_owned(), about: Bytes::new() },
     };
-    match requests.create(&keys::object(FIRST_VOLUME, 0), &opening)? {
+    match requests.create(&keys::object(volume, 0), &opening)? {
         Outcome::Created => Ok(()),
         Outcome::Taken(_) => Err(ImportError::InUse(requests.0.place())),
     }

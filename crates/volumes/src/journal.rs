@@ -7,17 +7,23 @@ use std::sync::{Arc, Mutex, Weak};
 
 use milepost_storage::{Entry, Journal, JournalState, ProofNumber, RoundNumber, Space, Waker};
 
+use crate::codec::Version;
 use crate::locked;
 use crate::takeover::JournalEnd;
 
 mod core;
 mod proofs;
+mod recent;
 mod sweep;
 mod trimming;
+mod verification;
 
 pub(crate) use core::JournalCore;
 
-/// Shows how far an owner has written.
+/// The first format level whose servers read version 2 of rounds and manifests.
+const VERSION_2_FROM_LEVEL: i16 = 3;
+
+/// The journal of an owner, for the threads beside the one that writes. Without an engine it does nothing.
 #[derive(Clone, Default)]
 pub struct Progress(pub(crate) Weak<Mutex<JournalCore>>);
 
@@ -26,6 +32,24 @@ impl Progress {
     #[must_use]
     pub fn end(&self) -> Option<JournalEnd> {
         self.0.upgrade().and_then(|core| locked(&core).end())
+    }
+
+    /// Begins to verify that the store still has what the owner wrote. Call it every few seconds.
+    pub fn verify(&self) {
+        self.0.upgrade().inspect(|core| locked(core).verify());
+    }
+
+    /// Why the owner has stopped for good: the store has lost acknowledged data.
+    #[must_use]
+    pub fn loss(&self) -> Option<String> {
+        self.0.upgrade().and_then(|core| locked(&core).loss())
+    }
+
+    /// Tells the durable format level of the cluster, which decides the version of further objects.
+    pub fn set_format_level(&self, level: i16) {
+        if level >= VERSION_2_FROM_LEVEL {
+            self.0.upgrade().inspect(|core| locked(core).use_version(Version::Two));
+        }
     }
 }
 

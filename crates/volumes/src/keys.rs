@@ -27,9 +27,10 @@ pub(crate) fn journal() -> Key {
     key("journal/0/")
 }
 
-/// The beginning of the keys of a volume. It comes before all of them, and behind those of earlier volumes.
+/// The beginning of the keys of a volume. It comes before all of them, and behind those of earlier volumes. Without its slash, some
+/// servers list nothing behind it.
 pub(crate) fn volume(volume: u64) -> Key {
-    key(&format!("journal/0/{volume:020}"))
+    key(&format!("journal/0/{volume:020}/"))
 }
 
 /// An object of a volume.
@@ -40,6 +41,16 @@ pub(crate) fn object(volume: u64, number: u64) -> Key {
 /// A key that comes before all objects of a volume from this number on, and behind all others.
 pub(crate) fn before_object(of: u64, number: u64) -> Key {
     number.checked_sub(1).map_or_else(|| volume(of), |before| object(of, before))
+}
+
+/// The folder of a key.
+pub(crate) fn folder(of: &Key) -> Key {
+    key(of.as_str().trim_end_matches(|digit| digit != '/'))
+}
+
+/// A key that comes before this one, and behind all others but nine.
+pub(crate) fn shortly_before(of: &Key) -> Key {
+    key(&of.as_str()[..of.as_str().len() - 1])
 }
 
 /// The volume and the number in a key.

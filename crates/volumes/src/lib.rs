@@ -10,15 +10,20 @@
 //! everything. It counts once a durable round names the manifest.
 //!
 //! A [`Standby`] keeps copies of everything that a takeover reads.
+//!
+//! A store may lose objects or go back in time. Takeovers and copies then refuse it, an owner writes again what it still has, and
+//! [`Remains`] are what is left.
 
 mod codec;
 mod export;
 mod files;
 mod import;
+mod inventory;
 mod journal;
 mod keys;
 mod object;
 mod requests;
+mod salvage;
 mod search;
 mod standby;
 mod takeover;
@@ -34,6 +39,7 @@ use milepost_store::Store;
 pub use export::export;
 pub use import::{ImportError, import, require_new};
 pub use journal::Progress;
+pub use salvage::{Remains, find_missing};
 pub use standby::{Followed, Standby};
 pub use takeover::{JournalEnd, Owner, find_owner};
 
@@ -77,6 +83,10 @@ pub(crate) enum Bug {
     SealedBehindLast,
     /// An owner tells its successor the place behind rounds that are still in flight.
     UnsettledEndTold,
+    /// A contender does not look around its seal.
+    GapIsEnd,
+    /// An owner acknowledges on a new connection without a look at its last objects.
+    NewConnectionTrusted,
 }
 
 impl VolumeSettings {
@@ -138,7 +148,8 @@ fn engine(
 ) -> (Engine, Progress) {
     let replay = Replay::in_memory(taken.begins_at, taken.rounds.clone());
     let volume = taken.volume;
-    let core = Arc::new(Mutex::new(JournalCore::new(connect(), contender, settings, taken)));
+    let core =
+        Arc::new(Mutex::new(JournalCore::new(connect(), contender, settings, taken, manifest.part_keys())));
     let segments = StoreSegments::new(Arc::clone(&core), connect(), copies, manifest, volume, settings);
     let progress = Progress(Arc::downgrade(&core));
     let journal = Box::new(VolumeJournal::new(core));

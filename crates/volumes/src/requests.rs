@@ -1,6 +1,6 @@
 //! Requests of a thread that waits for their answers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -8,6 +8,7 @@ use milepost_storage::{AcquireError, Place};
 use milepost_store::{Failure, Key, Reply, Request, Store};
 
 use crate::codec::Invalid;
+use crate::inventory::Inventory;
 use crate::object::Object;
 
 /// How often a request is sent before the attempt is given up. The next attempt begins anew.
@@ -17,6 +18,11 @@ const READS_IN_FLIGHT: usize = 16;
 /// The pause after a failure.
 const PAUSE: Duration = Duration::from_millis(100);
 const WAIT: Duration = Duration::from_secs(1);
+
+/// What an operator can do when the store has lost something.
+pub(crate) const REMEDY: &str = "restore the store from a backup, or go on without what is lost: stop all servers, and run milepost cluster \
+                                 accept-loss";
+pub(crate) const MISSING: &str = "the object is missing";
 
 /// Who has the place of an object that was to be created.
 pub(crate) enum Outcome {
@@ -87,13 +93,66 @@ impl Requests<'_> {
 
     /// The object with this key, which must exist.
     pub(crate) fn get(&mut self, key: &Key) -> Result<Object, AcquireError> {
-        self.find(key)?.ok_or_else(|| self.corrupt(key, "the object is missing"))
+        self.find(key)?.ok_or_else(|| self.corrupt(key, MISSING))
     }
 
     /// All of these objects, which must exist. Reads several at the same time.
     pub(crate) fn get_all(&mut self, keys: &[Key]) -> Result<Vec<Object>, AcquireError> {
-        let found = keys.iter().zip(self.find_all(keys)?);
-        found.map(|(key, object)| object.ok_or_else(|| self.corrupt(key, "the object is missing"))).collect()
+        let found = self.find_all(keys)?;
+        let missing = keys.iter().zip(&found).filter(|(_, object)| object.is_none());
+        self.refuse_missing(&missing.map(|(key, _)| key.clone()).collect())?;
+        Ok(found.into_iter().flatten().collect())
+    }
+
+    /// Those of these objects that the store lacks. Copies do not count.
+    pub(crate) fn missing(&mut self, keys: &BTreeSet<Key>) -> Result<BTreeSet<Key>, AcquireError> {
+        let inventory = Inventory::begin(self.0, keys, BTreeSet::new());
+        self.finish(inventory)
+    }
+
+    /// Waits for an inventory that has begun on this connection, and returns the missing objects.
+    pub(crate) fn finish(&mut self, mut inventory: Inventory) -> Result<BTreeSet<Key>, AcquireError> {
+        let mut failures = 0;
+        while !inventory.is_done() {
+            self.0.wait(WAIT);
+            for ended in self.0.take_ended() {
+                inventory.answered(self.0, &ended);
+                failures = if ended.result.is_ok() { 0 } else { failures + 1 };
+                if failures > ATTEMPTS {
+                    return Err(self.unavailable(ended.result.err()));
+                }
+            }
+        }
+        Ok(inventory.finish().missing)
+    }
+
+    /// Fails unless the store has all of these objects.
+    pub(crate) fn require(&mut self, keys: &BTreeSet<Key>) -> Result<(), AcquireError> {
+        let missing = self.missing(keys)?;
+        self.refuse_missing(&missing)
+    }
+
+    /// The error that names these objects, if there are any.
+    pub(crate) fn refuse_missing(&self, missing: &BTreeSet<Key>) -> Result<(), AcquireError> {
+        match missing.first().zip(missing.last()) {
+            None => Ok(()),
+            Some((first, last)) if first == last => Err(self.corrupt(first, MISSING)),
+            Some((first, last)) => {
+                let more = missing.len() - 1;
+                Err(self.corrupt(first, &format!("{MISSING}, as are {more} more up to {last}")))
+            }
+        }
+    }
+
+    /// Sends two requests at once, in this order, and repeats neither. Returns their replies if both succeed.
+    pub(crate) fn try_both(&mut self, requests: [Request; 2]) -> Option<[Reply; 2]> {
+        let (ids, mut results) = (requests.map(|request| self.0.begin(request)), BTreeMap::new());
+        while !ids.iter().all(|id| results.contains_key(id)) {
+            self.0.wait(WAIT);
+            results.extend(self.0.take_ended().into_iter().map(|ended| (ended.id, ended.result)));
+        }
+        let [first, second] = ids.map(|id| results.remove(&id)?.ok());
+        Some([first?, second?])
     }
 
     /// Each of these objects, if it exists.
@@ -135,7 +194,7 @@ impl Requests<'_> {
         match invalid {
             Invalid::Version(version) => AcquireError::Version {
                 found: format!("version {version} of {key}"),
-                expected: "version 1".to_owned(),
+                expected: "version 1 or 2".to_owned(),
             },
             Invalid::Damaged => self.corrupt(key, "the object is damaged"),
         }
@@ -143,7 +202,7 @@ impl Requests<'_> {
 
     pub(crate) fn corrupt(&self, key: &Key, reason: &str) -> AcquireError {
         let place = Place { path: format!("{}/{key}", self.0.place()), position: None };
-        AcquireError::Corrupt { place, reason: format!("{reason}; restore the store from a backup") }
+        AcquireError::Corrupt { place, reason: format!("{reason}; {REMEDY}") }
     }
 
     fn unavailable(&self, failure: Option<Failure>) -> AcquireError {

@@ -6,7 +6,7 @@ use milepost_store::{KEYS_PER_LIST_MAX, Key, Reply, Request};
 use crate::keys;
 use crate::requests::Requests;
 
-/// How far behind the last object of a volume its first free number can be at most. It is above every number of rounds in flight.
+/// How many places before the last object of a volume [`Requests::last_numbers`] covers. The end of the volume is among them.
 const WINDOW: u64 = KEYS_PER_LIST_MAX as u64 / 2;
 
 impl Requests<'_> {
@@ -22,26 +22,31 @@ impl Requests<'_> {
         self.last(&keys::volume(volume), behind, |key| keys::parse(key).map(|(_, number)| number))
     }
 
-    /// The lowest free number of a volume from which nothing was deleted.
-    pub(crate) fn first_free(&mut self, volume: u64) -> Result<u64, AcquireError> {
+    /// The taken places at the end of a volume, in their order.
+    pub(crate) fn last_numbers(&mut self, volume: u64) -> Result<Vec<u64>, AcquireError> {
         let prefix = keys::volume(volume);
         let number = |key: &Key| keys::parse(key).map(|(_, number)| number);
         let behind = |from| keys::before_object(volume, from);
         // A listing can take some hundred milliseconds, and most volumes need only one.
         let mut listed = self.list(&prefix, behind(0))?;
-        let mut expected = 0;
         if listed.len() == KEYS_PER_LIST_MAX {
-            let Some(last) = self.last(&prefix, behind, number)? else { return Ok(0) };
-            expected = last.saturating_sub(WINDOW);
-            listed = self.list(&prefix, behind(expected))?;
+            let last = self.last(&prefix, behind, number)?.unwrap_or(0);
+            listed = self.list(&prefix, behind(last.saturating_sub(WINDOW)))?;
         }
-        for found in listed.iter().filter_map(number) {
-            if found != expected {
-                break;
+        Ok(listed.iter().filter_map(number).collect())
+    }
+
+    /// All keys with this prefix.
+    pub(crate) fn list_all(&mut self, prefix: &Key) -> Result<Vec<Key>, AcquireError> {
+        let mut all: Vec<Key> = Vec::new();
+        loop {
+            let listed = self.list(prefix, all.last().unwrap_or(prefix).clone())?;
+            let is_last = listed.len() < KEYS_PER_LIST_MAX;
+            all.extend(listed);
+            if is_last {
+                return Ok(all);
             }
-            expected += 1;
         }
-        Ok(expected)
     }
 
     /// The largest number in the keys with this prefix. `behind` returns a key that comes before all keys from a number on, and behind
@@ -75,7 +80,7 @@ impl Requests<'_> {
         Ok(last)
     }
 
-    fn list(&mut self, prefix: &Key, after: Key) -> Result<Vec<Key>, AcquireError> {
+    pub(crate) fn list(&mut self, prefix: &Key, after: Key) -> Result<Vec<Key>, AcquireError> {
         let request = Request::List { prefix: prefix.clone(), after: Some(after) };
         match self.ask(&request)? {
             Reply::Listed(keys) => Ok(keys),
@@ -104,8 +109,8 @@ mod tests {
             let before = store.requests();
             let mut requests = Requests(&mut *user);
             assert_eq!(requests.newest_volume().unwrap(), Some(volumes));
-            assert_eq!(requests.first_free(volumes).unwrap(), rounds);
-            assert_eq!(requests.first_free(volumes + 1).unwrap(), 0);
+            assert_eq!(requests.last_numbers(volumes).unwrap().last(), Some(&(rounds - 1)));
+            assert!(requests.last_numbers(volumes + 1).unwrap().is_empty());
             let asked = store.requests() - before;
             assert!(asked <= 40, "{asked} requests for {volumes} volumes of {rounds} rounds");
         }
@@ -119,17 +124,7 @@ mod tests {
             ask(&mut *user, Request::Create { key: keys::object(1, number), bytes: "x".into() }).unwrap();
         }
         let before = store.requests();
-        assert_eq!(Requests(&mut *user).first_free(1).unwrap(), 900);
+        assert_eq!(Requests(&mut *user).last_numbers(1).unwrap().len(), 900);
         assert_eq!(store.requests() - before, 1);
-    }
-
-    #[test]
-    fn a_round_that_overtook_others_is_not_the_end() {
-        let store = SimulatedStore::new(1, StoreFaults::default());
-        let mut user = store.connect();
-        for number in [0, 1, 2, 4] {
-            ask(&mut *user, Request::Create { key: keys::object(1, number), bytes: "x".into() }).unwrap();
-        }
-        assert_eq!(Requests(&mut *user).first_free(1).unwrap(), 3);
     }
 }

@@ -3,17 +3,19 @@
 //! Objects never change, so a copy is as good as a slow answer of the store. A standby that lags is a contender that has slept, and the
 //! seal and the opening decide as always. It must never remember that an object was missing.
 
+use std::collections::BTreeSet;
 use std::sync::Mutex;
 
 use milepost_storage::{AcquireError, Engine, RoundNumber, SegmentStore};
-use milepost_store::Store;
+use milepost_store::{Key, Store};
 
 use crate::files::{self, FileCopies, Manifest};
+use crate::inventory::Inventory;
 use crate::journal::Progress;
 use crate::keys::{self, ObjectRef};
 use crate::object::Body;
 use crate::requests::Requests;
-use crate::takeover::{self, End, Head, JournalEnd, Owner, Sealed};
+use crate::takeover::{self, End, Head, JournalEnd, Owner, Sealed, Source, Taken};
 use crate::{Contender, VolumeSettings, locked};
 
 mod objects;
@@ -46,6 +48,12 @@ struct Position {
     pace: u64,
     /// What the copies were last completed for; `None` if objects were skipped since.
     completed: Option<Needs>,
+    /// The parts of the checkpoint at that time.
+    parts: BTreeSet<Key>,
+    /// The round behind the last one that this standby has seen.
+    next_round: RoundNumber,
+    /// A loss that [`Standby::verify`] has not reported yet.
+    loss: Option<String>,
 }
 
 /// Decides which older objects a takeover reads.
@@ -98,6 +106,29 @@ impl Standby {
         Ok(Followed::Behind)
     }
 
+    /// Compares the store with what this standby has seen, usually with one request. Returns a message if the store has less.
+    ///
+    /// # Errors
+    /// The store failed.
+    pub fn verify(&self, store: &mut dyn Store) -> Result<Option<String>, AcquireError> {
+        let (known, loss) = {
+            let mut position = locked(&self.position);
+            (position.head.clone(), position.loss.take())
+        };
+        let Some(known) = known.filter(|_| loss.is_none()) else { return Ok(loss) };
+        let (mut requests, last) = (Requests(store), keys::object(known.volume, known.written().max(1) - 1));
+        if requests.missing(&[last.clone()].into())?.is_empty() {
+            return Ok(None);
+        }
+        // The owner may have deleted the object, or have gone on behind it.
+        if let Some(head) = requests.find_head()?.filter(|head| head.place() > known.place()) {
+            locked(&self.position).completed = None;
+            self.advance_to(head);
+            return Ok(None);
+        }
+        Ok(Some(format!("it has had {last}, and does not have it now")))
+    }
+
     /// As [`crate::find_owner`], usually in one round trip.
     ///
     /// # Errors
@@ -137,15 +168,57 @@ impl Standby {
             None if known.is_some() => known,
             None => Requests(copying).find_head()?,
         };
-        let taken = takeover::take_over(copying, head, contender, &self.settings)?;
-        let loaded = files::load_manifest(copying, taken.checkpoint);
-        let loaded = loaded.map_err(|error| takeover::unless_late(copying, taken.volume, error))?;
+        let source = if told.is_some() { Source::Told } else { Source::Seen };
+        let mut requests = Requests(copying);
+        let (taken, loaded) = match head {
+            Some(head) => {
+                self.seal_and_load(&mut requests, connect, head, source, contender).inspect_err(|error| {
+                    if matches!(error, AcquireError::Owned { owner } if owner == takeover::QUICKER) {
+                        // The way from the known end to the real one may have a gap. Only listings get past that.
+                        locked(&self.position).head = None;
+                    }
+                })?
+            }
+            None => (requests.begin_journal()?, Default::default()),
+        };
+        let taken = requests.open(contender, taken)?;
         let mut copies = locked(&self.files).take().expect("a standby takes over once");
         if locked(&self.position).completed.is_some() {
             // If this fails, readers download what they need, and report their own failures.
             let _copied = copy_newest(&mut *store, &mut copies, &loaded.0);
         }
         Ok(crate::engine(connect, contender, self.settings, taken, loaded, copies))
+    }
+
+    /// Everything of a takeover but the opening. It fails if the store lacks an object that the new owner needs.
+    fn seal_and_load(
+        &self,
+        requests: &mut Requests<'_>,
+        connect: &dyn Fn() -> Box<dyn Store>,
+        head: Head,
+        source: Source,
+        contender: &Contender,
+    ) -> Result<(Taken, (Manifest, Option<Vec<u8>>)), AcquireError> {
+        let head = requests.confirm_head(head)?;
+        // The search for the known parts runs beside the seal.
+        let mut beside = connect();
+        let known =
+            if source == Source::Seen { locked(&self.position).parts.clone() } else { BTreeSet::new() };
+        let inventory = Inventory::begin(&mut *beside, &known, BTreeSet::new());
+        let sealed = requests.seal(&head, source, contender, &self.settings);
+        let sealed = sealed.map_err(|error| requests.unless_late(head.volume, error))?;
+        let load = || {
+            let taken = requests.load(&sealed)?;
+            let loaded = files::load_manifest(requests.0, taken.checkpoint)?;
+            if source == Source::Seen {
+                let missing = Requests(&mut *beside).finish(inventory)?;
+                let mut doubtful = loaded.0.part_keys();
+                doubtful.retain(|part| missing.contains(part) || !known.contains(part));
+                requests.require(&doubtful)?;
+            }
+            Ok((taken, loaded))
+        };
+        load().map_err(|error| requests.unless_late(sealed.volume, error))
     }
 
     /// Reads the journal up to its end, first this many places at once. Returns the end, and the number of objects that were new.
@@ -175,8 +248,7 @@ impl Standby {
     /// Returns the newest end that any thread has seen.
     fn advance_to(&self, head: Head) -> Head {
         let mut position = locked(&self.position);
-        let place = |head: &Head| (head.volume, head.written());
-        let newer = position.head.take().filter(|known| place(known) > place(&head));
+        let newer = position.head.take().filter(|known| known.place() > head.place());
         position.head.insert(newer.unwrap_or(head)).clone()
     }
 
@@ -189,16 +261,30 @@ impl Standby {
         let mut copying = Copying::new(store, &self.objects);
         let last = Requests(&mut copying).get(&last_key)?;
         let needs = Needs { volume, checkpoint: last.checkpoint, trimmed_below: last.trimmed_below };
-        if locked(&self.position).completed == Some(needs) {
+        let mut position = locked(&self.position);
+        if position.completed == Some(needs) {
+            position.next_round = last.next_round();
             return Ok(());
         }
+        let is_next_volume = position.completed.is_some_and(|completed| completed.volume < volume);
+        let seen = position.next_round;
+        drop(position);
         let taken = Requests(&mut copying).load(&Sealed { volume, objects })?;
         let (manifest, _) = files::load_manifest(&mut copying, taken.checkpoint)?;
         copying.forget_unread_before(&last_key);
         if let Some(files) = locked(&self.files).as_mut() {
             files.adopt(&manifest).map_err(cache_failed)?;
         }
-        locked(&self.position).completed = Some(needs);
+        let mut position = locked(&self.position);
+        (position.completed, position.parts, position.next_round) =
+            (Some(needs), manifest.part_keys(), taken.next_round);
+        if let Some(opened) = taken.closed.last().filter(|opened| is_next_volume && opened.first_round < seen)
+        {
+            let (first, last) = (opened.first_round.0, seen.0 - 1);
+            position.loss = Some(format!(
+                "it has had the rounds {first} to {last}, and a new owner went on without them"
+            ));
+        }
         Ok(())
     }
 
@@ -226,10 +312,15 @@ fn look(requests: &mut Requests<'_>, head: &mut Head, places: u64) -> Result<u64
         Body::Opening { .. } | Body::Round(_) => End::Open { free: number + 1 },
     };
     let mut found = 0;
-    // Rounds behind a free place or a seal do not count.
-    for (number, object) in numbers.zip(objects) {
-        let (Some(object), End::Open { .. }) = (object, &head.end) else { break };
-        head.end = behind(number, object.body);
+    let mut objects = numbers.zip(objects).filter_map(|(number, object)| Some((number, object?))).collect();
+    let taken_below = takeover::taken_below(&objects);
+    // Rounds behind a free place or a seal do not count, unless one of them proves that the place was that of a round.
+    while let End::Open { free } = head.end {
+        head.end = match objects.remove(&free) {
+            _ if free < taken_below => End::Open { free: free + 1 },
+            Some(object) => behind(free, object.body),
+            None => break,
+        };
         found += 1;
     }
     if let Some(first) = next_volume {

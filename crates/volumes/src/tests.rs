@@ -8,8 +8,10 @@ use milepost_store::{SimulatedStore, StoreFaults};
 
 use super::*;
 
+mod erasure;
 mod histories;
 mod leftovers;
+mod losses;
 mod model;
 mod moving;
 mod standbys;

@@ -1,20 +1,25 @@
 """Searches all interleavings of the protocol with which servers take a journal over.
 
-usage: python3 takeover_model.py NODES VOLUMES ROUNDS COMMITS [trim_first] [trim_open] [reuse] [no_barrier]
+usage: python3 takeover_model.py NODES VOLUMES ROUNDS COMMITS [trim_first] [trim_open] [reuse] [no_barrier] [lose [gap_is_end]] [back [no_verify]]
 
 Nodes may sleep or die at any moment, and every request that was ever sent may arrive late, and again. The words plant bugs. The program
-fails if a node answers a read with less than was acknowledged before.
+fails if a node answers a read with less than was acknowledged before. With `lose`, the store once loses a round that has another object
+behind it. With `back`, it once loses its last round; what only that round had counts as acknowledged again if its owner acknowledges more.
 """
 
 import sys
 from collections import deque
 (NODES, VOLUMES, ROUNDS, COMMITS), BUGS = map(int, sys.argv[1:5]), set(sys.argv[5:])
+SEES_GAPS = BUGS & {'lose', 'back'} and 'gap_is_end' not in BUGS
 # A state: the store's objects, requests ever sent, creates that succeeded, nodes, next commit, acknowledged commits.
 # An object (volume, number): ('round', commits so far, node) carries the whole state, number 0 is the opening; or ('seal', node).
 def free(s, v):                  # the first number of a volume that holds no round
     n = 0
+    if SEES_GAPS: n = max((k[1] for k in s if k[0] == v), default=0)
     while s.get((v, n), ' ')[0] == 'round': n += 1
     return n
+def is_verified(s, v, n, i):     # the owner finds its last round again
+    return 'back' not in BUGS or 'no_verify' in BUGS or not n or s.get((v, n - 1), ' ')[::2] == ('round', i)
 def steps(state):
     store, sent, made, nodes, commit, acked = state; s = dict(store)
     def to(i, node, **new):
@@ -22,6 +27,11 @@ def steps(state):
         return d['store'], d['sent'], d['made'], nodes[:i] + (node,) + nodes[i + 1:], d['commit'], d['acked']
     for o in sent:               # whatever was sent may arrive now, late, and again
         if o[0] not in s: yield store | {o}, sent, made | {o}, nodes, commit, acked
+    for (v, n), o in store if 'lost' not in made else ():
+        left = store - {((v, n), o)}, sent - {((v, n), o)}, made | {'lost'}, nodes, commit
+        if n and o[0] == 'round':
+            if 'lose' in BUGS and (v, n + 1) in s: yield *left, acked
+            if 'back' in BUGS and (v, n) == max(s) and ('own', v, n + 1, o[1]) in nodes: yield *left, acked - {o[1][-1]}
     for i, (at, *a) in enumerate(nodes):
         if at != 'idle': yield to(i, ('idle',))                                     # it dies, or gives up
         if at == 'idle':
@@ -33,6 +43,7 @@ def steps(state):
         elif at == 'seal':
             v, n = a; o = ((v, n), ('seal', i)); there = s.get(o[0])
             if there is None: yield to(i, (at, v, n), sent=sent | {o})
+            elif there == o[1] and SEES_GAPS and max(s) > (v, n): pass              # the listing behind the seal shows more
             elif there == o[1]: yield to(i, ('load', v + 1, v, n))
             elif there[0] == 'round': yield to(i, (at, v, n + 1))
         elif at == 'load':
@@ -50,11 +61,11 @@ def steps(state):
                     yield store - {(k, o)}, sent, made, nodes, commit, acked
         elif at == 'write':
             v, n, have, o = a
-            if o in made: yield to(i, ('own', v, n + 1, o[1][1]), acked=acked | {o[1][1][-1]})
+            if o in made and is_verified(s, v, n, i): yield to(i, ('own', v, n + 1, o[1][1]), acked=acked | set(o[1][1]))
             elif 'reuse' in BUGS: yield to(i, ('own', v, n, have))
         elif at == 'read':
             v, n, have, must = a
-            if (v, n) not in s or 'no_barrier' in BUGS:
+            if (v, n) not in s and is_verified(s, v, n, i) or 'no_barrier' in BUGS:
                 if not must <= set(have): yield f'node {i} answers {have}, though {set(must)} was acknowledged: {sorted(s.items())}'
                 yield to(i, ('own', v, n, have))
 first = frozenset({((0, 0), ('round', (), 9))}), frozenset(), frozenset(), (('idle',),) * NODES, 1, frozenset()

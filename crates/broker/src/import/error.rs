@@ -23,6 +23,11 @@ pub enum ImportError {
     /// There is nothing to import.
     #[error("{} has no folder __consumer_offsets-0; specify a folder from Kafka's log.dirs", .0.display())]
     NoOffsets(PathBuf),
+    /// The store has lost the beginning of its metadata.
+    #[error(
+        "the store has lost the records that found the cluster, so nothing tells what the rest belongs to; restore it from a backup"
+    )]
+    NothingToSalvage,
     /// The source is a data folder of milepost.
     #[error("{} is already a milepost data folder; start the server with it, or import it into a cluster with --store", .0.display())]
     Ours(PathBuf),

@@ -11,6 +11,7 @@
 mod batches;
 mod data_folder;
 mod error;
+mod salvage;
 mod source;
 mod survey;
 mod target;
@@ -22,6 +23,8 @@ use milepost_model::Now;
 pub use batches::{Batches, TornEnd};
 pub use data_folder::{is_data_folder, read_data_folder};
 pub use error::ImportError;
+pub use milepost_log::read_covered;
+pub use salvage::{Damaged, LostOffsets, ReadFile, Salvaged, salvage};
 pub use source::is_brokers_folder;
 
 use crate::config::BrokerSettings;

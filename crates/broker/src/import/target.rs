@@ -27,10 +27,10 @@ use crate::storage::log_settings;
 /// The most bytes that wait for a round.
 const ROUND_BYTES: u64 = 4 << 20;
 /// The number of topics that one batch of metadata creates.
-const TOPICS_PER_BATCH: usize = 500;
+pub(super) const TOPICS_PER_BATCH: usize = 500;
 /// The distance between the highest known producer id and the first new one. Brokers reserve blocks of 1000 ids that no record shows yet,
 /// and the producers that have them may continue here.
-const PRODUCER_ID_GAP: i64 = 1_000_000;
+pub(super) const PRODUCER_ID_GAP: i64 = 1_000_000;
 
 /// Time, randomness, and the function that reports progress.
 pub(super) struct Surroundings<'a> {
@@ -39,9 +39,9 @@ pub(super) struct Surroundings<'a> {
     pub(super) tell: &'a mut dyn FnMut(Progress),
 }
 
-struct Target<'a> {
-    logs: LogSet,
-    metadata: MetadataLog,
+pub(super) struct Target<'a> {
+    pub(super) logs: LogSet,
+    pub(super) metadata: MetadataLog,
     clock: &'a dyn Fn() -> Now,
     waiting_bytes: u64,
 }
@@ -55,7 +55,8 @@ pub(super) fn write(
     surroundings: Surroundings<'_>,
 ) -> Result<(), ImportError> {
     let Surroundings { clock, random, tell } = surroundings;
-    let mut target = Target::open(folder, survey, settings, clock)?;
+    let highest_epoch = survey.highest_epoch.and_then(|epoch| u32::try_from(epoch.0).ok());
+    let mut target = Target::open(folder, highest_epoch.unwrap_or(0), settings, clock)?;
     let topics = topics(source, settings, random);
     let mut progress = Progress { stage: Stage::Writing, partitions: 0, of: survey.partitions, bytes: 0 };
     for (from, topic) in source.all().zip(&topics) {
@@ -97,17 +98,16 @@ fn topics(source: &Source, settings: &BrokerSettings, random: &mut dyn Random) -
 
 impl<'a> Target<'a> {
     /// Opens the folder, with a leader epoch above all those in the source.
-    fn open(
+    pub(super) fn open(
         folder: &Path,
-        survey: &Survey,
+        highest_epoch: u32,
         settings: &BrokerSettings,
         clock: &'a dyn Fn() -> Now,
     ) -> Result<Self, ImportError> {
-        let highest = survey.highest_epoch.map_or(0, |epoch| epoch.0.max(0));
         let local = LocalSettings {
             flush: FlushMode::Inline,
             read_covered: Some(read_covered),
-            least_epoch: u32::try_from(highest).expect("it is not negative") + 1,
+            least_epoch: highest_epoch + 1,
             ..LocalSettings::default()
         };
         let engine = LocalEngine::open_folder(folder, local)?;
@@ -153,7 +153,12 @@ impl<'a> Target<'a> {
         Ok(bytes)
     }
 
-    fn append(&mut self, id: TopicPartition, batch: &[u8], place: &str) -> Result<(), ImportError> {
+    pub(super) fn append(
+        &mut self,
+        id: TopicPartition,
+        batch: &[u8],
+        place: &str,
+    ) -> Result<(), ImportError> {
         let now = (self.clock)();
         self.logs.append(id, batch, AppendOrigin::OtherBroker, now).map_err(of_append(place))?;
         self.waiting_bytes += batch.len() as u64;
@@ -214,7 +219,7 @@ impl<'a> Target<'a> {
     }
 
     /// Runs rounds until everything that was appended is durable.
-    fn settle(&mut self, place: &str) -> Result<(), ImportError> {
+    pub(super) fn settle(&mut self, place: &str) -> Result<(), ImportError> {
         self.waiting_bytes = 0;
         loop {
             self.turn(place)?;
@@ -240,7 +245,7 @@ impl<'a> Target<'a> {
     }
 
     /// Writes a last checkpoint, so that the start of the server has nothing to replay.
-    fn stop(mut self) -> Result<(), ImportError> {
+    pub(super) fn stop(mut self) -> Result<(), ImportError> {
         self.logs.begin_clean_stop((self.clock)());
         while !self.logs.is_cleanly_stopped() {
             self.turn("the checkpoint")?;
@@ -249,14 +254,14 @@ impl<'a> Target<'a> {
         Ok(())
     }
 
-    fn log_end(&self, id: TopicPartition) -> Offset {
+    pub(super) fn log_end(&self, id: TopicPartition) -> Offset {
         self.logs.log(id).expect("it was created").log_end_offset()
     }
 }
 
 /// A batch without records at `offset`, as Kafka's cleaner keeps them. The log ends after it, so a log whose records are all gone still
 /// ends at the same offset.
-fn filler(offset: Offset, epoch: LeaderEpoch) -> Vec<u8> {
+pub(super) fn filler(offset: Offset, epoch: LeaderEpoch) -> Vec<u8> {
     let mut builder = BatchBuilder::new(BatchOptions::default());
     builder.append(Timestamp(0), Some(&[]), None, &[]).expect("an empty record fits");
     let mut batch = builder.build(offset);

@@ -70,7 +70,7 @@ pub(super) async fn take_over_again(shared: Rc<Shared>, open: OpenEngine) {
             // Clients wait until `open` has found the new owner.
             delays.last_ms = None;
         }
-        while shared.node.borrow().needs_journal() {
+        while shared.node.borrow().needs_journal() && shared.node.borrow().expulsion().is_none() {
             let delay_ms = delays.next_ms(shared.clock.monotonic());
             if delay_ms > 0 {
                 tracing::info!("trying to take the journal over in {} s", delay_ms / 1_000);
@@ -99,12 +99,15 @@ pub(super) fn dispose(shared: &Shared) {
 async fn take_over(shared: &Shared, open: &OpenEngine) -> Result<(), String> {
     let (open, clock) = (Arc::clone(open), shared.clock);
     let opener = shared.node.borrow_mut().log_opener();
-    let opening = tokio::task::spawn_blocking(move || {
-        let engine = open().map_err(|error| error.to_string())?;
-        Ok::<_, String>(opener.open(engine, clock.now()))
-    });
-    let opened = opening.await.map_err(|error| error.to_string())??;
+    let opening = tokio::task::spawn_blocking(move || open().map(|engine| opener.open(engine, clock.now())));
+    let opened = opening.await.map_err(|error| error.to_string())?;
     let mut node = shared.node.borrow_mut();
+    if let (Err(damage @ AcquireError::Corrupt { .. }), Some(_)) = (&opened, &shared.cluster) {
+        // No further attempt can succeed before a person has decided.
+        node.expel(format!("cannot take the journal over: {damage}"));
+        shared.work.notify_one();
+    }
+    let opened = opened.map_err(|error| error.to_string())?;
     if let Some(clustered) = &shared.cluster {
         // The node records the cause of the takeover.
         clustered.exchange(&mut node);

@@ -1,13 +1,15 @@
-//! `milepost check`: verifies a data folder without a server.
+//! `milepost check`: verifies a data folder without a server, or a copy of the store of a cluster.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use milepost_admin::counted;
+use milepost_broker::backup::{BackupError, Source, backup};
 use milepost_broker::check::{Checked, check};
 use milepost_broker::server::SystemClock;
+use milepost_volumes::{export, find_missing};
 
-use super::backup::scratch;
+use super::backup::{scratch, store};
 use crate::documents::check::{Check as Document, Finding, Severity};
 use crate::failure::{Failure, say};
 use crate::meter::{Meter, Reading};
@@ -34,14 +36,37 @@ pub(crate) struct Check {
     /// Data folder of a stopped server, or a backup
     #[arg(value_name = "DIR", value_parser = folder(), default_value = "./milepost-data")]
     data_dir: PathBuf,
+    /// Check the store of a cluster, which may be running
+    ///
+    /// Address and credentials are those of serve --store. The check copies all data to a temporary folder (TMPDIR).
+    #[arg(long, value_name = "ADDRESS", conflicts_with = "data_dir")]
+    store: Option<String>,
     #[command(flatten)]
     report: ReportFlags,
 }
 
 pub(crate) fn run(arguments: &Check) -> Result<(), Failure> {
     arguments.report.check_columns(COLUMNS)?;
+    let Some(address) = &arguments.store else { return check_folder(&arguments.data_dir, arguments) };
+    let not_checked = |error: &dyn std::fmt::Display| Failure::NotChecked(error.to_string());
+    let store = store(address)?;
+    if let Some(missing) = find_missing(&mut *store.connect()).map_err(|error| not_checked(&error))? {
+        return Err(Failure::Failed(format!(
+            "the store is damaged: {missing} is missing or damaged; milepost cluster accept-loss --dry-run reports what is lost"
+        )));
+    }
+    let folder = tempfile::TempDir::with_prefix("milepost-check-").map_err(|error| not_checked(&error))?;
+    let (copy, from) = (folder.path().join("copy"), Source::Store(&|to, tell| export(&mut *store.connect(), to, tell)));
+    match backup(from, &copy, &scratch()?, SystemClock::default().now(), &mut |_| {}) {
+        Ok(_) => check_folder(&copy, arguments),
+        Err(BackupError::Damaged(damage)) => Err(Failure::Failed(format!("the store is damaged: {damage}"))),
+        Err(error) => Err(not_checked(&error)),
+    }
+}
+
+fn check_folder(folder: &Path, arguments: &Check) -> Result<(), Failure> {
     let mut meter = Meter::default();
-    let checked = check(&arguments.data_dir, scratch()?, SystemClock::default().now(), &mut |progress| {
+    let checked = check(folder, scratch()?, SystemClock::default().now(), &mut |progress| {
         let (done, of, bytes) = (progress.partitions, progress.of, progress.bytes);
         // The conclusion follows the last one.
         if done < of {

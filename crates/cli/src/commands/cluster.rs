@@ -5,6 +5,7 @@ use milepost_admin::time::write_time;
 use milepost_client::{ClientError, Cluster, servers};
 use milepost_model::Timestamp;
 
+use super::accept_loss::{self, AcceptLoss};
 use crate::cluster_flags::{ClusterFlags, Format};
 use crate::documents::VERSION;
 use crate::documents::cluster::{
@@ -36,6 +37,11 @@ pub(crate) enum Command {
     ///
     /// The server must be absent. Clients are no longer told of it, and an upgrade does not wait for it. If it starts again, it joins as before.
     Forget(Forget),
+    /// Go on without what the store has lost
+    ///
+    /// Servers refuse a store that lacks an object. This command keeps every batch that is still whole, reports what is gone, and lets the
+    /// servers start again. Stop them first. It copies all data through a temporary folder (TMPDIR), and changes nothing in a sound store.
+    AcceptLoss(AcceptLoss),
 }
 
 /// The flags of `cluster status`.
@@ -127,6 +133,7 @@ pub(crate) fn run(command: &Command) -> Result<(), Failure> {
         Command::HandOver(flags) => hand_over(flags),
         Command::Upgrade(flags) => upgrade(flags),
         Command::Forget(flags) => forget(flags),
+        Command::AcceptLoss(flags) => accept_loss::run(flags),
     }
 }
 

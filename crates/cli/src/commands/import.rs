@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use milepost_admin::counted;
+use milepost_broker::backup::Copied;
 use milepost_broker::config::Loader;
 use milepost_broker::import::{
     self, Import as Order, Imported, Mode, Progress, Scope, Stage, Unclean, is_data_folder, read_data_folder,
@@ -122,15 +123,8 @@ fn upload(folder: &Path, store: &RemoteStore, mode: Mode, meter: &mut Meter) -> 
     let read = read_data_folder(folder, [scratch()?, scratch()?], now, &mut |done| show(meter, done));
     let (imported, whole) = read.map_err(failed)?;
     if mode == Mode::Write {
-        let mut attempt = [0; 16];
-        SystemRandom.fill(&mut attempt);
-        let (attempt, settings) = (u128::from_le_bytes(attempt), VolumeSettings::default());
-        let uploaded =
-            milepost_volumes::import(&mut *store.connect(), whole, attempt, &settings, &mut |copied| {
-                let (done, of, bytes) = (copied.files, copied.of, copied.bytes);
-                meter.show(Reading { verb: "uploaded", done, of, things: "files", bytes });
-            });
-        uploaded.map_err(failed)?;
+        let (settings, tell) = (VolumeSettings::default(), &mut |copied| show_upload(meter, copied));
+        milepost_volumes::import(&mut *store.connect(), whole, attempt(), &settings, tell).map_err(failed)?;
         if let Some(id) = &imported.cluster_id
             && let Err(error) = milepost_cluster::name_cluster(&mut *store.connect(), id)
         {
@@ -142,7 +136,19 @@ fn upload(folder: &Path, store: &RemoteStore, mode: Mode, meter: &mut Meter) -> 
     Ok(imported)
 }
 
-fn show(meter: &mut Meter, progress: Progress) {
+/// A random number that tells the objects of this run from all others.
+pub(super) fn attempt() -> u128 {
+    let mut attempt = [0; 16];
+    SystemRandom.fill(&mut attempt);
+    u128::from_le_bytes(attempt)
+}
+
+pub(super) fn show_upload(meter: &mut Meter, copied: Copied) {
+    let (done, of, bytes) = (copied.files, copied.of, copied.bytes);
+    meter.show(Reading { verb: "uploaded", done, of, things: "files", bytes });
+}
+
+pub(super) fn show(meter: &mut Meter, progress: Progress) {
     let verb = match progress.stage {
         Stage::Checking => "checked",
         Stage::Writing => "wrote",
@@ -151,7 +157,7 @@ fn show(meter: &mut Meter, progress: Progress) {
     meter.show(Reading { verb, done, of, things: "partitions", bytes });
 }
 
-fn failed(error: impl Display) -> Failure {
+pub(super) fn failed(error: impl Display) -> Failure {
     Failure::Failed(error.to_string())
 }
 

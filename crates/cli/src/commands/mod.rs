@@ -1,5 +1,6 @@
 //! One file or folder per command.
 
+pub(crate) mod accept_loss;
 pub(crate) mod backup;
 pub(crate) mod check;
 pub(crate) mod cluster;

@@ -1,6 +1,8 @@
 //! The output of `milepost cluster`.
 
+use milepost_broker::import::Salvaged;
 use milepost_client::servers::Status;
+use milepost_volumes::Remains;
 use serde::Serialize;
 
 use super::VERSION;
@@ -90,6 +92,75 @@ impl From<Status> for ClusterStatus {
             store_synchronous_standby: status.store_has_standby,
             servers: servers.collect(),
             takeovers: takeovers.collect(),
+        }
+    }
+}
+
+/// What the store of a cluster has lost.
+#[derive(Debug, Default, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct ClusterAcceptLoss {
+    /// Version of the document.
+    pub(crate) version: u32,
+    /// Whether the command only reported the loss.
+    pub(crate) dry_run: bool,
+    /// The first object that is missing or damaged; null if the store is sound.
+    pub(crate) missing: Option<String>,
+    /// Rounds of the journal that are gone.
+    pub(crate) lost_rounds: Vec<LostRounds>,
+    /// Keys of the objects with parts of segment files that are gone.
+    pub(crate) lost_segment_objects: Vec<String>,
+    /// Gaps in the logs, those of internal topics included. What a log has lost at its end leaves no gap.
+    pub(crate) lost_offsets: Vec<LostOffsets>,
+    /// Topics whose settings are gone, but not their records.
+    pub(crate) recreated_topics: Vec<String>,
+}
+
+/// Rounds that follow each other.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct LostRounds {
+    /// Number of the first one.
+    pub(crate) first: u64,
+    /// Number of the last one.
+    pub(crate) last: u64,
+}
+
+/// A gap in a log.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct LostOffsets {
+    /// Name of the topic.
+    pub(crate) topic: String,
+    /// Number of the partition.
+    pub(crate) partition: i32,
+    /// First offset of the gap.
+    pub(crate) first: i64,
+    /// Its last offset.
+    pub(crate) last: i64,
+}
+
+impl ClusterAcceptLoss {
+    pub(crate) fn without_loss(dry_run: bool) -> Self {
+        Self { version: VERSION, dry_run, ..Self::default() }
+    }
+
+    pub(crate) fn new(dry_run: bool, missing: &str, remains: &Remains, salvaged: Salvaged) -> Self {
+        let rounds =
+            remains.lost_rounds.iter().map(|lost| LostRounds { first: *lost.start(), last: *lost.end() });
+        let offsets = salvaged.lost.into_iter().map(|lost| LostOffsets {
+            topic: lost.topic,
+            partition: lost.partition,
+            first: lost.offsets.start.0,
+            last: lost.offsets.end.0 - 1,
+        });
+        Self {
+            missing: Some(missing.to_owned()),
+            lost_rounds: rounds.collect(),
+            lost_segment_objects: remains.lost_parts.clone(),
+            lost_offsets: offsets.collect(),
+            recreated_topics: salvaged.recreated,
+            ..Self::without_loss(dry_run)
         }
     }
 }

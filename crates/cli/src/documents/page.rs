@@ -91,6 +91,7 @@ fn all() -> Vec<Described> {
         described::<cluster::ClusterHandOver>(&["cluster hand-over"], Form::Document),
         described::<cluster::ClusterUpgrade>(&["cluster upgrade"], Form::Document),
         described::<cluster::ClusterForget>(&["cluster forget"], Form::Document),
+        described::<cluster::ClusterAcceptLoss>(&["cluster accept-loss"], Form::Document),
         described::<backup::Backup>(&["backup"], Form::Document),
     ]
 }

@@ -13,6 +13,9 @@ use crate::replacement::ReplacementStage;
 use crate::segment::{Segment, SegmentId};
 use crate::settings::{CHECKPOINT_RETRY_MS, MAX_OPEN_SEALED_SEGMENTS, MAX_UNSYNCED_SEALED_SEGMENTS};
 
+/// How long a checkpoint that the store wants waits, so that many deletions share it and ordinary rounds have the store in between.
+const FOR_STORE_DELAY_MS: u64 = 10_000;
+
 /// The state of the checkpoints. At most one is being prepared or written.
 #[derive(Default)]
 pub(super) struct Checkpointing {
@@ -30,6 +33,8 @@ pub(super) struct Checkpointing {
     wanted: bool,
     /// Segments of the cleaner wait for a checkpoint, even if no round is uncovered.
     wanted_for_replacement: bool,
+    /// When the checkpoint begins that the store wants.
+    for_store_at: Option<Instant>,
     stopping: bool,
     retry_at: Option<Instant>,
 }
@@ -70,9 +75,10 @@ impl Checkpointing {
         self.wanted_for_replacement = !self.is_running();
     }
 
-    /// When to begin the checkpoint that the cleaner's segments wait for.
-    pub(super) fn next_for_replacement(&self) -> Option<Instant> {
-        self.wanted_for_replacement.then(|| self.retry_at.unwrap_or_default())
+    /// When to begin the checkpoint that the cleaner's segments or the store wait for.
+    pub(super) fn next_wanted(&self) -> Option<Instant> {
+        let wanted = if self.wanted_for_replacement { Some(Instant::default()) } else { self.for_store_at };
+        wanted.map(|at| at.max(self.retry_at.unwrap_or_default()))
     }
 
     pub(super) fn count_journal_bytes(&mut self, bytes: u64) {
@@ -119,6 +125,10 @@ impl LogSet {
         if self.upkeep.checkpointing.retry_at.is_some_and(|at| now.monotonic < at) {
             return;
         }
+        let for_store_at = &mut self.upkeep.checkpointing.for_store_at;
+        if for_store_at.is_none() && self.store.wants_checkpoint() {
+            *for_store_at = Some(now.monotonic.plus_ms(FOR_STORE_DELAY_MS));
+        }
         let checkpointing = &self.upkeep.checkpointing;
         let uncovered = checkpointing.covered < self.rounds.last_change;
         let due = checkpointing.wanted
@@ -132,7 +142,7 @@ impl LogSet {
                 && self.upkeep.removals.is_empty())
             // Only synced segments are closed, so the open ones above the limit are not synced.
             || self.upkeep.open_sealed.len() > MAX_OPEN_SEALED_SEGMENTS + MAX_UNSYNCED_SEALED_SEGMENTS;
-        if (uncovered && due) || checkpointing.wanted_for_replacement {
+        if (uncovered && due) || checkpointing.next_wanted().is_some_and(|at| at <= now.monotonic) {
             self.begin_checkpoint();
         }
     }
@@ -145,6 +155,7 @@ impl LogSet {
             std::mem::replace(&mut checkpointing.journal_bytes, later_bytes) - later_bytes;
         checkpointing.wanted = false;
         checkpointing.wanted_for_replacement = false;
+        checkpointing.for_store_at = None;
         checkpointing.content = Some(CheckpointContent::new(self.rounds.durable));
     }
 

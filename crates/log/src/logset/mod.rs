@@ -22,6 +22,7 @@ mod recovery;
 mod removal;
 mod retention;
 mod round;
+mod salvage;
 mod sealed;
 #[cfg(test)]
 mod testing;
@@ -52,6 +53,7 @@ use crate::transactions::AbortedTransaction;
 
 pub use document::{read_covered, read_files};
 pub use recovery::RecoveryReport;
+pub use salvage::{PartitionRemains, read_remains};
 
 use checkpoint::Checkpointing;
 use cleaning::Cleaning;
@@ -504,7 +506,7 @@ impl LogSet {
         if goes_on {
             Some(Instant::default())
         } else {
-            let checkpoint = self.upkeep.checkpointing.next_for_replacement();
+            let checkpoint = self.upkeep.checkpointing.next_wanted();
             Instant::earliest(&[self.next_write(), self.next_round_at(), checkpoint])
         }
     }

@@ -13,6 +13,7 @@ pub(super) struct State {
     pub(super) now: Duration,
     pub(super) objects: BTreeMap<Key, Bytes>,
     pub(super) requests: u64,
+    pub(super) reconnections: u64,
     dice: u64,
     /// By time, and those of the same time in the order in which they were planned.
     events: BTreeMap<(Duration, u64), Event>,
@@ -47,6 +48,7 @@ impl State {
             now: Duration::ZERO,
             objects: BTreeMap::new(),
             requests: 0,
+            reconnections: 0,
             dice: seed,
             events: BTreeMap::new(),
             planned: 0,
@@ -109,6 +111,19 @@ impl State {
         let answer = Some((user, id, ends_at));
         self.plan(self.now + duration / 2, Event::Arrives { request, answer });
         id
+    }
+
+    pub(super) fn break_connections(&mut self) {
+        self.reconnections += 1;
+        for ((at, _), event) in std::mem::take(&mut self.events) {
+            let (Event::Arrives { answer: Some((user, id, _)), .. }
+            | Event::Answers { user, ended: Ended { id, .. } }) = event
+            else {
+                continue;
+            };
+            let ended = Ended { id, result: Err(Failure { reason: "the connection broke".to_owned() }) };
+            self.plan(at, Event::Answers { user, ended });
+        }
     }
 
     fn duration(&mut self) -> Duration {

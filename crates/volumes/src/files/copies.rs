@@ -49,7 +49,7 @@ impl FileCopies {
     /// Keeps the files of this checkpoint from now on; the smallest ones if not all fit.
     pub(crate) fn adopt(&mut self, manifest: &Manifest) -> Result<(), StoreError> {
         let mut internal: Vec<_> =
-            manifest.0.iter().filter(|(name, _)| name.directory.starts_with(INTERNAL)).collect();
+            manifest.files.iter().filter(|(name, _)| name.directory.starts_with(INTERNAL)).collect();
         internal.sort_by_cached_key(|(_, file)| file.length());
         let mut bytes = 0;
         let fits = |(_, file): &(_, &StoredFile)| {
@@ -106,7 +106,7 @@ impl FileCopies {
         mut self,
         manifest: &Manifest,
     ) -> (Box<dyn SegmentStore>, BTreeMap<FileName, CachedFile>) {
-        let files = manifest.0.iter().map(|(name, stored)| {
+        let files = manifest.files.iter().map(|(name, stored)| {
             let mut file = CachedFile::stored(0, stored.clone());
             if let Some(copy) = self.files.remove(name) {
                 file.note_copied(copy.id, copy.valid_for(stored).map(|extent| extent.length).sum());

@@ -8,7 +8,7 @@ use milepost_storage::{DownloadId, FileName, LOCAL_DOWNLOADS_MIN};
 use milepost_store::{Reply, Request, RequestId, Store};
 
 use super::cached::{BLOCK_BYTES, CachedFile};
-use crate::keys;
+use crate::keys::{self, ObjectRef};
 
 /// A range of blocks of a file.
 #[derive(Clone, Debug)]
@@ -34,8 +34,10 @@ pub(super) struct Arrived {
 pub(super) struct Downloads {
     last_id: u64,
     running: Vec<Download>,
-    /// Each request with its download and its position in the file.
-    requests: BTreeMap<RequestId, (DownloadId, u64)>,
+    /// Each request with its download, its position in the file and its part.
+    requests: BTreeMap<RequestId, (DownloadId, u64, ObjectRef)>,
+    /// The last part that was missing, and whether [`Downloads::take_missed`] has returned it.
+    missed: Option<(ObjectRef, bool)>,
     /// The newest ones that succeeded, which must stay in the cache.
     newest: VecDeque<Download>,
 }
@@ -66,7 +68,7 @@ impl Downloads {
             if from < to {
                 let part = extent.at + from - begin..extent.at + to - begin;
                 let request = store.begin(Request::Get { key: keys::part(extent.object), part: Some(part) });
-                self.requests.insert(request, (id, from));
+                self.requests.insert(request, (id, from, extent.object));
                 open += 1;
             }
             begin += extent.length;
@@ -87,7 +89,10 @@ impl Downloads {
         request: RequestId,
         result: Result<Reply, milepost_store::Failure>,
     ) -> Option<Arrived> {
-        let (id, at) = self.requests.remove(&request)?;
+        let (id, at, part) = self.requests.remove(&request)?;
+        if result == Ok(Reply::Missing) && self.missed.is_none_or(|(last, _)| last != part) {
+            self.missed = Some((part, false));
+        }
         let download = self.running.iter_mut().find(|download| download.id == id)?;
         download.open -= 1;
         let Ok(Reply::Found(bytes)) = result else {
@@ -95,6 +100,12 @@ impl Downloads {
             return None;
         };
         Some(Arrived { file: download.file.clone(), generation: download.generation, at, bytes })
+    }
+
+    /// A part that the store lacks; once, however often readers try.
+    pub(super) fn take_missed(&mut self) -> Option<ObjectRef> {
+        let (part, is_taken) = self.missed.as_mut()?;
+        (!std::mem::replace(is_taken, true)).then_some(*part)
     }
 
     /// The downloads that have ended, and whether each succeeded.

@@ -15,9 +15,10 @@ use super::copies::FileCopies;
 use super::downloads::{Arrived, Downloads};
 use super::leftovers::Leftovers;
 use super::manifest::Manifest;
-use super::upload::{Changed, Next, STEP_BYTES, Upload};
+use super::upload::{Changed, Next, Removed, STEP_BYTES, Upload};
 use crate::journal::JournalCore;
 use crate::keys::{self, ObjectRef};
+use crate::requests::REMEDY;
 use crate::{VolumeSettings, locked};
 
 /// An extent at the end of a file is uploaded again together with new bytes, if it is not longer than them and than this. So a file that
@@ -35,16 +36,18 @@ pub(crate) struct StoreSegments {
     open: BTreeMap<FileId, FileName>,
     next_id: u32,
     state: RefCell<State>,
-    /// Names that were removed or created anew since the last checkpoint began.
-    removed: BTreeSet<FileName>,
+    removed: Removed,
     /// The checkpoint that the journal names.
     published: Manifest,
     published_ref: Option<ObjectRef>,
     upload: Option<Upload>,
+    /// The count of connections when it began.
+    upload_connections: u64,
     waker: Option<Waker>,
 }
 
 struct State {
+    core: Arc<Mutex<JournalCore>>,
     store: Box<dyn Store>,
     cache: Box<dyn SegmentStore>,
     files: BTreeMap<FileName, CachedFile>,
@@ -76,6 +79,7 @@ impl StoreSegments {
     ) -> Self {
         let (cache, files) = copies.into_files(&manifest);
         let state = State {
+            core: Arc::clone(&core),
             store,
             cache,
             files,
@@ -96,10 +100,11 @@ impl StoreSegments {
             open: BTreeMap::new(),
             next_id: 0,
             state: RefCell::new(state),
-            removed: BTreeSet::new(),
+            removed: Removed::default(),
             published: manifest,
             published_ref: None,
             upload: None,
+            upload_connections: 0,
             waker: None,
         }
     }
@@ -148,7 +153,7 @@ impl StoreSegments {
     /// The journal names the manifest. What only the one before names is deleted.
     fn finish_checkpoint(&mut self, manifest_ref: ObjectRef) {
         let Some(upload) = self.upload.take() else { return };
-        let (changed, manifest) = upload.finish();
+        let (changed, moves, manifest) = upload.finish();
         let state = self.state.get_mut();
         for Changed { name, generation, stored, .. } in changed {
             if let Some(file) = state.files.get_mut(&name).filter(|file| file.generation == generation) {
@@ -159,6 +164,9 @@ impl StoreSegments {
                     file.stored = stored;
                 }
             }
+        }
+        if !moves.is_empty() {
+            state.files.values_mut().for_each(|file| file.stored.follow(&moves));
         }
         let (before, after) = (self.published.objects(), manifest.objects());
         let old = self.published_ref.replace(manifest_ref).map(keys::manifest);
@@ -177,8 +185,10 @@ impl StoreSegments {
         let state = self.state.get_mut();
         state.receive();
         for ended in std::mem::take(&mut state.of_upload) {
-            if let Some(upload) = &mut self.upload {
-                upload.answered(&mut *state.store, ended.id, &ended.result);
+            if let Some(upload) = &mut self.upload
+                && let Some((key, bytes)) = upload.answered(&mut *state.store, ended.id, &ended.result)
+            {
+                locked(&self.core).note_uploaded(key, bytes, self.upload_connections);
             }
         }
     }
@@ -267,7 +277,7 @@ impl State {
 
     /// Deletes these objects, a few at a time.
     fn delete(&mut self, keys: impl IntoIterator<Item = milepost_store::Key>) {
-        self.to_delete.extend(keys);
+        self.to_delete.extend(keys.into_iter().inspect(|key| locked(&self.core).note_unused(key)));
         while self.deleting.len() < DELETIONS_IN_FLIGHT
             && let Some(key) = self.to_delete.pop_front()
         {
@@ -310,7 +320,7 @@ impl SegmentStore for StoreSegments {
         let file = CachedFile::created(state.generations, cache);
         if let Some(before) = state.files.insert(name.clone(), file) {
             before.cache.into_iter().for_each(|cache| state.cache.close(cache));
-            self.removed.insert(name.clone());
+            self.removed.files.insert(name.clone());
         }
         Ok(self.add(name))
     }
@@ -363,6 +373,15 @@ impl SegmentStore for StoreSegments {
     fn take_downloaded(&mut self) -> Vec<DownloadId> {
         self.answer();
         let state = self.state.get_mut();
+        // A part that a later checkpoint has replaced is not lost.
+        if let Some(part) =
+            state.downloads.take_missed().filter(|part| self.published.objects().contains(part))
+        {
+            let (key, store) = (keys::part(part), state.store.place());
+            tracing::error!(
+                "the store {store} lacks {key}, so its records cannot be read; unless another server has taken over, {REMEDY}"
+            );
+        }
         if state.downloaded_bytes > self.settings.cache_bytes_max / MEASUREMENTS_PER_CACHE {
             state.evict(self.settings.cache_bytes_max);
         }
@@ -376,7 +395,7 @@ impl SegmentStore for StoreSegments {
     fn remove(&mut self, name: &FileName) -> Result<(), StoreError> {
         let state = self.state.get_mut();
         let Some(file) = state.files.remove(name) else { return Ok(()) };
-        self.removed.insert(name.clone());
+        self.removed.files.insert(name.clone());
         if let Some(cache) = file.cache {
             state.cache.close(cache);
             state.cache.remove(name)?;
@@ -389,7 +408,15 @@ impl SegmentStore for StoreSegments {
         if state.files.keys().any(|name| &*name.directory == directory) {
             return Err(name_error("remove folder", directory, io::ErrorKind::DirectoryNotEmpty));
         }
+        self.removed.directories.insert(directory.into());
+        locked(&self.core).erase_rounds();
         state.cache.remove_directory(directory)
+    }
+
+    fn wants_checkpoint(&self) -> bool {
+        !self.removed.directories.is_empty()
+            || !self.published.holders.to_erase.is_empty()
+            || locked(&self.core).wants_checkpoint()
     }
 
     fn list(&self) -> Result<Vec<FileName>, StoreError> {
@@ -402,7 +429,8 @@ impl SegmentStore for StoreSegments {
         let mut state = self.state.borrow_mut();
         let changed = names.into_iter().filter_map(|name| state.files.get(name).map(|file| (name, file)));
         // A new file is part of the checkpoint even if it is empty.
-        let is_new = |name: &FileName| self.removed.contains(name) || !self.published.0.contains_key(name);
+        let is_new =
+            |name: &FileName| self.removed.files.contains(name) || !self.published.files.contains_key(name);
         let changed = changed.filter(|(name, file)| {
             !file.is_stored() || is_new(name) || is_shorter(file, &self.published, name)
         });
@@ -414,9 +442,10 @@ impl SegmentStore for StoreSegments {
         });
         let changed = changed.collect();
         let first = new_object(&mut state.last_object);
+        self.upload_connections = state.store.connections_opened();
         drop(state);
-        let removed = std::mem::take(&mut self.removed);
-        self.upload = Some(Upload::new(changed, removed, document, self.settings.part_bytes, first));
+        let (removed, version) = (std::mem::take(&mut self.removed), locked(&self.core).version());
+        self.upload = Some(Upload::new(changed, removed, document, version, self.settings.part_bytes, first));
         // The first step comes with the next poll.
         self.waker.iter().for_each(|waker| waker());
     }
@@ -431,7 +460,10 @@ impl SegmentStore for StoreSegments {
             Ok(false) => {}
             Err(error) => {
                 // The next checkpoint must leave these files out too.
-                self.removed.extend(self.upload.take().into_iter().flat_map(Upload::cancel));
+                let Removed { files, directories } =
+                    self.upload.take().map(Upload::cancel).unwrap_or_default();
+                self.removed.files.extend(files);
+                self.removed.directories.extend(directories);
                 return CheckpointState::Failed(error.to_string());
             }
         }
@@ -454,7 +486,7 @@ impl SegmentStore for StoreSegments {
 
 /// Whether the file was truncated since the last checkpoint.
 fn is_shorter(file: &CachedFile, published: &Manifest, name: &FileName) -> bool {
-    published.0.get(name).is_some_and(|stored| stored.length() > file.length)
+    published.files.get(name).is_some_and(|stored| stored.length() > file.length)
 }
 
 /// What stays of the uploaded part of a file. Short extents at its end are uploaded again with the new bytes.

@@ -1,12 +1,16 @@
-//! A running checkpoint: uploads what is new of its files, then the manifest, and waits until the journal names it.
+//! A running checkpoint: uploads what is new of its files, copies the parts that must be erased, uploads the manifest, and
+//! waits until the journal names it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use milepost_storage::FileName;
 use milepost_store::{Key, Reply, Request, RequestId, Store};
 
+use super::erasure::Moves;
 use super::manifest::{Extent, Manifest, StoredFile};
+use crate::codec::Version;
 use crate::keys::{self, ObjectRef};
 
 /// How many bytes one step reads from the cache, so that it takes no longer than a few milliseconds.
@@ -23,6 +27,14 @@ pub(super) struct Changed {
     pub(super) stored: StoredFile,
     /// Its length when the checkpoint began.
     pub(super) length: u64,
+}
+
+/// What was removed since the last checkpoint began.
+#[derive(Default)]
+pub(super) struct Removed {
+    /// Files, also those that were created anew.
+    pub(super) files: BTreeSet<FileName>,
+    pub(super) directories: BTreeSet<Arc<str>>,
 }
 
 /// What the checkpoint does next.
@@ -42,20 +54,32 @@ pub(super) struct Upload {
     unread: VecDeque<Changed>,
     /// Files whose new bytes are all read.
     changed: Vec<Changed>,
-    removed: BTreeSet<FileName>,
+    /// Files that were removed while they were read.
+    abandoned: Vec<Changed>,
+    removed: Removed,
+    version: Version,
     part_bytes: usize,
     /// The object that is being filled.
     part: (ObjectRef, Vec<u8>),
     /// Objects without a good answer.
     creating: BTreeMap<RequestId, (Key, Bytes)>,
-    manifest: Option<(ObjectRef, Manifest)>,
+    /// From the time when all files are read.
+    manifest: Option<Manifest>,
+    /// The parts that are not copied yet, each with the position and the length of its extents.
+    to_erase: BTreeMap<ObjectRef, Vec<(u64, u64)>>,
+    /// The read of the first of them.
+    downloading: Option<RequestId>,
+    downloaded: Option<Reply>,
+    moves: Moves,
+    manifest_ref: Option<ObjectRef>,
 }
 
 impl Upload {
     pub(super) fn new(
         files: VecDeque<Changed>,
-        removed: BTreeSet<FileName>,
+        removed: Removed,
         document: Vec<u8>,
+        version: Version,
         part_bytes: usize,
         first: ObjectRef,
     ) -> Self {
@@ -63,11 +87,18 @@ impl Upload {
             document,
             unread: files,
             changed: Vec::new(),
+            abandoned: Vec::new(),
             removed,
+            version,
             part_bytes,
             part: (first, Vec::new()),
             creating: BTreeMap::new(),
             manifest: None,
+            to_erase: BTreeMap::new(),
+            downloading: None,
+            downloaded: None,
+            moves: Moves::new(),
+            manifest_ref: None,
         }
     }
 
@@ -90,24 +121,76 @@ impl Upload {
             }
             self.changed.extend(self.unread.pop_front());
         }
+        if self.manifest.is_none() {
+            let manifest = self.describe(published);
+            self.to_erase = manifest.next_to_erase();
+            self.manifest = Some(manifest);
+        }
+        if !self.copy_parts(store, new_object) {
+            return Next::Wait;
+        }
         if !self.part.1.is_empty() {
             self.store_part(store, new_object());
         }
         if !self.creating.is_empty() {
             return Next::Wait;
         }
-        if let Some((object, _)) = &self.manifest {
-            return Next::Publish(*object);
+        if let Some(object) = self.manifest_ref {
+            return Next::Publish(object);
         }
-        let mut manifest = published.clone();
-        manifest.0.retain(|name, _| !self.removed.contains(name));
-        let changed = self.changed.iter().map(|file| (file.name.clone(), file.stored.clone()));
-        manifest.0.extend(changed);
-        let object = new_object();
-        let bytes = manifest.encode(&self.document);
-        self.manifest = Some((object, manifest));
+        let (object, manifest) = (new_object(), self.manifest.get_or_insert_default());
+        if !self.moves.is_empty() {
+            manifest.files.values_mut().for_each(|file| file.follow(&self.moves));
+            manifest.forget_unused_parts();
+        }
+        let bytes = manifest.encode(&self.document, self.version);
+        self.manifest_ref = Some(object);
         self.create(store, keys::manifest(object), bytes);
         Next::Wait
+    }
+
+    /// The manifest before any part is erased.
+    fn describe(&self, published: &Manifest) -> Manifest {
+        let Manifest { mut files, mut holders } = published.clone();
+        for name in &self.removed.files {
+            holders.note_unused(&name.directory, &files.remove(name).unwrap_or_default().0, &[]);
+        }
+        self.removed.directories.iter().for_each(|directory| holders.note_removed(directory));
+        for Changed { name, stored, .. } in &self.changed {
+            let before = files.insert(name.clone(), stored.clone()).unwrap_or_default();
+            holders.note_unused(&name.directory, &before.0, &stored.0);
+        }
+        for Changed { name, stored, .. } in &self.abandoned {
+            holders.note_unused(&name.directory, &stored.0, &[]);
+        }
+        let mut manifest = Manifest { files, holders };
+        manifest.forget_unused_parts();
+        manifest
+    }
+
+    /// Copies the extents of the parts to erase, one part after the other. Returns whether all are copied.
+    fn copy_parts(&mut self, store: &mut dyn Store, new_object: &mut impl FnMut() -> ObjectRef) -> bool {
+        if let Some(reply) = self.downloaded.take()
+            && let Some((old, extents)) = self.to_erase.pop_first()
+        {
+            let content = if let Reply::Found(content) = reply { content } else { Bytes::new() };
+            for (at, length) in extents {
+                // What the store has lost stays where it was, so that a takeover notices.
+                let Some(bytes) = content.get(at as usize..(at + length) as usize) else { continue };
+                let (new, part) = &mut self.part;
+                self.moves.insert((old, at), (*new, part.len() as u64));
+                part.extend_from_slice(bytes);
+                if part.len() >= self.part_bytes {
+                    self.store_part(store, new_object());
+                }
+            }
+            self.manifest.get_or_insert_default().holders.to_erase.remove(&old);
+        }
+        let Some(next) = self.to_erase.keys().next() else { return true };
+        if self.downloading.is_none() && self.creating.len() < PARTS_IN_FLIGHT_MAX {
+            self.downloading = Some(store.begin(Request::Get { key: keys::part(*next), part: None }));
+        }
+        false
     }
 
     /// Adds the bytes that [`Next::Read`] asked for. `None`: the file was removed meanwhile, and a durable record says so.
@@ -119,7 +202,7 @@ impl Upload {
     ) {
         let Some(file) = self.unread.front_mut() else { return };
         let Some(bytes) = bytes else {
-            self.unread.pop_front();
+            self.abandoned.extend(self.unread.pop_front());
             return;
         };
         let (object, part) = &mut self.part;
@@ -144,31 +227,36 @@ impl Upload {
         self.creating.insert(id, (key, bytes));
     }
 
-    /// Handles the answer to one of its requests. Nobody else uses these keys, so an object that exists is its own.
+    /// Handles the answer to one of its requests, and returns the object if the store has it now. Nobody else uses these keys, so an object
+    /// that exists is its own.
     pub(super) fn answered(
         &mut self,
         store: &mut dyn Store,
         request: RequestId,
         result: &Result<Reply, milepost_store::Failure>,
-    ) {
-        let Some((key, bytes)) = self.creating.remove(&request) else { return };
+    ) -> Option<(Key, Bytes)> {
+        if self.downloading.take_if(|id| *id == request).is_some() {
+            self.downloaded = result.clone().ok();
+        }
+        let (key, bytes) = self.creating.remove(&request)?;
         let again = match result {
-            Ok(Reply::Created | Reply::Found(_)) => return,
+            Ok(Reply::Created | Reply::Found(_)) => return Some((key, bytes)),
             // Only a look tells whether the object exists.
             Ok(Reply::NotCreated) | Err(_) => Request::Get { key: key.clone(), part: Some(0..1) },
             Ok(_) => Request::Create { key: key.clone(), bytes: bytes.clone() },
         };
         let id = store.begin(again);
         self.creating.insert(id, (key, bytes));
+        None
     }
 
-    /// Gives the checkpoint up. Returns the files that it would have removed.
-    pub(super) fn cancel(self) -> BTreeSet<FileName> {
+    /// Gives the checkpoint up. Returns what it would have removed.
+    pub(super) fn cancel(self) -> Removed {
         self.removed
     }
 
-    /// The files as the checkpoint has them, with their generations, and the new manifest.
-    pub(super) fn finish(self) -> (Vec<Changed>, Manifest) {
-        (self.changed, self.manifest.map(|(_, manifest)| manifest).unwrap_or_default())
+    /// The files as the checkpoint has them, with their generations, the extents that have moved since, and the new manifest.
+    pub(super) fn finish(self) -> (Vec<Changed>, Moves, Manifest) {
+        (self.changed, self.moves, self.manifest.unwrap_or_default())
     }
 }

@@ -32,6 +32,11 @@ impl Trimming {
         self.closed.front().map(|first| (first.volume, self.next))
     }
 
+    /// The volumes that may still have rounds, oldest first.
+    pub(super) fn closed(&self) -> impl Iterator<Item = ClosedVolume> {
+        self.closed.iter().copied()
+    }
+
     /// The owner has closed its volume.
     pub(super) fn add(&mut self, closed: ClosedVolume) {
         self.closed.push_back(closed);

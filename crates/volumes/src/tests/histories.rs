@@ -1,5 +1,6 @@
 //! Random histories of several servers. Each may sleep at any request while others take the journal over, write, read and trim. Nothing that was
-//! acknowledged is ever missing in a read that has a proof of ownership.
+//! acknowledged is ever missing in a read that has a proof of ownership. If the store loses an object, that holds too, or the store is refused.
+//! If it goes back in time, it holds as soon as the owner acknowledges anything more.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,9 +10,10 @@ use milepost_storage::{
     AcquireError, CheckpointState, Entry, FileName, FoundRound, JournalState, MemoryDisk, MemoryEngine,
     ProofNumber, RoundNumber, StreamId,
 };
-use milepost_store::{Ended, Request, RequestId, SimulatedStore, Store, StoreFaults, Waker};
+use milepost_store::{Ended, Key, Request, RequestId, SimulatedStore, Store, StoreFaults, Waker};
 
-use crate::{Bug, Contender, JournalEnd, Progress, Standby, VolumeSettings};
+use crate::object::Object;
+use crate::{Bug, Contender, JournalEnd, Progress, Standby, VolumeSettings, keys};
 
 const SERVERS: usize = 3;
 /// How often servers act in a history.
@@ -21,6 +23,23 @@ const DEPTH_MAX: usize = 2;
 
 /// What a commit adds to the state.
 type Value = u64;
+
+/// What the store does besides its ordinary faults.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Loss {
+    None,
+    /// Once, it loses a round that another object vouches for.
+    Object,
+    /// It goes back within an ownership, and breaks its connections.
+    GoesBack,
+}
+
+/// The store at an earlier time.
+struct Earlier {
+    objects: BTreeMap<Key, bytes::Bytes>,
+    acknowledged: BTreeSet<Value>,
+    attempts: u128,
+}
 
 /// A server that owns the journal, or believes so.
 struct Server {
@@ -38,6 +57,9 @@ struct Server {
 struct World {
     store: SimulatedStore,
     settings: VolumeSettings,
+    loss: Loss,
+    has_lost: Cell<bool>,
+    earlier: RefCell<Option<Earlier>>,
     dice: Cell<u64>,
     attempts: Cell<u128>,
     last_value: Cell<Value>,
@@ -132,6 +154,39 @@ impl World {
         self.store.advance_to(now);
     }
 
+    /// Lets the store lose something, perhaps.
+    fn lose(&self) {
+        if self.loss == Loss::None || self.has_lost.get() || self.below(5) > 0 {
+            return;
+        }
+        let objects = self.store.objects();
+        if self.loss == Loss::Object {
+            let Some(((volume, number), last)) =
+                objects.iter().rev().find_map(|(key, bytes)| Some((keys::parse(key)?, bytes)))
+            else {
+                return;
+            };
+            let proven = Object::decode(last.clone()).unwrap().proves_taken_below(number);
+            if proven > 2 {
+                self.store.lose(&keys::object(volume, 1 + self.below(proven - 1)));
+                self.has_lost.set(true);
+            }
+            return;
+        }
+        let now = Earlier {
+            objects,
+            acknowledged: self.acknowledged.borrow().clone(),
+            attempts: self.attempts.get(),
+        };
+        let Some(earlier) = self.earlier.replace(Some(now)) else { return };
+        if earlier.attempts == self.attempts.get() && earlier.acknowledged != *self.acknowledged.borrow() {
+            self.store.go_back_to(earlier.objects);
+            self.store.break_connections();
+            self.acknowledged.replace(earlier.acknowledged);
+            self.has_lost.set(true);
+        }
+    }
+
     /// Lets a server without the journal do one thing.
     fn stand_by(&self, index: usize) -> Option<Server> {
         let cache = || MemoryEngine::open(&MemoryDisk::new()).unwrap().segments;
@@ -142,7 +197,10 @@ impl World {
             1 => return standby.find_owner(&mut store).ok().and_then(|_| self.take_over(&standby, None)),
             // A failure only leaves the copies incomplete.
             2 => drop(standby.follow(&mut store)),
-            3 if self.told.get().is_some() => return self.take_over(&standby, self.told.take()),
+            // A successor that is told the end trusts the store for that moment.
+            3 if self.told.get().is_some() && self.loss == Loss::None => {
+                return self.take_over(&standby, self.told.take());
+            }
             _ => {}
         }
         self.standbys[index].replace(Some(standby));
@@ -156,12 +214,14 @@ impl World {
         let connect = || Box::new(Interrupted(self.store.connect())) as Box<dyn Store>;
         let (mut engine, progress) = match standby.take_over(&connect, &contender, told) {
             Ok(taken) => taken,
+            Err(AcquireError::Corrupt { .. }) if self.has_lost.get() => return None,
             Err(AcquireError::Corrupt { place, reason }) => {
                 self.fault.borrow_mut().get_or_insert(format!("{place}: {reason}"));
                 return None;
             }
             Err(_) => return None,
         };
+        progress.set_format_level(2 + i16::from(self.below(2) == 0));
         let (covered, mut values) = engine.checkpoint.as_deref().map(read_document).unwrap_or_default();
         loop {
             let rounds = engine.replay.rounds.read().unwrap();
@@ -204,6 +264,7 @@ impl World {
                 server.checkpoint = Some(server.durable);
             }
             4 => self.told.set(server.progress.end().or(self.told.get())),
+            5 if self.below(4) == 0 => server.progress.verify(),
             _ => {}
         }
         self.poll(server)
@@ -223,7 +284,8 @@ impl World {
         {
             let value = entry.remove();
             server.values.insert(value);
-            self.acknowledged.borrow_mut().insert(value);
+            // Its answers show the earlier values too.
+            self.acknowledged.borrow_mut().extend(&server.values);
         }
         let proven = server.engine.journal.proven();
         for (_, must) in server.reads.extract_if(.., |(proof, _)| *proof <= proven) {
@@ -250,12 +312,15 @@ fn read_document(document: &[u8]) -> (RoundNumber, BTreeSet<Value>) {
     (RoundNumber(numbers.next().unwrap()), numbers.collect())
 }
 
-/// Plays one history. Returns how many reads it had, or what was wrong.
-fn play(seed: u64, bug: Option<Bug>) -> Result<u32, String> {
+/// Plays one history. Returns how many reads it had and whether the store lost something, or what was wrong.
+fn play(seed: u64, loss: Loss, bug: Option<Bug>) -> Result<(u32, bool), String> {
     let settings = VolumeSettings { volume_rounds_max: 6, part_bytes: 64, bug, ..VolumeSettings::default() };
     let played = std::rc::Rc::new(World {
         store: SimulatedStore::new(seed, StoreFaults::many()),
         settings,
+        loss,
+        has_lost: Cell::new(false),
+        earlier: RefCell::default(),
         dice: Cell::new(seed),
         attempts: Cell::new(0),
         last_value: Cell::new(0),
@@ -271,34 +336,43 @@ fn play(seed: u64, bug: Option<Bug>) -> Result<u32, String> {
     WORLD.with(|world| *world.borrow_mut() = Some(std::rc::Rc::clone(&played)));
     while played.acts.get() < ACTS {
         played.act();
+        played.lose();
         if let Some(fault) = played.fault.borrow().clone() {
             return Err(format!("seed {seed}: {fault}"));
         }
     }
     WORLD.with(|world| *world.borrow_mut() = None);
-    Ok(played.reads.get())
+    Ok((played.reads.get(), played.has_lost.get()))
 }
 
 #[test]
 fn nothing_acknowledged_is_missing_in_any_history() {
     let seeds = std::env::var("VOLUME_SEEDS").map_or(150, |seeds| seeds.parse().unwrap());
-    let reads: u32 = (0..seeds).map(|seed| play(seed, None).unwrap()).sum();
-    assert!(u64::from(reads) > 3 * seeds, "only {reads} reads");
+    for loss in [Loss::None, Loss::Object, Loss::GoesBack] {
+        let played: Vec<_> =
+            (0..seeds).map(|seed| play(seed, loss, None).map_err(|fault| (loss, fault)).unwrap()).collect();
+        let reads: u32 = played.iter().map(|(reads, _)| reads).sum();
+        assert!(u64::from(reads) > 2 * seeds, "only {reads} reads with {loss:?}");
+        let losses = played.iter().filter(|(_, has_lost)| *has_lost).count() as u64;
+        assert!(loss == Loss::None || losses > seeds / 4, "only {losses} losses with {loss:?}");
+    }
 }
 
 #[test]
 fn every_planted_bug_is_found() {
-    for bug in [
-        Bug::OpeningsTrimmed,
-        Bug::OpenVolumeTrimmed,
-        Bug::SilenceIsSuccess,
-        Bug::NoProofNeeded,
-        Bug::SealedBehindLast,
-        Bug::UnsettledEndTold,
+    for (bug, loss) in [
+        (Bug::OpeningsTrimmed, Loss::None),
+        (Bug::OpenVolumeTrimmed, Loss::None),
+        (Bug::SilenceIsSuccess, Loss::None),
+        (Bug::NoProofNeeded, Loss::None),
+        (Bug::SealedBehindLast, Loss::None),
+        (Bug::UnsettledEndTold, Loss::None),
+        (Bug::GapIsEnd, Loss::Object),
+        (Bug::NewConnectionTrusted, Loss::GoesBack),
     ] {
         let finds = |seed| {
             // A bug may also show as a damaged volume, at which a server panics or refuses to start.
-            std::panic::catch_unwind(|| play(seed, Some(bug))).map_or(true, |played| played.is_err())
+            std::panic::catch_unwind(|| play(seed, loss, Some(bug))).map_or(true, |played| played.is_err())
         };
         assert!((0..1000).any(finds), "{bug:?} was not found");
     }

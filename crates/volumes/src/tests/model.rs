@@ -17,6 +17,10 @@ fn holds(arguments: &[&str]) -> bool {
 #[test]
 fn the_model_holds_and_its_planted_bugs_are_found() {
     assert!(holds(&["2", "3", "2", "2"]));
+    assert!(holds(&["2", "3", "3", "3", "lose"]));
+    assert!(holds(&["2", "3", "3", "3", "back"]));
+    assert!(!holds(&["2", "3", "3", "3", "lose", "gap_is_end"]));
+    assert!(!holds(&["2", "3", "3", "4", "back", "no_verify"]));
     for broken in [
         ["2", "4", "2", "3", "trim_first"],
         ["2", "3", "3", "4", "trim_open"],

@@ -7,13 +7,13 @@ use super::*;
 
 const OFFSETS: &str = "__consumer_offsets-0";
 
-fn fresh(settings: VolumeSettings) -> (Clocked, Engine, Standby) {
+pub(super) fn fresh(settings: VolumeSettings) -> (Clocked, Engine, Standby) {
     let mut storage = Clocked::new(StoreFaults::default(), settings);
     let owner = storage.open().unwrap();
     (storage, owner, Standby::new(MemoryEngine::open(&MemoryDisk::new()).unwrap().segments, settings))
 }
 
-fn write_rounds(storage: &mut Clocked, owner: &mut Engine, count: usize) {
+pub(super) fn write_rounds(storage: &mut Clocked, owner: &mut Engine, count: usize) {
     for _ in 0..count {
         let round = owner.journal.submit(vec![entry(1, 1, &[7; 100])]);
         while owner.journal.poll().durable() < Some(round) {
@@ -22,7 +22,7 @@ fn write_rounds(storage: &mut Clocked, owner: &mut Engine, count: usize) {
     }
 }
 
-fn checkpoint(storage: &mut Clocked, owner: &mut Engine, files: &[FileId]) {
+pub(super) fn checkpoint(storage: &mut Clocked, owner: &mut Engine, files: &[FileId]) {
     let covered = owner.journal.poll().durable().unwrap();
     owner.segments.begin_checkpoint(files, b"document".to_vec());
     while owner.segments.poll_checkpoint() != CheckpointState::Done {
@@ -31,14 +31,19 @@ fn checkpoint(storage: &mut Clocked, owner: &mut Engine, files: &[FileId]) {
     owner.journal.trim(covered.next());
 }
 
-fn write_file(storage: &mut Clocked, owner: &mut Engine, name: &FileName, content: &[u8]) -> FileId {
+pub(super) fn write_file(
+    storage: &mut Clocked,
+    owner: &mut Engine,
+    name: &FileName,
+    content: &[u8],
+) -> FileId {
     let file = owner.segments.create(name).unwrap();
     owner.segments.write(file, 0, content).unwrap();
     checkpoint(storage, owner, &[file]);
     file
 }
 
-fn warm_up(storage: &Clocked, standby: &Standby) {
+pub(super) fn warm_up(storage: &Clocked, standby: &Standby) {
     while standby.follow(&mut *storage.store.connect()).unwrap() == Followed::Behind {}
 }
 
@@ -57,7 +62,7 @@ fn read_local(engine: &mut Engine, name: &FileName, length: usize) -> Option<Vec
     }
 }
 
-fn read(storage: &mut Clocked, engine: &mut Engine, name: &FileName, length: usize) -> Vec<u8> {
+pub(super) fn read(storage: &mut Clocked, engine: &mut Engine, name: &FileName, length: usize) -> Vec<u8> {
     loop {
         if let Some(bytes) = read_local(engine, name, length) {
             return bytes;

@@ -1,0 +1,154 @@
+//! `milepost cluster accept-loss`: lets a cluster go on with what is left in a store that has lost objects.
+
+use std::path::Path;
+
+use clap::Args;
+use milepost_admin::counted;
+use milepost_broker::config::Loader;
+use milepost_broker::import::{Damaged, Salvaged, read_covered, read_data_folder, salvage};
+use milepost_broker::server::SystemClock;
+use milepost_client::Stop;
+use milepost_remote::RemoteStore;
+use milepost_volumes::{ImportError, Remains, VolumeSettings, find_missing};
+
+use super::backup::{scratch, store};
+use super::import::{attempt, failed, show, show_upload};
+use crate::cluster_flags::Format;
+use crate::documents::cluster::ClusterAcceptLoss as Report;
+use crate::failure::{Failure, say};
+use crate::meter::Meter;
+use crate::visible::visible;
+use crate::{confirm, output};
+
+/// The flags of `cluster accept-loss`.
+#[derive(Debug, Args)]
+pub(crate) struct AcceptLoss {
+    /// Store of the cluster; address and credentials are those of serve --store
+    #[arg(long, value_name = "ADDRESS")]
+    store: String,
+    /// Do not ask for confirmation; required without a terminal
+    #[arg(long, short)]
+    yes: bool,
+    /// Report what is lost, but change nothing
+    #[arg(long, conflicts_with = "yes")]
+    dry_run: bool,
+    /// Output format
+    #[arg(long, value_enum, default_value_t = Format::Text)]
+    format: Format,
+}
+
+pub(crate) fn run(flags: &AcceptLoss) -> Result<(), Failure> {
+    let remote = store(&flags.store)?;
+    let report = match find_missing(&mut *remote.connect()).map_err(failed)? {
+        None => Report::without_loss(flags.dry_run),
+        Some(missing) => accept(flags, &remote, &missing)?,
+    };
+    match flags.format {
+        Format::Json => output::print_json(&report),
+        Format::Text if report.missing.is_none() => {
+            output::print("the store has every object that the cluster needs; nothing was changed\n")
+        }
+        Format::Text if flags.dry_run => output::print(&format!("{}nothing was changed\n", losses(&report))),
+        Format::Text => output::print(&format!(
+            "{}accepted the loss; start the servers, restart the clients, and run milepost doctor\n",
+            losses(&report)
+        )),
+    }
+}
+
+fn accept(flags: &AcceptLoss, remote: &RemoteStore, missing: &str) -> Result<Report, Failure> {
+    if !flags.yes && !flags.dry_run {
+        say(&format!("{missing} is missing or damaged; --dry-run reports what is lost with it"));
+        confirm::ask("Give up what the store has lost, for good?", "nothing was changed", &Stop::default())?;
+    }
+    let store = &mut *remote.connect();
+    if !flags.dry_run {
+        Remains::seal(store, attempt()).map_err(failed)?;
+    }
+    let folder = tempfile::TempDir::with_prefix("milepost-accept-loss-")
+        .map_err(|error| failed(format!("cannot create a temporary folder: {error}")))?;
+    let remains = Remains::read(store, read_covered).map_err(failed)?;
+    let mut meter = Meter::default();
+    let salvaged = rebuild(flags, remote, &remains, folder.path(), &mut meter);
+    meter.end();
+    Ok(Report::new(flags.dry_run, missing, &remains, salvaged?))
+}
+
+/// Copies what is left into a data folder, checks that, and uploads it.
+fn rebuild(
+    flags: &AcceptLoss,
+    remote: &RemoteStore,
+    remains: &Remains,
+    folder: &Path,
+    meter: &mut Meter,
+) -> Result<Salvaged, Failure> {
+    let settings = Loader::default().finish().map_err(|error| Failure::Usage(error.to_string()))?;
+    let (clock, store) = (SystemClock::default(), &mut *remote.connect());
+    let damaged = Damaged {
+        document: remains.document.as_deref(),
+        rounds: &remains.rounds,
+        epoch: remains.epoch,
+        read_file: &mut |name| remains.read_file(store, name),
+    };
+    let salvaged = salvage(damaged, folder, &settings, &|| clock.now(), &mut |done| show(meter, done))
+        .map_err(failed)?;
+    let read = read_data_folder(folder, [scratch()?, scratch()?], clock.now(), &mut |done| show(meter, done));
+    let (_, whole) = read.map_err(failed)?;
+    if flags.dry_run {
+        return Ok(salvaged);
+    }
+    match remains.replace(store, whole, attempt(), &VolumeSettings::default(), &mut |copied| {
+        show_upload(meter, copied)
+    }) {
+        Err(ImportError::InUse(_)) => Err(failed(
+            "a server has taken the journal over meanwhile; stop all servers, and run the command again",
+        )),
+        replaced => replaced.map(|()| salvaged).map_err(failed),
+    }
+}
+
+/// What is lost, for people.
+fn losses(report: &Report) -> String {
+    let range = |thing: &str, first: String, last: String| {
+        if first == last { format!("{thing} {first}") } else { format!("{thing}s {first} to {last}") }
+    };
+    let mut lines =
+        Vec::from_iter(report.missing.as_ref().map(|object| format!("missing or damaged: {object}")));
+    for rounds in &report.lost_rounds {
+        lines.push(format!(
+            "lost: {} of the journal",
+            range("round", rounds.first.to_string(), rounds.last.to_string())
+        ));
+    }
+    if !report.lost_segment_objects.is_empty() {
+        lines.push(format!(
+            "lost: {} with parts of segment files",
+            counted(report.lost_segment_objects.len(), "object")
+        ));
+    }
+    for lost in &report.lost_offsets {
+        let offsets = range("offset", lost.first.to_string(), lost.last.to_string());
+        lines.push(format!("lost: {offsets} of {}-{}{}", lost.topic, lost.partition, meaning(&lost.topic)));
+    }
+    for topic in &report.recreated_topics {
+        lines.push(format!(
+            "lost: the settings of the topic {topic}; it keeps all records until you change retention.ms"
+        ));
+    }
+    if !report.lost_rounds.is_empty() {
+        lines.push(
+            "a partition without a later write may have lost its last records too; nothing shows that"
+                .to_owned(),
+        );
+    }
+    lines.iter().map(|line| format!("{}\n", visible(line))).collect()
+}
+
+fn meaning(topic: &str) -> &'static str {
+    match topic {
+        "__consumer_offsets" => "; groups may have gone back to earlier committed offsets",
+        "__transaction_state" => "; transactions may hang",
+        "__milepost_metadata" => "; check the topics, settings, users and ACLs that were changed last",
+        _ => "",
+    }
+}

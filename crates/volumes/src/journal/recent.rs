@@ -1,0 +1,32 @@
+//! The objects that an owner has created last, so that it can write them again if the store goes back in time.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::Bytes;
+use milepost_store::Key;
+
+/// What the rounds and the parts of two checkpoints need.
+const RECENT_BYTES_MAX: usize = 64 << 20;
+/// The memory of an entry besides the content, so that small objects have a bound too.
+const ENTRY_BYTES: usize = 1 << 10;
+
+/// Oldest first.
+#[derive(Default)]
+pub(super) struct Recent {
+    objects: VecDeque<(Key, Bytes)>,
+    size_bytes: usize,
+}
+
+impl Recent {
+    pub(super) fn add(&mut self, key: Key, bytes: Bytes) {
+        self.size_bytes += ENTRY_BYTES + bytes.len();
+        self.objects.push_back((key, bytes));
+        while let Some((_, oldest)) = self.objects.pop_front_if(|_| self.size_bytes > RECENT_BYTES_MAX) {
+            self.size_bytes -= ENTRY_BYTES + oldest.len();
+        }
+    }
+
+    pub(super) fn by_key(&self) -> BTreeMap<&Key, &Bytes> {
+        self.objects.iter().map(|(key, bytes)| (key, bytes)).collect()
+    }
+}
