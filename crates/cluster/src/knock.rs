@@ -92,7 +92,7 @@ impl Door {
     fn look(&mut self) -> Result<(), Failure> {
         let answer = read(&mut *self.store, &self.knock)?.map(|knock| answer_key(&knock));
         if let Some(old) = self.answered.take_if(|old| Some(&*old) != answer.as_ref()) {
-            self.litter.add(old);
+            self.litter.add(&old);
         }
         // After a deletion that failed, this look has found the knock again.
         self.deleter.take_ended();
@@ -183,7 +183,7 @@ fn write_time(store: &mut dyn Store, litter: &Litter) -> Result<Duration, Failur
 pub(crate) fn probe(store: &mut dyn Store, litter: &Litter) -> Result<(), Failure> {
     let key = key("probe", random()?);
     let created = ask(store, Request::Create { key: key.clone(), bytes: "probe".into() });
-    litter.add(key);
+    litter.add(&key);
     created.map(drop)
 }
 

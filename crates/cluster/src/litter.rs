@@ -27,7 +27,7 @@ impl Litter {
         Ok(Self(sender))
     }
 
-    pub(crate) fn add(&self, key: Key) {
+    pub(crate) fn add(&self, key: &Key) {
         if self.0.try_send((Instant::now(), key.clone())).is_err() {
             tracing::debug!("{key} may stay in the store, because too many deletions are waiting");
         }

@@ -35,7 +35,7 @@ pub(crate) fn choose(url: &Uri, variable: impl Fn(&str) -> Option<String>) -> Re
     // Only a builder of ureq takes exceptions.
     let (_, exceptions) = first(&["no_proxy", "NO_PROXY"]).unwrap_or_default();
     let exceptions = exceptions.split(',').map(str::trim);
-    let builder = exceptions.fold(Proxy::builder(proxy.protocol()), |builder, host| builder.no_proxy(host));
+    let builder = exceptions.fold(Proxy::builder(proxy.protocol()), ureq::ProxyBuilder::no_proxy);
     Ok((!builder.build().map_err(invalid)?.is_no_proxy(url)).then_some(proxy))
 }
 

@@ -19,11 +19,14 @@ pub(crate) use copies::{FileCopies, download};
 pub(crate) use manifest::{Extent, Manifest, StoredFile};
 pub(crate) use segments::StoreSegments;
 
+/// A manifest and its document, which is `None` before the first checkpoint.
+pub(crate) type Checkpoint = (Manifest, Option<Vec<u8>>);
+
 /// Reads the manifest of a checkpoint, and its document. Without a checkpoint there are no files.
 pub(crate) fn load_manifest(
     store: &mut dyn Store,
     checkpoint: Option<ObjectRef>,
-) -> Result<(Manifest, Option<Vec<u8>>), AcquireError> {
+) -> Result<Checkpoint, AcquireError> {
     let Some(checkpoint) = checkpoint else { return Ok((Manifest::default(), None)) };
     let mut requests = Requests(store);
     let key = keys::manifest(checkpoint);

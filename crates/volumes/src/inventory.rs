@@ -72,7 +72,7 @@ impl Inventory {
         match (request, &ended.result) {
             (_, Ok(Reply::Listed(found))) => found.iter().for_each(|key| _ = self.unseen.remove(key)),
             (Request::Get { key, .. }, Ok(Reply::Found(start))) => {
-                self.findings.starts.push((key, start.clone()))
+                self.findings.starts.push((key, start.clone()));
             }
             (Request::Get { key, .. }, Ok(Reply::Missing)) => _ = self.findings.missing.insert(key),
             (request, _) => self.waiting.push_back(request),

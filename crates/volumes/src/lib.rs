@@ -43,7 +43,7 @@ pub use salvage::{Remains, find_missing};
 pub use standby::{Followed, Standby};
 pub use takeover::{JournalEnd, Owner, find_owner};
 
-use files::{FileCopies, Manifest, StoreSegments};
+use files::{Checkpoint, FileCopies, Manifest, StoreSegments};
 use journal::{JournalCore, VolumeJournal};
 
 /// The largest number of rounds in flight. A successor reads this many objects at the end of a volume to find the seal.
@@ -143,7 +143,7 @@ fn engine(
     contender: &Contender,
     settings: VolumeSettings,
     taken: takeover::Taken,
-    (manifest, checkpoint): (Manifest, Option<Vec<u8>>),
+    (manifest, checkpoint): Checkpoint,
     copies: FileCopies,
 ) -> (Engine, Progress) {
     let replay = Replay::in_memory(taken.begins_at, taken.rounds.clone());

@@ -13,7 +13,7 @@ use milepost_storage::{
 use milepost_store::{Key, Reply, Request, Store};
 
 use crate::codec::Invalid;
-use crate::files::{Extent, Manifest};
+use crate::files::{Checkpoint, Extent, Manifest};
 use crate::import::{IMPORTER, ImportError, begin_volume, is_imported};
 use crate::keys::{self, ObjectRef};
 use crate::object::{Body, NOT_READ, Object, UNSETTLED};
@@ -254,7 +254,7 @@ impl Requests<'_> {
     }
 
     /// The newest manifest that can be read. Even one that no round names describes acknowledged rounds only.
-    fn newest_checkpoint(&mut self, newest_volume: u64) -> Result<(Manifest, Option<Vec<u8>>), AcquireError> {
+    fn newest_checkpoint(&mut self, newest_volume: u64) -> Result<Checkpoint, AcquireError> {
         let [folder, _] = keys::checkpoint_folders();
         let manifests: BTreeSet<ObjectRef> =
             self.list_all(&folder)?.iter().filter_map(keys::parse_checkpoint).collect();

@@ -9,7 +9,7 @@ use std::sync::Mutex;
 use milepost_storage::{AcquireError, Engine, RoundNumber, SegmentStore};
 use milepost_store::{Key, Store};
 
-use crate::files::{self, FileCopies, Manifest};
+use crate::files::{self, Checkpoint, FileCopies, Manifest};
 use crate::inventory::Inventory;
 use crate::journal::Progress;
 use crate::keys::{self, ObjectRef};
@@ -198,7 +198,7 @@ impl Standby {
         head: Head,
         source: Source,
         contender: &Contender,
-    ) -> Result<(Taken, (Manifest, Option<Vec<u8>>)), AcquireError> {
+    ) -> Result<(Taken, Checkpoint), AcquireError> {
         let head = requests.confirm_head(head)?;
         // The search for the known parts runs beside the seal.
         let mut beside = connect();

@@ -65,15 +65,15 @@ pub struct Salvaged {
 /// # Errors
 /// [`ImportError`], also if the metadata has lost its first records.
 pub fn salvage(
-    from: Damaged<'_>,
+    Damaged { document, rounds, epoch, read_file }: Damaged<'_>,
     to: &Path,
     settings: &BrokerSettings,
     clock: &dyn Fn() -> Now,
     tell: &mut dyn FnMut(Progress),
 ) -> Result<Salvaged, ImportError> {
-    let mut partitions = read_remains(from.document, from.rounds)?;
-    let target = Target::open(to, from.epoch.saturating_add(SKIPPED_EPOCHS), settings, clock)?;
-    let mut copy = Copy { target, read_file: from.read_file, found: Salvaged::default(), bytes: 0 };
+    let mut partitions = read_remains(document, rounds)?;
+    let target = Target::open(to, epoch.saturating_add(SKIPPED_EPOCHS), settings, clock)?;
+    let mut copy = Copy { target, read_file, found: Salvaged::default(), bytes: 0 };
     let metadata = partitions.remove(&METADATA_PARTITION).unwrap_or_default();
     copy.partition(METADATA_PARTITION, METADATA_DIRECTORY, LogKind::Internal, &metadata)?;
     copy.target.metadata = MetadataLog::load(&mut copy.target.logs)?;

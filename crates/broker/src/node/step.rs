@@ -42,13 +42,7 @@ impl Node {
         self.connections.get_mut().set_now(now.monotonic);
         self.audit.set_now(now);
         self.audit.log_due_sums();
-        let held_bytes = self.ownership.as_mut().map_or(0, |owned| {
-            owned.waits.checks.refill_budget();
-            owned.coordinators.begin_step();
-            owned.waits.fetches.budget.refill();
-            owned.waits.checks.results_bytes() + owned.logs.unwritten_bytes()
-        });
-        self.connections.get_mut().begin_step(held_bytes);
+        self.refill_budgets();
         if self.opening.is_some() {
             if let Err(error) = self.continue_opening(now, &mut budgets.upkeep) {
                 tracing::error!("cannot lead the partitions of the journal: {error}");
@@ -106,6 +100,17 @@ impl Node {
             || owned.markers.has_due(now.monotonic)
             || owned.logs.is_round_due(now)
             || owned.logs.is_due(now)
+    }
+
+    /// Gives the parts with a budget of their own a new one.
+    fn refill_budgets(&mut self) {
+        let held_bytes = self.ownership.as_mut().map_or(0, |owned| {
+            owned.waits.checks.refill_budget();
+            owned.coordinators.begin_step();
+            owned.waits.fetches.budget.refill();
+            owned.waits.checks.results_bytes() + owned.logs.unwritten_bytes()
+        });
+        self.connections.get_mut().begin_step(held_bytes);
     }
 
     /// The budget for upkeep. It grows with the time for which the work that exceeded the last one has waited.

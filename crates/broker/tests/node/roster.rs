@@ -50,7 +50,7 @@ fn with_three_servers(settings: &[&str]) -> Broker {
 /// The server 2 takes over from the server 1, and has no link yet.
 fn fail_over(broker: &mut Broker, settings: &[&str]) {
     let owner = Server { state: ServerState::Owner, ..warm(2) };
-    broker.replace_with(owner, &[&["node.id=2"], settings].concat()).unwrap();
+    broker.replace_with(owner, &[&["node.id=2"], settings].concat()).expect("the successor starts");
     broker.node().set_succession(Succession { predecessor: Some("s1".to_owned()), ..Succession::default() });
     tell(broker, &[absent(1), absent(3)], 9092);
 }

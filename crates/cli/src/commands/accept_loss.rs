@@ -97,9 +97,8 @@ fn rebuild(
     if flags.dry_run {
         return Ok(salvaged);
     }
-    match remains.replace(store, whole, attempt(), &VolumeSettings::default(), &mut |copied| {
-        show_upload(meter, copied)
-    }) {
+    let tell = &mut |copied| show_upload(meter, copied);
+    match remains.replace(store, whole, attempt(), &VolumeSettings::default(), tell) {
         Err(ImportError::InUse(_)) => Err(failed(
             "a server has taken the journal over meanwhile; stop all servers, and run the command again",
         )),

@@ -56,7 +56,8 @@ pub(crate) fn run(arguments: &Check) -> Result<(), Failure> {
         )));
     }
     let folder = tempfile::TempDir::with_prefix("milepost-check-").map_err(|error| not_checked(&error))?;
-    let (copy, from) = (folder.path().join("copy"), Source::Store(&|to, tell| export(&mut *store.connect(), to, tell)));
+    let (copy, from) =
+        (folder.path().join("copy"), Source::Store(&|to, tell| export(&mut *store.connect(), to, tell)));
     match backup(from, &copy, &scratch()?, SystemClock::default().now(), &mut |_| {}) {
         Ok(_) => check_folder(&copy, arguments),
         Err(BackupError::Damaged(damage)) => Err(Failure::Failed(format!("the store is damaged: {damage}"))),

@@ -26,7 +26,7 @@ fn founded(id: &str) -> (World, Cluster, Engine) {
 }
 
 fn keys(world: &World) -> Vec<Key> {
-    world.store.objects().into_iter().map(|(key, _)| key).collect()
+    world.store.objects().into_keys().collect()
 }
 
 fn delete(world: &World, prefix: &str) {

@@ -88,7 +88,7 @@ pub(super) fn mismatches(system: &dyn FileSystem) -> Result<Vec<Mismatch>, Acqui
             }
             Ok(_) => found.push(at(path, "the file has changed (checksum mismatch)")),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                found.push(at(path, "the file is missing"))
+                found.push(at(path, "the file is missing"));
             }
             Err(error) => return Err(io_error(system, "read", path, error)),
         }
