@@ -74,7 +74,8 @@ def test_one_lost_round_is_refused_and_costs_only_its_own_record(scene, tmp_path
     lost.unlink()
     key = str(lost.relative_to(scene.root))
 
-    for ran in (scene.stores.run("backup", "--store", scene.address, str(tmp_path / "copy")), scene.stores.run("check", "--store", scene.address)):
+    for command in (["backup", str(tmp_path / "copy")], ["check"]):
+        ran = scene.stores.run(*command, "--store", scene.address)
         assert ran.code == 1 and key in ran.err, ran
     assert key in scene.refusal()
     before = scene.objects("")

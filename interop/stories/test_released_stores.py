@@ -1,0 +1,42 @@
+"""The stores that releases wrote open whole, also after a raise of their format level."""
+
+import pathlib
+import tarfile
+
+import pytest
+
+from harness import wire
+from stories.test_cluster_moving import asked, stores  # noqa: F401
+
+pytestmark = pytest.mark.own_binary
+
+RELEASED = pathlib.Path(__file__).parents[2] / "tests" / "released"
+
+
+@pytest.mark.parametrize("level", [1, 2])
+def test_a_store_of_34f7b88d_opens_whole(stores, level):  # noqa: F811
+    address = stores.new()
+    with tarfile.open(RELEASED / "34f7b88d" / f"store-level-{level}.tar.gz") as archive:
+        for member in archive:
+            path = pathlib.Path(stores.server.folder, address.removeprefix("s3://"), member.name)
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.write_bytes(archive.extractfile(member).read())
+    assert stores.run("check", "--store", address).code == 0
+    server = stores.single("--store", address, "--node", "a")
+    server.settings["offsets.topic.num.partitions"] = 1
+    server.join()
+
+    def run(*arguments):
+        return stores.run(*arguments, "--bootstrap", server.bootstrap, "--timeout", "60s")
+
+    def check(level, offset):
+        assert run("consume", "orders", "--until-end").lines() == [f"order-{number}" for number in range(20)]
+        assert run("group", "export", "billing", "--as", "csv").lines() == [f"orders,0,{offset}"]
+        assert run("cluster", "status", "--format", "json").json()["format_level"] == level
+
+    check(level, 17)
+    run("cluster", "upgrade", "--yes").ok()
+    asked(server, lambda line: wire.commit(line, "billing", {("orders", 0): (18, "")})["orders", 0])
+    server.kill()
+    server.join()
+    check(3, 18)
