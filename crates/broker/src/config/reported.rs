@@ -52,7 +52,7 @@ const fn reported(
 /// All of them, sorted by name.
 pub const REPORTED_SETTINGS: &[ReportedSetting] = &[
     reported("broker.id", INT, Origin::Same("node.id"), "Same as node.id."),
-    reported("broker.rack", Kind::Text, Origin::Never, "Racks are not supported."),
+    reported("broker.rack", Kind::Text, Origin::Never, "In a cluster, the flag --rack names the rack."),
     reported("compression.type", Kind::Text, Origin::Always("producer"), "The default for topics."),
     reported("log.cleaner.enable", Kind::Boolean, Origin::Always("true"), "Logs are compacted."),
     reported("log.dir", Kind::Text, Origin::DataFolder, "The data folder (--data-dir)."),
@@ -70,7 +70,12 @@ pub const REPORTED_SETTINGS: &[ReportedSetting] = &[
         "log.retention.ms in minutes.",
     ),
     reported("log.roll.hours", INT, Origin::Units("log.roll.ms", HOUR_MS), "log.roll.ms in hours."),
-    reported(MIN_IN_SYNC, INT, Origin::Only("1"), "Always 1: the server is a single node."),
+    reported(
+        MIN_IN_SYNC,
+        INT,
+        Origin::Only("1"),
+        "Always 1: a write waits for the disk or the store, not for other servers.",
+    ),
     reported(
         "process.roles",
         Kind::List(&["broker", "controller"]),
@@ -93,7 +98,7 @@ pub const REPORTED_SETTINGS: &[ReportedSetting] = &[
         "unclean.leader.election.enable",
         Kind::Boolean,
         Origin::Always("false"),
-        "A single node has no leader elections.",
+        "The owner of the journal leads all partitions, so there are no leader elections.",
     ),
 ];
 

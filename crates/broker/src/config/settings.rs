@@ -59,7 +59,7 @@ const GENERAL: &[Setting] = &[
         "default.replication.factor",
         Kind::Int { min: 1, max: 1 },
         "1",
-        "Replicas of a new topic. Always 1: the server is a single node.",
+        "Replicas of a new topic. Always 1: a single server has one copy, and in a cluster the store keeps the copies.",
     ),
     setting("delete.topic.enable", Kind::Boolean, "true", "Allow clients to delete topics."),
     setting(
@@ -436,7 +436,7 @@ const GENERAL: &[Setting] = &[
         "offsets.topic.replication.factor",
         Kind::Int { min: 1, max: 1 },
         "1",
-        "Replicas of __consumer_offsets. Always 1: the server is a single node.",
+        "Replicas of __consumer_offsets. Always 1: a single server has one copy, and in a cluster the store keeps the copies.",
     ),
     setting(
         "offsets.topic.segment.bytes",
@@ -454,7 +454,7 @@ const GENERAL: &[Setting] = &[
         "queued.max.request.bytes",
         Kind::Long { min: 1_048_576, max: i64::MAX },
         "536870912",
-        "Maximum memory in bytes for requests, answers and records that are not in segment files yet, of all clients together. Above it, the server reads no further requests until there is room. Kafka has no limit by default.",
+        "Maximum memory in bytes for requests, answers and records that are not in segment files yet, of all clients together. Above it, the server reads no further requests until memory is free. Kafka has no limit by default.",
     ),
     setting(
         "socket.request.max.bytes",

@@ -98,9 +98,9 @@ pub const TOPIC_SETTINGS: &[TopicSetting] = &[
         Kind::Long { min: 1, max: i64::MAX },
         "9223372036854775807",
         None,
-        "No effect: every acknowledged record is on disk.",
+        "No effect: every acknowledged record is durable.",
     ),
-    topic("flush.ms", LONG, "9223372036854775807", None, "No effect: every acknowledged record is on disk."),
+    topic("flush.ms", LONG, "9223372036854775807", None, "No effect: every acknowledged record is durable."),
     topic(
         "index.interval.bytes",
         Kind::Int { min: 0, max: INT_MAX },
@@ -169,7 +169,7 @@ pub const TOPIC_SETTINGS: &[TopicSetting] = &[
         Kind::Int { min: 1, max: INT_MAX },
         "1",
         None,
-        "No effect: the server is a single node.",
+        "No effect: a write waits for the disk or the store, not for other servers.",
     ),
     topic("preallocate", Kind::Boolean, "false", None, "No effect: the journal is always preallocated."),
     topic(
@@ -213,7 +213,7 @@ pub const TOPIC_SETTINGS: &[TopicSetting] = &[
         Kind::Boolean,
         "false",
         None,
-        "No effect: a single node has no leader elections.",
+        "No effect: the owner of the journal leads all partitions.",
     ),
 ];
 

@@ -33,7 +33,7 @@ pub(super) const TRANSACTION_SETTINGS: &[Setting] = &[
         "transaction.state.log.min.isr",
         Kind::Int { min: 1, max: 1 },
         "1",
-        "In-sync replicas that a write to __transaction_state requires. Always 1: the server is a single node.",
+        "In-sync replicas that a write to __transaction_state requires. Always 1: a write waits for the disk or the store, not for other servers.",
     ),
     setting(
         "transaction.state.log.num.partitions",
@@ -45,7 +45,7 @@ pub(super) const TRANSACTION_SETTINGS: &[Setting] = &[
         "transaction.state.log.replication.factor",
         Kind::Int { min: 1, max: 1 },
         "1",
-        "Replicas of __transaction_state. Always 1: the server is a single node.",
+        "Replicas of __transaction_state. Always 1: a single server has one copy, and in a cluster the store keeps the copies.",
     ),
     setting(
         "transaction.state.log.segment.bytes",

@@ -29,15 +29,19 @@ const fn without_effect(name: &'static str, why: &'static str) -> UnservedSettin
     UnservedSetting { name, treatment: Unserved::WithoutEffect, why }
 }
 
-const NO_OTHER_BROKERS: &str = "the server is a single node";
+const BETWEEN_BROKERS: &str = "it applies to connections between Kafka's brokers";
+const NO_REPLICATION: &str = "servers do not replicate; in a cluster the store keeps the copies";
 const SINGLE_THREAD: &str = "a single thread serves all requests";
 const SYSTEM_DECIDES: &str = "the operating system decides";
 
 /// All of them, sorted by name.
 pub const UNSERVED_SETTINGS: &[UnservedSetting] = &[
-    without_effect("auto.leader.rebalance.enable", NO_OTHER_BROKERS),
+    without_effect("auto.leader.rebalance.enable", "the owner of the journal leads all partitions"),
     without_effect("background.threads", SINGLE_THREAD),
-    without_effect("controller.quorum.", NO_OTHER_BROKERS),
+    without_effect(
+        "controller.quorum.",
+        "there are no controllers; the servers of a cluster find each other in the store",
+    ),
     refused("delegation.token.", "delegation tokens are not supported"),
     refused("errors.deadletterqueue.", "share groups are not supported"),
     without_effect(
@@ -55,37 +59,37 @@ pub const UNSERVED_SETTINGS: &[UnservedSetting] = &[
         "group.streams.",
         "streams groups (KIP-1071) are not supported; Kafka Streams uses classic groups",
     ),
-    without_effect("inter.broker.", NO_OTHER_BROKERS),
+    without_effect("inter.broker.", BETWEEN_BROKERS),
     without_effect("log.flush.", "the server syncs data before it acknowledges it; see --durability"),
     without_effect("num.io.threads", SINGLE_THREAD),
     without_effect("num.network.threads", SINGLE_THREAD),
     without_effect("num.recovery.threads.per.data.dir", SINGLE_THREAD),
-    without_effect("num.replica.", NO_OTHER_BROKERS),
+    without_effect("num.replica.", NO_REPLICATION),
     refused(
         "offsets.commit.required.acks",
-        "removed in Kafka 4.0; a commit is acknowledged when it is on disk",
+        "removed in Kafka 4.0; a commit is acknowledged when it is durable",
     ),
     without_effect("queued.max.requests", "queued.max.request.bytes limits the requests that wait"),
-    without_effect("replica.", NO_OTHER_BROKERS),
+    without_effect("replica.", NO_REPLICATION),
     refused(
         "sasl.kerberos.",
         "Kerberos is not supported; use SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or PLAIN",
     ),
-    without_effect("sasl.mechanism.inter.broker.protocol", NO_OTHER_BROKERS),
-    without_effect("sasl.oauthbearer.assertion.", NO_OTHER_BROKERS),
-    without_effect("sasl.oauthbearer.client.credentials.", NO_OTHER_BROKERS),
-    without_effect("sasl.oauthbearer.header.urlencode", NO_OTHER_BROKERS),
-    without_effect("sasl.oauthbearer.jwt.retriever.class", NO_OTHER_BROKERS),
-    without_effect("sasl.oauthbearer.scope", NO_OTHER_BROKERS),
+    without_effect("sasl.mechanism.inter.broker.protocol", BETWEEN_BROKERS),
+    without_effect("sasl.oauthbearer.assertion.", BETWEEN_BROKERS),
+    without_effect("sasl.oauthbearer.client.credentials.", BETWEEN_BROKERS),
+    without_effect("sasl.oauthbearer.header.urlencode", BETWEEN_BROKERS),
+    without_effect("sasl.oauthbearer.jwt.retriever.class", BETWEEN_BROKERS),
+    without_effect("sasl.oauthbearer.scope", BETWEEN_BROKERS),
     without_effect("sasl.oauthbearer.scope.claim.name", "the scope of a token decides nothing, as in Kafka"),
-    without_effect("sasl.oauthbearer.token.endpoint.url", NO_OTHER_BROKERS),
-    without_effect("security.inter.broker.protocol", NO_OTHER_BROKERS),
+    without_effect("sasl.oauthbearer.token.endpoint.url", BETWEEN_BROKERS),
+    without_effect("security.inter.broker.protocol", BETWEEN_BROKERS),
     without_effect("share.coordinator.", "share groups are not supported"),
     without_effect("socket.listen.backlog.size", SYSTEM_DECIDES),
     without_effect("socket.receive.buffer.bytes", SYSTEM_DECIDES),
     without_effect("socket.send.buffer.bytes", SYSTEM_DECIDES),
     refused("ssl.cipher.suites", "the server has only suites with forward secrecy, and uses all of them"),
-    without_effect("ssl.endpoint.identification.algorithm", "it applies to connections between brokers"),
+    without_effect("ssl.endpoint.identification.algorithm", BETWEEN_BROKERS),
     refused("ssl.engine.factory.class", "the server does not load Java classes"),
     refused("ssl.key.password", "encrypted keys are not supported; decrypt the key with `openssl pkey`"),
     without_effect("ssl.keymanager.algorithm", "it applies to Java"),

@@ -167,8 +167,8 @@ impl ClusterTopics {
     }
 }
 
-/// Kafka's hash of one topic: the id as two numbers, the name in UTF-16 with its length, and each partition. Racks would follow, but a
-/// single node has none.
+/// Kafka's hash of one topic: the id as two numbers, the name in UTF-16 with its length, and each partition. Racks would follow, but
+/// milepost assigns partitions without them.
 fn topic_hash(name: &str, id: TopicId, partition_count: i32) -> u64 {
     let mut bytes = vec![HASH_VERSION];
     for half in id.0.chunks_exact(8) {
