@@ -8,14 +8,14 @@ use std::sync::{Arc, Mutex};
 use milepost_storage::{
     CheckpointState, Device, DownloadId, FileId, FileName, SegmentStore, StoreError, Waker,
 };
-use milepost_store::{Request, RequestId, Store};
+use milepost_store::{Key, Request, RequestId, Store};
 
 use super::cached::CachedFile;
 use super::copies::FileCopies;
 use super::downloads::{Arrived, Downloads};
 use super::leftovers::Leftovers;
 use super::manifest::Manifest;
-use super::upload::{Changed, Next, Removed, STEP_BYTES, Upload};
+use super::upload::{Changed, Next, Removed, STEP_BYTES, Upload, Uploaded};
 use crate::journal::JournalCore;
 use crate::keys::{self, ObjectRef};
 use crate::requests::REMEDY;
@@ -41,8 +41,8 @@ pub(crate) struct StoreSegments {
     published: Manifest,
     published_ref: Option<ObjectRef>,
     upload: Option<Upload>,
-    /// The count of connections when it began.
-    upload_connections: u64,
+    /// The objects that were uploaded since the last checkpoint counted. A file may be removed before a manifest names its parts.
+    uploaded: BTreeSet<Key>,
     waker: Option<Waker>,
 }
 
@@ -58,9 +58,9 @@ struct State {
     /// Answers to requests of the running checkpoint, which are not handled yet.
     of_upload: Vec<milepost_store::Ended>,
     /// Deletions without a good answer.
-    deleting: BTreeMap<RequestId, milepost_store::Key>,
+    deleting: BTreeMap<RequestId, Key>,
     /// Objects to delete next. The store has them, so there are no more than those of two checkpoints and one listing.
-    to_delete: VecDeque<milepost_store::Key>,
+    to_delete: VecDeque<Key>,
     leftovers: Leftovers,
     /// The volume with which the ownership began, and the number of objects since.
     last_object: ObjectRef,
@@ -104,7 +104,7 @@ impl StoreSegments {
             published: manifest,
             published_ref: None,
             upload: None,
-            upload_connections: 0,
+            uploaded: BTreeSet::new(),
             waker: None,
         }
     }
@@ -168,10 +168,13 @@ impl StoreSegments {
         if !moves.is_empty() {
             state.files.values_mut().for_each(|file| file.stored.follow(&moves));
         }
-        let (before, after) = (self.published.objects(), manifest.objects());
+        let mut unused = self.published.part_keys();
+        unused.append(&mut self.uploaded);
+        unused.remove(&keys::manifest(manifest_ref));
+        let after = manifest.objects();
+        after.iter().for_each(|part| _ = unused.remove(&keys::part(*part)));
         let old = self.published_ref.replace(manifest_ref).map(keys::manifest);
         let is_first = old.is_none();
-        let unused = before.difference(&after).copied().map(keys::part);
         state.delete(old.into_iter().chain(unused));
         if is_first {
             let volume = state.last_object.volume;
@@ -186,9 +189,11 @@ impl StoreSegments {
         state.receive();
         for ended in std::mem::take(&mut state.of_upload) {
             if let Some(upload) = &mut self.upload
-                && let Some((key, bytes)) = upload.answered(&mut *state.store, ended.id, &ended.result)
+                && let Some(Uploaded { key, bytes, connections }) =
+                    upload.answered(&mut *state.store, ended.id, &ended.result)
             {
-                locked(&self.core).note_uploaded(key, bytes, self.upload_connections);
+                self.uploaded.insert(key.clone());
+                locked(&self.core).note_uploaded(key, bytes, connections);
             }
         }
     }
@@ -276,7 +281,7 @@ impl State {
     }
 
     /// Deletes these objects, a few at a time.
-    fn delete(&mut self, keys: impl IntoIterator<Item = milepost_store::Key>) {
+    fn delete(&mut self, keys: impl IntoIterator<Item = Key>) {
         self.to_delete.extend(keys.into_iter().inspect(|key| locked(&self.core).note_unused(key)));
         while self.deleting.len() < DELETIONS_IN_FLIGHT
             && let Some(key) = self.to_delete.pop_front()
@@ -442,7 +447,6 @@ impl SegmentStore for StoreSegments {
         });
         let changed = changed.collect();
         let first = new_object(&mut state.last_object);
-        self.upload_connections = state.store.connections_opened();
         drop(state);
         let (removed, version) = (std::mem::take(&mut self.removed), locked(&self.core).version());
         self.upload = Some(Upload::new(changed, removed, document, version, self.settings.part_bytes, first));

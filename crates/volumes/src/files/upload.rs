@@ -17,6 +17,8 @@ use crate::keys::{self, ObjectRef};
 pub(super) const STEP_BYTES: u64 = 2 << 20;
 /// How many parts are uploaded at the same time. They are in memory, and share the network with rounds.
 const PARTS_IN_FLIGHT_MAX: usize = 4;
+/// After this many failed reads in a row, a part is left to the next checkpoint.
+const DOWNLOAD_ATTEMPTS_MAX: u32 = 5;
 
 /// A file of the checkpoint that has new bytes.
 #[derive(Clone, Debug)]
@@ -35,6 +37,14 @@ pub(super) struct Removed {
     /// Files, also those that were created anew.
     pub(super) files: BTreeSet<FileName>,
     pub(super) directories: BTreeSet<Arc<str>>,
+}
+
+/// A part or a manifest.
+pub(super) struct Uploaded {
+    pub(super) key: Key,
+    pub(super) bytes: Bytes,
+    /// The count of connections when its upload began.
+    pub(super) connections: u64,
 }
 
 /// What the checkpoint does next.
@@ -62,7 +72,7 @@ pub(super) struct Upload {
     /// The object that is being filled.
     part: (ObjectRef, Vec<u8>),
     /// Objects without a good answer.
-    creating: BTreeMap<RequestId, (Key, Bytes)>,
+    creating: BTreeMap<RequestId, Uploaded>,
     /// From the time when all files are read.
     manifest: Option<Manifest>,
     /// The parts that are not copied yet, each with the position and the length of its extents.
@@ -70,6 +80,8 @@ pub(super) struct Upload {
     /// The read of the first of them.
     downloading: Option<RequestId>,
     downloaded: Option<Reply>,
+    /// How many reads in a row have failed.
+    failures: u32,
     moves: Moves,
     manifest_ref: Option<ObjectRef>,
 }
@@ -97,6 +109,7 @@ impl Upload {
             to_erase: BTreeMap::new(),
             downloading: None,
             downloaded: None,
+            failures: 0,
             moves: Moves::new(),
             manifest_ref: None,
         }
@@ -223,8 +236,9 @@ impl Upload {
     }
 
     fn create(&mut self, store: &mut dyn Store, key: Key, bytes: Bytes) {
+        let connections = store.connections_opened();
         let id = store.begin(Request::Create { key: key.clone(), bytes: bytes.clone() });
-        self.creating.insert(id, (key, bytes));
+        self.creating.insert(id, Uploaded { key, bytes, connections });
     }
 
     /// Handles the answer to one of its requests, and returns the object if the store has it now. Nobody else uses these keys, so an object
@@ -234,20 +248,37 @@ impl Upload {
         store: &mut dyn Store,
         request: RequestId,
         result: &Result<Reply, milepost_store::Failure>,
-    ) -> Option<(Key, Bytes)> {
+    ) -> Option<Uploaded> {
         if self.downloading.take_if(|id| *id == request).is_some() {
-            self.downloaded = result.clone().ok();
+            self.note_downloaded(result);
         }
-        let (key, bytes) = self.creating.remove(&request)?;
+        let object = self.creating.remove(&request)?;
         let again = match result {
-            Ok(Reply::Created | Reply::Found(_)) => return Some((key, bytes)),
+            Ok(Reply::Created | Reply::Found(_)) => return Some(object),
             // Only a look tells whether the object exists.
-            Ok(Reply::NotCreated) | Err(_) => Request::Get { key: key.clone(), part: Some(0..1) },
-            Ok(_) => Request::Create { key: key.clone(), bytes: bytes.clone() },
+            Ok(Reply::NotCreated) | Err(_) => Request::Get { key: object.key.clone(), part: Some(0..1) },
+            Ok(_) => Request::Create { key: object.key.clone(), bytes: object.bytes.clone() },
         };
         let id = store.begin(again);
-        self.creating.insert(id, (key, bytes));
+        self.creating.insert(id, object);
         None
+    }
+
+    /// A part that the store keeps refusing must not stop the checkpoint. The next one tries again.
+    fn note_downloaded(&mut self, result: &Result<Reply, milepost_store::Failure>) {
+        self.failures = if result.is_ok() { 0 } else { self.failures + 1 };
+        match result {
+            Ok(reply) => self.downloaded = Some(reply.clone()),
+            Err(failure) if self.failures >= DOWNLOAD_ATTEMPTS_MAX => {
+                if let Some((part, _)) = self.to_erase.pop_first() {
+                    tracing::warn!(
+                        "cannot erase the data of a deleted topic from {} now: {failure}",
+                        keys::part(part)
+                    );
+                }
+            }
+            Err(_) => {}
+        }
     }
 
     /// Gives the checkpoint up. Returns what it would have removed.

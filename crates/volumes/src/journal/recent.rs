@@ -1,12 +1,12 @@
 //! The objects that an owner has created last, so that it can write them again if the store goes back in time.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use bytes::Bytes;
 use milepost_store::Key;
 
-/// What the rounds and the parts of two checkpoints need.
-const RECENT_BYTES_MAX: usize = 64 << 20;
+/// What the rounds of two checkpoints need, or their parts.
+const RECENT_BYTES_MAX: usize = 32 << 20;
 /// The memory of an entry besides the content, so that small objects have a bound too.
 const ENTRY_BYTES: usize = 1 << 10;
 
@@ -26,7 +26,7 @@ impl Recent {
         }
     }
 
-    pub(super) fn by_key(&self) -> BTreeMap<&Key, &Bytes> {
-        self.objects.iter().map(|(key, bytes)| (key, bytes)).collect()
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&Key, &Bytes)> {
+        self.objects.iter().map(|(key, bytes)| (key, bytes))
     }
 }

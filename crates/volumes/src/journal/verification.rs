@@ -97,7 +97,9 @@ pub(super) struct Verification {
     confirmed: Settled,
     /// All connections up to this count lead to a store that has everything.
     connections: u64,
-    recent: Recent,
+    recent_journal: Recent,
+    /// Apart from the rounds, so that a large checkpoint does not push them out.
+    recent_uploads: Recent,
     /// The objects since the last verification began, and the one before them.
     unverified: Vec<Key>,
     /// The manifests and parts that the owner has not given up.
@@ -121,7 +123,8 @@ impl Verification {
             first_volume: settled.place.0,
             confirmed: settled,
             connections: 0,
-            recent: Recent::default(),
+            recent_journal: Recent::default(),
+            recent_uploads: Recent::default(),
             unverified: Vec::new(),
             checkpoint_objects,
             doubtful: BTreeSet::new(),
@@ -166,7 +169,8 @@ impl Verification {
         }
         if !self.has_ended {
             self.unverified.push(key.clone());
-            self.recent.add(key, bytes);
+            let is_round = keys::parse(&key).is_some();
+            if is_round { &mut self.recent_journal } else { &mut self.recent_uploads }.add(key, bytes);
         }
     }
 
@@ -276,7 +280,7 @@ impl Verification {
         let firsts = (used[0].volume..=volume).map(|volume| keys::object(volume, 0));
         // Rounds that have overtaken others are acknowledged later.
         let is_later = |key: &&Key| keys::parse(key).is_some_and(|place| place > written.place);
-        let later = self.recent.by_key().into_keys().filter(is_later).cloned();
+        let later = self.recent_journal.iter().map(|(key, _)| key).filter(is_later).cloned();
         rounds
             .map(|(_, key)| key)
             .chain(firsts)
@@ -386,10 +390,12 @@ impl Verification {
             // Another server could open the earlier one, and the two would never meet.
             return Err(format!("has lost the volumes {} and {volume} of the journal", volume - 1));
         }
-        let (recent, needed) = (self.recent.by_key(), self.needed(written, trimming));
+        let recent: BTreeMap<_, _> = self.recent_journal.iter().chain(self.recent_uploads.iter()).collect();
+        let needed = self.needed(written, trimming);
         let (kept, lost): (Vec<_>, Vec<_>) =
             missing.into_iter().filter(|key| needed.contains(key)).partition(|key| recent.contains_key(key));
-        if let Some(first) = lost.first() {
+        // What can be written again comes first, so that it is there when somebody accepts the loss of the rest.
+        if let Some(first) = lost.first().filter(|_| kept.is_empty()) {
             let more =
                 if lost.len() > 1 { format!(" and {} more objects", lost.len() - 1) } else { String::new() };
             return Err(format!(

@@ -56,3 +56,23 @@ fn nothing_of_a_removed_folder_stays_in_rounds_or_parts() {
         }
     }
 }
+
+#[test]
+fn nothing_stays_of_a_file_that_is_removed_while_a_checkpoint_uploads_it() {
+    let settings = VolumeSettings { part_bytes: 12, ..VolumeSettings::default() };
+    let (mut storage, mut owner, ..) = cluster(3, settings);
+    let secret = name("deleted-0", "0.log");
+    let file = owner.segments.create(&secret).unwrap();
+    owner.segments.write(file, 0, &SECRET.repeat(100)).unwrap();
+    owner.segments.begin_checkpoint(&[file], Vec::new());
+    while !has_secret(&storage) {
+        owner.segments.poll_checkpoint();
+        storage.pass_time();
+    }
+    owner.segments.remove(&secret).unwrap();
+    while owner.segments.poll_checkpoint() != CheckpointState::Done {
+        storage.pass_time();
+    }
+    (0..100).for_each(|_| storage.pass_time());
+    assert!(!has_secret(&storage));
+}

@@ -218,7 +218,7 @@ fn an_owner_that_cannot_write_the_lost_objects_again_stops_and_leaves_a_proof() 
     assert!(matches!(owner.journal.poll(), JournalState::Delayed { durable: RoundNumber(9), .. }));
     assert!(progress.loss().unwrap().contains(keys::object(1, 1).as_str()));
     assert_eq!((owner.journal.free_slots(), progress.end()), (0, None));
-    assert!(refusal(storage.open()).contains("as are 8 more"));
+    assert!(refusal(storage.open()).contains("as are 5 more"));
 }
 
 #[test]
