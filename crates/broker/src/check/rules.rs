@@ -114,7 +114,7 @@ pub(super) const INDEX: Rule = damage(
 );
 pub(super) const TORN_TAIL: Rule = notice(
     "torn-tail",
-    "This is normal after a crash or a loss of power: the last write was interrupted before it was acknowledged.",
+    "This is normal after a crash or a loss of power: the journal ends with an incomplete write.",
     "Nothing. The next start truncates the journal here.",
 );
 pub(super) const UNUSED_FILE: Rule = notice(

@@ -23,7 +23,9 @@ use crate::{confirm, output};
 /// The flags of `cluster accept-loss`.
 #[derive(Debug, Args)]
 pub(crate) struct AcceptLoss {
-    /// Store of the cluster; address and credentials are those of serve --store
+    /// Store of the cluster
+    ///
+    /// Address and credentials are those of serve --store.
     #[arg(long, value_name = "ADDRESS")]
     store: String,
     /// Do not ask for confirmation; required without a terminal

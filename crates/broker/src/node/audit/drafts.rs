@@ -42,8 +42,8 @@ impl Node {
             | Body::Heartbeat(_)
             | Body::ConsumerGroupHeartbeat(_) => Vec::new(),
 
-            // They change nothing, or nothing can change because the owner leads all partitions. Topics that Metadata
-            // creates are not created by hand.
+            // They change nothing, or nothing can change because the owner leads all partitions. A topic that Metadata
+            // creates is noted where that happens.
             Body::ApiVersions(_)
             | Body::Metadata(_)
             | Body::DescribeAcls(_)
