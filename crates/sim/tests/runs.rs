@@ -161,10 +161,7 @@ fn compacted_segments_that_replace_others_too_early_are_noticed() {
 
 #[test]
 fn an_answer_before_its_round_is_in_the_store_is_noticed() {
-    assert_noticed(
-        PlantedBug::FarJournal(FarJournalBug::RoundNotAwaited),
-        "exists, and was deleted or never created",
-    );
+    assert_noticed(PlantedBug::FarJournal(FarJournalBug::RoundNotAwaited), "which was acknowledged or seen");
 }
 
 #[test]
