@@ -12,7 +12,7 @@ use milepost_store::{Key, Request, Store, ask};
 const DELAY: Duration = Duration::from_millis(1_500);
 /// How often a deletion is tried.
 const ATTEMPTS_MAX: u32 = 5;
-/// The most objects that wait. So many gather only while the store fails, and then few of them exist.
+/// The most objects that wait. The queue fills only while the store fails, and then few of them exist.
 const WAITING_MAX: usize = 1_024;
 
 /// The objects that wait for their deletion. Clones share them, and the thread ends after the last one.

@@ -157,7 +157,7 @@ impl Postgres {
         let mut pool = self.pool();
         (pool.first, pool.is_doubted) = (primary.host.number, false);
         pool.primary = Some(Arc::new(primary));
-        // Not earlier: whoever sees the new count must reach the new server.
+        // Not earlier: a caller that sees the new count must reach the new server.
         self.opened.fetch_add(1, Ordering::SeqCst);
         Ok(session)
     }
