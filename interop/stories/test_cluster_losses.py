@@ -2,6 +2,7 @@
 
 import pathlib
 import shutil
+import time
 
 import pytest
 
@@ -91,6 +92,21 @@ def test_one_lost_round_is_refused_and_costs_only_its_own_record(scene, tmp_path
     assert scene.values("orders") == [*values[:10], *values[11:], "later"]
     with scene.server.connect() as connection:
         assert wire.committed(connection, "billing", "orders") == 30
+
+
+def test_no_loss_is_accepted_while_an_owner_can_still_save_the_data(scene):
+    values = [f"value-{number:02}" for number in range(20)]
+    scene.produce("orders", values)
+    # The owner verifies every 2 s, and does not look at an object twice.
+    time.sleep(5)
+    scene.objects("journal", b"value-05")[0].unlink()
+    refused = scene.accept_loss("--yes")
+    if "has all acknowledged data again" not in scene.server.whole_log():
+        assert refused.code == 1 and "the server a still runs" in refused.err, refused
+    assert scene.server.stop() == 0
+    assert scene.accept_loss("--yes", "--format", "json").json()["lost_offsets"] == []
+    scene.server.join()
+    assert scene.values("orders") == values
 
 
 def test_a_lost_part_of_a_segment_costs_only_the_batches_in_it(scene):

@@ -17,10 +17,12 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use milepost_storage::AcquireError;
 use milepost_store::{Failure, Key, Reply, Request, Store, ask};
+use milepost_volumes::find_owner;
 
 use crate::litter::Litter;
-use crate::member::Run;
+use crate::member::{Member, Run};
 use crate::messages::Role;
 use crate::{Connect, Shared};
 
@@ -140,6 +142,24 @@ pub(crate) fn is_answered(
             return Ok(false);
         }
     }
+}
+
+/// The name of the server that owns the journal, if it runs and reaches the store. For programs that are not part of the cluster.
+///
+/// # Errors
+/// The store does not answer.
+pub fn running_owner(connect: &Connect) -> Result<Option<String>, Failure> {
+    const TIMEOUT: Duration = Duration::from_secs(2);
+    let failure = |reason: String| Failure { reason };
+    let owner = match find_owner(&mut *connect()) {
+        // Nothing tells whom to ask.
+        Err(AcquireError::Corrupt { .. }) => None,
+        owner => owner.map_err(|error| failure(error.to_string()))?,
+    };
+    let Some(owner) = owner.and_then(|owner| Member::decode(&owner.about)) else { return Ok(None) };
+    let litter =
+        Litter::start(connect()).map_err(|error| failure(format!("cannot start a thread: {error}")))?;
+    Ok(is_answered(connect, &litter, owner.run, TIMEOUT)?.then_some(owner.name))
 }
 
 /// The knock of another server, which serves as well. One that has its answer says nothing about the present, and must go first.

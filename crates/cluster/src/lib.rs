@@ -40,6 +40,7 @@ use milepost_volumes::VolumeSettings;
 pub use channel::Channel;
 pub use claims::JoinError;
 pub use identity::{name_cluster, named_cluster};
+pub use knock::running_owner;
 pub use member::{Address, Member, Run};
 pub use messages::{Client, Login};
 pub use protection::Checks;

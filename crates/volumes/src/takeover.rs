@@ -63,6 +63,8 @@ pub(crate) struct Taken {
     pub(crate) rounds: Vec<FoundRound>,
     /// The volumes of these rounds, oldest first.
     pub(crate) closed: Vec<ClosedVolume>,
+    /// The attempt that opened the volume before the first one, if any did.
+    pub(crate) predecessor: Option<u128>,
 }
 
 /// Where a volume ends.
@@ -149,6 +151,7 @@ impl Requests<'_> {
             begins_at: first,
             rounds: Vec::new(),
             closed: Vec::new(),
+            predecessor: None,
         })
     }
 
@@ -346,6 +349,7 @@ impl Requests<'_> {
             begins_at,
             rounds: self.read_rounds(&closed, &attempts, &(begins_at..next_round))?,
             closed,
+            predecessor: attempts.get(&sealed.volume).copied(),
         })
     }
 

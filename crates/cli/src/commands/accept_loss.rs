@@ -1,6 +1,7 @@
 //! `milepost cluster accept-loss`: lets a cluster go on with what is left in a store that has lost objects.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use clap::Args;
 use milepost_admin::counted;
@@ -8,6 +9,7 @@ use milepost_broker::config::Loader;
 use milepost_broker::import::{Damaged, Salvaged, read_covered, read_data_folder, salvage};
 use milepost_broker::server::SystemClock;
 use milepost_client::Stop;
+use milepost_cluster::{Connect, running_owner};
 use milepost_remote::RemoteStore;
 use milepost_volumes::{ImportError, Remains, VolumeSettings, find_missing};
 
@@ -65,6 +67,7 @@ fn accept(flags: &AcceptLoss, remote: &RemoteStore, missing: &str) -> Result<Rep
     }
     let store = &mut *remote.connect();
     if !flags.dry_run {
+        require_stopped(remote)?;
         Remains::seal(store, attempt()).map_err(failed)?;
     }
     let folder = tempfile::TempDir::with_prefix("milepost-accept-loss-")
@@ -74,6 +77,18 @@ fn accept(flags: &AcceptLoss, remote: &RemoteStore, missing: &str) -> Result<Rep
     let salvaged = rebuild(flags, remote, &remains, folder.path(), &mut meter);
     meter.end();
     Ok(Report::new(flags.dry_run, missing, &remains, salvaged?))
+}
+
+/// An owner still has what the store has lost of its rounds, and its last checkpoint saves that.
+fn require_stopped(remote: &RemoteStore) -> Result<(), Failure> {
+    let remote = remote.clone();
+    let connect: Connect = Arc::new(move || remote.connect());
+    running_owner(&connect).map_err(failed)?.map_or(Ok(()), |owner| {
+        Err(failed(format!(
+            "the server {owner} still runs, and may have what is lost; stop all servers with SIGTERM, so that they save it, and run the \
+             command again"
+        )))
+    })
 }
 
 /// Copies what is left into a data folder, checks that, and uploads it.

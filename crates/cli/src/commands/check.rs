@@ -82,19 +82,19 @@ fn check_folder(folder: &Path, arguments: &Check) -> Result<(), Failure> {
     } else {
         arguments.report.show(&document, COLUMNS, &document.findings, IfEmpty::Reported)?;
     }
-    conclusion(&checked, &arguments.report)
+    conclusion(&checked, if arguments.store.is_some() { "store" } else { "data folder" }, &arguments.report)
 }
 
-fn conclusion(checked: &Checked, report: &ReportFlags) -> Result<(), Failure> {
+fn conclusion(checked: &Checked, place: &str, report: &ReportFlags) -> Result<(), Failure> {
     if checked.omitted > 0 {
         say(&format!("{} more findings are not listed", checked.omitted));
     }
     if !checked.is_sound() {
-        return Err(Failure::Failed("the data folder is damaged".to_owned()));
+        return Err(Failure::Failed(format!("the {place} is damaged")));
     }
     if report.is_for_people() {
         say(&format!(
-            "the data folder is sound: {} with {}, {} with {}",
+            "the {place} is sound: {} with {}, {} with {}",
             counted(checked.partitions, "partition"),
             counted(checked.bytes, "byte"),
             counted(checked.groups, "group"),

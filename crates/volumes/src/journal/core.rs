@@ -118,7 +118,8 @@ impl JournalCore {
             proven: ProofNumber::default(),
         };
         parts.extend(taken.checkpoint.map(keys::manifest));
-        let verification = Verification::new(settled, &opening_of(contender, &taken), parts);
+        let verification =
+            Verification::new(settled, &opening_of(contender, &taken), taken.predecessor, parts);
         let trimming = Trimming::new(taken.closed, taken.trimmed_below);
         let mut core = Self {
             store,

@@ -93,6 +93,8 @@ enum Step {
 pub(super) struct Verification {
     attempt: u128,
     first_volume: u64,
+    /// The attempt that opened the volume before that. It tells this journal from that of another cluster.
+    predecessor: Option<u128>,
     /// What the owner may acknowledge.
     confirmed: Settled,
     /// All connections up to this count lead to a store that has everything.
@@ -117,10 +119,16 @@ pub(super) struct Verification {
 
 impl Verification {
     /// `opening` is the object at the place of `settled`.
-    pub(super) fn new(settled: Settled, opening: &Object, checkpoint_objects: BTreeSet<Key>) -> Self {
+    pub(super) fn new(
+        settled: Settled,
+        opening: &Object,
+        predecessor: Option<u128>,
+        checkpoint_objects: BTreeSet<Key>,
+    ) -> Self {
         let mut verification = Self {
             attempt: opening.attempt,
             first_volume: settled.place.0,
+            predecessor,
             confirmed: settled,
             connections: 0,
             recent_journal: Recent::default(),
@@ -311,7 +319,7 @@ impl Verification {
             Step::LookedAhead { findings, .. } if !findings.starts.is_empty() => {
                 let (key, store) = (&findings.starts[0].0, store.place());
                 tracing::error!(
-                    "the store {store} has lost {key}, and another server has taken its place; acknowledged data may be lost"
+                    "the store {store} has lost {key}, and has an object of another server or cluster in its place; acknowledged data may be lost"
                 );
                 return Some(Verdict::Replaced);
             }
@@ -355,10 +363,13 @@ impl Verification {
             Some(place) => place >= kept_from || place.1 == 0,
             None => self.checkpoint_objects.contains(key),
         };
-        let is_own = |key: &Key| keys::parse(key).is_some_and(|(volume, _)| volume >= self.first_volume);
+        let author = |key: &Key| match keys::parse(key)? {
+            (volume, _) if volume >= self.first_volume => Some(self.attempt),
+            place => self.predecessor.filter(|_| place == (self.first_volume - 1, 0)),
+        };
         findings.missing.retain(is_kept);
         findings.starts.retain(|(key, start)| {
-            is_kept(key) && is_own(key) && !object::is_of_attempt(start, self.attempt)
+            is_kept(key) && author(key).is_some_and(|author| !object::is_of_attempt(start, author))
         });
         findings
     }

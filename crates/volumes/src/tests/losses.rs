@@ -235,6 +235,23 @@ fn an_owner_does_not_repair_a_journal_that_another_server_has_taken_over() {
 }
 
 #[test]
+fn an_owner_does_not_repair_the_store_of_another_cluster() {
+    let (mut storage, ..) = cluster(3, VolumeSettings::default());
+    let mut owner = storage.open().unwrap();
+    checkpoint(&mut storage, &mut owner, &[]);
+    let mut other = Clocked::new(StoreFaults::default(), VolumeSettings::default());
+    other.attempts = 500;
+    other.open().unwrap();
+    storage.store.go_back_to(other.store.objects());
+    storage.store.break_connections();
+    work(&mut storage, &mut owner);
+    assert_eq!(
+        (owner.journal.poll(), storage.store.objects()),
+        (JournalState::Fenced, other.store.objects())
+    );
+}
+
+#[test]
 fn the_remains_have_the_rounds_behind_a_gap_and_name_the_lost_ones() {
     let settings = VolumeSettings { volume_rounds_max: 10, ..VolumeSettings::default() };
     let (mut storage, mut owner, ..) = cluster(3, settings);
