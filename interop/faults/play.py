@@ -188,20 +188,21 @@ class Play:
     def store_loses_object(self, server, dice):
         """While no server runs. If the next one needs the object, it must refuse the store until the object is back."""
         with self.kill_all(server, dice):
-            keys = self.store.keys()
-            # Nothing may prove the loss of the last six rounds.
-            rounds = [key for key in keys if key.startswith("journal/")][-30:-7]
-            lost = dice.choice(rounds + [key for key in keys if key.startswith(("segment/", "checkpoint/"))][-10:] or [f"journal/0/{1:020}/{0:020}"])
-            self.store.rename(lost, f"lost/{lost}")
-            takeovers = self.takeovers()
-            server.spawn()
-            wait_until(lambda: not server.running() or self.takeovers() > takeovers, "the server neither starts nor refuses")
-            if not server.running():
-                refusal = server.log_tail(1)
-                assert server.wait() == REFUSED and (lost in refusal or "cannot join the cluster" in refusal), refusal
-                self.losses["refusals of a store that lacks an object"] += lost in refusal
-                self.store.rename(f"lost/{lost}", lost)
-            yield
+            pass
+        keys = self.store.keys()
+        # Nothing may prove the loss of the last six rounds.
+        rounds = [key for key in keys if key.startswith("journal/")][-30:-7]
+        lost = dice.choice(rounds + [key for key in keys if key.startswith(("segment/", "checkpoint/"))][-10:] or [f"journal/0/{1:020}/{0:020}"])
+        self.store.rename(lost, f"lost/{lost}")
+        takeovers = self.takeovers()
+        server.spawn()
+        wait_until(lambda: not server.running() or self.takeovers() > takeovers, "the server neither starts nor refuses")
+        if not server.running():
+            refusal = server.log_tail(1)
+            assert server.wait() == REFUSED and (lost in refusal or "cannot join the cluster" in refusal), refusal
+            self.losses["refusals of a store that lacks an object"] += lost in refusal
+            self.store.rename(f"lost/{lost}", lost)
+        yield
 
     def start_servers(self):
         stopped = [server for server in self.servers if server.process is None]
