@@ -27,11 +27,36 @@ type Connected = Result<TokioIo<TcpStream>, Box<dyn Error + Send + Sync>>;
 pub(super) struct Connector {
     turns: Arc<AtomicUsize>,
     opened: Arc<AtomicU64>,
+    /// Connections that the server has closed in order, and that are not replaced yet. Their replacements are no sign of a failover, and
+    /// some servers close each connection after one request.
+    closed: Arc<AtomicU64>,
 }
 
 impl Connector {
     pub(super) fn opened(&self) -> u64 {
         self.opened.load(Ordering::SeqCst)
+    }
+
+    /// A response has announced that its connection closes.
+    pub(super) fn note_closed(&self) {
+        self.closed.fetch_add(1, Ordering::SeqCst);
+    }
+
+    /// A request has failed, so the server that announced the closes may be gone.
+    pub(super) fn note_failure(&self) {
+        if self.closed.swap(0, Ordering::SeqCst) > 0 {
+            self.opened.fetch_add(1, Ordering::SeqCst);
+        }
+    }
+
+    fn note_connected(&self) {
+        if self
+            .closed
+            .fetch_update(Ordering::SeqCst, Ordering::SeqCst, |closed| closed.checked_sub(1))
+            .is_err()
+        {
+            self.opened.fetch_add(1, Ordering::SeqCst);
+        }
     }
 
     async fn connect(&self, uri: Uri, mut addresses: Vec<SocketAddr>) -> Connected {
@@ -45,7 +70,7 @@ impl Connector {
         connector.set_nodelay(true);
         connector.set_connect_timeout(Some(limit));
         let stream = connector.call(uri).await?;
-        self.opened.fetch_add(1, Ordering::SeqCst);
+        self.note_connected();
         Ok(stream)
     }
 }
@@ -123,5 +148,18 @@ mod tests {
         let begun = std::time::Instant::now();
         assert_eq!(reached(&Connector::default(), &addresses).await, addresses[1]);
         assert!(begun.elapsed() >= CONNECT_TIME_MAX);
+    }
+
+    #[test]
+    fn the_replacement_of_a_connection_that_was_closed_in_order_counts_only_after_a_failure() {
+        let connector = Connector::default();
+        for _ in 0..10 {
+            connector.note_connected();
+            connector.note_closed();
+        }
+        assert_eq!(connector.opened(), 1);
+        connector.note_failure();
+        connector.note_connected();
+        assert_eq!(connector.opened(), 3);
     }
 }

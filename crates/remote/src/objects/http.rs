@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use http::HeaderValue;
-use http::header::AUTHORIZATION;
+use http::header::{AUTHORIZATION, CONNECTION};
 use http_body_util::BodyExt;
 use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy::Client;
@@ -40,6 +40,7 @@ impl Http {
 #[derive(Debug)]
 struct Service {
     client: Client<HttpsConnector<Connector>, HttpRequestBody>,
+    connector: Connector,
     authorization: Option<HeaderValue>,
 }
 
@@ -54,7 +55,11 @@ impl HttpConnector for Http {
             .pool_timer(TokioTimer::new())
             .pool_idle_timeout(IDLE_TIME_MAX)
             .build(connector);
-        Ok(HttpClient::new(Service { client, authorization: self.authorization.clone() }))
+        Ok(HttpClient::new(Service {
+            client,
+            connector: self.connector.clone(),
+            authorization: self.authorization.clone(),
+        }))
     }
 }
 
@@ -67,9 +72,17 @@ impl HttpService for Service {
             headers.extend(self.authorization.clone().map(|token| (AUTHORIZATION, token)));
         }
         let response = self.client.request(request).await.map_err(|error| {
+            self.connector.note_failure();
             let kind = if error.is_connect() { HttpErrorKind::Connect } else { HttpErrorKind::Unknown };
             HttpError::new(kind, error)
         })?;
+        if response
+            .headers()
+            .get(CONNECTION)
+            .is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"close"))
+        {
+            self.connector.note_closed();
+        }
         Ok(response.map(|body| {
             HttpResponseBody::new(body.map_err(|error| HttpError::new(HttpErrorKind::Interrupted, error)))
         }))
