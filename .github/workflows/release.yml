@@ -20,11 +20,9 @@ jobs:
       - uses: actions/checkout@v4
       - name: Check that the tag is the version
         run: grep -qx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
-      - name: Install tools; the shells of the container image also come from apt-get
+      - name: Update the package lists, from which the container image gets its shells
         if: runner.os == 'Linux'
-        run: sudo apt-get update && sudo apt-get install --yes advancecomp
-      - if: runner.os == 'macOS'
-        run: brew install advancecomp
+        run: sudo apt-get update
       - run: cargo xtask package
       - uses: Homebrew/actions/setup-homebrew@main
       - uses: actions/setup-python@v5

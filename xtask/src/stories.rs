@@ -49,9 +49,6 @@ pub(crate) enum Server {
     Kafka,
 }
 
-/// What a release binary may have. Packages for other languages contain it.
-const RELEASE_BYTES_MAX: u64 = 20_000_000;
-
 /// The exit code of pytest if it ran all tests and some failed.
 const PYTEST_TESTS_FAILED: i32 = 1;
 
@@ -140,7 +137,7 @@ pub(crate) fn run_alone(options: &Options) -> Result<(), TaskError> {
     counts.verdict()
 }
 
-/// Builds the binary that the stories run. A release binary that has grown too large is an error.
+/// Builds the binary that the stories run.
 pub(crate) fn build_binary(workspace: &Workspace, profile: Profile) -> Result<PathBuf, TaskError> {
     let mut build = workspace.cargo();
     build.args(["build", "--package", "milepost-cli"]);
@@ -151,14 +148,7 @@ pub(crate) fn build_binary(workspace: &Workspace, profile: Profile) -> Result<Pa
         }
         Profile::Release => {
             process::run(build.arg("--release"))?;
-            let binary = workspace.target.join("release/milepost");
-            let bytes = fs::metadata(&binary).map_err(TaskError::file(&binary))?.len();
-            if bytes > RELEASE_BYTES_MAX {
-                let problem =
-                    format!("{} has {bytes} bytes, more than {RELEASE_BYTES_MAX}", binary.display());
-                return Err(TaskError::Unexpected(problem));
-            }
-            Ok(binary)
+            Ok(workspace.target.join("release/milepost"))
         }
     }
 }

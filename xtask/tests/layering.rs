@@ -25,7 +25,6 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("transactions", &["model", "records"]),
     ("storage", &[]),
     // It replaces a dependency of object_store.
-    ("crc-fast", &[]),
     // Requests to a shared store. The journal of a cluster uses them, adapters answer them.
     ("store", &[]),
     // Adapters for services. They know nothing of Kafka, and wait for the network on a thread of their own. They read certificates as the client does.

@@ -1,5 +1,4 @@
 //! Batches from other programs: one was written by hand, the others by the Java client, librdkafka and kafka-python.
-#![allow(clippy::unwrap_used, reason = "a failed step fails the test")]
 #![allow(clippy::disallowed_methods, reason = "the golden batches are files")]
 
 use milepost_batch::{

@@ -1,5 +1,4 @@
 //! Properties that hold for any records and any damage.
-#![allow(clippy::unwrap_used, reason = "a failed step fails the test")]
 
 use milepost_batch::{
     AppendRules, BatchBuilder, BatchError, BatchOptions, BatchView, Codec, Header, KeyRule,

@@ -1,6 +1,5 @@
 //! A batch without some of its records has the same bytes as after Kafka's own filter.
 
-#![allow(clippy::unwrap_used, reason = "a failed step fails the test")]
 #![allow(clippy::disallowed_methods, reason = "the golden batches are files")]
 
 use milepost_batch::{BatchView, Retained, retain_records};

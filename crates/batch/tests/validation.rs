@@ -1,5 +1,4 @@
 //! The checks of a client's batch: a batch for each error, and the order if two apply.
-#![allow(clippy::unwrap_used, reason = "a failed step fails the test")]
 
 use milepost_batch::{
     AppendRules, BatchBuilder, BatchError, BatchOptions, BatchView, Codec, Header, HeaderChange,

@@ -1,7 +1,5 @@
 //! Moving the folder of a Kafka broker in: what comes out is what went in, and what cannot be taken is refused by name.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on may panic, in its helpers too")]
-
 use std::fs;
 use std::path::{Path, PathBuf};
 

@@ -1,19 +1,15 @@
 //! A connection to a broker that the test simulates, byte by byte.
 
-#![allow(clippy::unwrap_used, reason = "a failed step fails the test")]
-
-mod played;
-
 use std::io::Write as _;
 use std::net::TcpListener;
 use std::time::Duration;
 
+use crate::played::{broker, read_frame};
 use milepost_client::{Address, ClientError, Cluster, Connection, Deadline, Options};
 use milepost_wire::messages::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseTopic,
 };
 use milepost_wire::{ApiKey, RequestBody, decode_request, encode_response};
-use played::{broker, read_frame};
 
 const PATIENCE: Duration = Duration::from_secs(30);
 

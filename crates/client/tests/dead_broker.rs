@@ -1,20 +1,16 @@
 //! A cluster in which one broker accepts connections and never answers.
 
-#![allow(clippy::unwrap_used, reason = "a failed step fails the test")]
-
-mod played;
-
 use std::io::Write as _;
 use std::net::{TcpListener, TcpStream};
 use std::sync::mpsc::{Sender, channel};
 use std::time::Duration;
 
+use crate::played::{broker, read_frame};
 use milepost_client::groups::{self, Pending};
 use milepost_client::{ClientError, Cluster, Options};
 use milepost_wire::messages::find_coordinator::{Coordinator, FindCoordinatorResponse};
 use milepost_wire::messages::offset_fetch::{OffsetFetchResponse, OffsetFetchResponseGroup};
 use milepost_wire::{ApiKey, ErrorCode, RequestBody, Response, decode_request, encode_response};
-use played::{broker, read_frame};
 
 const TIMEOUT: Duration = Duration::from_millis(300);
 

@@ -1,18 +1,14 @@
 //! A cluster of milepost whose owner hands over while a client lists the groups.
 
-#![allow(clippy::unwrap_used, reason = "a failed step fails the test")]
-
-mod played;
-
 use std::io::Write as _;
 use std::net::TcpStream;
 
+use crate::played::{broker, read_frame};
 use milepost_client::groups::{self, ListFilter};
 use milepost_client::{Cluster, Options};
 use milepost_wire::messages::list_groups::{ListGroupsResponse, ListedGroup};
 use milepost_wire::messages::metadata::{MetadataResponse, MetadataResponseBroker};
 use milepost_wire::{ApiKey, RequestBody, decode_request, encode_response};
-use played::{broker, read_frame};
 
 /// Plays a server that lists these groups. Its first answer names the server 1 as the owner, later ones the server 2.
 fn play(stream: &mut TcpStream, ports: [u16; 2], groups: &[&str]) {

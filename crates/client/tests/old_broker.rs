@@ -1,12 +1,9 @@
 //! Groups of a broker that supports neither several groups in one request nor consumer groups.
 
-#![allow(clippy::unwrap_used, reason = "a failed step fails the test")]
-
-mod played;
-
 use std::io::Write as _;
 use std::net::TcpStream;
 
+use crate::played::{broker, read_frame};
 use milepost_client::groups::{self, Pending};
 use milepost_client::{Cluster, Options, TopicPartition};
 use milepost_model::PartitionIndex;
@@ -16,7 +13,6 @@ use milepost_wire::messages::offset_fetch::{
     OffsetFetchResponse, OffsetFetchResponsePartition, OffsetFetchResponseTopic,
 };
 use milepost_wire::{ApiKey, ErrorCode, RequestBody, Response, decode_request, encode_response};
-use played::{broker, read_frame};
 
 /// The versions of Kafka 2.0.
 fn versions() -> Vec<(ApiKey, i16, i16)> {

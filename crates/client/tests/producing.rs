@@ -1,13 +1,10 @@
 //! The producer with a broker that the test simulates, and that answers like a real one after errors.
 
-#![allow(clippy::unwrap_used, reason = "a failed step fails the test")]
-
-mod played;
-
 use std::io::Write as _;
 use std::net::TcpStream;
 use std::sync::mpsc::{Sender, channel};
 
+use crate::played::{broker, read_frame};
 use milepost_batch::BatchView;
 use milepost_client::{ClientError, Cluster, Options, OutgoingRecord, Producer, ProducerOptions};
 use milepost_model::PartitionIndex;
@@ -17,7 +14,6 @@ use milepost_wire::messages::metadata::{
 };
 use milepost_wire::messages::produce::{PartitionProduceResponse, ProduceResponse, TopicProduceResponse};
 use milepost_wire::{ApiKey, ErrorCode, RequestBody, Response, decode_request, encode_response};
-use played::{broker, read_frame};
 
 const PARTITIONS: i32 = 2;
 /// If a client sends this many requests without a pause, it would never stop.

@@ -1,7 +1,5 @@
 //! Connections with TLS and SASL to a broker that the test simulates.
 
-#![allow(clippy::unwrap_used, reason = "a failed step fails the test")]
-
 use std::io::{Read as _, Write as _};
 use std::net::TcpListener;
 use std::sync::Arc;

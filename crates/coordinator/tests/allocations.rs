@@ -1,7 +1,5 @@
 //! How many allocations a commit takes from its request to its answer. Such counts do not depend on the machine.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot continue may panic, in its helpers too")]
-
 use milepost_coordinator::{Answer, Coordinators, Settings};
 use milepost_groups::{
     GroupSettings, Groups, MissingGroup, OffsetCommit, OffsetToCommit, Reply, Request, partition_for,

@@ -1,7 +1,5 @@
 //! What is due in many groups at once: each group is written by itself.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on may panic, in its helpers too")]
-
 use std::sync::Arc;
 
 use milepost_coordinator::{Answer, Coordinators, Settings, ShardRuntime};

@@ -1,15 +1,13 @@
 //! Loads compacted logs. The random tests of this crate do so after every step (`harness::Machine::check`). This file has the histories
 //! with which Kafka had bugs, each named after its ticket, and a test that shows that the check can fail.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on may panic, in its helpers too")]
-
 #[allow(dead_code, reason = "this test needs only a part of it")]
-mod harness;
+use crate::harness;
 
 use std::sync::Arc;
 
-use harness::compaction::{Dice, Removable, cleaned, cleaned_whole, first_unstable};
-use harness::{Entry, Machine, START, command, replayed};
+use crate::harness::compaction::{Dice, Removable, cleaned, cleaned_whole, first_unstable};
+use crate::harness::{Entry, Machine, START, command, replayed};
 use milepost_groups::{
     Assignment, ClusterTopics, ConsumerChange, ConsumerMember, ConsumerRecord, CurrentAssignment, Epoch,
     GroupEpoch, GroupSettings, Groups, Record, Reply, Request, TargetEpoch, VisibleTopics,

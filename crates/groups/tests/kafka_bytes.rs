@@ -3,17 +3,14 @@
 //! The machine uses the ids that the broker chose, so only the differences listed at [`without_own`] are removed before the comparison.
 //! interop/stories/test_kafka_bytes.py runs the same scripts against the server.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on may panic, in its helpers too")]
 #![allow(clippy::disallowed_methods, reason = "the scripts are files")]
 
 #[allow(dead_code, reason = "this test needs only a part of it")]
-mod harness;
-
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use harness::{Entry, Machine, command};
+use crate::harness::{Entry, Machine, command};
 use milepost_groups::{ClusterTopics, GroupSettings};
 use milepost_model::{Timestamp, TopicId};
 use milepost_records::offsets::consumer_group::ConsumerGroupRecord;

@@ -1,7 +1,5 @@
 //! How much memory a committed offset takes. The allocator counts it, so the result does not depend on the machine.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on may panic, in its helpers too")]
-
 use milepost_groups::{CommittedOffset, GroupSettings, Groups, OffsetRecord, Record};
 use milepost_model::{Encoded, LeaderEpoch, Offset, Origin, PartitionIndex, Shard as _, Timestamp, TopicId};
 

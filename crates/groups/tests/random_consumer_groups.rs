@@ -3,13 +3,9 @@
 //! must; and that epochs do not go back. This test also checks that the group becomes stable, with all partitions assigned, once its
 //! members behave well, and that it becomes empty when they send nothing.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on may panic, in its helpers too")]
-
-mod harness;
-
 use std::collections::{BTreeMap, BTreeSet};
 
-use harness::{Machine, command};
+use crate::harness::{Machine, command};
 use milepost_groups::{Assignment, GroupSettings, GroupState, Reply};
 use milepost_model::{PartitionIndex, TopicId};
 use proptest::prelude::*;

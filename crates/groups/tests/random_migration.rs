@@ -3,14 +3,10 @@
 //! that generations and epochs do not go back, also when the group changes its protocol. This test also checks that each partition is
 //! assigned once when the clients behave well.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on may panic, in its helpers too")]
-
 #[allow(dead_code, reason = "this test needs only a part of it")]
-mod harness;
-
 use std::collections::BTreeSet;
 
-use harness::{Machine, Step, command};
+use crate::harness::{Machine, Step, command};
 use milepost_groups::{GroupError, GroupSettings, Joined, MigrationPolicy, Reply};
 use milepost_records::consumer_protocol::Assignment;
 use proptest::prelude::*;

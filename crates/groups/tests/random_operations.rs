@@ -2,13 +2,9 @@
 //! after compaction; that answers wait for the records that they depend on; and that generations do not go back. This test also checks
 //! that every request gets an answer.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on may panic, in its helpers too")]
-
-mod harness;
-
 use std::collections::BTreeMap;
 
-use harness::{Machine, command};
+use crate::harness::{Machine, command};
 use milepost_groups::{GroupSettings, Reply};
 use proptest::prelude::*;
 

@@ -3,16 +3,14 @@
 //! `scenario_files` compares the output. Every scenario also runs once for each of its lines with the soft state lost after that line. The
 //! answers may differ then, but all checks of the harness must pass.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on may panic, in its helpers too")]
 #![allow(clippy::disallowed_methods, reason = "the scenarios are files")]
 
-mod harness;
 #[path = "../../../tests/scenario_files.rs"]
 mod scenario_files;
 
 use std::fs;
 
-use harness::{Machine, command, print};
+use crate::harness::{Machine, command, print};
 use milepost_groups::{GroupSettings, MigrationPolicy};
 
 const FOLDER: &str = "scenarios";

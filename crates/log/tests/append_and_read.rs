@@ -1,14 +1,12 @@
 //! Appending, rounds and reading on the engine in memory.
 
-mod support;
-
+use crate::support::*;
 use milepost_batch::BatchView;
 use milepost_log::{
     AppendError, AppendOrigin, FirstBatch, IsolationLevel, LogKind, LogSettings, PartitionConfig,
 };
 use milepost_model::{LeaderEpoch, Offset, Timestamp};
 use milepost_storage::{MemoryDisk, Pace, Space};
-use support::*;
 
 #[test]
 fn appended_records_can_be_read_when_they_are_durable() {

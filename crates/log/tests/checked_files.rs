@@ -1,17 +1,15 @@
 //! Every kind of damage in a segment file is found, with its place.
 
-mod support;
-
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use crate::support::{START_MS, append, create, damages, now, settle, stop_cleanly, transactional_at};
 use milepost_batch::Marker;
 use milepost_log::{
     Damage, DamageKind, LogSet, LogSettings, MarkerEpoch, PartitionConfig, RecoveryReport, read_covered,
 };
 use milepost_model::{Offset, ProducerEpoch, ProducerId, ProducerIdentity, TransactionEnd};
 use milepost_storage::{FileSystem, LocalEngine, LocalSettings, OpenMode, SimulatedFileSystem};
-use support::{START_MS, append, create, damages, now, settle, stop_cleanly, transactional_at};
 
 fn open(system: &SimulatedFileSystem) -> (LogSet, RecoveryReport) {
     let settings = LocalSettings { read_covered: Some(read_covered), ..LocalSettings::small() };

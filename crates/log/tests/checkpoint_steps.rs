@@ -1,11 +1,9 @@
 //! Checkpoints that are prepared in many steps, while the logs change.
 
-mod support;
-
+use crate::support::*;
 use milepost_log::{LogKind, LogSet, LogSettings, PartitionConfig, read_covered};
 use milepost_model::{Budget, Offset, PartitionIndex, TopicId, TopicPartition};
 use milepost_storage::{MemoryDisk, MemoryEngine, Replay};
-use support::*;
 
 const PARTITIONS: i32 = 40;
 

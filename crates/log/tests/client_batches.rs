@@ -1,13 +1,10 @@
 //! Checks of clients' batches that run before the append.
-#![allow(clippy::unwrap_used, reason = "a failed step fails the test")]
 
-mod support;
-
+use crate::support::{START_MS, batch_at, compressed, create, now, open};
 use milepost_batch::{BatchView, Codec, InvalidBatch, TimestampType};
 use milepost_log::{AppendError, BatchCheck, CleanupPolicy, LogKind, LogSet, PartitionConfig};
 use milepost_model::{Timestamp, TopicPartition};
 use milepost_storage::MemoryDisk;
-use support::{START_MS, batch_at, compressed, create, now, open};
 
 fn check(set: &LogSet, id: TopicPartition, batch: &[u8]) -> BatchCheck {
     let (batch, _) = BatchView::parse(batch).unwrap();

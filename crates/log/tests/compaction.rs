@@ -1,9 +1,11 @@
 //! Which records the cleaner keeps and removes, rule by rule.
 
-mod support;
+use crate::support;
 
 use std::collections::BTreeMap;
 
+use crate::support::cleaning::*;
+use crate::support::{START_MS, create, now, open_with, settle, stop_cleanly};
 use milepost_batch::{BatchBuilder, BatchOptions, BatchView, set_max_timestamp};
 use milepost_log::{
     AppendOrigin, CleanupPolicy, FirstBatch, IsolationLevel, LogKind, LogSet, LogSettings, PartitionConfig,
@@ -12,8 +14,6 @@ use milepost_model::{
     Budget, Now, Offset, ProducerEpoch, ProducerId, ProducerIdentity, Timestamp, TopicPartition,
 };
 use milepost_storage::{LocalEngine, LocalSettings, MemoryDisk, Operation, SimulatedFileSystem};
-use support::cleaning::*;
-use support::{START_MS, create, now, open_with, settle, stop_cleanly};
 
 fn keys(set: &mut LogSet, id: TopicPartition) -> BTreeMap<String, Option<String>> {
     content(set, id).into_iter().map(|(_, key, value)| (key, value)).collect()

@@ -1,13 +1,11 @@
 //! The cleaner under the load of many commits: what it reads, and what it waits for.
 
-mod support;
-
+use crate::support::cleaning::{clean, compact_now, config, content, put, settings};
+use crate::support::*;
 use milepost_batch::{BatchBuilder, BatchOptions, Codec};
 use milepost_log::{AppendOrigin, LogKind, LogSet, LogSettings, MAX_CLEANING_STEP_BYTES, PartitionConfig};
 use milepost_model::{Offset, TopicPartition};
 use milepost_storage::{MemoryDisk, Pace};
-use support::cleaning::{clean, compact_now, config, content, put, settings};
-use support::*;
 
 fn internal(set: &mut LogSet, number: u8) -> TopicPartition {
     let (id, config) = (partition(number), PartitionConfig { segment_bytes: 1 << 20, ..config() });

@@ -4,10 +4,11 @@
 //! after a tombstone, no record of the key). Acknowledged records must not be lost, however often the cleaner was
 //! interrupted. Readers of committed records must see all committed ones, even if markers were removed.
 
-mod support;
-
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::support::model::Disk;
+use crate::support::rng::Rng;
+use crate::support::{START_MS, committed_offsets, damages, now, partition};
 use milepost_batch::{BatchBuilder, BatchOptions, BatchView, Codec, Marker};
 use milepost_log::{
     AppendError, AppendOrigin, CleanupPolicy, FirstBatch, IsolationLevel, LogKind, LogSet, LogSettings,
@@ -18,9 +19,6 @@ use milepost_model::{
     TransactionEnd,
 };
 use milepost_storage::{MemoryDisk, SimulatedFileSystem};
-use support::model::Disk;
-use support::rng::Rng;
-use support::{START_MS, committed_offsets, damages, now, partition};
 
 const STEPS: usize = 400;
 const KEYS: usize = 12;

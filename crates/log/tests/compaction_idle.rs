@@ -1,16 +1,14 @@
 //! Passes over an internal log skip its idle part, and keep the same records as passes that read everything.
 
-mod support;
-
 use std::collections::BTreeSet;
 
+use crate::support::cleaning::{batches, clean, compact_now, config, content, put, settings};
+use crate::support::rng::Rng;
+use crate::support::{now, open_with, partition, settle};
 use milepost_batch::{BatchBuilder, BatchOptions, BatchView, Marker};
 use milepost_log::{AppendOrigin, LogKind, LogSet, MarkerEpoch, PartitionConfig};
 use milepost_model::{Offset, ProducerEpoch, ProducerId, ProducerIdentity, TopicPartition, TransactionEnd};
 use milepost_storage::MemoryDisk;
-use support::cleaning::{batches, clean, compact_now, config, content, put, settings};
-use support::rng::Rng;
-use support::{now, open_with, partition, settle};
 
 const IDLE_KEYS: u64 = 30;
 const IDLE_VALUE_BYTES: usize = 500;

@@ -1,13 +1,11 @@
 //! Batches that take too long for a step of the cleaner: it leaves them to a job, and anything may happen until that comes back.
 
-mod support;
-
+use crate::support::cleaning::{clean, compact_now, config, content, put, settings};
+use crate::support::*;
 use milepost_batch::{BatchBuilder, BatchOptions, Codec};
 use milepost_log::{CleaningJob, CleanupPolicy, LogKind, LogSet, PartitionConfig};
 use milepost_model::{Offset, Timestamp, TopicPartition};
 use milepost_storage::MemoryDisk;
-use support::cleaning::{clean, compact_now, config, content, put, settings};
-use support::*;
 
 const STEP_BYTES: usize = 16 << 10;
 

@@ -1,7 +1,9 @@
 //! How the cleaner handles transactions, rule by rule. The numbers are those of Kafka's tickets about its own cleaner.
 
-mod support;
+use crate::support;
 
+use crate::support::cleaning::*;
+use crate::support::{START_MS, committed_offsets, create, now, open_with, settle};
 use milepost_batch::{BatchBuilder, BatchOptions, BatchView, ControlType, Marker};
 use milepost_log::{
     AbortedTransaction, AppendOrigin, LogKind, LogSet, LogSettings, MarkerEpoch, PRODUCER_EXPIRY_CHECK_MS,
@@ -11,8 +13,6 @@ use milepost_model::{
     Offset, ProducerEpoch, ProducerId, ProducerIdentity, Timestamp, TopicPartition, TransactionEnd,
 };
 use milepost_storage::MemoryDisk;
-use support::cleaning::*;
-use support::{START_MS, committed_offsets, create, now, open_with, settle};
 
 const COMMIT: TransactionEnd = TransactionEnd::Commit;
 const ABORT: TransactionEnd = TransactionEnd::Abort;

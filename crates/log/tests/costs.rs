@@ -1,13 +1,13 @@
 //! Costs that must not grow with the number of partitions.
 
-mod support;
+use crate::support;
 
 use std::sync::Arc;
 
+use crate::support::*;
 use milepost_log::{LogKind, LogSet, LogSettings, PartitionConfig};
 use milepost_model::{Budget, PartitionIndex, TopicId, TopicPartition};
 use milepost_storage::{LocalEngine, LocalSettings, MemoryDisk, Operation, SimulatedFileSystem};
-use support::*;
 
 fn id(number: i32) -> TopicPartition {
     TopicPartition { topic: TopicId([1; 16]), partition: PartitionIndex(number) }

@@ -3,12 +3,10 @@
 //! The model has all accepted and all acknowledged batches. After every start the log must have all acknowledged
 //! batches, then whole batches of those accepted after them, in order, and nothing else.
 
-mod support;
-
+use crate::support::history::run;
+use crate::support::model::Disk;
 use milepost_log::PlantedBug;
 use milepost_storage::{Bugs, MemoryDisk, SimulatedFileSystem, SimulatedStore, StoreSettings};
-use support::history::run;
-use support::model::Disk;
 
 /// The number of seeds in an ordinary run; `LOG_SEEDS` sets another one.
 #[expect(clippy::disallowed_methods, reason = "a person asks for more seeds")]

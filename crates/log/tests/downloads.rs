@@ -1,12 +1,10 @@
 //! Segments whose content has to be downloaded before it is read, as after a takeover from another machine.
 
-mod support;
-
+use crate::support::cleaning::{HOUR_MS, compact_now, config, content, put, settings};
+use crate::support::*;
 use milepost_log::{FirstBatch, IsolationLevel, LogSet, ReadError};
 use milepost_model::{Offset, Timestamp};
 use milepost_storage::{MemoryDisk, Pace};
-use support::cleaning::{HOUR_MS, compact_now, config, content, put, settings};
-use support::*;
 
 /// A log with a few keys in many segments, stopped cleanly. None of its files is local.
 fn remote_log() -> (MemoryDisk, LogSet) {

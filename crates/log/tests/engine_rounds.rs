@@ -1,12 +1,10 @@
 //! An engine may write rounds of its own. They change no partition.
 
-mod support;
-
+use crate::support::{append, batch, create, now, open, read_all, stop_cleanly};
 use milepost_log::{LogSet, LogSettings, PartitionConfig};
 use milepost_storage::{
     Entry, Journal, JournalState, MemoryDisk, MemoryEngine, ProofNumber, RoundNumber, Space, Waker,
 };
-use support::{append, batch, create, now, open, read_all, stop_cleanly};
 
 /// A journal that writes an empty round before it reports the durable ones.
 struct Talkative(Box<dyn Journal>);

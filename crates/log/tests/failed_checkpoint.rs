@@ -1,15 +1,13 @@
 //! A checkpoint that fails changes nothing, and is repeated with the same files.
 
-mod support;
-
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use crate::support::*;
 use milepost_log::{CHECKPOINT_RETRY_MS, LogSet, LogSettings, PartitionConfig};
 use milepost_storage::{
     CheckpointState, Device, FileId, FileName, MemoryDisk, MemoryEngine, SegmentStore, StoreError, Waker,
 };
-use support::*;
 
 /// A store whose checkpoints fail while the switch is on, without syncing anything.
 struct Failing {

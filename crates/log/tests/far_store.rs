@@ -1,14 +1,12 @@
 //! Logs in a remote store: upkeep under steady load, takeovers, outages, and files of earlier owners.
 
-mod support;
-
 use std::ops::Range;
 use std::time::Duration;
 
+use crate::support::{append, batch, now, partition, read_all};
 use milepost_log::{AppendError, CleanupPolicy, Ended, LogKind, LogSet, LogSettings, PartitionConfig};
 use milepost_model::{Offset, TopicPartition};
 use milepost_storage::{FileName, SimulatedStore, StoreSettings};
-use support::{append, batch, now, partition, read_all};
 
 const VALUE: &[u8] = &[b'x'; 100];
 

@@ -1,14 +1,12 @@
 //! Topics whose names differ only in case, on a file system that ignores it.
 
-mod support;
-
 use std::sync::Arc;
 
+use crate::support::{append, batch, now, partition, read_all, rounds_of, settle, stop_cleanly};
 use milepost_log::{LogKind, LogSet, LogSettings, OpenError, PartitionConfig};
 use milepost_storage::{
     FileSystem, FoundRound, IgnoringCase, LocalEngine, LocalSettings, SimulatedFileSystem,
 };
-use support::{append, batch, now, partition, read_all, rounds_of, settle, stop_cleanly};
 
 fn open(system: impl FileSystem + 'static) -> Result<LogSet, OpenError> {
     let engine = LocalEngine::open(Arc::new(system), LocalSettings::small()).expect("opens");

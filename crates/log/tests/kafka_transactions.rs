@@ -1,10 +1,11 @@
 //! The same batches give the same files as in a Kafka broker: abort indexes, and transactions after compaction.
 
-mod support;
+use crate::support;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::support::{create, settle};
 use milepost_batch::{BatchView, ControlType};
 use milepost_log::{
     AppendOrigin, CleanupPolicy, FirstBatch, IsolationLevel, LogSet, LogSettings, MarkerEpoch,
@@ -12,7 +13,6 @@ use milepost_log::{
 };
 use milepost_model::{Instant, Now, Offset, Timestamp, TopicPartition};
 use milepost_storage::{LocalEngine, LocalSettings, SimulatedFileSystem};
-use support::{create, settle};
 
 /// A log on a disk whose files the test can read.
 struct Rig {

@@ -1,12 +1,10 @@
 //! Other programs delete and create files in the data folder. If they delete a file of a partition, only that goes offline.
 
-mod support;
-
 use std::sync::Arc;
 
+use crate::support::{append, batch, create, now, partition, read_all, settle, stop_cleanly};
 use milepost_log::{AppendError, LogKind, LogSet, LogSettings, PartitionConfig};
 use milepost_storage::{FileSystem, LocalEngine, LocalSettings, OpenMode, SimulatedFileSystem};
-use support::{append, batch, create, now, partition, read_all, settle, stop_cleanly};
 
 fn open(system: &SimulatedFileSystem) -> LogSet {
     let engine = LocalEngine::open(Arc::new(system.clone()), LocalSettings::small()).expect("opens");

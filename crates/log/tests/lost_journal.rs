@@ -1,7 +1,5 @@
 //! A journal that does not continue the checkpoint: rounds written afterwards must not be treated as covered.
 
-mod support;
-
 use std::sync::Arc;
 
 use milepost_log::{LogSet, LogSettings, OpenError, PartitionConfig, read_covered};
@@ -10,7 +8,7 @@ use milepost_storage::{
     Replay, RoundNumber, SimulatedFileSystem,
 };
 
-use support::{append, batch, create, now, open, read_all, settle, stop_cleanly};
+use crate::support::{append, batch, create, now, open, read_all, settle, stop_cleanly};
 
 fn engine(system: &SimulatedFileSystem, loss: LossPolicy) -> Result<Engine, AcquireError> {
     let settings = LocalSettings { loss, read_covered: Some(read_covered), ..LocalSettings::small() };

@@ -1,10 +1,10 @@
 //! Starts: after a clean stop, with damage, and with unused files. Also checks the files as Kafka's tools read them.
 
-mod support;
-
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::support::dump::check_segment_files;
+use crate::support::*;
 use milepost_log::{
     AppendError, AppendOrigin, FirstBatch, IsolationLevel, LogKind, LogSet, LogSettings, OpenError,
     PartitionConfig, ReadError, RecoveryReport, WRITE_BEHIND_BYTES, WRITE_BEHIND_MS,
@@ -14,8 +14,6 @@ use milepost_storage::{
     DamagedRound, Engine, FoundRound, LocalEngine, LocalSettings, MemoryDisk, MemoryEngine, Operation, Pace,
     Place, Replay, RoundNumber, SimulatedFileSystem, StreamId,
 };
-use support::dump::check_segment_files;
-use support::*;
 
 fn open_simulated(system: &SimulatedFileSystem) -> (LogSet, RecoveryReport) {
     let engine = LocalEngine::open(Arc::new(system.clone()), LocalSettings::small()).expect("opens");

@@ -1,11 +1,11 @@
 //! Segments that are too old or too many are removed, the oldest first, and never one that must be kept.
 
-mod support;
-
+use crate::support::{
+    START_MS, append, batch_at, create, now, numbered, open_with, read_all, settle, stop_cleanly,
+};
 use milepost_log::{CleanupPolicy, LogSet, LogSettings, PartitionConfig};
 use milepost_model::{Budget, Now, Offset, TopicPartition};
 use milepost_storage::MemoryDisk;
-use support::{START_MS, append, batch_at, create, now, numbered, open_with, read_all, settle, stop_cleanly};
 
 const VALUE: &[u8] = &[b'x'; 100];
 

@@ -1,7 +1,9 @@
 //! The end of a log is read from memory, with the same results as from files.
 
-mod support;
+use crate::support;
 
+use crate::support::rng::Rng;
+use crate::support::*;
 use milepost_batch::Marker;
 use milepost_log::{
     AppendOrigin, CleanupPolicy, FirstBatch, IsolationLevel, LogSet, LogSettings, MarkerEpoch,
@@ -9,8 +11,6 @@ use milepost_log::{
 };
 use milepost_model::{Offset, ProducerEpoch, ProducerId, ProducerIdentity, Timestamp, TransactionEnd};
 use milepost_storage::{MemoryDisk, Pace};
-use support::rng::Rng;
-use support::*;
 
 fn read(set: &mut LogSet, from: i64, max_bytes: usize) -> bytes::Bytes {
     let first = FirstBatch::AlwaysWhole;

@@ -1,17 +1,14 @@
 //! Compressed batches whose headers have no largest timestamp, as sarama wrote them until 2025: their age, searches by time,
 //! and the expiry of their producers. They were stored by this version, or by one that trusted such headers.
-#![allow(clippy::unwrap_used, reason = "a failed step fails the test")]
 
-mod support;
-
+use crate::support::{
+    START_MS, append, batch_at, build, create, disk_of, now, open, open_with, partition, read_all, settle,
+    stop_cleanly,
+};
 use milepost_batch::{BatchOptions, Codec, set_max_timestamp};
 use milepost_log::{CleanupPolicy, LogSet, LogSettings, PartitionConfig, PlantedBug};
 use milepost_model::{ProducerEpoch, ProducerId, ProducerIdentity, Timestamp, TopicPartition};
 use milepost_storage::{MemoryDisk, RoundNumber};
-use support::{
-    START_MS, append, batch_at, build, create, disk_of, now, open, open_with, partition, read_all, settle,
-    stop_cleanly,
-};
 
 /// As `PRODUCER_EXPIRY_CHECK_MS`.
 const EXPIRY_CHECK_MS: i64 = 600_000;

@@ -1,8 +1,7 @@
 //! Transactions in one log: where readers of committed records stop, which transactions they must skip, and how both survive
 //! restarts.
 
-mod support;
-
+use crate::support::*;
 use milepost_batch::{BatchOptions, BatchView, Marker};
 use milepost_log::{
     AbortedTransaction, AppendError, AppendOrigin, Appended, FirstBatch, IsolationLevel, LogKind, LogSet,
@@ -14,7 +13,6 @@ use milepost_model::{
 use milepost_storage::{
     LocalEngine, LocalSettings, MemoryDisk, MemoryEngine, Pace, RoundNumber, SimulatedFileSystem, Space,
 };
-use support::*;
 
 const COORDINATOR_EPOCH: i32 = 3;
 const COMMIT: TransactionEnd = TransactionEnd::Commit;

@@ -2,12 +2,8 @@
 //! The test normalises only the timestamps and producer ids, which differ for each coordinator, and the order of
 //! partitions in a record, which in Kafka depends on a hash map.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot continue may panic, in its helpers too")]
-
 #[allow(dead_code, reason = "this test only uses its log")]
-mod harness;
-
-use harness::{Machine, command};
+use crate::harness::{Machine, command};
 use milepost_model::Timestamp;
 use milepost_records::transactions::{Record, TransactionValue, ValueVersion};
 use milepost_transactions::TransactionSettings;

@@ -3,13 +3,9 @@
 //! no request of a fenced producer is accepted, and that no transaction is complete before its markers. This test also
 //! checks that every transaction ends, and that every transactional id expires.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot continue may panic, in its helpers too")]
-
-mod harness;
-
 use std::collections::BTreeMap;
 
-use harness::{Machine, Step, command};
+use crate::harness::{Machine, Step, command};
 use milepost_model::ProducerIdentity;
 use milepost_transactions::{Reply, TransactionSettings, TransactionVersion};
 use proptest::prelude::*;

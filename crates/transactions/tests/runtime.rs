@@ -1,8 +1,6 @@
 //! The shard with the real runtime, over real logs on a disk in memory: effects are requested when the
 //! decision is durable, and again after a crash.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot continue may panic, in its helpers too")]
-
 use milepost_coordinator::{Answer, Coordinators, Settings};
 use milepost_log::{LogKind, LogSet, LogSettings, PartitionConfig};
 use milepost_model::{

@@ -4,16 +4,14 @@
 //! `scenario_files` compares them. Each scenario also runs again once for each of its lines, and loses the soft state
 //! after that line. Answers may differ then, but no invariant may break.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot continue may panic, in its helpers too")]
 #![allow(clippy::disallowed_methods, reason = "the scenarios are files")]
 
-mod harness;
 #[path = "../../../tests/scenario_files.rs"]
 mod scenario_files;
 
 use std::fs;
 
-use harness::{Machine, command, print};
+use crate::harness::{Machine, command, print};
 use milepost_transactions::{TransactionSettings, TransactionVersion};
 
 const FOLDER: &str = "transactions";

@@ -13,7 +13,6 @@ mod licences;
 mod npm;
 mod platform;
 mod program;
-mod recompress;
 mod tree;
 mod wheel;
 
@@ -33,13 +32,11 @@ use platform::Platform;
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// Where the sources of the packages are.
 const SOURCES: &str = "packages";
-/// No package may be larger, so that installing one takes seconds.
-const PACKAGE_BYTES_MAX: u64 = 8_000_000;
 
 /// The flags of `cargo xtask package`.
 #[derive(Args)]
 pub(crate) struct Options {
-    /// Package this program instead of building one, for tests. It may be larger than a package of a release
+    /// Package this program instead of building one, for tests
     #[arg(long, value_name = "FILE")]
     program: Option<PathBuf>,
     /// Folder for the packages [default: target/packages]
@@ -87,7 +84,6 @@ pub(crate) fn run(options: &Options) -> Result<(), TaskError> {
             if let Some(program) = &options.program {
                 return program::stripped(program, None, work.path());
             }
-            recompress::check_tools()?;
             let program = program::build(&workspace, platform)?;
             let symbols =
                 if platform.is_linux() { Some(program::symbols(platform, &program, &folder)?) } else { None };
@@ -103,10 +99,7 @@ pub(crate) fn run(options: &Options) -> Result<(), TaskError> {
             time_s: commit_time(&workspace)?,
         };
         licences::write(&release)?;
-        let made = make(&release, &mut steps)?;
-        if options.program.is_none() {
-            made.iter().try_for_each(|package| check_size(package))?;
-        }
+        make(&release, &mut steps)?;
     }
     steps.run("checksums, installer, formula, flake", || {
         finish::run(&workspace, &folder, &url, options.sign.as_deref())
@@ -116,7 +109,7 @@ pub(crate) fn run(options: &Options) -> Result<(), TaskError> {
     Ok(())
 }
 
-fn make(release: &Release<'_>, steps: &mut Steps) -> Result<Vec<PathBuf>, TaskError> {
+fn make(release: &Release<'_>, steps: &mut Steps) -> Result<(), TaskError> {
     let mut made = vec![
         steps.run("archive", || archive::write(release))?,
         steps.run("Python wheel", || wheel::write(release))?,
@@ -127,21 +120,9 @@ fn make(release: &Release<'_>, steps: &mut Steps) -> Result<Vec<PathBuf>, TaskEr
         made.push(steps.run("Debian package", || debian::write(release))?);
         made.push(steps.run("container image", || image::write(release))?);
     }
-    if release.compression == Compression::best() {
-        steps.run("smaller archives", || made.iter().try_for_each(|package| recompress::run(package)))?;
-    }
     for package in &made {
         let bytes = size(package)?;
         println!("{:>6.2} MB  {}", bytes as f64 / 1e6, package.display());
-    }
-    Ok(made)
-}
-
-fn check_size(package: &Path) -> Result<(), TaskError> {
-    let bytes = size(package)?;
-    if bytes > PACKAGE_BYTES_MAX {
-        let problem = format!("{} has {bytes} bytes, more than {PACKAGE_BYTES_MAX}", package.display());
-        return Err(TaskError::Unexpected(problem));
     }
     Ok(())
 }

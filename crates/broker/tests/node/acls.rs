@@ -16,8 +16,8 @@ use milepost_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse
 use milepost_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 use milepost_wire::{ApiKey, ErrorCode};
 
-use crate::harness::{Broker, Client, all_versions, batch, operations};
-use crate::transacting::{
+use crate::node::harness::{Broker, Client, all_versions, batch, operations};
+use crate::node::transacting::{
     self, decide, init, produced, transactional_batch, transactional_produce, with_transactions,
 };
 

@@ -9,7 +9,7 @@ use milepost_wire::messages::offset_commit::{
 };
 use milepost_wire::{ErrorCode, encode_request};
 
-use crate::harness::{Broker, batch};
+use crate::node::harness::{Broker, batch};
 
 /// Commits of one step, each of one partition.
 const COMMITS: usize = 100;

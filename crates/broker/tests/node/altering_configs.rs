@@ -15,7 +15,7 @@ use milepost_wire::messages::incremental_alter_configs::{
 };
 use milepost_wire::{ApiKey, ErrorCode};
 
-use crate::harness::{Broker, Frame, START_MS, all_versions, batch, batch_with};
+use crate::node::harness::{Broker, Frame, START_MS, all_versions, batch, batch_with};
 
 pub(crate) const TOPIC: i8 = 2;
 pub(crate) const BROKER: i8 = 4;

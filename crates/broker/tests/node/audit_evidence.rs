@@ -12,15 +12,15 @@ use milepost_wire::messages::delete_topics::DeleteTopicsRequest;
 use milepost_wire::messages::sasl_authenticate::SaslAuthenticateRequest;
 use milepost_wire::messages::txn_offset_commit::TxnOffsetCommitRequest;
 
-use crate::acls::{AUTHORIZER, delete_filter, fetch, rule};
-use crate::auditing::{AUDIT, commit, events};
-use crate::harness::{Broker, batch, produce_request};
-use crate::logged::log_of;
-use crate::logging_in::{self, handshake, log_in, start_with_tokens, upsertion};
-use crate::members::{AT_ONCE, join_alone};
-use crate::topics::metadata_of;
-use crate::transacting::{end, init, with_transactions};
-use crate::transactional_offsets::{self, code};
+use crate::node::acls::{AUTHORIZER, delete_filter, fetch, rule};
+use crate::node::auditing::{AUDIT, commit, events};
+use crate::node::harness::{Broker, batch, produce_request};
+use crate::node::logged::log_of;
+use crate::node::logging_in::{self, handshake, log_in, start_with_tokens, upsertion};
+use crate::node::members::{AT_ONCE, join_alone};
+use crate::node::topics::metadata_of;
+use crate::node::transacting::{end, init, with_transactions};
+use crate::node::transactional_offsets::{self, code};
 
 /// The lines since the last call: the user, and what follows the description of the client.
 fn lines(broker: &mut Broker) -> Vec<String> {

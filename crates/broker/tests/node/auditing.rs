@@ -31,11 +31,11 @@ use milepost_wire::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
 
-use crate::acls::{AUTHORIZER, delete_filter, rule};
-use crate::altering_configs::{SET, TOPIC, incremental, resource};
-use crate::harness::{Broker, batch};
-use crate::members::{AT_ONCE, join_alone};
-use crate::topics::metadata_of;
+use crate::node::acls::{AUTHORIZER, delete_filter, rule};
+use crate::node::altering_configs::{SET, TOPIC, incremental, resource};
+use crate::node::harness::{Broker, batch};
+use crate::node::members::{AT_ONCE, join_alone};
+use crate::node::topics::metadata_of;
 
 pub(crate) const AUDIT: &str = "milepost.audit.file=-";
 const WHO: &str = "User:ANONYMOUS from 10.1.2.3 (client test, listener PLAINTEXT): ";

@@ -6,9 +6,9 @@ use milepost_wire::messages::describe_configs::{
 };
 use milepost_wire::messages::incremental_alter_configs::IncrementalAlterConfigsResponse;
 
-use crate::altering_configs::{BROKER, Change, SET, TOPIC, incremental, resource};
-use crate::deleting_records::earliest;
-use crate::harness::{Broker, batch};
+use crate::node::altering_configs::{BROKER, Change, SET, TOPIC, incremental, resource};
+use crate::node::deleting_records::earliest;
+use crate::node::harness::{Broker, batch};
 
 pub(crate) const DELETE: i8 = 1;
 const THIS_BROKER: i8 = 2;

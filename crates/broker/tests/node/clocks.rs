@@ -12,7 +12,7 @@ use milepost_wire::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestTopic, OffsetFetchResponse,
 };
 
-use crate::harness::{Broker, batch};
+use crate::node::harness::{Broker, batch};
 
 const MINUTE_MS: u64 = 60_000;
 /// Longer than the seven days for which records and offsets are kept.

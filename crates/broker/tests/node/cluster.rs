@@ -9,7 +9,7 @@ use milepost_wire::messages::find_coordinator::{FindCoordinatorRequest, FindCoor
 use milepost_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use milepost_wire::{ApiKey, ErrorCode};
 
-use crate::harness::{Broker, all_versions};
+use crate::node::harness::{Broker, all_versions};
 
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;

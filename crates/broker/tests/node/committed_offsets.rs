@@ -15,8 +15,8 @@ use milepost_wire::messages::offset_fetch::{
 };
 use milepost_wire::{ApiKey, ErrorCode};
 
-use crate::harness::{Broker, all_versions};
-use crate::members::{AT_ONCE, heartbeat, join, join_alone};
+use crate::node::harness::{Broker, all_versions};
+use crate::node::members::{AT_ONCE, heartbeat, join, join_alone};
 
 fn offset<'a>(partition_index: i32, committed_offset: i64) -> OffsetCommitRequestPartition<'a> {
     OffsetCommitRequestPartition {

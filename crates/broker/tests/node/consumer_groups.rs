@@ -17,7 +17,7 @@ use milepost_wire::messages::offset_fetch::{
 };
 use milepost_wire::{ApiKey, ErrorCode};
 
-use crate::harness::{Broker, all_versions};
+use crate::node::harness::{Broker, all_versions};
 
 pub(crate) fn joining<'a>(
     group_id: &'a str,

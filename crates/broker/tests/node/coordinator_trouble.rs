@@ -27,8 +27,8 @@ use milepost_wire::messages::offset_fetch::{
 };
 use milepost_wire::messages::sync_group::SyncGroupResponse;
 
-use crate::harness::Broker;
-use crate::members::{AT_ONCE, join, join_alone, sync};
+use crate::node::harness::Broker;
+use crate::node::members::{AT_ONCE, join, join_alone, sync};
 
 const LOADING: ErrorCode = ErrorCode::CoordinatorLoadInProgress;
 

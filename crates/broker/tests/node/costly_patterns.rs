@@ -9,10 +9,10 @@ use milepost_wire::messages::consumer_group_heartbeat::{
 use milepost_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
 use milepost_wire::messages::list_transactions::{ListTransactionsRequest, ListTransactionsResponse};
 
-use crate::consumer_groups::{beat, joining, staying};
-use crate::far_store::FarStore;
-use crate::harness::{Broker, Client};
-use crate::transacting::{init, with_transactions};
+use crate::node::consumer_groups::{beat, joining, staying};
+use crate::node::far_store::FarStore;
+use crate::node::harness::{Broker, Client};
+use crate::node::transacting::{init, with_transactions};
 
 const COSTLY: &str = r"\pL{6}";
 

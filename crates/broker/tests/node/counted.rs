@@ -21,9 +21,9 @@ use milepost_wire::messages::offset_delete::{
 use milepost_wire::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchResponse};
 use milepost_wire::{ApiKey, ErrorCode};
 
-use crate::harness::{Broker, batch};
-use crate::members::{AT_ONCE, join_alone};
-use crate::transacting::{end, init, produce, with_transactions};
+use crate::node::harness::{Broker, batch};
+use crate::node::members::{AT_ONCE, join_alone};
+use crate::node::transacting::{end, init, produce, with_transactions};
 
 const MINUTE_MS: u64 = 60_000;
 

@@ -7,7 +7,7 @@ use milepost_wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetCommitResponse,
 };
 
-use crate::harness::{Broker, batch};
+use crate::node::harness::{Broker, batch};
 
 fn commit(group_id: &str) -> OffsetCommitRequest<'_> {
     let partitions = vec![OffsetCommitRequestPartition::default()];

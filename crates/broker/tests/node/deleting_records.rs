@@ -12,7 +12,7 @@ use milepost_wire::messages::list_offsets::{
 };
 use milepost_wire::{ApiKey, ErrorCode};
 
-use crate::harness::{Broker, Frame, all_versions, batch};
+use crate::node::harness::{Broker, Frame, all_versions, batch};
 
 fn delete(topic: &str, partition: i32, offset: i64) -> DeleteRecordsRequest<'_> {
     let partitions = vec![DeleteRecordsPartition { partition_index: partition, offset }];

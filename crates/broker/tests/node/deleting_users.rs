@@ -8,8 +8,8 @@ use milepost_wire::messages::alter_user_scram_credentials::{
 };
 use milepost_wire::messages::metadata::MetadataRequest;
 
-use crate::harness::{Broker, Client};
-use crate::logging_in::{alter, authenticate, challenge, log_in, proof, start, upsertion};
+use crate::node::harness::{Broker, Client};
+use crate::node::logging_in::{alter, authenticate, challenge, log_in, proof, start, upsertion};
 
 const PASSWORD: [u8; 32] = [1; 32];
 

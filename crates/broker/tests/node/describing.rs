@@ -15,7 +15,7 @@ use milepost_wire::messages::list_config_resources::{
 };
 use milepost_wire::{ApiKey, ErrorCode};
 
-use crate::harness::{Broker, START_MS, all_versions, batch, numbered_batch, operations};
+use crate::node::harness::{Broker, START_MS, all_versions, batch, numbered_batch, operations};
 
 /// a (2 partitions), b (1), c (3).
 fn with_topics() -> Broker {

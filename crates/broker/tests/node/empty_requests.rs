@@ -9,9 +9,9 @@ use milepost_wire::messages::offset_fetch::OffsetFetchRequest;
 use milepost_wire::messages::produce::ProduceRequest;
 use milepost_wire::{ADVERTISED, ApiKey, ErrorCode, Request};
 
-use crate::harness::{Broker, all_versions};
-use crate::members::AT_ONCE;
-use crate::transacting::with_transactions;
+use crate::node::harness::{Broker, all_versions};
+use crate::node::members::AT_ONCE;
+use crate::node::transacting::with_transactions;
 
 /// Longer than any request waits that does not ask for it.
 const PATIENCE_MS: u64 = 60_000;

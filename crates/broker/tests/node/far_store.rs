@@ -5,7 +5,7 @@ use std::time::Duration;
 use milepost_storage::{SimulatedStore, StoreSettings};
 use milepost_wire::Request;
 
-use crate::harness::{Broker, Client, Frame};
+use crate::node::harness::{Broker, Client, Frame};
 
 /// How finely time passes.
 const TICK_MS: u64 = 5;

@@ -11,7 +11,7 @@ use milepost_wire::messages::fetch::{
 };
 use milepost_wire::{ApiKey, ErrorCode};
 
-use crate::harness::{Broker, Client, Frame, all_versions, batch};
+use crate::node::harness::{Broker, Client, Frame, all_versions, batch};
 
 const FULL: i32 = 0;
 const SESSIONLESS: i32 = -1;
@@ -294,7 +294,7 @@ fn nothing_that_is_not_durable_is_news() {
     broker.disk.set_pace(Pace::Held);
     let producer = broker.connect();
     let bytes = batch(&["c"]);
-    broker.send(producer, 9, &crate::harness::produce_request("t", 1, &bytes));
+    broker.send(producer, 9, &crate::node::harness::produce_request("t", 1, &bytes));
     broker.settle();
     let reader = broker.connect();
     let frame = broker.ask_on(reader, 12, &fetch(id, 1, Vec::new()));

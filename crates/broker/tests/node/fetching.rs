@@ -9,7 +9,7 @@ use milepost_wire::messages::fetch::{
 };
 use milepost_wire::{ApiKey, ErrorCode};
 
-use crate::harness::{Broker, all_versions, batch, produce_request};
+use crate::node::harness::{Broker, all_versions, batch, produce_request};
 
 const LARGE: i32 = 1 << 20;
 
@@ -309,7 +309,7 @@ fn a_client_that_takes_no_answers_gets_them_smaller() {
         broker.settle_without_sending();
     }
     broker.settle();
-    let count = |frame: crate::harness::Frame| base_offsets(first(&frame.read())).len();
+    let count = |frame: crate::node::harness::Frame| base_offsets(first(&frame.read())).len();
     let frames: Vec<_> = std::iter::from_fn(|| broker.answer(client)).map(count).collect();
     assert_eq!(frames, [5, 3]);
 }

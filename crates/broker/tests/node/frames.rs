@@ -6,7 +6,7 @@ use milepost_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse
 use milepost_wire::messages::metadata::{MetadataRequest, MetadataResponse};
 use milepost_wire::{ADVERTISED, ApiKey, ErrorCode};
 
-use crate::harness::{Broker, all_versions};
+use crate::node::harness::{Broker, all_versions};
 
 fn named() -> ApiVersionsRequest<'static> {
     ApiVersionsRequest {

@@ -8,8 +8,8 @@ use milepost_wire::messages::offset_commit::{
 };
 use milepost_wire::{ApiKey, ErrorCode};
 
-use crate::harness::{Broker, all_versions, operations};
-use crate::members::{AT_ONCE, join_alone};
+use crate::node::harness::{Broker, all_versions, operations};
+use crate::node::members::{AT_ONCE, join_alone};
 
 fn commit(broker: &mut Broker, group_id: &str) {
     let partitions = vec![OffsetCommitRequestPartition { committed_offset: 1, ..Default::default() }];

@@ -14,7 +14,7 @@ use milepost_wire::messages::list_config_resources::{
     ListConfigResourcesRequest, ListConfigResourcesResponse,
 };
 
-use crate::harness::Broker;
+use crate::node::harness::Broker;
 
 const GROUP: i8 = 32;
 const SET: i8 = 0;

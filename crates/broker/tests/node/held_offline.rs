@@ -23,8 +23,8 @@ use milepost_wire::messages::offset_for_leader_epoch::{
 };
 use milepost_wire::{ApiKey, ErrorCode};
 
-use crate::harness::{Broker, all_versions, batch};
-use crate::ownership::{commit, commit_code};
+use crate::node::harness::{Broker, all_versions, batch};
+use crate::node::ownership::{commit, commit_code};
 
 /// The topic `t`, of which partition 0 is held offline and partition 1 has two records.
 fn damaged() -> Broker {

@@ -9,8 +9,8 @@ use milepost_wire::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestTopic, OffsetFetchResponse,
 };
 
-use crate::harness::Broker;
-use crate::transacting::{
+use crate::node::harness::Broker;
+use crate::node::transacting::{
     Producer, add, add_offsets, committed_values, decide, end, init, produce, produced, state,
     transactional_batch, transactional_produce, with_transactions,
 };

@@ -11,10 +11,10 @@ use milepost_wire::messages::fetch::FetchResponse;
 use milepost_wire::messages::produce::{PartitionProduceData, ProduceRequest, ProduceResponse};
 use milepost_wire::{ErrorCode, Request};
 
-use crate::altering_configs::{Change, SET, TOPIC, change, incremental, resource};
-use crate::harness::{Broker, Client, batch, batch_with, produce_request};
-use crate::ownership::fetch;
-use crate::transacting::{
+use crate::node::altering_configs::{Change, SET, TOPIC, change, incremental, resource};
+use crate::node::harness::{Broker, Client, batch, batch_with, produce_request};
+use crate::node::ownership::fetch;
+use crate::node::transacting::{
     committed_values, end, init, transactional_batch_with, transactional_produce, with_transactions,
 };
 

@@ -8,9 +8,9 @@ use milepost_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse
 use milepost_wire::messages::metadata::MetadataRequest;
 use milepost_wire::{ApiKey, ErrorCode};
 
-use crate::fetching::base_offsets;
-use crate::harness::{Broker, Client, Frame, all_versions, batch, produce_request};
-use crate::{acls, quotas, transacting};
+use crate::node::fetching::base_offsets;
+use crate::node::harness::{Broker, Client, Frame, all_versions, batch, produce_request};
+use crate::node::{acls, quotas, transacting};
 
 const MIB: i32 = 1 << 20;
 /// The budget of a step, and the piece that exceeds it.

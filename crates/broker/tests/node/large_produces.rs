@@ -8,11 +8,11 @@ use milepost_wire::messages::describe_groups::DescribeGroupsRequest;
 use milepost_wire::messages::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 use milepost_wire::messages::produce::{PartitionProduceData, ProduceRequest, ProduceResponse};
 
-use crate::acls::{self, DENY, WRITE, rule};
-use crate::harness::{Broker, batch, numbered_batch, produce_request};
-use crate::large_batches::produced;
-use crate::quotas::{CLIENT_ID, alter};
-use crate::transacting::{add, committed_values, end, init, transactional_batch, with_transactions};
+use crate::node::acls::{self, DENY, WRITE, rule};
+use crate::node::harness::{Broker, batch, numbered_batch, produce_request};
+use crate::node::large_batches::produced;
+use crate::node::quotas::{CLIENT_ID, alter};
+use crate::node::transacting::{add, committed_values, end, init, transactional_batch, with_transactions};
 
 const PARTITIONS: usize = 16;
 

@@ -23,8 +23,8 @@ use milepost_wire::messages::offset_fetch::{
 };
 use milepost_wire::messages::produce::ProduceResponse;
 
-use crate::harness::{Broker, Client, batch, produce_request};
-use crate::members::{AT_ONCE, heartbeat, join, join_alone};
+use crate::node::harness::{Broker, Client, batch, produce_request};
+use crate::node::members::{AT_ONCE, heartbeat, join, join_alone};
 
 fn commit_request(position: i64) -> OffsetCommitRequest<'static> {
     let partitions = vec![OffsetCommitRequestPartition { committed_offset: position, ..Default::default() }];

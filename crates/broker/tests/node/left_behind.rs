@@ -10,7 +10,7 @@ use milepost_wire::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestTopic, OffsetFetchResponse,
 };
 
-use crate::harness::Broker;
+use crate::node::harness::Broker;
 
 fn commit(broker: &mut Broker, group_id: &str, topic: &str, committed_offset: i64) {
     let partitions = vec![OffsetCommitRequestPartition { committed_offset, ..Default::default() }];

@@ -14,7 +14,7 @@ use milepost_wire::messages::offset_for_leader_epoch::{
 };
 use milepost_wire::{ApiKey, ErrorCode};
 
-use crate::harness::{Broker, START_MS, all_versions, batch};
+use crate::node::harness::{Broker, START_MS, all_versions, batch};
 
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;

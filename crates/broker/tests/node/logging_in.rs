@@ -20,7 +20,7 @@ use milepost_wire::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAu
 use milepost_wire::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
 use milepost_wire::{ErrorCode, Request};
 
-use crate::harness::{Broker, Client, batch, produce_request};
+use crate::node::harness::{Broker, Client, batch, produce_request};
 
 pub(crate) const LISTENERS: [&str; 2] =
     ["listeners=SASL_PLAINTEXT://h:9092", "advertised.listeners=SASL_PLAINTEXT://broker.test:9092"];

@@ -14,11 +14,11 @@ use milepost_wire::messages::offset_fetch::{
 };
 use milepost_wire::{ApiKey, ErrorCode, Response, encode_response};
 
-use crate::acls;
-use crate::far_store::FarStore;
-use crate::harness::{Broker, Client, Frame, all_versions};
-use crate::membership::me;
-use crate::ownership::{commit, create_topic};
+use crate::node::acls;
+use crate::node::far_store::FarStore;
+use crate::node::harness::{Broker, Client, Frame, all_versions};
+use crate::node::membership::me;
+use crate::node::ownership::{commit, create_topic};
 
 /// More groups than two turns of a listing take.
 const SOME: usize = 4_500;

@@ -4,11 +4,11 @@ use milepost_storage::{Pace, StoreSettings};
 use milepost_wire::Request;
 use milepost_wire::messages::delete_topics::DeleteTopicsRequest;
 
-use crate::far_store::FarStore;
-use crate::harness::{Broker, Client, batch, produce_request};
-use crate::membership::{founded, me};
-use crate::ownership::{committed, fetch};
-use crate::transacting::{
+use crate::node::far_store::FarStore;
+use crate::node::harness::{Broker, Client, batch, produce_request};
+use crate::node::membership::{founded, me};
+use crate::node::ownership::{committed, fetch};
+use crate::node::transacting::{
     decide, init, produce, transactional_batch, transactional_produce, with_transactions,
 };
 

@@ -7,7 +7,7 @@ use milepost_wire::messages::leave_group::{LeaveGroupRequest, LeaveGroupResponse
 use milepost_wire::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse};
 use milepost_wire::{ApiKey, ErrorCode};
 
-use crate::harness::{Broker, Client, all_versions};
+use crate::node::harness::{Broker, Client, all_versions};
 
 /// No waiting for further members of an empty group.
 pub(crate) const AT_ONCE: &str = "group.initial.rebalance.delay.ms=0";

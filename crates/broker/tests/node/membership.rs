@@ -10,14 +10,16 @@ use milepost_wire::messages::join_group::JoinGroupResponse;
 use milepost_wire::messages::metadata::{MetadataRequest, MetadataResponse};
 use milepost_wire::messages::offset_commit::OffsetCommitRequest;
 
-use crate::altering_configs::SET;
-use crate::broker_configs::{DELETE, change};
-use crate::clocks::{pass_minutes, present};
-use crate::consumer_groups::{beat, joining, staying};
-use crate::far_store::{FarStore, TROUBLED};
-use crate::harness::{Broker, batch};
-use crate::members::{heartbeat, join, sync};
-use crate::ownership::{commit, commit_code, committed, create_topic, fetch, fetch_code, offset_or_code};
+use crate::node::altering_configs::SET;
+use crate::node::broker_configs::{DELETE, change};
+use crate::node::clocks::{pass_minutes, present};
+use crate::node::consumer_groups::{beat, joining, staying};
+use crate::node::far_store::{FarStore, TROUBLED};
+use crate::node::harness::{Broker, batch};
+use crate::node::members::{heartbeat, join, sync};
+use crate::node::ownership::{
+    commit, commit_code, committed, create_topic, fetch, fetch_code, offset_or_code,
+};
 
 fn server(id: i32, state: ServerState, format_level_max: Option<i16>) -> Server {
     Server { id, name: format!("s{id}"), state, format_level_max, ..Server::default() }

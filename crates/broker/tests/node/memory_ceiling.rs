@@ -16,11 +16,11 @@ use milepost_wire::messages::offset_commit::{
 };
 use milepost_wire::messages::sync_group::SyncGroupResponse;
 
-use crate::consumer_groups::{beat, joining, staying};
-use crate::harness::{Broker, batch, numbered_batch};
-use crate::logged::log_of;
-use crate::members::{AT_ONCE, heartbeat, join, join_alone, sync};
-use crate::{transacting, transactional_offsets};
+use crate::node::consumer_groups::{beat, joining, staying};
+use crate::node::harness::{Broker, batch, numbered_batch};
+use crate::node::logged::log_of;
+use crate::node::members::{AT_ONCE, heartbeat, join, join_alone, sync};
+use crate::node::{transacting, transactional_offsets};
 
 /// The state gets half of it.
 pub(crate) const SMALLEST: &str = "milepost.memory.max.bytes=16777216";

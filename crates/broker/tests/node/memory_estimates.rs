@@ -7,12 +7,12 @@ use milepost_wire::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, ScramCredentialUpsertion,
 };
 
-use crate::altering_configs::{SET, change_group};
-use crate::consumer_groups::{beat, joining};
-use crate::harness::{Broker, batch, numbered_batch};
-use crate::members::{AT_ONCE, join_alone};
-use crate::memory_ceiling::commit;
-use crate::{transacting, transactional_offsets};
+use crate::node::altering_configs::{SET, change_group};
+use crate::node::consumer_groups::{beat, joining};
+use crate::node::harness::{Broker, batch, numbered_batch};
+use crate::node::members::{AT_ONCE, join_alone};
+use crate::node::memory_ceiling::commit;
+use crate::node::{transacting, transactional_offsets};
 
 /// What an allocator needs beside each block, on average: a header, and the rounding to 16 bytes.
 const OVERHEAD_BYTES: i64 = 12;

@@ -10,14 +10,14 @@ use milepost_wire::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatReq
 use milepost_wire::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse};
 use milepost_wire::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse};
 
-use crate::altering_configs::{DELETE, SET, change, change_group};
-use crate::consumer_groups::{beat, joining, staying};
-use crate::harness::Broker;
-use crate::logged::log_of;
-use crate::members::{AT_ONCE, heartbeat, join, join_alone, sync};
-use crate::memory_ceiling::{SMALLEST, commit};
-use crate::transacting::{self, Producer};
-use crate::transactional_offsets;
+use crate::node::altering_configs::{DELETE, SET, change, change_group};
+use crate::node::consumer_groups::{beat, joining, staying};
+use crate::node::harness::Broker;
+use crate::node::logged::log_of;
+use crate::node::members::{AT_ONCE, heartbeat, join, join_alone, sync};
+use crate::node::memory_ceiling::{SMALLEST, commit};
+use crate::node::transacting::{self, Producer};
+use crate::node::transactional_offsets;
 
 const OK: ErrorCode = ErrorCode::None;
 const WIDE: i32 = 200;

@@ -10,8 +10,8 @@ use milepost_wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetCommitResponse,
 };
 
-use crate::harness::{Broker, batch};
-use crate::members::{AT_ONCE, join_alone};
+use crate::node::harness::{Broker, batch};
+use crate::node::members::{AT_ONCE, join_alone};
 
 /// A commit of the same offset in some partitions of `t`.
 fn request(group_id: &str, partitions: std::ops::Range<i32>, offset: i64) -> OffsetCommitRequest<'_> {

@@ -16,7 +16,7 @@ use milepost_wire::messages::list_partition_reassignments::{
 };
 use milepost_wire::{ApiKey, ErrorCode};
 
-use crate::harness::{Broker, START_MS, all_versions};
+use crate::node::harness::{Broker, START_MS, all_versions};
 
 #[test]
 fn no_replica_is_on_its_way() {

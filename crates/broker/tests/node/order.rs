@@ -78,10 +78,10 @@ use milepost_wire::messages::write_txn_markers::{
 use milepost_wire::messages::{alter_client_quotas, alter_configs, incremental_alter_configs};
 use milepost_wire::{ADVERTISED, ApiKey, ErrorCode, Request};
 
-use crate::acls;
-use crate::harness::{Broker, Client, batch, numbered_batch, produce_request};
-use crate::members::{AT_ONCE, join, join_alone, sync};
-use crate::transacting::{Producer, end_request, init, with_transactions};
+use crate::node::acls;
+use crate::node::harness::{Broker, Client, batch, numbered_batch, produce_request};
+use crate::node::members::{AT_ONCE, join, join_alone, sync};
+use crate::node::transacting::{Producer, end_request, init, with_transactions};
 
 /// How long the fetches here wait.
 const WAIT_MS: u64 = 500;

@@ -17,8 +17,8 @@ use milepost_wire::messages::offset_fetch::{
 };
 use milepost_wire::messages::produce::ProduceResponse;
 
-use crate::far_store::{FarStore, PATIENCE_MS, TROUBLED};
-use crate::harness::{Broker, Client, Frame, batch, produce_request};
+use crate::node::far_store::{FarStore, PATIENCE_MS, TROUBLED};
+use crate::node::harness::{Broker, Client, Frame, batch, produce_request};
 
 pub(crate) fn create_topic(far: &mut FarStore, name: &str) {
     let topic = CreatableTopic { name, num_partitions: 1, replication_factor: 1, ..Default::default() };

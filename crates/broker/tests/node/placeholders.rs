@@ -8,9 +8,9 @@ use milepost_wire::messages::describe_configs::{
 };
 use tempfile::TempDir;
 
-use crate::altering_configs::BROKER;
-use crate::harness::Broker;
-use crate::logging_in::{authenticate, handshake, log_in, start};
+use crate::node::altering_configs::BROKER;
+use crate::node::harness::Broker;
+use crate::node::logging_in::{authenticate, handshake, log_in, start};
 
 const DECLARED: &str = "config.providers=file";
 const JAAS: &str = "listener.name.sasl_plaintext.plain.sasl.jaas.config";

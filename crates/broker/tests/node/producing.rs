@@ -11,7 +11,9 @@ use milepost_wire::messages::produce::{
 };
 use milepost_wire::{ApiKey, ErrorCode};
 
-use crate::harness::{Broker, START_MS, all_versions, batch, batch_with, numbered_batch, produce_request};
+use crate::node::harness::{
+    Broker, START_MS, all_versions, batch, batch_with, numbered_batch, produce_request,
+};
 
 fn create_with(broker: &mut Broker, name: &str, key: &str, value: &str) {
     let configs = vec![CreatableTopicConfig { name: key, value: Some(value) }];

@@ -3,12 +3,12 @@
 use milepost_broker::config::Protection;
 use milepost_wire::ErrorCode;
 
-use crate::acls::{AUTHORIZER, create, rule};
-use crate::deleting_users::{delete, set};
-use crate::harness::Broker;
-use crate::logged::log_of;
-use crate::logging_in::{LISTENERS, MECHANISMS, USERS, log_in, upsertion};
-use crate::membership::{founded, me};
+use crate::node::acls::{AUTHORIZER, create, rule};
+use crate::node::deleting_users::{delete, set};
+use crate::node::harness::Broker;
+use crate::node::logged::log_of;
+use crate::node::logging_in::{LISTENERS, MECHANISMS, USERS, log_in, upsertion};
+use crate::node::membership::{founded, me};
 
 const SUPERUSERS: &str = "super.users=User:ANONYMOUS;User:alice";
 const PUBLIC: &str = "listeners=h:9092";

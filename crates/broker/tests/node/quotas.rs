@@ -13,7 +13,7 @@ use milepost_wire::messages::offset_commit::{
 use milepost_wire::messages::produce::{ProduceRequest, ProduceResponse};
 use milepost_wire::{ApiKey, ErrorCode};
 
-use crate::harness::{Broker, batch, produce_request};
+use crate::node::harness::{Broker, batch, produce_request};
 
 /// The name with which the client of these tests describes itself.
 pub(crate) const CLIENT_ID: (&str, Option<&str>) = ("client-id", Some("test"));

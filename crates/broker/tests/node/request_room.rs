@@ -22,12 +22,12 @@ use milepost_wire::messages::offset_fetch::{
 use milepost_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use milepost_wire::{ErrorCode, Request, encode_request};
 
-use crate::auditing::{AUDIT, commit};
-use crate::harness::{Broker, batch_with, numbered_batch};
-use crate::members::join;
-use crate::memory_ceiling::SMALLEST;
-use crate::topics::metadata_of;
-use crate::transacting::with_transactions;
+use crate::node::auditing::{AUDIT, commit};
+use crate::node::harness::{Broker, batch_with, numbered_batch};
+use crate::node::members::join;
+use crate::node::memory_ceiling::SMALLEST;
+use crate::node::topics::metadata_of;
+use crate::node::transacting::with_transactions;
 
 /// Half of the ceiling. The limit of a request is a quarter, and it is an estimate.
 const PEAK_BYTES_MAX: u64 = 8 << 20;

@@ -13,12 +13,12 @@ use milepost_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse
 use milepost_wire::messages::list_transactions::{ListTransactionsRequest, ListTransactionsResponse};
 use milepost_wire::messages::metadata::{MetadataRequest, MetadataResponse};
 
-use crate::acls::AUTHORIZER;
-use crate::clocks::pass_minutes;
-use crate::harness::Broker;
-use crate::membership::{founded, me};
-use crate::ownership::commit;
-use crate::topics::metadata_of;
+use crate::node::acls::AUTHORIZER;
+use crate::node::clocks::pass_minutes;
+use crate::node::harness::Broker;
+use crate::node::membership::{founded, me};
+use crate::node::ownership::commit;
+use crate::node::topics::metadata_of;
 
 fn absent(id: i32) -> Server {
     Server { id, name: format!("s{id}"), ..Server::default() }

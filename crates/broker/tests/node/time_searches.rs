@@ -12,8 +12,8 @@ use milepost_wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
 };
 
-use crate::acls::{self, DENY, create, rule};
-use crate::harness::{Broker, Client, START_MS};
+use crate::node::acls::{self, DENY, create, rule};
+use crate::node::harness::{Broker, Client, START_MS};
 
 /// Above what the node opens itself.
 const LARGE_BYTES: usize = 1 << 20;

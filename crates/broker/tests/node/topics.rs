@@ -12,7 +12,7 @@ use milepost_wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsReque
 use milepost_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 use milepost_wire::{ApiKey, ErrorCode};
 
-use crate::harness::{Broker, Frame, all_versions, operations, versions};
+use crate::node::harness::{Broker, Frame, all_versions, operations, versions};
 
 fn named(name: &str) -> CreatableTopic<'_> {
     CreatableTopic { name, num_partitions: -1, replication_factor: -1, ..CreatableTopic::default() }
@@ -343,7 +343,7 @@ fn a_topic_grows_in_every_version_and_never_shrinks() {
         let frame = broker.ask(12, &metadata_of(&["t"]));
         assert_eq!(frame.read::<MetadataResponse<'_>>().topics[0].partitions.len(), 2 + version as usize);
     }
-    assert_eq!(broker.produce("t", 4, &crate::harness::batch(&["x"])), Ok(0));
+    assert_eq!(broker.produce("t", 4, &crate::node::harness::batch(&["x"])), Ok(0));
     let with = |broker_ids: Vec<i32>| CreatePartitionsTopic {
         assignments: Some(vec![CreatePartitionsAssignment { broker_ids }]),
         ..to("t", 7)
@@ -421,12 +421,12 @@ fn what_delete_topics_refuses() {
 fn a_topic_that_is_created_again_is_another_one() {
     let mut broker = Broker::start(&[]);
     let first = broker.create_topic("t", 1);
-    assert_eq!(broker.produce("t", 0, &crate::harness::batch(&["old"])), Ok(0));
+    assert_eq!(broker.produce("t", 0, &crate::node::harness::batch(&["old"])), Ok(0));
     let request = DeleteTopicsRequest { topic_names: vec!["t"], ..DeleteTopicsRequest::default() };
     broker.ask(5, &request);
     let second = broker.create_topic("t", 1);
     assert_ne!(first, second);
-    assert_eq!(broker.produce("t", 0, &crate::harness::batch(&["new"])), Ok(0));
+    assert_eq!(broker.produce("t", 0, &crate::node::harness::batch(&["new"])), Ok(0));
 }
 
 /// The partitions without a leader, right after the response to the last request. No further step is done.

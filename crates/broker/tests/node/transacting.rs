@@ -17,7 +17,7 @@ use milepost_wire::messages::find_coordinator::{FindCoordinatorRequest, FindCoor
 use milepost_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use milepost_wire::messages::produce::{ProduceRequest, ProduceResponse};
 
-use crate::harness::{Broker, batch_with, produce_request};
+use crate::node::harness::{Broker, batch_with, produce_request};
 
 /// A transactional id and the producer that has it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

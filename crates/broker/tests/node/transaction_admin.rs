@@ -17,8 +17,8 @@ use milepost_wire::messages::write_txn_markers::{
 };
 use milepost_wire::{ApiKey, ErrorCode};
 
-use crate::harness::{Broker, all_versions};
-use crate::transacting::{Producer, committed_values, end, init, produce, with_transactions};
+use crate::node::harness::{Broker, all_versions};
+use crate::node::transacting::{Producer, committed_values, end, init, produce, with_transactions};
 
 fn listed(broker: &mut Broker, version: i16, request: &ListTransactionsRequest<'_>) -> Vec<(String, String)> {
     let frame = broker.ask(version, request);
@@ -88,7 +88,7 @@ fn a_transaction_is_described() {
     let state = &response.transaction_states[0];
     assert_eq!((state.transaction_state, state.transaction_timeout_ms), ("Ongoing", 60_000));
     assert_eq!((state.producer_id, state.producer_epoch), (a.id, a.epoch));
-    assert_eq!(state.transaction_start_time_ms, crate::harness::START_MS);
+    assert_eq!(state.transaction_start_time_ms, crate::node::harness::START_MS);
     assert_eq!((state.topics[0].topic, &state.topics[0].partitions[..]), ("t", &[1][..]));
 }
 

@@ -12,8 +12,8 @@ use milepost_wire::messages::txn_offset_commit::{
 };
 use milepost_wire::{ApiKey, ErrorCode};
 
-use crate::harness::{Broker, all_versions};
-use crate::transacting::{Producer, add_offsets, decide, end, init, with_transactions};
+use crate::node::harness::{Broker, all_versions};
+use crate::node::transacting::{Producer, add_offsets, decide, end, init, with_transactions};
 
 pub(crate) fn commit<'a>(
     producer: Producer,

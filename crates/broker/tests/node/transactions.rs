@@ -10,8 +10,8 @@ use milepost_wire::messages::list_offsets::{
 use milepost_wire::messages::produce::ProduceResponse;
 use milepost_wire::{ApiKey, ErrorCode};
 
-use crate::harness::{Broker, all_versions, numbered_batch};
-use crate::transacting::{
+use crate::node::harness::{Broker, all_versions, numbered_batch};
+use crate::node::transacting::{
     Producer, add, committed_values, decide, end, end_request, fetch, find_coordinator, init, produce,
     produced, state, transactional_batch, transactional_produce, with_transactions,
 };
@@ -136,7 +136,7 @@ fn a_request_names_its_transactional_id_and_one_producer() {
     );
     let mut request = transactional_produce(producer, "t", 0, &one);
     request.topic_data.extend(transactional_produce(producer, "t", 1, &other).topic_data);
-    let codes = |frame: &crate::harness::Frame| -> Vec<ErrorCode> {
+    let codes = |frame: &crate::node::harness::Frame| -> Vec<ErrorCode> {
         let response: ProduceResponse<'_> = frame.read();
         response.responses.iter().map(|topic| topic.partition_responses[0].error_code).collect()
     };

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::support::{PATIENCE, Server};
+use crate::commands::support::{PATIENCE, Server};
 
 #[test]
 fn each_run_begins_with_a_start_and_a_crash_leaves_a_mark() {

@@ -13,7 +13,7 @@ use milepost_client::{
 };
 use milepost_model::{Offset, PartitionIndex, Timestamp};
 
-use crate::support::{Server, eventually, run_alone};
+use crate::commands::support::{Server, eventually, run_alone};
 
 const PARTITIONS: i32 = 3;
 /// Longer than a stall of a shared disk. The clients also retry for this long after the test has killed the server.

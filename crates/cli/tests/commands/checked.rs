@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::support::{Ran, Server, run_alone};
+use crate::commands::support::{Ran, Server, run_alone};
 
 /// The folder of a server that was killed: the topic `orders` with records, and the group `billing`.
 fn killed() -> TempDir {

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::support::{PROGRAM, Ran, Server, run_alone};
+use crate::commands::support::{PROGRAM, Ran, Server, run_alone};
 
 /// A server with two groups and two topics.
 fn server() -> Server {

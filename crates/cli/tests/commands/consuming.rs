@@ -1,6 +1,6 @@
 //! `milepost consume` without a group.
 
-use crate::support::{Server, eventually};
+use crate::commands::support::{Server, eventually};
 
 fn server_with_ten() -> Server {
     let server = Server::start();

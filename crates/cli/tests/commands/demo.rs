@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
 
-use crate::support::{PROGRAM, Ran, eventually};
+use crate::commands::support::{PROGRAM, Ran, eventually};
 
 fn demo(temporary: &std::path::Path, flags: &[&str]) -> Command {
     let mut command = Command::new(PROGRAM);

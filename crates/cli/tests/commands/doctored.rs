@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use crate::groups::{commit, partitions, server};
-use crate::support::{PROGRAM, Ran, Server, eventually};
+use crate::commands::groups::{commit, partitions, server};
+use crate::commands::support::{PROGRAM, Ran, Server, eventually};
 
 /// The rules with findings for a group or the cluster, and the exit code.
 fn rules(server: &Server, groups: &[&str]) -> (i32, Vec<String>) {

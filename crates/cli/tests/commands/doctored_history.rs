@@ -14,8 +14,8 @@ use milepost_records::offsets::{
 };
 use serde_json::Value;
 
-use crate::groups::{commit, server};
-use crate::support::{Server, run_alone};
+use crate::commands::groups::{commit, server};
+use crate::commands::support::{Server, run_alone};
 
 const MINUTE_MS: i64 = 60_000;
 const HOUR_MS: i64 = 60 * MINUTE_MS;

@@ -3,7 +3,7 @@
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 
-use crate::support::{Server, eventually};
+use crate::commands::support::{Server, eventually};
 
 /// The series with these beginnings, in the order of the page.
 pub(crate) fn series(address: &str, beginnings: &[&str]) -> Vec<String> {

@@ -2,9 +2,9 @@
 
 use serde_json::{Value, json};
 
-use crate::groups::{commit, server};
-use crate::groups_changed::{committed, undo};
-use crate::support::Server;
+use crate::commands::groups::{commit, server};
+use crate::commands::groups_changed::{committed, undo};
+use crate::commands::support::Server;
 
 /// The first committed offset of each of these groups.
 fn offsets(server: &Server, groups: &[&str]) -> Vec<Value> {

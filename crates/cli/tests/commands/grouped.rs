@@ -5,7 +5,7 @@ use std::io::{BufRead as _, Write as _};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use crate::support::Server;
+use crate::commands::support::Server;
 
 /// A topic with this number of partitions, and the records 0 to `count` distributed in turn.
 fn server_with(partitions: &str, count: usize) -> Server {

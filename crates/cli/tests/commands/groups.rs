@@ -5,7 +5,7 @@ use milepost_client::{Cluster, Options, TopicPartition};
 use milepost_model::{LeaderEpoch, Offset, PartitionIndex};
 use serde_json::{Value, json};
 
-use crate::support::{Server, eventually};
+use crate::commands::support::{Server, eventually};
 
 /// A server with the topic `t` of two partitions, ten records in the first.
 pub(crate) fn server() -> Server {

@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use crate::groups::{commit, partitions, server};
-use crate::support::{Server, eventually};
+use crate::commands::groups::{commit, partitions, server};
+use crate::commands::support::{Server, eventually};
 
 /// The committed offsets of a group: partition, offset, leader epoch, metadata.
 pub(crate) fn committed(server: &Server, group: &str) -> Vec<(Value, Value, Value, Value)> {

@@ -4,9 +4,9 @@ use std::os::unix::ffi::OsStrExt as _;
 
 use serde_json::Value;
 
-use crate::groups::{commit, server};
-use crate::groups_changed::{committed, undo};
-use crate::support::{PROGRAM, Ran, Server};
+use crate::commands::groups::{commit, server};
+use crate::commands::groups_changed::{committed, undo};
+use crate::commands::support::{PROGRAM, Ran, Server};
 
 fn offsets(server: &Server) -> Vec<Value> {
     ["a1", "a2", "b"].map(|group| committed(server, group)[0].1.clone()).to_vec()

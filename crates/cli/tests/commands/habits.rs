@@ -2,9 +2,9 @@
 
 use std::process::Command;
 
-use crate::groups::{commit, server};
-use crate::groups_changed::committed;
-use crate::support::{PROGRAM, Ran, run_alone};
+use crate::commands::groups::{commit, server};
+use crate::commands::groups_changed::committed;
+use crate::commands::support::{PROGRAM, Ran, run_alone};
 
 #[test]
 fn flags_before_the_command_and_with_other_names_work() {

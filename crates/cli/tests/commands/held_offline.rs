@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use serde_json::{Value, json};
 
-use crate::support::{PATIENCE, Ran, Server};
+use crate::commands::support::{PATIENCE, Ran, Server};
 
 /// Much longer than any of these commands may take.
 const TIMEOUT: [&str; 2] = ["--timeout", "600"];

@@ -8,7 +8,7 @@ use milepost_model::{LeaderEpoch, Offset, PartitionIndex, Timestamp};
 use milepost_records::offsets::{OffsetCommitKey, OffsetCommitValue};
 use serde_json::json;
 
-use crate::support::{Server, run_alone};
+use crate::commands::support::{Server, run_alone};
 
 /// The data folder of a Kafka broker: the topic `orders` with two records, and no committed offsets.
 fn brokers_folder(in_folder: &Path) -> PathBuf {

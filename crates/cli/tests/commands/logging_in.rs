@@ -6,7 +6,7 @@ use std::net::{TcpListener, TcpStream};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
-use crate::support::{Server, run_alone};
+use crate::commands::support::{Server, run_alone};
 
 const KEYS: &str = include_str!("../../../login/tests/fixtures/identity-provider.json");
 /// Tokens for `alice` that expire in the year 2100, one for each algorithm.

@@ -2,9 +2,9 @@
 
 use serde_json::{Value, json};
 
-use crate::groups::{commit, fill, server};
-use crate::groups_changed::{committed, undo};
-use crate::support::Server;
+use crate::commands::groups::{commit, fill, server};
+use crate::commands::groups_changed::{committed, undo};
+use crate::commands::support::Server;
 
 /// Writes a file into the server's folder, and returns its path.
 fn file(server: &Server, name: &str, text: &str) -> String {

@@ -11,7 +11,7 @@ use rustix::fs::{Mode, OFlags};
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use serde_json::Value;
 
-use crate::support::{PROGRAM, Server, run_alone};
+use crate::commands::support::{PROGRAM, Server, run_alone};
 
 const ODD: &str = "a\u{1b}[8m\u{9b}\u{202e}z";
 

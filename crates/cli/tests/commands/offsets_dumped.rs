@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
-use crate::groups::{commit, server};
-use crate::support::{eventually, run_alone};
+use crate::commands::groups::{commit, server};
+use crate::commands::support::{eventually, run_alone};
 
 fn lines(text: &str) -> Vec<Value> {
     text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::groups::{commit, partitions, server};
+use crate::commands::groups::{commit, partitions, server};
 
 #[test]
 fn the_commits_of_a_group_are_listed() {
@@ -79,7 +79,7 @@ fn nothing_is_restored_for_a_recreated_topic() {
     commit(&server, "g", &[(0, 4, None, "")]);
     server.run(&["topic", "delete", "t", "--yes"]).ok();
     server.run(&["topic", "create", "t"]).ok();
-    crate::support::eventually("the offsets of the deleted topic are removed", || {
+    crate::commands::support::eventually("the offsets of the deleted topic are removed", || {
         let dumped = server.run(&["offsets", "dump", "-g", "g", "--only", "offsets"]).lines();
         dumped.iter().any(|line| line.ends_with("deleted"))
     });

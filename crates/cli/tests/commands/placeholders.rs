@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::support::{PROGRAM, Ran, Server, run_alone};
+use crate::commands::support::{PROGRAM, Ran, Server, run_alone};
 
 const FIRST_USER: &str = "SCRAM-SHA-256=[name=ann,password=${env:ANN_PASSWORD}]";
 

@@ -4,7 +4,7 @@ use std::io::Write as _;
 
 use serde_json::{Value, json};
 
-use crate::support::{Ran, Server, eventually};
+use crate::commands::support::{Ran, Server, eventually};
 
 /// The records of a topic as JSON, ordered by partition.
 pub(crate) fn records(server: &Server, topic: &str) -> Vec<Value> {

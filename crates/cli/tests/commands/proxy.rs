@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-use crate::support::Server;
+use crate::commands::support::Server;
 
 /// The API keys of some requests.
 pub(crate) const OFFSET_COMMIT: i16 = 8;

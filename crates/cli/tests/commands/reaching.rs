@@ -1,7 +1,7 @@
 //! How a command finds its cluster: profiles and properties files. Also the formats of its output.
 
-use crate::groups::{commit, server};
-use crate::support::run_alone;
+use crate::commands::groups::{commit, server};
+use crate::commands::support::run_alone;
 
 #[test]
 fn a_profile_or_a_properties_file_selects_the_cluster() {

@@ -9,8 +9,8 @@ use milepost_client::{Cluster, Options, TopicPartition};
 use milepost_model::{Offset, PartitionIndex};
 use serde_json::Value;
 
-use crate::exporting::series;
-use crate::support::{Server, eventually};
+use crate::commands::exporting::series;
+use crate::commands::support::{Server, eventually};
 
 const PARTITIONS: i32 = 10;
 /// The maximum memory of a description. It covers some hundred groups at a time, and never the whole document.

@@ -3,7 +3,7 @@
 use std::net::TcpListener;
 use std::process::{Command, Stdio};
 
-use crate::support::{PROGRAM, Ran, Server, run_alone};
+use crate::commands::support::{PROGRAM, Ran, Server, run_alone};
 
 #[test]
 fn a_wrong_port_for_metrics_is_refused() {

@@ -4,7 +4,7 @@ use std::io::{BufRead as _, BufReader};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use crate::support::{PROGRAM, Ran, Server, eventually, run_alone};
+use crate::commands::support::{PROGRAM, Ran, Server, eventually, run_alone};
 
 fn test(temporary: &Path, arguments: &[&str]) -> Command {
     let mut command = Command::new(PROGRAM);

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::support::{Server, run_alone};
+use crate::commands::support::{Server, run_alone};
 
 #[test]
 fn topics_are_created_listed_described_and_deleted() {

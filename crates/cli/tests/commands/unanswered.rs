@@ -1,8 +1,8 @@
 //! If a broker does not answer, unknown offsets are never treated as missing ones.
 
-use crate::groups::{commit, fill, partitions};
-use crate::proxy::{LIST_GROUPS, Loss, OFFSET_FETCH, Proxied};
-use crate::support::{Ran, Server};
+use crate::commands::groups::{commit, fill, partitions};
+use crate::commands::proxy::{LIST_GROUPS, Loss, OFFSET_FETCH, Proxied};
+use crate::commands::support::{Ran, Server};
 
 /// A short timeout for answers that never arrive.
 const SOON: [&str; 2] = ["--timeout", "0.5"];

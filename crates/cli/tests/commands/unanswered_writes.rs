@@ -2,10 +2,10 @@
 
 use serde_json::Value;
 
-use crate::proxy::{
+use crate::commands::proxy::{
     CREATE_PARTITIONS, DELETE_GROUPS, Loss, OFFSET_COMMIT, OFFSET_DELETE, OFFSET_FETCH, Proxied,
 };
-use crate::support::{Ran, eventually};
+use crate::commands::support::{Ran, eventually};
 
 /// A topic with two partitions of ten records, and the group `g` with committed offset 2 in both.
 fn proxied() -> Proxied {

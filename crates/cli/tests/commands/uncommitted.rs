@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use crate::doctored::mend;
-use crate::support::Server;
+use crate::commands::doctored::mend;
+use crate::commands::support::Server;
 
 /// The topic `orders` with ten records in each of three partitions. The group `g` has read the whole first one and eight records of the
 /// second, and has no members now.

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::groups::{commit, server};
+use crate::commands::groups::{commit, server};
 
 const LOOK: [&str; 8] = ["group", "watch", "--format", "json", "--interval", "0.1s", "--count", "1"];
 
@@ -57,11 +57,11 @@ fn invalid_flags_are_refused_before_the_cluster_is_asked() {
         (&["group", "watch", "--interval", "0.01"], "the shortest interval is 0.1 s"),
     ];
     for (arguments, reason) in known {
-        let ran = crate::support::run_alone(arguments, folder.path());
+        let ran = crate::commands::support::run_alone(arguments, folder.path());
         assert_eq!((ran.code, ran.stdout.as_str()), (2, ""), "{arguments:?}");
         assert!(ran.stderr.contains(reason), "{}", ran.stderr);
     }
-    let ran = crate::support::run_alone(
+    let ran = crate::commands::support::run_alone(
         &[&LOOK, ["--bootstrap", "127.0.0.1:1"].as_slice()].concat(),
         folder.path(),
     );

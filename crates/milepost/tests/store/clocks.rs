@@ -6,7 +6,7 @@ use milepost_metadata::MetadataLog;
 use milepost_model::{Instant, Now, Timestamp};
 use milepost_storage::{MemoryDisk, MemoryEngine};
 
-use crate::support::commit;
+use crate::store::support::commit;
 
 const RIGHT: Now = Now { monotonic: Instant(0), wall: Timestamp(1_750_000_000_000) };
 const WRONG: Now = Now { wall: RIGHT.wall.plus_ms(8 * 86_400_000), ..RIGHT };

@@ -3,7 +3,7 @@
 use milepost::{Error, OffsetStore};
 use milepost_storage::SimulatedFileSystem;
 
-use crate::support::{commit, committed, open};
+use crate::store::support::{commit, committed, open};
 
 fn used_bytes(system: &SimulatedFileSystem) -> usize {
     let files = system.files();

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use milepost::{Error, Generation, OffsetStore, OpenError};
 use milepost_storage::{Operation, SimulatedFileSystem};
 
-use crate::support::{at, commit, committed, open, try_open};
+use crate::store::support::{at, commit, committed, open, try_open};
 
 const SEEDS: u64 = 120;
 const LIVES: u64 = 4;

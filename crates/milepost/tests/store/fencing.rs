@@ -6,7 +6,7 @@ use milepost::{
 };
 use milepost_storage::SimulatedFileSystem;
 
-use crate::support::{at, commit, committed, open, try_open};
+use crate::store::support::{at, commit, committed, open, try_open};
 
 #[test]
 fn committed_offsets_can_be_read() {

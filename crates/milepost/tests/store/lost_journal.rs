@@ -4,7 +4,7 @@ use std::fs;
 
 use milepost::{AcquireError, OffsetStore, OpenError, Options};
 
-use crate::support::{commit, committed};
+use crate::store::support::{commit, committed};
 
 #[test]
 fn commits_after_the_journal_was_removed_survive_restarts() {

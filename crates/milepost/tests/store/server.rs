@@ -24,7 +24,7 @@ use milepost_wire::messages::offset_fetch::{
 };
 use milepost_wire::{ErrorCode, Request, Response, decode_response, encode_request};
 
-use crate::support::{at, commit, committed, open};
+use crate::store::support::{at, commit, committed, open};
 
 /// More steps than necessary to load fifty empty shards.
 const STEPS_MAX: usize = 1_000;

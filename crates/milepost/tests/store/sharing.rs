@@ -13,7 +13,7 @@ use milepost_storage::{
     Concurrency, File, FileHandle, FileSystem, Listed, LockGuard, OpenMode, Operation, SimulatedFileSystem,
 };
 
-use crate::support::{at, commit, committed, open, try_open};
+use crate::store::support::{at, commit, committed, open, try_open};
 
 #[derive(Default)]
 pub(crate) struct Woken(AtomicUsize);

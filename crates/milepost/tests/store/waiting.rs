@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use milepost::{DEFAULT_TIMEOUT_MS, Error, OffsetStore, Options, Surroundings};
 use milepost_storage::{MemoryDisk, MemoryEngine, Pace};
 
-use crate::sharing::{Woken, poll};
-use crate::support::{at, commit, committed};
+use crate::store::sharing::{Woken, poll};
+use crate::store::support::{at, commit, committed};
 
 const TIMEOUT_MS: u64 = 300;
 

@@ -3,7 +3,7 @@
 use milepost_storage::Pace;
 use milepost_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
 
-use crate::harness::{Broker, batch, produce_request};
+use crate::node::harness::{Broker, batch, produce_request};
 
 const TOPICS: usize = 16;
 

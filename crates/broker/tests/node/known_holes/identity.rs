@@ -7,9 +7,9 @@ use milepost_broker::node::Principal;
 use milepost_wire::ErrorCode;
 use milepost_wire::messages::alter_user_scram_credentials::AlterUserScramCredentialsRequest;
 
-use crate::acls::{self, AUTHORIZER};
-use crate::harness::Broker;
-use crate::logging_in::{alter, authenticate, challenge, handshake, log_in, proof, start, upsertion};
+use crate::node::acls::{self, AUTHORIZER};
+use crate::node::harness::Broker;
+use crate::node::logging_in::{alter, authenticate, challenge, handshake, log_in, proof, start, upsertion};
 
 const FAILED: ErrorCode = ErrorCode::SaslAuthenticationFailed;
 

@@ -11,8 +11,8 @@ use milepost_wire::messages::fetch::{FetchRequest, FetchResponse};
 use milepost_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use milepost_wire::messages::produce::{ProduceRequest, ProduceResponse};
 
-use crate::acls::{DENY, LITERAL, PREFIXED, WRITE, create, delete_filter, fetch, read, rule, start};
-use crate::harness::{Broker, Client, batch_with, produce_request};
+use crate::node::acls::{DENY, LITERAL, PREFIXED, WRITE, create, delete_filter, fetch, read, rule, start};
+use crate::node::harness::{Broker, Client, batch_with, produce_request};
 
 const DENIED: ErrorCode = ErrorCode::TopicAuthorizationFailed;
 

@@ -9,11 +9,11 @@ use milepost_wire::messages::describe_configs::{
 };
 use milepost_wire::messages::incremental_alter_configs::IncrementalAlterConfigsResponse;
 
-use crate::acls;
-use crate::altering_configs::{BROKER, SET, TOPIC, incremental, resource};
-use crate::harness::{Broker, Client};
-use crate::logged::log_of;
-use crate::logging_in::{alter, authenticate, challenge, handshake, log_in, proof, start, upsertion};
+use crate::node::acls;
+use crate::node::altering_configs::{BROKER, SET, TOPIC, incremental, resource};
+use crate::node::harness::{Broker, Client};
+use crate::node::logged::log_of;
+use crate::node::logging_in::{alter, authenticate, challenge, handshake, log_in, proof, start, upsertion};
 
 /// Sets one setting of a resource. Returns the error and its message.
 fn set(

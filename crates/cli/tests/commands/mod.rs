@@ -1,7 +1,5 @@
 //! The program as users run it: real processes, and a real server on a free port.
 
-#![allow(clippy::unwrap_used, reason = "a failed step fails the test")]
-
 mod audited;
 mod backed_up;
 mod checked;

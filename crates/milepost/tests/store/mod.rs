@@ -1,7 +1,5 @@
 //! The store on disks that lose power, with many threads and tasks, and together with a server.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot continue may panic, in its helpers too")]
-
 mod clocks;
 mod compaction;
 mod crashes;

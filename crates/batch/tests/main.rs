@@ -1,0 +1,8 @@
+//! The integration tests of this crate. They are one program, which links once.
+#![allow(clippy::unwrap_used, reason = "a failed step fails the test")]
+
+mod golden;
+mod properties;
+mod recompress;
+mod retain;
+mod validation;

@@ -1,0 +1,11 @@
+//! The integration tests of this crate. They are one program, which links once.
+#![allow(clippy::unwrap_used, reason = "a failed step fails the test")]
+
+mod compacted_histories;
+mod harness;
+mod kafka_bytes;
+mod memory;
+mod random_consumer_groups;
+mod random_migration;
+mod random_operations;
+mod scenarios;
