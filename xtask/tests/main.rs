@@ -1,0 +1,10 @@
+//! The integration tests of this crate. They are one program, which links once.
+#![allow(clippy::unwrap_used, reason = "a failed step fails the test")]
+
+mod circles;
+mod features;
+mod known_bugs;
+mod layering;
+mod lengths;
+mod links;
+mod wording;
