@@ -23,8 +23,9 @@ const ALLOWED: &[(&str, &[&str])] = &[
     // The rules work on facts that `admin` collected; they know no cluster.
     ("doctor", &["model"]),
     ("transactions", &["model", "records"]),
+    // It reads the batches of `__consumer_offsets`, for the server and for the command line.
+    ("history", &["model", "batch", "records"]),
     ("storage", &[]),
-    // It replaces a dependency of object_store.
     // Requests to a shared store. The journal of a cluster uses them, adapters answer them.
     ("store", &[]),
     // Adapters for services. They know nothing of Kafka, and wait for the network on a thread of their own. They read certificates as the client does.
@@ -50,6 +51,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "http",
             "settings",
             "groups",
+            "history",
             "transactions",
             "storage",
             "log",
@@ -68,12 +70,12 @@ const ALLOWED: &[(&str, &[&str])] = &[
     // Both sides of a login share their calculations.
     ("client", &["model", "wire", "batch", "records", "login"]),
     // It reads the history of a group from `__consumer_offsets`, so it knows batches and records.
-    ("admin", &["model", "batch", "records", "client", "doctor", "metrics"]),
+    ("admin", &["model", "batch", "records", "client", "doctor", "history", "metrics"]),
     (
         "cli",
         &[
             "model", "broker", "client", "http", "admin", "doctor", "records", "batch", "metrics", "cluster",
-            "remote", "volumes", "testing", "settings",
+            "remote", "volumes", "testing", "settings", "history",
         ],
     ),
     ("measure", &[]),
@@ -113,6 +115,7 @@ const WITHOUT_ASYNC: &[&str] = &[
     "metadata",
     "coordinator",
     "doctor",
+    "history",
     "metrics",
     "milepost",
     "client",
@@ -121,7 +124,8 @@ const WITHOUT_ASYNC: &[&str] = &[
 
 /// Crates without input and output: they must not depend on anything that gives access to a disk, a socket, a clock or
 /// randomness either.
-const PURE: &[&str] = &["access", "model", "wire", "batch", "records", "groups", "transactions", "doctor"];
+const PURE: &[&str] =
+    &["access", "model", "wire", "batch", "records", "groups", "transactions", "doctor", "history"];
 
 const ASYNC: &[&str] = &["tokio", "mio", "async-std", "smol", "futures", "futures-util", "futures-executor"];
 const IMPURE: &[&str] = &["rustix", "socket2", "rand", "getrandom", "chrono", "tempfile"];

@@ -9,10 +9,9 @@ use std::sync::Arc;
 use milepost_batch::{BatchError, BatchView};
 use milepost_client::TopicPartition;
 use milepost_doctor::{CommitFacts, LogFacts};
+use milepost_history::settled::{Open, Written};
 use milepost_model::{Generation, Offset, PartitionIndex, Timestamp};
 use milepost_records::offsets::Record;
-
-use crate::history::settled::{Open, Place};
 
 /// The maximum number of offsets that are kept; a million need some two hundred megabytes. Further ones are counted and dropped.
 const POSITIONS_MAX: usize = 1_000_000;
@@ -41,7 +40,7 @@ pub struct Ledger {
 
 #[derive(Debug)]
 struct Entry {
-    place: Place,
+    place: Written,
     group: Arc<str>,
     what: What,
 }
@@ -182,7 +181,7 @@ impl Line {
     }
 }
 
-fn entry(place: Place, record: Record<'_>) -> Option<Entry> {
+fn entry(place: Written, record: Record<'_>) -> Option<Entry> {
     let (group, what) = match record {
         Record::OffsetCommit { key, value } => {
             let partition = TopicPartition::new(key.topic, key.partition);
@@ -194,7 +193,7 @@ fn entry(place: Place, record: Record<'_>) -> Option<Entry> {
             };
             // The commit timestamp in the record, because expiry counts from it.
             let time = value.map_or(place.time, |value| value.commit_timestamp);
-            return Some(Entry { place: Place { time, ..place }, group: key.group.into(), what });
+            return Some(Entry { place: Written { time, ..place }, group: key.group.into(), what });
         }
         Record::GroupMetadata { key, value } => {
             let what = value.map_or(What::Gone, |value| What::Shared {

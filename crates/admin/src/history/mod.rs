@@ -5,7 +5,6 @@
 //! or is open.
 
 mod gaps;
-pub(crate) mod settled;
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -14,6 +13,7 @@ use std::collections::{BTreeMap, VecDeque};
 use milepost_batch::{BatchError, BatchView};
 use milepost_client::TopicPartition;
 use milepost_client::groups::Committed;
+use milepost_history::settled::{Open, Written};
 use milepost_model::{Offset, PartitionIndex, Timestamp, TopicId};
 use milepost_records::offsets::{OffsetCommitValue, Record};
 
@@ -22,7 +22,6 @@ use crate::same_topic;
 
 use gaps::Gaps;
 pub use gaps::Reach;
-use settled::{Open, Place};
 
 /// The maximum number of commits that are kept; the oldest are dropped first. A million need some hundred megabytes.
 const EVENTS_MAX: usize = 1_000_000;
@@ -98,7 +97,7 @@ impl History {
         self.gaps.entry(log).or_default().take(batch);
         let mut open = std::mem::take(&mut self.open);
         let mut is_home = false;
-        let read = |place: Place, record: Option<Record<'_>>| {
+        let read = |place: Written, record: Option<Record<'_>>| {
             let Some(Record::OffsetCommit { key, value }) = record else { return None };
             if key.group != self.group {
                 return None;
@@ -143,7 +142,7 @@ impl History {
     /// The number of offsets for the group in open transactions.
     #[must_use]
     pub fn pending(&self) -> usize {
-        self.open.len()
+        self.open.pending()
     }
 
     /// The part of the history without gaps.

@@ -6,21 +6,23 @@ use milepost_batch::{BatchError, BatchView, ControlType};
 use milepost_model::{Offset, PartitionIndex, ProducerId, Timestamp, TransactionEnd};
 use milepost_records::offsets::Record;
 
-/// The maximum number of kept records of open transactions, the same as for other records. Further ones are counted and
-/// dropped.
+/// The maximum number of kept records of open transactions. Further ones are counted and dropped.
 const HELD_MAX: usize = 1_000_000;
 
 /// The position of a record in the log, and its timestamp.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Place {
-    pub(crate) log: PartitionIndex,
-    pub(crate) offset: Offset,
-    pub(crate) time: Timestamp,
+pub struct Written {
+    /// The partition of `__consumer_offsets`.
+    pub log: PartitionIndex,
+    /// The offset in it.
+    pub offset: Offset,
+    /// The timestamp.
+    pub time: Timestamp,
 }
 
 /// The kept records of open transactions.
 #[derive(Debug)]
-pub(crate) struct Open<T> {
+pub struct Open<T> {
     by_producer: BTreeMap<(PartitionIndex, ProducerId), Vec<T>>,
     /// The number of records that can still be kept.
     room: usize,
@@ -39,11 +41,11 @@ impl<T> Open<T> {
     ///
     /// # Errors
     /// If the batch cannot be decompressed, or a record in it is malformed.
-    pub(crate) fn take(
+    pub fn take(
         &mut self,
         log: PartitionIndex,
         batch: &BatchView<'_>,
-        mut read: impl FnMut(Place, Option<Record<'_>>) -> Option<T>,
+        mut read: impl FnMut(Written, Option<Record<'_>>) -> Option<T>,
         mut settle: impl FnMut(T),
     ) -> Result<(), BatchError> {
         if batch.is_control() {
@@ -61,8 +63,8 @@ impl<T> Open<T> {
         let records = batch.records()?;
         for record in &records {
             let record = record?;
-            let place = Place { log, offset: record.offset, time: record.timestamp };
-            let Some(kept) = read(place, Record::decode(record.key, record.value).ok()) else { continue };
+            let written = Written { log, offset: record.offset, time: record.timestamp };
+            let Some(kept) = read(written, Record::decode(record.key, record.value).ok()) else { continue };
             match batch.producer().filter(|_| batch.is_transactional()) {
                 Some(_) if self.room == 0 => self.left_out += 1,
                 Some(producer) => {
@@ -75,38 +77,27 @@ impl<T> Open<T> {
         Ok(())
     }
 
+    /// The first record of each open transaction in a partition of the log.
+    pub fn firsts(&self, log: PartitionIndex) -> impl Iterator<Item = &T> {
+        let of_log = self.by_producer.range((log, ProducerId(i64::MIN))..=(log, ProducerId(i64::MAX)));
+        of_log.filter_map(|(_, records)| records.first())
+    }
+
+    /// Forgets the open transactions in a partition of the log.
+    pub fn forget(&mut self, log: PartitionIndex) {
+        let forgotten = self.by_producer.extract_if(.., |(of, _), _| *of == log);
+        self.room += forgotten.map(|(_, records)| records.len()).sum::<usize>();
+    }
+
     /// The number of records that wait for the end of their transaction.
-    pub(crate) fn len(&self) -> usize {
+    #[must_use]
+    pub fn pending(&self) -> usize {
         self.by_producer.values().map(Vec::len).sum()
     }
 
     /// The number of records that were dropped. If their transactions were committed, they are missing in the result.
-    pub(crate) fn left_out(&self) -> usize {
+    #[must_use]
+    pub fn left_out(&self) -> usize {
         self.left_out
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use milepost_batch::BatchView;
-
-    use super::*;
-    use crate::history::tests::{LOG, PRODUCER, batch, marker};
-
-    #[test]
-    fn dropped_records_are_counted_and_space_is_reused() {
-        let mut open = Open { room: 1, ..Open::default() };
-        let mut settled = Vec::new();
-        let mut take = |open: &mut Open<i64>, bytes: &[u8]| {
-            let batch = BatchView::parse(bytes).unwrap().0;
-            open.take(LOG, &batch, |place, _| Some(place.offset.0), |at| settled.push(at)).unwrap();
-        };
-        take(&mut open, &batch(10, Some(PRODUCER), &[("g", 0, Some(1)), ("g", 1, Some(1))]));
-        assert_eq!((open.len(), open.left_out()), (1, 1));
-        take(&mut open, &marker(12, TransactionEnd::Commit));
-        take(&mut open, &batch(13, Some(PRODUCER), &[("g", 0, Some(2))]));
-        take(&mut open, &marker(14, TransactionEnd::Commit));
-        assert_eq!((open.len(), open.left_out()), (0, 1));
-        assert_eq!(settled, [10, 13]);
     }
 }

@@ -1,0 +1,225 @@
+//! What a history keeps whole: events, and the gaps in which one may be missing.
+
+use std::fmt;
+use std::str::FromStr;
+use std::sync::Arc;
+
+use milepost_model::{Offset, PartitionIndex, Timestamp};
+
+use crate::{Members, Place, Position, RecordId};
+
+/// A change of the positions of a group that is not ordinary progress.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Event {
+    /// The group.
+    pub group: Arc<str>,
+    /// What happened.
+    pub kind: EventKind,
+    /// When, by the clock of the coordinator. If the recorder polls, when it noticed.
+    pub time: Timestamp,
+    /// An earlier time at which the group had the positions [`Move::before`].
+    pub previous: Option<Timestamp>,
+    /// The first record of the event. `None` if the recorder has not seen it in `__consumer_offsets`.
+    pub record: Option<RecordId>,
+    /// Whether the group had members.
+    pub members: Members,
+    /// Whether [`Move::before`] is certain to be the position right before. After a gap, or with polling, commits may lie between.
+    pub is_exact: bool,
+    /// Whether the group had no offset left afterwards.
+    pub is_group_gone: bool,
+    /// Who caused it. Only milepost's server knows that.
+    pub actor: Option<Actor>,
+    /// The partitions, in order.
+    pub moves: Vec<Move>,
+}
+
+/// What happened.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum EventKind {
+    /// The first commit for partitions without an offset.
+    Start,
+    /// A commit from outside the group, such as that of a tool.
+    Reset,
+    /// A consumer committed a lower offset.
+    Rewind,
+    /// Somebody deleted the group, or offsets of it.
+    Deletion,
+    /// Offsets expired.
+    Expiry,
+    /// Offsets were deleted or expired; the records do not tell which.
+    Removal,
+    /// Offsets were removed with their topic.
+    TopicDeletion,
+    /// The start of a log passed the position. [`Move::after`] is that start, and no commit.
+    Overtaken,
+    /// Commits from outside come steadily, so consumers use `assign()`. What looked like resets since [`Event::previous`] was their
+    /// progress. A [`crate::History`] has neither those nor this event.
+    SelfAssigned,
+}
+
+impl EventKind {
+    /// Its name in JSON, labels and logs.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Start => "start",
+            Self::Reset => "reset",
+            Self::Rewind => "rewind",
+            Self::Deletion => "deletion",
+            Self::Expiry => "expiry",
+            Self::Removal => "removal",
+            Self::TopicDeletion => "topic-deletion",
+            Self::Overtaken => "overtaken",
+            Self::SelfAssigned => "self-assigned",
+        }
+    }
+
+    /// Whether the event removed offsets.
+    #[must_use]
+    pub const fn is_removal(self) -> bool {
+        matches!(self, Self::Deletion | Self::Expiry | Self::Removal | Self::TopicDeletion)
+    }
+}
+
+/// What an event did to one partition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Move {
+    /// The partition.
+    pub place: Place,
+    /// The position before. `None`: it had none, or, if the event is not exact, none is known.
+    pub before: Option<Position>,
+    /// The position after. `None`: it was removed.
+    pub after: Option<Position>,
+    /// For a first commit: where the consumer began to read, if the server saw that.
+    pub began: Option<Offset>,
+    /// For a removal: the first commit after it. The reader sets it.
+    pub resumed: Option<Resumed>,
+}
+
+impl Move {
+    pub(crate) fn new(place: Place, before: Option<Position>, after: Option<Position>) -> Self {
+        Self { place, before, after, began: None, resumed: None }
+    }
+
+    /// The offsets before and after, if it has both.
+    #[must_use]
+    pub fn offsets(&self) -> Option<(Offset, Offset)> {
+        Some((self.before.as_ref()?.offset, self.after.as_ref()?.offset))
+    }
+
+    /// Whether it lowered the offset.
+    #[must_use]
+    pub fn is_backward(&self) -> bool {
+        self.offsets().is_some_and(|(before, after)| after < before)
+    }
+}
+
+/// The first commit after a removal.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Resumed {
+    /// Its time.
+    pub time: Timestamp,
+    /// What it committed.
+    pub position: Position,
+    /// Where the consumer began to read, if the server saw that.
+    pub began: Option<Offset>,
+    /// Whether the group had members.
+    pub members: Members,
+}
+
+/// The client that caused an event.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Actor {
+    /// Its principal, such as `User:ann`, if it is known.
+    pub principal: Option<String>,
+    /// Its client id.
+    pub client_id: String,
+    /// Its address.
+    pub host: String,
+}
+
+/// A short name for an event, which is the same each time that a history is read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct EventId(u32);
+
+impl Event {
+    /// Its id.
+    #[must_use]
+    pub fn id(&self) -> EventId {
+        let numbers = [self.time.0, self.record.map_or(-1, |record| record.offset.0)];
+        let start = crc32c::crc32c_append(u32::from(self.kind.is_removal()), self.group.as_bytes());
+        EventId(numbers.iter().fold(start, |sum, number| crc32c::crc32c_append(sum, &number.to_be_bytes())))
+    }
+}
+
+impl fmt::Display for EventId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:08x}", self.0)
+    }
+}
+
+impl FromStr for EventId {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let is_id = text.len() == 8 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+        u32::from_str_radix(text, 16).ok().filter(|_| is_id).map(Self).ok_or_else(|| {
+            format!("{text:?} is not the id of an event; take one from `milepost group history`")
+        })
+    }
+}
+
+/// A time in which events may be missing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Gap {
+    /// Why.
+    pub reason: GapReason,
+    /// Its start; `None`: everything before its end.
+    pub from: Option<Timestamp>,
+    /// Its end.
+    pub until: Timestamp,
+    /// It concerns only the groups in this partition of `__consumer_offsets`.
+    pub source: Option<PartitionIndex>,
+    /// It concerns only this group.
+    pub group: Option<Arc<str>>,
+}
+
+/// Why events may be missing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum GapReason {
+    /// Compaction removed records of `__consumer_offsets` before the recorder read them.
+    Compacted,
+    /// `__consumer_offsets` was truncated or replaced.
+    Replaced,
+    /// A record or batch could not be decoded.
+    Unreadable,
+    /// The group caused more events than its share.
+    NoisyGroup,
+    /// The recorder had no memory for further positions, or the group is too large.
+    Memory,
+    /// A recorder that polls did not run, or got no answer.
+    NotPolled,
+}
+
+impl GapReason {
+    /// Its name in JSON and labels.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Compacted => "compacted",
+            Self::Replaced => "replaced",
+            Self::Unreadable => "unreadable",
+            Self::NoisyGroup => "noisy-group",
+            Self::Memory => "memory",
+            Self::NotPolled => "not-polled",
+        }
+    }
+}
+
+impl Gap {
+    /// Whether it overlaps the time from `from` to `until`.
+    #[must_use]
+    pub fn overlaps(&self, from: Timestamp, until: Timestamp) -> bool {
+        from <= self.until && self.from.is_none_or(|start| start <= until)
+    }
+}

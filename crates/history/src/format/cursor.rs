@@ -1,0 +1,51 @@
+//! The entry that ends a pass of samples: how far the recorder had read when the pass began.
+
+use milepost_model::{Offset, PartitionIndex, Timestamp};
+
+use super::FormatError;
+use super::bytes::{Input, put_optional, put_signed};
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Cursor {
+    /// When the pass began.
+    pub(crate) time: Timestamp,
+    /// The history has each event until then, or a gap.
+    pub(crate) through: Option<Timestamp>,
+    /// Whether the positions come from polling.
+    pub(crate) is_polled: bool,
+    pub(crate) sources: Vec<SourceCursor>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct SourceCursor {
+    pub(crate) source: PartitionIndex,
+    /// The offset after the last batch.
+    pub(crate) next: Offset,
+    /// Where a restart begins: earlier, if a transaction is open.
+    pub(crate) resume: Offset,
+}
+
+impl Cursor {
+    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
+        put_signed(out, self.time.0);
+        put_optional(out, self.through.map(|time| time.0));
+        out.push(u8::from(self.is_polled));
+        for SourceCursor { source, next, resume } in &self.sources {
+            put_signed(out, source.0);
+            put_signed(out, next.0);
+            put_signed(out, next.0.wrapping_sub(resume.0));
+        }
+    }
+
+    pub(crate) fn decode(body: &[u8]) -> Result<Self, FormatError> {
+        let mut input = Input(body);
+        let (time, through) = (Timestamp(input.signed()?), input.optional()?.map(Timestamp));
+        let is_polled = input.byte()? != 0;
+        let mut sources = Vec::new();
+        while !input.is_empty() {
+            let (source, next) = (PartitionIndex(input.signed()?), Offset(input.signed()?));
+            sources.push(SourceCursor { source, next, resume: Offset(next.0.wrapping_sub(input.signed()?)) });
+        }
+        Ok(Self { time, through, is_polled, sources })
+    }
+}

@@ -1,0 +1,23 @@
+//! The history of the positions of groups, which outlives the compaction of `__consumer_offsets`.
+//!
+//! A [`Recorder`] reads the batches of that topic, and writes [`Chunk`]s into three logs, one for each [`Tier`]. Each log loses its
+//! oldest chunks at its own age, which thins the history. A [`Reader`] turns chunks into a [`History`].
+//!
+//! The crate does no I/O and reads no clock. The server keeps the three logs in its journal, and `milepost record` in a folder or a
+//! topic.
+
+mod event;
+mod format;
+mod position;
+mod reader;
+mod recorder;
+mod series;
+pub mod settled;
+mod tier;
+
+pub use event::{Actor, Event, EventId, EventKind, Gap, GapReason, Move, Resumed};
+pub use format::{CHUNK_BYTES_MAX, Chunk, ChunkHeader, Filter, FormatError, HEADER_BYTES, extract};
+pub use position::{LogEnds, Members, Place, Position, RecordId};
+pub use reader::{Evidence, History, LogPoint, PastPosition, Point, Query, Reader, SKIP_LASTS_MS, Skip};
+pub use recorder::{Cause, Context, NoContext, Recorder, Restore, Settings};
+pub use tier::Tier;

@@ -1,0 +1,85 @@
+//! Where a group reads, and what is known about it at a moment.
+
+use std::fmt;
+use std::sync::Arc;
+
+use milepost_model::{LeaderEpoch, Offset, PartitionIndex, TopicId};
+
+/// A partition, by the name of its topic.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Place {
+    /// The topic.
+    pub topic: Arc<str>,
+    /// The partition.
+    pub partition: PartitionIndex,
+}
+
+impl Place {
+    /// The partition of this topic.
+    #[must_use]
+    pub fn new(topic: impl Into<Arc<str>>, partition: PartitionIndex) -> Self {
+        Self { topic: topic.into(), partition }
+    }
+}
+
+impl fmt::Display for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}-{}", self.topic, self.partition)
+    }
+}
+
+/// A committed offset.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Position {
+    /// The next offset to read. Clients may commit any number.
+    pub offset: Offset,
+    /// The leader epoch of the last consumed record.
+    pub leader_epoch: Option<LeaderEpoch>,
+    /// The metadata of the commit, unless it is empty.
+    pub metadata: Option<Arc<str>>,
+    /// The id of the topic, if a commit had it.
+    pub topic_id: Option<TopicId>,
+}
+
+impl Position {
+    /// An offset of which nothing else is known.
+    #[must_use]
+    pub fn at(offset: Offset) -> Self {
+        Self { offset, ..Self::default() }
+    }
+
+    /// Whether both are known to belong to different topics with one name.
+    #[must_use]
+    pub fn is_of_other_topic(&self, other: &Self) -> bool {
+        self.topic_id.zip(other.topic_id).is_some_and(|(one, other)| one != other)
+    }
+}
+
+/// Whether a group has members.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Members {
+    /// It never had any: only tools, or consumers that use `assign()`, have committed.
+    Never,
+    /// It had members, and has none now.
+    Empty,
+    /// It has members.
+    Active,
+}
+
+/// The start and the end of the log of a partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LogEnds {
+    /// The first offset that the log has.
+    pub start: Offset,
+    /// Its high watermark.
+    pub end: Offset,
+}
+
+/// A record of `__consumer_offsets`. A commit in a transaction has the id of its marker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RecordId {
+    /// The partition of `__consumer_offsets`.
+    pub source: PartitionIndex,
+    /// The offset in it.
+    pub offset: Offset,
+}

@@ -1,0 +1,129 @@
+//! Turns the events that recorders wrote into those that people see.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use milepost_model::Offset;
+
+use crate::{Event, EventKind, Move, Place, Resumed};
+
+/// Events of one kind and actor for different partitions are one if they are this close. A request may fill several batches.
+const PARTS_WITHIN_MS: i64 = 2_000;
+
+/// Sorts events, and drops the copies that several recorders wrote. Of those it keeps the one that knows most.
+pub(super) fn in_order(mut events: Vec<Event>) -> Vec<Event> {
+    let key = |event: &Event| {
+        let first = event.moves.first().map(|one| one.place.clone());
+        (event.time, event.record, event.kind != EventKind::Overtaken, Arc::clone(&event.group), first)
+    };
+    events.sort_by_cached_key(|event| (key(event), !event.is_exact, event.actor.is_none()));
+    events.dedup_by(|later, earlier| key(later) == key(earlier));
+    events
+}
+
+/// What the events of one group so far have left open.
+#[derive(Default)]
+struct Open {
+    /// Indexes of its events.
+    events: Vec<usize>,
+    /// For each partition: the event that has removed its offset, or says that the start of the log has passed it.
+    removed: BTreeMap<Place, usize>,
+    overtaken: BTreeMap<Place, usize>,
+}
+
+/// Joins the parts of an event, and a removal with the first commit after it. Drops the progress of consumers that use `assign()`.
+pub(super) fn joined(events: Vec<Event>) -> Vec<Event> {
+    let mut all: Vec<Event> = Vec::new();
+    let mut groups: BTreeMap<Arc<str>, Open> = BTreeMap::new();
+    for mut event in events {
+        let open = groups.entry(Arc::clone(&event.group)).or_default();
+        match event.kind {
+            EventKind::SelfAssigned => {
+                retract(&event, open, &mut all);
+                continue;
+            }
+            EventKind::Overtaken => event.moves.retain(|one| !extend_overtaken(one, open, &mut all)),
+            _ => resume(&mut event, open, &mut all),
+        }
+        if event.moves.is_empty() {
+            continue;
+        }
+        let part_of = open.events.last().copied().filter(|last| is_part(&all[*last], &event));
+        let index = part_of.unwrap_or(all.len());
+        let places = event.moves.iter().map(|one| (one.place.clone(), index));
+        if event.kind.is_removal() {
+            open.removed.extend(places);
+        } else if event.kind == EventKind::Overtaken {
+            open.overtaken.extend(places);
+        }
+        if let Some(whole) = all.get_mut(index) {
+            (whole.is_exact, whole.is_group_gone) = (whole.is_exact && event.is_exact, event.is_group_gone);
+            whole.moves.append(&mut event.moves);
+            whole.moves.sort_by(|one, other| one.place.cmp(&other.place));
+        } else {
+            open.events.push(index);
+            all.push(event);
+        }
+    }
+    all.retain(|event| !event.moves.is_empty());
+    all
+}
+
+fn find<'a>(event: &'a mut Event, place: &Place) -> Option<&'a mut Move> {
+    let index = event.moves.binary_search_by(|one| one.place.cmp(place)).ok()?;
+    Some(&mut event.moves[index])
+}
+
+fn is_part(earlier: &Event, later: &Event) -> bool {
+    let is_new = |one: &Move| earlier.moves.binary_search_by(|other| other.place.cmp(&one.place)).is_err();
+    (earlier.kind, &earlier.actor, earlier.members) == (later.kind, &later.actor, later.members)
+        && !earlier.moves.is_empty()
+        && later.time <= earlier.time.plus_ms(PARTS_WITHIN_MS)
+        && later.moves.iter().all(is_new)
+}
+
+/// Adds first commits to the removals before them. Those of a start move there; a reset stays an event of its own.
+fn resume(event: &mut Event, open: &mut Open, all: &mut [Event]) {
+    let Event { kind, time, members, .. } = *event;
+    event.moves.retain(|one| {
+        let (Some(position), Some(index)) = (&one.after, open.removed.remove(&one.place)) else {
+            return true;
+        };
+        let resumed = Resumed { time, position: position.clone(), began: one.began, members };
+        if let Some(removal) = find(&mut all[index], &one.place) {
+            removal.resumed = Some(resumed);
+        }
+        kind != EventKind::Start
+    });
+}
+
+/// Lets an earlier overtaking of the same position reach further. Returns whether there is one.
+fn extend_overtaken(moved: &Move, open: &Open, all: &mut [Event]) -> bool {
+    let earlier = open.overtaken.get(&moved.place).and_then(|index| find(&mut all[*index], &moved.place));
+    let Some(earlier) = earlier.filter(|earlier| offset_before(earlier) == offset_before(moved)) else {
+        return false;
+    };
+    if moved.offsets() > earlier.offsets() {
+        earlier.after.clone_from(&moved.after);
+    }
+    true
+}
+
+fn offset_before(moved: &Move) -> Option<Offset> {
+    moved.before.as_ref().map(|position| position.offset)
+}
+
+/// Empties the resets that were the first commits of a consumer.
+fn retract(proof: &Event, open: &Open, all: &mut [Event]) {
+    let client = |event: &Event| event.actor.as_ref().map(|actor| actor.client_id.clone());
+    for index in open.events.iter().rev() {
+        let event = &mut all[*index];
+        if Some(event.time) < proof.previous {
+            break;
+        }
+        let is_of_other = client(event).zip(client(proof)).is_some_and(|(one, other)| one != other);
+        if event.kind == EventKind::Reset && !is_of_other && !event.moves.iter().any(Move::is_backward) {
+            event.moves.clear();
+        }
+    }
+}

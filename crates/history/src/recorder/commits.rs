@@ -1,0 +1,338 @@
+//! Applies records to the state of their groups, and collects what they change into runs.
+
+use std::sync::Arc;
+
+use milepost_batch::{BatchError, BatchView};
+use milepost_model::{LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId};
+use milepost_records::offsets::consumer_group::ConsumerGroupPart;
+use milepost_records::offsets::{OffsetCommitKey, OffsetCommitValue, Record};
+
+use super::groups::Groups;
+use super::logs::Logs;
+use super::outbox::Outbox;
+use super::runs::{Change, Run};
+use super::source::Source;
+use super::{Context, Recorder, Settings};
+use crate::series::{List, Membership, Slot, insert_tightly};
+use crate::settled::{Open, Written};
+use crate::{Members, Move, Place, Position, RecordId};
+
+/// The most members of a consumer group that the recorder tells apart.
+const CONSUMERS_MAX: usize = 100_000;
+
+/// A commit in an open transaction.
+#[derive(Debug)]
+pub(super) struct Pending {
+    pub(super) written: Offset,
+    group: String,
+    place: Place,
+    position: Position,
+}
+
+/// A committed offset, borrowed from its record.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Commit<'a> {
+    offset: Offset,
+    leader_epoch: Option<LeaderEpoch>,
+    metadata: &'a str,
+    topic_id: Option<TopicId>,
+}
+
+impl<'a> From<OffsetCommitValue<'a>> for Commit<'a> {
+    fn from(
+        OffsetCommitValue { offset, leader_epoch, metadata, topic_id, .. }: OffsetCommitValue<'a>,
+    ) -> Self {
+        Self { offset, leader_epoch, metadata, topic_id }
+    }
+}
+
+impl<'a> From<&'a Position> for Commit<'a> {
+    fn from(position: &'a Position) -> Self {
+        let Position { offset, leader_epoch, topic_id, .. } = *position;
+        Self { offset, leader_epoch, metadata: position.metadata.as_deref().unwrap_or_default(), topic_id }
+    }
+}
+
+impl Commit<'_> {
+    fn shared_metadata(self) -> Option<Arc<str>> {
+        (!self.metadata.is_empty()).then(|| self.metadata.into())
+    }
+}
+
+/// When a change takes effect.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct At {
+    pub(super) record: Option<RecordId>,
+    pub(super) time: Timestamp,
+}
+
+impl From<Written> for At {
+    fn from(written: Written) -> Self {
+        Self { record: Some(RecordId { source: written.log, offset: written.offset }), time: written.time }
+    }
+}
+
+/// The parts of a recorder that a record can change.
+pub(super) struct Applier<'a> {
+    pub(super) settings: &'a Settings,
+    pub(super) groups: &'a mut Groups,
+    pub(super) logs: &'a Logs,
+    pub(super) source: &'a mut Source,
+    pub(super) run: &'a mut Run,
+    pub(super) outbox: &'a mut Outbox,
+    pub(super) context: &'a mut dyn Context,
+}
+
+impl Recorder {
+    pub(super) fn applier<'a>(
+        &'a mut self,
+        source: &'a mut Source,
+        context: &'a mut dyn Context,
+    ) -> Applier<'a> {
+        let Self { settings, groups, logs, run, outbox, .. } = self;
+        Applier { settings, groups, logs, source, run, outbox, context }
+    }
+}
+
+impl Applier<'_> {
+    /// Returns whether it could read and keep all records.
+    pub(super) fn apply_batch(&mut self, batch: &BatchView<'_>, open: &mut Open<Pending>) -> bool {
+        let log = self.source.index.expect("batches have a partition");
+        if !batch.is_transactional() && !batch.is_control() {
+            return self.apply_plain(log, batch).unwrap_or(false);
+        }
+        let (mut is_readable, left_out) = (true, open.left_out());
+        let settings = self.settings;
+        let read = |written: Written, record: Option<Record<'_>>| {
+            is_readable &= record.is_some();
+            let Record::OffsetCommit { key, value: Some(value) } = record? else { return None };
+            let commit = Commit::from(value);
+            let Commit { offset, leader_epoch, topic_id, .. } = commit;
+            settings.records(key.group).then(|| Pending {
+                written: written.offset,
+                group: key.group.to_owned(),
+                place: Place::new(key.topic, key.partition),
+                position: Position { offset, leader_epoch, metadata: commit.shared_metadata(), topic_id },
+            })
+        };
+        let marker = Written { log, offset: batch.base_offset(), time: batch.max_timestamp() }.into();
+        let outcome = open.take(log, batch, read, |pending| self.settle(marker, &pending));
+        outcome.is_ok() && is_readable && open.left_out() == left_out
+    }
+
+    fn apply_plain(&mut self, log: PartitionIndex, batch: &BatchView<'_>) -> Result<bool, BatchError> {
+        let mut is_readable = true;
+        for record in &batch.records()? {
+            let record = record?;
+            let at = Written { log, offset: record.offset, time: record.timestamp }.into();
+            match Record::decode(record.key, record.value) {
+                Ok(Record::OffsetCommit { key, value: Some(value) }) => {
+                    self.commit(at, record.offset, key, value.into())
+                }
+                Ok(Record::OffsetCommit { key, value: None }) => self.remove(at, key),
+                Ok(Record::GroupMetadata { key, value }) => {
+                    let group =
+                        value.filter(|group| group.protocol_type.is_some() || !group.members.is_empty());
+                    let has_members = group.map(|group| !group.members.is_empty());
+                    self.change_members(at, key.group, |membership| membership.classic = has_members);
+                }
+                Ok(Record::ConsumerGroup { key, value }) => {
+                    self.apply_consumer(at, key.group, key.part, value.is_some())
+                }
+                Ok(Record::Unknown { .. }) => {}
+                Err(_) => is_readable = false,
+            }
+        }
+        Ok(is_readable)
+    }
+
+    fn apply_consumer(&mut self, at: At, group: &str, part: ConsumerGroupPart<'_>, exists: bool) {
+        match part {
+            ConsumerGroupPart::GroupMetadata => self.change_members(at, group, |membership| {
+                membership.is_consumer_group = exists;
+                membership.consumers.retain(|_| exists);
+            }),
+            ConsumerGroupPart::MemberMetadata(id) => self.change_members(at, group, |membership| {
+                let (hash, consumers) = (crc32c::crc32c(id.as_bytes()), &mut membership.consumers);
+                match consumers.binary_search(&hash) {
+                    Err(index) if exists && consumers.len() < CONSUMERS_MAX => consumers.insert(index, hash),
+                    Ok(index) if !exists => drop(consumers.remove(index)),
+                    _ => {}
+                }
+            }),
+            _ => {}
+        }
+    }
+
+    /// The group of a record, unless the recorder leaves it out, or its restored state includes the record.
+    #[inline]
+    fn group_of(&mut self, at: At, name: &str) -> Option<usize> {
+        let index = self.settings.records(name).then(|| self.groups.find_or_add(name, at.time))??;
+        let restored_until = self.groups.at(index).restored_until;
+        at.record.is_none_or(|record| Some(record.offset) > restored_until).then_some(index)
+    }
+
+    pub(super) fn change_members(&mut self, at: At, name: &str, change: impl FnOnce(&mut Membership)) {
+        self.finish_run();
+        let Some(index) = self.group_of(at, name) else { return };
+        let group = self.groups.at(index);
+        let series = &mut group.series;
+        let facts = |one: &Membership| (one.classic, one.is_consumer_group, one.consumers.len());
+        let before = facts(&series.membership);
+        change(&mut series.membership);
+        series.record = at.record.or(series.record);
+        let after = facts(&series.membership);
+        if series.membership.members() == Members::Active {
+            (series.membership.is_self_assigned, group.streak_since) = (false, None);
+        }
+        if after.0 == Some(false) && before.0 != after.0 {
+            group.emptied = at.time;
+        }
+        if before.2 != after.2 {
+            series.note_new_shape();
+        } else if before != after {
+            series.note_change();
+        }
+    }
+
+    /// Applies a commit of a transaction, unless a later record has set or removed the offset (KAFKA-14505).
+    fn settle(&mut self, marker: At, pending: &Pending) {
+        let Pending { written, group, place, position } = pending;
+        let key = OffsetCommitKey { group, topic: &place.topic, partition: place.partition };
+        let newest = self.groups.find(group).map(|index| {
+            let last_removal = self.groups.at(index).last_removal;
+            self.slot(key).map_or(last_removal, |slot| slot.written)
+        });
+        if newest.is_none_or(|newest| newest <= *written) {
+            self.commit(marker, *written, key, position.into());
+        }
+    }
+
+    fn slot(&mut self, key: OffsetCommitKey<'_>) -> Option<&mut Slot> {
+        let index = self.groups.find(key.group)?;
+        let series = &mut self.groups.at(index).series;
+        let list = series.find(key.topic).ok()?;
+        let list = &mut series.lists[list];
+        let slot = list.find(key.partition).ok()?;
+        Some(&mut list.slots[slot])
+    }
+
+    #[inline]
+    pub(super) fn commit(&mut self, at: At, written: Offset, key: OffsetCommitKey<'_>, commit: Commit<'_>) {
+        let Some(index) = self.group_of(at, key.group) else {
+            // An open transaction may have an older commit.
+            return self.slot(key).into_iter().for_each(|slot| slot.written = written);
+        };
+        self.continue_run(index, false, at);
+        let Some((list, slot, is_new)) = self.find_or_add_slot(index, key, commit, at.time) else { return };
+        let series = &mut self.groups.at(index).series;
+        let list = &mut series.lists[list];
+        let before = (!is_new).then(|| list.position(&list.slots[slot]));
+        let has_new_id = commit.topic_id.is_some() && commit.topic_id != list.topic_id;
+        (list.time, list.topic_id) = (series.time, commit.topic_id.or(list.topic_id));
+        let state = &mut list.slots[slot];
+        self.source.is_uncertain &= is_new || state.gap_number != self.source.gap_number;
+        let has_new_metadata = state.metadata.as_deref().unwrap_or_default() != commit.metadata;
+        let has_new_detail = has_new_metadata || state.leader_epoch != commit.leader_epoch;
+        let has_moved = is_new || state.offset != commit.offset;
+        if has_new_metadata {
+            state.metadata = commit.shared_metadata();
+        }
+        if has_new_detail {
+            state.has_new_detail = [true; 2];
+        }
+        let was_overtaken = has_moved && std::mem::take(&mut state.is_overtaken);
+        let streak = self.run.streak_after(state.streak, !is_new && commit.offset < state.offset);
+        (state.offset, state.leader_epoch, state.written) = (commit.offset, commit.leader_epoch, written);
+        (state.gap_number, state.streak) = (self.source.gap_number, streak);
+        if has_moved || has_new_detail {
+            let state = &list.slots[slot];
+            let moved = Move::new(list.place(state), before, Some(list.position(state)));
+            self.run.push(Change { moved, was_overtaken });
+            series.note_change();
+        }
+        if is_new || has_new_id {
+            series.note_new_shape();
+        }
+    }
+
+    /// The indexes of the list and the slot of a commit, and whether the slot is new. `None`: there is no memory for the commit.
+    #[inline]
+    fn find_or_add_slot(
+        &mut self,
+        index: usize,
+        key: OffsetCommitKey<'_>,
+        commit: Commit<'_>,
+        time: Timestamp,
+    ) -> Option<(usize, usize, bool)> {
+        let series = &self.groups.at(index).series;
+        let list = series.find(key.topic);
+        let slot = list.map_or(Err(0), |list| series.lists[list].find(key.partition));
+        let new_bytes = Slot::bytes_with(commit.metadata);
+        if let (Ok(list), Ok(slot)) = (list, slot) {
+            let old_bytes = series.lists[list].slots[slot].size_bytes();
+            if new_bytes < old_bytes {
+                self.groups.shrink(index, old_bytes - new_bytes);
+            }
+            let fits = new_bytes <= old_bytes || self.groups.grow(index, new_bytes - old_bytes, time);
+            return fits.then_some((list, slot, false));
+        }
+        if !self.groups.grow(
+            index,
+            new_bytes + if list.is_ok() { 0 } else { List::bytes_with(key.topic) },
+            time,
+        ) {
+            return None;
+        }
+        let list = list.unwrap_or_else(|place| {
+            let new = List::new(self.groups.use_topic(key.topic), time);
+            insert_tightly(&mut self.groups.at(index).series.lists, place, new);
+            place
+        });
+        let (Ok(slot) | Err(slot)) = slot;
+        let slots = &mut self.groups.at(index).series.lists[list].slots;
+        insert_tightly(slots, slot, Slot { partition: key.partition, ..Slot::default() });
+        Some((list, slot, true))
+    }
+
+    pub(super) fn remove(&mut self, at: At, key: OffsetCommitKey<'_>) {
+        let index = self.group_of(at, key.group);
+        if let (Some(index), Some(record)) = (self.groups.find(key.group), at.record) {
+            self.groups.at(index).last_removal = record.offset;
+        }
+        let Some(index) = index else { return };
+        self.continue_run(index, true, at);
+        let group = self.groups.at(index);
+        let series = &mut group.series;
+        let found = series.find(key.topic).ok();
+        let Some((place, slot)) =
+            found.and_then(|list| Some((list, series.lists[list].find(key.partition).ok()?)))
+        else {
+            if self.source.is_uncertain {
+                let moved = Move::new(Place::new(key.topic, key.partition), None, None);
+                self.run.push(Change { moved, was_overtaken: false });
+            }
+            return;
+        };
+        let list = &mut series.lists[place];
+        let slot = list.slots.remove(slot);
+        self.source.is_uncertain &= slot.gap_number != self.source.gap_number;
+        self.run.last_use = self.run.last_use.max(Some(list.time.max(group.emptied)));
+        let moved = Move::new(list.place(&slot), Some(list.position(&slot)), None);
+        let is_last = list.slots.is_empty();
+        series.note_new_shape();
+        if is_last {
+            series.lists.remove(place);
+            self.groups.release_topic(key.topic);
+        }
+        self.groups.shrink(index, slot.size_bytes() + if is_last { List::bytes_with(key.topic) } else { 0 });
+        self.run.push(Change { moved, was_overtaken: false });
+    }
+}
+
+impl Settings {
+    #[inline]
+    pub(super) fn records(&self, group: &str) -> bool {
+        self.only_group.as_deref().is_none_or(|only| only == group)
+    }
+}

@@ -1,0 +1,217 @@
+//! The groups that the recorder follows, within a limit of memory.
+
+use std::collections::BTreeMap;
+use std::hash::BuildHasher;
+use std::ops::Bound;
+use std::sync::Arc;
+
+use hashbrown::HashTable;
+use milepost_model::{KeyedHash, Offset, PartitionIndex, Timestamp};
+
+use super::Settings;
+use crate::series::Series;
+use crate::{CHUNK_BYTES_MAX, Gap, GapReason};
+
+/// The most memory for the positions of one group, so that its sample fits a chunk: 100,000 partitions, or 1,500 with 4 KB of metadata.
+const GROUP_BYTES_MAX: usize = CHUNK_BYTES_MAX / 5 * 2;
+/// With its entry in the index, and the room that the table keeps.
+const GROUP_BYTES: usize = size_of::<Group>() + 64;
+
+#[derive(Debug)]
+pub(super) struct Group {
+    pub(super) name: Arc<str>,
+    pub(super) series: Series,
+    /// The memory of its lists and slots.
+    pub(super) bytes: usize,
+    /// The restored state includes the records up to this one.
+    pub(super) restored_until: Option<Offset>,
+    /// The last tombstone of one of its offsets.
+    pub(super) last_removal: Offset,
+    /// When its classic group last became empty. Expiry counts from there.
+    pub(super) emptied: Timestamp,
+    /// When the current commits from outside began.
+    pub(super) streak_since: Option<Timestamp>,
+    /// For the events of consumers, and for all others. A consumer that rewinds all day must not hide a deletion.
+    pub(super) quotas: [Quota; 2],
+}
+
+/// The bytes of events that a group has used, as the time at which they are paid off.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Quota {
+    pub(super) paid_at: Timestamp,
+    pub(super) blocked_until: Timestamp,
+}
+
+#[derive(Debug)]
+pub(super) struct Groups {
+    table: Vec<Option<Group>>,
+    free: Vec<usize>,
+    /// Hashes and places in the table. An index that grows need not hash the names again.
+    index: HashTable<(u64, usize)>,
+    hash: KeyedHash,
+    /// The group that was found last. The records of one request follow each other.
+    last: usize,
+    /// The number of groups with offsets in each topic.
+    topics: BTreeMap<Arc<str>, usize>,
+    bytes: usize,
+    bytes_max: usize,
+    pub(super) unwritten_gap: Option<Gap>,
+}
+
+impl Groups {
+    pub(super) fn new(settings: &Settings) -> Self {
+        Self {
+            table: Vec::new(),
+            free: Vec::new(),
+            index: HashTable::new(),
+            hash: KeyedHash::new(settings.seed),
+            last: 0,
+            topics: BTreeMap::new(),
+            bytes: 0,
+            bytes_max: settings.memory_bytes_max,
+            unwritten_gap: None,
+        }
+    }
+
+    #[inline]
+    pub(super) fn find(&mut self, name: &str) -> Option<usize> {
+        let is_it = |index: usize| self.get(index).is_some_and(|group| *group.name == *name);
+        if !is_it(self.last) {
+            let hash = self.hash.hash_one(name);
+            self.last = self.index.find(hash, |(other, index)| *other == hash && is_it(*index))?.1;
+        }
+        Some(self.last)
+    }
+
+    /// Finds a group, or adds it. `None`: there is no memory for it.
+    #[inline]
+    pub(super) fn find_or_add(&mut self, name: &str, time: Timestamp) -> Option<usize> {
+        self.find(name).or_else(|| self.add(name, time))
+    }
+
+    fn add(&mut self, name: &str, time: Timestamp) -> Option<usize> {
+        if self.bytes + GROUP_BYTES + name.len() > self.bytes_max {
+            self.note_no_memory(time);
+            return None;
+        }
+        self.bytes += GROUP_BYTES + name.len();
+        let index = self.free.pop().unwrap_or_else(|| {
+            self.table.push(None);
+            self.table.len() - 1
+        });
+        self.table[index] = Some(Group {
+            name: name.into(),
+            series: Series::default(),
+            bytes: 0,
+            restored_until: None,
+            last_removal: Offset::ZERO,
+            emptied: Timestamp::default(),
+            streak_since: None,
+            quotas: Default::default(),
+        });
+        let hash = self.hash.hash_one(name);
+        self.index.insert_unique(hash, (hash, index), |(hash, _)| *hash);
+        Some(index)
+    }
+
+    /// The number of places in the table, of which some may be free.
+    pub(super) fn places(&self) -> usize {
+        self.table.len()
+    }
+
+    #[inline]
+    pub(super) fn get(&self, index: usize) -> Option<&Group> {
+        self.table.get(index)?.as_ref()
+    }
+
+    /// The group at a place that is not free.
+    #[inline]
+    pub(super) fn at(&mut self, index: usize) -> &mut Group {
+        self.table[index].as_mut().expect("the caller has found this group")
+    }
+
+    pub(super) fn remove(&mut self, index: usize) {
+        self.replace_series(index, Series::default());
+        let group = self.table[index].take().expect("the caller has found this group");
+        self.bytes -= GROUP_BYTES + group.name.len();
+        if let Ok(entry) = self.index.find_entry(self.hash.hash_one(&*group.name), |entry| entry.1 == index) {
+            entry.remove();
+        }
+        self.free.push(index);
+    }
+
+    /// Gives a group another state, whatever memory that takes.
+    pub(super) fn replace_series(&mut self, index: usize, mut series: Series) {
+        series.lists.iter_mut().for_each(|list| list.name = self.use_topic(&list.name));
+        let bytes = series.size_bytes();
+        let group = self.at(index);
+        let (old, old_bytes) =
+            (std::mem::replace(&mut group.series, series), std::mem::replace(&mut group.bytes, bytes));
+        self.bytes = self.bytes + bytes - old_bytes;
+        old.lists.iter().for_each(|list| self.release_topic(&list.name));
+    }
+
+    pub(super) fn forget_source(&mut self, source: PartitionIndex) {
+        for index in 0..self.places() {
+            if self
+                .get(index)
+                .and_then(|group| group.series.record)
+                .is_some_and(|record| record.source == source)
+            {
+                self.remove(index);
+            }
+        }
+    }
+
+    /// Lets a group take more memory, if there is any. Otherwise a gap begins.
+    pub(super) fn grow(&mut self, index: usize, bytes: usize, time: Timestamp) -> bool {
+        let fits = self.bytes + bytes <= self.bytes_max && self.at(index).bytes + bytes <= GROUP_BYTES_MAX;
+        if fits {
+            self.bytes += bytes;
+            self.at(index).bytes += bytes;
+        } else {
+            self.note_no_memory(time);
+        }
+        fits
+    }
+
+    pub(super) fn shrink(&mut self, index: usize, bytes: usize) {
+        self.bytes -= bytes;
+        self.at(index).bytes -= bytes;
+    }
+
+    #[cold]
+    fn note_no_memory(&mut self, time: Timestamp) {
+        let new = Gap { reason: GapReason::Memory, from: Some(time), until: time, source: None, group: None };
+        let gap = self.unwritten_gap.get_or_insert(new);
+        (gap.from, gap.until) = (gap.from.min(Some(time)), gap.until.max(time));
+    }
+
+    /// The shared name of a topic, for a new list.
+    pub(super) fn use_topic(&mut self, name: &str) -> Arc<str> {
+        let name = self.topic(name).map_or_else(|| name.into(), Arc::clone);
+        *self.topics.entry(Arc::clone(&name)).or_default() += 1;
+        name
+    }
+
+    pub(super) fn release_topic(&mut self, name: &str) {
+        let users = self.topics.get_mut(name).expect("each list is counted");
+        *users -= 1;
+        if *users == 0 {
+            self.topics.remove(name);
+        }
+    }
+
+    pub(super) fn topic(&self, name: &str) -> Option<&Arc<str>> {
+        Some(self.topics.get_key_value(name)?.0)
+    }
+
+    pub(super) fn topics_after(&self, last: Option<&str>) -> impl Iterator<Item = &Arc<str>> + use<'_> {
+        let after = last.map_or(Bound::Unbounded, Bound::Excluded);
+        self.topics.range::<str, _>((after, Bound::Unbounded)).map(|(name, _)| name)
+    }
+
+    pub(super) fn size_bytes(&self) -> usize {
+        self.bytes
+    }
+}

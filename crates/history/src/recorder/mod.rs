@@ -1,0 +1,290 @@
+//! Turns the batches of `__consumer_offsets` into chunks. It never reads what it wrote, except through [`Restore`] at its start.
+//!
+//! A driver repeats these calls:
+//!
+//! 1. [`Recorder::note_log`] for the [`Recorder::topics`], once in each interval of samples.
+//! 2. [`Recorder::take`] with the durable batches of each partition, from [`Recorder::next_offset`] on, unless [`Recorder::is_full`].
+//! 3. [`Recorder::caught_up`], when it has passed on all that the partitions had at some time.
+//! 4. [`Recorder::sample`], at [`Recorder::next_deadline`].
+//! 5. [`Recorder::take_chunks`], once the chunks of the last call are durable. After a failed write it restores a new recorder.
+//!
+//! Chunks leave in an order that makes each crash harmless: an event before the samples that include it, and those before the cursor.
+//! A restart reads `__consumer_offsets` again from the cursor, and skips for each group what its samples and events already have.
+
+mod commits;
+mod groups;
+mod logs;
+mod outbox;
+mod polling;
+mod restore;
+mod runs;
+mod sampling;
+mod source;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use milepost_batch::BatchView;
+use milepost_model::{Instant, Offset, PartitionIndex, Timestamp};
+
+use crate::settled::Open;
+use crate::tier::{HOUR_MS, MINUTE_MS, Rate};
+use crate::{Actor, Chunk, Event, Gap, GapReason, LogEnds, Place, RecordId};
+use commits::Pending;
+use groups::Groups;
+use logs::Logs;
+use outbox::Outbox;
+pub use restore::Restore;
+use runs::Run;
+use sampling::Sampler;
+use source::Source;
+
+/// The settings of a recorder.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// The id of the cluster, which each chunk names.
+    pub cluster_id: String,
+    /// The time between fine samples, at most an hour. Coarse ones have 60 times as much, and at most an hour too. With 0, each
+    /// commit is a sample.
+    pub sample_interval_ms: u64,
+    /// About how much memory the positions may take. Further ones are not recorded, and a gap says so.
+    pub memory_bytes_max: usize,
+    /// Whether to write a cursor in each interval, even if nothing has changed. Readers can then tell that the recorder runs.
+    pub writes_heartbeats: bool,
+    /// Whether the driver gets the positions by polling ([`Recorder::observe`]), and not from `__consumer_offsets`.
+    pub is_polling: bool,
+    /// Record only this group.
+    pub only_group: Option<String>,
+    /// A random number, new for each recorder, so that clients cannot choose names that collide.
+    pub seed: u128,
+}
+
+impl Settings {
+    /// The default for [`Settings::sample_interval_ms`].
+    pub const SAMPLE_INTERVAL_MS: u64 = MINUTE_MS.unsigned_abs();
+    /// The default for the size of the three logs together; see [`crate::Tier::share_bytes`].
+    pub const HISTORY_BYTES: u64 = 4 << 30;
+
+    /// The default settings.
+    #[must_use]
+    pub fn new(cluster_id: &str, seed: u128) -> Self {
+        Self {
+            cluster_id: cluster_id.to_owned(),
+            sample_interval_ms: Self::SAMPLE_INTERVAL_MS,
+            memory_bytes_max: 512 << 20,
+            writes_heartbeats: false,
+            is_polling: false,
+            only_group: None,
+            seed,
+        }
+    }
+
+    fn interval_ms(&self, rate: Rate) -> u64 {
+        let factor = if rate == Rate::Fine { 1 } else { 60 };
+        self.sample_interval_ms.saturating_mul(factor).min(HOUR_MS.unsigned_abs())
+    }
+}
+
+/// What caused a record.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Cause {
+    /// The request of a client.
+    Client(Actor),
+    /// The retention of offsets.
+    Expiry,
+    /// The deletion of a topic.
+    TopicDeleted,
+}
+
+/// What a driver knows beyond the records. The recorder asks only when it writes an event.
+pub trait Context {
+    /// The retention of this group's offsets. With it, the recorder tells an expiry from a deletion if it gets no cause.
+    fn offsets_retention_ms(&mut self, _group: &str) -> Option<i64> {
+        None
+    }
+
+    /// What caused the record with which an event of this group begins. `place` is the first partition of the event.
+    fn cause(&mut self, _group: &str, _place: &Place, _record: RecordId) -> Option<Cause> {
+        None
+    }
+
+    /// Where a consumer began to read a partition for which its group had no offset.
+    fn began_at(&mut self, _group: &str, _place: &Place) -> Option<Offset> {
+        None
+    }
+
+    /// Receives each new event, for a driver that logs or counts them.
+    fn on_event(&mut self, _event: &Event) {}
+}
+
+/// A driver that knows only the records.
+#[derive(Clone, Copy, Debug)]
+pub struct NoContext;
+
+impl Context for NoContext {}
+
+/// The writer of one history.
+#[derive(Debug)]
+pub struct Recorder {
+    settings: Settings,
+    groups: Groups,
+    logs: Logs,
+    sources: BTreeMap<PartitionIndex, Source>,
+    open: Open<Pending>,
+    run: Run,
+    /// By rate.
+    samplers: [Sampler; 2],
+    outbox: Outbox,
+    through: Option<Timestamp>,
+}
+
+impl Recorder {
+    /// A recorder for a new history. [`Restore`] makes one that continues a history.
+    #[must_use]
+    pub fn new(settings: Settings) -> Self {
+        Self {
+            groups: Groups::new(&settings),
+            logs: Logs::default(),
+            sources: BTreeMap::new(),
+            open: Open::default(),
+            run: Run::default(),
+            samplers: Rate::ALL.map(Sampler::new),
+            outbox: Outbox::new(&settings),
+            through: None,
+            settings,
+        }
+    }
+
+    /// The offset from which to read a partition of `__consumer_offsets`. If the log starts later, the driver reads from there.
+    #[must_use]
+    pub fn next_offset(&self, source: PartitionIndex) -> Offset {
+        self.sources.get(&source).map_or(Offset::ZERO, |source| source.next)
+    }
+
+    /// Takes the next batch of a partition of `__consumer_offsets`, whether or not its transaction is open or aborted. A batch that
+    /// it has seen changes nothing. One that cannot be decoded becomes a gap.
+    pub fn take(
+        &mut self,
+        source: PartitionIndex,
+        batch: &BatchView<'_>,
+        now: Timestamp,
+        context: &mut dyn Context,
+    ) {
+        if batch.next_offset() <= self.next_offset(source) {
+            return;
+        }
+        self.outbox.now = now;
+        let mut state = self.sources.remove(&source).unwrap_or_else(|| Source::new(source));
+        state.note_batch(batch);
+        let mut open = std::mem::take(&mut self.open);
+        let mut applier = self.applier(&mut state, context);
+        let is_readable = applier.apply_batch(batch, &mut open);
+        applier.finish_run();
+        if !is_readable {
+            state.note_gap(GapReason::Unreadable, batch.max_timestamp());
+        }
+        state.last_time = Some(batch.max_timestamp());
+        self.open = open;
+        self.sources.insert(source, state);
+    }
+
+    /// Notes that the driver has passed on all that `__consumer_offsets` had at this time.
+    pub fn caught_up(&mut self, time: Timestamp) {
+        self.through = Some(time);
+        self.outbox.now = self.outbox.now.max(time);
+        for source in self.sources.values_mut() {
+            source.is_uncertain = false;
+            source.last_time = Some(time);
+        }
+        self.write_gaps();
+    }
+
+    /// The time until which the recorder has seen every event, or a gap.
+    #[must_use]
+    pub fn through(&self) -> Option<Timestamp> {
+        self.through
+    }
+
+    /// Begins a partition of `__consumer_offsets` again, because it ends before [`Recorder::next_offset`]. The recorder marks a gap,
+    /// and forgets the groups of the partition. This visits all groups.
+    pub fn restart_source(&mut self, source: PartitionIndex, now: Timestamp) {
+        self.outbox.now = now;
+        let from = self.sources.remove(&source).and_then(|old| old.last_time).or(self.through);
+        self.outbox.push_gap(&Gap {
+            reason: GapReason::Replaced,
+            from,
+            until: now,
+            source: Some(source),
+            group: None,
+        });
+        self.groups.forget_source(source);
+        self.open.forget(source);
+        self.sources.insert(source, Source::restarted(source, now));
+        self.sample_now();
+    }
+
+    /// The topics in which a group has an offset, in order, after `last`.
+    pub fn topics(&self, last: Option<&str>) -> impl Iterator<Item = &Arc<str>> + use<'_> {
+        self.groups.topics_after(last)
+    }
+
+    /// Notes the start and the end that a log had at this time.
+    pub fn note_log(&mut self, topic: &str, partition: PartitionIndex, ends: LogEnds, time: Timestamp) {
+        if let Some(name) = self.groups.topic(topic) {
+            self.logs.note(name, partition, ends, time);
+        }
+    }
+
+    /// Lets the next calls of [`Recorder::sample`] take fine samples at once, as before a stop. They are done when
+    /// [`Recorder::is_sampling`] is false.
+    pub fn sample_now(&mut self) {
+        self.samplers[Rate::Fine as usize].hurry();
+    }
+
+    /// Whether samples are being taken, or due at once.
+    #[must_use]
+    pub fn is_sampling(&self) -> bool {
+        self.next_deadline() == Instant::default()
+    }
+
+    /// When [`Recorder::sample`] has something to do, unless the recorder [is full](Recorder::is_full).
+    #[must_use]
+    pub fn next_deadline(&self) -> Instant {
+        self.samplers.iter().map(Sampler::deadline).min().unwrap_or_default()
+    }
+
+    /// Whether so many chunks wait that the driver must store them before it passes more batches.
+    #[must_use]
+    pub fn is_full(&self) -> bool {
+        self.outbox.is_full()
+    }
+
+    /// Whether [`Recorder::take_chunks`] would return any.
+    #[must_use]
+    pub fn has_chunks(&self) -> bool {
+        self.outbox.has_chunks()
+    }
+
+    /// The next chunks, all for one log. The driver appends them in this order, and waits until they are durable before it calls again.
+    #[must_use]
+    pub fn take_chunks(&mut self) -> Vec<Chunk> {
+        self.outbox.take()
+    }
+
+    /// About how much memory the recorder takes.
+    #[must_use]
+    pub fn size_bytes(&self) -> usize {
+        self.groups.size_bytes() + self.logs.size_bytes() + self.outbox.size_bytes()
+    }
+
+    fn write_gaps(&mut self) {
+        for source in self.sources.values_mut() {
+            if let Some(gap) = source.unwritten_gap.take() {
+                self.outbox.push_gap(&gap);
+            }
+        }
+        if let Some(gap) = self.groups.unwritten_gap.take() {
+            self.outbox.push_gap(&gap);
+        }
+    }
+}

@@ -1,0 +1,184 @@
+//! Builds a recorder from the end of its history, so that it knows the last positions even if compaction has removed them since.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use milepost_model::{Budget, Offset, PartitionIndex, Timestamp};
+
+use super::source::{EventKey, Source, key_of};
+use super::{Recorder, Settings};
+use crate::format::cursor::Cursor;
+use crate::format::{ChunkHeader, Entry, Kind, Opened, events, samples};
+use crate::series::{Chain, Series};
+use crate::tier::{DAY_MS, HOUR_MS, MINUTE_MS, Rate};
+use crate::{FormatError, GapReason, Tier};
+
+/// A recorder that is being restored. The driver passes the chunks of each log from [`Restore::from`] on, in the order of
+/// [`Tier::ALL`], and then calls [`Restore::finish`] until it returns the recorder.
+#[derive(Debug)]
+pub struct Restore {
+    recorder: Option<Recorder>,
+    newest: Timestamp,
+    /// By rate: the state of each group, and the last cursor.
+    states: [BTreeMap<Arc<str>, Restored>; 2],
+    cursors: [Option<Cursor>; 2],
+    /// When the first fine chunk was written.
+    oldest_fine: Option<Timestamp>,
+    /// The last record with events in each source, and those events.
+    recorded: BTreeMap<PartitionIndex, (Offset, BTreeSet<EventKey>)>,
+    /// When each source was last replaced.
+    replaced: BTreeMap<PartitionIndex, Timestamp>,
+}
+
+#[derive(Debug, Default)]
+struct Restored {
+    series: Series,
+    written: Timestamp,
+}
+
+impl Restore {
+    /// `newest`: when the last chunk of [`Tier::Coarse`] was written, or any earlier time. `None` if that log is empty.
+    #[must_use]
+    pub fn new(settings: Settings, newest: Option<Timestamp>) -> Self {
+        Self {
+            recorder: Some(Recorder::new(settings)),
+            newest: newest.unwrap_or_default(),
+            states: Default::default(),
+            cursors: Default::default(),
+            oldest_fine: None,
+            recorded: BTreeMap::new(),
+            replaced: BTreeMap::new(),
+        }
+    }
+
+    /// The restore needs the chunks of a log that were written from this time on. Earlier ones do no harm.
+    #[must_use]
+    pub fn from(&self, tier: Tier) -> Timestamp {
+        self.newest.plus_ms(if tier == Tier::Fine { -2 * HOUR_MS - 10 * MINUTE_MS } else { -2 * DAY_MS })
+    }
+
+    /// Takes the next chunk.
+    ///
+    /// # Errors
+    /// If it is damaged, newer than this version, or of another cluster. The driver must then write nothing.
+    pub fn take(&mut self, chunk: &[u8]) -> Result<(), FormatError> {
+        let settings = &self.recorder.as_ref().expect("the restore is not finished").settings;
+        let opened = Opened::new(chunk, Some(&settings.cluster_id))?;
+        if opened.header.tier == Tier::Fine {
+            self.oldest_fine.get_or_insert(opened.header.written);
+        }
+        opened.for_each(|entry| self.take_entry(&opened.header, entry))
+    }
+
+    fn take_entry(&mut self, chunk: &ChunkHeader, entry: Entry<'_>) -> Result<(), FormatError> {
+        match (entry.kind, chunk.tier.rate()) {
+            (Kind::Event, _) => {
+                let event = events::decode_event(entry)?;
+                if let Some(record) = event.record {
+                    let (last, there) = self.recorded.entry(record.source).or_default();
+                    if record.offset > *last {
+                        (*last, *there) = (record.offset, BTreeSet::new());
+                    }
+                    there.extend((record.offset == *last).then(|| key_of(&event)));
+                }
+            }
+            (Kind::Gap, _) => {
+                let gap = events::decode_gap(entry)?;
+                if let (GapReason::Replaced, Some(source)) = (gap.reason, gap.source) {
+                    self.recorded.remove(&source);
+                    self.replaced.insert(source, gap.until);
+                }
+            }
+            (Kind::Cursor, Some(rate)) => self.cursors[rate as usize] = Some(Cursor::decode(entry.body)?),
+            (Kind::GroupSample, Some(rate)) => {
+                let states = &mut self.states[rate as usize];
+                if !states.contains_key(entry.name) {
+                    states.insert(entry.name.into(), Restored::default());
+                }
+                let state = states.get_mut(entry.name).expect("it was just added");
+                if samples::apply(&mut state.series, chunk, entry.body)? {
+                    state.written = chunk.written;
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Continues after the last chunk, as far as the budget allows. Returns the recorder, once.
+    pub fn finish(&mut self, budget: &mut Budget<'_>) -> Option<Recorder> {
+        while let Some(name) = self.states.iter().find_map(|states| states.keys().next()).cloned() {
+            if !budget.take() {
+                return None;
+            }
+            let [coarse, fine] = Rate::ALL.map(|rate| self.take_state(rate, &name));
+            self.add_group(&name, coarse, fine, budget);
+        }
+        let mut recorder = self.recorder.take()?;
+        let [coarse, fine] = std::mem::take(&mut self.cursors);
+        // A cursor holds only with all samples before it: those of the last day, and the fine ones since the coarse cursor.
+        let coarse =
+            coarse.filter(|cursor| cursor.time.plus_ms(-DAY_MS - HOUR_MS) >= self.from(Tier::Coarse));
+        let has_fine = |cursor: &Cursor| {
+            cursor.time.plus_ms(-HOUR_MS - 5 * MINUTE_MS) >= self.from(Tier::Fine)
+                && self.oldest_fine.is_some_and(|oldest| oldest <= cursor.time.plus_ms(MINUTE_MS))
+        };
+        let resumed = match (&coarse, &fine) {
+            (Some(coarse), Some(fine)) if has_fine(coarse) && fine.time >= coarse.time => Some(fine),
+            _ => coarse.as_ref(),
+        };
+        let latest = [&coarse, &fine].into_iter().flatten().max_by_key(|cursor| cursor.time);
+        recorder.through = latest.and_then(|cursor| cursor.through);
+        for (cursor, is_resumed) in [(latest, false), (resumed, true)] {
+            let Some(cursor) = cursor else { continue };
+            for one in cursor.sources.iter().filter(|one| !self.is_replaced(one.source, cursor.time)) {
+                let source = recorder.sources.entry(one.source).or_insert_with(|| Source::new(one.source));
+                source.recorded_until = source.recorded_until.max(one.next);
+                source.last_time = source.last_time.max(cursor.through);
+                source.next = if is_resumed { one.resume } else { source.next };
+            }
+        }
+        for (index, (last, there)) in std::mem::take(&mut self.recorded) {
+            let source = recorder.sources.entry(index).or_insert_with(|| Source::new(index));
+            if last >= source.recorded_until {
+                (source.recorded_until, source.recorded_there) = (last, there);
+            }
+        }
+        for (sampler, cursor) in recorder.samplers.iter_mut().zip([coarse, fine]) {
+            sampler.written = cursor.map(|cursor| cursor.sources).unwrap_or_default();
+        }
+        Some(recorder)
+    }
+
+    fn is_replaced(&self, source: PartitionIndex, time: Timestamp) -> bool {
+        self.replaced.get(&source).is_some_and(|replaced| time < *replaced)
+    }
+
+    fn take_state(&mut self, rate: Rate, name: &str) -> Option<Series> {
+        let Restored { series, written } = self.states[rate as usize].remove(name)?;
+        let is_stale = series.record.is_some_and(|record| self.is_replaced(record.source, written));
+        (series.chains[rate as usize].begun.is_some() && !is_stale).then_some(series)
+    }
+
+    fn add_group(
+        &mut self,
+        name: &str,
+        coarse: Option<Series>,
+        fine: Option<Series>,
+        budget: &mut Budget<'_>,
+    ) {
+        let age = |series: &Option<Series>| series.as_ref().map(|series| (series.record, series.time));
+        let begun = coarse.as_ref().and_then(|series| series.chains[Rate::Coarse as usize].begun);
+        let is_fine_newer = age(&fine) > age(&coarse);
+        let Some(mut series) = (if is_fine_newer { fine } else { coarse }) else { return };
+        series.chains = [Chain::default(); 2];
+        series.chains[Rate::Coarse as usize] =
+            Chain { begun, unsampled_since: is_fine_newer.then_some(series.time), ..Chain::default() };
+        budget.spend(series.lists.iter().map(|list| list.slots.len()).sum());
+        let groups = &mut self.recorder.as_mut().expect("the restore is not finished").groups;
+        if let Some(index) = groups.find_or_add(name, series.time) {
+            groups.at(index).restored_until = series.record.map(|record| record.offset);
+            groups.replace_series(index, series);
+        }
+    }
+}

@@ -1,0 +1,255 @@
+//! Decides which changes are events. A *run* is the commits, or the tombstones, of one group that follow each other in a batch.
+//!
+//! | who commits | a lower offset | a higher offset | a first offset |
+//! | --- | --- | --- | --- |
+//! | a member | rewind | progress | start |
+//! | somebody outside | reset | reset | reset; start if the group never had members |
+//! | somebody outside, steadily | rewind | progress | start |
+//!
+//! The records do not tell a tool from a consumer that uses `assign()`. The consumer shows itself by committing again and again.
+
+use std::sync::Arc;
+
+use milepost_model::Timestamp;
+
+use super::Cause;
+use super::commits::{Applier, At};
+use crate::format::Kind;
+use crate::tier::{HOUR_MS, Rate};
+use crate::{Event, EventKind, Members, Move, Position};
+
+/// So many commits from outside for one partition, none of them back, show a consumer that uses `assign()`.
+const STEADY_COMMITS: u8 = 5;
+/// After so long without a commit, the next one from outside may be a tool's again.
+const STEADY_PAUSE_MS: i64 = HOUR_MS;
+/// A run ends when its changes take about this much. The reader joins the events again.
+const RUN_BYTES_MAX: usize = 256 << 10;
+
+#[derive(Debug)]
+pub(super) struct Change {
+    pub(super) moved: Move,
+    pub(super) was_overtaken: bool,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Run {
+    /// The group, and whether the records are tombstones. `None` between runs.
+    of: Option<(usize, bool)>,
+    at: At,
+    previous: Option<Timestamp>,
+    committer: Committer,
+    changes: Vec<Change>,
+    bytes: usize,
+    /// Whether any change is a step back or a first commit, or follows an overtaking.
+    is_notable: bool,
+    longest_streak: u8,
+    /// The latest time from which the retention of a removed offset counted.
+    pub(super) last_use: Option<Timestamp>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Committer {
+    #[default]
+    Member,
+    Outsider,
+    SelfAssigned,
+}
+
+impl Run {
+    #[inline]
+    pub(super) fn push(&mut self, change: Change) {
+        let Move { place, before, after, .. } = &change.moved;
+        let metadata = |one: &Option<Position>| {
+            one.as_ref().and_then(|one| one.metadata.as_ref()).map_or(0, |text| text.len())
+        };
+        self.bytes += 80 + place.topic.len() + metadata(before) + metadata(after);
+        self.is_notable |= before.is_none() || change.was_overtaken || change.moved.is_backward();
+        self.changes.push(change);
+    }
+
+    /// The streak of a partition after a commit.
+    #[inline]
+    pub(super) fn streak_after(&mut self, streak: u8, is_backward: bool) -> u8 {
+        if self.committer != Committer::Outsider || is_backward {
+            return 0;
+        }
+        let streak = streak.saturating_add(1);
+        self.longest_streak = self.longest_streak.max(streak);
+        streak
+    }
+}
+
+impl Applier<'_> {
+    /// Lets the next change join the current run, or begins another.
+    #[inline]
+    pub(super) fn continue_run(&mut self, index: usize, is_removal: bool, at: At) {
+        if self.run.of != Some((index, is_removal)) || self.run.bytes > RUN_BYTES_MAX {
+            self.finish_run();
+            self.begin_run(index, is_removal, at);
+        }
+        let series = &mut self.groups.at(index).series;
+        (series.time, series.record) = (series.time.max(at.time), at.record.or(series.record));
+    }
+
+    fn begin_run(&mut self, index: usize, is_removal: bool, at: At) {
+        let group = self.groups.at(index);
+        let series = &mut group.series;
+        // While the recorder catches up, the times of the records set the pace. A sample must not have half of a transaction.
+        for rate in Rate::ALL {
+            if let Some(since) = series.chains[rate as usize].unsampled_since
+                && at.time >= since.plus_ms(self.settings.interval_ms(rate).cast_signed() * 3 / 2)
+                && at.record != series.record
+            {
+                self.outbox.push_sample(rate, Kind::GroupSample, &group.name, series);
+            }
+        }
+        let is_after_pause = at.time > series.time.plus_ms(STEADY_PAUSE_MS);
+        series.membership.is_self_assigned &= !is_after_pause;
+        let committer = match series.membership.members() {
+            Members::Active => Committer::Member,
+            _ if series.membership.is_self_assigned => Committer::SelfAssigned,
+            _ => Committer::Outsider,
+        };
+        if committer == Committer::Outsider && (is_after_pause || group.streak_since.is_none()) {
+            group.streak_since = Some(at.time);
+            series.lists.iter_mut().flat_map(|list| &mut list.slots).for_each(|slot| slot.streak = 0);
+        }
+        let previous = (!series.lists.is_empty()).then_some(series.time);
+        let changes = std::mem::take(&mut self.run.changes);
+        *self.run = Run { of: Some((index, is_removal)), at, previous, committer, changes, ..Run::default() };
+    }
+
+    #[inline]
+    pub(super) fn finish_run(&mut self) {
+        let Some((index, is_removal)) = self.run.of.take() else { return };
+        if is_removal || self.run.is_notable || self.run.committer == Committer::Outsider {
+            self.write_events(index, is_removal);
+        }
+        self.run.changes.clear();
+    }
+
+    #[cold]
+    fn write_events(&mut self, index: usize, is_removal: bool) {
+        let changes = std::mem::take(&mut self.run.changes);
+        let overtaken = changes.iter().filter(|change| change.was_overtaken);
+        let overtaken = overtaken.filter_map(|change| self.overtaken(&change.moved)).collect();
+        self.write(index, EventKind::Overtaken, overtaken);
+        let moves = joined(changes.into_iter().map(|change| change.moved).collect());
+        if is_removal {
+            self.groups.at(index).streak_since = None;
+            self.groups.at(index).series.membership.is_self_assigned = false;
+            let kind = self.kind_of_removal(index, &moves);
+            return self.write(index, kind, moves);
+        }
+        let has_backward = moves.iter().any(Move::is_backward);
+        let group = self.groups.at(index);
+        let is_new = group.series.membership.members() == Members::Never
+            && moves.iter().all(|one| one.before.is_none());
+        if self.run.committer == Committer::Outsider && !self.source.is_uncertain && !is_new {
+            let is_steady = !has_backward && self.run.longest_streak >= STEADY_COMMITS;
+            if has_backward {
+                group.streak_since = None;
+            }
+            if !is_steady {
+                return self.write(index, EventKind::Reset, moves);
+            }
+            (self.run.previous, group.series.membership.is_self_assigned) = (group.streak_since.take(), true);
+            group.series.note_change();
+            self.write(index, EventKind::SelfAssigned, moves.first().cloned().into_iter().collect());
+        }
+        let (starts, mut others): (Vec<Move>, Vec<Move>) =
+            moves.into_iter().partition(|one| one.before.is_none());
+        // A tool may have moved the group of a consumer that uses `assign()`; its undo needs all partitions.
+        others.retain(|one| {
+            one.is_backward() || (has_backward && self.run.committer == Committer::SelfAssigned)
+        });
+        self.write(index, EventKind::Start, starts);
+        self.write(index, EventKind::Rewind, others);
+    }
+
+    /// What the start of the log had passed when a group moved on.
+    fn overtaken(&self, moved: &Move) -> Option<Move> {
+        let (starts, _) = self.logs.starts(&moved.place.topic)?;
+        let (before, after) = moved.offsets()?;
+        let until = starts.slots[starts.find(moved.place.partition).ok()?].offset.min(after);
+        (until > before)
+            .then(|| Move::new(moved.place.clone(), moved.before.clone(), Some(Position::at(until))))
+    }
+
+    /// Guesses the cause of a removal. [`Applier::write`] replaces it if the driver knows.
+    fn kind_of_removal(&mut self, index: usize, moves: &[Move]) -> EventKind {
+        let group = self.groups.at(index);
+        let (Some(retention_ms), Some(last_use)) =
+            (self.context.offsets_retention_ms(&group.name), self.run.last_use)
+        else {
+            return EventKind::Removal;
+        };
+        if self.source.is_uncertain {
+            EventKind::Removal
+        } else if self.run.at.time >= last_use.plus_ms(retention_ms) {
+            EventKind::Expiry
+        } else if moves.iter().all(|one| group.series.find(&one.place.topic).is_err()) {
+            EventKind::Deletion
+        } else {
+            // The other partitions of the topic may have had later commits.
+            EventKind::Removal
+        }
+    }
+
+    fn write(&mut self, index: usize, kind: EventKind, moves: Vec<Move>) {
+        let Some(place) = moves.first().map(|first| first.place.clone()) else { return };
+        let group = self.groups.at(index);
+        let mut event = Event {
+            group: Arc::clone(&group.name),
+            kind,
+            time: self.run.at.time,
+            previous: self.run.previous,
+            record: self.run.at.record,
+            members: group.series.membership.members(),
+            is_exact: !self.source.is_uncertain && self.run.at.record.is_some(),
+            is_group_gone: group.series.lists.is_empty(),
+            actor: None,
+            moves,
+        };
+        if self.source.has_recorded(&event) {
+            return;
+        }
+        match event
+            .record
+            .filter(|_| kind != EventKind::Overtaken)
+            .and_then(|record| self.context.cause(&group.name, &place, record))
+        {
+            Some(Cause::Client(actor)) => {
+                event.actor = Some(actor);
+                event.kind = if kind.is_removal() { EventKind::Deletion } else { kind };
+            }
+            Some(Cause::Expiry) if kind.is_removal() => event.kind = EventKind::Expiry,
+            Some(Cause::TopicDeleted) if kind.is_removal() => event.kind = EventKind::TopicDeletion,
+            _ => {}
+        }
+        for first in event.moves.iter_mut().filter(|one| one.before.is_none() && one.after.is_some()) {
+            first.began = self.context.began_at(&group.name, &first.place);
+        }
+        // A later recorder takes a written event to mean that all gaps before it are written too.
+        if let Some(gap) = self.source.unwritten_gap.take() {
+            self.outbox.push_gap(&gap);
+        }
+        let is_of_consumer = matches!(kind, EventKind::Rewind | EventKind::Overtaken);
+        if self.outbox.push_event(&event, &mut group.quotas[usize::from(is_of_consumer)]) {
+            self.context.on_event(&event);
+        }
+    }
+}
+
+/// One move for each partition, in order. Several requests can share a batch.
+fn joined(mut moves: Vec<Move>) -> Vec<Move> {
+    moves.sort_by(|one, other| one.place.cmp(&other.place));
+    moves.dedup_by(|later, earlier| {
+        let is_same = later.place == earlier.place;
+        if is_same {
+            earlier.after = later.after.take();
+        }
+        is_same
+    });
+    moves
+}

@@ -1,0 +1,93 @@
+//! What the recorder knows about one partition of `__consumer_offsets`: how far it has read, and where records were missing.
+//!
+//! In the compacted part of a log, a commit may follow others that are gone, so the recorder is *uncertain* of what it changed. Each key
+//! is there only once. The uncertainty therefore ends when a key comes a second time, or at the end of the log.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use milepost_batch::BatchView;
+use milepost_model::{Offset, PartitionIndex, Timestamp};
+
+use crate::{Event, Gap, GapReason, Place};
+
+#[derive(Debug)]
+pub(super) struct Source {
+    /// `None` if the positions come from polling.
+    pub(super) index: Option<PartitionIndex>,
+    pub(super) next: Offset,
+    /// A time until which nothing is missing.
+    pub(super) last_time: Option<Timestamp>,
+    pub(super) is_uncertain: bool,
+    /// Counts the times of uncertainty.
+    pub(super) gap_number: u16,
+    pub(super) unwritten_gap: Option<Gap>,
+    /// An earlier recorder has written all events and gaps before this offset.
+    pub(super) recorded_until: Offset,
+    /// The events that it has written for the record at that offset. A marker can have many.
+    pub(super) recorded_there: BTreeSet<EventKey>,
+    /// Records until then are read a second time, after the log was replaced.
+    restarted: Option<Timestamp>,
+}
+
+/// Tells the events of one record apart.
+pub(super) type EventKey = (Arc<str>, bool, Option<Place>);
+
+pub(super) fn key_of(event: &Event) -> EventKey {
+    let is_commit = event.kind != crate::EventKind::Overtaken;
+    (Arc::clone(&event.group), is_commit, event.moves.first().map(|one| one.place.clone()))
+}
+
+impl Source {
+    pub(super) fn new(index: PartitionIndex) -> Self {
+        Self { index: Some(index), ..Self::polled() }
+    }
+
+    pub(super) fn polled() -> Self {
+        Self {
+            index: None,
+            next: Offset::ZERO,
+            last_time: None,
+            is_uncertain: false,
+            gap_number: 0,
+            unwritten_gap: None,
+            recorded_until: Offset::ZERO,
+            recorded_there: BTreeSet::new(),
+            restarted: None,
+        }
+    }
+
+    pub(super) fn restarted(index: PartitionIndex, now: Timestamp) -> Self {
+        Self { restarted: Some(now), ..Self::new(index) }
+    }
+
+    pub(super) fn note_batch(&mut self, batch: &BatchView<'_>) {
+        // A batch keeps its last offset when the cleaner removes records from it.
+        let is_thinned = batch.record_count() <= batch.last_offset_delta();
+        if is_thinned || batch.base_offset() > self.next {
+            if !std::mem::replace(&mut self.is_uncertain, true) {
+                self.gap_number = self.gap_number.wrapping_add(1);
+            }
+            let missing_until = if is_thinned { batch.next_offset() } else { batch.base_offset() };
+            if missing_until > self.recorded_until {
+                self.note_gap(GapReason::Compacted, batch.max_timestamp());
+            }
+        }
+        self.next = batch.next_offset();
+    }
+
+    /// Notes a gap from the last batch on. It joins one that is not written yet.
+    pub(super) fn note_gap(&mut self, reason: GapReason, until: Timestamp) {
+        let new = Gap { reason, from: self.last_time, until, source: self.index, group: None };
+        let gap = self.unwritten_gap.get_or_insert(new);
+        gap.until = gap.until.max(until);
+    }
+
+    /// Whether an earlier recorder has written this event.
+    pub(super) fn has_recorded(&self, event: &Event) -> bool {
+        let Some(record) = event.record else { return false };
+        record.offset < self.recorded_until
+            || (record.offset == self.recorded_until && self.recorded_there.contains(&key_of(event)))
+            || self.restarted.is_some_and(|restarted| event.time < restarted)
+    }
+}
