@@ -16,7 +16,7 @@ pub(crate) const STARTS: &str = "start";
 pub(crate) struct Series {
     /// By name.
     pub(crate) lists: Vec<List>,
-    /// The time of the last commit or removal. It never goes back.
+    /// The time of the last commit or removal; without offsets, of any record. It never goes back.
     pub(crate) time: Timestamp,
     /// The last record that was applied.
     pub(crate) record: Option<RecordId>,

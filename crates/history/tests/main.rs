@@ -1,1 +1,9 @@
 //! The integration tests of this crate. They are one program, which links once.
+#![allow(clippy::unwrap_used, reason = "a failed step fails the test")]
+
+mod crashes;
+mod events;
+mod format;
+mod rig;
+mod samples;
+mod skips;

@@ -23,6 +23,8 @@ pub(crate) struct SourceCursor {
     pub(crate) next: Offset,
     /// Where a restart begins: earlier, if a transaction is open.
     pub(crate) resume: Offset,
+    /// Whether that may be in the compacted part of the log.
+    pub(crate) is_uncertain: bool,
 }
 
 impl Cursor {
@@ -30,10 +32,11 @@ impl Cursor {
         put_signed(out, self.time.0);
         put_optional(out, self.through.map(|time| time.0));
         out.push(u8::from(self.is_polled));
-        for SourceCursor { source, next, resume } in &self.sources {
+        for SourceCursor { source, next, resume, is_uncertain } in &self.sources {
             put_signed(out, source.0);
             put_signed(out, next.0);
             put_signed(out, next.0.wrapping_sub(resume.0));
+            out.push(u8::from(*is_uncertain));
         }
     }
 
@@ -44,7 +47,8 @@ impl Cursor {
         let mut sources = Vec::new();
         while !input.is_empty() {
             let (source, next) = (PartitionIndex(input.signed()?), Offset(input.signed()?));
-            sources.push(SourceCursor { source, next, resume: Offset(next.0.wrapping_sub(input.signed()?)) });
+            let resume = Offset(next.0.wrapping_sub(input.signed()?));
+            sources.push(SourceCursor { source, next, resume, is_uncertain: input.byte()? != 0 });
         }
         Ok(Self { time, through, is_polled, sources })
     }

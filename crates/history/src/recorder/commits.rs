@@ -116,7 +116,13 @@ impl Applier<'_> {
             })
         };
         let marker = Written { log, offset: batch.base_offset(), time: batch.max_timestamp() }.into();
-        let outcome = open.take(log, batch, read, |pending| self.settle(marker, &pending));
+        let mut settled: Vec<Pending> = Vec::new();
+        let outcome = open.take(log, batch, read, |pending| settled.push(pending));
+        // Only the last commit for a partition ever shows, and each group has one run.
+        settled.reverse();
+        settled.sort_by(|one, other| (&one.group, &one.place).cmp(&(&other.group, &other.place)));
+        settled.dedup_by(|one, other| (&one.group, &one.place) == (&other.group, &other.place));
+        settled.iter().for_each(|pending| self.settle(marker, pending));
         outcome.is_ok() && is_readable && open.left_out() == left_out
     }
 
@@ -188,10 +194,13 @@ impl Applier<'_> {
         if after.0 == Some(false) && before.0 != after.0 {
             group.emptied = at.time;
         }
-        if before.2 != after.2 {
-            series.note_new_shape();
-        } else if before != after {
-            series.note_change();
+        if series.lists.is_empty() {
+            series.time = series.time.max(at.time);
+        }
+        for chain in series.chains.iter_mut().filter(|_| before != after) {
+            chain.unsampled_since.get_or_insert(at.time);
+            // Only a whole sample has the ids of members.
+            chain.length = chain.length.filter(|_| before.2 == after.2);
         }
     }
 
@@ -308,7 +317,8 @@ impl Applier<'_> {
         let Some((place, slot)) =
             found.and_then(|list| Some((list, series.lists[list].find(key.partition).ok()?)))
         else {
-            if self.source.is_uncertain {
+            // Compaction may have removed the commit.
+            if self.source.gap_number != 0 {
                 let moved = Move::new(Place::new(key.topic, key.partition), None, None);
                 self.run.push(Change { moved, was_overtaken: false });
             }

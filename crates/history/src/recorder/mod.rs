@@ -183,7 +183,7 @@ impl Recorder {
         if !is_readable {
             state.note_gap(GapReason::Unreadable, batch.max_timestamp());
         }
-        state.last_time = Some(batch.max_timestamp());
+        state.finish_batch(batch.max_timestamp());
         self.open = open;
         self.sources.insert(source, state);
     }

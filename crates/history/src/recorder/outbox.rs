@@ -10,7 +10,7 @@ use super::groups::Quota;
 use crate::format::cursor::Cursor;
 use crate::format::{self, Entry, Kind, events, samples};
 use crate::series::Series;
-use crate::tier::{DAY_MS, HOUR_MS, Rate};
+use crate::tier::{DAY_MS, HOUR_MS, MINUTE_MS, Rate};
 use crate::{Chunk, Event, Gap, GapReason, Tier};
 
 /// A chunk ends after this many bytes of entries. Larger ones compress hardly better, and take longer to open.
@@ -50,7 +50,9 @@ impl Outbox {
 
     /// The time of the chunk that takes the next entry, and its entries.
     fn open(&mut self, tier: Tier) -> &mut (Timestamp, Vec<u8>) {
-        if self.open[tier as usize].1.len() >= ENTRIES_BYTES {
+        let (written, entries) = &self.open[tier as usize];
+        // Readers seek by the time of a chunk, so it must be near the times of its entries.
+        if entries.len() >= ENTRIES_BYTES || (!entries.is_empty() && self.now > written.plus_ms(MINUTE_MS)) {
             self.seal(tier);
         }
         let open = &mut self.open[tier as usize];

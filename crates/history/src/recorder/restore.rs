@@ -24,6 +24,8 @@ pub struct Restore {
     cursors: [Option<Cursor>; 2],
     /// When the first fine chunk was written.
     oldest_fine: Option<Timestamp>,
+    /// When the last fine sample was written that is a difference from a missing one.
+    last_unusable_fine: Option<Timestamp>,
     /// The last record with events in each source, and those events.
     recorded: BTreeMap<PartitionIndex, (Offset, BTreeSet<EventKey>)>,
     /// When each source was last replaced.
@@ -46,6 +48,7 @@ impl Restore {
             states: Default::default(),
             cursors: Default::default(),
             oldest_fine: None,
+            last_unusable_fine: None,
             recorded: BTreeMap::new(),
             replaced: BTreeMap::new(),
         }
@@ -54,7 +57,12 @@ impl Restore {
     /// The restore needs the chunks of a log that were written from this time on. Earlier ones do no harm.
     #[must_use]
     pub fn from(&self, tier: Tier) -> Timestamp {
-        self.newest.plus_ms(if tier == Tier::Fine { -2 * HOUR_MS - 10 * MINUTE_MS } else { -2 * DAY_MS })
+        match tier {
+            // Without a usable cursor, only the events tell which of them are written.
+            Tier::Events => Timestamp::default(),
+            Tier::Coarse => self.newest.plus_ms(-2 * DAY_MS),
+            Tier::Fine => self.newest.plus_ms(-2 * HOUR_MS - 10 * MINUTE_MS),
+        }
     }
 
     /// Takes the next chunk.
@@ -98,6 +106,8 @@ impl Restore {
                 let state = states.get_mut(entry.name).expect("it was just added");
                 if samples::apply(&mut state.series, chunk, entry.body)? {
                     state.written = chunk.written;
+                } else if rate == Rate::Fine {
+                    self.last_unusable_fine = Some(chunk.written);
                 }
             }
             _ => {}
@@ -121,7 +131,8 @@ impl Restore {
             coarse.filter(|cursor| cursor.time.plus_ms(-DAY_MS - HOUR_MS) >= self.from(Tier::Coarse));
         let has_fine = |cursor: &Cursor| {
             cursor.time.plus_ms(-HOUR_MS - 5 * MINUTE_MS) >= self.from(Tier::Fine)
-                && self.oldest_fine.is_some_and(|oldest| oldest <= cursor.time.plus_ms(MINUTE_MS))
+                && self.oldest_fine.is_some_and(|oldest| oldest <= cursor.time)
+                && self.last_unusable_fine.is_none_or(|unusable| unusable < cursor.time.plus_ms(-MINUTE_MS))
         };
         let resumed = match (&coarse, &fine) {
             (Some(coarse), Some(fine)) if has_fine(coarse) && fine.time >= coarse.time => Some(fine),
@@ -134,8 +145,9 @@ impl Restore {
             for one in cursor.sources.iter().filter(|one| !self.is_replaced(one.source, cursor.time)) {
                 let source = recorder.sources.entry(one.source).or_insert_with(|| Source::new(one.source));
                 source.recorded_until = source.recorded_until.max(one.next);
-                source.last_time = source.last_time.max(cursor.through);
-                source.next = if is_resumed { one.resume } else { source.next };
+                if is_resumed {
+                    source.resume(one.resume, one.is_uncertain, cursor.through);
+                }
             }
         }
         for (index, (last, there)) in std::mem::take(&mut self.recorded) {

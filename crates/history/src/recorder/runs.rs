@@ -206,7 +206,9 @@ impl Applier<'_> {
             previous: self.run.previous,
             record: self.run.at.record,
             members: group.series.membership.members(),
-            is_exact: !self.source.is_uncertain && self.run.at.record.is_some(),
+            is_exact: !self.source.is_uncertain
+                && self.run.at.record.is_some()
+                && moves.iter().all(|one| one.before.is_some() || one.after.is_some()),
             is_group_gone: group.series.lists.is_empty(),
             actor: None,
             moves,

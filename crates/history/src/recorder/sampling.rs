@@ -76,6 +76,7 @@ impl Recorder {
         self.write_gaps();
         let sources = self.sources.iter().map(|(index, source)| SourceCursor {
             source: *index,
+            is_uncertain: source.is_uncertain,
             next: source.next.max(source.recorded_until),
             resume: self.open.firsts(*index).map(|pending| pending.written).fold(source.next, Offset::min),
         });
@@ -107,7 +108,9 @@ impl Recorder {
             }
             let index = pass.next_group;
             pass.next_group += 1;
-            if self.groups.get(index).is_none() {
+            let Some(group) = self.groups.get(index) else { continue };
+            if self.can_forget(group) {
+                self.groups.remove(index);
                 continue;
             }
             if pass.compares_with_starts {
@@ -118,8 +121,6 @@ impl Recorder {
                 budget.spend(slot_count(&group.series));
                 self.outbox.push_sample(rate, Kind::GroupSample, &group.name, &mut group.series);
                 pass.has_sampled = true;
-            } else if self.groups.get(index).is_some_and(|group| self.can_forget(group)) {
-                self.groups.remove(index);
             }
         }
         while let Some((name, topic)) = self.logs.next_after(pass.last_topic.as_deref()) {
@@ -141,7 +142,8 @@ impl Recorder {
     /// Whether a group is gone, both tiers say so, and neither a restart nor an open transaction needs to know that.
     fn can_forget(&self, group: &Group) -> bool {
         let series = &group.series;
-        is_gone(series)
+        series.lists.is_empty()
+            && series.membership.members() == Members::Never
             && series.chains.iter().all(|chain| chain.unsampled_since.is_none())
             && series.record.is_none_or(|record| {
                 record.offset < self.next_offset(record.source)
@@ -200,12 +202,7 @@ impl Recorder {
 /// Whether a series needs a sample. The coarse tier repeats each one daily, so that no reader has to go back further.
 fn is_due(series: &Series, rate: Rate, now: Timestamp) -> bool {
     let chain = &series.chains[rate as usize];
-    chain.unsampled_since.is_some()
-        || (rate == Rate::Coarse && !is_gone(series) && samples::is_old(chain, rate, now))
-}
-
-fn is_gone(series: &Series) -> bool {
-    series.lists.is_empty() && series.membership.members() == Members::Never
+    chain.unsampled_since.is_some() || (rate == Rate::Coarse && samples::is_old(chain, rate, now))
 }
 
 fn slot_count(series: &Series) -> usize {

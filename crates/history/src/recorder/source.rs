@@ -22,7 +22,7 @@ pub(super) struct Source {
     /// Counts the times of uncertainty.
     pub(super) gap_number: u16,
     pub(super) unwritten_gap: Option<Gap>,
-    /// An earlier recorder has written all events and gaps before this offset.
+    /// An earlier recorder has written all events before this offset.
     pub(super) recorded_until: Offset,
     /// The events that it has written for the record at that offset. A marker can have many.
     pub(super) recorded_there: BTreeSet<EventKey>,
@@ -61,6 +61,11 @@ impl Source {
         Self { restarted: Some(now), ..Self::new(index) }
     }
 
+    pub(super) fn resume(&mut self, next: Offset, is_uncertain: bool, through: Option<Timestamp>) {
+        self.last_time = through;
+        (self.next, self.is_uncertain, self.gap_number) = (next, is_uncertain, is_uncertain.into());
+    }
+
     pub(super) fn note_batch(&mut self, batch: &BatchView<'_>) {
         // A batch keeps its last offset when the cleaner removes records from it.
         let is_thinned = batch.record_count() <= batch.last_offset_delta();
@@ -68,12 +73,17 @@ impl Source {
             if !std::mem::replace(&mut self.is_uncertain, true) {
                 self.gap_number = self.gap_number.wrapping_add(1);
             }
-            let missing_until = if is_thinned { batch.next_offset() } else { batch.base_offset() };
-            if missing_until > self.recorded_until {
-                self.note_gap(GapReason::Compacted, batch.max_timestamp());
-            }
+            self.note_gap(GapReason::Compacted, batch.max_timestamp());
         }
         self.next = batch.next_offset();
+    }
+
+    /// Ends a batch. While the recorder is uncertain, the commit that replaces a missing one may still come, so the gap goes on.
+    pub(super) fn finish_batch(&mut self, time: Timestamp) {
+        if self.is_uncertain {
+            self.note_gap(GapReason::Compacted, time);
+        }
+        self.last_time = Some(time);
     }
 
     /// Notes a gap from the last batch on. It joins one that is not written yet.

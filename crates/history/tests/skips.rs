@@ -1,0 +1,143 @@
+//! Which events are skips, and how sure they are.
+
+use milepost_history::Evidence::{Certain, Possible};
+use milepost_history::{Context, EventKind, Evidence, LogEnds, Place};
+use milepost_model::{Offset, PartitionIndex};
+
+use crate::rig::{DAY_MS, HOUR_MS, MINUTE_MS, Rig};
+
+fn skips(rig: &mut Rig) -> Vec<(i64, i64, Evidence)> {
+    let history = rig.history();
+    history
+        .skips(rig.now)
+        .iter()
+        .map(|skip| (skip.offsets.start.0, skip.offsets.end.0, skip.evidence))
+        .collect()
+}
+
+fn note_start(rig: &mut Rig, start: i64) {
+    rig.follow();
+    rig.recorder.note_log(
+        "t",
+        PartitionIndex(0),
+        LogEnds { start: Offset(start), end: Offset(1_000) },
+        rig.now,
+    );
+    rig.wait(MINUTE_MS);
+}
+
+#[test]
+fn a_jump_of_an_empty_group_is_a_skip_until_it_is_undone() {
+    let mut rig = Rig::new();
+    rig.consume("g", &[(0, 100)]);
+    rig.commit("g", &[(0, 610)]);
+    rig.consume("g", &[(0, 700)]);
+    assert_eq!(skips(&mut rig), [(100, 610, Certain)]);
+    rig.commit("g", &[(0, 400)]);
+    assert_eq!(skips(&mut rig), [(100, 400, Certain)]);
+    rig.commit("g", &[(0, 100)]);
+    assert_eq!(skips(&mut rig), []);
+    rig.commit("g", &[(0, 650)]);
+    rig.wait(6 * DAY_MS);
+    assert_eq!(skips(&mut rig), [(100, 650, Certain)]);
+    rig.wait(DAY_MS);
+    assert_eq!(skips(&mut rig), []);
+}
+
+#[test]
+fn the_undo_of_a_rewind_skips_nothing() {
+    let mut rig = Rig::new();
+    rig.consume("g", &[(0, 100)]);
+    rig.commit("g", &[(0, 0)]);
+    rig.commit("g", &[(0, 100)]);
+    assert_eq!(skips(&mut rig), []);
+    rig.commit("g", &[(0, 0)]);
+    rig.commit("g", &[(0, 130)]);
+    assert_eq!(skips(&mut rig), [(100, 130, Certain)]);
+}
+
+#[test]
+fn a_skip_after_a_removal_is_certain_only_if_the_server_saw_where_the_consumer_began() {
+    struct Saw(Option<i64>);
+    impl Context for Saw {
+        fn began_at(&mut self, _: &str, _: &Place) -> Option<Offset> {
+            self.0.map(Offset)
+        }
+    }
+    let cases = [(None, vec![(91, 278, Possible)]), (Some(277), vec![(91, 277, Certain)]), (Some(0), vec![])];
+    for (began, expected) in cases {
+        let mut rig = Rig::new();
+        rig.context = Box::new(Saw(began));
+        rig.consume("g", &[(0, 91)]);
+        rig.delete("g", &[0]);
+        rig.wait(20 * DAY_MS);
+        assert_eq!(skips(&mut rig), []);
+        rig.consume("g", &[(0, 278)]);
+        assert_eq!(skips(&mut rig), expected);
+        rig.commit("g", &[(0, 91)]);
+        assert_eq!(skips(&mut rig), []);
+    }
+}
+
+#[test]
+fn retention_that_overtakes_a_group_stays_visible_after_it_has_moved_on() {
+    let mut rig = Rig::new();
+    rig.consume("g", &[(0, 100)]);
+    note_start(&mut rig, 100);
+    assert_eq!(skips(&mut rig), []);
+    note_start(&mut rig, 150);
+    assert_eq!(skips(&mut rig), [(100, 150, Certain)]);
+    rig.restart();
+    note_start(&mut rig, 300);
+    note_start(&mut rig, 400);
+    rig.consume("g", &[(0, 450)]);
+    assert_eq!(skips(&mut rig), [(100, 400, Certain)]);
+    assert_eq!(rig.events().iter().filter(|event| event.0 == EventKind::Overtaken).count(), 1);
+}
+
+#[test]
+fn a_start_that_follows_the_commits_is_no_skip_while_the_recorder_is_behind() {
+    let mut rig = Rig::new();
+    rig.join("g");
+    rig.commit("g", &[(0, 100)]);
+    rig.follow();
+    rig.commit("g", &[(0, 200)]);
+    rig.now = rig.now.plus_ms(MINUTE_MS);
+    rig.recorder.note_log("t", PartitionIndex(0), LogEnds { start: Offset(200), end: Offset(200) }, rig.now);
+    rig.sample(usize::MAX);
+    rig.wait(MINUTE_MS);
+    assert_eq!(skips(&mut rig), []);
+}
+
+#[test]
+fn a_day_of_ordinary_load_gives_no_false_alarm() {
+    let mut rig = Rig::new();
+    rig.consume("assigns-since-noon", &[(0, 0), (1, 0)]);
+    for minute in 1..=24 * 60 {
+        let offset = minute * minute;
+        match minute % 30 {
+            0 => ["rebalances", "restarts"].into_iter().for_each(|group| rig.leave(group)),
+            1 => ["rebalances", "restarts"].into_iter().for_each(|group| rig.join(group)),
+            _ => {
+                rig.join("rebalances");
+                // The new owner of a partition repeats an older commit.
+                rig.commit("rebalances", &[(0, offset), (1, offset)]);
+                rig.commit("rebalances", &[(0, offset - minute % 2)]);
+                rig.commit("restarts", &[(0, offset)]);
+            }
+        }
+        rig.commit("assigns", &[(0, offset)]);
+        if minute % 100 == 0 {
+            rig.commit("assigns-seldom", &[(0, offset)]);
+            rig.restart();
+        }
+        if minute > 12 * 60 && minute % 10 == 5 {
+            (0..2).for_each(|partition| rig.commit("assigns-since-noon", &[(partition, offset)]));
+        }
+        rig.wait(MINUTE_MS);
+    }
+    assert_eq!(skips(&mut rig), []);
+    rig.wait(2 * HOUR_MS);
+    rig.commit("assigns-since-noon", &[(0, 3_000_000)]);
+    assert_eq!(skips(&mut rig).len(), 1);
+}
