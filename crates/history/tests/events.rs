@@ -237,3 +237,13 @@ fn polling_finds_moves_but_calls_none_exact() {
     let history = rig.history();
     assert!(history.is_polled && history.events.iter().all(|event| !event.is_exact));
 }
+
+#[test]
+fn a_clock_that_was_wrong_for_a_while_hides_no_later_event() {
+    let mut rig = Rig::new();
+    rig.now = rig.now.plus_ms(30 * DAY_MS);
+    rig.consume("g", &[(0, 9)]);
+    rig.now = rig.now.plus_ms(-30 * DAY_MS);
+    rig.commit("g", &[(0, 2)]);
+    assert!(rig.events().contains(&(Reset, vec![(0, Some(9), Some(2))])));
+}

@@ -38,6 +38,8 @@ pub(super) struct Group {
 /// The bytes of events that a group has used, as the time at which they are paid off.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Quota {
+    /// The time of the last event.
+    pub(super) used: Timestamp,
     pub(super) paid_at: Timestamp,
     pub(super) blocked_until: Timestamp,
 }

@@ -84,6 +84,11 @@ impl Outbox {
     /// Adds an event, or a gap if its group has used its quota. Returns whether it added the event.
     pub(super) fn push_event(&mut self, event: &Event, quota: &mut Quota) -> bool {
         let time = event.time;
+        // A clock that was set back must not block the group for that long.
+        if time.plus_ms(HOUR_MS) < quota.used {
+            *quota = Quota::default();
+        }
+        quota.used = time;
         if time < quota.blocked_until {
             return false;
         }
