@@ -1,4 +1,4 @@
-//! Errors of the rooms below, as wire codes. The one place where meaning becomes a number.
+//! Translates the errors of the crates below the broker into the error codes of Kafka.
 
 use std::borrow::Cow;
 

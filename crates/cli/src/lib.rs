@@ -14,13 +14,13 @@ mod exit_code;
 mod failure;
 #[cfg(test)]
 mod generated;
-mod habits;
 #[cfg(test)]
 mod help_tests;
 mod interrupt;
 mod json;
 mod json_input;
 mod meter;
+mod other_tools;
 mod output;
 mod palette;
 mod paths;
@@ -135,7 +135,7 @@ enum Command {
 pub fn main() -> ExitCode {
     bugs::exit_after_panic();
     commands::completion::answer(Arguments::command);
-    let arguments: Arguments = match habits::parse() {
+    let arguments: Arguments = match other_tools::parse() {
         Ok(arguments) => arguments,
         Err(code) => return code,
     };

@@ -63,12 +63,12 @@ impl From<&str> for Cell {
 /// A column of a table: its name, the condition for showing it, and the function that returns the cell of a row.
 pub(crate) struct Column<Row> {
     pub(crate) name: &'static str,
-    shown: Shown<Row>,
+    visibility: Visibility<Row>,
     cell: fn(&Row) -> Cell,
 }
 
 /// When a table shows a column by default.
-enum Shown<Row> {
+enum Visibility<Row> {
     Always,
     /// Only if all columns were requested.
     Wide,
@@ -85,28 +85,28 @@ impl<Row> Clone for Column<Row> {
 
 impl<Row> Copy for Column<Row> {}
 
-impl<Row> Clone for Shown<Row> {
+impl<Row> Clone for Visibility<Row> {
     fn clone(&self) -> Self {
         *self
     }
 }
 
-impl<Row> Copy for Shown<Row> {}
+impl<Row> Copy for Visibility<Row> {}
 
 impl<Row> Column<Row> {
     /// A column that is always shown.
     pub(crate) const fn new(name: &'static str, cell: fn(&Row) -> Cell) -> Self {
-        Self { name, shown: Shown::Always, cell }
+        Self { name, visibility: Visibility::Always, cell }
     }
 
     /// A column that only `--format wide`, `--format csv` and `--columns` show.
     pub(crate) const fn wide(name: &'static str, cell: fn(&Row) -> Cell) -> Self {
-        Self { name, shown: Shown::Wide, cell }
+        Self { name, visibility: Visibility::Wide, cell }
     }
 
     /// Like [`Column::new`] if a flag requests it, and otherwise like [`Column::wide`].
     pub(crate) const fn asked(is_asked: bool, name: &'static str, cell: fn(&Row) -> Cell) -> Self {
-        Self { name, shown: if is_asked { Shown::Always } else { Shown::Wide }, cell }
+        Self { name, visibility: if is_asked { Visibility::Always } else { Visibility::Wide }, cell }
     }
 
     /// Like [`Column::new`] if the condition is true for at least one row, and otherwise like [`Column::wide`].
@@ -115,15 +115,15 @@ impl<Row> Column<Row> {
         condition: fn(&Row) -> bool,
         cell: fn(&Row) -> Cell,
     ) -> Self {
-        Self { name, shown: Shown::IfAny(condition), cell }
+        Self { name, visibility: Visibility::IfAny(condition), cell }
     }
 
     /// Whether a table of these rows shows the column by default.
     pub(crate) fn is_shown<Item: Borrow<Row>>(&self, rows: &[Item]) -> bool {
-        match self.shown {
-            Shown::Always => true,
-            Shown::Wide => false,
-            Shown::IfAny(condition) => rows.iter().any(|row| condition(row.borrow())),
+        match self.visibility {
+            Visibility::Always => true,
+            Visibility::Wide => false,
+            Visibility::IfAny(condition) => rows.iter().any(|row| condition(row.borrow())),
         }
     }
 

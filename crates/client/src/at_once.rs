@@ -63,7 +63,7 @@ impl Cluster {
             let connection = self.connections.remove(address).filter(is_idle);
             let until = match &connection {
                 Some(_) => Ok(deadline),
-                None => self.patience.ask(address, deadline, Instant::now()),
+                None => self.silent_brokers.ask(address, deadline, Instant::now()),
             };
             let (until, outcome) = match until {
                 Ok(until) => (Some(until), Ok(())),
@@ -92,7 +92,7 @@ impl Cluster {
                 return Err(ClientError::Stopped);
             }
             if task.until.is_some() {
-                self.patience.note(task.address, &task.outcome, Instant::now());
+                self.silent_brokers.note(task.address, &task.outcome, Instant::now());
             }
             answers.push((task.found, task.outcome));
         }

@@ -13,7 +13,7 @@ use crate::deadline::Deadline;
 use crate::error::ClientError;
 use crate::metadata::{self, Metadata};
 use crate::options::Options;
-use crate::patience::Patience;
+use crate::silent_brokers::SilentBrokers;
 use crate::stop::Stop;
 
 /// The broker that a request is for.
@@ -42,7 +42,7 @@ pub struct Cluster {
     /// The coordinators of groups in earlier requests.
     coordinators: BTreeMap<String, Address>,
     /// Remembers which brokers did not answer.
-    pub(crate) patience: Patience,
+    pub(crate) silent_brokers: SilentBrokers,
 }
 
 /// The maximum number of remembered coordinators. Above it, all are forgotten and requested again.
@@ -61,7 +61,7 @@ impl Cluster {
             brokers: Vec::new(),
             controller: None,
             coordinators: BTreeMap::new(),
-            patience: Patience::default(),
+            silent_brokers: SilentBrokers::default(),
         };
         let deadline = cluster.deadline();
         cluster.any(deadline)?;

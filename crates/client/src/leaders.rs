@@ -34,7 +34,7 @@ pub(crate) fn each_partition<A: Sync, T: Send>(
     + Sync,
 ) -> Result<PerPartition<T>, ClientError> {
     let deadline = cluster.deadline();
-    let until = cluster.patience.until(deadline);
+    let until = cluster.silent_brokers.until(deadline);
     let until_if_offline = until.or_after(OFFLINE_WAIT);
     let mut backoff = Backoff::default();
     let mut settled: PerPartition<T> = BTreeMap::new();
@@ -87,7 +87,7 @@ pub(crate) fn each_partition<A: Sync, T: Send>(
             Err(ClientError::Stopped) => return Err(ClientError::Stopped),
             Err(_) => {
                 if !is_offline {
-                    cluster.patience.give_up();
+                    cluster.silent_brokers.give_up();
                 }
                 settled.extend(failed.into_iter().map(|(one, error)| (one, Err(error))));
             }

@@ -47,7 +47,7 @@ impl<T: Clone> Renewed<T> {
     }
 
     /// The current credential, or a new one if a fifth of its time or less is left. Only one thread fetches it.
-    pub(crate) fn get(&self, patience: Duration) -> Result<T, String> {
+    pub(crate) fn get(&self, timeout: Duration) -> Result<T, String> {
         let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(Current { value, renew }) = &*current
             && renew.is_none_or(|renew| Instant::now() < renew)
@@ -55,7 +55,7 @@ impl<T: Clone> Renewed<T> {
             return Ok(value.clone());
         }
         let asked = Instant::now();
-        let Lease { value, lasts } = (self.fetch)(patience)?;
+        let Lease { value, lasts } = (self.fetch)(timeout)?;
         // A time that the clock cannot express never comes.
         let renew = lasts.and_then(|lasts| asked.checked_add(lasts / 5 * 4));
         *current = Some(Current { value: value.clone(), renew });

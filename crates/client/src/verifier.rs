@@ -2,7 +2,7 @@
 
 use std::io;
 
-use milepost_login::certificate::Shown;
+use milepost_login::certificate::Converted;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::{
@@ -53,14 +53,15 @@ impl ServerCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, TlsError> {
         let asked = (server_name, now);
-        match Shown::of(end_entity) {
+        match Converted::of(end_entity) {
             None => self.verify(end_entity, self.algorithms.all, intermediates, asked)?,
-            Some(shown) => {
-                let over_signed = self.algorithms.all.iter().map(|algorithm| shown.over_signed(*algorithm));
+            Some(converted) => {
+                let over_signed =
+                    self.algorithms.all.iter().map(|algorithm| converted.over_signed(*algorithm));
                 let over_signed: Vec<_> = over_signed.collect();
                 let algorithms: Vec<&dyn SignatureVerificationAlgorithm> =
                     over_signed.iter().map(|algorithm| algorithm as _).collect();
-                self.verify(&shown.certificate, &algorithms, intermediates, asked)?;
+                self.verify(&converted.certificate, &algorithms, intermediates, asked)?;
             }
         }
         Ok(ServerCertVerified::assertion())
@@ -73,8 +74,8 @@ impl ServerCertVerifier for Verifier {
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, TlsError> {
         // Only the key is used here, and the conversion does not change it.
-        let shown = Shown::of(cert).map(|shown| shown.certificate);
-        verify_tls12_signature(message, shown.as_ref().unwrap_or(cert), signature, &self.algorithms)
+        let converted = Converted::of(cert).map(|converted| converted.certificate);
+        verify_tls12_signature(message, converted.as_ref().unwrap_or(cert), signature, &self.algorithms)
     }
 
     fn verify_tls13_signature(
@@ -83,8 +84,8 @@ impl ServerCertVerifier for Verifier {
         cert: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, TlsError> {
-        let shown = Shown::of(cert).map(|shown| shown.certificate);
-        verify_tls13_signature(message, shown.as_ref().unwrap_or(cert), signature, &self.algorithms)
+        let converted = Converted::of(cert).map(|converted| converted.certificate);
+        verify_tls13_signature(message, converted.as_ref().unwrap_or(cert), signature, &self.algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

@@ -22,30 +22,30 @@ pub struct Channel {
     socket: TcpStream,
     session: Connection,
     /// How long the handshake and each message may take.
-    patience: Duration,
+    timeout: Duration,
 }
 
 impl Channel {
-    pub(crate) fn connect(keys: &Keys, to: &Address, patience: Duration) -> io::Result<Self> {
+    pub(crate) fn connect(keys: &Keys, to: &Address, timeout: Duration) -> io::Result<Self> {
         let mut last = io::ErrorKind::HostUnreachable.into();
         for address in (to.host.as_str(), to.port).to_socket_addrs()? {
-            match TcpStream::connect_timeout(&address, patience) {
-                Ok(socket) => return Self::open(socket, keys.connect().map_err(io::Error::other)?, patience),
+            match TcpStream::connect_timeout(&address, timeout) {
+                Ok(socket) => return Self::open(socket, keys.connect().map_err(io::Error::other)?, timeout),
                 Err(error) => last = error,
             }
         }
         Err(last)
     }
 
-    pub(crate) fn accept(keys: &Keys, socket: TcpStream, patience: Duration) -> io::Result<Self> {
-        Self::open(socket, keys.accept().map_err(io::Error::other)?, patience)
+    pub(crate) fn accept(keys: &Keys, socket: TcpStream, timeout: Duration) -> io::Result<Self> {
+        Self::open(socket, keys.accept().map_err(io::Error::other)?, timeout)
     }
 
-    fn open(socket: TcpStream, session: Connection, patience: Duration) -> io::Result<Self> {
+    fn open(socket: TcpStream, session: Connection, timeout: Duration) -> io::Result<Self> {
         socket.set_nodelay(true)?;
-        socket.set_write_timeout(Some(patience))?;
-        let mut channel = Self { socket, session, patience };
-        let until = Instant::now() + patience;
+        socket.set_write_timeout(Some(timeout))?;
+        let mut channel = Self { socket, session, timeout };
+        let until = Instant::now() + timeout;
         while channel.session.is_handshaking() {
             channel.flush()?;
             channel.read_more(until)?;
@@ -73,7 +73,7 @@ impl Channel {
     }
 
     pub(crate) fn receive<T: DeserializeOwned>(&mut self) -> io::Result<T> {
-        let until = Instant::now() + self.patience;
+        let until = Instant::now() + self.timeout;
         read_message(|into| self.fill(into, until))
     }
 

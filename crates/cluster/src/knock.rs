@@ -51,14 +51,14 @@ fn answer_key(knock: &[u8]) -> Key {
 pub(crate) fn answer(shared: &Arc<Shared>) -> io::Result<()> {
     let shared = Arc::clone(shared);
     let answer = move || {
-        let mut door = Door::new(&shared.connect, shared.me.run, shared.litter.clone());
+        let mut responder = Responder::new(&shared.connect, shared.me.run, shared.litter.clone());
         loop {
             thread::sleep(LOOK_INTERVAL);
-            shared.note_store_standby(door.store.has_synchronous_standby());
+            shared.note_store_standby(responder.store.has_synchronous_standby());
             if shared.state().claimed_role() == Role::Waiting {
                 continue;
             }
-            if let Err(failure) = door.look() {
+            if let Err(failure) = responder.look() {
                 tracing::debug!("cannot look for questions of other servers: {failure}");
             }
         }
@@ -67,7 +67,7 @@ pub(crate) fn answer(shared: &Arc<Shared>) -> io::Result<()> {
 }
 
 /// The side of the process that is asked.
-struct Door {
+struct Responder {
     store: Box<dyn Store>,
     /// For deletions of the knock, which nothing waits for.
     deleter: Box<dyn Store>,
@@ -79,7 +79,7 @@ struct Door {
     litter: Litter,
 }
 
-impl Door {
+impl Responder {
     fn new(connect: &Connect, run: Run, litter: Litter) -> Self {
         Self {
             store: connect(),
@@ -116,12 +116,12 @@ fn read(store: &mut dyn Store, key: &Key) -> Result<Option<Bytes>, Failure> {
     })
 }
 
-/// Whether a process owns the journal or takes it over, and reaches the store. It has `patience`, besides the time of its requests.
+/// Whether a process owns the journal or takes it over, and reaches the store. It has `base_timeout`, besides the time of its requests.
 pub(crate) fn is_answered(
     connect: &Connect,
     litter: &Litter,
     run: Run,
-    patience: Duration,
+    base_timeout: Duration,
 ) -> Result<bool, Failure> {
     let (mut store, mut second) = (connect(), connect());
     let (key, begun) = (key("knock", run.0), Instant::now());
@@ -129,7 +129,7 @@ pub(crate) fn is_answered(
     let created = ask(&mut *store, Request::Create { key: key.clone(), bytes: own.clone() })?;
     let took = begun.elapsed();
     let knock = if created == Reply::Created { own } else { open_knock(&mut *store, &key)? };
-    let until = begun + took + answer_time(patience, took, || write_time(&mut *store, litter))?;
+    let until = begun + took + answer_time(base_timeout, took, || write_time(&mut *store, litter))?;
     loop {
         thread::sleep(POLL.min(until.saturating_duration_since(Instant::now())));
         let is_last = until <= Instant::now();
@@ -186,12 +186,12 @@ fn is_found(store: &mut dyn Store) -> Result<bool, Failure> {
 
 /// How long the answer to a knock may take. A slow knock may only have waited for the end of an outage, so the store is measured again.
 fn answer_time(
-    patience: Duration,
+    base_timeout: Duration,
     knock: Duration,
     measure: impl FnOnce() -> Result<Duration, Failure>,
 ) -> Result<Duration, Failure> {
-    let request = if knock > patience { knock.min(measure()?) } else { knock };
-    Ok(patience + request * ANSWER_REQUESTS)
+    let request = if knock > base_timeout { knock.min(measure()?) } else { knock };
+    Ok(base_timeout + request * ANSWER_REQUESTS)
 }
 
 fn write_time(store: &mut dyn Store, litter: &Litter) -> Result<Duration, Failure> {

@@ -15,7 +15,7 @@ use crate::places::Places;
 /// How often the owner says that it is alive.
 const INTERVAL: Duration = Duration::from_millis(100);
 /// How long another server may take for its handshake, and for each report, at least.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(2);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Answers other servers on threads of their own, as long as the process lives.
 pub(crate) fn answer(shared: &Arc<Shared>, port: TcpListener) -> io::Result<()> {
@@ -49,7 +49,7 @@ pub(crate) fn answer(shared: &Arc<Shared>, port: TcpListener) -> io::Result<()> 
 }
 
 fn serve(shared: &Shared, socket: TcpStream, number: u64) -> io::Result<()> {
-    let mut channel = Channel::accept(&shared.keys, socket, PATIENCE.max(shared.failover_time))?;
+    let mut channel = Channel::accept(&shared.keys, socket, TIMEOUT.max(shared.failover_time))?;
     match channel.receive()? {
         Hello::Ask => {
             let beat = shared.state().beat(&shared.me);

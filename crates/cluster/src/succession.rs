@@ -160,8 +160,8 @@ impl Turn<'_> {
             if !may_own || !matches!(end, End::Slow | End::Unreachable(_)) {
                 break end;
             }
-            let patience = shared.failover_time - shared.silence();
-            match knock::is_answered(&shared.connect, &shared.litter, member.run, patience) {
+            let timeout = shared.failover_time - shared.silence();
+            match knock::is_answered(&shared.connect, &shared.litter, member.run, timeout) {
                 Ok(false) => break end,
                 Ok(true) => return self.note_alive(member, &watch, &end),
                 // Nobody can take over without the store, and the link may work again.

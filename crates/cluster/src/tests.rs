@@ -12,7 +12,7 @@ use super::*;
 use crate::messages::Report;
 
 /// Long enough for a busy machine; only a failure waits for it.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 struct World {
     store: SimulatedStore,
@@ -36,7 +36,7 @@ impl World {
             rack: None,
             format_level_max: 1,
             lacking: Checks::default(),
-            failover_time: PATIENCE,
+            failover_time: TIMEOUT,
             advertised_host: "127.0.0.1".to_owned(),
             addresses: Vec::new(),
             cache_folder: tempfile::tempdir_in(&self.folder).unwrap().keep(),
@@ -55,7 +55,7 @@ impl World {
 fn wait_until(what: &str, mut is_so: impl FnMut() -> bool) {
     let begin = Instant::now();
     while !is_so() {
-        assert!(begin.elapsed() < PATIENCE, "still waiting: {what}");
+        assert!(begin.elapsed() < TIMEOUT, "still waiting: {what}");
         std::thread::sleep(Duration::from_millis(5));
     }
 }

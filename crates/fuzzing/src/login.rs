@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use milepost_login::certificate::Shown;
+use milepost_login::certificate::Converted;
 use milepost_login::scram::{Credential, Example, Hash};
 use milepost_login::{
     Audience, Framing, KeySet, Kind, Login, LoginModule, Mechanism, Offer, Policy, Step, TokenError,
@@ -42,7 +42,7 @@ fn parse(input: &[u8]) {
         3 => _ = std::str::from_utf8(content).map(LoginModule::parse),
         4 => check_token(content),
         5 => _ = KeySet::parse(content),
-        _ => _ = Shown::of(&content.into()),
+        _ => _ = Converted::of(&content.into()),
     }
 }
 

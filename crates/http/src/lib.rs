@@ -75,27 +75,27 @@ pub enum HttpError {
     },
 }
 
-/// Sends a request and returns the answer. All of it takes no longer than `patience`.
+/// Sends a request and returns the answer. All of it takes no longer than `timeout`.
 ///
 /// # Errors
 /// [`HttpError`].
 pub fn send(
     request: Request<'_>,
     authorities: &Authorities,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<Vec<u8>, HttpError> {
     let url = shown(request.url);
     let unreachable = |error: Error| {
         let why = match error {
             Error::Io(error) => error.to_string(),
-            Error::Timeout(_) => format!("no answer within {patience:?}"),
+            Error::Timeout(_) => format!("no answer within {timeout:?}"),
             Error::BodyExceedsLimit(_) => format!("the answer has more than {ANSWER_BYTES_MAX} bytes"),
             other => other.to_string(),
         };
         HttpError::Unreachable { url: url.clone(), why }
     };
     let mut config = Agent::config_builder()
-        .timeout_global(Some(patience))
+        .timeout_global(Some(timeout))
         .http_status_as_error(false)
         .max_redirects(0)
         .user_agent("milepost");

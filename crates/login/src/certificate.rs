@@ -32,24 +32,24 @@ const DNS_NAME: u8 = 0x82;
 
 /// A certificate in the form that webpki accepts.
 #[derive(Debug)]
-pub struct Shown {
+pub struct Converted {
     /// The converted certificate.
     pub certificate: CertificateDer<'static>,
     /// The signed part, converted and in its original form.
-    shown: Vec<u8>,
+    converted: Vec<u8>,
     signed: Vec<u8>,
 }
 
-impl Shown {
+impl Converted {
     /// Converts a certificate. `None` if that is not necessary, or if the certificate cannot be parsed.
     pub fn of(certificate: &CertificateDer<'_>) -> Option<Self> {
         let [signed, algorithm, signature] = parts(certificate)?.try_into().ok()?;
-        let shown = version_3(signed)?;
-        if shown == signed {
+        let converted = version_3(signed)?;
+        if converted == signed {
             return None;
         }
-        let certificate = sequence(&[shown.as_slice(), algorithm, signature].concat())?;
-        Some(Self { certificate: certificate.into(), shown, signed: signed.to_vec() })
+        let certificate = sequence(&[converted.as_slice(), algorithm, signature].concat())?;
+        Some(Self { certificate: certificate.into(), converted, signed: signed.to_vec() })
     }
 
     /// An algorithm that checks the signature of this certificate over the original bytes.
@@ -58,11 +58,11 @@ impl Shown {
     }
 }
 
-/// See [`Shown::over_signed`].
+/// See [`Converted::over_signed`].
 #[derive(Debug)]
 pub struct Signed<'a> {
     algorithm: &'a dyn SignatureVerificationAlgorithm,
-    certificate: &'a Shown,
+    certificate: &'a Converted,
 }
 
 impl SignatureVerificationAlgorithm for Signed<'_> {
@@ -72,7 +72,7 @@ impl SignatureVerificationAlgorithm for Signed<'_> {
         message: &[u8],
         signature: &[u8],
     ) -> Result<(), InvalidSignature> {
-        let message = if message == self.certificate.shown { &self.certificate.signed } else { message };
+        let message = if message == self.certificate.converted { &self.certificate.signed } else { message };
         self.algorithm.verify_signature(public_key, message, signature)
     }
 

@@ -7,7 +7,7 @@ use std::error::Error;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use milepost_measure::Latencies;
-use milepost_remote::{Surroundings, open_store};
+use milepost_remote::{Environment, open_store};
 use milepost_store::{Failure, Key, Reply, Request, Store, ask, check};
 
 const OBJECTS: u32 = 1000;
@@ -15,7 +15,7 @@ const OBJECT_BYTES: usize = 4096;
 
 fn main() -> Result<(), Box<dyn Error>> {
     let address = std::env::args().nth(1).ok_or("name the address of a store")?;
-    let store = open_store(&address, &Surroundings::of_this_process())?;
+    let store = open_store(&address, &Environment::of_this_process())?;
     let run = SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis();
     check(&mut || store.connect(), u64::try_from(run)?)?;
     let mut user = store.connect();

@@ -37,16 +37,16 @@ impl RemoteStore {
     }
 }
 
-/// What a store takes from its surroundings.
+/// The variables and the request timeout with which a store is opened.
 #[derive(Clone)]
-pub struct Surroundings {
+pub struct Environment {
     /// The environment variables with addresses and credentials, as the tools of each service use them.
     pub variables: BTreeMap<String, String>,
     /// The limit for a request that transfers up to 1 MiB. It grows to eight times as much while the store is slow.
     pub request_time_max: Duration,
 }
 
-impl Surroundings {
+impl Environment {
     /// The variables of this process, and the usual limit.
     #[must_use]
     pub fn of_this_process() -> Self {
@@ -64,10 +64,10 @@ impl Surroundings {
 ///
 /// # Errors
 /// [`OpenError`].
-pub fn open_store(address: &str, surroundings: &Surroundings) -> Result<RemoteStore, OpenError> {
+pub fn open_store(address: &str, environment: &Environment) -> Result<RemoteStore, OpenError> {
     let service: Box<dyn Service> = match Address::parse(address)? {
-        Address::Objects(bucket) => Box::new(objects::open(bucket, surroundings)?),
-        Address::Postgres(address) => Box::new(postgres::open(&address, surroundings)?),
+        Address::Objects(bucket) => Box::new(objects::open(bucket, environment)?),
+        Address::Postgres(address) => Box::new(postgres::open(&address, environment)?),
     };
     Ok(RemoteStore(Arc::new(Worker::start(service)?)))
 }

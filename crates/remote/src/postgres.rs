@@ -13,7 +13,7 @@ use std::time::Instant;
 use milepost_store::{Failure, Reply, Request};
 use tokio::sync::Semaphore;
 
-use crate::Surroundings;
+use crate::Environment;
 use crate::address::OpenError;
 use crate::connection::{Answer, Service};
 use crate::limits::Limits;
@@ -67,10 +67,10 @@ impl Pool {
 }
 
 /// Opens a database. Nothing is sent yet.
-pub(crate) fn open(address: &str, surroundings: &Surroundings) -> Result<Postgres, OpenError> {
+pub(crate) fn open(address: &str, environment: &Environment) -> Result<Postgres, OpenError> {
     Ok(Postgres {
-        login: settings::read(address, &surroundings.variables)?,
-        limits: Limits::new(surroundings.request_time_max),
+        login: settings::read(address, &environment.variables)?,
+        limits: Limits::new(environment.request_time_max),
         free: Semaphore::new(SESSIONS_MAX),
         pool: Mutex::default(),
         searching: tokio::sync::Mutex::default(),

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use milepost_login::certificate::Shown;
+use milepost_login::certificate::Converted;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::{
@@ -102,7 +102,7 @@ fn unreadable(name: &'static str, path: &Path, why: &dyn std::fmt::Display) -> O
     OpenError::Setting { name, why: format!("{}: {why}", path.display()) }
 }
 
-/// Lets webpki decide, also about the certificates that only OpenSSL would accept ([`Shown`]).
+/// Lets webpki decide, also about the certificates that only OpenSSL would accept ([`Converted`]).
 #[derive(Debug)]
 struct Verifier {
     verification: Verification,
@@ -121,16 +121,16 @@ impl ServerCertVerifier for Verifier {
         let (Verification::Authority(trusted) | Verification::Full(trusted)) = &self.verification else {
             return Ok(ServerCertVerified::assertion());
         };
-        let shown = Shown::of(certificate);
+        let converted = Converted::of(certificate);
         let all = self.algorithms.all;
-        let over_signed: Vec<_> = shown
+        let over_signed: Vec<_> = converted
             .iter()
-            .flat_map(|shown| all.iter().map(|algorithm| shown.over_signed(*algorithm)))
+            .flat_map(|converted| all.iter().map(|algorithm| converted.over_signed(*algorithm)))
             .collect();
         let over_signed: Vec<&dyn SignatureVerificationAlgorithm> =
             over_signed.iter().map(|algorithm| algorithm as _).collect();
-        let (certificate, algorithms) = match &shown {
-            Some(shown) => (&shown.certificate, over_signed.as_slice()),
+        let (certificate, algorithms) = match &converted {
+            Some(converted) => (&converted.certificate, over_signed.as_slice()),
             None => (certificate, all),
         };
         let parsed = ParsedCertificate::try_from(certificate)?;
@@ -147,8 +147,13 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let shown = Shown::of(certificate).map(|shown| shown.certificate);
-        verify_tls12_signature(message, shown.as_ref().unwrap_or(certificate), signature, &self.algorithms)
+        let converted = Converted::of(certificate).map(|converted| converted.certificate);
+        verify_tls12_signature(
+            message,
+            converted.as_ref().unwrap_or(certificate),
+            signature,
+            &self.algorithms,
+        )
     }
 
     fn verify_tls13_signature(
@@ -157,8 +162,13 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let shown = Shown::of(certificate).map(|shown| shown.certificate);
-        verify_tls13_signature(message, shown.as_ref().unwrap_or(certificate), signature, &self.algorithms)
+        let converted = Converted::of(certificate).map(|converted| converted.certificate);
+        verify_tls13_signature(
+            message,
+            converted.as_ref().unwrap_or(certificate),
+            signature,
+            &self.algorithms,
+        )
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

@@ -31,7 +31,7 @@ impl Storage {
     }
 
     /// How long a client waits before it looks for an answer again: until something happens in a store far away.
-    pub(crate) fn patience_ms(&self) -> u64 {
+    pub(crate) fn timeout_ms(&self) -> u64 {
         const MOST_MS: u64 = 10;
         match self {
             Self::Disk(_) => 1,

@@ -10,7 +10,7 @@ use milepost_wire::messages::delete_records::{
 
 use super::{Context, Handled};
 use crate::config::TopicSettings;
-use crate::node::{DurableWait, Edge, GivenUp, Node, RequestKey, Which};
+use crate::node::{DurableWait, Edge, GivenUp, Node, RefusalScope, RequestKey};
 
 /// Deletes everything that is durable.
 const HIGH_WATERMARK: i64 = -1;
@@ -76,10 +76,10 @@ fn delete(
 }
 
 impl DurableWait for (RequestKey, Deletions) {
-    fn refuse(&mut self, which: Which, why: GivenUp) {
+    fn refuse(&mut self, scope: RefusalScope, why: GivenUp) {
         let code = why.code_of_leader(ErrorCode::NotLeaderOrFollower);
         for partition in self.1.topics.iter_mut().flat_map(|(_, partitions)| partitions) {
-            if partition.result.is_ok_and(|id| which.includes(id)) {
+            if partition.result.is_ok_and(|id| scope.includes(id)) {
                 partition.result = Err(code);
             }
         }

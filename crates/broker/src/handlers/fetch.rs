@@ -20,7 +20,7 @@ use milepost_wire::messages::fetch::{
 
 use super::{Context, Handled};
 use crate::fetch_sessions::{SessionId, SessionPartition};
-use crate::node::{Awaited, ConnectionId, FetchWait, Node, Patience, RequestKey, UnfinishedFetch};
+use crate::node::{Awaited, ConnectionId, FetchWait, Node, RequestKey, UnfinishedFetch, WaitPolicy};
 use crate::placement::Broker;
 
 use plan::{FetchPlan, PlanSession};
@@ -44,8 +44,8 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &FetchReque
     };
     let max_wait_ms = u64::try_from(request.max_wait_ms).unwrap_or(0);
     let deadline = context.now.monotonic.plus_ms(max_wait_ms);
-    let patience = if max_wait_ms == 0 { Patience::None } else { Patience::UntilDeadline };
-    Look::new(plan, patience).go_on(node, context.key.clone(), deadline);
+    let wait_policy = if max_wait_ms == 0 { WaitPolicy::ReadAvailable } else { WaitPolicy::UntilDeadline };
+    Look::new(plan, wait_policy).go_on(node, context.key.clone(), deadline);
     Ok(())
 }
 
@@ -54,7 +54,7 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &FetchReque
 fn end_earlier(node: &mut Node, connection: ConnectionId, session: SessionId) {
     let is_earlier = node.fetch_in_session(session).is_some_and(|wait| wait.key.connection == connection);
     if is_earlier && let Some(wait) = node.take_fetch_in_session(session) {
-        wait.read_again(node, Patience::NoStep);
+        wait.read_again(node, WaitPolicy::RespondNow);
     }
 }
 
@@ -83,15 +83,21 @@ impl UnfinishedFetch for Unfinished {
         read::may_be_enough(logs, &self.plan, &self.found, min_bytes)
     }
 
-    fn read_again(self: Box<Self>, node: &mut Node, key: RequestKey, deadline: Instant, patience: Patience) {
-        Look::new(self.plan, patience).go_on(node, key, deadline);
+    fn read_again(
+        self: Box<Self>,
+        node: &mut Node,
+        key: RequestKey,
+        deadline: Instant,
+        wait_policy: WaitPolicy,
+    ) {
+        Look::new(self.plan, wait_policy).go_on(node, key, deadline);
     }
 }
 
 /// A fetch that reads its partitions.
 struct Look {
     plan: FetchPlan,
-    patience: Patience,
+    wait_policy: WaitPolicy,
     answers: Answers,
     /// [`Node::last_fetch_wake`] when it read the first partition.
     since: u64,
@@ -111,21 +117,21 @@ impl UnfinishedFetch for Look {
         node: &mut Node,
         key: RequestKey,
         deadline: Instant,
-        patience: Patience,
+        wait_policy: WaitPolicy,
     ) {
-        self.patience = self.patience.min(patience);
+        self.wait_policy = self.wait_policy.min(wait_policy);
         self.go_on(node, key, deadline);
     }
 }
 
 impl Look {
-    fn new(plan: FetchPlan, patience: Patience) -> Self {
-        Self { plan, patience, answers: Answers::default(), since: 0, charged_bytes: 0, begun: None }
+    fn new(plan: FetchPlan, wait_policy: WaitPolicy) -> Self {
+        Self { plan, wait_policy, answers: Answers::default(), since: 0, charged_bytes: 0, begun: None }
     }
 
     /// Reads as far as the budget allows. After the last partition it responds if there are enough bytes or if it may not wait.
     fn go_on(mut self, node: &mut Node, key: RequestKey, deadline: Instant) {
-        if self.patience != Patience::NoStep && node.is_fetch_budget_spent() {
+        if self.wait_policy != WaitPolicy::RespondNow && node.is_fetch_budget_spent() {
             return self.pause(node, key, deadline);
         }
         if self.begun.is_none() {
@@ -137,13 +143,14 @@ impl Look {
             0 => FirstBatch::OnlyIfFits,
             _ => FirstBatch::AlwaysWhole,
         };
-        if self.answers.read_on(node, &key, &self.plan, (max_bytes, first), self.patience) == Progress::Paused
+        if self.answers.read_on(node, &key, &self.plan, (max_bytes, first), self.wait_policy)
+            == Progress::Paused
         {
             self.begun.get_or_insert(node.called_at());
             self.answers.own_pieces();
             if self.answers.bytes >= min_bytes {
                 // These records will be sent, so other fetches of the client must not count on the same part of its limit.
-                self.patience = self.patience.min(Patience::None);
+                self.wait_policy = self.wait_policy.min(WaitPolicy::ReadAvailable);
                 self.charge(node, &key);
             }
             return self.pause(node, key, deadline);
@@ -152,7 +159,7 @@ impl Look {
         // Changes during each look could otherwise start the next one for ever.
         let is_overdue = self.begun.is_some() && deadline <= node.called_at();
         let nothing_asked = self.answers.partitions.is_empty();
-        if self.patience == Patience::UntilDeadline
+        if self.wait_policy == WaitPolicy::UntilDeadline
             && !is_overdue
             && !nothing_asked
             && !self.answers.is_complete(min_bytes)

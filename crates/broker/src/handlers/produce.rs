@@ -21,7 +21,7 @@ use super::{CloseConnection, Context, Handled};
 use crate::access::{PermittedPartition, PermittedTopic};
 use crate::errors::{self, Refusal};
 use crate::node::{
-    Answer, Checked, ClosedBatch, DurableWait, Edge, GivenUp, Node, RequestKey, Verdicts, Which,
+    Answer, Checked, ClosedBatch, DurableWait, Edge, GivenUp, Node, RefusalScope, RequestKey, Verdicts,
 };
 
 /// The client id with which Kafka's own tools may write to internal topics.
@@ -363,11 +363,11 @@ fn single_batch(version: i16, records: Option<&[u8]>) -> Result<BatchView<'_>, R
 }
 
 impl DurableWait for (RequestKey, Produced) {
-    fn refuse(&mut self, which: Which, why: GivenUp) {
+    fn refuse(&mut self, scope: RefusalScope, why: GivenUp) {
         let Produced::Answered(topics) = &mut self.1 else { return };
         let code = why.code_of_leader(ErrorCode::RequestTimedOut);
         for partition in topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
-            if partition.result.as_ref().is_ok_and(|written| which.includes(written.partition)) {
+            if partition.result.as_ref().is_ok_and(|written| scope.includes(written.partition)) {
                 partition.result = Err(code.into());
             }
         }

@@ -14,7 +14,7 @@ use milepost_wire::messages::write_txn_markers::{
 
 use super::{Context, Handled};
 use crate::errors;
-use crate::node::{DurableWait, Edge, GivenUp, Node, RequestKey, Which};
+use crate::node::{DurableWait, Edge, GivenUp, Node, RefusalScope, RequestKey};
 use crate::topics::OFFSETS_TOPIC;
 
 /// From this version of transactions on, a marker's epoch is higher than that of the data.
@@ -80,11 +80,11 @@ fn write(
 }
 
 impl DurableWait for (RequestKey, Markers) {
-    fn refuse(&mut self, which: Which, why: GivenUp) {
+    fn refuse(&mut self, scope: RefusalScope, why: GivenUp) {
         let code = why.code_of_leader(ErrorCode::UnknownTopicOrPartition);
         let topics = self.1.0.iter_mut().flat_map(|(_, topics)| topics);
         for (_, result) in topics.flat_map(|(_, partitions)| partitions) {
-            if result.is_ok_and(|partition| which.includes(partition)) {
+            if result.is_ok_and(|partition| scope.includes(partition)) {
                 *result = Err(code);
             }
         }

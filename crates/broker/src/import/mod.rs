@@ -142,7 +142,7 @@ pub fn import(
         ));
     }
     if import.mode == Mode::Write {
-        target::write(&import.to, &source, &survey, settings, target::Surroundings { clock, random, tell })?;
+        target::write(&import.to, &source, &survey, settings, target::ImportContext { clock, random, tell })?;
     }
     Ok(Imported {
         format_level: milepost_metadata::FORMAT_LEVEL_MIN,

@@ -33,7 +33,7 @@ pub(super) const TOPICS_PER_BATCH: usize = 500;
 pub(super) const PRODUCER_ID_GAP: i64 = 1_000_000;
 
 /// Time, randomness, and the function that reports progress.
-pub(super) struct Surroundings<'a> {
+pub(super) struct ImportContext<'a> {
     pub(super) clock: &'a dyn Fn() -> Now,
     pub(super) random: &'a mut dyn Random,
     pub(super) tell: &'a mut dyn FnMut(Progress),
@@ -52,9 +52,9 @@ pub(super) fn write(
     source: &Source,
     survey: &Survey,
     settings: &BrokerSettings,
-    surroundings: Surroundings<'_>,
+    context: ImportContext<'_>,
 ) -> Result<(), ImportError> {
-    let Surroundings { clock, random, tell } = surroundings;
+    let ImportContext { clock, random, tell } = context;
     let highest_epoch = survey.highest_epoch.and_then(|epoch| u32::try_from(epoch.0).ok());
     let mut target = Target::open(folder, highest_epoch.unwrap_or(0), settings, clock)?;
     let topics = topics(source, settings, random);

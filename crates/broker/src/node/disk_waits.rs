@@ -12,7 +12,7 @@ use crate::errors::Refusal;
 /// A request with its results, until they are durable.
 pub(crate) trait DurableWait {
     /// Refuses results that are not known to be durable. They may become so later.
-    fn refuse(&mut self, which: Which, why: GivenUp);
+    fn refuse(&mut self, scope: RefusalScope, why: GivenUp);
 
     /// Continues when all results are durable or refused.
     fn finish(self: Box<Self>, node: &mut Node, now: Now);
@@ -51,13 +51,13 @@ impl GivenUp {
 
 /// The results of a request that are refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Which {
+pub(crate) enum RefusalScope {
     All,
     /// Those in one partition.
     In(TopicPartition),
 }
 
-impl Which {
+impl RefusalScope {
     pub(crate) fn includes(self, partition: TopicPartition) -> bool {
         match self {
             Self::All => true,
@@ -91,9 +91,9 @@ struct Changes<T> {
 }
 
 impl<T: ChangeResult> DurableWait for Changes<T> {
-    fn refuse(&mut self, which: Which, why: GivenUp) {
+    fn refuse(&mut self, scope: RefusalScope, why: GivenUp) {
         // A new partition that is deleted already did exist.
-        if which == Which::All {
+        if scope == RefusalScope::All {
             self.results.iter_mut().for_each(|result| result.refuse(why.code_of_controller()));
         }
     }
@@ -163,7 +163,7 @@ impl Node {
     ) {
         let Some(owned) = &mut self.ownership else {
             let written = needs.iter().map(|(id, _)| *id);
-            written.for_each(|id| then.refuse(Which::In(id), GivenUp::Fenced));
+            written.for_each(|id| then.refuse(RefusalScope::In(id), GivenUp::Fenced));
             return then.finish(self, now);
         };
         needs.retain(|(id, last)| match owned.logs.log(*id) {
@@ -173,7 +173,7 @@ impl Node {
             }
             // Nothing would wake a request that waits for a deleted partition.
             None => {
-                then.refuse(Which::In(*id), GivenUp::TopicDeleted);
+                then.refuse(RefusalScope::In(*id), GivenUp::TopicDeleted);
                 false
             }
         });

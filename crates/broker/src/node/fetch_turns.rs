@@ -9,7 +9,7 @@ use milepost_wire::encode_around_records;
 use milepost_wire::messages::fetch::FetchResponse;
 
 use super::Node;
-use super::fetch_waits::{FetchWaits, Patience};
+use super::fetch_waits::{FetchWaits, WaitPolicy};
 use super::request::RequestKey;
 
 impl Node {
@@ -30,7 +30,7 @@ impl Node {
         let Some(fetches) = self.fetches_mut().filter(|fetches| fetches.has_paused()) else { return };
         fetches.budget.begin_paused();
         while let Some(wait) = self.fetches_mut().and_then(FetchWaits::take_paused) {
-            wait.read_again(self, Patience::UntilDeadline);
+            wait.read_again(self, WaitPolicy::UntilDeadline);
         }
         // Requests may have waited for these responses.
         self.release_answers(now);

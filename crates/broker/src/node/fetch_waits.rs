@@ -30,13 +30,13 @@ pub(super) enum WakeReason {
     Deletion,
 }
 
-/// For what a fetch may wait, from the least to the most.
+/// How long a fetch may delay its response, from the least to the most.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Patience {
+pub(crate) enum WaitPolicy {
     /// It gets its response now, with the records that the budget of this step allows.
-    NoStep,
+    RespondNow,
     /// It reads the records that exist, which may take several steps.
-    None,
+    ReadAvailable,
     /// It also waits if it finds too little.
     UntilDeadline,
 }
@@ -71,7 +71,13 @@ pub(crate) trait UnfinishedFetch {
     fn may_be_enough(&self, node: &Node, logs: &LogSet, key: &RequestKey) -> bool;
 
     /// Reads again or reads on, and responds if there is enough or if it may not wait.
-    fn read_again(self: Box<Self>, node: &mut Node, key: RequestKey, deadline: Instant, patience: Patience);
+    fn read_again(
+        self: Box<Self>,
+        node: &mut Node,
+        key: RequestKey,
+        deadline: Instant,
+        wait_policy: WaitPolicy,
+    );
 }
 
 /// A fetch that found too few bytes, or is paused because the budget of a step was used up.
@@ -92,9 +98,9 @@ impl FetchWait {
         self.partitions.len() / PARTITIONS_PER_ENTRY
     }
 
-    pub(crate) fn read_again(self, node: &mut Node, patience: Patience) {
+    pub(crate) fn read_again(self, node: &mut Node, wait_policy: WaitPolicy) {
         self.end_pause(node);
-        self.fetch.read_again(node, self.key, self.deadline, patience);
+        self.fetch.read_again(node, self.key, self.deadline, wait_policy);
     }
 
     /// Drops what it has read. The caller responds.
@@ -351,9 +357,12 @@ impl Node {
             if (why != WakeReason::Growth || self.may_be_enough(id))
                 && let Some(wait) = self.fetches_mut().and_then(|fetches| fetches.take(id))
             {
-                let patience =
-                    if why == WakeReason::Deletion { Patience::None } else { Patience::UntilDeadline };
-                wait.read_again(self, patience);
+                let wait_policy = if why == WakeReason::Deletion {
+                    WaitPolicy::ReadAvailable
+                } else {
+                    WaitPolicy::UntilDeadline
+                };
+                wait.read_again(self, wait_policy);
             }
         }
     }

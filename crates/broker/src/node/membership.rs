@@ -9,7 +9,7 @@ use milepost_metadata::{
 use milepost_model::{Instant, Now, Offset};
 use milepost_wire::ErrorCode;
 
-use super::fetch_waits::Patience;
+use super::fetch_waits::WaitPolicy;
 use super::opening::StartError;
 use super::ownership::Ownership;
 use super::roster::Roster;
@@ -224,7 +224,7 @@ impl Node {
         self.set_now(now);
         self.pause();
         let fetches = self.ownership.as_mut().map(|owned| owned.waits.fetches.take_all());
-        fetches.into_iter().flatten().for_each(|wait| wait.read_again(self, Patience::NoStep));
+        fetches.into_iter().flatten().for_each(|wait| wait.read_again(self, WaitPolicy::RespondNow));
         self.audit_loss(successor, successor.map_or(TakeoverCause::Failure, |_| TakeoverCause::HandOver));
         self.drop_ownership(now);
         if successor.is_none() {

@@ -9,7 +9,7 @@ use milepost_model::Now;
 use milepost_wire::ApiKey;
 
 use super::Node;
-use super::fetch_waits::Patience;
+use super::fetch_waits::WaitPolicy;
 use super::request::{CloseConnection, ConnectionId, Context, Handled, HeldFrame};
 
 /// Which other requests of its connection may have no response yet when a request begins.
@@ -114,7 +114,7 @@ impl Node {
         }
         // A fetch that waits for more records would delay this request. It gets the records that exist.
         for wait in self.take_fetches_of(key.connection) {
-            wait.read_again(self, Patience::None);
+            wait.read_again(self, WaitPolicy::ReadAvailable);
         }
         let begins = self.connections.get_mut().begin(key);
         if !begins {

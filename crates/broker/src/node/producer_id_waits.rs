@@ -4,7 +4,7 @@ use milepost_metadata::MetadataRecord;
 use milepost_model::{Now, Offset, ProducerId};
 
 use super::Node;
-use super::disk_waits::{DurableWait, GivenUp, Which};
+use super::disk_waits::{DurableWait, GivenUp, RefusalScope};
 use super::request::DISK_WAIT_MS;
 use crate::producer_ids::BLOCK_LENGTH;
 
@@ -18,7 +18,7 @@ struct Reservation {
 }
 
 impl DurableWait for Reservation {
-    fn refuse(&mut self, _: Which, _: GivenUp) {
+    fn refuse(&mut self, _: RefusalScope, _: GivenUp) {
         self.is_given_up = true;
     }
 

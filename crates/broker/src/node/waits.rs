@@ -18,9 +18,9 @@ use milepost_transactions::Reply as TransactionsReply;
 use super::Node;
 use super::batch_checks::{CheckWaits, HeldForChecks};
 use super::coordinator_waits::CoordinatorWaits;
-use super::disk_waits::{DurableWait, GivenUp, Which};
+use super::disk_waits::{DurableWait, GivenUp, RefusalScope};
 use super::durable_waits::DurableWaits;
-use super::fetch_waits::{FetchWait, FetchWaits, Patience, WakeReason};
+use super::fetch_waits::{FetchWait, FetchWaits, WaitPolicy, WakeReason};
 use super::group_waits::{GroupResults, GroupWait};
 use super::load_waits::LoadWaits;
 use super::logins::FailedLogin;
@@ -188,7 +188,7 @@ impl Waits {
             turns: _,
         } = self;
         let refuse =
-            |wait: &mut Box<dyn DurableWait>| wait.refuse(Which::In(partition), GivenUp::TopicDeleted);
+            |wait: &mut Box<dyn DurableWait>| wait.refuse(RefusalScope::In(partition), GivenUp::TopicDeleted);
         fetches.wake(&[partition], WakeReason::Deletion);
         disk.forget_partition(partition, refuse)
     }
@@ -279,7 +279,7 @@ impl Node {
                 self.end_pattern_wait(now, wait, Err(refusal));
             }
             Unanswered::Disk(mut wait) => {
-                wait.refuse(Which::All, why);
+                wait.refuse(RefusalScope::All, why);
                 wait.finish(self, now);
             }
             Unanswered::Group(wait, results) => self.finish_group_wait(now, wait, results),
@@ -287,7 +287,10 @@ impl Node {
             // It gets the records that there are.
             Unanswered::Fetch(wait) => {
                 let is_due = matches!(why, GivenUp::TimedOut);
-                wait.read_again(self, if is_due { Patience::None } else { Patience::NoStep });
+                wait.read_again(
+                    self,
+                    if is_due { WaitPolicy::ReadAvailable } else { WaitPolicy::RespondNow },
+                );
             }
             Unanswered::Turn(turn) => turn.take(self, now),
             Unanswered::Unproven(request) => self.refuse_unproven(now, &request),

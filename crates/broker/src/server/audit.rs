@@ -26,7 +26,7 @@ use crate::node::Node;
 /// The pause before the thread tries again to write, for example because the disk is full.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// How long a stop waits for each of the last batches.
-const STOP_PATIENCE: Duration = Duration::from_secs(2);
+const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 /// Who can read a new file: its owner and its group.
 const MODE: u32 = 0o640;
 /// How much of the end of the file a start reads: more than a `Stop` line has.
@@ -89,9 +89,9 @@ impl AuditWriter {
     }
 
     /// Writes the last events. Returns whether that was possible in this time.
-    fn finish(&self, last: impl IntoIterator<Item = AuditBatch>, patience: Duration) -> bool {
+    fn finish(&self, last: impl IntoIterator<Item = AuditBatch>, timeout: Duration) -> bool {
         last.into_iter().map(Some).chain([None]).all(|next| {
-            let is_ready = !self.is_writing.get() || self.written.recv_timeout(patience).is_ok();
+            let is_ready = !self.is_writing.get() || self.written.recv_timeout(timeout).is_ok();
             self.is_writing.set(!is_ready);
             self.deliver(|| next);
             is_ready
@@ -112,7 +112,7 @@ pub(super) fn finish(shared: &Shared, failure: Option<&str>) {
     let Some(writer) = &shared.audit else { return };
     let stopped = of_server(&shared.node.borrow(), shared.clock.now().wall, Action::Stop);
     let stopped = Event { detail: failure.map(|why| cut(why).into_owned()), ..stopped };
-    if !writer.finish(last.into_iter().chain([alone(stopped)]), STOP_PATIENCE) {
+    if !writer.finish(last.into_iter().chain([alone(stopped)]), STOP_TIMEOUT) {
         tracing::error!("the last events are missing in the audit log: it could not be written in time");
     }
 }
@@ -215,7 +215,7 @@ mod tests {
     use super::*;
 
     /// Long enough for a busy machine; only a failure waits for it.
-    const PATIENCE: Duration = Duration::from_secs(60);
+    const TIMEOUT: Duration = Duration::from_secs(60);
 
     fn batch(dropped: u64) -> Option<AuditBatch> {
         Some(AuditBatch { events: Vec::new(), dropped, time: Timestamp(0) })
@@ -229,7 +229,7 @@ mod tests {
         let settings = AuditSettings { target: AuditTarget::File(path.into()), format: AuditFormat::Json };
         assert!(check_audit(Some(&settings)).is_ok());
         let writer = AuditWriter::start(settings, event(Action::Start), Arc::default()).unwrap();
-        assert!(writer.finish(batch(0), PATIENCE), "the first line is written");
+        assert!(writer.finish(batch(0), TIMEOUT), "the first line is written");
         writer
     }
 
@@ -242,9 +242,9 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let (path, old) = (folder.path().join("audit.log"), folder.path().join("audit.log.1"));
         let writer = start(&path);
-        assert!(writer.finish(batch(1), PATIENCE));
+        assert!(writer.finish(batch(1), TIMEOUT));
         std::fs::rename(&path, &old).unwrap();
-        assert!(writer.finish(batch(2), PATIENCE) && writer.finish(batch(3), PATIENCE));
+        assert!(writer.finish(batch(2), TIMEOUT) && writer.finish(batch(3), TIMEOUT));
         assert_eq!([lines(&old), lines(&path)], [2, 2]);
     }
 
@@ -281,7 +281,7 @@ mod tests {
         writer.deliver(|| panic!("the events must wait in the node"));
         assert!(!writer.finish(None, Duration::ZERO), "a stop does not wait for ever");
         std::fs::remove_dir(&path).unwrap();
-        assert!(writer.finish(None, PATIENCE), "the thread tries again");
+        assert!(writer.finish(None, TIMEOUT), "the thread tries again");
         assert_eq!(lines(&path), 1);
     }
 

@@ -250,13 +250,13 @@ impl Visit {
         }
         let idle = Duration::from_millis(self.shared.idle_max_ms);
         let must_log_in = self.entrance.request_max.is_some() && self.client.login.is_none();
-        let patience =
+        let idle_timeout =
             if must_log_in && self.origin == Origin::Client { idle.min(CLIENT_TIME) } else { idle };
         tokio::select! {
             biased;
             () = self.clustered.until(|| self.clustered.is_serving.get()) => Ok(true),
-            read = timeout(patience, stream.incoming.read(&mut stream.unread)) => {
-                Ok(read.map_err(|_| io::Error::other(format!("the client sent nothing for {patience:?}")))?? > 0)
+            read = timeout(idle_timeout, stream.incoming.read(&mut stream.unread)) => {
+                Ok(read.map_err(|_| io::Error::other(format!("the client sent nothing for {idle_timeout:?}")))?? > 0)
             }
             () = self.turn_to_close() => Ok(false),
         }

@@ -138,8 +138,8 @@ impl Owner<'_> {
     async fn escape(&self) {
         let Some(successor) = self.find_successor(|_| true).await else { return };
         // The store may have just come back for all.
-        let patience = self.clustered.cluster.failover_time() * STORE_FAILOVERS;
-        if !self.within(patience, || !self.lacks_store()).await {
+        let store_timeout = self.clustered.cluster.failover_time() * STORE_FAILOVERS;
+        if !self.within(store_timeout, || !self.lacks_store()).await {
             tracing::warn!("this server cannot reach the store, but the server {} can", successor.name);
             self.give_to(&successor);
         }

@@ -134,13 +134,13 @@ impl Handshakes {
 
     async fn agree(&self, tls: &Tls, stream: &TcpStream) -> Result<(ServerConnection, Principal), Failure> {
         let mut connection = tls.accept()?;
-        let mut patience = Patience(CLIENT_TIME);
+        let mut time_left = TimeLeft(CLIENT_TIME);
         while connection.is_handshaking() {
-            let received = patience.receive(stream).await?;
+            let received = time_left.receive(stream).await?;
             let result;
             (connection, result) = self.process(connection, received).await?;
             // An error is told to the client too.
-            let sent = patience.send(stream, &mut connection).await;
+            let sent = time_left.send(stream, &mut connection).await;
             result.map_err(|error| Failure::of(&error))?;
             sent?;
         }
@@ -193,9 +193,9 @@ fn feed(connection: &mut ServerConnection, mut received: &[u8]) -> io::Result<()
 }
 
 /// How long the server still waits for a client.
-struct Patience(Duration);
+struct TimeLeft(Duration);
 
-impl Patience {
+impl TimeLeft {
     async fn wait(&mut self, ready: impl Future<Output = io::Result<()>>) -> Result<(), String> {
         let begun = Instant::now();
         let ready = tokio::time::timeout(self.0, ready).await;
@@ -269,7 +269,7 @@ mod tests {
         let _silent = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let (stream, _) = listener.accept().await.unwrap();
         let begun = Instant::now();
-        let why = Patience(CLIENT_TIME).receive(&stream).await.unwrap_err();
+        let why = TimeLeft(CLIENT_TIME).receive(&stream).await.unwrap_err();
         assert_eq!(why, "the client did not complete the TLS handshake within 30s");
         assert!(begun.elapsed() >= CLIENT_TIME);
     }

@@ -123,13 +123,13 @@ impl Monitor {
     }
 
     /// Asks the event loop.
-    fn ask<T>(&self, question: fn(SyncSender<T>) -> Question, patience: Duration) -> Result<T, String> {
+    fn ask<T>(&self, question: fn(SyncSender<T>) -> Question, timeout: Duration) -> Result<T, String> {
         let (answer, answered) = sync_channel(1);
         let stopping = || "the server is stopping".to_owned();
         self.questions.send(question(answer)).map_err(|_| stopping())?;
-        answered.recv_timeout(patience).map_err(|error| match error {
+        answered.recv_timeout(timeout).map_err(|error| match error {
             RecvTimeoutError::Timeout => {
-                format!("the server is busy: it did not answer within {} ms", patience.as_millis())
+                format!("the server is busy: it did not answer within {} ms", timeout.as_millis())
             }
             RecvTimeoutError::Disconnected => stopping(),
         })

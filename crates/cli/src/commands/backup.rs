@@ -6,7 +6,7 @@ use clap::Args;
 use milepost_admin::counted;
 use milepost_broker::backup::{Backup, Copied, Source, backup};
 use milepost_broker::server::SystemClock;
-use milepost_remote::{RemoteStore, Surroundings, open_store};
+use milepost_remote::{Environment, RemoteStore, open_store};
 use milepost_volumes::export;
 
 use crate::cluster_flags::Format;
@@ -70,7 +70,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
 
 /// The store that `--store` names.
 pub(super) fn store(address: &str) -> Result<RemoteStore, Failure> {
-    open_store(address, &Surroundings::of_this_process())
+    open_store(address, &Environment::of_this_process())
         .map_err(|error| Failure::Usage(format!("--store: {error}")))
 }
 

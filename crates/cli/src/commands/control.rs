@@ -13,7 +13,7 @@ use crate::failure::{self, Failure};
 use crate::{exit_code, output};
 
 /// How long the server may take, beyond the time that a verdict waits.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 const WRITES: [&str; 3] = ["commit", "produce", "end-transaction"];
 
 /// The flags of `control`.
@@ -195,11 +195,11 @@ fn send(control: &Control) -> Result<Value, Failure> {
     let (path, body) = control.action.request();
     let scheme = if base.contains("://") { "" } else { "http://" };
     let url = format!("{scheme}{}/{path}", base.trim_end_matches('/'));
-    let patience = PATIENCE + Duration::from_millis(body["wait_ms"].as_u64().unwrap_or(0));
+    let timeout = TIMEOUT + Duration::from_millis(body["wait_ms"].as_u64().unwrap_or(0));
     let request = Request { url: &url, method: Method::Post(&body.to_string()), headers: &[] };
     let foreign = || Failure::Failed(format!("{base} takes no commands; {HINT}"));
     let parse = |answer: &[u8]| serde_json::from_slice::<Value>(answer).map_err(|_| foreign());
-    match milepost_http::send(request, &Authorities::System, patience) {
+    match milepost_http::send(request, &Authorities::System, timeout) {
         Ok(answer) => parse(&answer),
         Err(HttpError::Refused { status, answer, .. }) => {
             let why = parse(&answer)?["error"].as_str().ok_or_else(foreign)?.to_owned();

@@ -31,7 +31,7 @@ const COLLECTED: Metric = Metric::gauge(
 );
 
 /// How long an operation takes at most, unless `--timeout` says otherwise. Until then the page shows the last numbers.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The flags of `exporter`.
 #[derive(Debug, Args)]
@@ -64,9 +64,9 @@ struct Last {
 
 /// What the port shows; `None` until the cluster was asked for the first time.
 #[derive(Default)]
-struct Shown(Mutex<Option<Last>>);
+struct PageCache(Mutex<Option<Last>>);
 
-impl Shown {
+impl PageCache {
     fn with<T>(&self, look: impl FnOnce(Option<&Last>) -> T) -> T {
         look(self.0.lock().unwrap_or_else(PoisonError::into_inner).as_ref())
     }
@@ -78,7 +78,7 @@ impl Shown {
 
 const NOT_YET: &str = "the cluster has not answered yet";
 
-impl Source for Shown {
+impl Source for PageCache {
     fn metrics(&self) -> Result<Arc<str>, String> {
         self.with(|last| last.map(|last| Arc::clone(&last.page))).ok_or_else(|| NOT_YET.to_owned())
     }
@@ -102,9 +102,9 @@ pub(crate) fn run(exporter: &Exporter) -> Result<(), Failure> {
         || TcpListener::bind((host.as_str(), *port)).and_then(|socket| Ok((socket.local_addr()?, socket)));
     let (address, socket) = listen()
         .map_err(|error| Failure::Failed(format!("cannot listen on {}: {error}", exporter.listen)))?;
-    let mut cluster = exporter.cluster.connect_for_steps_of(PATIENCE)?;
-    let shown = Arc::new(Shown::default());
-    milepost_metrics::serve(socket, Arc::clone(&shown) as Arc<dyn Source>)
+    let mut cluster = exporter.cluster.connect_for_steps_of(TIMEOUT)?;
+    let cache = Arc::new(PageCache::default());
+    milepost_metrics::serve(socket, Arc::clone(&cache) as Arc<dyn Source>)
         .map_err(|error| Failure::Failed(format!("cannot start a thread: {error}")))?;
     output::print(&format!("milepost exporter ready listen={address}\n"))?;
     let started_at = SystemTime::now();
@@ -116,7 +116,7 @@ pub(crate) fn run(exporter: &Exporter) -> Result<(), Failure> {
             return Ok(());
         }
         report(&mut reported, &collected);
-        shown.replace(last(collected, begun.elapsed(), started_at));
+        cache.replace(last(collected, begun.elapsed(), started_at));
         if cluster.pause(exporter.interval.saturating_sub(begun.elapsed())).is_err() {
             return Ok(());
         }

@@ -25,8 +25,8 @@ pub(super) struct Printed {
 /// The keys of the user. `profile` names a profile in the settings of the connection.
 pub(crate) fn aws_login(profile: Option<String>) -> Renewed<AwsKeys> {
     let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
-    Renewed::new(move |patience| {
-        let found = find(profile.as_deref(), &variable, patience);
+    Renewed::new(move |timeout| {
+        let found = find(profile.as_deref(), &variable, timeout);
         found.map_err(|why| format!("cannot get the keys of AWS: {why}"))
     })
 }
@@ -34,7 +34,7 @@ pub(crate) fn aws_login(profile: Option<String>) -> Renewed<AwsKeys> {
 fn find(
     profile: Option<&str>,
     variable: Environment<'_>,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<Lease<AwsKeys>, String> {
     let from_environment = || {
         Some(AwsKeys {
@@ -53,12 +53,12 @@ fn find(
     let lease = match (own, settings) {
         (Some(value), _) => Lease { value, lasts: None },
         (None, Some(settings)) if name.is_some() || has_keys(&settings) => {
-            of_profile(name.as_deref().unwrap_or("default"), &settings, patience)?
+            of_profile(name.as_deref().unwrap_or("default"), &settings, timeout)?
         }
         (None, None) if name.is_some() => {
             return Err(format!("there is no profile {:?} in ~/.aws", name.unwrap_or_default()));
         }
-        _ => instance::keys(variable, patience)?,
+        _ => instance::keys(variable, timeout)?,
     };
     Ok(Lease { value: AwsKeys { region, ..lease.value }, ..lease })
 }
@@ -72,14 +72,14 @@ fn has_keys(settings: &Profile) -> bool {
     settings.keys().any(is_origin)
 }
 
-fn of_profile(name: &str, settings: &Profile, patience: Duration) -> Result<Lease<AwsKeys>, String> {
+fn of_profile(name: &str, settings: &Profile, timeout: Duration) -> Result<Lease<AwsKeys>, String> {
     let value = |name: &str| settings.get(name).cloned();
     if let (Some(id), Some(secret)) = (value("aws_access_key_id"), value("aws_secret_access_key")) {
         let keys = AwsKeys { id, secret, session_token: value("aws_session_token"), region: None };
         return Ok(Lease { value: keys, lasts: None });
     }
     if let Some(command) = value("credential_process") {
-        let printed = process::output_of(&command, patience);
+        let printed = process::output_of(&command, timeout);
         let printed =
             printed.map_err(|why| format!("the credential_process of the profile {name:?}: {why}"))?;
         return printed_keys(printed.as_bytes());
@@ -87,7 +87,7 @@ fn of_profile(name: &str, settings: &Profile, patience: Duration) -> Result<Leas
     // Roles and single sign-on: AWS's own command line has them, with its cache and its questions.
     let command =
         format!("aws configure export-credentials --format process --profile {}", quote::quoted(name));
-    let printed = process::output_of(&command, patience);
+    let printed = process::output_of(&command, timeout);
     let printed = printed.map_err(|why| {
         format!("the profile {name:?} has no keys, so the AWS command line must get them: `{command}`: {why}")
     })?;

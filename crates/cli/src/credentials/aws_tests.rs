@@ -3,7 +3,7 @@ use std::net::TcpListener;
 
 use super::*;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const PRINTED: &str = r#"{"Version":1,"AccessKeyId":"P","SecretAccessKey":"hidden","SessionToken":"t","Expiration":"2100-01-01T00:00:00Z"}"#;
 
 /// The id of the keys that are found with these variables and files, their session token, and the region.
@@ -21,7 +21,7 @@ fn found(
         "HOME" => home.path().to_str().map(str::to_owned),
         _ => variables.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned()),
     };
-    let keys = find(profile, &variable, PATIENCE)?.value;
+    let keys = find(profile, &variable, TIMEOUT)?.value;
     assert!(keys.secret == "hidden" && !format!("{keys:?}").contains("hidden"));
     Ok((keys.id, keys.session_token, keys.region))
 }

@@ -11,23 +11,23 @@ use super::aws::printed_keys;
 use super::{Environment, time_until};
 
 /// How long the service of a machine can take to answer. Outside of AWS, nothing answers at its address.
-const INSTANCE_PATIENCE: Duration = Duration::from_secs(1);
+const INSTANCE_TIMEOUT: Duration = Duration::from_secs(1);
 const INSTANCE: &str = "http://169.254.169.254";
 const CONTAINER: &str = "http://169.254.170.2";
 /// How long the machine's service accepts the token that it asks for.
 const TOKEN_SECONDS: &str = "60";
 
 /// Finds keys for a pod with a service account, for a container, or for a machine.
-pub(super) fn keys(variable: Environment<'_>, patience: Duration) -> Result<Lease<AwsKeys>, String> {
+pub(super) fn keys(variable: Environment<'_>, timeout: Duration) -> Result<Lease<AwsKeys>, String> {
     if let (Some(role), Some(path)) = (variable("AWS_ROLE_ARN"), variable("AWS_WEB_IDENTITY_TOKEN_FILE")) {
-        return of_service_account(&role, &path, variable, patience);
+        return of_service_account(&role, &path, variable, timeout);
     }
     let relative =
         variable("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI").map(|path| format!("{CONTAINER}{path}"));
     if let Some(url) = relative.or_else(|| variable("AWS_CONTAINER_CREDENTIALS_FULL_URI")) {
-        return of_container(&url, variable, patience);
+        return of_container(&url, variable, timeout);
     }
-    of_machine(variable, patience.min(INSTANCE_PATIENCE)).map_err(|why| {
+    of_machine(variable, timeout.min(INSTANCE_TIMEOUT)).map_err(|why| {
         format!(
             "there are none in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY or in ~/.aws, and this machine has no role in \
              AWS ({why})"
@@ -35,32 +35,32 @@ pub(super) fn keys(variable: Environment<'_>, patience: Duration) -> Result<Leas
     })
 }
 
-fn get(url: &str, headers: &[(&str, &str)], patience: Duration) -> Result<Vec<u8>, String> {
+fn get(url: &str, headers: &[(&str, &str)], timeout: Duration) -> Result<Vec<u8>, String> {
     let request = Request { url, method: Method::Get, headers };
-    milepost_http::send(request, &Authorities::System, patience).map_err(|error| error.to_string())
+    milepost_http::send(request, &Authorities::System, timeout).map_err(|error| error.to_string())
 }
 
-fn of_container(url: &str, variable: Environment<'_>, patience: Duration) -> Result<Lease<AwsKeys>, String> {
+fn of_container(url: &str, variable: Environment<'_>, timeout: Duration) -> Result<Lease<AwsKeys>, String> {
     let token = match variable("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE") {
         Some(path) => Some(read(&path)?),
         None => variable("AWS_CONTAINER_AUTHORIZATION_TOKEN"),
     };
     let header = token.as_deref().map(|token| ("authorization", token.trim()));
-    printed_keys(&get(url, header.as_slice(), patience)?)
+    printed_keys(&get(url, header.as_slice(), timeout)?)
 }
 
-fn of_machine(variable: Environment<'_>, patience: Duration) -> Result<Lease<AwsKeys>, String> {
+fn of_machine(variable: Environment<'_>, timeout: Duration) -> Result<Lease<AwsKeys>, String> {
     let service = variable("AWS_EC2_METADATA_SERVICE_ENDPOINT").unwrap_or_else(|| INSTANCE.to_owned());
     let service = service.trim_end_matches('/');
     let url = format!("{service}/latest/api/token");
     let headers = [("x-aws-ec2-metadata-token-ttl-seconds", TOKEN_SECONDS)];
     let request = Request { url: &url, method: Method::Put, headers: &headers };
-    let token = milepost_http::send(request, &Authorities::System, patience);
+    let token = milepost_http::send(request, &Authorities::System, timeout);
     let token = text(token.map_err(|error| error.to_string())?)?;
     let headers = [("x-aws-ec2-metadata-token", token.as_str())];
     let roles = format!("{service}/latest/meta-data/iam/security-credentials/");
-    let role = text(get(&roles, &headers, patience)?)?;
-    printed_keys(&get(&format!("{roles}{}", role.trim()), &headers, patience)?)
+    let role = text(get(&roles, &headers, timeout)?)?;
+    printed_keys(&get(&format!("{roles}{}", role.trim()), &headers, timeout)?)
 }
 
 /// Exchanges the token of a service account in Kubernetes for the keys of a role.
@@ -68,7 +68,7 @@ fn of_service_account(
     role: &str,
     path: &str,
     variable: Environment<'_>,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<Lease<AwsKeys>, String> {
     #[derive(Deserialize)]
     struct Answer {
@@ -109,7 +109,7 @@ fn of_service_account(
     let request =
         Request { url: &service, method: Method::Post(&form), headers: &[("accept", "application/json")] };
     let answer =
-        milepost_http::send(request, &Authorities::System, patience).map_err(|error| error.to_string())?;
+        milepost_http::send(request, &Authorities::System, timeout).map_err(|error| error.to_string())?;
     // The error of the parser could repeat a part of the keys.
     let answer: Answer = serde_json::from_slice(&answer).map_err(|_| format!("{service} sent no keys"))?;
     let found = answer.response.result.credentials;

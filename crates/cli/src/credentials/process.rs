@@ -11,7 +11,7 @@ const OUTPUT_BYTES_MAX: u64 = 1 << 20;
 const PAUSE: Duration = Duration::from_millis(5);
 
 /// Runs a command in a shell and returns what it prints. What it writes to standard error reaches the user.
-pub(super) fn output_of(command: &str, patience: Duration) -> Result<String, String> {
+pub(super) fn output_of(command: &str, timeout: Duration) -> Result<String, String> {
     let begun = Instant::now();
     let mut child = Command::new("sh")
         .args(["-c", command])
@@ -27,16 +27,16 @@ pub(super) fn output_of(command: &str, patience: Duration) -> Result<String, Str
         // Nobody listens any more if the command took too long.
         let _ = tell.send(read.map(|_| text));
     });
-    let text = told.recv_timeout(patience);
+    let text = told.recv_timeout(timeout);
     let status = loop {
         match child.try_wait() {
-            Ok(None) if text.is_ok() && begun.elapsed() < patience => std::thread::sleep(PAUSE),
+            Ok(None) if text.is_ok() && begun.elapsed() < timeout => std::thread::sleep(PAUSE),
             Ok(Some(status)) => break status,
             Ok(None) | Err(_) => {
                 // It may have ended by itself at this moment.
                 let _ = child.kill();
                 let _ = child.wait();
-                return Err(format!("it did not end within {} s", patience.as_secs()));
+                return Err(format!("it did not end within {} s", timeout.as_secs()));
             }
         }
     };
@@ -51,13 +51,13 @@ pub(super) fn output_of(command: &str, patience: Duration) -> Result<String, Str
 mod tests {
     use super::*;
 
-    const PATIENCE: Duration = Duration::from_secs(60);
+    const TIMEOUT: Duration = Duration::from_secs(60);
 
     #[test]
     fn a_command_prints_a_credential_or_its_failure_is_explained() {
-        assert_eq!(output_of("printf 'a b'", PATIENCE).as_deref(), Ok("a b"));
-        assert_eq!(output_of("echo hidden; exit 3", PATIENCE).unwrap_err(), "it failed (exit status: 3)");
-        assert!(output_of("printf '\\377'", PATIENCE).unwrap_err().contains("not UTF-8"));
+        assert_eq!(output_of("printf 'a b'", TIMEOUT).as_deref(), Ok("a b"));
+        assert_eq!(output_of("echo hidden; exit 3", TIMEOUT).unwrap_err(), "it failed (exit status: 3)");
+        assert!(output_of("printf '\\377'", TIMEOUT).unwrap_err().contains("not UTF-8"));
         for slow in ["exec sleep 60", "exec >&-; exec sleep 60"] {
             let error = output_of(slow, Duration::from_millis(50)).unwrap_err();
             assert!(error.contains("did not end"), "{error}");

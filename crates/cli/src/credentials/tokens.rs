@@ -51,16 +51,16 @@ struct Refusal {
 impl TokenOrigin {
     /// A token that is fetched when it is needed.
     pub(crate) fn renewed(self) -> Renewed<String> {
-        Renewed::new(move |patience| self.fetch(patience).map_err(|why| format!("cannot get a token: {why}")))
+        Renewed::new(move |timeout| self.fetch(timeout).map_err(|why| format!("cannot get a token: {why}")))
     }
 
-    fn fetch(&self, patience: Duration) -> Result<Lease<String>, String> {
+    fn fetch(&self, timeout: Duration) -> Result<Lease<String>, String> {
         let printed = match self {
-            Self::Endpoint(endpoint) => return endpoint.fetch(patience),
+            Self::Endpoint(endpoint) => return endpoint.fetch(timeout),
             Self::File(path) => {
                 super::read_file(path).map_err(|error| format!("{}: {error}", path.display()))?
             }
-            Self::Command(command) => process::output_of(command, patience)
+            Self::Command(command) => process::output_of(command, timeout)
                 .map_err(|why| format!("the command in sasl.oauthbearer.token.command: {why}"))?,
         };
         let token = printed.trim();
@@ -72,7 +72,7 @@ impl TokenOrigin {
 }
 
 impl Endpoint {
-    fn fetch(&self, patience: Duration) -> Result<Lease<String>, String> {
+    fn fetch(&self, timeout: Duration) -> Result<Lease<String>, String> {
         let escape = |text: &str| utf8_percent_encode(text, NON_ALPHANUMERIC).to_string();
         let (id, secret) = if self.escapes {
             (escape(&self.client_id), escape(&self.client_secret))
@@ -85,7 +85,7 @@ impl Endpoint {
         let headers = [("accept", "application/json"), ("authorization", authorization.as_str())];
         let request = Request { url: &self.url, method: Method::Post(&form), headers: &headers };
         let answer =
-            milepost_http::send(request, &self.authorities, patience).map_err(|error| explain(&error))?;
+            milepost_http::send(request, &self.authorities, timeout).map_err(|error| explain(&error))?;
         // The error of the parser could repeat a part of the token.
         let issued: Issued =
             serde_json::from_slice(&answer).map_err(|_| format!("{} sent none", self.url))?;
@@ -124,7 +124,7 @@ mod tests {
 
     use super::*;
 
-    const PATIENCE: Duration = Duration::from_secs(60);
+    const TIMEOUT: Duration = Duration::from_secs(60);
 
     /// An identity provider that answers once. Returns what it was asked.
     fn provider(status: &'static str, answer: &'static str) -> (String, JoinHandle<String>) {
@@ -163,7 +163,7 @@ mod tests {
     fn a_provider_issues_a_token_for_client_credentials() {
         for (escapes, credentials) in [(false, "me:s+cret"), (true, "me:s%2Bcret")] {
             let (url, provider) = provider("200 OK", r#"{"access_token":"abc","expires_in":300,"x":1}"#);
-            let lease = endpoint(url, escapes).fetch(PATIENCE).unwrap();
+            let lease = endpoint(url, escapes).fetch(TIMEOUT).unwrap();
             assert_eq!((lease.value.as_str(), lease.lasts), ("abc", Some(Duration::from_secs(300))));
             let asked = provider.join().unwrap();
             assert!(asked.ends_with("\r\n\r\ngrant_type=client_credentials&scope=a%20b"), "{asked}");
@@ -183,7 +183,7 @@ mod tests {
             ("200 OK", r#"{"access_token":7,"other":"s+cret"}"#, "sent none"),
         ] {
             let (url, provider) = provider(status, answer);
-            let error = endpoint(url, false).fetch(PATIENCE).unwrap_err();
+            let error = endpoint(url, false).fetch(TIMEOUT).unwrap_err();
             provider.join().unwrap();
             assert!(error.ends_with(words) && !error.contains("s+cret"), "{error}");
         }
@@ -193,16 +193,16 @@ mod tests {
     fn a_command_or_a_file_has_a_token_which_knows_its_end() {
         let until = |seconds| {
             let claims = URL_SAFE_NO_PAD.encode(format!(r#"{{"exp":{seconds}}}"#));
-            TokenOrigin::Command(format!("echo a.{claims}.c")).fetch(PATIENCE).unwrap().lasts.unwrap()
+            TokenOrigin::Command(format!("echo a.{claims}.c")).fetch(TIMEOUT).unwrap().lasts.unwrap()
         };
         assert_eq!(until(1), Duration::ZERO);
         assert!(until(4_102_444_800_u64) > Duration::from_secs(1_000_000));
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), "opaque\n").unwrap();
-        let lease = TokenOrigin::File(file.path().into()).fetch(PATIENCE).unwrap();
+        let lease = TokenOrigin::File(file.path().into()).fetch(TIMEOUT).unwrap();
         assert_eq!((lease.value.as_str(), lease.lasts), ("opaque", Some(LASTS)));
         for command in ["true", "echo a hidden"] {
-            let error = TokenOrigin::Command(command.to_owned()).fetch(PATIENCE).unwrap_err();
+            let error = TokenOrigin::Command(command.to_owned()).fetch(TIMEOUT).unwrap_err();
             assert_eq!(error, "expected a token and nothing else");
         }
     }

@@ -68,7 +68,7 @@ pub(super) fn join(
 ) -> Result<Membership, ClientError> {
     let deadline = Deadline::after(JOIN_TIMEOUT);
     // Temporary errors must end within the time of an operation. Waiting for other members may take longer.
-    let mut patience = cluster.deadline();
+    let mut retry_deadline = cluster.deadline();
     let mut backoff = Backoff::default();
     let stop = cluster.options().stop.clone();
     let mut refusals = 0;
@@ -85,13 +85,13 @@ pub(super) fn join(
                     let error = ClientError::refused(group(options), ErrorCode::RebalanceInProgress, None);
                     backoff.wait(deadline, &stop, error)?;
                 }
-                patience = cluster.deadline();
+                retry_deadline = cluster.deadline();
                 continue;
             }
             Err(Next::Fail(error)) => error,
         };
         cluster.forget(Target::Coordinator(&options.group));
-        backoff.wait(patience, &stop, error)?;
+        backoff.wait(retry_deadline, &stop, error)?;
     }
 }
 

@@ -25,7 +25,7 @@ pub(super) fn each_group<T: Send>(
     ask: impl Fn(&mut Connection, &[&str], Deadline, &mut PerGroup<T>) -> Result<(), ClientError> + Sync,
 ) -> Result<PerGroup<T>, ClientError> {
     let deadline = cluster.deadline();
-    let until = cluster.patience.until(deadline);
+    let until = cluster.silent_brokers.until(deadline);
     let mut backoff = Backoff::default();
     let mut settled: PerGroup<T> = BTreeMap::new();
     let mut open: Vec<&str> = groups.to_vec();
@@ -79,7 +79,7 @@ pub(super) fn each_group<T: Send>(
             }
             Err(ClientError::Stopped) => return Err(ClientError::Stopped),
             Err(_) => {
-                cluster.patience.give_up();
+                cluster.silent_brokers.give_up();
                 settled.extend(failed.into_iter().map(|(group, error)| (group, Err(error))));
                 return Ok(settled);
             }

@@ -101,7 +101,7 @@ fn ask_each(
     filter: &ListFilter,
     deadline: Deadline,
 ) -> Result<Listed, ClientError> {
-    let until = cluster.patience.until(deadline);
+    let until = cluster.silent_brokers.until(deadline);
     let stop = cluster.options().stop.clone();
     let mut backoff = Backoff::default();
     let mut open: BTreeMap<Address, ()> = brokers.into_iter().map(|broker| (broker.address, ())).collect();
@@ -126,7 +126,7 @@ fn ask_each(
             Ok(()) => failed.into_keys().map(|address| (address, ())).collect(),
             Err(ClientError::Stopped) => return Err(ClientError::Stopped),
             Err(_) => {
-                cluster.patience.give_up();
+                cluster.silent_brokers.give_up();
                 listed.refused.extend(failed.into_values());
                 BTreeMap::new()
             }

@@ -102,12 +102,12 @@ fn a_probe_needs_no_deletion_and_leaves_nothing() {
 #[test]
 fn a_knock_is_answered_before_it_can_be_deleted_and_leaves_nothing() {
     let world = World::refusing_deletions();
-    let mut door = Door::new(&world.connect, RUN, world.litter.clone());
-    assert_eq!(world.knock_while(|| door.look().unwrap()), Ok(true));
+    let mut responder = Responder::new(&world.connect, RUN, world.litter.clone());
+    assert_eq!(world.knock_while(|| responder.look().unwrap()), Ok(true));
     world.refuses.store(false, Ordering::SeqCst);
     // Older servers wait for the deletion.
     for _ in 0..3 {
-        door.look().unwrap();
+        responder.look().unwrap();
     }
     world.wait_until_empty();
 }
@@ -115,8 +115,8 @@ fn a_knock_is_answered_before_it_can_be_deleted_and_leaves_nothing() {
 #[test]
 fn an_old_answer_does_not_keep_a_dead_owner() {
     let world = World::refusing_deletions();
-    let mut door = Door::new(&world.connect, RUN, world.litter.clone());
-    assert_eq!(world.knock_while(|| door.look().unwrap()), Ok(true));
+    let mut responder = Responder::new(&world.connect, RUN, world.litter.clone());
+    assert_eq!(world.knock_while(|| responder.look().unwrap()), Ok(true));
     world.knock(Duration::ZERO).unwrap_err();
     world.refuses.store(false, Ordering::SeqCst);
     world.knock(Duration::ZERO).unwrap_err();
@@ -135,7 +135,7 @@ fn an_older_owner_answers_with_the_deletion_alone() {
 #[test]
 fn a_look_without_a_knock_is_one_request() {
     let world = World::refusing_deletions();
-    Door::new(&world.connect, RUN, world.litter.clone()).look().unwrap();
+    Responder::new(&world.connect, RUN, world.litter.clone()).look().unwrap();
     assert_eq!(world.store.requests(), 1);
 }
 

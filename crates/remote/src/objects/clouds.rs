@@ -14,7 +14,7 @@ use super::connector::Connector;
 use super::http::Http;
 use super::renewal::in_background;
 use super::{Client, ListOrder, Objects};
-use crate::Surroundings;
+use crate::Environment;
 use crate::address::{Bucket, Cloud, OpenError};
 use crate::limits::Limits;
 use crate::tls::{self, Authorities, Verification};
@@ -23,10 +23,10 @@ use crate::tls::{self, Authorities, Verification};
 const EXPRESS_SUFFIX: &str = "--x-s3";
 
 /// Opens a folder in object storage.
-pub(crate) fn open(bucket: Bucket, surroundings: &Surroundings) -> Result<Objects, OpenError> {
-    check_endpoints(&surroundings.variables)?;
+pub(crate) fn open(bucket: Bucket, environment: &Environment) -> Result<Objects, OpenError> {
+    check_endpoints(&environment.variables)?;
     // As for the tools of the clouds, an empty variable is not set.
-    let mut variables = surroundings.variables.clone();
+    let mut variables = environment.variables.clone();
     variables.retain(|_, value| !value.is_empty());
     let http = http(bucket.cloud, &variables)?;
     let is_express = bucket.cloud == Cloud::S3 && bucket.name.ends_with(EXPRESS_SUFFIX);
@@ -37,7 +37,7 @@ pub(crate) fn open(bucket: Bucket, surroundings: &Surroundings) -> Result<Object
     };
     let client = client.map_err(|error| OpenError::Cloud { place: bucket.place(), why: text(&error) })?;
     let list_order = if is_express { ListOrder::Any } else { ListOrder::Bytes };
-    let limits = Limits::new(surroundings.request_time_max);
+    let limits = Limits::new(environment.request_time_max);
     Ok(Objects { client, connector: http.connector, bucket, list_order, limits })
 }
 

@@ -4,7 +4,7 @@ use super::*;
 
 fn open(address: &str, variables: &[(&str, &str)]) -> Box<dyn Store> {
     let variables = variables.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-    open_store(address, &Surroundings { variables, request_time_max: Duration::from_secs(60) })
+    open_store(address, &Environment { variables, request_time_max: Duration::from_secs(60) })
         .unwrap()
         .connect()
 }
@@ -98,7 +98,7 @@ fn a_bundle_of_authorities_is_read() {
     ];
     let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
     let opened =
-        open_store("s3://bucket", &Surroundings { variables, request_time_max: Duration::from_secs(60) });
+        open_store("s3://bucket", &Environment { variables, request_time_max: Duration::from_secs(60) });
     assert!(
         opened
             .err()

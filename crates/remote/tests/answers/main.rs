@@ -7,7 +7,7 @@ use std::net::TcpListener;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use milepost_remote::{Surroundings, open_store};
+use milepost_remote::{Environment, open_store};
 use milepost_store::{Failure, Key, Reply, Request, Store, Unfit, ask, check};
 
 mod credentials;
@@ -33,7 +33,7 @@ fn connect(cloud: &str, server: &Server, request_time_max: Duration) -> Box<dyn 
         ("AZURE_STORAGE_ENDPOINT", url.as_str()),
     ];
     let variables = variables.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-    open_store(&format!("{cloud}://bucket/path"), &Surroundings { variables, request_time_max })
+    open_store(&format!("{cloud}://bucket/path"), &Environment { variables, request_time_max })
         .unwrap()
         .connect()
 }
@@ -166,12 +166,11 @@ fn each_failure_in_a_row_takes_twice_as_long() {
 fn missing_credentials_are_named() {
     let server = Server::answering(xml(403, "Forbidden"));
     let variables = ["AWS_ENDPOINT_URL", "AWS_METADATA_ENDPOINT"].map(|name| (name.to_owned(), server.url()));
-    let surroundings =
-        Surroundings { variables: variables.into(), request_time_max: Duration::from_secs(60) };
-    let failure = ask(&mut *open_store("s3://bucket", &surroundings).unwrap().connect(), get()).unwrap_err();
+    let environment = Environment { variables: variables.into(), request_time_max: Duration::from_secs(60) };
+    let failure = ask(&mut *open_store("s3://bucket", &environment).unwrap().connect(), get()).unwrap_err();
     assert!(failure.to_string().starts_with("there are no credentials in the environment"), "{failure}");
     assert!(failure.to_string().ends_with("Forbidden As it is."), "{failure}");
-    let error = open_store("az://bucket", &surroundings).err().unwrap().to_string();
+    let error = open_store("az://bucket", &environment).err().unwrap().to_string();
     assert!(error.starts_with("cannot use az://bucket: Account must be specified. Check the env"), "{error}");
 }
 
@@ -185,8 +184,8 @@ fn an_unreachable_server_is_named() {
             ("AWS_SECRET_ACCESS_KEY", SECRET.to_owned()),
         ];
         let variables = variables.map(|(name, value)| (name.to_owned(), value)).into();
-        let surroundings = Surroundings { variables, request_time_max: Duration::from_secs(60) };
-        let mut store = open_store(&address, &surroundings).unwrap().connect();
+        let environment = Environment { variables, request_time_max: Duration::from_secs(60) };
+        let mut store = open_store(&address, &environment).unwrap().connect();
         let failure = ask(&mut *store, get()).unwrap_err().to_string();
         assert!(failure.contains("Connection refused") && !failure.contains(SECRET), "{failure}");
         assert!(!store.place().contains(SECRET));

@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use milepost_remote::{RemoteStore, Surroundings, open_store};
+use milepost_remote::{Environment, RemoteStore, open_store};
 use milepost_store::{Key, Reply, Request, ask};
 use tempfile::TempDir;
 
@@ -87,7 +87,7 @@ impl Database {
 
     pub(crate) fn open(&self, host: &str, options: &str, request_time_max: Duration) -> RemoteStore {
         let address = format!("postgres://milepost@{host}:{}/postgres{options}", self.port);
-        open_store(&address, &Surroundings { variables: [].into(), request_time_max }).unwrap()
+        open_store(&address, &Environment { variables: [].into(), request_time_max }).unwrap()
     }
 
     /// Writes a file of the server.
@@ -116,9 +116,8 @@ impl Database {
         Arc::new(move |name| {
             run(&programs, port, &format!("create database {name}"));
             let address = format!("postgres://milepost@127.0.0.1:{port}/{name}");
-            let surroundings =
-                Surroundings { variables: [].into(), request_time_max: Duration::from_secs(60) };
-            open_store(&address, &surroundings).unwrap()
+            let environment = Environment { variables: [].into(), request_time_max: Duration::from_secs(60) };
+            open_store(&address, &environment).unwrap()
         })
     }
 
@@ -215,7 +214,7 @@ fn a_promoted_standby_has_everything() {
     let address =
         format!("postgres://milepost@127.0.0.1:{},127.0.0.1:{}/postgres", primary.port, standby.port);
     let connect = |request_time_max| {
-        open_store(&address, &Surroundings { variables: [].into(), request_time_max }).unwrap().connect()
+        open_store(&address, &Environment { variables: [].into(), request_time_max }).unwrap().connect()
     };
     assert_eq!(ask(&mut *connect(Duration::from_secs(60)), create()), Ok(Reply::Created));
     assert_eq!(standby.run("select pg_promote()"), "t");

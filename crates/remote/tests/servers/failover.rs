@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use milepost_remote::{RemoteStore, Surroundings, open_store};
+use milepost_remote::{Environment, RemoteStore, open_store};
 use milepost_store::{Key, Reply, Request, Store, ask};
 
 use crate::database::{Database, create, create_table, get};
@@ -20,8 +20,8 @@ const LONG: Duration = Duration::from_secs(120);
 
 fn open(ports: &[u16], request_time_max: Duration) -> RemoteStore {
     let hosts = Vec::from_iter(ports.iter().map(|port| format!("127.0.0.1:{port}"))).join(",");
-    let surroundings = Surroundings { variables: [].into(), request_time_max };
-    open_store(&format!("postgres://milepost@{hosts}/postgres"), &surroundings).unwrap()
+    let environment = Environment { variables: [].into(), request_time_max };
+    open_store(&format!("postgres://milepost@{hosts}/postgres"), &environment).unwrap()
 }
 
 fn insist(user: &mut dyn Store, request: &Request) -> Reply {

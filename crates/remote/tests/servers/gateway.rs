@@ -6,7 +6,7 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milepost_remote::{RemoteStore, Surroundings, open_store};
+use milepost_remote::{Environment, RemoteStore, open_store};
 use milepost_store::{Key, Reply, Request, Unfit, ask, check};
 use tempfile::TempDir;
 
@@ -83,7 +83,7 @@ fn open(port: u16, address: &str, secret: &str) -> RemoteStore {
         ("AWS_SECRET_ACCESS_KEY", secret),
     ];
     let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
-    open_store(address, &Surroundings { variables, request_time_max: Duration::from_secs(60) }).unwrap()
+    open_store(address, &Environment { variables, request_time_max: Duration::from_secs(60) }).unwrap()
 }
 
 fn wrong_credentials_are_reported() {

@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::time::Duration;
 
-use milepost_remote::{Surroundings, open_store};
+use milepost_remote::{Environment, open_store};
 use milepost_store::ask;
 
 use crate::database::{Database, get};
@@ -24,7 +24,7 @@ fn fixture(name: &str) -> Vec<u8> {
 
 fn log_in(address: &str, variables: &[(&str, &str)]) -> Result<(), String> {
     let variables = variables.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-    let store = open_store(address, &Surroundings { variables, request_time_max: Duration::from_secs(60) });
+    let store = open_store(address, &Environment { variables, request_time_max: Duration::from_secs(60) });
     ask(&mut *store.unwrap().connect(), get()).map(drop).map_err(|failure| failure.reason)
 }
 

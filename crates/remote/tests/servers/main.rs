@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use libtest_mimic::{Arguments, Failed, Trial};
-use milepost_remote::{RemoteStore, Surroundings, open_store};
+use milepost_remote::{Environment, RemoteStore, open_store};
 use milepost_store::check;
 use milepost_store::conformance::CHECKS;
 
@@ -50,9 +50,9 @@ fn main() -> ExitCode {
     trials.extend(engine::trials("s3", &gateway.as_ref().map(Gateway::fresh)));
     trials.extend(engine::trials("postgres", &database.as_ref().map(Database::fresh)));
     if let Ok(address) = std::env::var("STORE") {
-        let surroundings =
-            Surroundings { request_time_max: Duration::from_secs(60), ..Surroundings::of_this_process() };
-        trials.extend(conformance("yours", Ok(open_store(&address, &surroundings).unwrap())));
+        let environment =
+            Environment { request_time_max: Duration::from_secs(60), ..Environment::of_this_process() };
+        trials.extend(conformance("yours", Ok(open_store(&address, &environment).unwrap())));
     }
     let conclusion = libtest_mimic::run(&arguments, trials);
     // The servers end here, and not when the process does.

@@ -196,7 +196,7 @@ impl World {
 
     /// A client waits a moment for an answer.
     pub(crate) fn wait(&mut self) {
-        self.pass_ms(self.storage.patience_ms());
+        self.pass_ms(self.storage.timeout_ms());
     }
 
     /// The machine starts again, and its monotonic clock with it.

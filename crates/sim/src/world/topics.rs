@@ -21,7 +21,7 @@ pub(crate) const TOPIC_PREFIX: &str = "sim-";
 pub(super) const NAMES: u64 = 3;
 const PARTITIONS_MAX: u64 = 3;
 /// The timeout of a change of a topic. It is long, so that the outcome is known even if the disk stays full.
-const PATIENCE_MS: i32 = i32::MAX;
+const TIMEOUT_MS: i32 = i32::MAX;
 
 /// Name, id and number of partitions of every topic of clients, from Metadata.
 pub(crate) type Listing = Vec<(String, TopicId, i32)>;
@@ -85,7 +85,7 @@ impl World {
         };
         let request = CreateTopicsRequest {
             topics: vec![creatable],
-            timeout_ms: PATIENCE_MS,
+            timeout_ms: TIMEOUT_MS,
             ..CreateTopicsRequest::default()
         };
         let topic = self.oracle.topics.creation_sent(name, partitions, Settings::new(&settings));
@@ -117,7 +117,7 @@ impl World {
         };
         let request = DeleteTopicsRequest {
             topics: vec![state],
-            timeout_ms: PATIENCE_MS,
+            timeout_ms: TIMEOUT_MS,
             ..DeleteTopicsRequest::default()
         };
         self.oracle.topics.set_fate(topic, Fate::Deleting);
@@ -134,7 +134,7 @@ impl World {
         let grown = CreatePartitionsTopic { name: &known.name, count: partitions, assignments: None };
         let request = CreatePartitionsRequest {
             topics: vec![grown],
-            timeout_ms: PATIENCE_MS,
+            timeout_ms: TIMEOUT_MS,
             ..CreatePartitionsRequest::default()
         };
         self.oracle.topics.growth_sent(topic, partitions);

@@ -24,7 +24,7 @@ const TOPIC: i8 = 2;
 const SET: i8 = 0;
 /// DescribeConfigs: the topic has a value of its own.
 const SET_ON_THE_TOPIC: i8 = 1;
-const PATIENCE_MS: i32 = i32::MAX;
+const TIMEOUT_MS: i32 = i32::MAX;
 
 /// Changes of the settings of a topic, and what each does to the records.
 const CHANGES: [(&str, &str, Cleanup); 10] = [
@@ -56,7 +56,7 @@ impl World {
         let partitions = vec![DeleteRecordsPartition { partition_index: partition.index, offset }];
         let request = DeleteRecordsRequest {
             topics: vec![DeleteRecordsTopic { name: &name, partitions }],
-            timeout_ms: PATIENCE_MS,
+            timeout_ms: TIMEOUT_MS,
         };
         self.oracle.logs.deletion_sent(partition, (offset != EVERYTHING).then_some(offset));
         self.send(ADMIN, 2, &request, Asked::DeleteRecords { partition, offset })

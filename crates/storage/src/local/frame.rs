@@ -9,7 +9,7 @@
 //!
 //! `chain` is the header CRC of the frame before the first one, `durable` the last round that was known to be durable.
 //! The rest of the block is not read. Frames follow, each at a multiple of [`FRAME_ALIGNMENT_BYTES`], so that no write
-//! changes a sector with an earlier frame:
+//! changes a 512-byte sector that holds an earlier frame:
 //!
 //! ```text
 //! magic "MPfr" · epoch u32 · file number u64 · round u64 · durable u64 · chain u32 · entries u32 ·

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use milepost_batch::Codec;
 use milepost_measure::Latencies;
-use milepost_remote::{Surroundings, open_store};
+use milepost_remote::{Environment, open_store};
 use milepost_store::{Key, Reply, Request, ask};
 
 use super::{ClusterFlags, Clusters, ENDPOINT};
@@ -110,9 +110,9 @@ fn store_alone(
     address: &str,
     time: Duration,
 ) -> Result<Latencies, Box<dyn std::error::Error>> {
-    let mut surroundings = Surroundings::of_this_process();
-    surroundings.variables.extend(clusters.endpoint.clone().map(|endpoint| (ENDPOINT.to_owned(), endpoint)));
-    let mut store = open_store(address, &surroundings)?.connect();
+    let mut environment = Environment::of_this_process();
+    environment.variables.extend(clusters.endpoint.clone().map(|endpoint| (ENDPOINT.to_owned(), endpoint)));
+    let mut store = open_store(address, &environment)?.connect();
     let run = SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis();
     let (begin, mut keys, mut latencies) = (Instant::now(), Vec::new(), Latencies::default());
     while begin.elapsed() < time {

@@ -11,7 +11,7 @@ use super::plan::{FetchPlan, PartitionPlan, find_topic};
 use crate::access::PermittedPartition;
 use crate::errors;
 use crate::fetch_sessions::Seen;
-use crate::node::{Node, Patience, RequestKey};
+use crate::node::{Node, RequestKey, WaitPolicy};
 
 /// The most that is read at once, unless a single batch is larger. Clients ask for as much of a partition by default.
 const PIECE_BYTES: usize = 1 << 20;
@@ -103,13 +103,13 @@ impl Answers {
         key: &RequestKey,
         plan: &FetchPlan,
         limits: (usize, FirstBatch),
-        patience: Patience,
+        wait_policy: WaitPolicy,
     ) -> Progress {
         while let Some(topic) = plan.topics.get(self.next.0) {
             let found = find_topic(node, key, plan.reader, &topic.key);
             while let Some(PartitionPlan { asked, .. }) = topic.partitions.get(self.next.1) {
                 let wanted = (!node.is_fetch_budget_spent()).then(|| self.wanted(asked, limits));
-                if wanted.is_none() && patience != Patience::NoStep {
+                if wanted.is_none() && wait_policy != WaitPolicy::RespondNow {
                     return Progress::Paused;
                 }
                 node.spend_fetch_budget(PARTITION_BYTES);

@@ -34,7 +34,7 @@ use super::{Context, Node, Phase, RequestKey};
 use crate::audit::{AuditBatch, Change, Event, Resource};
 use draft::{Draft, What};
 pub(crate) use notices::Notice;
-use repeats::Which;
+use repeats::Flush;
 use results::Results;
 use trail::{Begun, Trail};
 use transactions::Transactional;
@@ -124,14 +124,14 @@ impl Node {
             return self.take_last_audit();
         }
         self.note_auto_created();
-        self.audit.trail()?.take_batch(Which::Due)
+        self.audit.trail()?.take_batch(Flush::Due)
     }
 
     /// As [`Node::take_audit`] for a server that ends: no sum of either log waits any longer.
     pub fn take_last_audit(&mut self) -> Option<AuditBatch> {
-        self.audit.log_sums(Which::All);
+        self.audit.log_sums(Flush::All);
         self.note_auto_created();
-        self.audit.trail()?.take_batch(Which::All)
+        self.audit.trail()?.take_batch(Flush::All)
     }
 }
 

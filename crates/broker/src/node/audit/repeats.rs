@@ -46,9 +46,9 @@ pub(super) struct Source {
     pub(super) user: u64,
 }
 
-/// The lines to take.
+/// Which of the pending lines a flush writes.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Which {
+pub(super) enum Flush {
     /// Those whose time has come.
     Due,
     /// Also those that could still stand for more requests.
@@ -140,10 +140,10 @@ impl<T: Repeatable> Repeats<T> {
     }
 
     /// Takes the sums.
-    pub(super) fn take(&mut self, now: Instant, which: Which) -> Vec<T> {
+    pub(super) fn take(&mut self, now: Instant, flush: Flush) -> Vec<T> {
         let mut sums = Vec::new();
         while let Some((due, id)) = self.by_due.first().copied()
-            && (due <= now || which == Which::All)
+            && (due <= now || flush == Flush::All)
         {
             self.by_due.pop_first();
             let known = self.known.get_mut(&id).expect("each one that is due is known");
@@ -210,14 +210,14 @@ mod tests {
         let (mut seconds, mut count) = (Vec::new(), 0);
         for tenth in 0..2_000 {
             let now = START.plus_ms(tenth * 100);
-            for written in repeats.take(now, Which::Due).into_iter().chain(repeats.pass(now, line(0, 0, 0))) {
+            for written in repeats.take(now, Flush::Due).into_iter().chain(repeats.pass(now, line(0, 0, 0))) {
                 seconds.push(tenth / 10);
                 count += written.count;
             }
         }
         assert_eq!(seconds, [0, 0, 0, 1, 3, 7, 15, 31, 63, 123, 183]);
         while let Some(due) = repeats.next_deadline() {
-            count += repeats.take(due, Which::Due).iter().map(|sum| sum.count).sum::<u64>();
+            count += repeats.take(due, Flush::Due).iter().map(|sum| sum.count).sum::<u64>();
         }
         assert_eq!(count, 2_000);
         assert!(repeats.known.is_empty() && repeats.kinds_of_source.is_empty() && repeats.held_bytes == 0);
@@ -230,7 +230,7 @@ mod tests {
         let written = flood.filter_map(|line| repeats.pass(START, line)).count();
         assert!(written < 2 * KINDS_MAX, "{written} lines");
         assert!(repeats.pass(START, line(1, 0, 0)).is_some());
-        let held: u64 = repeats.take(START, Which::All).iter().map(|sum| sum.count).sum();
+        let held: u64 = repeats.take(START, Flush::All).iter().map(|sum| sum.count).sum();
         assert_eq!(written as u64 + held, 10_000);
     }
 }

@@ -9,7 +9,7 @@ use milepost_model::{Instant, KeyedHash, Now, Timestamp};
 use milepost_wire::ApiKey;
 
 use super::draft::Draft;
-use super::repeats::{PAUSE_MAX_MS, Repeats, Which};
+use super::repeats::{Flush, PAUSE_MAX_MS, Repeats};
 use super::sums::shorten;
 use super::transactions::{Moving, Transactional};
 use crate::audit::{Action, AuditBatch, Client, Event, Resource, cut};
@@ -179,18 +179,18 @@ impl Trail {
     }
 
     /// Takes the events that can be written. `None`: there are none.
-    pub(super) fn take_batch(&mut self, which: Which) -> Option<AuditBatch> {
+    pub(super) fn take_batch(&mut self, flush: Flush) -> Option<AuditBatch> {
         let now = self.now.monotonic;
-        if which == Which::All {
+        if flush == Flush::All {
             // Nobody will learn whether these requests took effect.
             let unanswered = std::mem::take(&mut self.begun).len();
             self.drop_events(unanswered as u64);
         }
         // Sums have their own limit.
-        let sums = self.commits.take(now, which).into_iter().chain(self.refusals.take(now, which));
+        let sums = self.commits.take(now, flush).into_iter().chain(self.refusals.take(now, flush));
         self.events.extend(sums);
         let mut dropped = 0;
-        if self.dropped > 0 && (which == Which::All || self.next_dropped_line_at <= now) {
+        if self.dropped > 0 && (flush == Flush::All || self.next_dropped_line_at <= now) {
             dropped = std::mem::take(&mut self.dropped);
             self.next_dropped_line_at = now.plus_ms(PAUSE_MAX_MS);
         }
@@ -221,15 +221,15 @@ mod tests {
         let mut flood = || {
             (0..200).for_each(|_| change(&mut trail, "eve"));
             change(&mut trail, "ops");
-            trail.take_batch(Which::Due).expect("there are events")
+            trail.take_batch(Flush::Due).expect("there are events")
         };
         let batch = flood();
         assert_eq!((batch.events.len(), batch.dropped), (168 + 1, 32), "16 MiB, and the other client");
         assert_eq!(batch.events[168].client.principal, "ops");
         assert_eq!(flood().dropped, 0);
-        assert_eq!(trail.take_batch(Which::Due), None);
+        assert_eq!(trail.take_batch(Flush::Due), None);
         trail.now.monotonic = trail.next_deadline().expect("a line is due");
-        assert_eq!(trail.take_batch(Which::Due).map(|batch| batch.dropped), Some(32));
+        assert_eq!(trail.take_batch(Flush::Due).map(|batch| batch.dropped), Some(32));
         assert_eq!(trail.dropped_total, 64);
     }
 }

@@ -9,7 +9,7 @@ use milepost_model::{Instant, KeyedHash, Now};
 use milepost_wire::{ApiKey, ErrorCode};
 
 use super::notices::Notice;
-use super::repeats::{Repeats, Which};
+use super::repeats::{Flush, Repeats};
 use super::trail::Trail;
 use crate::audit::{Change, Client, Event, Resource, Value, cut};
 use crate::config::Listener;
@@ -83,11 +83,11 @@ impl Audit {
 
     /// Writes the sums of the server's log whose time has come.
     pub(crate) fn log_due_sums(&self) {
-        self.log_sums(Which::Due);
+        self.log_sums(Flush::Due);
     }
 
-    pub(super) fn log_sums(&self, which: Which) {
-        self.notices.borrow_mut().take(self.now, which).iter().for_each(Notice::write);
+    pub(super) fn log_sums(&self, flush: Flush) {
+        self.notices.borrow_mut().take(self.now, flush).iter().for_each(Notice::write);
     }
 
     /// The request is over.

@@ -8,7 +8,7 @@ use milepost_broker::config::{BrokerSettings, Endpoint, Source, broker_setting};
 use milepost_broker::node::{FORMAT_LEVEL_MAX, FORMAT_LEVEL_MIN};
 use milepost_broker::server::{Bound, OpenEngine};
 use milepost_cluster::{Address, Checks, Cluster, JoinSettings};
-use milepost_remote::{Surroundings, open_store};
+use milepost_remote::{Environment, open_store};
 use milepost_volumes::VolumeSettings;
 
 use super::{Failure, Serve};
@@ -68,7 +68,7 @@ pub(super) fn join(
     bound: &mut Bound,
     settings: &mut BrokerSettings,
 ) -> Result<Option<(OpenEngine, String)>, Failure> {
-    let remote = open_store(store, &Surroundings::of_this_process())
+    let remote = open_store(store, &Environment::of_this_process())
         .map_err(|error| Failure::Configuration(format!("--store: {error}")))?;
     let place = remote.connect().place();
     let (id, source) = settings.values.get(broker_setting("node.id"));

@@ -13,7 +13,7 @@ use super::fit::{Fitted, GAP, fit};
 use super::listing::Listing;
 use super::partition_column::PartitionRow;
 use super::sparkline::sparkline;
-use super::state::{Mode, Shown, State};
+use super::state::{LagFilter, Mode, State};
 use super::{figures, help};
 use crate::commands::group::words;
 use crate::palette::{Palette, Tone};
@@ -129,7 +129,7 @@ fn title(state: &State, palette: Palette) -> Paragraph<'static> {
                 format!("{} of {all} groups", state.groups.len())
             };
             let name = state.open.clone().unwrap_or_else(|| state.cluster.clone());
-            let only = if state.shown == Shown::Behind { "  only with lag" } else { "" };
+            let only = if state.lag_filter == LagFilter::Behind { "  only with lag" } else { "" };
             Line::from(vec![
                 Span::styled(name, bold),
                 Span::raw(format!("  {count}{only}  {}", state.refreshes.words())),

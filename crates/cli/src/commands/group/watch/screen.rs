@@ -9,7 +9,7 @@ use super::Watch;
 use super::draw::draw;
 use super::keys;
 use super::refresher::{Refresher, Subject};
-use super::state::{Effect, Event, Shown, State};
+use super::state::{Effect, Event, LagFilter, State};
 use super::terminal::Screen;
 use crate::failure::Failure;
 use crate::palette::Palette;
@@ -25,11 +25,11 @@ const AGEING: Duration = Duration::from_secs(1);
 pub(super) fn run(watch: &Watch, cluster: Cluster, subject: Subject) -> Result<(), Failure> {
     let stop = cluster.options().stop.clone();
     let addresses: Vec<String> = cluster.bootstrap().iter().map(ToString::to_string).collect();
-    let shown = if watch.only_with_lag { Shown::Behind } else { Shown::All };
+    let lag_filter = if watch.only_with_lag { LagFilter::Behind } else { LagFilter::All };
     let mut screen = Screen::open()?;
     let begin = Instant::now();
     let mut watching = Watching {
-        state: State::new(addresses.join(","), shown, watch.interval),
+        state: State::new(addresses.join(","), lag_filter, watch.interval),
         refresher: Refresher::start(cluster, subject, begin),
         stop: stop.clone(),
         begin,

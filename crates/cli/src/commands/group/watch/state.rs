@@ -44,7 +44,7 @@ pub(super) enum Effect {
 
 /// Which groups are shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Shown {
+pub(super) enum LagFilter {
     All,
     /// Only groups with lag, with an offset beyond the log end, or with unknown lag.
     Behind,
@@ -67,7 +67,7 @@ pub(super) struct State {
     /// The addresses of the cluster.
     pub(super) cluster: String,
     pub(super) watched: Watched,
-    pub(super) shown: Shown,
+    pub(super) lag_filter: LagFilter,
     pub(super) groups: Listing<String, GroupColumn>,
     pub(super) partitions: Listing<TopicPartition, PartitionColumn>,
     /// The group whose partitions are shown.
@@ -79,11 +79,11 @@ pub(super) struct State {
 }
 
 impl State {
-    pub(super) fn new(cluster: String, shown: Shown, interval: Duration) -> Self {
+    pub(super) fn new(cluster: String, lag_filter: LagFilter, interval: Duration) -> Self {
         Self {
             cluster,
             watched: Watched::default(),
-            shown,
+            lag_filter,
             groups: Listing::sorted_by(GroupColumn::Lag),
             partitions: Listing::sorted_by(PartitionColumn::Partition),
             open: None,
@@ -166,7 +166,8 @@ impl State {
             Press::Char('p') => self.refreshes.paused = !self.refreshes.paused,
             Press::Char(' ' | 'R') => return self.refreshes.begin(self.now).then_some(Effect::Refresh),
             Press::Char('l') => {
-                self.shown = if self.shown == Shown::All { Shown::Behind } else { Shown::All };
+                self.lag_filter =
+                    if self.lag_filter == LagFilter::All { LagFilter::Behind } else { LagFilter::All };
                 self.relist();
             }
             press => self.go(press),
@@ -263,7 +264,9 @@ impl State {
     fn group_rows(&self, is_found: impl Fn(&str) -> bool) -> Vec<String> {
         let groups = self.watched.groups().iter().map(|(name, group)| (name.as_str(), group));
         let mut rows: Vec<(&str, &WatchedGroup)> = groups
-            .filter(|(name, group)| (self.shown == Shown::All || group.is_behind()) && is_found(name))
+            .filter(|(name, group)| {
+                (self.lag_filter == LagFilter::All || group.is_behind()) && is_found(name)
+            })
             .collect();
         sort(&mut rows, self.groups.column, self.groups.order);
         rows.into_iter().map(|(name, _)| name.to_owned()).collect()

@@ -11,7 +11,7 @@ use milepost_model::{Offset, PartitionIndex};
 
 use super::keys::Press;
 use super::refresher::{Ended, Update};
-use super::state::{Effect, Event, Shown, State};
+use super::state::{Effect, Event, LagFilter, State};
 
 /// A state and its time.
 pub(super) struct Played {
@@ -22,7 +22,7 @@ pub(super) struct Played {
 impl Played {
     /// A screen of this size, before the first refresh.
     pub(super) fn on_screen(width: u16, height: u16) -> Self {
-        let state = State::new("127.0.0.1:9092".to_owned(), Shown::All, Duration::from_secs(2));
+        let state = State::new("127.0.0.1:9092".to_owned(), LagFilter::All, Duration::from_secs(2));
         let mut played = Self { state, now: Duration::ZERO };
         played.on(Event::Resized { width, height });
         played

@@ -21,14 +21,14 @@ const SHORT: Duration = Duration::from_secs(1);
 
 /// The brokers that did not answer.
 #[derive(Debug, Default)]
-pub(crate) struct Patience {
+pub(crate) struct SilentBrokers {
     /// When an operation last waited until its deadline without success.
     gave_up: Option<Instant>,
     /// Brokers that did not answer the last request, with the time and the error. At most one entry for each broker.
     silent: BTreeMap<Address, (Instant, ClientError)>,
 }
 
-impl Patience {
+impl SilentBrokers {
     /// The deadline for temporary errors in an operation.
     pub(crate) fn until(&self, deadline: Deadline) -> Deadline {
         if self.is_lost() { deadline.or_after(SHORT) } else { deadline }
@@ -84,19 +84,19 @@ mod tests {
         let deadline = Deadline::after(Duration::from_secs(30));
         let silence = || Err(ClientError::TimedOut { address: address.clone(), after: SHORT });
         let begin = Instant::now();
-        let mut patience = Patience::default();
-        patience.note(&address, &silence(), begin);
+        let mut brokers = SilentBrokers::default();
+        brokers.note(&address, &silence(), begin);
         assert!(
-            patience.ask(&address, deadline, begin).is_ok(),
+            brokers.ask(&address, deadline, begin).is_ok(),
             "no operation has waited until its deadline yet"
         );
-        patience.give_up();
-        assert!(patience.ask(&address, deadline, begin + TRIED_AGAIN / 2).is_err());
-        let until = patience.ask(&address, deadline, begin + TRIED_AGAIN).unwrap();
+        brokers.give_up();
+        assert!(brokers.ask(&address, deadline, begin + TRIED_AGAIN / 2).is_err());
+        let until = brokers.ask(&address, deadline, begin + TRIED_AGAIN).unwrap();
         assert!(until.left().is_none_or(|left| left <= SHORT), "the broker is tried only for a moment");
-        patience.note(&address, &silence(), begin + TRIED_AGAIN);
-        assert!(patience.ask(&address, deadline, begin + TRIED_AGAIN).is_err());
-        patience.note(&address, &Ok(()), begin + TRIED_AGAIN);
-        assert!(patience.ask(&address, deadline, begin + TRIED_AGAIN).is_ok());
+        brokers.note(&address, &silence(), begin + TRIED_AGAIN);
+        assert!(brokers.ask(&address, deadline, begin + TRIED_AGAIN).is_err());
+        brokers.note(&address, &Ok(()), begin + TRIED_AGAIN);
+        assert!(brokers.ask(&address, deadline, begin + TRIED_AGAIN).is_ok());
     }
 }

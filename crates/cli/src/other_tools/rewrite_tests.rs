@@ -152,22 +152,22 @@ fn commands_without_an_equivalent_are_answered_with_an_alternative() {
 }
 
 #[test]
-fn every_habit_names_an_existing_flag_and_command() {
+fn every_alias_names_an_existing_flag_and_command() {
     let mut root = Arguments::command();
     root.build();
     let exists =
         |path: &str| path.split(' ').try_fold(&root, |command, name| command.find_subcommand(name)).is_some();
-    for habit in HABITS {
-        for of in habit.of.iter().filter(|of| !of.is_empty()) {
-            assert!(exists(of), "{habit:?}");
+    for alias in FLAG_ALIASES {
+        for of in alias.of.iter().filter(|of| !of.is_empty()) {
+            assert!(exists(of), "{alias:?}");
         }
-        let flags: Vec<&str> = match habit.becomes {
+        let flags: Vec<&str> = match alias.becomes {
             Becomes::Flag(name) => vec![name],
             Becomes::Flags(flags) => flags.iter().map(|(name, _)| *name).collect(),
             _ => Vec::new(),
         };
         for name in flags {
-            assert!(is_known(&root, &format!("--{name}")), "{habit:?}");
+            assert!(is_known(&root, &format!("--{name}")), "{alias:?}");
         }
     }
     assert!(READING.iter().all(|path| exists(path)));

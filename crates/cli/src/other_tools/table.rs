@@ -107,7 +107,7 @@ impl Becomes {
 
 /// A flag of other tools.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Habit {
+pub(super) struct FlagAlias {
     /// How it is written.
     pub(super) names: &'static [&'static str],
     /// The commands that it applies to, or their first word. An empty string means all commands.
@@ -115,60 +115,60 @@ pub(super) struct Habit {
     pub(super) becomes: Becomes,
 }
 
-const fn habit(names: &'static [&'static str], of: &'static [&'static str], becomes: Becomes) -> Habit {
-    Habit { names, of, becomes }
+const fn alias(names: &'static [&'static str], of: &'static [&'static str], becomes: Becomes) -> FlagAlias {
+    FlagAlias { names, of, becomes }
 }
 
-/// All habits. The first match counts.
-pub(super) const HABITS: &[Habit] = &[
+/// All flags of other tools. The first match counts.
+pub(super) const FLAG_ALIASES: &[FlagAlias] = &[
     // Every command.
-    habit(
+    alias(
         &["--bootstrap-server", "--bootstrap-servers", "--brokers", "--broker-list", "--seed-brokers"],
         &[""],
         Becomes::Flag("bootstrap"),
     ),
-    habit(
+    alias(
         &["--command-config", "--consumer.config", "--producer.config"],
         &[""],
         Becomes::Flag("client-config"),
     ),
-    habit(&["-X"], &[""], Becomes::Value(values::property)),
+    alias(&["-X"], &[""], Becomes::Value(values::property)),
     // Records.
-    habit(&["-o", "--offset"], &["consume"], Becomes::Value(values::place_or_format)),
-    habit(&["-f"], &["consume"], Becomes::Value(values::template_or_place)),
-    habit(&["--from-beginning"], &["consume"], Becomes::Flags(&[("from", Some("earliest"))])),
-    habit(&["--from-timestamp"], &["consume"], Becomes::Value(values::place_in_time)),
-    habit(&["--tail"], &["consume"], Becomes::Value(values::tail)),
-    habit(&["--max-messages", "--num", "-c"], &["consume"], Becomes::Flag("count")),
-    habit(&["--exit"], &["consume"], Becomes::Flags(&[("until-end", None)])),
-    habit(&["-J"], &["consume", "produce"], Becomes::Flags(&[("format", Some("json"))])),
-    habit(&["-G"], &["consume"], Becomes::Flag("group")),
-    habit(&["-q", "-u"], &["consume", "produce"], Becomes::Flags(&[])),
-    habit(&["-K", "--separator"], &["produce"], Becomes::Flag("key-separator")),
-    habit(&["-t", "--topic"], &["consume", "produce", "topic"], Becomes::Subject),
-    habit(&["--replication-factor", "-r"], &["topic create"], Becomes::Flag("replicas")),
+    alias(&["-o", "--offset"], &["consume"], Becomes::Value(values::place_or_format)),
+    alias(&["-f"], &["consume"], Becomes::Value(values::template_or_place)),
+    alias(&["--from-beginning"], &["consume"], Becomes::Flags(&[("from", Some("earliest"))])),
+    alias(&["--from-timestamp"], &["consume"], Becomes::Value(values::place_in_time)),
+    alias(&["--tail"], &["consume"], Becomes::Value(values::tail)),
+    alias(&["--max-messages", "--num", "-c"], &["consume"], Becomes::Flag("count")),
+    alias(&["--exit"], &["consume"], Becomes::Flags(&[("until-end", None)])),
+    alias(&["-J"], &["consume", "produce"], Becomes::Flags(&[("format", Some("json"))])),
+    alias(&["-G"], &["consume"], Becomes::Flag("group")),
+    alias(&["-q", "-u"], &["consume", "produce"], Becomes::Flags(&[])),
+    alias(&["-K", "--separator"], &["produce"], Becomes::Flag("key-separator")),
+    alias(&["-t", "--topic"], &["consume", "produce", "topic"], Becomes::Subject),
+    alias(&["--replication-factor", "-r"], &["topic create"], Becomes::Flag("replicas")),
     // Groups.
-    habit(&["--group", "-g"], &["group"], Becomes::Subject),
-    habit(&["--all-groups"], &["group"], Becomes::Flags(&[("all", None)])),
-    habit(
+    alias(&["--group", "-g"], &["group"], Becomes::Subject),
+    alias(&["--all-groups"], &["group"], Becomes::Flags(&[("all", None)])),
+    alias(
         &["--verbose", "--offsets", "--dry"],
         &["group describe", "group members", "group state"],
         Becomes::Flags(&[]),
     ),
-    habit(&["--topics"], &["group"], Becomes::Value(values::topics)),
-    habit(&["--partition", "-p"], &["group"], Becomes::Partitions),
+    alias(&["--topics"], &["group"], Becomes::Value(values::topics)),
+    alias(&["--partition", "-p"], &["group"], Becomes::Partitions),
     // The target of a reset.
-    habit(&["--to-earliest", "--oldest"], &["group reset"], Becomes::Place("earliest")),
-    habit(&["--to-latest", "--newest"], &["group reset"], Becomes::Place("latest")),
-    habit(&["--to-current"], &["group reset"], Becomes::Place("+0")),
-    habit(&["--to-offset", "--offset"], &["group reset"], Becomes::Target(values::offset)),
-    habit(&["--shift-by"], &["group reset"], Becomes::Target(values::shift)),
-    habit(&["--by-duration"], &["group reset"], Becomes::Target(values::duration)),
-    habit(&["--to-datetime"], &["group reset"], Becomes::Target(values::moment)),
-    habit(&["--from-file", "--to-file"], &["group reset"], Becomes::Target(values::file)),
-    habit(&["--to-group"], &["group reset"], Becomes::Seek(values::group)),
-    habit(&["--to"], &["group reset"], Becomes::Seek(values::seek)),
-    habit(&["--execute", "-e"], &["group"], Becomes::Flags(&[("yes", None)])),
+    alias(&["--to-earliest", "--oldest"], &["group reset"], Becomes::Place("earliest")),
+    alias(&["--to-latest", "--newest"], &["group reset"], Becomes::Place("latest")),
+    alias(&["--to-current"], &["group reset"], Becomes::Place("+0")),
+    alias(&["--to-offset", "--offset"], &["group reset"], Becomes::Target(values::offset)),
+    alias(&["--shift-by"], &["group reset"], Becomes::Target(values::shift)),
+    alias(&["--by-duration"], &["group reset"], Becomes::Target(values::duration)),
+    alias(&["--to-datetime"], &["group reset"], Becomes::Target(values::moment)),
+    alias(&["--from-file", "--to-file"], &["group reset"], Becomes::Target(values::file)),
+    alias(&["--to-group"], &["group reset"], Becomes::Seek(values::group)),
+    alias(&["--to"], &["group reset"], Becomes::Seek(values::seek)),
+    alias(&["--execute", "-e"], &["group"], Becomes::Flags(&[("yes", None)])),
     // Output, if the flag has no other meaning.
-    habit(&["-o", "--output"], &[""], Becomes::Flag("format")),
+    alias(&["-o", "--output"], &[""], Becomes::Flag("format")),
 ];

@@ -2,7 +2,9 @@
 
 use clap::{Arg, Command};
 
-use super::table::{Becomes, COMMANDS, ELSEWHERE, HABITS, Habit, LIKE_KAFKA, ONLY_OF_GROUPS, READING};
+use super::table::{
+    Becomes, COMMANDS, ELSEWHERE, FLAG_ALIASES, FlagAlias, LIKE_KAFKA, ONLY_OF_GROUPS, READING,
+};
 use crate::quote;
 
 /// How a translated command differs from what the user typed.
@@ -148,8 +150,8 @@ fn is_flag(word: &str) -> bool {
 
 /// Whether the flag takes a value, in milepost or in another tool.
 fn takes_value(command: &Command, flag: &str) -> bool {
-    let habit = HABITS.iter().find(|habit| habit.names.contains(&flag));
-    habit.is_some_and(|habit| habit.becomes.takes_value()) || is_valued(command, flag)
+    let alias = FLAG_ALIASES.iter().find(|alias| alias.names.contains(&flag));
+    alias.is_some_and(|alias| alias.becomes.takes_value()) || is_valued(command, flag)
 }
 
 fn is_valued(command: &Command, flag: &str) -> bool {
@@ -262,20 +264,22 @@ struct Meant {
 impl Meant {
     /// Adds a flag of ours or of another tool. An unknown one stays, so that clap reports it.
     fn flag(&mut self, leaf: &Command, path: &str, name: &str, value: Option<String>) -> Option<()> {
-        let of_path = |habit: &&Habit| habit.names.contains(&name) && habit.of.contains(&path);
+        let of_path = |alias: &&FlagAlias| alias.names.contains(&name) && alias.of.contains(&path);
         let own = own(leaf, name);
-        let habit =
-            HABITS.iter().find(of_path).or_else(|| if own.is_some() { None } else { habit(path, name) });
-        let Some(habit) = habit else {
+        let alias = FLAG_ALIASES
+            .iter()
+            .find(of_path)
+            .or_else(|| if own.is_some() { None } else { alias(path, name) });
+        let Some(alias) = alias else {
             let long = own.and_then(Arg::get_long).unwrap_or_else(|| name.trim_start_matches('-'));
             self.flags.push((long.to_owned(), value));
             return Some(());
         };
-        let is_name = matches!(habit.becomes, Becomes::Flag(_));
+        let is_name = matches!(alias.becomes, Becomes::Flag(_));
         self.difference =
             self.difference.max(if is_name { Difference::Spelling } else { Difference::Meaning });
         let mut add = |name: &str, value| self.flags.push((name.to_owned(), value));
-        match habit.becomes {
+        match alias.becomes {
             Becomes::Flag(ours) => add(ours, Some(value?)),
             Becomes::Flags(ours) => ours.iter().for_each(|(name, value)| add(name, value.map(str::to_owned))),
             Becomes::Value(read) => {
@@ -328,11 +332,11 @@ impl Meant {
     }
 }
 
-fn habit(path: &str, name: &str) -> Option<&'static Habit> {
+fn alias(path: &str, name: &str) -> Option<&'static FlagAlias> {
     let is_of = |of: &&str| {
         of.is_empty() || path == *of || path.strip_prefix(*of).is_some_and(|rest| rest.starts_with(' '))
     };
-    HABITS.iter().find(|habit| habit.names.contains(&name) && habit.of.iter().any(&is_of))
+    FLAG_ALIASES.iter().find(|alias| alias.names.contains(&name) && alias.of.iter().any(&is_of))
 }
 
 fn placeholder(positional: &Arg) -> String {
