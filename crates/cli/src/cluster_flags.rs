@@ -19,9 +19,11 @@ pub(crate) const CONTROL_VARIABLE: &str = "MILEPOST_CONTROL";
 const PROFILE_VARIABLE: &str = "MILEPOST_PROFILE";
 /// The folder of snapshots, see the flag of that name.
 pub(crate) const SNAPSHOTS_VARIABLE: &str = "MILEPOST_SNAPSHOTS";
+/// The history, see the flag `--recorded`.
+pub(crate) const RECORDED_VARIABLE: &str = "MILEPOST_RECORDED";
 /// The environment variables of the client commands. `serve` must not take them for settings.
-pub(crate) const CLIENT_VARIABLES: [&str; 4] =
-    [BOOTSTRAP_VARIABLE, CONTROL_VARIABLE, PROFILE_VARIABLE, SNAPSHOTS_VARIABLE];
+pub(crate) const CLIENT_VARIABLES: [&str; 5] =
+    [BOOTSTRAP_VARIABLE, CONTROL_VARIABLE, PROFILE_VARIABLE, RECORDED_VARIABLE, SNAPSHOTS_VARIABLE];
 const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:9092";
 /// Above these flags in the help.
 const HEADING: &str = "Connection options";
@@ -112,6 +114,14 @@ impl ClusterFlags {
             ("--client-config", path.as_ref()),
         ];
         flags.iter().filter_map(|(flag, value)| Some(quote::flag(flag, (*value)?))).collect()
+    }
+
+    /// A setting of the profile, if there is one.
+    pub(crate) fn profile_setting(&self, name: &str) -> Result<Option<String>, Failure> {
+        if self.client_config.is_some() {
+            return Ok(None);
+        }
+        Ok(self.file_settings(self.named_profile().as_deref())?.remove(name))
     }
 
     /// The name of the profile to use, if any. The profile of the environment counts only if nothing else names the

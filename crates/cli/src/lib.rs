@@ -27,6 +27,7 @@ mod paths;
 mod private_server;
 mod progress;
 mod quote;
+mod recorded;
 #[cfg(test)]
 mod reference;
 mod report;

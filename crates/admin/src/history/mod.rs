@@ -5,6 +5,9 @@
 //! or is open.
 
 mod gaps;
+pub mod kept;
+pub mod load;
+pub mod offsets_log;
 #[cfg(test)]
 pub(crate) mod tests;
 

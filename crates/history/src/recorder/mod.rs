@@ -136,6 +136,8 @@ pub struct Recorder {
     samplers: [Sampler; 2],
     outbox: Outbox,
     through: Option<Timestamp>,
+    /// An earlier recorder has polled until then, so the records before it make no events.
+    polled_until: Option<Timestamp>,
 }
 
 impl Recorder {
@@ -151,6 +153,7 @@ impl Recorder {
             samplers: Rate::ALL.map(Sampler::new),
             outbox: Outbox::new(&settings),
             through: None,
+            polled_until: None,
             settings,
         }
     }
@@ -159,6 +162,13 @@ impl Recorder {
     #[must_use]
     pub fn next_offset(&self, source: PartitionIndex) -> Offset {
         self.sources.get(&source).map_or(Offset::ZERO, |source| source.next)
+    }
+
+    /// The offset until which this recorder or an earlier one has seen a partition. If that ends before, it needs
+    /// [`Recorder::restart_source`].
+    #[must_use]
+    pub fn seen_until(&self, source: PartitionIndex) -> Offset {
+        self.sources.get(&source).map_or(Offset::ZERO, |source| source.next.max(source.recorded_until))
     }
 
     /// Takes the next batch of a partition of `__consumer_offsets`, whether or not its transaction is open or aborted. A batch that
@@ -174,7 +184,10 @@ impl Recorder {
             return;
         }
         self.outbox.now = now;
-        let mut state = self.sources.remove(&source).unwrap_or_else(|| Source::new(source));
+        let mut state = self.sources.remove(&source).unwrap_or_else(|| match self.polled_until {
+            Some(time) => Source::restarted(source, time),
+            None => Source::new(source),
+        });
         state.note_batch(batch);
         let mut open = std::mem::take(&mut self.open);
         let mut applier = self.applier(&mut state, context);

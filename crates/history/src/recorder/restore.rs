@@ -11,7 +11,7 @@ use crate::format::cursor::Cursor;
 use crate::format::{ChunkHeader, Entry, Kind, Opened, events, samples};
 use crate::series::{Chain, Series};
 use crate::tier::{DAY_MS, HOUR_MS, MINUTE_MS, Rate};
-use crate::{FormatError, GapReason, Tier};
+use crate::{Event, EventKind, FormatError, GapReason, Tier};
 
 /// A recorder that is being restored. The driver passes the chunks of each log from [`Restore::from`] on, in the order of
 /// [`Tier::ALL`], and then calls [`Restore::finish`] until it returns the recorder.
@@ -30,6 +30,8 @@ pub struct Restore {
     recorded: BTreeMap<PartitionIndex, (Offset, BTreeSet<EventKey>)>,
     /// When each source was last replaced.
     replaced: BTreeMap<PartitionIndex, Timestamp>,
+    /// The last events from polling. No record repeats them, and samples may lack them.
+    polled: Vec<Event>,
 }
 
 #[derive(Debug, Default)]
@@ -51,6 +53,7 @@ impl Restore {
             last_unusable_fine: None,
             recorded: BTreeMap::new(),
             replaced: BTreeMap::new(),
+            polled: Vec::new(),
         }
     }
 
@@ -79,7 +82,9 @@ impl Restore {
     }
 
     fn take_entry(&mut self, chunk: &ChunkHeader, entry: Entry<'_>) -> Result<(), FormatError> {
+        let settings = &self.recorder.as_ref().expect("the restore is not finished").settings;
         match (entry.kind, chunk.tier.rate()) {
+            (Kind::GroupSample, _) if !settings.records(entry.name) => {}
             (Kind::Event, _) => {
                 let event = events::decode_event(entry)?;
                 if let Some(record) = event.record {
@@ -88,6 +93,8 @@ impl Restore {
                         (*last, *there) = (record.offset, BTreeSet::new());
                     }
                     there.extend((record.offset == *last).then(|| key_of(&event)));
+                } else if event.kind != EventKind::Overtaken && chunk.written >= self.from(Tier::Fine) {
+                    self.polled.push(event);
                 }
             }
             (Kind::Gap, _) => {
@@ -140,6 +147,12 @@ impl Restore {
         };
         let latest = [&coarse, &fine].into_iter().flatten().max_by_key(|cursor| cursor.time);
         recorder.through = latest.and_then(|cursor| cursor.through);
+        if latest.is_some_and(|cursor| cursor.is_polled) && !recorder.settings.is_polling {
+            // Polled positions belong to no record, so they are read again from the start.
+            let through = recorder.through;
+            return Some(Recorder { through, polled_until: through, ..Recorder::new(recorder.settings) });
+        }
+        recorder.replay_polled(std::mem::take(&mut self.polled));
         for (cursor, is_resumed) in [(latest, false), (resumed, true)] {
             let Some(cursor) = cursor else { continue };
             for one in cursor.sources.iter().filter(|one| !self.is_replaced(one.source, cursor.time)) {

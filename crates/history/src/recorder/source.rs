@@ -26,7 +26,7 @@ pub(super) struct Source {
     pub(super) recorded_until: Offset,
     /// The events that it has written for the record at that offset. A marker can have many.
     pub(super) recorded_there: BTreeSet<EventKey>,
-    /// Records until then are read a second time, after the log was replaced.
+    /// Records until then are read a second time, after the log was replaced or a recorder has polled.
     restarted: Option<Timestamp>,
 }
 
@@ -66,6 +66,11 @@ impl Source {
         (self.next, self.is_uncertain, self.gap_number) = (next, is_uncertain, is_uncertain.into());
     }
 
+    /// For changes from polling whose events are written.
+    pub(super) fn replayed(time: Timestamp) -> Self {
+        Self { restarted: Some(time), ..Self::polled() }
+    }
+
     pub(super) fn note_batch(&mut self, batch: &BatchView<'_>) {
         // A batch keeps its last offset when the cleaner removes records from it.
         let is_thinned = batch.record_count() <= batch.last_offset_delta();
@@ -88,14 +93,18 @@ impl Source {
 
     /// Notes a gap from the last batch on. It joins one that is not written yet.
     pub(super) fn note_gap(&mut self, reason: GapReason, until: Timestamp) {
-        let new = Gap { reason, from: self.last_time, until, source: self.index, group: None };
+        if Some(until) < self.restarted {
+            return;
+        }
+        let new =
+            Gap { reason, from: self.last_time.max(self.restarted), until, source: self.index, group: None };
         let gap = self.unwritten_gap.get_or_insert(new);
         gap.until = gap.until.max(until);
     }
 
     /// Whether an earlier recorder has written this event.
     pub(super) fn has_recorded(&self, event: &Event) -> bool {
-        let Some(record) = event.record else { return false };
+        let Some(record) = event.record else { return self.restarted.is_some() };
         record.offset < self.recorded_until
             || (record.offset == self.recorded_until && self.recorded_there.contains(&key_of(event)))
             || self.restarted.is_some_and(|restarted| event.time < restarted)

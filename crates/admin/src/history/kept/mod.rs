@@ -1,0 +1,182 @@
+//! The three logs of a history in a folder or a topic. One recorder appends to them, while any number of commands read.
+
+mod folder;
+mod folder_writer;
+#[cfg(test)]
+mod tests;
+mod topic;
+
+use std::fmt;
+use std::io;
+use std::ops::ControlFlow;
+use std::path::PathBuf;
+
+use milepost_client::{ClientError, Cluster};
+use milepost_history::{Chunk, ChunkHeader, FormatError, Recorder, Restore, Settings, Tier};
+use milepost_model::{Budget, SteadyTime, Timestamp};
+
+pub use folder::FolderLogs;
+pub use folder_writer::FolderWriter;
+use topic::{TopicLogs, TopicWriter};
+
+/// The topic in which commands look for a history.
+pub const DEFAULT_TOPIC: &str = "__milepost_history";
+
+/// Where a history is kept.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Location {
+    /// In a folder of this machine.
+    Folder(PathBuf),
+    /// In a topic of the cluster.
+    Topic(String),
+}
+
+impl fmt::Display for Location {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Folder(path) => write!(f, "the folder {}", path.display()),
+            Self::Topic(name) => write!(f, "the topic {name}"),
+        }
+    }
+}
+
+/// Why a history cannot be read or written.
+#[derive(Debug, thiserror::Error)]
+pub enum HistoryError {
+    /// The cluster refused a request, or did not answer.
+    #[error(transparent)]
+    Cluster(#[from] ClientError),
+    /// The stored data is damaged, foreign or newer.
+    #[error("{place}: {source}")]
+    Format {
+        /// The file or partition, and the position in it.
+        place: String,
+        /// What is wrong.
+        source: FormatError,
+    },
+    /// An error of the operating system.
+    #[error("{}: {source}", .path.display())]
+    Io {
+        /// The file or folder.
+        path: PathBuf,
+        /// The error.
+        source: io::Error,
+    },
+    /// The folder or topic cannot take a history.
+    #[error("{0}")]
+    Unusable(String),
+}
+
+/// How much a history keeps.
+#[derive(Clone, Copy, Debug)]
+pub struct Limits {
+    /// For how long events and coarse samples are kept.
+    pub retention_ms: i64,
+    /// For how long fine samples are kept.
+    pub fine_retention_ms: i64,
+    /// The size of the three logs together.
+    pub size_bytes: u64,
+}
+
+impl Default for Limits {
+    fn default() -> Self {
+        Self {
+            retention_ms: Tier::Events.default_retention_ms(),
+            fine_retention_ms: Tier::Fine.default_retention_ms(),
+            size_bytes: Settings::HISTORY_BYTES,
+        }
+    }
+}
+
+impl Limits {
+    fn retention_ms(&self, tier: Tier) -> i64 {
+        if tier == Tier::Fine { self.fine_retention_ms } else { self.retention_ms }
+    }
+}
+
+/// Receives a chunk whose checksum is not verified yet, and decides whether reading goes on.
+pub type Visit<'a> = &'a mut dyn FnMut(&ChunkHeader, &[u8]) -> Result<ControlFlow<()>, FormatError>;
+
+/// The logs of a history as they were at one moment. The end of the events is found last, so they include all that a cursor among the
+/// samples promises.
+pub trait Logs {
+    /// When the last chunk of a log was written.
+    fn newest(&self, tier: Tier) -> Option<Timestamp>;
+
+    /// Visits the chunks of a log, from the first one that was written at `from` or later.
+    ///
+    /// # Errors
+    /// If the log cannot be read or is damaged, and those of `visit`.
+    fn read(&mut self, tier: Tier, from: Option<Timestamp>, visit: Visit<'_>) -> Result<(), HistoryError>;
+}
+
+/// Appends to a history. It changes nothing before its first [`Writer::append`]. After an error, the caller opens another one.
+pub trait Writer {
+    /// Appends chunks of one log, and waits until they are durable.
+    ///
+    /// # Errors
+    /// If they cannot be written. The first ones may be stored.
+    fn append(&mut self, chunks: Vec<Chunk>) -> Result<(), HistoryError>;
+
+    /// Removes what is too old. Returns what the user should know about the history.
+    ///
+    /// # Errors
+    /// If the history cannot be reached.
+    fn thin(&mut self, now: Option<SteadyTime>) -> Result<Vec<String>, HistoryError>;
+
+    /// Lets the last chunks be written after a signal.
+    fn ignore_stop(&mut self) {}
+}
+
+impl Location {
+    /// Opens the history for reading. `None`: the folder or topic does not exist.
+    ///
+    /// # Errors
+    /// If it cannot be read, or is not a history.
+    pub fn open(&self, cluster: &mut Cluster) -> Result<Option<Box<dyn Logs>>, HistoryError> {
+        Ok(match self {
+            Self::Folder(path) => FolderLogs::open(path)?.map(|logs| Box::new(logs) as _),
+            Self::Topic(name) => TopicLogs::open(cluster, name)?.map(|logs| Box::new(logs) as _),
+        })
+    }
+
+    /// Opens the history for writing, and creates its folder or topic if necessary.
+    pub(super) fn open_to_write(
+        &self,
+        cluster: &mut Cluster,
+        limits: Limits,
+    ) -> Result<(Box<dyn Writer>, Box<dyn Logs>), HistoryError> {
+        Ok(match self {
+            Self::Folder(path) => {
+                let (writer, logs) = FolderWriter::open(path, limits)?;
+                (Box::new(writer), Box::new(logs))
+            }
+            Self::Topic(name) => {
+                let (writer, logs) = TopicWriter::open(cluster, name, limits)?;
+                (Box::new(writer), Box::new(logs))
+            }
+        })
+    }
+}
+
+/// When the last chunk of any log was written.
+#[must_use]
+pub fn last_written(logs: &dyn Logs) -> Option<Timestamp> {
+    Tier::ALL.into_iter().filter_map(|tier| logs.newest(tier)).max()
+}
+
+/// A recorder that continues a history.
+pub(super) fn restore(logs: &mut dyn Logs, settings: Settings) -> Result<Recorder, HistoryError> {
+    let mut restore = Restore::new(settings, logs.newest(Tier::Coarse));
+    for tier in Tier::ALL {
+        let from = restore.from(tier);
+        logs.read(tier, Some(from), &mut |_, chunk| restore.take(chunk).map(ControlFlow::Continue))?;
+    }
+    Ok(restore.finish(&mut Budget::new(usize::MAX)).expect("the budget has no limit"))
+}
+
+/// Parses the header of a chunk that must belong to this log.
+fn header_in(tier: Tier, bytes: &[u8]) -> Result<ChunkHeader, FormatError> {
+    let header = ChunkHeader::parse(bytes)?;
+    if header.tier == tier { Ok(header) } else { Err(FormatError::Damaged("a chunk is in the wrong log")) }
+}

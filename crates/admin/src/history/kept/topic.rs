@@ -1,0 +1,222 @@
+//! A history in a topic: each log is a partition, and each chunk a record with the time at which it was written.
+
+use std::collections::BTreeMap;
+use std::ops::{ControlFlow, Range};
+use std::time::Duration;
+
+use milepost_client::offsets::{self, Moment};
+use milepost_client::topics::{self, NewTopic};
+use milepost_client::{
+    ClientError, Cluster, Isolation, OutgoingRecord, Producer, ProducerOptions, Reader, TopicPartition,
+};
+use milepost_history::{CHUNK_BYTES_MAX, Chunk, ChunkHeader, FormatError, Tier};
+use milepost_model::{Offset, PartitionIndex, SteadyTime, Timestamp};
+
+use super::{HistoryError, Limits, Logs, Visit, Writer, header_in};
+use crate::reason::Reason;
+
+const WAIT: Duration = Duration::from_millis(500);
+/// How long each write may take after a signal.
+const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+/// Brokers remove whole segments, so they are small and end daily. The largest chunk must fit.
+const SEGMENT_BYTES: usize = 2 * CHUNK_BYTES_MAX;
+const SEGMENT_MS: i64 = 86_400_000;
+/// What a batch needs beside its chunk.
+const BATCH_OVERHEAD_BYTES: usize = 1024;
+
+pub(super) struct TopicLogs {
+    cluster: Cluster,
+    name: String,
+    /// By tier.
+    offsets: [Range<Offset>; 3],
+    newest: [Option<Timestamp>; 3],
+}
+
+fn partition(name: &str, tier: Tier) -> TopicPartition {
+    TopicPartition::new(name, PartitionIndex(tier.number().into()))
+}
+
+/// The offset of a moment in a log.
+fn offset_at(
+    cluster: &mut Cluster,
+    log: TopicPartition,
+    moment: Moment,
+) -> Result<Option<Offset>, ClientError> {
+    Ok(offsets::list(cluster, &[(log, moment)].into())?.into_values().next().flatten())
+}
+
+impl TopicLogs {
+    pub(super) fn open(cluster: &mut Cluster, name: &str) -> Result<Option<Self>, HistoryError> {
+        let partitions = match cluster.metadata(Some(&[name]))?.partitions_of(name) {
+            Err(error) if Reason::from(&error).is_gone() => return Ok(None),
+            found => found?.len(),
+        };
+        if partitions != Tier::ALL.len() {
+            return Err(HistoryError::Unusable(format!(
+                "the topic {name} is not a history of milepost, which has exactly three partitions; use another topic"
+            )));
+        }
+        let mut logs = Self {
+            cluster: cluster.another(cluster.options().stop.clone())?,
+            name: name.to_owned(),
+            offsets: Default::default(),
+            newest: [None; 3],
+        };
+        for tier in Tier::ALL.into_iter().rev() {
+            let found = offsets::ends(cluster, &[partition(name, tier)])?;
+            let (start, end) = found.into_values().next().unwrap_or_default();
+            logs.offsets[tier as usize] = start..end;
+            let mut newest = None;
+            logs.read_from(tier, start.max(end.plus(-1)), &mut |_, chunk| {
+                newest = Some(ChunkHeader::verify(chunk)?.0.written);
+                Ok(ControlFlow::Continue(()))
+            })?;
+            logs.newest[tier as usize] = newest;
+        }
+        Ok(Some(logs))
+    }
+
+    fn read_from(&mut self, tier: Tier, from: Offset, visit: Visit<'_>) -> Result<(), HistoryError> {
+        let (log, end) = (partition(&self.name, tier), self.offsets[tier as usize].end);
+        let mut reader = Reader::new(self.cluster.options(), Isolation::ReadUncommitted);
+        reader.assign([(log.clone(), from)]);
+        let ends = BTreeMap::from([(log.clone(), end)]);
+        while !reader.has_reached(&ends) {
+            for fetched in reader.poll(&mut self.cluster, WAIT)?.fetched {
+                let flow = fetched.each(|record| {
+                    if record.offset >= end {
+                        return Ok(ControlFlow::Break(()));
+                    }
+                    let chunk = record.value.ok_or(FormatError::Foreign);
+                    chunk.and_then(|chunk| visit(&header_in(tier, chunk)?, chunk)).map_err(|source| {
+                        HistoryError::Format { place: format!("{log} at offset {}", record.offset), source }
+                    })
+                })?;
+                if flow.is_break() {
+                    return Ok(());
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Logs for TopicLogs {
+    fn newest(&self, tier: Tier) -> Option<Timestamp> {
+        self.newest[tier as usize]
+    }
+
+    fn read(&mut self, tier: Tier, from: Option<Timestamp>, visit: Visit<'_>) -> Result<(), HistoryError> {
+        let start = match from {
+            Some(time) => offset_at(&mut self.cluster, partition(&self.name, tier), Moment::Time(time))?,
+            None => Some(self.offsets[tier as usize].start),
+        };
+        start.map_or(Ok(()), |start| self.read_from(tier, start, visit))
+    }
+}
+
+pub(super) struct TopicWriter {
+    cluster: Cluster,
+    name: String,
+    limits: Limits,
+    producer: Producer,
+    /// By tier: where the log ends if nobody else writes.
+    ends: [Offset; 3],
+}
+
+impl TopicWriter {
+    pub(super) fn open(
+        cluster: &mut Cluster,
+        name: &str,
+        limits: Limits,
+    ) -> Result<(Self, TopicLogs), HistoryError> {
+        let logs = match TopicLogs::open(cluster, name)? {
+            Some(logs) => logs,
+            None => {
+                match topics::create(cluster, &new_topic(name, limits)) {
+                    Err(error) if !error.is_existing_topic() => return Err(error.into()),
+                    _ => {}
+                }
+                let gone = || HistoryError::Unusable(format!("the new topic {name} is gone; try again"));
+                TopicLogs::open(cluster, name)?.ok_or_else(gone)?
+            }
+        };
+        let mut cluster = cluster.another(cluster.options().stop.clone())?;
+        let producer = Producer::open(&mut cluster, name, ProducerOptions::default())?;
+        let ends = logs.offsets.clone().map(|offsets| offsets.end);
+        Ok((Self { cluster, name: name.to_owned(), limits, producer, ends }, logs))
+    }
+
+    /// Deletes the chunks of a log that are older than its retention.
+    fn delete_old(&mut self, tier: Tier, now: SteadyTime) -> Result<(), ClientError> {
+        let log = partition(&self.name, tier);
+        let oldest = Timestamp(now.ms_since(Timestamp(0))).plus_ms(-self.limits.retention_ms(tier));
+        let start = offset_at(&mut self.cluster, log.clone(), Moment::Earliest)?;
+        match offset_at(&mut self.cluster, log.clone(), Moment::Time(oldest))? {
+            Some(first) if Some(first) > start => topics::delete_records(&mut self.cluster, &log, first),
+            _ => Ok(()),
+        }
+    }
+}
+
+fn new_topic(name: &str, limits: Limits) -> NewTopic {
+    let configs = [
+        ("cleanup.policy", "delete".to_owned()),
+        ("retention.ms", limits.retention_ms.max(limits.fine_retention_ms).to_string()),
+        // It holds for each partition.
+        ("retention.bytes", (limits.size_bytes / Tier::ALL.len() as u64).to_string()),
+        ("segment.bytes", SEGMENT_BYTES.to_string()),
+        ("segment.ms", SEGMENT_MS.to_string()),
+        ("max.message.bytes", (CHUNK_BYTES_MAX + BATCH_OVERHEAD_BYTES).to_string()),
+        ("message.timestamp.type", "CreateTime".to_owned()),
+    ];
+    let configs = configs.map(|(name, value)| (name.to_owned(), value)).into();
+    NewTopic { name: name.to_owned(), partitions: Some(Tier::ALL.len() as i32), replicas: None, configs }
+}
+
+impl Writer for TopicWriter {
+    fn append(&mut self, chunks: Vec<Chunk>) -> Result<(), HistoryError> {
+        // One at a time, because the producer goes on after a refused record, and a cursor must not outlive the chunks before it.
+        for Chunk { tier, written, bytes } in chunks {
+            let record = OutgoingRecord { timestamp: written, value: Some(bytes), ..Default::default() };
+            let log = partition(&self.name, tier);
+            self.producer.send_to(&mut self.cluster, Some(log.partition), record)?;
+            self.producer.flush(&mut self.cluster)?;
+            if let Some(why) = &self.producer.delivery().first_failure {
+                return Err(HistoryError::Unusable(format!("cannot write the history to {log}: {why}")));
+            }
+            self.ends[tier as usize] = self.ends[tier as usize].plus(1);
+        }
+        Ok(())
+    }
+
+    fn thin(&mut self, now: Option<SteadyTime>) -> Result<Vec<String>, HistoryError> {
+        let (name, mut notes) = (self.name.clone(), Vec::new());
+        let end = offset_at(&mut self.cluster, partition(&name, Tier::Fine), Moment::Latest)?;
+        if let Some(end) = end.filter(|end| *end > self.ends[Tier::Fine as usize]) {
+            self.ends[Tier::Fine as usize] = end;
+            notes.push(format!("another recorder seems to write to the topic {name}; stop one of them"));
+        }
+        // A user who may not see the settings has got the topic from an administrator.
+        let settings =
+            topics::settings_of_topics(&mut self.cluster, &[&name])?.remove(&name).and_then(Result::ok);
+        let kept_ms = settings.and_then(|settings| settings.get("retention.ms")?.parse().ok());
+        if let Some(kept_ms) = kept_ms.filter(|ms| (0..self.limits.retention_ms).contains(ms)) {
+            let wanted_ms = self.limits.retention_ms;
+            notes.push(format!(
+                "the topic {name} has retention.ms={kept_ms}, so it loses the history early; set it to {wanted_ms}"
+            ));
+        }
+        match now.map(|now| Tier::ALL.into_iter().try_for_each(|tier| self.delete_old(tier, now))) {
+            Some(Err(error)) if error.code().is_some() => notes.push(format!(
+                "cannot delete old samples, so only the retention of the topic {name} removes them: {error}"
+            )),
+            outcome => outcome.unwrap_or(Ok(()))?,
+        }
+        Ok(notes)
+    }
+
+    fn ignore_stop(&mut self) {
+        self.cluster.finish_within(STOP_TIMEOUT);
+    }
+}

@@ -1,0 +1,110 @@
+//! What a recorder needs from a cluster to read `__consumer_offsets`: the ends of its partitions, and the retention of offsets.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use milepost_client::offsets::{self, Moment};
+use milepost_client::{ClientError, Cluster, Metadata, TopicPartition, stamps, topics};
+use milepost_history::{Context, Event, Recorder};
+use milepost_model::{Offset, Timestamp, partition_for};
+
+use crate::reason::Reason;
+
+/// The name of the topic.
+pub const TOPIC: &str = "__consumer_offsets";
+const RETENTION: &str = "offsets.retention.minutes";
+/// The most groups whose retention is remembered.
+const GROUPS_MAX: usize = 10_000;
+
+/// The ends of partitions.
+pub(super) type Ends = BTreeMap<TopicPartition, Offset>;
+
+/// The id by which a history names its cluster. Brokers before Kafka 0.10.1 have none.
+#[must_use]
+pub fn cluster_id(metadata: &Metadata) -> &str {
+    metadata.cluster_id.as_deref().unwrap_or("unknown")
+}
+
+/// Whether the user lacks a right on a topic.
+#[must_use]
+pub fn is_forbidden(error: &ClientError) -> bool {
+    Reason::from(error).code() == Some("TOPIC_AUTHORIZATION_FAILED")
+}
+
+/// The ends of the partitions of these groups, or of all. There are none until the first group creates the topic.
+pub(super) fn ends(
+    cluster: &mut Cluster,
+    metadata: &Metadata,
+    groups: Option<&BTreeSet<String>>,
+) -> Result<Ends, ClientError> {
+    let mut partitions = match metadata.partitions_of(TOPIC) {
+        Err(error) if Reason::from(&error).is_gone() => return Ok(Ends::new()),
+        found => found?,
+    };
+    if let Some(groups) = groups {
+        let count = u32::try_from(partitions.len()).unwrap_or(u32::MAX);
+        let homes: BTreeSet<_> = groups.iter().map(|group| partition_for(group, count)).collect();
+        partitions.retain(|one| homes.contains(&one.partition));
+    }
+    let found = offsets::list(cluster, &partitions.into_iter().map(|one| (one, Moment::Latest)).collect())?;
+    let lacking =
+        |one: &TopicPartition| ClientError::Incomplete { what: "ListOffsets".into(), lacks: one.to_string() };
+    found.into_iter().map(|(one, end)| end.ok_or_else(|| lacking(&one)).map(|end| (one, end))).collect()
+}
+
+/// Fails unless the user may read the topic.
+pub(super) fn check_right(cluster: &mut Cluster, ends: &Ends) -> Result<(), ClientError> {
+    let first = ends.iter().take(1).map(|(one, end)| (one.clone(), *end)).collect();
+    stamps::first_at(cluster, &first)?.into_values().try_for_each(|found| found.map(drop))
+}
+
+/// Begins the partitions again that have lost records which the recorder has seen. Returns whether there are any.
+pub(super) fn restart_shorter(recorder: &mut Recorder, ends: &Ends, now: Timestamp) -> bool {
+    let is_shorter = |(one, end): &(&TopicPartition, &Offset)| **end < recorder.seen_until(one.partition);
+    let shorter: Vec<_> = ends.iter().filter(is_shorter).collect();
+    shorter.iter().for_each(|(one, _)| recorder.restart_source(one.partition, now));
+    !shorter.is_empty()
+}
+
+/// The retentions of offsets that the cluster has reported. `None` is one that it has not.
+#[derive(Debug, Default)]
+pub(super) struct Retentions {
+    of_broker: Option<Option<i64>>,
+    of_groups: BTreeMap<String, Option<i64>>,
+}
+
+/// The context of a recorder. It asks the cluster when a group loses offsets, and collects the events.
+pub(super) struct Asking<'a> {
+    pub(super) cluster: &'a mut Cluster,
+    pub(super) retentions: &'a mut Retentions,
+    pub(super) events: &'a mut Vec<Event>,
+}
+
+fn retention_ms(settings: &topics::Settings) -> Option<i64> {
+    let minutes: i64 = settings.get(RETENTION)?.parse().ok()?;
+    Some(if minutes < 0 { i64::MAX } else { minutes.saturating_mul(60_000) })
+}
+
+impl Context for Asking<'_> {
+    // Without an answer the event is a removal, which claims neither an expiry nor a deletion.
+    fn offsets_retention_ms(&mut self, group: &str) -> Option<i64> {
+        let (cluster, Retentions { of_broker, of_groups }) = (&mut *self.cluster, &mut *self.retentions);
+        let of_broker = (*of_broker.get_or_insert_with(|| {
+            let brokers = cluster.metadata(Some(&[])).ok()?.brokers;
+            retention_ms(&topics::settings_of_a_broker(cluster, &brokers)?.ok()?)
+        }))?;
+        if of_groups.len() >= GROUPS_MAX {
+            of_groups.clear();
+        }
+        *of_groups.entry(group.to_owned()).or_insert_with(|| {
+            match topics::settings_of_group(cluster, group) {
+                Ok(settings) => retention_ms(&settings).or(Some(of_broker)),
+                // Kafka 3 has no settings of groups.
+                Err(error) => error.code().map(|_| of_broker),
+            }
+        })
+    }
+
+    fn on_event(&mut self, event: &Event) {
+        self.events.push(event.clone());
+    }
+}
