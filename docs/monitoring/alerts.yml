@@ -110,6 +110,28 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.consumergroup }} has committed nothing in {{ $labels.topic }}-{{ $labels.partition }} for 15 minutes"
+      # Consumers that use assign() are never members. They count as stopped only if records wait and the offsets stand still.
+      - alert: GroupHasNoMembers
+        expr: >
+          kafka_consumergroup_members == 0
+          and on (instance, consumergroup) kafka_consumergroup_current_offset_sum
+          unless on (instance, consumergroup) changes(kafka_consumergroup_current_offset_sum[15m]) > 0
+          and on (instance, consumergroup) (
+            max_over_time(kafka_consumergroup_members[1d]) > 0
+            or (kafka_consumergroup_lag_sum > 0 and changes(kafka_consumergroup_current_offset_sum[1d]) > 0)
+          )
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.consumergroup }} was in use within the last day, and has no members now"
+      - alert: GroupOffsetsExpireSoon
+        expr: >
+          milepost_consumergroup_expiry_timestamp_seconds - time() < 24 * 3600
+          and changes(kafka_consumergroup_current_offset_sum[15m]) == 0
+        for: 15m
+        labels: { severity: critical }
+        annotations:
+          summary: "The offsets of {{ $labels.consumergroup }} in {{ $labels.topic }} expire in {{ $value | humanizeDuration }}, and records wait"
       - alert: GroupRebalances
         expr: milepost_consumergroup_state{state=~"PreparingRebalance|CompletingRebalance"} == 1
         for: 5m

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use milepost_client::groups::{self, GroupDescription, GroupKind, Pending};
+use milepost_client::groups::{self, GroupDescription, GroupKind, Pending, Retention};
 use milepost_client::topics::{self, Settings};
 use milepost_client::{ClientError, Cluster, Metadata, TopicPartition, servers};
 use milepost_doctor as doctor;
@@ -35,6 +35,8 @@ pub struct Checkup {
     pub absent: BTreeSet<String>,
     /// The groups and topics that a broker gave no answer about, by the error of that broker.
     unanswered: BTreeMap<String, BTreeSet<String>>,
+    /// Whether the brokers are milepost's, on which a group can have its own retention.
+    is_milepost: bool,
 }
 
 /// Collects the facts about a cluster and these groups. Changes nothing.
@@ -49,8 +51,19 @@ pub fn gather(cluster: &mut Cluster, names: &[String]) -> Result<Checkup, Client
     for part in names.chunks(GROUPS_AT_ONCE) {
         checkup.look_at_groups(cluster, part)?;
     }
+    checkup.look_at_retentions(cluster)?;
     checkup.look_at_topics(cluster)?;
     Ok(checkup)
+}
+
+/// A group's own retention, if it has one, as the rules take it.
+#[must_use]
+pub fn retention(own: Option<Retention>) -> doctor::Retention {
+    match own {
+        None => doctor::Retention::OfCluster,
+        Some(Retention::Minutes(minutes)) => doctor::Retention::OwnMs(i64::from(minutes) * MINUTE_MS),
+        Some(Retention::Forever) => doctor::Retention::Forever,
+    }
 }
 
 impl Checkup {
@@ -112,6 +125,7 @@ impl Checkup {
         {
             self.miss(OFFSETS_TOPIC, error);
         }
+        self.is_milepost = settings.keys().any(|name| name.starts_with("milepost."));
         let facts = &mut self.facts.cluster;
         let number = |name: &str| settings.get(name).and_then(|value| value.parse::<i64>().ok());
         facts.offsets_retention_ms =
@@ -175,6 +189,28 @@ impl Checkup {
             let partitions = group.partitions.iter();
             let partitions = partitions.map(|one| partition(one, pending.contains(&one.partition))).collect();
             self.facts.groups.push(of_group(&group, partitions));
+        }
+        Ok(())
+    }
+
+    /// Asks only about groups that have settings, so that nobody needs the right to read the settings of the others.
+    fn look_at_retentions(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
+        if !self.is_milepost {
+            return Ok(());
+        }
+        let special = groups::with_settings(cluster)?;
+        let names = self.facts.groups.iter().map(|group| group.group.as_str());
+        let names: Vec<&str> = names.filter(|name| special.contains(*name)).collect();
+        let mut found = groups::retention(cluster, &names)?;
+        for index in 0..self.facts.groups.len() {
+            let Some((name, found)) = found.remove_entry(&self.facts.groups[index].group) else { continue };
+            self.facts.groups[index].retention = match found {
+                Ok(found) => retention(found.and_then(|found| found.own)),
+                Err(error) => {
+                    self.miss(&name, Reason::from(error));
+                    doctor::Retention::Unknown
+                }
+            };
         }
         Ok(())
     }

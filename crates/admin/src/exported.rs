@@ -9,6 +9,7 @@ use milepost_client::{ClientError, Cluster, Metadata, PartitionMetadata, TopicPa
 use milepost_metrics::{Broker, Collected, Group, GroupPartition, GroupTopic, Topic};
 
 use crate::collect::{self, Detail, GROUPS_AT_ONCE};
+use crate::expiries::Expiries;
 use crate::facts::{GroupFacts, LogFacts, Logs, PartitionFacts, Position};
 use crate::lag::Lag;
 use crate::reason::Reason;
@@ -31,14 +32,20 @@ pub struct Exported {
 ///
 /// # Errors
 /// If the cluster does not answer at all.
-pub fn collect(cluster: &mut Cluster, groups: &[&str], series_max: usize) -> Result<Exported, ClientError> {
+pub fn collect(
+    cluster: &mut Cluster,
+    groups: &[&str],
+    series_max: usize,
+    expiries: &mut Expiries,
+) -> Result<Exported, ClientError> {
     let collected = Collected::new(series_max);
     let mut exported = Exported { collected, missing: 0, reasons: Vec::new() };
     for part in groups.chunks(GROUPS_AT_ONCE) {
         for facts in collect::groups(cluster, part, Detail::Members)? {
-            exported.add_group(facts);
+            exported.add_group(facts, expiries);
         }
     }
+    expiries.end_look();
     // The ends of the logs come last, so that no group seems to be ahead of its log.
     let metadata = cluster.metadata(None)?;
     let address = |broker: &milepost_client::Broker| broker.address.to_string();
@@ -54,7 +61,7 @@ pub fn collect(cluster: &mut Cluster, groups: &[&str], series_max: usize) -> Res
 }
 
 impl Exported {
-    fn add_group(&mut self, facts: GroupFacts) {
+    fn add_group(&mut self, facts: GroupFacts, expiries: &mut Expiries) {
         let reason = facts.unknown.clone();
         let description = match (reason, facts.description) {
             (Some(reason), _) | (None, Some(Err(reason))) => return self.note_missing(reason),
@@ -72,13 +79,15 @@ impl Exported {
                 topics.push(GroupTopic::new(Arc::clone(&of_topic[0].partition.topic), partitions));
             }
         }
-        self.collected.add_group(Group {
+        let mut group = Group {
             group: facts.group.into(),
             protocol: description.kind.name().into(),
             state: description.state.into(),
             members: description.members.len(),
             topics,
-        });
+        };
+        expiries.complete(&mut group);
+        self.collected.add_group(group);
     }
 
     /// The position of a group in a partition; `None` if it is not known, or the partition does not exist any more.

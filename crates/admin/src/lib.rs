@@ -11,6 +11,7 @@ pub mod checkup;
 pub mod collect;
 pub mod commit_metadata;
 pub mod execute;
+pub mod expiries;
 pub mod exported;
 mod facts;
 pub mod formats;

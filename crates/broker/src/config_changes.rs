@@ -5,13 +5,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use milepost_metadata::Topic;
+use milepost_metadata::{GROUP_RETENTION_FROM_LEVEL, Topic};
 use milepost_model::Offset;
 use milepost_wire::ErrorCode;
 
 use crate::config::{
-    BROKER_SETTINGS, Kind, TOPIC_SETTINGS, TopicSetting, TopicSettings, check_broker_configs,
-    check_group_configs, check_topic_configs,
+    BROKER_SETTINGS, Kind, OFFSETS_RETENTION, TOPIC_SETTINGS, TopicSetting, TopicSettings,
+    check_broker_configs, check_group_configs, check_topic_configs,
 };
 use crate::errors::Refusal;
 use crate::node::{ChangeResult, Context, Node};
@@ -315,6 +315,9 @@ fn alter_group(
         return Err(invalid_request("Default group resources are not allowed."));
     }
     check_group_configs(&changed, &node.settings().values).map_err(invalid_config)?;
+    if changed.get(OFFSETS_RETENTION).is_some_and(|value| own.get(OFFSETS_RETENTION) != Some(value)) {
+        check_level_of_retention(node)?;
+    }
     let is_new = own.is_empty() && !changed.is_empty();
     if is_new && node.groups_with_configs_count(&group) >= GROUPS_WITH_CONFIGS_MAX {
         return Err(invalid_request(format!(
@@ -329,6 +332,18 @@ fn alter_group(
         *last = Some(node.change_group_configs(&group, changed, context.now)?);
     }
     Ok(())
+}
+
+/// An older server could take over, ignore the retention of a group, and delete its offsets.
+fn check_level_of_retention(node: &Node) -> Result<(), Refusal> {
+    let level = node.format_level();
+    if node.placement().me().is_none() || level >= GROUP_RETENTION_FROM_LEVEL {
+        return Ok(());
+    }
+    Err(invalid_config(format!(
+        "{OFFSETS_RETENTION} of a group needs format level {GROUP_RETENTION_FROM_LEVEL}, and the cluster has level {level}; \
+         update all servers, then run `milepost cluster upgrade`"
+    )))
 }
 
 /// Kafka allows the deletion of committed offsets by age. Consumers would then silently start from the beginning or the end.

@@ -2,17 +2,25 @@
 
 use milepost_model::Timestamp;
 
-use crate::facts::{Facts, GroupFacts, GroupKind, PartitionFacts};
+use crate::facts::{Facts, GroupFacts, GroupKind, PartitionFacts, Retention};
 
 /// When the committed offset of a partition expires if no member commits, joins or leaves. `None` while it cannot expire, as for
 /// topics that members read, and if unknown.
 #[must_use]
 pub fn expires(facts: &Facts, group: &GroupFacts, one: &PartitionFacts) -> Option<Timestamp> {
     if let Some(explicit) = one.commits?.expires {
-        return Some(explicit);
+        return (group.retention != Retention::Forever).then_some(explicit);
     }
-    let retention_ms = facts.cluster.offsets_retention_ms?;
-    Some(Timestamp(clock_start(group, one)?.0.saturating_add(retention_ms)))
+    Some(Timestamp(clock_start(group, one)?.0.saturating_add(retention_ms(facts, group)?)))
+}
+
+/// The retention time of a group: its own, or else the cluster's. `None` if its offsets never expire, and if unknown.
+pub(crate) fn retention_ms(facts: &Facts, group: &GroupFacts) -> Option<i64> {
+    match group.retention {
+        Retention::OfCluster => facts.cluster.offsets_retention_ms,
+        Retention::OwnMs(ms) => Some(ms),
+        Retention::Forever | Retention::Unknown => None,
+    }
 }
 
 /// The time from which on the retention time of an offset counts, by Kafka's rules (KIP-211). `None` while the offset cannot expire,
@@ -50,6 +58,15 @@ mod tests {
         assert_eq!(expiry(&facts), Some(Timestamp(5100)));
         facts.groups[0].empty_since = None;
         assert_eq!(expiry(&facts), Some(Timestamp(3100)));
+        for (retention, end) in [
+            (Retention::OwnMs(5), Some(3005)),
+            (Retention::Forever, None),
+            (Retention::Unknown, None),
+            (Retention::OfCluster, Some(3100)),
+        ] {
+            facts.groups[0].retention = retention;
+            assert_eq!(expiry(&facts), end.map(Timestamp));
+        }
         facts.groups[0].partitions[0].commits.as_mut().unwrap().expires = Some(Timestamp(7));
         assert_eq!(expiry(&facts), Some(Timestamp(7)));
         facts.groups[0].partitions[0].commits.as_mut().unwrap().expires = None;

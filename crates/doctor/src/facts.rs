@@ -142,6 +142,20 @@ pub enum GroupKind {
     Consumer,
 }
 
+/// How long the unused offsets of a group are kept.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Retention {
+    /// As long as the cluster's setting says.
+    #[default]
+    OfCluster,
+    /// For this many milliseconds, by a setting of the group.
+    OwnMs(i64),
+    /// Forever, by a setting of the group.
+    Forever,
+    /// The group has settings that could not be read.
+    Unknown,
+}
+
 /// A topic.
 #[derive(Clone, Debug, Default)]
 pub struct TopicFacts {
@@ -185,6 +199,8 @@ pub struct GroupFacts {
     pub kind: Option<GroupKind>,
     /// Since when it has been empty, if the records in `__consumer_offsets` show that.
     pub empty_since: Option<Timestamp>,
+    /// How long its unused offsets are kept.
+    pub retention: Retention,
     /// The group epoch, if its kind has epochs.
     pub epoch: Option<i32>,
     /// Members with an older epoch, and that epoch.

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use milepost_model::Ticket;
 
 use crate::decision::Decision;
+use crate::expiry::first_expiry;
 use crate::hard::HardGroup;
 use crate::reply::{CollectedGroup, CollectedGroups, CollectedOffsets, Reply};
 use crate::request::CollectGroups;
@@ -41,6 +42,7 @@ fn collect(decision: &Decision<'_>, group: &HardGroup) -> CollectedGroup {
         topic: Arc::clone(topic.topic()),
         topic_id: topic.topic_id(),
         offsets: topic.offsets().collect(),
+        expires: first_expiry(decision, group, topic),
     });
     CollectedGroup {
         group_id: Arc::clone(group.id()),

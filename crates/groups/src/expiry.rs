@@ -9,11 +9,11 @@ use std::collections::BTreeSet;
 use milepost_model::{Budget, SteadyTime, SweepStep, Timestamp, WallClock};
 
 use crate::decision::Decision;
-use crate::hard::{HardGroup, OffsetKey};
+use crate::hard::{HardGroup, OffsetKey, TopicOffsets};
 use crate::tombstones::{group_tombstones, offset_tombstone};
 use crate::view::GroupView;
 use crate::walk::SweptGroup;
-use crate::{CommittedOffset, GroupState};
+use crate::{CommittedOffset, GroupState, OffsetsRetention};
 
 /// A step looks at this many offsets of a group even beyond its budget. Reading the subscriptions of a large group can take all its time.
 const OFFSETS_PER_STEP_MIN: usize = 250;
@@ -56,14 +56,13 @@ fn expire_group(
     let soft = decision.soft.classic(group.id());
     let is_joined_soon = soft.is_some_and(|soft| !soft.pending_joins.is_empty());
     let is_empty = view.state() == GroupState::Empty && !is_joined_soon;
-    let retention = Retention::of(&view, group);
+    let retention = Retention::of(&view, group).zip(retention_ms(decision, group));
     let subscribed = match retention {
-        Some(Retention::CommitUnlessSubscribed) => view.subscribed_topics(),
+        Some((Retention::CommitUnlessSubscribed, _)) => view.subscribed_topics(),
         _ => Some(BTreeSet::new()),
     };
     // Members with an unknown subscription may subscribe to any topic.
     let is_used = |topic: &str| subscribed.as_ref().is_none_or(|topics| topics.contains(topic));
-    let retention_ms = decision.settings.offsets_retention_ms;
     let mut expired = Vec::new();
     let mut next = None;
     for (seen, (offsets, partition, committed)) in group.offsets_back_from(first).enumerate() {
@@ -72,7 +71,7 @@ fn expire_group(
             break;
         }
         let topic = offsets.topic();
-        if retention.is_some_and(|retention| retention.is_over(&committed, time, retention_ms))
+        if retention.is_some_and(|(retention, ms)| time.has_reached(retention.end(&committed, ms)))
             && !is_used(topic)
             && !decision.hard.has_pending(group, topic, partition)
         {
@@ -86,6 +85,29 @@ fn expire_group(
         decision.outcome.records.extend(group_tombstones(group));
     }
     next
+}
+
+/// When the first offset of a group without members expires in a topic. `None` if the group has members, or keeps its offsets forever.
+pub(crate) fn first_expiry(
+    decision: &Decision<'_>,
+    group: &HardGroup,
+    offsets: &TopicOffsets,
+) -> Option<Timestamp> {
+    let view = decision.view(group);
+    if view.member_count() > 0 {
+        return None;
+    }
+    let (retention, ms) = Retention::of(&view, group).zip(retention_ms(decision, group))?;
+    offsets.iter().map(|(_, committed)| retention.end(&committed, ms)).min()
+}
+
+/// The group's own retention time, or else the broker's. `None`: its offsets never expire.
+fn retention_ms(decision: &Decision<'_>, group: &HardGroup) -> Option<i64> {
+    match decision.topics.config_of(group.id()).offsets_retention {
+        None => Some(decision.settings.offsets_retention_ms),
+        Some(OffsetsRetention::Ms(ms)) => Some(ms),
+        Some(OffsetsRetention::Forever) => None,
+    }
 }
 
 /// When the retention of a group's offsets begins.
@@ -116,15 +138,15 @@ impl Retention {
         }
     }
 
-    /// Whether an offset has expired. A client may have set its expiry explicitly.
-    fn is_over(self, committed: &CommittedOffset, time: SteadyTime, retention_ms: i64) -> bool {
+    /// When an offset expires. A client may have set that explicitly.
+    fn end(self, committed: &CommittedOffset, retention_ms: i64) -> Timestamp {
         if let Some(expire_timestamp) = committed.expire_timestamp() {
-            return time.has_reached(expire_timestamp);
+            return expire_timestamp;
         }
         let since = match self {
             Self::Commit | Self::CommitUnlessSubscribed => committed.commit_timestamp(),
             Self::Empty(since) => since,
         };
-        time.ms_since(since) >= retention_ms
+        Timestamp(since.0.saturating_add(retention_ms))
     }
 }

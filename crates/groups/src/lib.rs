@@ -49,8 +49,8 @@ mod walk;
 
 pub use consumer::{
     Assignment, Assignor, ClassicMember, ClusterTopic, ClusterTopics, ConsumerChange, ConsumerMember,
-    ConsumerRecord, CurrentAssignment, Epoch, GroupConfig, GroupEpoch, NamePattern, OwnedPartitions,
-    ResolvedRegex, ScanJob, TargetEpoch, VisibleTopics,
+    ConsumerRecord, CurrentAssignment, Epoch, GroupConfig, GroupEpoch, NamePattern, OffsetsRetention,
+    OwnedPartitions, ResolvedRegex, ScanJob, TargetEpoch, VisibleTopics,
 };
 pub use counts::{GroupCensus, GroupCounts};
 pub use error::{EmbeddedRefusal, GroupError, OffsetRefused};

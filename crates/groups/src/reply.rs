@@ -236,4 +236,6 @@ pub struct CollectedOffsets {
     pub topic_id: Option<TopicId>,
     /// The offsets, by partition.
     pub offsets: Vec<(PartitionIndex, Offset)>,
+    /// When the first of them expires, if the group has no members and does not keep them forever.
+    pub expires: Option<milepost_model::Timestamp>,
 }

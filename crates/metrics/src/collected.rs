@@ -50,6 +50,8 @@ pub struct GroupTopic {
     pub offset_sum: i64,
     /// The sum of the lags that are known.
     pub lag_sum: i64,
+    /// When the first committed offset expires, in milliseconds since 1970. See [`GroupTopic::expiring`].
+    pub expires_ms: Option<i64>,
     /// All partitions of the topic; none if they are left out.
     pub partitions: Vec<GroupPartition>,
 }
@@ -138,7 +140,13 @@ impl GroupTopic {
             partitions.iter().filter_map(of).fold(0_i64, i64::saturating_add)
         };
         let (offset_sum, lag_sum) = (sum(|one| one.offset), sum(|one| one.lag));
-        Self { topic, offset_sum, lag_sum, partitions }
+        Self { topic, offset_sum, lag_sum, expires_ms: None, partitions }
+    }
+
+    /// Adds when the first committed offset expires, if records wait. Otherwise that time is not worth a series.
+    #[must_use]
+    pub fn expiring(self, expires_ms: Option<i64>) -> Self {
+        Self { expires_ms: expires_ms.filter(|_| self.lag_sum > 0), ..self }
     }
 }
 
@@ -152,7 +160,8 @@ impl TopicPartition {
 
 impl Group {
     fn own_series(&self) -> usize {
-        SERIES_PER_GROUP + self.topics.len() * SERIES_PER_GROUP_TOPIC
+        let expiries = self.topics.iter().filter(|topic| topic.expires_ms.is_some()).count();
+        SERIES_PER_GROUP + self.topics.len() * SERIES_PER_GROUP_TOPIC + expiries
     }
 
     fn partition_series(&self) -> usize {

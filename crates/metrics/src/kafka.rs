@@ -39,6 +39,11 @@ const STATE: Metric = Metric::gauge(
     &["consumergroup", "protocol", "state"],
     "1 for the present state of each group.",
 );
+const EXPIRY: Metric = Metric::gauge(
+    "milepost_consumergroup_expiry_timestamp_seconds",
+    GROUP_TOPIC,
+    "When the first committed offset of a group in a topic expires, in seconds since 1970. Only for a group with lag and without members.",
+);
 const BROKERS: Metric = Metric::gauge("kafka_brokers", &[], "Available brokers.");
 const BROKER: Metric = Metric::gauge("kafka_broker_info", &["id", "address"], "1 for each available broker.");
 const PARTITIONS: Metric = Metric::gauge("kafka_topic_partitions", &["topic"], "Partitions of a topic.");
@@ -88,6 +93,7 @@ pub const KAFKA_METRICS: &[Metric] = &[
     OFFSET_SUM,
     MEMBERS,
     STATE,
+    EXPIRY,
     BROKERS,
     BROKER,
     PARTITIONS,
@@ -159,7 +165,11 @@ fn write_groups(page: &mut Page<'_>, collected: &Collected) -> fmt::Result {
             let labels = [(&*group.group).into(), (&*group.protocol).into(), (&*group.state).into()];
             (labels, Value::Whole(1))
         }),
-    )
+    )?;
+    let expiries = topics().filter_map(|(group, topic)| {
+        Some(([(&*group.group).into(), (&*topic.topic).into()], Value::Whole(topic.expires_ms? / 1000)))
+    });
+    page.write(&EXPIRY, expiries)
 }
 
 /// The value of a metric for a partition, if it is known.
@@ -209,7 +219,7 @@ mod tests {
             protocol: "consumer".into(),
             state: "Stable".into(),
             members: 2,
-            topics: vec![GroupTopic::new("orders".into(), partitions.into())],
+            topics: vec![GroupTopic::new("orders".into(), partitions.into()).expiring(Some(9_500))],
         });
         let online = TopicPartition {
             partition: 0,
@@ -239,6 +249,7 @@ kafka_consumergroup_lag_sum{consumergroup="bil\"ling",topic="orders"} 3
 kafka_consumergroup_current_offset_sum{consumergroup="bil\"ling",topic="orders"} 12
 kafka_consumergroup_members{consumergroup="bil\"ling"} 2
 milepost_consumergroup_state{consumergroup="bil\"ling",protocol="consumer",state="Stable"} 1
+milepost_consumergroup_expiry_timestamp_seconds{consumergroup="bil\"ling",topic="orders"} 9
 kafka_brokers 1
 kafka_broker_info{id="4",address="b4:9092"} 1
 kafka_topic_partitions{topic="orders"} 2

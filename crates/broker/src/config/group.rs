@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use milepost_groups::GroupConfig;
+use milepost_groups::{GroupConfig, OffsetsRetention};
 
 use super::kind::Kind;
 use super::lookup::broker_setting;
@@ -18,8 +18,8 @@ pub struct GroupSetting {
     pub kind: Kind,
     /// The broker setting that gives the default.
     pub synonym: &'static str,
-    /// The broker settings with its minimum and maximum.
-    bounds: (&'static str, &'static str),
+    /// The broker settings with its minimum and maximum, if there are any.
+    bounds: Option<(&'static str, &'static str)>,
     /// What it does.
     pub documentation: &'static str,
 }
@@ -32,25 +32,42 @@ pub const GROUP_SETTINGS: &[GroupSetting] = &[
         name: "consumer.assignment.interval.ms",
         kind: Kind::Int { min: 0, max: INT_MAX },
         synonym: "group.consumer.assignment.interval.ms",
-        bounds: ("group.consumer.min.assignment.interval.ms", "group.consumer.max.assignment.interval.ms"),
+        bounds: Some((
+            "group.consumer.min.assignment.interval.ms",
+            "group.consumer.max.assignment.interval.ms",
+        )),
         documentation: "Minimum time between two assignments of the group.",
     },
     GroupSetting {
         name: HEARTBEAT_INTERVAL,
         kind: Kind::Int { min: 1, max: INT_MAX },
         synonym: "group.consumer.heartbeat.interval.ms",
-        bounds: ("group.consumer.min.heartbeat.interval.ms", "group.consumer.max.heartbeat.interval.ms"),
+        bounds: Some((
+            "group.consumer.min.heartbeat.interval.ms",
+            "group.consumer.max.heartbeat.interval.ms",
+        )),
         documentation: "Heartbeat interval for members of the group.",
     },
     GroupSetting {
         name: SESSION_TIMEOUT,
         kind: Kind::Int { min: 1, max: INT_MAX },
         synonym: "group.consumer.session.timeout.ms",
-        bounds: ("group.consumer.min.session.timeout.ms", "group.consumer.max.session.timeout.ms"),
+        bounds: Some(("group.consumer.min.session.timeout.ms", "group.consumer.max.session.timeout.ms")),
         documentation: "How long a member of the group can go without a heartbeat before it is removed.",
+    },
+    GroupSetting {
+        name: OFFSETS_RETENTION,
+        kind: Kind::Int { min: FOREVER, max: INT_MAX },
+        synonym: OFFSETS_RETENTION,
+        bounds: None,
+        documentation: "How long to keep the committed offsets of the group while it does not use them. With -1 they never expire.",
     },
 ];
 
+/// The one setting of groups that Kafka does not have.
+pub const OFFSETS_RETENTION: &str = "offsets.retention.minutes";
+const FOREVER: i64 = -1;
+const MINUTE_MS: i64 = 60_000;
 const SESSION_TIMEOUT: &str = "consumer.session.timeout.ms";
 const HEARTBEAT_INTERVAL: &str = "consumer.heartbeat.interval.ms";
 
@@ -95,6 +112,8 @@ impl<'a> GroupSettings<'a> {
             session_ms: u64::try_from(number(SESSION_TIMEOUT)).ok(),
             heartbeat_interval_ms: i32::try_from(number(HEARTBEAT_INTERVAL)).ok(),
             assignment_interval_ms: u64::try_from(number("consumer.assignment.interval.ms")).ok(),
+            // A shard has the broker's value among its own settings.
+            offsets_retention: None,
         }
     }
 
@@ -112,6 +131,10 @@ impl<'a> GroupSettings<'a> {
             session_ms: ms(SESSION_TIMEOUT),
             heartbeat_interval_ms: own(HEARTBEAT_INTERVAL).and_then(|ms| i32::try_from(ms).ok()),
             assignment_interval_ms: ms("consumer.assignment.interval.ms"),
+            offsets_retention: own(OFFSETS_RETENTION).map(|minutes| match minutes {
+                FOREVER => OffsetsRetention::Forever,
+                minutes => OffsetsRetention::Ms(minutes * MINUTE_MS),
+            }),
         }
     }
 }
@@ -148,6 +171,11 @@ fn check_group_config(name: &str, value: &str, broker: &Values) -> Result<(), St
         .kind
         .check(value)
         .map_err(|why| format!("Invalid value {value} for configuration {name}: {why}"))?;
+    if name == OFFSETS_RETENTION && parse(value) == 0 {
+        return Err(format!(
+            "Invalid value {value} for configuration {name}: Value must be at least 1, or -1 for offsets that never expire"
+        ));
+    }
     let (min, max) = bounds(setting, broker);
     if (min..=max).contains(&parse(value)) {
         Ok(())
@@ -158,7 +186,7 @@ fn check_group_config(name: &str, value: &str, broker: &Values) -> Result<(), St
 
 fn bounds(setting: &GroupSetting, broker: &Values) -> (i64, i64) {
     let bound = |name| parse(broker.get(broker_setting(name)).0);
-    (bound(setting.bounds.0), bound(setting.bounds.1))
+    setting.bounds.map_or((i64::MIN, i64::MAX), |(min, max)| (bound(min), bound(max)))
 }
 
 fn parse(value: &str) -> i64 {
@@ -183,7 +211,7 @@ mod tests {
     #[test]
     fn every_name_of_the_broker_is_one() {
         for setting in GROUP_SETTINGS {
-            for name in [setting.synonym, setting.bounds.0, setting.bounds.1] {
+            for name in setting.bounds.into_iter().flat_map(<[&str; 2]>::from).chain([setting.synonym]) {
                 assert_eq!(broker_setting(name).name, name);
             }
         }
@@ -197,6 +225,8 @@ mod tests {
             ("consumer.heartbeat.interval.ms", "15001", "must be in the range 5000 to 15000 inclusive."),
             ("consumer.assignment.interval.ms", "-1", "Value must be at least 0"),
             ("share.session.timeout.ms", "45000", "no share groups and no streams groups"),
+            ("offsets.retention.minutes", "0", "at least 1, or -1"),
+            ("offsets.retention.minutes", "-2", "Value must be at least -1"),
             ("consumer.speed", "1", "Unknown group config name: consumer.speed"),
         ];
         for (name, value, why) in cases {

@@ -145,7 +145,10 @@ fn lags(owned: &Ownership, offsets: &CollectedOffsets, budget: &mut Budget<'_>) 
         let lag = offset.zip(end).map(|(offset, end)| end.0.saturating_sub(offset).max(0));
         GroupPartition { partition, offset, lag }
     });
-    Some(GroupTopic::new(Arc::clone(&offsets.topic), partitions.collect()))
+    Some(
+        GroupTopic::new(Arc::clone(&offsets.topic), partitions.collect())
+            .expiring(offsets.expires.map(|time| time.0)),
+    )
 }
 
 fn spend(budget: &mut Budget<'_>, topic: &Topic) {

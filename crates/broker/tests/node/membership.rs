@@ -119,6 +119,36 @@ fn a_server_with_a_shorter_retention_deletes_nothing_until_the_cluster_changes_i
     assert_eq!(alone, "Cannot update these configs dynamically: [offsets.retention.minutes]");
 }
 
+/// Changes the retention of the group `g`. Returns the error.
+fn retain(broker: &mut Broker, operation: i8, minutes: Option<&str>) -> Option<String> {
+    use milepost_wire::messages::incremental_alter_configs::IncrementalAlterConfigsResponse;
+
+    use crate::node::altering_configs::{incremental, resource};
+    const GROUP: i8 = 32;
+    let changes = [("offsets.retention.minutes", operation, minutes)];
+    let frame = broker.ask(1, &incremental(vec![resource(GROUP, "g", &changes)]));
+    frame.read::<IncrementalAlterConfigsResponse<'_>>().responses[0].error_message.map(str::to_owned)
+}
+
+#[test]
+fn a_group_has_its_own_retention_only_once_no_older_server_can_take_over() {
+    let short = ["offsets.retention.minutes=1"];
+    let mut broker = founded(3, &short);
+    broker.replace_with(me(4), &short).unwrap();
+    let refused = retain(&mut broker, SET, Some("-1")).unwrap();
+    assert!(refused.contains("needs format level 4, and the cluster has level 3"), "{refused}");
+    assert_eq!(upgrade(&mut broker, 4), None);
+    assert_eq!(retain(&mut broker, SET, Some("-1")), None);
+    assert_eq!(commit_code(&broker.ask(8, &commit("g", 1))), ErrorCode::None);
+    broker.replace_with(me(4), &short).unwrap();
+    pass_minutes(&mut broker, 60);
+    assert!(present(&mut broker).1, "the next owner keeps the offset too");
+    assert_eq!(retain(&mut broker, DELETE, None), None);
+    pass_minutes(&mut broker, 60);
+    assert!(!present(&mut broker).1);
+    assert_eq!(retain(&mut Broker::start(&[]), SET, Some("-1")), None, "a single server has no levels");
+}
+
 fn upgrade(broker: &mut Broker, format_level: i16) -> Option<String> {
     let frame = broker.ask(0, &AlterClusterRequest { action: UPGRADE, format_level, ..Default::default() });
     frame.read::<AlterClusterResponse<'_>>().error_message.map(str::to_owned)

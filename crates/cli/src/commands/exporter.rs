@@ -6,13 +6,15 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use clap::Args;
 use milepost_admin::Reason;
+use milepost_admin::expiries::Expiries;
 use milepost_admin::exported::{self, Exported};
 use milepost_broker::config::{Endpoint, parse_metrics_address};
 use milepost_client::{ClientError, Cluster};
 use milepost_metrics::{Health, Metric, Source, render, write_kafka, write_process};
 
+use super::exporter_expiries::ExpiryReader;
 use super::group::Filter;
-use crate::cluster_flags::{ClusterFlags, parse_seconds};
+use crate::cluster_flags::{ClusterFlags, parse_seconds, parse_seconds_or_none};
 use crate::failure::{Failure, say, say_few};
 use crate::output;
 
@@ -49,6 +51,11 @@ pub(crate) struct Exporter {
     /// Above it, the exporter first leaves out single partitions of groups. Their sums stay.
     #[arg(long, value_name = "NUMBER", default_value_t = 100_000)]
     series_max: usize,
+    /// Shortest time between two reads of __consumer_offsets; 0 for none
+    ///
+    /// Only that topic tells when offsets expire. The exporter reads it for groups that have lag and no members, and do not commit.
+    #[arg(long, value_name = "SECONDS", default_value = "3600", value_parser = parse_seconds_or_none, hide_short_help = true)]
+    expiry_interval: Duration,
     #[command(flatten)]
     filter: Filter,
     #[command(flatten)]
@@ -109,24 +116,30 @@ pub(crate) fn run(exporter: &Exporter) -> Result<(), Failure> {
     output::print(&format!("milepost exporter ready listen={address}\n"))?;
     let started_at = SystemTime::now();
     let mut reported = Vec::new();
+    let mut reader = ExpiryReader::every(exporter.expiry_interval);
     loop {
         let begun = Instant::now();
-        let collected = collect(&mut cluster, exporter);
+        let collected = collect(&mut cluster, exporter, &mut reader.expiries);
         if matches!(collected, Err(ClientError::Stopped)) {
             return Ok(());
         }
         report(&mut reported, &collected);
         cache.replace(last(collected, begun.elapsed(), started_at));
+        reader.step(&cluster);
         if cluster.pause(exporter.interval.saturating_sub(begun.elapsed())).is_err() {
             return Ok(());
         }
     }
 }
 
-fn collect(cluster: &mut Cluster, exporter: &Exporter) -> Result<Exported, ClientError> {
+fn collect(
+    cluster: &mut Cluster,
+    exporter: &Exporter,
+    expiries: &mut Expiries,
+) -> Result<Exported, ClientError> {
     let listed = exporter.filter.list(cluster)?;
     let names: Vec<&str> = listed.groups.keys().map(String::as_str).collect();
-    let mut exported = exported::collect(cluster, &names, exporter.series_max)?;
+    let mut exported = exported::collect(cluster, &names, exporter.series_max, expiries)?;
     exported.missing += listed.refused.len();
     exported.reasons.extend(listed.refused.iter().map(Reason::from));
     Ok(exported)

@@ -10,6 +10,7 @@ pub(crate) mod control;
 pub(crate) mod demo;
 pub(crate) mod doctor;
 pub(crate) mod exporter;
+mod exporter_expiries;
 pub(crate) mod group;
 pub(crate) mod import;
 pub(crate) mod man;

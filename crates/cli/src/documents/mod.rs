@@ -15,6 +15,7 @@ mod group_export;
 pub(crate) mod group_list;
 pub(crate) mod group_members;
 pub(crate) mod group_peek;
+pub(crate) mod group_retention;
 pub(crate) mod group_state;
 pub(crate) mod group_watch;
 pub(crate) mod import;

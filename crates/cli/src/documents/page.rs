@@ -71,6 +71,7 @@ fn all() -> Vec<Described> {
         described::<group_peek::GroupPeek>(&["group peek"], Form::Document),
         described::<offset_change::OffsetChange>(OFFSET_CHANGES, Form::Document),
         described::<group_delete::GroupDelete>(&["group delete"], Form::Document),
+        described::<super::group_retention::GroupRetention>(&["group retention"], Form::Document),
         described::<snapshots::SnapshotList>(&["group snapshot list"], Form::Document),
         described::<snapshots::SnapshotShow>(&["group snapshot show"], Form::Document),
         described::<snapshots::SnapshotDiff>(&["group snapshot diff"], Form::Document),

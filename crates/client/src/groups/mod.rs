@@ -11,6 +11,7 @@ mod delete_offsets;
 mod describe;
 mod each;
 mod list;
+mod retention;
 mod share_offsets;
 
 pub use alter::alter;
@@ -23,6 +24,7 @@ pub use describe::{
 };
 pub use each::PerGroup;
 pub use list::{GroupListing, ListFilter, Listed, list};
+pub use retention::{GroupRetention, Retention, retention, set_retention, with_settings};
 pub use share_offsets::{ShareOffsets, ShareStart, share_offsets};
 
 use std::fmt;

@@ -1,7 +1,7 @@
 //! Offsets were committed with an explicit retention time.
 
 use super::{Hit, Rule};
-use crate::facts::Facts;
+use crate::facts::{Facts, Retention};
 use crate::finding::{Fix, Severity};
 use crate::time::{moment, span};
 
@@ -14,6 +14,9 @@ pub(super) const RULE: Rule = Rule {
 
 fn check(facts: &Facts) -> Vec<Hit> {
     super::groups(facts, |group| {
+        if group.retention == Retention::Forever {
+            return None;
+        }
         let explicit =
             group.partitions.iter().filter_map(|one| one.commits.filter(|it| it.expires.is_some()));
         let explicit: Vec<_> = explicit.collect();

@@ -3,7 +3,7 @@
 use milepost_model::Timestamp;
 
 use super::{Hit, Rule};
-use crate::expiry::clock_start;
+use crate::expiry::{clock_start, retention_ms};
 use crate::facts::{Facts, GroupFacts, GroupKind, Log, PartitionFacts, Position};
 use crate::finding::{Fix, Severity};
 use crate::time::{DAY_MS, moment, span};
@@ -21,11 +21,10 @@ pub(super) const RULE: Rule = Rule {
 };
 
 fn check(facts: &Facts) -> Vec<Hit> {
-    let (Some(now), Some(retention_ms)) = (facts.now, facts.cluster.offsets_retention_ms) else {
-        return Vec::new();
-    };
-    let near_ms = NEAR_MS.min(retention_ms / NEAR_PART);
+    let Some(now) = facts.now else { return Vec::new() };
     super::groups(facts, |group| {
+        let retention_ms = retention_ms(facts, group)?;
+        let near_ms = NEAR_MS.min(retention_ms / NEAR_PART);
         // `explicit-expiry` reports offsets with an expiry time of their own.
         let mine = |one: &&PartitionFacts| {
             one.log != Log::Gone && one.commits.is_some_and(|commits| commits.expires.is_none())
@@ -63,7 +62,7 @@ mod tests {
     use milepost_model::Timestamp;
 
     use super::RULE;
-    use crate::facts::GroupKind;
+    use crate::facts::{GroupKind, Retention};
     use crate::finding::{Command, Fix};
     use crate::testing::{DAY_MS, NOW, findings, well};
 
@@ -123,5 +122,22 @@ mod tests {
             ["the offsets of 1 of 1 partitions start to expire at 2023-11-14T22:13:20Z, in 0 s"]
         );
         assert!(with("t").is_empty());
+    }
+
+    #[test]
+    fn the_retention_of_the_group_counts() {
+        let is_found = |retention: Retention, age_ms: i64| {
+            let found = findings(&RULE, |facts| {
+                let group = &mut facts.groups[0];
+                (group.kind, group.members, group.retention) =
+                    (Some(GroupKind::OffsetsOnly), Some(0), retention);
+                group.partitions[0].commits.as_mut().unwrap().last = Timestamp(NOW.0 - age_ms);
+            });
+            !found.is_empty()
+        };
+        assert!(is_found(Retention::OfCluster, 7 * DAY_MS) && is_found(Retention::OwnMs(DAY_MS), DAY_MS));
+        assert!(
+            !is_found(Retention::OwnMs(30 * DAY_MS), 7 * DAY_MS) && !is_found(Retention::Forever, 7 * DAY_MS)
+        );
     }
 }

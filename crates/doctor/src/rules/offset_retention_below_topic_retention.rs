@@ -1,7 +1,10 @@
 //! Committed offsets expire before the records they point to.
 
+use std::collections::BTreeMap;
+
 use super::{Hit, Rule};
-use crate::facts::{Facts, TopicFacts};
+use crate::expiry::retention_ms;
+use crate::facts::{Facts, GroupFacts, Retention, TopicFacts};
 use crate::finding::{Fix, Severity};
 use crate::words::counted;
 
@@ -14,9 +17,25 @@ pub(super) const RULE: Rule = Rule {
     check,
 };
 
+/// For each topic, the shortest retention time among its groups, and a group that has it.
+fn shortest(facts: &Facts) -> BTreeMap<&str, (i64, &GroupFacts)> {
+    let mut shortest = BTreeMap::new();
+    for group in &facts.groups {
+        let Some(ms) = retention_ms(facts, group) else { continue };
+        for one in &group.partitions {
+            let known = shortest.entry(one.topic.as_str()).or_insert((ms, group));
+            if ms < known.0 {
+                *known = (ms, group);
+            }
+        }
+    }
+    shortest
+}
+
 fn check(facts: &Facts) -> Vec<Hit> {
-    let Some(offsets_ms) = facts.cluster.offsets_retention_ms else { return Vec::new() };
+    let shortest = shortest(facts);
     let hit = |(name, topic): (&String, &TopicFacts)| {
+        let &(offsets_ms, group) = shortest.get(name.as_str())?;
         // A topic that is only compacted keeps its records, so `retention.ms` has no effect.
         let is_deleted = topic.cleanup_policy.as_deref().is_none_or(|policy| policy.contains("delete"));
         let keeps_ms =
@@ -29,11 +48,18 @@ fn check(facts: &Facts) -> Vec<Hit> {
         } else {
             format!("for {}", counted(keeps_ms / HOUR_MS, "hour"))
         };
+        let (whose, fix) = if group.retention == Retention::OfCluster {
+            (
+                "an empty group",
+                "on every broker, set offsets.retention.minutes above the longest topic retention",
+            )
+        } else {
+            (group.group.as_str(), "raise the retention of the group with milepost group retention")
+        };
         let says = format!(
-            "{name} keeps records {keeps}, but committed offsets of an empty group expire after {}",
+            "{name} keeps records {keeps}, but committed offsets of {whose} expire after {}",
             counted(offsets_ms / HOUR_MS, "hour")
         );
-        let fix = "on every broker, set offsets.retention.minutes above the longest topic retention";
         Some(Hit::topic(name, says, Fix::ByHand(fix.to_owned())))
     };
     facts.topics.iter().filter_map(hit).collect()
@@ -42,7 +68,7 @@ fn check(facts: &Facts) -> Vec<Hit> {
 #[cfg(test)]
 mod tests {
     use super::HOUR_MS;
-    use super::RULE;
+    use super::{RULE, Retention};
     use crate::testing::findings;
 
     #[test]
@@ -58,5 +84,18 @@ mod tests {
         assert_eq!(with(-1, "compact,delete"), [format!("t keeps records forever{tail}")]);
         assert!(with(7 * 24 * HOUR_MS, "delete").is_empty());
         assert!(with(-1, "compact").is_empty());
+    }
+
+    #[test]
+    fn the_retention_of_the_groups_of_the_topic_counts() {
+        let with = |retention: Retention| {
+            findings(&RULE, |facts| {
+                facts.topics.get_mut("t").unwrap().retention_ms = Some(200 * HOUR_MS);
+                facts.groups[0].retention = retention;
+            })
+        };
+        assert!(with(Retention::Forever).is_empty() && with(Retention::OwnMs(200 * HOUR_MS)).is_empty());
+        let found = "t keeps records for 200 hours, but committed offsets of g expire after 3 hours";
+        assert_eq!(with(Retention::OwnMs(3 * HOUR_MS)), [found]);
     }
 }

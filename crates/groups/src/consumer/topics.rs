@@ -38,6 +38,17 @@ pub struct GroupConfig {
     pub heartbeat_interval_ms: Option<i32>,
     /// `consumer.assignment.interval.ms`: the shortest time between two assignments.
     pub assignment_interval_ms: Option<u64>,
+    /// `offsets.retention.minutes`: how long an unused offset is kept.
+    pub offsets_retention: Option<OffsetsRetention>,
+}
+
+/// How long the unused offsets of a group are kept.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OffsetsRetention {
+    /// For this many milliseconds.
+    Ms(i64),
+    /// Until somebody deletes them, even if a commit has an expiry time of its own.
+    Forever,
 }
 
 /// One topic.
@@ -112,6 +123,7 @@ impl ClusterTopics {
             session_ms: own.session_ms.or(default.session_ms),
             heartbeat_interval_ms: own.heartbeat_interval_ms.or(default.heartbeat_interval_ms),
             assignment_interval_ms: own.assignment_interval_ms.or(default.assignment_interval_ms),
+            offsets_retention: own.offsets_retention.or(default.offsets_retention),
         }
     }
 

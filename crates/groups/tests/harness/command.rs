@@ -264,6 +264,10 @@ fn group_config(machine: &mut Machine, words: &Words<'_>) -> Step {
         session_ms: ms("session"),
         heartbeat_interval_ms: ms("heartbeat").map(|ms| i32::try_from(ms).unwrap()),
         assignment_interval_ms: ms("assignment-interval"),
+        offsets_retention: match words.get("retention") {
+            Some("never") => Some(milepost_groups::OffsetsRetention::Forever),
+            _ => words.ms("retention").map(milepost_groups::OffsetsRetention::Ms),
+        },
     };
     let mut topics = ClusterTopics::clone(&machine.topics);
     topics.begin_version(topics.version() + 1);

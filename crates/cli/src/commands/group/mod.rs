@@ -12,6 +12,7 @@ mod metadata_view;
 mod peek;
 mod plan_view;
 mod reset;
+mod retention;
 mod select;
 mod silent;
 mod similar;
@@ -28,6 +29,7 @@ mod words;
 use clap::Subcommand;
 
 pub(super) use change::StoreFlags;
+pub(super) use commit_times::with_commits;
 pub(super) use reset::GROUPS_AND_TARGET;
 pub(super) use select::{Filter, why_empty};
 pub(super) use unused::Unused;
@@ -35,7 +37,9 @@ pub(super) use unused::Unused;
 use crate::failure::Failure;
 
 /// The commands.
+// They fill a screen, so the help leaves out its only option, `--help`.
 #[derive(Debug, Subcommand)]
+#[command(help_template = "{about}\n{usage-heading} {usage}\n\nCommands:\n{subcommands}")]
 pub(crate) enum Group {
     /// List groups
     List(list::List),
@@ -63,6 +67,8 @@ pub(crate) enum Group {
     DeleteOffsets(delete_offsets::DeleteOffsets),
     /// Restore committed offsets that were deleted or have expired
     Undelete(undelete::Undelete),
+    /// Show or set how long the offsets of a group are kept
+    Retention(retention::GroupRetention),
     /// Save, compare and restore committed offsets
     #[command(subcommand)]
     Snapshot(snapshot::SnapshotVerb),
@@ -87,6 +93,7 @@ pub(crate) fn run(group: &Group) -> Result<(), Failure> {
         Group::Delete(delete) => delete::run(delete),
         Group::DeleteOffsets(delete) => delete_offsets::run(delete),
         Group::Undelete(undelete) => undelete::run(undelete),
+        Group::Retention(retention) => retention::run(retention),
         Group::Snapshot(verb) => snapshot::run(verb),
         Group::Export(export) => transfer::run_export(export),
         Group::Import(import) => transfer::run_import(import),

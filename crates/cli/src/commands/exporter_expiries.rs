@@ -1,0 +1,68 @@
+//! Reads `__consumer_offsets` for the expiries that `milepost exporter` shows. That can take minutes, so it has a thread of its own.
+
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use milepost_admin::checkup::Checkup;
+use milepost_admin::expiries::Expiries;
+use milepost_client::{ClientError, Cluster};
+
+use super::group::with_commits;
+use crate::clock;
+use crate::failure::say;
+
+/// The expiries, and the read that renews them.
+pub(super) struct ExpiryReader {
+    pub(super) expiries: Expiries,
+    /// The shortest time between two reads; zero for none.
+    interval: Duration,
+    begun: Option<Instant>,
+    reading: Option<JoinHandle<Result<Checkup, ClientError>>>,
+    /// Why the last read was incomplete.
+    problem: Option<String>,
+}
+
+impl ExpiryReader {
+    pub(super) fn every(interval: Duration) -> Self {
+        Self { expiries: Expiries::default(), interval, begun: None, reading: None, problem: None }
+    }
+
+    /// Takes the result of a read that has ended, and begins the next one if it is due.
+    pub(super) fn step(&mut self, cluster: &Cluster) {
+        if let Some(ended) = self.reading.take_if(|reading| reading.is_finished()) {
+            let read = ended.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+            self.take(read);
+        }
+        let is_due =
+            !self.interval.is_zero() && self.begun.is_none_or(|begun| begun.elapsed() >= self.interval);
+        if !is_due || self.reading.is_some() {
+            return;
+        }
+        let groups = self.expiries.wanted(clock::now());
+        if groups.is_empty() {
+            return;
+        }
+        self.begun = Some(Instant::now());
+        match cluster.another(cluster.options().stop.clone()) {
+            Ok(mut own) => self.reading = Some(std::thread::spawn(move || with_commits(&mut own, &groups))),
+            Err(error) => self.take(Err(error)),
+        }
+    }
+
+    fn take(&mut self, read: Result<Checkup, ClientError>) {
+        let problem = match read {
+            Ok(checkup) => {
+                self.expiries.learn(&checkup.facts, clock::now());
+                checkup.unseen().into_iter().next().map(|reason| reason.words)
+            }
+            Err(ClientError::Stopped) => return,
+            Err(error) => Some(error.to_string()),
+        };
+        if let Some(problem) = problem.as_ref().filter(|_| problem != self.problem) {
+            say(&format!(
+                "the expiry of some offsets may be missing: {problem}; --expiry-interval 0 stops looking for it"
+            ));
+        }
+        self.problem = problem;
+    }
+}

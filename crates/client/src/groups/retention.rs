@@ -1,0 +1,157 @@
+//! The retention of the offsets of single groups: a setting of groups that only milepost's server has.
+
+use std::collections::BTreeSet;
+
+use milepost_wire::ApiKey;
+use milepost_wire::ErrorCode;
+use milepost_wire::messages::describe_configs::{
+    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse, DescribeConfigsResult,
+};
+use milepost_wire::messages::incremental_alter_configs::{
+    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
+};
+use milepost_wire::messages::list_config_resources::{
+    ListConfigResourcesRequest, ListConfigResourcesResponse,
+};
+
+use super::PerGroup;
+use crate::cluster::{Cluster, Target};
+use crate::error::ClientError;
+
+const SETTING: &str = "offsets.retention.minutes";
+/// The resource type of groups, and the config source of a value that was set for the group itself.
+const GROUP: i8 = 32;
+const SET_ON_THE_GROUP: i8 = 8;
+/// The operations of IncrementalAlterConfigs.
+const SET: i8 = 0;
+const DELETE: i8 = 1;
+/// The most groups in one request.
+const GROUPS_A_REQUEST: usize = 500;
+
+/// How long unused offsets are kept. A longer time is greater.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Retention {
+    /// For this many minutes.
+    Minutes(i32),
+    /// They never expire.
+    Forever,
+}
+
+/// The retention of a group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct GroupRetention {
+    /// What was set for the group.
+    pub own: Option<Retention>,
+    /// That of groups without their own.
+    pub default: Retention,
+}
+
+impl GroupRetention {
+    /// The one that applies.
+    #[must_use]
+    pub fn effective(self) -> Retention {
+        self.own.unwrap_or(self.default)
+    }
+}
+
+/// The groups that have any setting of their own.
+///
+/// # Errors
+/// If the cluster does not answer, or refuses.
+pub fn with_settings(cluster: &mut Cluster) -> Result<BTreeSet<String>, ClientError> {
+    let (deadline, request) =
+        (cluster.deadline(), ListConfigResourcesRequest { resource_types: vec![GROUP] });
+    cluster.with(Target::Any, deadline, |connection| {
+        let version = connection.version(ApiKey::ListConfigResources)?;
+        let answer: ListConfigResourcesResponse<'_> =
+            connection.call(&request, version, deadline)?.decode()?;
+        ClientError::of_code("groups with settings", answer.error_code, None)?;
+        Ok(answer.config_resources.iter().map(|one| one.resource_name.to_owned()).collect())
+    })
+}
+
+/// The retention of these groups, which need not exist. `None` if the cluster has no such setting.
+///
+/// # Errors
+/// If the cluster does not answer. Each group has its own error.
+pub fn retention(
+    cluster: &mut Cluster,
+    names: &[&str],
+) -> Result<PerGroup<Option<GroupRetention>>, ClientError> {
+    let mut found = PerGroup::new();
+    for part in names.chunks(GROUPS_A_REQUEST) {
+        let resources = part.iter().map(|name| DescribeConfigsResource {
+            resource_type: GROUP,
+            resource_name: name,
+            configuration_keys: Some(vec![SETTING]),
+        });
+        let request = DescribeConfigsRequest {
+            resources: resources.collect(),
+            include_synonyms: true,
+            ..Default::default()
+        };
+        let deadline = cluster.deadline();
+        found.extend(cluster.with(Target::Any, deadline, |connection| {
+            let version = connection.version(ApiKey::DescribeConfigs)?;
+            let answer: DescribeConfigsResponse<'_> =
+                connection.call(&request, version, deadline)?.decode()?;
+            let of_one = |name: &&str| {
+                let result = answer.results.iter().find(|one| one.resource_name == *name);
+                ((*name).to_owned(), result.ok_or_else(|| lacking("DescribeConfigs", name)).and_then(read))
+            };
+            Ok(part.iter().map(of_one).collect::<Vec<_>>())
+        })?);
+    }
+    Ok(found)
+}
+
+fn read(result: &DescribeConfigsResult<'_>) -> Result<Option<GroupRetention>, ClientError> {
+    // Kafka before 4.0 does not know settings of groups.
+    if result.error_code == ErrorCode::InvalidRequest {
+        return Ok(None);
+    }
+    ClientError::of_code(
+        &format!("settings of {}", result.resource_name),
+        result.error_code,
+        result.error_message,
+    )?;
+    let Some(config) = result.configs.iter().find(|config| config.name == SETTING) else { return Ok(None) };
+    let value = |is_own: bool| {
+        let synonym = config.synonyms.iter().find(|one| (one.source == SET_ON_THE_GROUP) == is_own)?;
+        let minutes = synonym.value?.trim().parse().ok()?;
+        Some(if minutes < 0 { Retention::Forever } else { Retention::Minutes(minutes) })
+    };
+    let default = value(false).ok_or_else(|| lacking("DescribeConfigs", SETTING))?;
+    Ok(Some(GroupRetention { own: value(true), default }))
+}
+
+/// Sets the retention of a group, or removes its own with `None`.
+///
+/// # Errors
+/// If the cluster does not answer, or refuses.
+pub fn set_retention(cluster: &mut Cluster, group: &str, own: Option<Retention>) -> Result<(), ClientError> {
+    let value = own.map(|own| match own {
+        Retention::Minutes(minutes) => minutes.to_string(),
+        Retention::Forever => "-1".to_owned(),
+    });
+    let config_operation = if own.is_some() { SET } else { DELETE };
+    let configs = vec![AlterableConfig { name: SETTING, config_operation, value: value.as_deref() }];
+    let resources = vec![AlterConfigsResource { resource_type: GROUP, resource_name: group, configs }];
+    let (deadline, request) =
+        (cluster.deadline(), IncrementalAlterConfigsRequest { resources, validate_only: false });
+    cluster.with(Target::Any, deadline, |connection| {
+        let version = connection.version(ApiKey::IncrementalAlterConfigs)?;
+        let answer: IncrementalAlterConfigsResponse<'_> =
+            connection.call(&request, version, deadline)?.decode()?;
+        let result = answer.responses.first().ok_or_else(|| lacking("IncrementalAlterConfigs", group))?;
+        ClientError::of_code(
+            &format!("cannot change the retention of {group}"),
+            result.error_code,
+            result.error_message,
+        )
+    })
+}
+
+fn lacking(what: &str, lacks: &str) -> ClientError {
+    ClientError::Incomplete { what: what.to_owned(), lacks: lacks.to_owned() }
+}

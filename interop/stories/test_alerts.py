@@ -1,0 +1,53 @@
+"""The shipped alerts about groups fire when they should, and only then. Prometheus' own tool plays the series."""
+
+import json
+import pathlib
+import shutil
+import subprocess
+
+import pytest
+
+pytestmark = pytest.mark.skipif(shutil.which("promtool") is None, reason="no promtool on this machine")
+
+ALERTS = pathlib.Path(__file__).parents[2] / "docs" / "monitoring" / "alerts.yml"
+OF_TOPIC = '{instance="i",consumergroup="g",topic="t"}'
+SERIES = {
+    "members": 'kafka_consumergroup_members{instance="i",consumergroup="g"}',
+    "offset": f"kafka_consumergroup_current_offset_sum{OF_TOPIC}",
+    "lag": f"kafka_consumergroup_lag_sum{OF_TOPIC}",
+    "expiry": f"milepost_consumergroup_expiry_timestamp_seconds{OF_TOPIC}",
+}
+NO_MEMBERS = "GroupHasNoMembers"
+EXPIRES = "GroupOffsetsExpireSoon"
+# One value for each minute of two hours. `5+1x9` is 5 and nine further values, each greater by 1.
+STOPS = "0+10x59 590x60"
+CASES: dict[str, tuple[dict[str, str], list[str]]] = {
+    "running": ({"members": "2x120", "offset": "0+10x120", "lag": "5x120"}, []),
+    "stopped": ({"members": "2x59 0x60", "offset": STOPS, "lag": "0x59 0+10x60"}, [NO_MEMBERS]),
+    "stopped on a quiet topic": ({"members": "2x59 0x60", "offset": "7x120", "lag": "0x120"}, [NO_MEMBERS]),
+    "restarting": ({"members": "2x112 0x7", "offset": "7x120", "lag": "0x120"}, []),
+    "without offsets": ({"members": "2x59 0x60"}, []),
+    "assign": ({"members": "0x120", "offset": "0+10x120", "lag": "5x120", "expiry": "3600+60x120"}, []),
+    "assign after subscribe": ({"members": "2x59 0x60", "offset": "0+10x120", "lag": "5x120"}, []),
+    "assign on a quiet topic": ({"members": "0x120", "offset": STOPS, "lag": "0x120"}, []),
+    "assign stopped": ({"members": "0x120", "offset": STOPS, "lag": "0x59 0+10x60"}, [NO_MEMBERS]),
+    "long stopped": ({"members": "0x120", "offset": "7x120", "lag": "9x120", "expiry": "200000x120"}, []),
+    "about to expire": ({"members": "0x120", "offset": "7x120", "lag": "9x120", "expiry": "80000x120"}, [EXPIRES]),
+}
+
+
+@pytest.mark.parametrize("case", CASES)
+def test_an_alert_about_a_group_fires_only_for_its_case(case: str, tmp_path: pathlib.Path) -> None:
+    values, firing = CASES[case]
+    query = {
+        "expr": 'count by (alertname) (ALERTS{alertstate="firing",consumergroup="g"})',
+        "eval_time": "2h",
+        "exp_samples": [{"labels": f'{{alertname="{alert}"}}', "value": 1} for alert in firing],
+    }
+    series = [{"series": SERIES[name], "values": text} for name, text in values.items()]
+    test = {"interval": "1m", "input_series": series, "promql_expr_test": [query]}
+    # JSON is YAML, too.
+    (tmp_path / "test.yml").write_text(json.dumps({"rule_files": [str(ALERTS)], "tests": [test]}))
+    command = ["promtool", "test", "rules", str(tmp_path / "test.yml")]
+    ran = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert ran.returncode == 0, ran.stdout + ran.stderr
