@@ -6,11 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::groups::{self, Commits, GroupDescription, GroupKind, Pending, PerGroup, ShareOffsets};
-use milepost_client::{ClientError, Cluster, TopicPartition, offsets, stamps};
-use milepost_model::{Offset, Timestamp};
+use milepost_client::{ClientError, Cluster, TopicPartition, offsets};
+use milepost_model::Timestamp;
 
 use crate::facts::{GroupFacts, Logs, PartitionFacts, Position};
 use crate::reason::Reason;
+use crate::record_times::RecordTimes;
 
 /// How many groups are collected together: enough to fill batched requests, and few enough to keep the memory for them
 /// small.
@@ -21,8 +22,8 @@ pub const GROUPS_AT_ONCE: usize = 500;
 pub enum Detail {
     /// Its offsets and lag, its state and members, and every partition of its topics, including those without a committed offset.
     Members,
-    /// Also the timestamp of the next record to read, which must be fetched.
-    Times,
+    /// Also the next record to read, which must be fetched, and its age at this time.
+    Times(Timestamp),
 }
 
 /// Collects facts about groups, in the order of `names`. An error of one group does not affect the others.
@@ -51,12 +52,8 @@ pub fn groups(cluster: &mut Cluster, names: &[&str], detail: Detail) -> Result<V
         }
     }
     gathered.iter_mut().for_each(drop_what_streams_do_not_read);
-    if detail == Detail::Times {
-        let times = record_times(cluster, &gathered)?;
-        for one in gathered.iter_mut().flat_map(|group| &mut group.partitions) {
-            let place = one.position.next().map(|offset| (one.partition.clone(), offset));
-            one.next_record = place.and_then(|place| times.get(&place).copied());
-        }
+    if let Detail::Times(now) = detail {
+        RecordTimes::new(true).add_to(cluster, &mut gathered, now)?;
     }
     Ok(gathered)
 }
@@ -167,37 +164,6 @@ pub fn partitions_of(
         (name.clone(), found)
     };
     Ok(topics.iter().map(of_topic).collect())
-}
-
-/// The timestamp of the record at each committed offset, if there is one.
-fn record_times(
-    cluster: &mut Cluster,
-    gathered: &[GroupFacts],
-) -> Result<BTreeMap<(TopicPartition, Offset), Timestamp>, ClientError> {
-    // Groups may have different offsets in one partition. Each round requests one of them.
-    let mut places: BTreeSet<(TopicPartition, Offset)> = BTreeSet::new();
-    for one in gathered.iter().flat_map(|group| &group.partitions) {
-        if let (Some(offset), Ok(log)) = (one.position.next(), &one.log)
-            && (log.start.offset..log.end.offset).contains(&offset)
-        {
-            places.insert((one.partition.clone(), offset));
-        }
-    }
-    let mut times = BTreeMap::new();
-    while !places.is_empty() {
-        let round: BTreeMap<TopicPartition, Offset> = places.iter().cloned().collect();
-        for (partition, stamp) in stamps::first_at(cluster, &round)? {
-            if let (Ok(Some(stamp)), Some(offset)) = (stamp, round.get(&partition))
-                && let Some(time) = stamp.timestamp
-            {
-                times.insert((partition, *offset), time);
-            }
-        }
-        for place in round {
-            places.remove(&place);
-        }
-    }
-    Ok(times)
 }
 
 fn without_logs(

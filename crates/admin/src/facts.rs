@@ -65,8 +65,17 @@ pub struct PartitionFacts {
     /// The member to which the partition is assigned, as an index in the description. `None` if several members of a share group
     /// read it.
     pub member: Option<usize>,
-    /// The timestamp of the next record to read, if it was requested and exists.
-    pub next_record: Option<Timestamp>,
+    /// The next record to read, if it was looked up and found.
+    pub next_record: Option<NextRecord>,
+}
+
+/// The next record that a group reads in a partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct NextRecord {
+    /// Its timestamp, if it was fetched.
+    pub timestamp: Option<Timestamp>,
+    /// How long it has been waiting; 0 if the lag consists of markers of transactions.
+    pub age_ms: i64,
 }
 
 impl PartitionFacts {
@@ -128,11 +137,10 @@ impl PartitionFacts {
     /// How long the next record to read has been waiting, or 0 if none waits. `None` if unknown. Compaction and producers' clocks
     /// make this an estimate, so show how it was determined.
     #[must_use]
-    pub fn time_lag_ms(&self, now: Timestamp) -> Option<i64> {
+    pub fn time_lag_ms(&self) -> Option<i64> {
         match (self.lag().behind()?, self.next_record) {
             (0, _) => Some(0),
-            (_, Some(time)) => Some((now.0 - time.0).max(0)),
-            (_, None) => None,
+            (_, next) => next.map(|next| next.age_ms),
         }
     }
 
@@ -177,6 +185,10 @@ pub struct Totals {
     pub below_start: usize,
     /// Partitions with records and without a committed offset.
     pub unbegun: usize,
+    /// The longest known lag in time. See [`Totals::time_lag_ms`].
+    pub longest_wait_ms: Option<i64>,
+    /// Partitions with lag, whose lag in time is unknown.
+    pub untimed: usize,
 }
 
 /// The values of a partition that enter the sums.
@@ -191,6 +203,7 @@ pub(crate) struct Counted<'a> {
     pub(crate) standing: Standing,
     /// Whether there are records and no offset is committed.
     pub(crate) is_unbegun: bool,
+    pub(crate) time_lag_ms: Option<i64>,
 }
 
 impl Totals {
@@ -205,6 +218,7 @@ impl Totals {
                 waiting: one.waiting(),
                 standing: one.standing(),
                 is_unbegun: one.is_unbegun(),
+                time_lag_ms: one.time_lag_ms(),
             });
         }
         totals
@@ -216,12 +230,20 @@ impl Totals {
         self.lag.is_some_and(|lag| lag > 0) || self.beyond_end > 0 || self.unknown > 0 || self.unbegun > 0
     }
 
+    /// How long the oldest waiting record has been waiting. `None` if that is unknown for a partition, which could have the oldest.
+    #[must_use]
+    pub fn time_lag_ms(&self) -> Option<i64> {
+        self.longest_wait_ms.filter(|_| self.untimed + self.unknown == 0)
+    }
+
     /// Adds one partition.
     pub(crate) fn count(&mut self, one: &Counted<'_>) {
         let add = |sum: &mut Option<i64>, count: i64| *sum = Some(sum.unwrap_or(0).saturating_add(count));
         self.partitions += 1;
         self.below_start += usize::from(one.standing == Standing::BelowStart);
         self.unbegun += usize::from(one.is_unbegun);
+        self.longest_wait_ms = self.longest_wait_ms.max(one.time_lag_ms);
+        self.untimed += usize::from(one.lag.behind().is_some() && one.time_lag_ms.is_none());
         if let Some(count) = one.stable_lag {
             add(&mut self.stable_lag, count);
         }

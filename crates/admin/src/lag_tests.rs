@@ -66,15 +66,13 @@ fn an_open_transaction_makes_the_two_lags_differ() {
 
 #[test]
 fn the_waiting_time_of_a_record_is_returned_only_if_it_is_known() {
-    let now = Timestamp(1000);
-    let mut one = partition(committed(4), Ok((0, 10, 10)));
-    assert_eq!(one.time_lag_ms(now), None);
-    one.next_record = Some(Timestamp(400));
-    assert_eq!(one.time_lag_ms(now), Some(600));
-    one.next_record = Some(Timestamp(4000));
-    assert_eq!(one.time_lag_ms(now), Some(0), "a producer's clock may be ahead");
-    assert_eq!(partition(committed(10), Ok((0, 10, 10))).time_lag_ms(now), Some(0));
-    assert_eq!(partition(committed(12), Ok((0, 10, 10))).time_lag_ms(now), None);
+    let (mut one, even) =
+        (partition(committed(4), Ok((0, 10, 10))), partition(committed(10), Ok((0, 10, 10))));
+    assert_eq!((one.time_lag_ms(), even.time_lag_ms()), (None, Some(0)));
+    assert_eq!(crate::Totals::of([&one, &even]).time_lag_ms(), None, "the unknown one may be the oldest");
+    one.next_record = Some(crate::NextRecord { timestamp: Some(Timestamp(400)), age_ms: 600 });
+    assert_eq!((one.time_lag_ms(), crate::Totals::of([&one, &even]).time_lag_ms()), (Some(600), Some(600)));
+    assert_eq!(partition(committed(12), Ok((0, 10, 10))).time_lag_ms(), None);
 }
 
 #[test]

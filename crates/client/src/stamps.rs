@@ -1,12 +1,12 @@
 //! Finds the record at an offset and its timestamp, for example to tell how long ago a group's next record was
 //! written, or which records a reset skips.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
 use milepost_model::{Offset, PartitionIndex, Timestamp};
-use milepost_wire::ApiKey;
 use milepost_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
+use milepost_wire::{ApiKey, ErrorCode};
 
 use crate::cluster::Cluster;
 use crate::connection::Connection;
@@ -41,9 +41,93 @@ pub fn first_at(
     cluster: &mut Cluster,
     asked: &BTreeMap<TopicPartition, Offset>,
 ) -> Result<PerPartition<Option<Stamp>>, ClientError> {
+    read_at(cluster, asked, &first_record)
+}
+
+/// What a log has at an offset.
+#[derive(Clone, Debug)]
+pub enum Next {
+    /// This record.
+    Record(Stamp),
+    /// No record before this offset, only markers of transactions.
+    NoneBefore(Offset),
+    /// The leader returned nothing, or this error.
+    Unknown(Option<ClientError>),
+}
+
+/// Like [`first_at`], for any number of offsets in each partition. One Fetch answers all offsets that its batches cover.
+///
+/// # Errors
+/// If the cluster does not answer.
+pub fn next_at_each(
+    cluster: &mut Cluster,
+    mut open: BTreeMap<TopicPartition, BTreeSet<Offset>>,
+) -> Result<BTreeMap<(TopicPartition, Offset), Next>, ClientError> {
+    let mut found = BTreeMap::new();
+    loop {
+        let round: BTreeMap<TopicPartition, Offset> =
+            open.iter().filter_map(|(one, offsets)| Some((one.clone(), *offsets.first()?))).collect();
+        if round.is_empty() {
+            return Ok(found);
+        }
+        let mut answers =
+            read_at(cluster, &round, &|fetched| covered(fetched, &open[fetched.partition()]).map(Some))?;
+        for (one, offsets) in &mut open {
+            let nexts = match answers.remove(one) {
+                Some(Ok(Some(nexts))) => nexts,
+                Some(Err(error)) if error.code() != Some(ErrorCode::OffsetOutOfRange) => {
+                    vec![Next::Unknown(Some(error)); offsets.len()]
+                }
+                _ => vec![Next::Unknown(None)],
+            };
+            found.extend(
+                nexts.into_iter().map_while(|next| Some(((one.clone(), offsets.pop_first()?), next))),
+            );
+        }
+    }
+}
+
+/// What these batches have at the first of these offsets, and at as many further ones as they cover.
+fn covered(fetched: &Fetched, offsets: &BTreeSet<Offset>) -> Result<Vec<Next>, ClientError> {
+    let (mut open, mut nexts) = (offsets.iter().peekable(), Vec::new());
+    let _ = fetched.each::<ClientError>(|record| {
+        while open.next_if(|offset| **offset <= record.offset).is_some() {
+            nexts.push(Next::Record(Stamp { offset: record.offset, timestamp: record.timestamp }));
+        }
+        Ok(if open.peek().is_some() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
+    })?;
+    if nexts.is_empty() {
+        nexts.push(Next::NoneBefore(fetched.next_offset()));
+    }
+    Ok(nexts)
+}
+
+/// A sample of each log at an offset: the stored bytes of some batches, and the number of offsets that they span.
+///
+/// # Errors
+/// If the cluster does not answer. Each partition has its own error.
+pub fn sizes_at(
+    cluster: &mut Cluster,
+    asked: &BTreeMap<TopicPartition, Offset>,
+) -> Result<PerPartition<Option<(usize, i64)>>, ClientError> {
+    read_at(cluster, asked, &|fetched| {
+        let bytes = fetched.batches().map(|batch| batch.size_bytes()).sum();
+        let first = fetched.batches().next().map(|batch| batch.base_offset().min(asked[fetched.partition()]));
+        Ok(first.map(|first| (bytes, fetched.next_offset().0.saturating_sub(first.0))))
+    })
+}
+
+/// Finds something in fetched batches; `None` if they do not have it.
+type Read<'a, T> = &'a (dyn Fn(&Fetched) -> Result<Option<T>, ClientError> + Sync);
+
+fn read_at<T: Send>(
+    cluster: &mut Cluster,
+    asked: &BTreeMap<TopicPartition, Offset>,
+    read: Read<'_, T>,
+) -> Result<PerPartition<Option<T>>, ClientError> {
     each_partition(cluster, asked, |connection, of_it, deadline, found| {
         for part in of_it.chunks(PARTITIONS_A_REQUEST) {
-            read_part(connection, part, deadline, found)?;
+            read_part(connection, part, deadline, read, found)?;
         }
         Ok(())
     })
@@ -51,11 +135,12 @@ pub fn first_at(
 
 /// Repeats the request until every partition has a result. Only the first partition of a Fetch always gets a whole batch;
 /// one that got none comes first in the next request.
-fn read_part(
+fn read_part<T>(
     connection: &mut Connection,
     part: &[Asked<'_, Offset>],
     deadline: Deadline,
-    found: &mut PerPartition<Option<Stamp>>,
+    read: Read<'_, T>,
+    found: &mut PerPartition<Option<T>>,
 ) -> Result<(), ClientError> {
     let mut open: Vec<Asked<'_, Offset>> = part.to_vec();
     while !open.is_empty() {
@@ -69,7 +154,8 @@ fn read_part(
                     (partition, Err(error))
                 }
                 Verdict::Records { partition, bytes, .. } => {
-                    match first_record(partition.clone(), **from, bytes) {
+                    let fetched = Fetched::new(partition.clone(), **from, bytes);
+                    match fetched.and_then(|fetched| fetched.as_ref().map_or(Ok(None), read)) {
                         Ok(None) => continue,
                         outcome => (partition, outcome),
                     }
@@ -109,12 +195,7 @@ fn fetch(
     answer::read(connection.call(&request, version, deadline)?)
 }
 
-fn first_record(
-    partition: TopicPartition,
-    from: Offset,
-    bytes: Vec<u8>,
-) -> Result<Option<Stamp>, ClientError> {
-    let Some(fetched) = Fetched::new(partition, from, bytes)? else { return Ok(None) };
+fn first_record(fetched: &Fetched) -> Result<Option<Stamp>, ClientError> {
     let mut first = None;
     let _ = fetched.each::<ClientError>(|record| {
         first = Some(Stamp { offset: record.offset, timestamp: record.timestamp });

@@ -67,7 +67,7 @@ pub fn capture(
     let mut snapshot = Snapshot { header, rows: Vec::new() };
     let mut lacking = Vec::new();
     for part in groups.chunks(GROUPS_AT_ONCE) {
-        let gathered = collect::groups(cluster, part, Detail::Times)?;
+        let gathered = collect::groups(cluster, part, Detail::Times(snapshot.header.created))?;
         let topics = gathered.iter().flat_map(|group| &group.partitions);
         let topics: BTreeSet<&str> =
             topics.map(|one| &*one.partition.topic).chain(scope.noted().map(|one| &*one.topic)).collect();
@@ -176,7 +176,7 @@ fn with_facts(one: &PartitionFacts, ids: &BTreeMap<String, String>) -> Place {
         committed,
         log_start: one.log.as_ref().ok().map(|log| log.start.offset),
         log_end: one.log.as_ref().ok().map(|log| log.end.offset),
-        record_time: one.next_record,
+        record_time: one.next_record.and_then(|next| next.timestamp),
         ..place(&one.partition, ids)
     }
 }

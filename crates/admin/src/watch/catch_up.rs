@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// A lag that is read in less time than this comes from the interval between commits.
-const KEEPS_UP_SECONDS: f64 = 10.0;
+pub(super) const KEEPS_UP_SECONDS: f64 = 10.0;
 /// Two rates are about the same if they differ by less than this factor: commits every five seconds change a mean over fifteen
 /// seconds by a third.
 const KEEPS_UP_RATIO: f64 = 1.5;

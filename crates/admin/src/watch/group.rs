@@ -59,6 +59,8 @@ pub struct Figures {
     pub production: Option<f64>,
     /// When the group will have no lag; `None` if unknown.
     pub catch_up: Option<CatchUp>,
+    /// The number of partitions that are stuck while the group reads others.
+    pub stuck: usize,
     /// The worst partition: one after the end of its log before any with lag, and among these the one with the largest distance.
     pub worst: Option<TopicPartition>,
 }
@@ -145,6 +147,7 @@ fn figures(partitions: &BTreeMap<TopicPartition, WatchedPartition>) -> Figures {
             waiting: one.waiting,
             standing: one.standing,
             is_unbegun: one.is_unbegun,
+            time_lag_ms: one.time_lag_ms,
         });
         let standing = match one.lag {
             Lag::BeyondEnd(count) => Some((true, count, partition)),
@@ -166,10 +169,14 @@ fn figures(partitions: &BTreeMap<TopicPartition, WatchedPartition>) -> Figures {
     }
     let lag = totals.lag;
     let catch_up = lag.and_then(|lag| CatchUp::estimate(lag, rates_of_known.0, rates_of_known.1));
+    let catch_up = partitions.values().fold(catch_up, |catch_up, one| one.correct(catch_up));
+    let is_reading = consumption.is_some_and(|rate| rate > 0.0);
+    let stuck = partitions.values().filter(|one| is_reading && one.is_stuck()).count();
     // Records wait in partitions without a committed offset. It is unknown whether the group will read them.
-    let catch_up = catch_up.filter(|one| *one != CatchUp::Even || totals.unbegun == 0);
+    let catch_up =
+        catch_up.filter(|one| !matches!(one, CatchUp::Even | CatchUp::KeepsUp) || totals.unbegun == 0);
     let worst = worst.map(|(_, _, partition)| partition.clone());
-    Figures { totals, lag, consumption, production, catch_up, worst }
+    Figures { totals, lag, consumption, production, catch_up, stuck, worst }
 }
 
 fn add(sum: &mut Option<f64>, rate: Option<f64>) {

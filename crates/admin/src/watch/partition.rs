@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use milepost_model::Offset;
 
-use super::catch_up::CatchUp;
+use super::catch_up::{CatchUp, KEEPS_UP_SECONDS};
 use super::meter::Meter;
 use crate::facts::{PartitionFacts, Position};
 use crate::lag::{Lag, Standing};
@@ -23,6 +23,8 @@ pub struct WatchedPartition {
     pub stable_lag: Option<i64>,
     /// The number of waiting records, if it is known: the lag, or the whole log if no offset is committed.
     pub waiting: Option<i64>,
+    /// How long the next record has been waiting, if that is known.
+    pub time_lag_ms: Option<i64>,
     /// The state of its position.
     pub standing: Standing,
     /// Whether there are records and no offset is committed.
@@ -31,6 +33,10 @@ pub struct WatchedPartition {
     pub member: Option<usize>,
     consumed: Meter,
     produced: Meter,
+    /// A refresh at which records waited, and the end of the log then. It stays until the group has passed that end.
+    waiting_since: Option<(Duration, Offset)>,
+    /// Whether records have been waiting for longer than commits explain; `None` if that is not known yet.
+    is_late: Option<bool>,
 }
 
 impl WatchedPartition {
@@ -42,6 +48,9 @@ impl WatchedPartition {
             lag: facts.lag(),
             stable_lag: None,
             waiting: None,
+            time_lag_ms: None,
+            waiting_since: None,
+            is_late: None,
             standing: facts.standing(),
             is_unbegun: false,
             member: None,
@@ -62,6 +71,8 @@ impl WatchedPartition {
         self.standing = facts.standing();
         self.is_unbegun = facts.is_unbegun();
         self.member = facts.member;
+        self.time_lag_ms = facts.time_lag_ms();
+        self.note_wait(at);
         match (&facts.position, self.committed) {
             (_, Some(offset)) => self.consumed.note(at, offset),
             (Position::Never | Position::Negative, None) => self.consumed.forget(),
@@ -75,6 +86,42 @@ impl WatchedPartition {
         }
     }
 
+    fn note_wait(&mut self, at: Duration) {
+        let Some((committed, end)) = self.committed.zip(self.end) else {
+            self.is_late = Some(false);
+            return;
+        };
+        let earlier = self.waiting_since.filter(|(_, then)| committed < *then && *then <= end);
+        let has_passed = self.waiting_since.is_some() && earlier.is_none();
+        self.waiting_since = earlier.or((committed < end).then_some((at, end)));
+        let watched = earlier.map_or(0.0, |(since, _)| at.saturating_sub(since).as_secs_f64());
+        self.is_late = match self.time_lag_ms {
+            // A lag of 1 is often the marker of a transaction, which no consumer commits.
+            Some(0) => Some(false),
+            None if self.lag.behind().is_none_or(|lag| lag <= 1) => Some(false),
+            Some(ms) => Some(watched.max(ms as f64 / 1000.0) > KEEPS_UP_SECONDS),
+            None if watched > KEEPS_UP_SECONDS => Some(true),
+            None if has_passed => Some(false),
+            None => self.is_late,
+        };
+    }
+
+    /// What this partition alone says against the estimate for its group. Sums hide a partition that falls behind.
+    pub(super) fn correct(&self, of_group: Option<CatchUp>) -> Option<CatchUp> {
+        match (self.is_late, self.catch_up(), of_group) {
+            (Some(true), Some(CatchUp::Never), _) => Some(CatchUp::Never),
+            (Some(true), own, Some(CatchUp::KeepsUp)) => own,
+            (None, Some(CatchUp::Never), Some(CatchUp::KeepsUp)) => None,
+            _ => of_group,
+        }
+    }
+
+    /// Whether records have been waiting for more than ten seconds, and the committed offset does not move.
+    #[must_use]
+    pub fn is_stuck(&self) -> bool {
+        self.is_late == Some(true) && self.consumption() == Some(0.0)
+    }
+
     /// Notes a refresh in which nothing about the partition is known.
     pub(super) fn hide(&mut self, reason: &Reason) {
         self.committed = None;
@@ -82,6 +129,8 @@ impl WatchedPartition {
         self.lag = Lag::Unknown(reason.clone());
         self.stable_lag = None;
         self.waiting = None;
+        self.time_lag_ms = None;
+        self.is_late = Some(false);
         self.standing = Standing::Unknown;
         self.is_unbegun = false;
         self.member = None;

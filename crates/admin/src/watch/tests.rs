@@ -223,3 +223,36 @@ fn partitions_have_their_members() {
     let group = watched(vec![(0, refused)]);
     assert_eq!((group.state.as_deref(), group.unknown.as_ref()), (None, Some(&unknown())));
 }
+
+/// Six partitions get 16 records a second each. Five are read at once, and the first one at this rate. `age_ms` is its lag in time.
+fn with_one_behind(seconds: i64, rate: i64, age_ms: Option<i64>) -> Figures {
+    let look = |second: i64| {
+        let end = 100 + 16 * second;
+        let mut partitions = vec![partition(0, committed(90 + rate * second), log(end))];
+        partitions[0].next_record = age_ms.map(|age_ms| crate::NextRecord { timestamp: None, age_ms });
+        partitions.extend((1..6).map(|index| partition(index, committed(end - 10), log(end))));
+        (second.unsigned_abs(), facts(partitions))
+    };
+    watched((0..=seconds).step_by(2).map(look).collect()).figures
+}
+
+#[test]
+fn a_group_does_not_keep_up_while_one_partition_is_stuck_or_falls_behind() {
+    let verdict = |figures: Figures| (figures.catch_up, figures.stuck);
+    assert_eq!(verdict(with_one_behind(30, 16, None)), (Some(CatchUp::KeepsUp), 0));
+    assert_eq!(verdict(with_one_behind(30, 0, None)), (Some(CatchUp::Never), 1));
+    assert_eq!(verdict(with_one_behind(40, 3, None)), (Some(CatchUp::Never), 0));
+    assert_eq!(verdict(with_one_behind(4, 0, None)), (None, 0), "its commit may still come");
+    assert_eq!(verdict(with_one_behind(2, 0, Some(60_000))), (Some(CatchUp::Never), 1));
+    assert_eq!(verdict(with_one_behind(2, 0, Some(3_000))), (Some(CatchUp::KeepsUp), 0));
+}
+
+#[test]
+fn the_marker_of_a_transaction_in_a_quiet_partition_is_not_stuck() {
+    let look = |second: i64| {
+        let busy = partition(1, committed(second * 16), log(second * 16 + 10));
+        (second.unsigned_abs(), facts(vec![partition(0, committed(9), log(10)), busy]))
+    };
+    let figures = watched((0..30).map(look).collect()).figures;
+    assert_eq!((figures.catch_up, figures.stuck), (Some(CatchUp::KeepsUp), 0));
+}

@@ -84,7 +84,8 @@ pub(crate) struct Partition {
     pub(crate) log_end: Option<i64>,
     /// Last stable offset; null if it is not known.
     pub(crate) log_stable_end: Option<i64>,
-    /// How long the next record has been waiting, by its timestamp; null without `--time-lag`, or if it is not known.
+    /// How long the next record has been waiting, by its timestamp; null if it is not known. Without `--time-lag`, at most 500 records are
+    /// looked up.
     pub(crate) time_lag_ms: Option<i64>,
     /// How `time_lag_ms` was found: `next record`, or null.
     time_lag_method: Option<&'static str>,
@@ -178,11 +179,11 @@ impl Topic {
 }
 
 impl Partition {
-    pub(crate) fn new(group: &GroupFacts, one: &PartitionFacts, times: Times, now: Timestamp) -> Self {
+    pub(crate) fn new(group: &GroupFacts, one: &PartitionFacts, times: Times) -> Self {
         let committed = one.position.committed();
         let log = one.log.as_ref().ok();
         let members = group.known().map(|known| known.members.as_slice()).unwrap_or_default();
-        let time_lag_ms = one.time_lag_ms(now);
+        let time_lag_ms = one.time_lag_ms();
         Self {
             topic: one.partition.topic.to_string(),
             partition: one.partition.partition.0,

@@ -37,6 +37,8 @@ pub(crate) struct Group {
     lag: Option<i64>,
     #[serde(flatten)]
     pace: Pace,
+    /// Number of partitions whose offset stands still with records older than ten seconds, while the group reads others.
+    stuck: usize,
     /// The partition in the worst state: beyond the log end, else the one with the largest lag; null if no lag is known.
     worst: Option<Place>,
     /// Its partitions.
@@ -75,6 +77,8 @@ pub(crate) struct Partition {
     lag: Option<i64>,
     /// The lag, or all records of the log if there is no committed offset; null if it is not known.
     waiting: Option<i64>,
+    /// How long the next record has been waiting; null if it is not known.
+    time_lag_ms: Option<i64>,
     #[serde(flatten)]
     pace: Pace,
     /// The member that the partition is assigned to; null if there is none, and for share groups.
@@ -110,7 +114,7 @@ pub(crate) enum CatchingUp {
     /// After `catch_up_ms`.
     #[serde(rename = "after")]
     After,
-    /// The group reads no faster than the log grows.
+    /// The group, or one partition with old records, reads no faster than the log grows.
     #[serde(rename = "never")]
     Never,
 }
@@ -135,6 +139,7 @@ impl Group {
             totals: Totals::from(&figures.totals),
             lag: figures.lag,
             pace: Pace::new(figures.consumption, figures.production, figures.catch_up),
+            stuck: figures.stuck,
             worst: figures
                 .worst
                 .as_ref()
@@ -159,6 +164,7 @@ impl Partition {
             standing: one.standing.into(),
             lag: lag_number(&one.lag),
             waiting: one.waiting,
+            time_lag_ms: one.time_lag_ms,
             pace: Pace::new(one.consumption(), one.production(), one.catch_up()),
             member: group.member_of(one).map(|member| Owner {
                 member_id: member.member_id.clone(),

@@ -193,6 +193,8 @@ pub(crate) struct Totals {
     pub(crate) unknown: usize,
     /// Partitions whose committed offset is below the log start.
     pub(crate) below_start: usize,
+    /// How long the oldest unread record has been waiting; null if that is not known for every partition with lag.
+    pub(crate) time_lag_ms: Option<i64>,
 }
 
 impl From<&milepost_admin::Totals> for Totals {
@@ -206,6 +208,7 @@ impl From<&milepost_admin::Totals> for Totals {
             beyond_end: totals.beyond_end,
             unknown: totals.unknown,
             below_start: totals.below_start,
+            time_lag_ms: totals.time_lag_ms(),
         }
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use clap::{Args, ValueEnum};
 use milepost_admin::collect::{self, Detail, GROUPS_AT_ONCE};
-use milepost_admin::{GroupFacts, PartitionFacts, Reason, TopicFilter, Totals, counted};
+use milepost_admin::{GroupFacts, PartitionFacts, Reason, RecordTimes, TopicFilter, Totals, counted};
 
 use super::commit_times::CommitTimes;
 use super::select::Selection;
@@ -57,9 +57,10 @@ pub(crate) struct Describe {
     /// This includes partitions whose committed offset is beyond the log end, and those that have records but no committed offset.
     #[arg(long)]
     only_with_lag: bool,
-    /// Show how long the next record has been waiting
+    /// Always show how long the next record has been waiting
     ///
-    /// TIME-LAG is the age of the next record to read, by its timestamp. milepost fetches that record from each partition.
+    /// TIME-LAG is the age of the next record to read, by its timestamp. milepost fetches that record from each partition with lag.
+    /// Without this flag it fetches at most 500, and the table has the column only if one of them is at least a minute old.
     #[arg(long)]
     time_lag: bool,
     /// Show when offsets were committed and when they expire
@@ -94,15 +95,19 @@ pub(super) fn run(describe: &Describe) -> Result<(), Failure> {
         (CommitTimes::default(), Vec::new())
     };
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    let detail = if describe.time_lag { Detail::Times } else { Detail::Members };
+    let mut record_times = RecordTimes::new(describe.time_lag);
     let progress = Progress::new("groups", names.len());
     let mut described = Described::new(describe)?;
     let mut errors: Vec<Reason> = refused.iter().map(Reason::from).chain(unseen).collect();
     for part in names.chunks(GROUPS_AT_ONCE) {
-        for mut group in collect::groups(&mut cluster, part, detail)? {
-            errors.extend(problems(&group, &describe.selection));
-            described.note_topics(&group, &describe.topics);
+        let mut groups = collect::groups(&mut cluster, part, Detail::Members)?;
+        for group in &mut groups {
+            errors.extend(problems(group, &describe.selection));
+            described.note_topics(group, &describe.topics);
             group.partitions.retain(|one| describe.takes(one));
+        }
+        record_times.add_to(&mut cluster, &mut groups, clock::now())?;
+        for group in groups {
             let group = describe.document(&group, &times);
             if let Some(note) = group.note.0.as_ref().filter(|_| describe.report.is_for_people()) {
                 say(note);
@@ -113,6 +118,9 @@ pub(super) fn run(describe: &Describe) -> Result<(), Failure> {
         progress.advance(part.len());
     }
     drop(progress);
+    if record_times.is_cut() && describe.report.is_for_people() {
+        say(words::TIME_LAG_IS_CUT);
+    }
     let unused: Vec<Reason> = describe.topics.iter().filter_map(|topic| described.unused(topic)).collect();
     if describe.selection.is_by_name() {
         errors.extend(unused.iter().cloned());
@@ -192,10 +200,8 @@ impl Describe {
         let mut document = Group::new(group);
         match self.by {
             By::Partition => {
-                let now = clock::now();
-                let partition = |one: &PartitionFacts| {
-                    Partition::new(group, one, times.of(&group.group, &one.partition), now)
-                };
+                let partition =
+                    |one: &PartitionFacts| Partition::new(group, one, times.of(&group.group, &one.partition));
                 document.partitions = Optional(Some(group.partitions.iter().map(partition).collect()));
             }
             By::Topic => document.topics = Optional(Some(Topic::of(group))),
@@ -208,8 +214,8 @@ impl Describe {
     fn check(&self) -> Result<(), Failure> {
         match self.by {
             By::Partition => self.report.check_columns(&self.partition_columns()),
-            By::Topic => self.report.check_columns(&topic_columns()),
-            By::Group => self.report.check_columns(&group_columns()),
+            By::Topic => self.report.check_columns(&topic_columns(self.time_lag)),
+            By::Group => self.report.check_columns(&group_columns(self.time_lag)),
         }
     }
 
@@ -226,18 +232,24 @@ impl Describe {
                 let rows = groups.iter().flat_map(|group| {
                     group.topics.0.iter().flatten().map(move |topic| TopicRow { group, topic })
                 });
-                self.report.show(document, &topic_columns(), rows, if_empty)
+                self.report.show(document, &topic_columns(self.time_lag), rows, if_empty)
             }
-            By::Group => self.report.show(document, &group_columns(), groups, if_empty),
+            By::Group => self.report.show(document, &group_columns(self.time_lag), groups, if_empty),
         }
     }
 
     fn partition_columns<'a>(&self) -> Vec<Column<PartitionRow<'a>>> {
         let mut columns = PartitionRow::COLUMNS.to_vec();
+        let time_lag = |row: &PartitionRow<'a>| words::time_lag(row.one.time_lag_ms);
         columns.extend([
-            Column::asked(self.time_lag, "TIME-LAG", |row: &PartitionRow| {
-                Cell::or_dash(row.one.time_lag_ms.map(words::duration))
-            }),
+            match self.time_lag {
+                true => Column::new("TIME-LAG", time_lag),
+                false => Column::if_any(
+                    "TIME-LAG",
+                    |row: &PartitionRow<'a>| words::is_long(row.one.time_lag_ms),
+                    time_lag,
+                ),
+            },
             Column::asked(self.commit_times, "COMMITTED-AT", |row| words::time(row.one.committed_at_ms)),
             Column::asked(self.commit_times, "EXPIRES-AT", |row| words::time(row.one.expires_at_ms)),
         ]);
@@ -321,12 +333,12 @@ impl Summed for TopicRow<'_> {
     }
 }
 
-fn topic_columns<'a>() -> Vec<Column<TopicRow<'a>>> {
+fn topic_columns<'a>(with_time_lag: bool) -> Vec<Column<TopicRow<'a>>> {
     let mut columns = vec![
         Column::new("GROUP", |row: &TopicRow| Cell::name(&row.group.identity.group)),
         Column::new("TOPIC", |row| row.topic.topic.as_str().into()),
     ];
-    columns.extend(sums());
+    columns.extend(sums(with_time_lag));
     columns
 }
 
@@ -336,11 +348,11 @@ impl Summed for Group {
     }
 }
 
-fn group_columns() -> Vec<Column<Group>> {
+fn group_columns(with_time_lag: bool) -> Vec<Column<Group>> {
     let mut columns = vec![
         Column::new("GROUP", |row: &Group| Cell::name(&row.identity.group)),
         Column::new("STATE", |row| words::state(row.identity.state.as_deref())),
     ];
-    columns.extend(sums());
+    columns.extend(sums(with_time_lag));
     columns
 }

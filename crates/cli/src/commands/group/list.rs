@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use clap::{Args, ValueEnum};
 use milepost_admin::collect::{self, Detail, GROUPS_AT_ONCE};
-use milepost_admin::{Reason, Totals};
+use milepost_admin::{Reason, RecordTimes, Totals};
 use milepost_client::Cluster;
 use milepost_client::groups::GroupListing;
 
@@ -13,10 +13,11 @@ use super::silent::Silent;
 use super::sums::{Summed, sums};
 use super::unused::Unused;
 use super::words;
+use crate::clock;
 use crate::cluster_flags::ClusterFlags;
 use crate::documents::group_list::{Group, GroupList};
 use crate::documents::{Groups, Totals as Sums};
-use crate::failure::Failure;
+use crate::failure::{Failure, say};
 use crate::progress::Progress;
 use crate::report::{IfEmpty, ReportFlags};
 use crate::table::{Cell, Column};
@@ -28,6 +29,7 @@ With --lag:
   BEYOND-END       partitions whose committed offset is beyond the log end
   UNKNOWN          partitions whose lag could not be read
   WAITING          LAG, plus all records of partitions without a committed offset
+  TIME-LAG         age of the oldest unread record, if it is a minute or more
 
 A group without a committed offset reads these records if its consumers have auto.offset.reset=earliest, and skips them \
 with latest. `-` means that no lag is known; 0 is a number.";
@@ -45,6 +47,11 @@ pub(crate) struct List {
     /// Show the lag of each group
     #[arg(long, short)]
     lag: bool,
+    /// Like --lag, and always show the lag in time
+    ///
+    /// milepost fetches the next record from each partition with lag. With --lag alone it fetches at most 500.
+    #[arg(long, hide_short_help = true)]
+    time_lag: bool,
     /// Only groups with lag, or whose lag is not known
     ///
     /// This includes groups whose committed offset is beyond the log end, and groups that have records to read but no committed
@@ -91,15 +98,22 @@ impl Line {
 }
 
 pub(super) fn run(list: &List) -> Result<(), Failure> {
-    let with_lag = list.lag || list.only_with_lag || list.sort == Sort::Lag;
-    let columns = columns(with_lag);
+    let with_lag = list.lag || list.time_lag || list.only_with_lag || list.sort == Sort::Lag;
+    let columns = columns(with_lag, list.time_lag);
     list.report.check_columns(&columns)?;
     let mut cluster = list.cluster.connect()?;
     let mut listed = list.filter.list(&mut cluster)?;
     list.unused.keep(&mut cluster, &mut listed)?;
     let mut errors: Vec<Reason> = listed.refused.iter().map(Reason::from).collect();
-    let mut totals =
-        if with_lag { totals(&mut cluster, &listed.groups, &mut errors)? } else { BTreeMap::new() };
+    let mut times = RecordTimes::new(list.time_lag);
+    let mut totals = if with_lag {
+        totals(&mut cluster, &listed.groups, &mut times, &mut errors)?
+    } else {
+        BTreeMap::new()
+    };
+    if times.is_cut() && list.report.is_for_people() {
+        say(words::TIME_LAG_IS_CUT);
+    }
     let mut lines: Vec<Line> = listed
         .groups
         .into_values()
@@ -130,6 +144,7 @@ pub(super) fn run(list: &List) -> Result<(), Failure> {
 fn totals(
     cluster: &mut Cluster,
     groups: &BTreeMap<String, GroupListing>,
+    times: &mut RecordTimes,
     errors: &mut Vec<Reason>,
 ) -> Result<BTreeMap<String, Result<Totals, Reason>>, Failure> {
     let names: Vec<&str> = groups.keys().map(String::as_str).collect();
@@ -137,7 +152,9 @@ fn totals(
     let mut totals = BTreeMap::new();
     let mut silent = Silent::default();
     for part in names.chunks(GROUPS_AT_ONCE) {
-        for group in collect::groups(cluster, part, Detail::Members)? {
+        let mut groups = collect::groups(cluster, part, Detail::Members)?;
+        times.add_to(cluster, &mut groups, clock::now())?;
+        for group in groups {
             silent.note_whole(&group);
             let sums = match &group.unknown {
                 Some(reason) => Err(reason.clone()),
@@ -151,7 +168,7 @@ fn totals(
     Ok(totals)
 }
 
-fn columns(with_lag: bool) -> Vec<Column<Group>> {
+fn columns(with_lag: bool, with_time_lag: bool) -> Vec<Column<Group>> {
     let mut columns = vec![
         Column::new("GROUP", |row: &Group| Cell::name(&row.identity.group)),
         Column::new("TYPE", |row| Cell::or_dash(row.identity.kind.as_ref())),
@@ -162,7 +179,7 @@ fn columns(with_lag: bool) -> Vec<Column<Group>> {
         Column::wide("COORDINATOR", |row| row.coordinator.as_str().into()),
     ];
     if with_lag {
-        columns.extend(sums());
+        columns.extend(sums(with_time_lag));
     }
     columns
 }

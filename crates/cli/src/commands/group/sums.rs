@@ -10,8 +10,12 @@ pub(super) trait Summed {
     fn totals(&self) -> Option<&Totals>;
 }
 
-/// Its columns.
-pub(super) fn sums<Row: Summed>() -> [Column<Row>; 7] {
+/// Its columns. `with_time_lag`: the user has asked for the lag in time.
+pub(super) fn sums<Row: Summed>(with_time_lag: bool) -> [Column<Row>; 8] {
+    fn time_lag_ms<Row: Summed>(row: &Row) -> Option<i64> {
+        row.totals()?.time_lag_ms
+    }
+    let time_lag = |row: &Row| words::time_lag(time_lag_ms(row));
     fn count<Row: Summed>(row: &Row, count: fn(&Totals) -> usize) -> Cell {
         Cell::or_dash(row.totals().map(count))
     }
@@ -25,5 +29,9 @@ pub(super) fn sums<Row: Summed>() -> [Column<Row>; 7] {
             row.totals().map_or_else(|| "all".into(), |totals| totals.unknown.to_string().into())
         }),
         Column::new("WAITING", |row| Cell::or_dash(row.totals().and_then(|totals| totals.waiting))),
+        match with_time_lag {
+            true => Column::new("TIME-LAG", time_lag),
+            false => Column::if_any("TIME-LAG", |row| words::is_long(time_lag_ms(row)), time_lag),
+        },
     ]
 }

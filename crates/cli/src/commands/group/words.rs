@@ -29,6 +29,20 @@ pub(super) fn lag(lag: Option<i64>) -> Cell {
     }
 }
 
+/// A lag in time; a dash where it is not known.
+pub(super) fn time_lag(ms: Option<i64>) -> Cell {
+    Cell::or_dash(ms.map(duration))
+}
+
+/// Whether a table shows a lag in time without being asked. A shorter one is normal between two commits.
+pub(super) fn is_long(time_lag_ms: Option<i64>) -> bool {
+    time_lag_ms.is_some_and(|ms| ms >= 60_000)
+}
+
+/// For people, if the lag in time was not looked up for all partitions.
+pub(super) const TIME_LAG_IS_CUT: &str =
+    "too many partitions have lag to look up the time lag of all; use --time-lag to wait for that";
+
 /// The status of a partition, and why it is not known.
 pub(super) fn status(one: &Partition) -> Cell {
     let cell = standing(one.standing, one.problem.as_ref().map(|problem| problem.error.as_str()));

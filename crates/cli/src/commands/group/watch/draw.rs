@@ -146,6 +146,13 @@ fn group_title(name: &str, group: &WatchedGroup, palette: Palette) -> Vec<Span<'
         group.kind.as_ref().map(|kind| kind.name().to_owned()).unwrap_or_default().into(),
         group.members.as_ref().map(|members| counted(members.len(), "member")).unwrap_or_default().into(),
         Cell { text: format!("lag {}", figures::group_lag(shown.lag).text), ..figures::group_lag(shown.lag) },
+        shown
+            .totals
+            .time_lag_ms()
+            .filter(|ms| *ms > 0)
+            .map(|ms| format!("{} behind", words::duration(ms)))
+            .unwrap_or_default()
+            .into(),
         figures::group_status(group),
         format!("consumed {}/s", figures::rate(shown.consumption).text).into(),
         format!("produced {}/s", figures::rate(shown.production).text).into(),

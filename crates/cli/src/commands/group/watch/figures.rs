@@ -67,6 +67,7 @@ pub(super) fn group_status(group: &WatchedGroup) -> Cell {
     let counted = [
         (totals.beyond_end, Standing::BeyondEnd.words(), Tone::Bad),
         (totals.below_start, Standing::BelowStart.words(), Tone::Bad),
+        (group.figures.stuck, "stuck", Tone::Bad),
         (totals.unknown, Standing::Unknown.words(), Tone::Warning),
         (
             totals.never,

@@ -23,6 +23,7 @@ pub(super) enum GroupColumn {
     State,
     Members,
     Lag,
+    TimeLag,
     Status,
     Consumed,
     Produced,
@@ -38,6 +39,7 @@ impl Column for GroupColumn {
         Self::State,
         Self::Members,
         Self::Lag,
+        Self::TimeLag,
         Self::Status,
         Self::Consumed,
         Self::Produced,
@@ -54,6 +56,7 @@ impl Column for GroupColumn {
         Self::Consumed,
         Self::Produced,
         Self::CatchUp,
+        Self::TimeLag,
     ];
 
     fn spec(self) -> Spec {
@@ -65,9 +68,10 @@ impl Column for GroupColumn {
             Self::Produced => ("PRODUCED/S", Side::Right, 10, 14, 4),
             Self::State => ("STATE", Side::Left, 6, 19, 6),
             Self::Status => ("STATUS", Side::Left, 8, 40, 5),
-            Self::Trend => ("LAG OVER TIME", Side::Right, TREND_LOOKS, TREND_LOOKS, 7),
-            Self::Members => ("MEMBERS", Side::Right, 7, 7, 8),
-            Self::Worst => ("WORST PARTITION", Side::Left, 15, 40, 9),
+            Self::Trend => ("LAG OVER TIME", Side::Right, TREND_LOOKS, TREND_LOOKS, 8),
+            Self::Members => ("MEMBERS", Side::Right, 7, 7, 9),
+            Self::Worst => ("WORST PARTITION", Side::Left, 15, 40, 10),
+            Self::TimeLag => ("TIME-LAG", Side::Right, 8, 12, 7),
         };
         Spec { heading, side, least, most, rank }
     }
@@ -79,6 +83,7 @@ impl Column for GroupColumn {
             Self::State => words::state(group.state.as_deref()),
             Self::Members => Cell::or_dash(group.members.as_ref().map(Vec::len)),
             Self::Lag => figures::group_lag(figures.lag),
+            Self::TimeLag => words::time_lag(figures.totals.time_lag_ms()),
             Self::Status => figures::group_status(group),
             Self::Consumed => figures::rate(figures.consumption),
             Self::Produced => figures::rate(figures.production),
@@ -109,9 +114,12 @@ impl GroupColumn {
             Self::State => group.state.as_deref().map_or(Key::Unknown, Key::Text),
             Self::Members => Key::number(group.members.as_ref().and_then(|members| count(members.len()))),
             Self::Lag => Key::number(figures.lag.map(|lag| lag as f64)),
+            Self::TimeLag => Key::number(figures.totals.time_lag_ms().map(|ms| ms as f64)),
             Self::Status => {
                 let totals = &figures.totals;
-                Key::number(count(totals.beyond_end + totals.below_start + totals.unknown + totals.never))
+                Key::number(count(
+                    totals.beyond_end + totals.below_start + totals.unknown + totals.never + figures.stuck,
+                ))
             }
             Self::Consumed => Key::number(figures.consumption),
             Self::Produced => Key::number(figures.production),

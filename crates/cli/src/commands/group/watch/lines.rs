@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use milepost_admin::Reason;
 use milepost_admin::watch::{Coverage, Watched};
+use milepost_admin::{Reason, RecordTimes};
 use milepost_client::{ClientError, Cluster, Stop};
 
 use super::Watch;
@@ -24,10 +24,11 @@ pub(super) fn run(watch: &Watch, mut cluster: Cluster, subject: &Subject) -> Res
     let begin = Instant::now();
     let mut watched = Watched::default();
     let output = Output::new(Notation::Json);
+    let mut times = RecordTimes::watching();
     let mut done = 0;
     loop {
         let next = Instant::now() + watch.interval;
-        let looked = refresher::refresh(&mut cluster, subject, begin, |at, groups| {
+        let looked = refresher::refresh(&mut cluster, subject, begin, &mut times, |at, groups| {
             for group in groups {
                 watched.note(at, group);
             }

@@ -39,14 +39,18 @@ The screen shows a line for each group. Enter opens a group and shows its partit
 CONSUMED/S and PRODUCED/S are records per second over the last 15 to 30 seconds: how fast the committed offsets and the log \
 ends advance. They are `-` until the second refresh.
 
+TIME-LAG is how long the oldest unread record has been waiting. A refresh fetches at most 100 such \
+records, and none that it saw arrive, so with many groups that are behind some have `-`.
+
 CATCH-UP is the lag divided by (consumed - produced), over the partitions whose lag is known:
   caught up           the lag is 0
   keeps up            less than ten seconds behind, as fast as the log grows
   5m12s               the lag will be 0 after this time
-  never at this rate  the group reads no faster than the log grows
+  never at this rate  the group, or one partition with old records, reads no faster than the log grows
   -                   not known
 
-STATUS counts the partitions whose committed offset is not in the log; `milepost group describe --help` explains the words.
+STATUS counts the partitions whose committed offset is not in the log; `milepost group describe --help` explains the words. \
+`stuck` counts those whose offset stands still with records older than ten seconds, while the group reads others.
 
 If a refresh fails, the screen keeps the last values. The line above the keys shows their age and the error.";
 

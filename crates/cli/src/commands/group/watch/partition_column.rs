@@ -20,6 +20,7 @@ pub(super) enum PartitionColumn {
     Committed,
     End,
     Lag,
+    TimeLag,
     Status,
     Consumed,
     Produced,
@@ -44,6 +45,7 @@ impl Column for PartitionColumn {
         Self::Committed,
         Self::End,
         Self::Lag,
+        Self::TimeLag,
         Self::Status,
         Self::Consumed,
         Self::Produced,
@@ -67,6 +69,7 @@ impl Column for PartitionColumn {
             Self::End => ("LOG-END", Side::Right, 9, 20, 8),
             Self::Client => ("CLIENT-ID", Side::Left, 9, 30, 9),
             Self::Member => ("MEMBER", Side::Left, 12, 60, 10),
+            Self::TimeLag => ("TIME-LAG", Side::Right, 8, 12, 11),
         };
         Spec { heading, side, least, most, rank }
     }
@@ -78,6 +81,7 @@ impl Column for PartitionColumn {
             Self::Committed => Cell::or_dash(one.committed),
             Self::End => Cell::or_dash(one.end),
             Self::Lag => words::lag(lag_number(&one.lag)),
+            Self::TimeLag => words::time_lag(one.time_lag_ms),
             Self::Status => {
                 let reason = if let Lag::Unknown(reason) = &one.lag { Some(&*reason.words) } else { None };
                 let cell = words::standing(one.standing.into(), reason);
@@ -120,6 +124,7 @@ impl PartitionColumn {
                 Lag::BeyondEnd(count) => Key::Number(-(count as f64)),
                 Lag::Never | Lag::Unknown(_) => Key::Unknown,
             },
+            Self::TimeLag => Key::number(one.time_lag_ms.map(|ms| ms as f64)),
             Self::Status => Key::Number(severity(one.standing)),
             Self::Consumed => Key::number(one.consumption()),
             Self::Produced => Key::number(one.production()),

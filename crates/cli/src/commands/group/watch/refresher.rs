@@ -7,9 +7,10 @@ use std::time::{Duration, Instant};
 use milepost_admin::collect::{self, Detail, GROUPS_AT_ONCE};
 use milepost_admin::plan::Presence;
 use milepost_admin::watch::Coverage;
-use milepost_admin::{GroupFacts, Reason, TopicFilter};
+use milepost_admin::{GroupFacts, Reason, RecordTimes, TopicFilter};
 use milepost_client::{ClientError, Cluster};
 
+use crate::clock;
 use crate::commands::group::select::Selection;
 use crate::commands::group::silent::Silent;
 use crate::failure::Failure;
@@ -47,6 +48,7 @@ pub(super) fn refresh(
     cluster: &mut Cluster,
     subject: &Subject,
     begin: Instant,
+    times: &mut RecordTimes,
     mut each: impl FnMut(Duration, Vec<GroupFacts>),
 ) -> Result<Ended, ClientError> {
     let (mut names, refused) = subject.selection.names_or_all(cluster)?;
@@ -61,6 +63,7 @@ pub(super) fn refresh(
     }
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     let mut silent = Silent::default();
+    times.begin_refresh(clock::now());
     for part in names.chunks(GROUPS_AT_ONCE) {
         let at = begin.elapsed();
         let mut groups = collect::groups(cluster, part, Detail::Members)?;
@@ -76,6 +79,7 @@ pub(super) fn refresh(
                 subject.topics.is_empty() || subject.topics.iter().any(|topic| topic.takes(&one.partition))
             });
         }
+        times.add_to(cluster, &mut groups, clock::now())?;
         each(at, groups);
     }
     errors.extend(silent.reasons());
@@ -122,8 +126,9 @@ fn serve(
     wants: &Receiver<()>,
     updates: &SyncSender<Update>,
 ) {
+    let mut times = RecordTimes::watching();
     while wants.recv().is_ok() {
-        let ended = refresh(&mut cluster, subject, begin, |at, groups| {
+        let ended = refresh(&mut cluster, subject, begin, &mut times, |at, groups| {
             // The screen may be closed.
             let _ = updates.send(Update::Part { at, groups });
         });
