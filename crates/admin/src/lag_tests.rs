@@ -93,6 +93,7 @@ fn totals_count_unknown_partitions() {
         unbegun: 1,
         beyond_end: 1,
         unknown: 1,
+        untimed: 2,
         ..Totals::default()
     };
     assert_eq!(Totals::of(&all), expected);

@@ -14,6 +14,7 @@ pub mod execute;
 pub mod expiries;
 pub mod exported;
 mod facts;
+pub mod forecast;
 pub mod formats;
 pub mod gather;
 pub mod history;

@@ -68,6 +68,7 @@ fn all() -> Vec<Described> {
         described::<group_members::GroupMembers>(&["group members"], Form::Document),
         described::<group_state::GroupState>(&["group state"], Form::Document),
         described::<group_watch::GroupWatch>(&["group watch"], Form::Lines),
+        described::<super::group_forecast::GroupForecast>(&["group forecast"], Form::Document),
         described::<group_peek::GroupPeek>(&["group peek"], Form::Document),
         described::<offset_change::OffsetChange>(OFFSET_CHANGES, Form::Document),
         described::<group_delete::GroupDelete>(&["group delete"], Form::Document),

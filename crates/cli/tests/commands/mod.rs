@@ -10,6 +10,7 @@ mod doctored;
 mod doctored_history;
 mod exporting;
 mod files_of_others;
+mod forecasts;
 mod grouped;
 mod groups;
 mod groups_changed;

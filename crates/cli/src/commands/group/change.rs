@@ -12,12 +12,13 @@ use milepost_admin::target::write_time;
 use milepost_admin::{Cause, Reason, counted, few, shown_name};
 use milepost_client::{ClientError, Cluster, Stop};
 
-use super::plan_view;
+use super::{forecast, plan_view};
 use crate::cluster_flags::{ClusterFlags, SNAPSHOTS_VARIABLE};
 use crate::documents::offset_change::Stage;
 use crate::failure::{Failure, say, say_above, say_few};
 use crate::paths::folder;
 use crate::quote;
+use crate::recorded::RecordedFlags;
 use crate::report::ReportFlags;
 use crate::settings::home_folder;
 use crate::{clock, confirm, output};
@@ -129,7 +130,7 @@ impl Change<'_> {
             if is_void && plans.iter().any(|plan| !plan.moves.is_empty()) {
                 say("nothing to change: the committed offsets are already there");
             } else if self.report.is_for_people() && !is_void {
-                output::print(&plan_view::sums(&plans))?;
+                output::print(&self.sums(cluster, &plans)?)?;
             }
             // A dry run has the same exit code as the change.
             let refused = if is_void { Vec::new() } else { self.refusals(&plans) };
@@ -137,9 +138,9 @@ impl Change<'_> {
         }
         Failure::of_reasons(self.refusals(&plans))?;
         if !self.flags.yes {
-            self.show_and_ask(&plans, &stop)?;
+            self.show_and_ask(cluster, &plans, &stop)?;
         } else if self.report.is_for_people() {
-            output::print(&self.shown(&plans))?;
+            output::print(&self.shown(cluster, &plans)?)?;
         }
         let mut results = Results::default();
         self.keep(cluster, &plans, &mut results)?;
@@ -164,12 +165,19 @@ impl Change<'_> {
         Failure::of_reasons(failed.into_iter().chain(left_out).collect())
     }
 
-    fn shown(&self, plans: &[OffsetPlan]) -> String {
-        format!("{}{}", plan_view::table(plans), plan_view::sums(plans))
+    fn shown(&self, cluster: &mut Cluster, plans: &[OffsetPlan]) -> Result<String, Failure> {
+        Ok(plan_view::table(plans) + &self.sums(cluster, plans)?)
     }
 
-    fn show_and_ask(&self, plans: &[OffsetPlan], stop: &Stop) -> Result<(), Failure> {
-        let shown = self.shown(plans);
+    /// The lines below the table of a plan.
+    fn sums(&self, cluster: &mut Cluster, plans: &[OffsetPlan]) -> Result<String, Failure> {
+        let history = (&RecordedFlags::default(), self.cluster);
+        Ok(plan_view::sums(plans)
+            + &forecast::of_plans(cluster, history, &changed(plans).collect::<Vec<_>>())?)
+    }
+
+    fn show_and_ask(&self, cluster: &mut Cluster, plans: &[OffsetPlan], stop: &Stop) -> Result<(), Failure> {
+        let shown = self.shown(cluster, plans)?;
         if self.report.is_for_people() {
             output::print(&shown)?;
         } else {

@@ -6,6 +6,7 @@ mod copy;
 mod delete;
 mod delete_offsets;
 mod describe;
+mod forecast;
 mod list;
 mod members;
 mod metadata_view;
@@ -53,6 +54,8 @@ pub(crate) enum Group {
     Watch(watch::Watch),
     /// Show the records around a committed offset
     Peek(peek::Peek),
+    /// Show how much a group will read, and how long it takes
+    Forecast(forecast::GroupForecast),
     /// Move committed offsets to a new position
     ///
     /// The group must have no members; otherwise the cluster refuses the change.
@@ -87,6 +90,7 @@ pub(crate) fn run(group: &Group) -> Result<(), Failure> {
         Group::State(state) => state::run(state),
         Group::Watch(watch) => watch::run(watch),
         Group::Peek(peek) => peek::run(peek),
+        Group::Forecast(forecast) => forecast::run(forecast),
         Group::Reset(reset) => reset::run(reset),
         Group::Create(create) => reset::run_create(create),
         Group::Copy(copy) => copy::run(copy),

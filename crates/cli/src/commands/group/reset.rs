@@ -252,7 +252,7 @@ pub(super) fn run_create(create: &Create) -> Result<(), Failure> {
 }
 
 /// The error for an invalid target, with the corrected command if it is known.
-fn invalid(error: &TargetError) -> Failure {
+pub(super) fn invalid(error: &TargetError) -> Failure {
     Failure::Usage(match error {
         TargetError::Time(time) => quote::correction(time),
         TargetError::Unmarked(time) => match quote::typed_with(time, &[&format!("@{time}")]) {
@@ -261,6 +261,19 @@ fn invalid(error: &TargetError) -> Failure {
         },
         TargetError::Unreadable(_) => error.to_string(),
     })
+}
+
+/// The plan that moves these topics of a group to a target; without topics, all that have committed offsets.
+pub(super) fn plan_of(
+    cluster: &mut Cluster,
+    group: &GroupFacts,
+    target: &Target,
+    source: Option<&Source>,
+    topics: &[TopicFilter],
+) -> Result<OffsetPlan, Failure> {
+    let (facts, destination) =
+        Wanted { target, source, topics }.named().facts(cluster, group)?.map_err(Failure::from)?;
+    Ok(reset::plan(&facts, &destination, Metadata::Cleared))
 }
 
 /// What to do with every group.

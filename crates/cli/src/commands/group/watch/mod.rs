@@ -46,7 +46,8 @@ CATCH-UP is the lag divided by (consumed - produced), over the partitions whose 
   caught up           the lag is 0
   keeps up            less than ten seconds behind, as fast as the log grows
   5m12s               the lag will be 0 after this time
-  never at this rate  the group, or one partition with old records, reads no faster than the log grows
+  never at this rate  the group reads no faster than the log grows, or
+                      one partition with old records does
   -                   not known
 
 STATUS counts the partitions whose committed offset is not in the log; `milepost group describe --help` explains the words. \

@@ -102,7 +102,7 @@ fn sorting_goes_through_the_columns_and_keeps_the_selected_group() {
         assert_eq!((played.state.groups.column, selected(&played)), (column, "mail"));
     }
     assert_eq!(played.state.groups.order, Order::Descending);
-    for _ in 0..3 {
+    for _ in 0..4 {
         played.press(Press::Char('s'));
     }
     assert_eq!(shown(&played), ["billing", "mail", "search"]);

@@ -1,0 +1,208 @@
+use std::collections::BTreeMap;
+
+use milepost_history::{LogEnds, Members, NoContext, Position, Query, Reader, Recorder, Settings};
+use milepost_model::{Budget, Instant, Now, PartitionIndex};
+
+use super::*;
+use crate::facts::GroupFacts;
+use crate::reason::Reason;
+
+const MINUTE_MS: i64 = 60_000;
+const HOUR_MS: i64 = 60 * MINUTE_MS;
+const BEGIN: Timestamp = Timestamp(1_700_000_000_000);
+
+/// Records the group `g` in the topic `t`, once a minute.
+struct Played {
+    recorder: Recorder,
+    reader: Reader,
+    minute: i64,
+    /// The position and the end of each partition.
+    partitions: Vec<(i64, i64)>,
+}
+
+impl Played {
+    fn new(partitions: &[(i64, i64)]) -> Self {
+        let (recorder, reader) = (Recorder::new(Settings::new("c", 1)), Reader::new(Query::of_group("g")));
+        let mut played = Self { recorder, reader, minute: 0, partitions: partitions.to_vec() };
+        played.record(Members::Active);
+        played
+    }
+
+    fn now(&self) -> Timestamp {
+        BEGIN.plus_ms(self.minute * MINUTE_MS)
+    }
+
+    /// For some minutes, the group reads and the logs grow by so many records a second in each partition.
+    fn run(mut self, minutes: i64, read: i64, written: i64) -> Self {
+        for _ in 0..minutes {
+            self.minute += 1;
+            for (position, end) in &mut self.partitions {
+                *end += written * 60;
+                *position = (*position + read * 60).min(*end);
+            }
+            self.record(Members::Active);
+        }
+        self
+    }
+
+    /// A tool moves the group, a minute after its members have left.
+    fn reset(mut self, by: i64) -> Self {
+        self.record(Members::Empty);
+        self.minute += 1;
+        self.partitions.iter_mut().for_each(|(position, _)| *position += by);
+        self.record(Members::Empty);
+        self
+    }
+
+    fn record(&mut self, members: Members) {
+        let (time, indexes) = (self.now(), || (0..).map(PartitionIndex));
+        let positions = indexes().zip(&self.partitions).filter(|_| members != Members::Never);
+        let positions = positions.map(|(index, one)| (Place::new("t", index), Position::at(Offset(one.0))));
+        self.recorder.observe("g", members, &positions.collect::<BTreeMap<_, _>>(), time, &mut NoContext);
+        for (index, (_, end)) in indexes().zip(&self.partitions) {
+            self.recorder.note_log("t", index, LogEnds { start: Offset(0), end: Offset(*end) }, time);
+        }
+        self.recorder.caught_up(time);
+        let now = Now {
+            wall: time,
+            monotonic: Instant::default().plus_ms((self.minute * MINUTE_MS).unsigned_abs()),
+        };
+        self.recorder.sample(now, &mut Budget::new(usize::MAX), &mut NoContext);
+        while self.recorder.has_chunks() {
+            self.recorder.take_chunks().iter().for_each(|chunk| self.reader.take(&chunk.bytes).unwrap());
+        }
+    }
+
+    fn forecast(&self, change: impl Fn(&mut Facts)) -> Forecast {
+        let one = |(index, (position, end)): (i32, &(i64, i64))| {
+            let mut facts = facts(index, *position, *end);
+            change(&mut facts);
+            facts
+        };
+        let facts: Vec<Facts> = (0..).zip(&self.partitions).map(one).collect();
+        forecast("g", &facts, &self.reader.clone().finish(), self.now())
+    }
+}
+
+fn facts(index: i32, position: i64, end: i64) -> Facts {
+    let partition = TopicPartition::new("t", PartitionIndex(index));
+    let start = Start {
+        partition,
+        origin: Origin::Committed,
+        offset: Some(Offset(position)),
+        log: Ok(Offset(0)..Offset(end)),
+    };
+    Facts { start, bytes_per_offset: Some(100.0), next_time: None, stamped_per_second: None, deletion: None }
+}
+
+fn pace(forecast: &Forecast) -> Option<(f64, Basis)> {
+    forecast.pace.as_ref().map(|pace| (pace.per_second, pace.basis))
+}
+
+#[test]
+fn a_group_catches_up_by_what_its_pace_exceeds_the_production() {
+    let found = Played::new(&[(0, 120_000), (0, 120_000)]).run(10, 110, 10).forecast(|_| {});
+    assert_eq!((found.records, found.bytes), (Some(120_000), Some(12_000_000)));
+    assert_eq!((pace(&found), found.production), (Some((220.0, Basis::Backlog)), Some(20.0)));
+    assert_eq!((found.reading_ms, found.catch_up), (Some(545_455), Some(When::After(10 * MINUTE_MS))));
+    let slow = Played::new(&[(0, 120_000)]).run(10, 5, 10).forecast(|_| {});
+    assert_eq!((slow.reading_ms, slow.catch_up), (Some(24_600_000), Some(When::Never)));
+}
+
+#[test]
+fn the_pace_counts_neither_keeping_up_nor_pauses_nor_resets() {
+    let played = Played::new(&[(0, 30_000)]).run(300, 100, 1).run(30, 0, 1000).reset(1_000_000).run(1, 0, 0);
+    assert_eq!(pace(&played.forecast(|_| {})), Some((100.0, Basis::Backlog)));
+    let only_reset = Played::new(&[(0, 30_000)]).run(2, 0, 0).reset(9_000).run(2, 0, 0);
+    assert_eq!(pace(&only_reset.forecast(|_| {})), None);
+}
+
+#[test]
+fn a_group_that_never_had_a_backlog_is_at_least_as_fast_as_its_peak() {
+    let played = Played::new(&[(0, 0)]).run(5, 999, 10).run(1, 999, 50).run(5, 999, 10);
+    let stopped = played.run(70, 0, 60).forecast(|_| {});
+    assert_eq!((pace(&stopped), stopped.reading_ms), (Some((50.0, Basis::Peak)), Some(84 * MINUTE_MS)));
+    assert_eq!(stopped.catch_up, None, "it may be faster than it ever had to be");
+}
+
+#[test]
+fn a_backlog_in_one_partition_is_read_at_the_pace_of_that_partition() {
+    let played = Played::new(&[(0, 120_000), (0, 120_000)]).run(10, 100, 0);
+    let found = played.forecast(|one| {
+        one.start.offset = Some(Offset(120_000 * i64::from(one.start.partition.partition.0)))
+    });
+    assert_eq!((found.records, found.reading_ms), (Some(120_000), Some(20 * MINUTE_MS)));
+}
+
+#[test]
+fn what_is_not_known_stays_unknown() {
+    let found = forecast("g", &[facts(0, 4, 10)], &History::default(), BEGIN);
+    assert_eq!((found.records, pace(&found), found.production), (Some(6), None, None));
+    assert_eq!((found.reading_ms, found.catch_up, found.partitions[0].loss), (None, None, Loss::default()));
+    let found = Played::new(&[(0, 120_000), (0, 120_000)]).run(10, 100, 0).forecast(|one| {
+        if one.start.partition.partition.0 == 1 {
+            one.start.log = Err(Reason::other("no answer"));
+        }
+    });
+    assert_eq!((found.records, found.bytes, found.reading_ms, found.catch_up), (None, None, None, None));
+    assert_eq!(forecast("g", &[facts(0, 10, 10)], &History::default(), BEGIN).catch_up, Some(When::After(0)));
+}
+
+#[test]
+fn retention_overtakes_a_group_that_is_slower_than_its_log() {
+    // The backlog is ten hours of production.
+    let loss = |read: i64, deletion: Deletion| {
+        let played = Played::new(&[(0, 360_000 - (10 - read) * 600)]).run(10, read, 10);
+        let next_time = Some(played.now().plus_ms(-10 * HOUR_MS));
+        let loss =
+            played.forecast(|one| (one.deletion, one.next_time) = (Some(deletion), next_time)).partitions[0]
+                .loss;
+        (loss.if_stopped.unwrap(), loss.at_pace.unwrap())
+    };
+    let hours = |hours: i64| When::After(hours * HOUR_MS);
+    let by_age = |hours: i64| Deletion { after_ms: Some(hours * HOUR_MS), above_bytes: None };
+    let by_size = Deletion { after_ms: None, above_bytes: Some(100 * 12 * 36_000) };
+    for deletion in [by_age(12), by_size] {
+        assert_eq!((loss(5, deletion), loss(20, deletion)), ((hours(2), hours(4)), (hours(2), When::Never)));
+    }
+    assert_eq!(loss(5, by_age(30)), (hours(20), hours(40)), "after the backlog of today is read");
+    assert_eq!(loss(20, by_age(9)), (hours(0), hours(0)));
+    assert_eq!(loss(5, Deletion::default()), (When::Never, When::Never));
+}
+
+#[test]
+fn the_partitions_that_lose_records_first_come_first() {
+    let aged = |index, hours: i64| Facts {
+        next_time: Some(BEGIN.plus_ms(-hours * HOUR_MS)),
+        deletion: Some(Deletion { after_ms: Some(24 * HOUR_MS), above_bytes: None }),
+        ..facts(index, 4, 10)
+    };
+    let mut overtaken = aged(2, 1);
+    overtaken.start.log = Ok(Offset(7)..Offset(10));
+    let found = forecast("g", &[aged(0, 2), aged(1, 20), overtaken], &History::default(), BEGIN);
+    let shown = found.partitions.iter().map(|one| (one.start.partition.partition.0, one.start.deleted()));
+    assert_eq!((shown.collect::<Vec<_>>(), found.records), (vec![(2, 3), (1, 0), (0, 0)], Some(15)));
+}
+
+#[test]
+fn a_group_that_is_gone_starts_where_its_history_ends() {
+    let mut played = Played::new(&[(0, 120_000)]).run(10, 100, 0);
+    played.minute += 8 * 24 * 60;
+    played.record(Members::Never);
+    let history = played.reader.finish();
+    assert_eq!(Vec::from_iter(recorded_topics("g", &history)), ["t"]);
+    let found = |offset| milepost_client::offsets::Found {
+        offset: Offset(offset),
+        timestamp: None,
+        leader_epoch: None,
+    };
+    let log = crate::LogFacts { start: found(5), end: found(200_000), stable_end: None };
+    let logs = [0, 1].map(|index| (TopicPartition::new("t", PartitionIndex(index)), Ok(log)));
+    let group =
+        GroupFacts { group: "g".to_owned(), description: None, unknown: None, partitions: Vec::new() };
+    let starts = starts(&group, None, logs.into(), &history);
+    let shown: Vec<_> = starts.iter().map(|one| (one.origin, one.records())).collect();
+    assert_eq!(shown, [(Origin::Recorded, Some(140_000)), (Origin::Earliest, Some(199_995))]);
+    let facts = [Facts { start: starts[0].clone(), ..facts(0, 0, 0) }];
+    assert_eq!(forecast("g", &facts, &history, BEGIN.plus_ms(200 * HOUR_MS)).reading_ms, Some(1_400_000));
+}
