@@ -65,7 +65,7 @@ fn zero_never_committed_and_beyond_the_end_are_shown_differently() {
         (&json!(0), &json!("m"), &json!(0), &json!(0))
     );
     let totals = server.run(&["group", "describe", "--all", "--by", "group", "--format", "csv"]).lines();
-    assert_eq!(totals[1..], ["even,Empty,2,0,0,0,0,0,0", "lost,Empty,2,-,-,1,1,0,0"]);
+    assert_eq!(totals[1..], ["even,Empty,2,0,0,0,0,0,0,0", "lost,Empty,2,-,-,1,1,0,0,-"]);
     let listed = server.run(&["group", "list", "--only-with-lag", "--columns", "group,beyond-end"]).lines();
     assert_eq!(listed, ["GROUP  BEYOND-END", "lost   1"]);
     // If every lag is unknown, so is the sum.
@@ -153,7 +153,8 @@ fn groups_are_selected_by_their_properties() {
         listed["groups"][0]["totals"],
         json!({
             "partitions": 2, "lag": 6, "stable_lag": 6, "waiting": 6,
-            "never_committed": 1, "beyond_end": 0, "unknown": 0, "below_start": 0
+            "never_committed": 1, "beyond_end": 0, "unknown": 0, "below_start": 0,
+            "time_lag_ms": listed["groups"][0]["totals"]["time_lag_ms"].as_i64().unwrap()
         })
     );
     assert_eq!((&listed["version"], &listed["errors"]), (&json!(1), &json!([])));
