@@ -103,6 +103,9 @@ fn manage_cluster(cluster: &mut Cluster) -> Result<(), ClientError> {
 
 fn list_groups(cluster: &mut Cluster) -> Result<(), ClientError> {
     groups::list(cluster, &ListFilter::default())?;
+    _ = groups::set_retention(cluster, GROUP, Some(groups::Retention::Forever));
+    _ = groups::with_settings(cluster);
+    groups::retention(cluster, &[GROUP])?;
     Ok(())
 }
 
@@ -129,6 +132,8 @@ fn find_offsets(cluster: &mut Cluster) -> Result<(), ClientError> {
     _ = offsets::bounds(cluster, partitions());
     _ = offsets::look_up_all(cluster, partitions(), Moment::Time(TIME));
     stamps::first_at(cluster, &partitions().into_iter().zip([Offset(1), Offset(0)]).collect())?;
+    _ = stamps::sizes_at(cluster, &partitions().map(|one| (one, Offset(0))).into());
+    stamps::next_at_each(cluster, partitions().map(|one| (one, [Offset(0), Offset(1)].into())).into())?;
     Ok(())
 }
 
