@@ -6,6 +6,7 @@ use milepost_client::groups::{self, GroupDescription, GroupKind, Pending, Retent
 use milepost_client::topics::{self, Settings};
 use milepost_client::{ClientError, Cluster, Metadata, TopicPartition, servers};
 use milepost_doctor as doctor;
+use milepost_history::Skip;
 use milepost_model::{PartitionIndex, partition_for};
 
 use crate::collect::{self, Detail, GROUPS_AT_ONCE};
@@ -13,6 +14,7 @@ use crate::facts::{GroupFacts, PartitionFacts, Position};
 use crate::lag::Standing;
 use crate::ledger::Ledger;
 use crate::reason::{Cause, Reason};
+use crate::recorded;
 
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 /// The error of brokers for an offset that an open transaction is about to change.
@@ -215,11 +217,12 @@ impl Checkup {
         Ok(())
     }
 
-    /// The partitions of `__consumer_offsets` with the records of the collected groups.
+    /// The partitions of `__consumer_offsets` with the records of the collected groups, and of those that do not exist.
     #[must_use]
     pub fn homes(&self) -> BTreeSet<PartitionIndex> {
         let home = self.home();
-        self.facts.groups.iter().filter_map(|group| Some((home.as_ref()?)(&group.group))).collect()
+        let groups = self.facts.groups.iter().map(|group| &group.group).chain(&self.absent);
+        groups.filter_map(|group| Some((home.as_ref()?)(group))).collect()
     }
 
     /// Returns a function that finds the partition of `__consumer_offsets` for a group; `None` if the topic is not known.
@@ -251,6 +254,17 @@ impl Checkup {
         }
         self.facts.logs = ledger.logs(home);
         self.facts.logs.retain(|log| whole.contains(&log.partition));
+    }
+
+    /// Adds the records that the groups have skipped.
+    pub fn note_skips(&mut self, skips: &[Skip<'_>]) {
+        let mut by_group: BTreeMap<&str, Vec<doctor::SkipFacts>> = BTreeMap::new();
+        for skip in skips {
+            by_group.entry(&skip.event.group).or_default().push(recorded::skips::facts(skip));
+        }
+        for group in &mut self.facts.groups {
+            group.skips = by_group.remove(group.group.as_str()).unwrap_or_default();
+        }
     }
 
     /// Collects facts about the existing topics for which groups have committed offsets.

@@ -25,6 +25,7 @@ pub mod peek;
 pub mod plan;
 mod reason;
 mod record_times;
+pub mod recorded;
 pub mod same_topic;
 pub mod snapshot;
 pub mod target;

@@ -12,7 +12,7 @@ pub use crate::time::{parse_time, write_time};
 pub enum TargetError {
     /// It has none of the forms of a target.
     #[error(
-        "invalid target {0:?}: expected earliest, latest, N, +N, -N, @TIME ({TIMES}), group:NAME, file:PATH, or snapshot:NAME"
+        "invalid target {0:?}: expected earliest, latest, N, +N, -N, @TIME ({TIMES}), position@TIME, group:NAME, file:PATH, or snapshot:NAME"
     )]
     Unreadable(String),
     /// It is a time without an `@` before it.
@@ -36,12 +36,34 @@ pub enum Target {
     Shift(i64),
     /// The first record at this time or later.
     Since(Timestamp),
+    /// Where a group was at a time.
+    Position(PastTarget),
     /// The committed offsets of another group.
     Group(String),
     /// The offsets in a file.
     File(PathBuf),
     /// The offsets in a snapshot.
     Snapshot(String),
+}
+
+/// `position@TIME`, or `position:GROUP@TIME`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PastTarget {
+    /// The group whose position is meant; `None`: the one that is moved.
+    pub group: Option<String>,
+    /// The time.
+    pub time: Timestamp,
+}
+
+impl PastTarget {
+    /// Parses a text of this form; `None` for any other text.
+    #[must_use]
+    pub fn parse(text: &str, now: Timestamp) -> Option<Result<Self, TimeError>> {
+        // The id of a group may contain an `@`, and a time does not.
+        let (before, time) = text.strip_prefix("position")?.rsplit_once('@')?;
+        let group = if before.is_empty() { None } else { Some(before.strip_prefix(':')?.to_owned()) };
+        Some(parse_time(time, now).map(|time| Self { group, time }))
+    }
 }
 
 impl Target {
@@ -53,6 +75,9 @@ impl Target {
         let named = |name: &str| (!name.is_empty()).then(|| name.to_owned());
         if let Some(time) = text.strip_prefix('@') {
             return Ok(Self::Since(parse_time(time, now)?));
+        }
+        if let Some(past) = PastTarget::parse(text, now) {
+            return Ok(Self::Position(past?));
         }
         let target = if text.eq_ignore_ascii_case("earliest") {
             Some(Self::Earliest)
@@ -111,6 +136,8 @@ mod tests {
             ("@-90s", Target::Since(Timestamp(NOW.0 - 90_000))),
             ("@-2d", Target::Since(Timestamp(NOW.0 - 172_800_000))),
             ("@now", Target::Since(NOW)),
+            ("position@now", Target::Position(PastTarget { group: None, time: NOW })),
+            ("position:a@b@now", Target::Position(PastTarget { group: Some("a@b".to_owned()), time: NOW })),
             ("group:other", Target::Group("other".to_owned())),
             ("group:", Target::Group(String::new())),
             ("file:a/b.csv", Target::File("a/b.csv".into())),
@@ -139,6 +166,10 @@ mod tests {
             "@--1h",
             "@-",
             "@1969-12-31T23:59Z",
+            "position",
+            "position@",
+            "position:g",
+            "positions@now",
             "file:",
             "snapshot:",
         ] {

@@ -1,10 +1,12 @@
 //! Opens the data folder of a server, and logs what recovery found.
 
-use std::path::PathBuf;
+use std::fs::File;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use milepost_log::{LogSettings, RecoveryReport, read_covered};
 use milepost_storage::{
-    AcquireError, Engine, LocalEngine, LocalSettings, LossPolicy, Mismatch, RealFileSystem,
+    AcquireError, Engine, LocalEngine, LocalSettings, LossPolicy, Mismatch, RealFileSystem, UnchangedFolder,
     grow_descriptor_table, make_private, raise_open_files_max,
 };
 
@@ -38,6 +40,43 @@ pub(crate) fn settings_of_views(loss: LossPolicy) -> LocalSettings {
         reserve_bytes: 0,
         read_covered: Some(read_covered),
         ..LocalSettings::default()
+    }
+}
+
+/// What the segment files of a data folder may lack.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Unwritten {
+    /// Nothing.
+    Nothing,
+    /// What the process that uses the folder has acknowledged last.
+    InUse,
+    /// What the journal has beyond the last checkpoint.
+    InJournal,
+}
+
+/// Whether a server or the library has written this folder.
+#[must_use]
+pub fn is_data_folder(path: &Path) -> bool {
+    LocalEngine::exists(&RealFileSystem::new(path)).unwrap_or(false)
+}
+
+/// Finds out what the segment files of a data folder may lack, and changes nothing. `scratch` is an empty file without a name.
+///
+/// # Errors
+/// If the journal cannot be read.
+pub fn unwritten(path: &Path, scratch: File) -> Result<Unwritten, AcquireError> {
+    let folder = Arc::new(UnchangedFolder::new(path, scratch));
+    let mut engine = match LocalEngine::open(folder, settings_of_views(LossPolicy::Refuse)) {
+        Err(AcquireError::InUse { .. }) => return Ok(Unwritten::InUse),
+        opened => opened?,
+    };
+    let covered = engine.checkpoint.as_deref().and_then(read_covered).unwrap_or_default().round;
+    loop {
+        match engine.replay.rounds.read()?.last() {
+            None => return Ok(Unwritten::Nothing),
+            Some(round) if round.number() > covered => return Ok(Unwritten::InJournal),
+            Some(_) => {}
+        }
     }
 }
 

@@ -63,11 +63,11 @@ enum Command {
     /// The server stores all its data in one folder and needs no other service. Kafka clients connect to it as to a
     /// Kafka broker. Ctrl-C or SIGTERM stops it in order.
     Serve(commands::serve::Serve),
-    /// Run a demo: commit offsets, crash the server, recover
+    /// Run a demo: crash the server, recover, undo a skip
     ///
     /// The demo starts a server in a temporary folder and kills it while a producer and a consumer group are at work.
-    /// It then shows that every acknowledged record and every committed offset is still there. It deletes the folder at
-    /// the end.
+    /// It then shows that every acknowledged record and every committed offset is still there. Then the group loses its
+    /// offsets and skips records, `doctor` finds that, and `group undo` brings them back. The demo deletes the folder at the end.
     Demo(commands::demo::Demo),
     /// Run a command, such as your tests, with a server of its own
     ///

@@ -89,8 +89,10 @@ fn line<'a>(words: impl Iterator<Item = &'a str>) -> String {
 fn retyped(words: &[String], typed: &str, meant: &str) -> Option<String> {
     let before = |index: usize| words[index].strip_suffix(typed);
     let is_marked = |index: &usize| {
-        before(*index)
-            .is_some_and(|before| before == "@" || (before.starts_with('-') && before.ends_with('@')))
+        before(*index).is_some_and(|before| {
+            before == "@"
+                || (before.ends_with('@') && (before.starts_with('-') || before.starts_with("position")))
+        })
     };
     let is_value = |index: &usize| {
         let is_behind_flag = *index > 0 && words[index - 1].starts_with('-');

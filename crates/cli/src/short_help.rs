@@ -19,8 +19,10 @@ fn without_version(command: Command) -> Command {
 
 fn pointing(command: Command) -> Command {
     let hidden = command.get_arguments().filter(|argument| argument.is_hide_short_help_set());
-    let mut kinds: Vec<&str> = hidden.filter_map(Arg::get_help_heading).collect();
-    kinds.dedup();
+    let all: Vec<&str> = hidden.filter_map(Arg::get_help_heading).collect();
+    // Options of one kind may be declared apart; the last one counts.
+    let last = (0..all.len()).filter(|index| !all[index + 1..].contains(&all[*index]));
+    let kinds: Vec<&str> = last.map(|index| all[index]).collect();
     if kinds.is_empty() {
         return command;
     }

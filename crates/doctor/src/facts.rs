@@ -1,6 +1,7 @@
 //! The known facts about a cluster and its groups at one moment. `None` means unknown.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use milepost_model::{LeaderEpoch, Offset, PartitionIndex, Timestamp};
 
@@ -209,6 +210,29 @@ pub struct GroupFacts {
     pub rounds_without_progress: u32,
     /// Its partitions, in order.
     pub partitions: Vec<PartitionFacts>,
+    /// What its history shows that it has skipped, by partition and time.
+    pub skips: Vec<SkipFacts>,
+}
+
+/// Offsets that a group has not read, or may not have read, without a person's confirmation.
+#[derive(Clone, Debug)]
+pub struct SkipFacts {
+    /// The topic.
+    pub topic: String,
+    /// The partition.
+    pub partition: PartitionIndex,
+    /// The offsets.
+    pub offsets: Range<Offset>,
+    /// Whether the history proves it. If not, a consumer may have read them without a commit.
+    pub is_certain: bool,
+    /// Whether the cause is that retention deleted them.
+    pub is_overtaken: bool,
+    /// Whether the group has gone back since, but only to the end of these offsets.
+    pub has_gone_back: bool,
+    /// The id of the event that caused it.
+    pub event: String,
+    /// That event in words.
+    pub cause: String,
 }
 
 /// A partition of a group.

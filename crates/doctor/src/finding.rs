@@ -156,4 +156,6 @@ pub struct Finding {
     pub why: &'static str,
     /// How to solve it.
     pub fix: Fix,
+    /// The command that prints the records in question, if there are any.
+    pub read: Option<Command>,
 }

@@ -16,7 +16,7 @@ mod words;
 pub use expiry::expires;
 pub use facts::{
     ClusterFacts, CommitFacts, Earlier, Facts, GroupFacts, GroupKind, Log, LogFacts, PartitionFacts,
-    Position, Replicas, Retention, TopicFacts,
+    Position, Replicas, Retention, SkipFacts, TopicFacts,
 };
 pub use finding::{Command, Finding, Fix, Severity, Subject};
 pub use rules::{RULES, Rule, examine};

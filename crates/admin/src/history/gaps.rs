@@ -10,7 +10,8 @@ pub enum Reach {
     Everything,
     /// The log has all records since this time.
     Since(Timestamp),
-    /// Records may be missing anywhere, because the cleaner has processed the whole log, or because it has more records than can be kept.
+    /// Records may be missing anywhere, because the cleaner has processed the whole log, because it has more records than can be kept,
+    /// or because its end was not read.
     Nothing,
 }
 

@@ -43,6 +43,8 @@ pub enum OffsetsLog {
     Never,
     /// It reads what no history has yet, for at most this long.
     IfNeeded(Option<Duration>),
+    /// The same, but only to continue a kept history. Without one, the command reads the topic itself.
+    AfterKept(Duration),
 }
 
 impl Wanted {

@@ -17,11 +17,8 @@ use milepost_batch::{BatchError, BatchView};
 use milepost_client::TopicPartition;
 use milepost_client::groups::Committed;
 use milepost_history::settled::{Open, Written};
-use milepost_model::{Offset, PartitionIndex, Timestamp, TopicId};
+use milepost_model::{Offset, PartitionIndex, Timestamp};
 use milepost_records::offsets::{OffsetCommitValue, Record};
-
-use crate::reason::Reason;
-use crate::same_topic;
 
 use gaps::Gaps;
 pub use gaps::Reach;
@@ -33,12 +30,7 @@ const EVENTS_MAX: usize = 1_000_000;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
     /// An offset was committed.
-    Committed {
-        /// The committed offset.
-        committed: Committed,
-        /// The topic's id, if the record has one.
-        topic_id: Option<TopicId>,
-    },
+    Committed(Committed),
     /// The offset was deleted or has expired.
     Removed,
 }
@@ -56,15 +48,6 @@ pub struct Event {
     pub change: Change,
 }
 
-/// A committed offset that was removed.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Lost<'a> {
-    /// The time of the removal.
-    pub removed: Timestamp,
-    /// The last commit before it, if the log still has it.
-    pub last: Option<&'a Event>,
-}
-
 /// The history of one group. The caller passes the batches of the log in order.
 #[derive(Debug)]
 pub struct History {
@@ -76,6 +59,7 @@ pub struct History {
     gaps: BTreeMap<PartitionIndex, Gaps>,
     /// The partition of the log that has the group's records.
     home: Option<PartitionIndex>,
+    lacks_newest: bool,
 }
 
 impl History {
@@ -89,6 +73,7 @@ impl History {
             open: Open::default(),
             gaps: BTreeMap::new(),
             home: None,
+            lacks_newest: false,
         }
     }
 
@@ -148,10 +133,15 @@ impl History {
         self.open.pending()
     }
 
+    /// Notes that the log may have newer records than the caller has passed.
+    pub fn note_unread_end(&mut self) {
+        self.lacks_newest = true;
+    }
+
     /// The part of the history without gaps.
     #[must_use]
     pub fn reach(&self) -> Reach {
-        if self.open.left_out() > 0 {
+        if self.lacks_newest || self.open.left_out() > 0 {
             return Reach::Nothing;
         }
         let of_home = self.home.and_then(|log| self.gaps.get(&log));
@@ -173,25 +163,6 @@ impl History {
         let until = self.events.iter().filter(|event| event.time <= time);
         until.map(|event| (&event.partition, event)).collect()
     }
-
-    /// Offsets that were removed and not committed again.
-    #[must_use]
-    pub fn lost(&self) -> BTreeMap<&TopicPartition, Lost<'_>> {
-        let mut lost: BTreeMap<&TopicPartition, Lost<'_>> = BTreeMap::new();
-        let mut last: BTreeMap<&TopicPartition, &Event> = BTreeMap::new();
-        for event in &self.events {
-            if matches!(event.change, Change::Removed) {
-                // A second removal changes nothing.
-                let before = last.remove(&event.partition);
-                let removed = Lost { removed: event.time, last: before };
-                lost.entry(&event.partition).or_insert(removed);
-            } else {
-                lost.remove(&event.partition);
-                last.insert(&event.partition, event);
-            }
-        }
-        lost
-    }
 }
 
 fn change(value: Option<&OffsetCommitValue<'_>>) -> Change {
@@ -201,22 +172,5 @@ fn change(value: Option<&OffsetCommitValue<'_>>) -> Change {
         leader_epoch: value.leader_epoch,
         metadata: value.metadata.to_owned(),
     };
-    Change::Committed { committed, topic_id: value.topic_id }
-}
-
-/// The offset to commit again for a removed one, if the topic still has this id.
-///
-/// # Errors
-/// The reason, if the log no longer has the offset, or if it belongs to another topic with the same name.
-pub fn put_back(
-    partition: &TopicPartition,
-    lost: &Lost<'_>,
-    topic_id: Option<TopicId>,
-) -> Result<Committed, Reason> {
-    let Some(Event { change: Change::Committed { committed, topic_id: then }, .. }) = lost.last else {
-        let why = "the log no longer has the offset that was committed before the removal";
-        return Err(Reason::other(format!("{partition}: {why}")));
-    };
-    same_topic::check(partition, *then, topic_id)?;
-    Ok(committed.clone())
+    Change::Committed(committed)
 }

@@ -61,7 +61,7 @@ fn history(batches: &[Vec<u8>]) -> History {
 
 fn offsets(history: &History) -> Vec<Option<i64>> {
     let offset = |change: &Change| match change {
-        Change::Committed { committed, .. } => Some(committed.offset.0),
+        Change::Committed(committed) => Some(committed.offset.0),
         Change::Removed => None,
     };
     history.events().map(|event| offset(&event.change)).collect()
@@ -105,19 +105,4 @@ fn a_transactional_commit_counts_only_when_it_is_committed() {
     assert_eq!(offsets(&history_of(TransactionEnd::Abort)), [Some(3)]);
     let undecided = history(&[open.clone(), meanwhile.clone()]);
     assert_eq!((offsets(&undecided), undecided.pending()), (vec![Some(3)], 1));
-}
-
-#[test]
-fn a_removed_offset_is_returned_with_its_last_commit() {
-    let history = history(&[
-        batch(0, None, &[("g", 0, Some(5)), ("g", 1, Some(6)), ("g", 2, None)]),
-        batch(3, None, &[("g", 0, None), ("g", 1, None)]),
-        batch(5, None, &[("g", 1, Some(8)), ("g", 0, None)]),
-    ]);
-    let lost: Vec<(i32, i64, Option<i64>)> = history
-        .lost()
-        .into_iter()
-        .map(|(one, lost)| (one.partition.0, lost.removed.0, lost.last.map(|event| event.record.1.0)))
-        .collect();
-    assert_eq!(lost, [(0, 3, Some(0)), (2, 0, None)]);
 }

@@ -37,6 +37,8 @@ pub enum Destination {
     Found(BTreeMap<TopicPartition, Result<Option<Found>, Reason>>),
     /// An offset for each partition, from a file, a snapshot or another group; and where missing leader epochs come from.
     Given(BTreeMap<TopicPartition, Committed>, EpochSource),
+    /// The positions that a group had earlier; `None` deletes the offset.
+    Earlier(BTreeMap<TopicPartition, Option<Committed>>),
 }
 
 /// The facts for a reset.
@@ -61,12 +63,26 @@ pub struct Facts {
 pub fn plan(facts: &Facts, destination: &Destination, metadata: Metadata) -> OffsetPlan {
     let mut plan = OffsetPlan::new(&facts.group, facts.presence.clone());
     for partition in &facts.scope {
+        if has_no_offset(facts, destination, partition) {
+            plan.forgets.extend(facts.committed.get(partition).map(|old| (partition.clone(), old.clone())));
+            continue;
+        }
         match one(facts, destination, metadata, partition) {
             Ok(planned) => plan.moves.push(planned),
             Err(why) => plan.left_out.push(LeftOut { partition: partition.clone(), why }),
         }
     }
     plan
+}
+
+/// Whether the partition has no offset after the reset. Consumers take a negative one for none.
+fn has_no_offset(facts: &Facts, destination: &Destination, partition: &TopicPartition) -> bool {
+    let Destination::Earlier(positions) = destination else { return false };
+    !facts.left_out.contains_key(partition)
+        && match positions.get(partition) {
+            Some(position) => position.as_ref().is_none_or(|position| position.offset < Offset::ZERO),
+            None => !facts.committed.contains_key(partition),
+        }
 }
 
 fn one(
@@ -109,9 +125,13 @@ fn one(
                 .ok_or_else(|| Reason::other(format!("the source has no offset for {partition}")))?;
             carried(given, &log)
         }
+        Destination::Earlier(positions) => {
+            carried(earlier(positions.get(partition).and_then(Option::as_ref), partition, &log)?, &log)
+        }
     };
     let epoch = match (destination, &clamped) {
         (Destination::Given(_, source), None) => *source,
+        (Destination::Earlier(_), None) => EpochSource::AsGiven,
         _ => EpochSource::Log,
     };
     Ok(Move {
@@ -123,6 +143,23 @@ fn one(
         log: Some(log),
         span: Span::default(),
     })
+}
+
+/// An earlier position, unless it is after the end of the log. To use the end instead would skip records that the group has never seen.
+fn earlier<'a>(
+    position: Option<&'a Committed>,
+    partition: &TopicPartition,
+    log: &LogFacts,
+) -> Result<&'a Committed, Reason> {
+    match position {
+        None => Err(Reason::other(format!("{partition}: the history has no position for this partition"))),
+        Some(position) if position.offset > log.end.offset => Err(Reason::other(format!(
+            "{partition}: the earlier offset {} is beyond the log end {}, so the topic was recreated or truncated since; \
+             use group reset with earliest",
+            position.offset, log.end.offset
+        ))),
+        Some(position) => Ok(position),
+    }
 }
 
 fn end_of(found: Found) -> Committed {

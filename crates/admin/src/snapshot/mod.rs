@@ -1,10 +1,12 @@
 //! Snapshots: the committed offsets of groups at one moment, as JSON lines that people can read and other programs can write.
 
+mod automatic;
 mod capture;
 mod diff;
 mod lines;
 mod store;
 
+pub use automatic::{automatic_name, automatic_time};
 pub use capture::{Capture, Scope, capture};
 pub use diff::{Difference, diff};
 pub use lines::{FORMAT, VERSION, read, write};

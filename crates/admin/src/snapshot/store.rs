@@ -128,23 +128,35 @@ impl Store {
     /// # Errors
     /// If the folder cannot be read.
     pub fn list(&self) -> Result<Vec<Kept>, StoreError> {
+        let kept = |name: String| {
+            let found = self.load(&name).map(|one| (one.header, one.rows.len()));
+            (name, found)
+        };
+        Ok(self.names()?.into_iter().map(kept).collect())
+    }
+
+    /// The names of all snapshots, in order. This reads none of them.
+    ///
+    /// # Errors
+    /// If the folder cannot be read.
+    pub fn names(&self) -> Result<Vec<String>, StoreError> {
         let io = |source| StoreError::Io { path: self.folder.clone(), source };
         let entries = match fs::read_dir(&self.folder) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
             other => other.map_err(io)?,
         };
-        let mut found = Vec::new();
+        let mut names = Vec::new();
         for entry in entries {
             let path = entry.map_err(io)?.path();
             let name = path.file_stem().and_then(|name| name.to_str()).filter(|name| is_name(name));
             if let Some(name) = name
                 && path.extension().is_some_and(|extension| extension == EXTENSION)
             {
-                found.push((name.to_owned(), load(&path).map(|one| (one.header, one.rows.len()))));
+                names.push(name.to_owned());
             }
         }
-        found.sort_by(|left, right| left.0.cmp(&right.0));
-        Ok(found)
+        names.sort();
+        Ok(names)
     }
 
     /// Deletes the snapshot with this name.

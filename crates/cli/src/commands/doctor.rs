@@ -3,11 +3,14 @@
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use milepost_admin::checkup;
+use milepost_admin::checkup::{self, Checkup};
+use milepost_admin::recorded::skips;
+use milepost_admin::recorded::witness::Witness;
 use milepost_admin::{Cause, Reason, counted};
+use milepost_client::Cluster;
 use milepost_doctor::{Finding, Fix, Severity, examine};
 
-use super::group::{Filter, Unused, why_empty};
+use super::group::{Filter, StoreFlags, Unused, say_departures, why_empty};
 use super::offsets::ledger::{self, History};
 use crate::clock;
 use crate::cluster_flags::{ClusterFlags, parse_seconds, parse_seconds_or_none};
@@ -15,6 +18,7 @@ use crate::documents::doctor as documents;
 use crate::failure::{Failure, say};
 use crate::palette::Tone;
 use crate::quote::{self, quoted};
+use crate::recorded::{self, Found, OffsetsLog, RecordedFlags, Wanted};
 use crate::report::{IfEmpty, ReportFlags};
 use crate::table::{Cell, Column};
 
@@ -54,6 +58,10 @@ pub(crate) struct Doctor {
     report: ReportFlags,
     #[command(flatten)]
     cluster: ClusterFlags,
+    #[command(flatten)]
+    recorded: RecordedFlags,
+    #[command(flatten)]
+    store: StoreFlags,
 }
 
 pub(crate) fn run(doctor: &Doctor) -> Result<(), Failure> {
@@ -67,11 +75,7 @@ pub(crate) fn run(doctor: &Doctor) -> Result<(), Failure> {
     };
     let begun = Instant::now();
     let mut checkup = checkup::gather(&mut cluster, &names)?;
-    let history = if doctor.history.is_zero() {
-        History::default()
-    } else {
-        ledger::read(&mut cluster, &checkup.homes(), Some(doctor.history))?
-    };
+    let (history, recorded) = read_logs(doctor, &mut cluster, &checkup)?;
     if let Some(between) = doctor.between {
         let left = between.saturating_sub(begun.elapsed());
         say(&format!("first check done; checking again in {} s", left.as_secs_f32().ceil()));
@@ -82,6 +86,7 @@ pub(crate) fn run(doctor: &Doctor) -> Result<(), Failure> {
     }
     checkup.facts.now = Some(clock::now());
     checkup.note(&history.ledger, &history.whole);
+    note_history(doctor, &mut cluster, &recorded, &mut checkup)?;
     for error in refused {
         checkup.miss("some groups", error.into());
     }
@@ -96,7 +101,10 @@ pub(crate) fn run(doctor: &Doctor) -> Result<(), Failure> {
     }
     let found = examine(&checkup.facts);
     let address = &checkup.facts.cluster.address;
-    let described = |found: &Finding| documents::Finding::new(found, fix(doctor, address, &found.fix));
+    let described = |found: &Finding| {
+        let read = found.read.clone().map(|read| fix(doctor, address, &read.into()));
+        documents::Finding::new(found, fix(doctor, address, &found.fix), read)
+    };
     let worst = found.iter().map(|finding| finding.severity).max();
     let document =
         documents::Doctor::new(worst.map(Into::into), found.iter().map(described).collect(), &unseen);
@@ -121,6 +129,64 @@ pub(crate) fn run(doctor: &Doctor) -> Result<(), Failure> {
         }
         Some(worst) => Err(Failure::Found(worst)),
     }
+}
+
+/// Reads the history, and `__consumer_offsets`. Without a kept history, one pass over that topic serves both.
+fn read_logs(doctor: &Doctor, cluster: &mut Cluster, checkup: &Checkup) -> Result<(History, Found), Failure> {
+    let wanted = Wanted {
+        groups: (!doctor.groups.is_empty()).then(|| doctor.groups.iter().cloned().collect()),
+        offsets_log: if doctor.history.is_zero() {
+            OffsetsLog::Never
+        } else {
+            OffsetsLog::AfterKept(doctor.history)
+        },
+        ..Wanted::default()
+    };
+    let mut found = doctor.recorded.load(cluster, &doctor.cluster, &wanted)?;
+    if doctor.history.is_zero() {
+        return Ok((History::default(), found));
+    }
+    let retention_ms = checkup.facts.cluster.offsets_retention_ms;
+    let mut witness =
+        found.sources.is_empty().then(|| Witness::new(retention_ms, clock::now(), recorded::seed()));
+    let read = ledger::read_with(cluster, &checkup.homes(), Some(doctor.history), witness.as_mut())?;
+    if let Some(witness) = witness {
+        found.history = witness.finish(&read.whole);
+    }
+    Ok((read, found))
+}
+
+/// Adds the skips to the facts. Says what the history lacks, and what became of named groups that do not exist.
+fn note_history(
+    doctor: &Doctor,
+    cluster: &mut Cluster,
+    found: &Found,
+    checkup: &mut Checkup,
+) -> Result<(), Failure> {
+    found.notes.iter().for_each(|note| say(note));
+    if !found.sources.is_empty() && !found.is_current {
+        checkup.miss("the history", Reason::other("the history may lack the newest skips and undos"));
+    }
+    if found.sources.is_empty() && !checkup.facts.groups.is_empty() && doctor.report.is_for_people() {
+        say(
+            "found no recorded history, so skipped records show only until compaction; `milepost record` keeps one",
+        );
+    }
+    if !doctor.groups.is_empty() {
+        say_departures(&found.history, &checkup.absent, &doctor.cluster, &doctor.recorded);
+    }
+    let (now, cluster_id) = (clock::now(), cluster.metadata(Some(&[]))?.cluster_id);
+    // Without a home folder, no command has saved a snapshot.
+    let store = doctor.store.store().ok();
+    let skips = match skips::unconfirmed(&found.history, now, store.as_ref(), cluster_id.as_deref()) {
+        Ok(skips) => skips,
+        Err(error) => {
+            checkup.miss("snapshots", Reason::other(format!("which resets were confirmed: {error}")));
+            found.history.skips(now)
+        }
+    };
+    checkup.note_skips(&skips);
+    Ok(())
 }
 
 /// The findings in a table: many findings of a rule in one group are a single line.
@@ -156,6 +222,7 @@ const COLUMNS: &[Column<documents::Finding>] = &[
     Column::new("FOUND", |row| row.says.as_str().into()),
     Column::new("FIX", |row| row.fix.as_str().into()),
     Column::wide("WHY", |row| row.why.into()),
+    Column::if_any("READ", |row| row.read.is_some(), |row| Cell::or_dash(row.read.as_ref())),
 ];
 
 /// The fix as a command line, or in words.
@@ -181,6 +248,9 @@ fn fix(doctor: &Doctor, address: &str, fix: &Fix) -> String {
                 None => format!(" {name}"),
             };
             let mut flags: String = command.flags.iter().map(flag).collect();
+            if command.name == "group undo" {
+                flags += &doctor.recorded.words();
+            }
             flags += &doctor.cluster.words();
             quote::command(command.name, command.operands.iter().map(String::as_str), &flags)
         }

@@ -41,6 +41,8 @@ pub(crate) struct Finding {
     pub(crate) fix: String,
     /// Whether `fix` is a command.
     is_command: bool,
+    /// Command that prints the records in question; null if the finding is about none that exist.
+    pub(crate) read: Option<String>,
 }
 
 /// How bad a finding is.
@@ -65,8 +67,8 @@ impl Doctor {
 }
 
 impl Finding {
-    /// A finding, with its fix as it can be typed.
-    pub(crate) fn new(found: &milepost_doctor::Finding, fix: String) -> Self {
+    /// A finding, with its commands as they can be typed.
+    pub(crate) fn new(found: &milepost_doctor::Finding, fix: String, read: Option<String>) -> Self {
         Self {
             rule: found.rule,
             severity: found.severity.into(),
@@ -77,6 +79,7 @@ impl Finding {
             why: found.why,
             fix,
             is_command: !matches!(found.fix, milepost_doctor::Fix::ByHand(_)),
+            read,
         }
     }
 }

@@ -13,6 +13,7 @@ pub(crate) mod group_describe;
 #[cfg(test)]
 mod group_export;
 pub(crate) mod group_forecast;
+pub(crate) mod group_history;
 pub(crate) mod group_list;
 pub(crate) mod group_members;
 pub(crate) mod group_peek;

@@ -38,7 +38,7 @@ enum Complete {
     /// Nothing is missing since `complete_since_ms`; compaction may have removed earlier commits.
     #[serde(rename = "since")]
     Since,
-    /// Compaction may have removed any commit but the last of a partition.
+    /// Compaction may have removed any commit but the last of a partition, or the files may lack the newest commits.
     #[serde(rename = "unknown")]
     Unknown,
 }
@@ -124,7 +124,7 @@ impl OffsetsHistory {
 impl From<&history::Event> for Event {
     fn from(event: &history::Event) -> Self {
         let (change, committed) = match &event.change {
-            history::Change::Committed { committed, .. } => (Change::Committed, Some(committed)),
+            history::Change::Committed(committed) => (Change::Committed, Some(committed)),
             history::Change::Removed => (Change::Removed, None),
         };
         let committed = Committed::new(committed);

@@ -4,9 +4,9 @@ use schemars::JsonSchema;
 
 use super::schema::{self, Field};
 use super::{
-    backup, check, cluster, doctor, group_delete, group_describe, group_export, group_list, group_members,
-    group_peek, group_state, group_watch, import, offset_change, offsets_dump, offsets_history, records,
-    snapshots, topics,
+    backup, check, cluster, doctor, group_delete, group_describe, group_export, group_history, group_list,
+    group_members, group_peek, group_state, group_watch, import, offset_change, offsets_dump,
+    offsets_history, records, snapshots, topics,
 };
 use crate::generated;
 
@@ -34,6 +34,7 @@ const OFFSET_CHANGES: &[&str] = &[
     "group copy",
     "group delete-offsets",
     "group undelete",
+    "group undo",
     "group import",
     "group snapshot restore",
 ];
@@ -70,6 +71,7 @@ fn all() -> Vec<Described> {
         described::<group_watch::GroupWatch>(&["group watch"], Form::Lines),
         described::<super::group_forecast::GroupForecast>(&["group forecast"], Form::Document),
         described::<group_peek::GroupPeek>(&["group peek"], Form::Document),
+        described::<group_history::GroupHistory>(&["group history"], Form::Document),
         described::<offset_change::OffsetChange>(OFFSET_CHANGES, Form::Document),
         described::<group_delete::GroupDelete>(&["group delete"], Form::Document),
         described::<super::group_retention::GroupRetention>(&["group retention"], Form::Document),

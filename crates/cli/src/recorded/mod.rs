@@ -107,6 +107,11 @@ pub(crate) fn load(
     {
         loading.read_offsets_log(kept.as_mut(), time)?;
     }
+    if let (OffsetsLog::AfterKept(time), Some(kept)) = (wanted.offsets_log, &mut kept)
+        && !loading.found.is_current
+    {
+        loading.read_offsets_log(Some(kept), Some(time))?;
+    }
     Ok(loading.finish())
 }
 

@@ -70,6 +70,12 @@ fn the_numbers_are_consistent_and_nothing_is_left_behind() {
     assert_eq!(sum["read twice"], twice, "{text}");
     assert_eq!(read, acknowledged + twice, "{text}");
 
+    // The doctor names all records that arrived after the deletion, and the undo brings them back.
+    let waiting = numbers(step(8).0)["waiting"];
+    let skipped = |line: &&str| after(line, if line.contains("up to") { "up to" } else { "skipped" });
+    assert_eq!(step(9).1.iter().map(skipped).sum::<u64>(), waiting, "{text}");
+    assert_eq!(numbers(step(10).0)["read"], waiting, "{text}");
+
     let table = &lines[lines.len() - 3..];
     let cells: Vec<Vec<&str>> = table.iter().map(|line| line.split_whitespace().collect()).collect();
     assert_eq!(cells[0], ["GROUP", "TOPIC", "PARTITION", "COMMITTED", "END", "LAG"]);
@@ -79,7 +85,7 @@ fn the_numbers_are_consistent_and_nothing_is_left_behind() {
         assert_eq!((row[3], row[5]), (row[4], "0"), "{text}");
         ends += row[4].parse::<u64>().unwrap();
     }
-    assert_eq!(ends, acknowledged, "stored once: {text}");
+    assert_eq!(ends, acknowledged + waiting, "stored once: {text}");
     assert_eq!(std::fs::read_dir(temporary.path()).unwrap().count(), 0, "the folder was removed");
 }
 

@@ -38,4 +38,5 @@ mod topics;
 mod unanswered;
 mod unanswered_writes;
 mod uncommitted;
+mod undone;
 mod watching;

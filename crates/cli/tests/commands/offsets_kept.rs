@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::commands::groups::{commit, partitions, server};
+use crate::commands::support::Server;
 
 #[test]
 fn the_commits_of_a_group_are_listed() {
@@ -40,7 +41,10 @@ fn the_commits_of_a_group_are_listed() {
     assert_eq!(at("1970-01-01T00:00:01Z"), Vec::<Value>::new());
     let named_first = server.run(&["offsets", "history", "g", "--format", "json"]).json();
     assert_eq!(named_first, document);
-    let said = |flags: &[&str]| server.run(&[&["offsets", "history"], flags].concat()).stderr;
+    let said =
+        |flags: &[&str]| server.run(&[&["offsets", "history", "--format", "csv"], flags].concat()).stderr;
+    let for_people = server.run(&["offsets", "history", "g"]).stderr;
+    assert!(for_people.ends_with(": milepost group history g\n"), "{for_people}");
     assert_eq!(said(&["-g", "nobody"]), "milepost: nobody: no commits found\n");
     assert_eq!(
         said(&["-g", "g", "--at", "1970-01-01T00:00:01Z"]),
@@ -86,4 +90,31 @@ fn nothing_is_restored_for_a_recreated_topic() {
     let ran = server.run(&["group", "undelete", "g", "--yes", "--no-snapshot"]);
     assert_eq!(ran.code, 1);
     assert!(ran.stderr.contains("the topic was recreated since"), "{ran:?}");
+}
+
+/// Whether the commits of `g` in the server's files count as complete, and what the command says.
+fn of_files(server: &Server) -> (Value, String) {
+    let data = server.folder.path().join("data");
+    let ran = server.run(&["offsets", "history", "g", data.to_str().unwrap(), "--format", "json"]);
+    let said = ran.stderr.clone();
+    (ran.json()["complete"].clone(), said)
+}
+
+#[test]
+fn files_that_may_lack_the_newest_commits_are_never_complete() {
+    let mut server = server();
+    commit(&server, "g", &[(0, 4, None, "")]);
+    server.stop();
+    assert_eq!(of_files(&server), (json!("always"), "milepost: g: the history is complete\n".to_owned()));
+
+    let folder = std::mem::replace(&mut server.folder, tempfile::tempdir().unwrap());
+    let mut server = Server::start_in(folder);
+    commit(&server, "g", &[(0, 5, None, "")]);
+    let (complete, said) = of_files(&server);
+    assert!(complete == "unknown" && !said.contains("complete"), "{said}");
+    assert!(said.contains("is in use, and its journal was not read"), "{said}");
+
+    server.kill();
+    let (complete, said) = of_files(&server);
+    assert!(complete == "unknown" && said.contains("has newer writes, and was not read"), "{said}");
 }

@@ -67,6 +67,12 @@ impl Server {
         assert!(signalled.success() && self.child.wait().unwrap().success());
     }
 
+    /// Kills the server, and waits for its end.
+    pub(crate) fn kill(&mut self) {
+        self.child.kill().unwrap();
+        self.child.wait().unwrap();
+    }
+
     /// Runs the program to its end.
     pub(crate) fn run(&self, arguments: &[&str]) -> Ran {
         self.run_with(arguments, "")

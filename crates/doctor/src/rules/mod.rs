@@ -32,6 +32,7 @@ mod reader_without_membership;
 mod rebalances_without_progress;
 mod rewinds;
 mod shrinking_margin;
+mod skipped_records;
 mod store_without_standby;
 mod stuck_rebalance;
 mod topic_gone;
@@ -40,7 +41,7 @@ mod unmoved_between_looks;
 mod unread_topic;
 
 use crate::facts::{Facts, GroupFacts, PartitionFacts};
-use crate::finding::{Finding, Fix, Severity, Subject};
+use crate::finding::{Command, Finding, Fix, Severity, Subject};
 
 /// A rule.
 #[derive(Clone, Copy, Debug)]
@@ -70,6 +71,7 @@ pub const RULES: &[Rule] = &[
     explicit_expiry::RULE,
     partition_offline::RULE,
     below_log_start::RULE,
+    skipped_records::RULE,
     shrinking_margin::RULE,
     beyond_log_end::RULE,
     topic_gone::RULE,
@@ -113,6 +115,7 @@ impl Rule {
             says: hit.says,
             why: self.why,
             fix: hit.fix,
+            read: hit.read,
         };
         (self.check)(facts).into_iter().map(finding).collect()
     }
@@ -123,15 +126,21 @@ pub(crate) struct Hit {
     subject: Subject,
     says: String,
     fix: Fix,
+    read: Option<Command>,
 }
 
 impl Hit {
     fn cluster(says: String, fix: Fix) -> Self {
-        Self { subject: Subject::default(), says, fix }
+        Self { subject: Subject::default(), says, fix, read: None }
     }
 
     fn topic(topic: &str, says: String, fix: Fix) -> Self {
-        Self { subject: Subject { topic: Some(topic.to_owned()), ..Subject::default() }, says, fix }
+        Self {
+            subject: Subject { topic: Some(topic.to_owned()), ..Subject::default() },
+            says,
+            fix,
+            read: None,
+        }
     }
 
     fn offsets_topic(says: String, fix: Fix) -> Self {
@@ -143,7 +152,12 @@ impl Hit {
 fn groups(facts: &Facts, hit: impl Fn(&GroupFacts) -> Option<(String, Fix)>) -> Vec<Hit> {
     let of_one = |group: &GroupFacts| {
         let (says, fix) = hit(group)?;
-        Some(Hit { subject: Subject { group: Some(group.group.clone()), ..Subject::default() }, says, fix })
+        Some(Hit {
+            subject: Subject { group: Some(group.group.clone()), ..Subject::default() },
+            says,
+            fix,
+            read: None,
+        })
     };
     facts.groups.iter().filter_map(of_one).collect()
 }
@@ -162,7 +176,7 @@ fn partitions(
                 topic: Some(one.topic.clone()),
                 partition: Some(one.partition),
             };
-            Some(Hit { subject, says, fix })
+            Some(Hit { subject, says, fix, read: None })
         };
         group.partitions.iter().filter_map(of_one)
     };
@@ -177,7 +191,6 @@ mod tests {
 
     use super::*;
     use crate::facts::{Log, Position};
-    use crate::finding::Command;
     use crate::testing::{partition, well};
 
     #[test]

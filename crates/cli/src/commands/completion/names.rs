@@ -50,7 +50,7 @@ pub(super) fn targets(current: &OsStr) -> Vec<CompletionCandidate> {
     if typed.starts_with("snapshot:") {
         return prefixed("snapshot:", snapshot_names());
     }
-    let places = PLACES.into_iter().chain(["group:", "snapshot:", "file:"]);
+    let places = PLACES.into_iter().chain(["position@", "group:", "snapshot:", "file:"]);
     offered(current, places.map(str::to_owned))
 }
 

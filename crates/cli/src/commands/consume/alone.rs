@@ -3,13 +3,17 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use milepost_admin::TopicFilter;
+use milepost_admin::target::PastTarget;
 use milepost_client::offsets;
 use milepost_client::start::{self, Start};
-use milepost_client::{ClientError, Isolation, Reader};
-use milepost_model::PartitionIndex;
+use milepost_client::{ClientError, Cluster, Isolation, Reader, TopicPartition};
+use milepost_model::{Offset, PartitionIndex};
 
 use super::Consume;
+use super::from::Place;
 use super::printer::{Appetite, Printer};
+use crate::commands::group::Past;
 use crate::failure::Failure;
 
 /// How long to wait for records before checking whether the output is still open.
@@ -28,7 +32,10 @@ pub(super) fn run(consume: &Consume) -> Result<(), Failure> {
         BTreeMap::new()
     };
     let mut reader = Reader::new(cluster.options(), isolation);
-    reader.assign(start::positions(&mut cluster, &partitions, consume.from.unwrap_or(Start::Earliest))?);
+    reader.assign(match consume.from.as_ref().unwrap_or(&Place::InLog(Start::Earliest)) {
+        Place::InLog(from) => start::positions(&mut cluster, &partitions, *from)?,
+        Place::Past(past) => past_positions(consume, &mut cluster, &partitions, past)?,
+    });
     let mut printer = Printer::new(&consume.format, consume.count);
     while !(consume.until_end && reader.has_reached(&ends)) {
         let polled = match reader.poll(&mut cluster, WAIT) {
@@ -41,4 +48,37 @@ pub(super) fn run(consume: &Consume) -> Result<(), Failure> {
         }
     }
     Ok(())
+}
+
+/// Where a group was. A partition in which it had no offset, or whose records there are gone, begins at its first record.
+fn past_positions(
+    consume: &Consume,
+    cluster: &mut Cluster,
+    partitions: &[TopicPartition],
+    target: &PastTarget,
+) -> Result<BTreeMap<TopicPartition, Offset>, Failure> {
+    let Some(group) = &target.group else {
+        return Err(Failure::Usage(
+            "--from position@TIME names no group; use position:GROUP@TIME".to_owned(),
+        ));
+    };
+    let only: Vec<PartitionIndex> = consume.partition.map(PartitionIndex).into_iter().collect();
+    let filter = |topic: &String| TopicFilter { topic: topic.clone(), partitions: only.clone() };
+    let topics: Vec<TopicFilter> = consume.topics.iter().map(filter).collect();
+    let past = Past::load(cluster, (&consume.recorded, &consume.cluster), target, &[])?;
+    let earlier = past.positions(cluster, group, &topics)??;
+    Failure::of_reasons(earlier.left_out.into_values().collect())?;
+    let mut positions = BTreeMap::new();
+    for (one, (first, end)) in offsets::ends(cluster, partitions)? {
+        let offset =
+            earlier.positions.get(&one).and_then(Option::as_ref).map_or(first, |past| past.offset.max(first));
+        if offset > end {
+            let partition = one.to_string();
+            return Err(
+                ClientError::OutOfRange { partition, asked: offset.0, start: first.0, end: end.0 }.into()
+            );
+        }
+        positions.insert(one, offset);
+    }
+    Ok(positions)
 }

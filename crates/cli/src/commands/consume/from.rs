@@ -1,11 +1,27 @@
 //! Parses where to start.
 
+use milepost_admin::target::PastTarget;
 use milepost_admin::time::{TIMES, parse_time};
 use milepost_client::start::Start;
 use milepost_model::Offset;
 
 use crate::clock;
 use crate::quote;
+
+/// Where `consume` starts.
+#[derive(Clone, Debug)]
+pub(super) enum Place {
+    InLog(Start),
+    /// Where a group was.
+    Past(PastTarget),
+}
+
+pub(super) fn parse_place(text: &str) -> Result<Place, String> {
+    match PastTarget::parse(text, clock::now()) {
+        Some(past) => past.map(Place::Past).map_err(|error| quote::correction(&error)),
+        None => parse(text).map(Place::InLog),
+    }
+}
 
 pub(crate) fn parse(text: &str) -> Result<Start, String> {
     if let Some(time) = text.strip_prefix('@') {

@@ -16,6 +16,7 @@ use milepost_client::{
 use milepost_model::Offset;
 
 use super::Consume;
+use super::from::Place;
 use super::printer::{Appetite, Printer};
 use crate::failure::{self, Failure};
 use crate::quote;
@@ -39,9 +40,9 @@ struct Work<'a> {
 }
 
 pub(super) fn run(consume: &Consume, group: &str) -> Result<(), Failure> {
-    let reset = match consume.from {
-        None | Some(Start::Earliest) => ResetPolicy::Earliest,
-        Some(Start::Latest) => ResetPolicy::Latest,
+    let reset = match &consume.from {
+        None | Some(Place::InLog(Start::Earliest)) => ResetPolicy::Earliest,
+        Some(Place::InLog(Start::Latest)) => ResetPolicy::Latest,
         Some(other) => {
             let message =
                 "with --group, --from must be earliest or latest; to start elsewhere, move the group first";
@@ -52,7 +53,7 @@ pub(super) fn run(consume: &Consume, group: &str) -> Result<(), Failure> {
         }
     };
     let mut cluster = consume.cluster.connect()?;
-    if let Some(from) = consume.from {
+    if let Some(from) = &consume.from {
         say_where_from_is_ignored(consume, &mut cluster, group, from)?;
     }
     let options = GroupOptions { reset, isolation: consume.isolation.into(), ..GroupOptions::new(group) };
@@ -71,13 +72,17 @@ pub(super) fn run(consume: &Consume, group: &str) -> Result<(), Failure> {
 }
 
 /// The command that moves the group to this place. `None` for a place that a reset does not have.
-fn reset_command(consume: &Consume, group: &str, from: Start) -> Option<String> {
+fn reset_command(consume: &Consume, group: &str, from: &Place) -> Option<String> {
     let target = match from {
-        Start::Earliest => "earliest".to_owned(),
-        Start::Latest => "latest".to_owned(),
-        Start::At(offset) => offset.to_string(),
-        Start::Since(time) => format!("@{}", write_time(time)),
-        Start::BeforeEnd(_) => return None,
+        Place::InLog(Start::Earliest) => "earliest".to_owned(),
+        Place::InLog(Start::Latest) => "latest".to_owned(),
+        Place::InLog(Start::At(offset)) => offset.to_string(),
+        Place::InLog(Start::Since(time)) => format!("@{}", write_time(*time)),
+        Place::InLog(Start::BeforeEnd(_)) => return None,
+        Place::Past(past) => {
+            let of = past.group.as_ref().map(|group| format!(":{group}")).unwrap_or_default();
+            format!("position{of}@{}", write_time(past.time))
+        }
     };
     let topics: String = consume.topics.iter().map(|topic| quote::flag("--topic", topic)).collect();
     Some(quote::command("group reset", [group, &target], &format!("{topics}{}", consume.cluster.words())))
@@ -88,7 +93,7 @@ fn say_where_from_is_ignored(
     consume: &Consume,
     cluster: &mut Cluster,
     group: &str,
-    from: Start,
+    from: &Place,
 ) -> Result<(), Failure> {
     let commits = groups::committed(cluster, &[group], Pending::Passed)?.remove(group).transpose()?;
     let is_read = |one: &TopicPartition| consume.topics.iter().any(|topic| **topic == *one.topic);

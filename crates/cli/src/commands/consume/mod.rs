@@ -8,10 +8,11 @@ mod template;
 
 use clap::{Args, ValueEnum};
 use milepost_client::Isolation;
-use milepost_client::start::Start;
 
 use crate::cluster_flags::ClusterFlags;
 use crate::failure::Failure;
+use crate::recorded::RecordedFlags;
+use from::Place;
 use template::Template;
 
 const HELP: &str = "\
@@ -46,12 +47,12 @@ pub(crate) struct Consume {
     ///
     /// N is an offset.
     /// -N starts N records before the end of each partition. @TIME starts at the first record of that time or later, such
-    /// as @2026-01-31T12:00Z, @-1h30m, or milliseconds since 1970.
+    /// as @2026-01-31T12:00Z, @-1h30m, or milliseconds since 1970. position:GROUP@TIME starts where that group was at that time.
     ///
     /// With --group, only earliest and latest are allowed, and they apply to partitions without a committed offset. To move a
     /// group, use `milepost group reset`.
-    #[arg(long, short, value_name = "PLACE", value_parser = from::parse, allow_hyphen_values = true)]
-    from: Option<Start>,
+    #[arg(long, short, value_name = "PLACE", value_parser = from::parse_place, allow_hyphen_values = true)]
+    from: Option<Place>,
     /// Read only this partition
     #[arg(long, short, value_name = "N", value_parser = clap::value_parser!(i32).range(0..), conflicts_with = "group")]
     partition: Option<i32>,
@@ -71,6 +72,8 @@ pub(crate) struct Consume {
     format: Template,
     #[command(flatten)]
     cluster: ClusterFlags,
+    #[command(flatten)]
+    recorded: RecordedFlags,
 }
 
 /// Kafka's `isolation.level`.

@@ -1,11 +1,12 @@
-//! `milepost demo`: shows that a server loses nothing acknowledged when it is killed, and that a group reads
-//! uncommitted records again.
+//! `milepost demo`: shows that a server loses nothing acknowledged when it is killed, that a group reads
+//! uncommitted records again, and that an undo brings back what a group has skipped.
 //!
 //! The server is a child process with a temporary folder. Both are removed when the command ends, however it ends,
 //! except for the folder with `--keep`.
 
 mod account;
 mod member;
+mod skip;
 mod story;
 
 use std::path::PathBuf;

@@ -13,6 +13,7 @@ use milepost_model::{Offset, PartitionIndex};
 
 use super::account::{self, Read, Sum};
 use super::member::{Member, SESSION};
+use super::skip;
 use crate::clock;
 use crate::failure::Failure;
 use crate::palette::Palette;
@@ -20,8 +21,8 @@ use crate::private_server::Server;
 use crate::table::{Cell, Headings};
 use crate::{output, table};
 
-const TOPIC: &str = "orders";
-const GROUP: &str = "billing";
+pub(super) const TOPIC: &str = "orders";
+pub(super) const GROUP: &str = "billing";
 const PARTITIONS: i32 = 2;
 /// Records that are acknowledged before the crash, and records in flight during it.
 const BEFORE: usize = 40;
@@ -64,14 +65,15 @@ pub(super) fn tell(folder: &Path, stop: &Stop) -> Result<(), Failure> {
     let after = read_after(&address, stop, &mut cluster)?;
     let sum = account::add_up(&acknowledged, &[before, after].concat())?;
     tell_sum(acknowledged.len(), &sum)?;
+    skip::tell(&mut cluster, &mut producer, acknowledged.len(), (&address, folder))?;
     tell_group(&mut cluster)
 }
 
-fn step(number: u32, text: &str) -> Result<(), Failure> {
+pub(super) fn step(number: u32, text: &str) -> Result<(), Failure> {
     output::print(&format!("{number}. {text}\n"))
 }
 
-fn line(text: &str) -> Result<(), Failure> {
+pub(super) fn line(text: &str) -> Result<(), Failure> {
     output::print(&format!("   {text}\n"))
 }
 
@@ -79,11 +81,11 @@ fn connect(address: &Address, stop: &Stop) -> Result<Cluster, Failure> {
     Ok(Cluster::connect(vec![address.clone()], Options { stop: stop.clone(), ..Options::default() })?)
 }
 
-fn value(number: usize) -> String {
+pub(super) fn value(number: usize) -> String {
     format!("order {number}")
 }
 
-fn order(number: usize) -> OutgoingRecord {
+pub(super) fn order(number: usize) -> OutgoingRecord {
     OutgoingRecord {
         timestamp: clock::now(),
         value: Some(value(number).into_bytes()),

@@ -8,7 +8,6 @@ use clap::Args;
 use milepost_admin::execute::{self, Outcome};
 use milepost_admin::plan::{Move, OffsetPlan, Presence, restore};
 use milepost_admin::snapshot::{self, Header, Scope, Store};
-use milepost_admin::target::write_time;
 use milepost_admin::{Cause, Reason, counted, few, shown_name};
 use milepost_client::{ClientError, Cluster, Stop};
 
@@ -25,8 +24,6 @@ use crate::{clock, confirm, output};
 
 /// Above these flags in the help.
 const HEADING: &str = "Safety options";
-/// The longest part of a group's name in the name of an automatic snapshot.
-const GROUP_IN_NAME_MAX: usize = 120;
 
 /// Refuses an empty name for a new group, which is probably an unset variable of a shell.
 pub(super) fn check_new_name(group: &str) -> Result<(), Failure> {
@@ -90,6 +87,8 @@ pub(super) struct ChangeFlags {
     no_snapshot: bool,
     #[command(flatten)]
     store: StoreFlags,
+    #[command(flatten)]
+    pub(super) recorded: RecordedFlags,
 }
 
 /// The result of a change.
@@ -171,7 +170,7 @@ impl Change<'_> {
 
     /// The lines below the table of a plan.
     fn sums(&self, cluster: &mut Cluster, plans: &[OffsetPlan]) -> Result<String, Failure> {
-        let history = (&RecordedFlags::default(), self.cluster);
+        let history = (&self.flags.recorded, self.cluster);
         Ok(plan_view::sums(plans)
             + &forecast::of_plans(cluster, history, &changed(plans).collect::<Vec<_>>())?)
     }
@@ -242,7 +241,11 @@ impl Change<'_> {
     fn snapshot(&self, cluster: &mut Cluster, groups: &[(&str, Scope)]) -> Result<(String, String), Failure> {
         let now = clock::now();
         let first = groups.first().map_or("", |(group, _)| group);
-        let header = Header { name: name(self.verb, first, now), created: now, ..Header::default() };
+        let header = Header {
+            name: snapshot::automatic_name(self.verb, first, now),
+            created: now,
+            ..Header::default()
+        };
         let mut whole = snapshot::Snapshot { header, rows: Vec::new() };
         let mut notes = BTreeSet::new();
         for (group, scope) in groups {
@@ -327,26 +330,4 @@ fn of_clamped(plan: &OffsetPlan) -> Vec<String> {
 /// Warns about restored offsets that the log no longer has.
 fn of_restored(plan: &OffsetPlan) -> Vec<String> {
     restore::warnings(plan).iter().map(ToString::to_string).collect()
-}
-
-/// A unique name: `reset-billing-20261128T120000123Z`.
-fn name(verb: &str, group: &str, now: milepost_model::Timestamp) -> String {
-    let plain = |letter: char| if letter.is_ascii_alphanumeric() || letter == '_' { letter } else { '-' };
-    let group: String = group.chars().take(GROUP_IN_NAME_MAX).map(plain).collect();
-    let time: String = write_time(now).chars().filter(char::is_ascii_alphanumeric).collect();
-    format!("{verb}-{group}-{time}")
-}
-
-#[cfg(test)]
-mod tests {
-    use milepost_model::Timestamp;
-
-    use super::*;
-
-    #[test]
-    fn an_automatic_snapshot_has_a_valid_file_name() {
-        let name = name("reset", "a/b c.ü", Timestamp(1_700_000_000_123));
-        assert_eq!(name, "reset-a-b-c---20231114T221320123Z");
-        assert!(snapshot::is_name(&super::name("delete-offsets", &"x".repeat(9000), Timestamp(0))));
-    }
 }

@@ -10,13 +10,14 @@ use super::commit_times::CommitTimes;
 use super::select::Selection;
 use super::silent::Silent;
 use super::sums::{Summed, sums};
-use super::{metadata_view, words};
+use super::{metadata_view, past, words};
 use crate::clock;
 use crate::cluster_flags::ClusterFlags;
 use crate::documents::group_describe::{Group, GroupDescribe, Partition, Topic};
 use crate::documents::{Groups, Optional, Totals as Sums};
 use crate::failure::{Failure, say};
 use crate::progress::Progress;
+use crate::recorded::RecordedFlags;
 use crate::report::{IfEmpty, Layout, LongDocument, ReportFlags, ReportFormat};
 use crate::table::{Cell, Column};
 
@@ -76,6 +77,8 @@ pub(crate) struct Describe {
     report: ReportFlags,
     #[command(flatten)]
     cluster: ClusterFlags,
+    #[command(flatten)]
+    recorded: RecordedFlags,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -99,11 +102,15 @@ pub(super) fn run(describe: &Describe) -> Result<(), Failure> {
     let progress = Progress::new("groups", names.len());
     let mut described = Described::new(describe)?;
     let mut errors: Vec<Reason> = refused.iter().map(Reason::from).chain(unseen).collect();
+    let mut absent = BTreeSet::new();
     for part in names.chunks(GROUPS_AT_ONCE) {
         let mut groups = collect::groups(&mut cluster, part, Detail::Members)?;
         for group in &mut groups {
             errors.extend(problems(group, &describe.selection));
             described.note_topics(group, &describe.topics);
+            absent.extend(
+                group.absence().filter(|_| describe.selection.is_by_name()).map(|_| group.group.clone()),
+            );
             group.partitions.retain(|one| describe.takes(one));
         }
         record_times.add_to(&mut cluster, &mut groups, clock::now())?;
@@ -121,6 +128,8 @@ pub(super) fn run(describe: &Describe) -> Result<(), Failure> {
     if record_times.is_cut() && describe.report.is_for_people() {
         say(words::TIME_LAG_IS_CUT);
     }
+    let flags = (&describe.recorded, &describe.cluster);
+    past::explain_absence(&mut cluster, flags, &absent, describe.report.is_for_people())?;
     let unused: Vec<Reason> = describe.topics.iter().filter_map(|topic| described.unused(topic)).collect();
     if describe.selection.is_by_name() {
         errors.extend(unused.iter().cloned());

@@ -7,9 +7,11 @@ mod delete;
 mod delete_offsets;
 mod describe;
 mod forecast;
+mod history;
 mod list;
 mod members;
 mod metadata_view;
+mod past;
 mod peek;
 mod plan_view;
 mod reset;
@@ -23,6 +25,7 @@ mod sums;
 mod target_offsets;
 mod transfer;
 mod undelete;
+mod undo;
 mod unused;
 mod watch;
 mod words;
@@ -31,6 +34,7 @@ use clap::Subcommand;
 
 pub(super) use change::StoreFlags;
 pub(super) use commit_times::with_commits;
+pub(super) use past::{Past, say_departures};
 pub(super) use reset::GROUPS_AND_TARGET;
 pub(super) use select::{Filter, why_empty};
 pub(super) use unused::Unused;
@@ -56,6 +60,8 @@ pub(crate) enum Group {
     Peek(peek::Peek),
     /// Show how much a group will read, and how long it takes
     Forecast(forecast::GroupForecast),
+    /// Show resets, deletions, expiries and progress over time
+    History(history::History),
     /// Move committed offsets to a new position
     ///
     /// The group must have no members; otherwise the cluster refuses the change.
@@ -68,6 +74,8 @@ pub(crate) enum Group {
     Delete(delete::Delete),
     /// Delete the committed offsets of a group for some topics
     DeleteOffsets(delete_offsets::DeleteOffsets),
+    /// Take back a reset, deletion or expiry, also of other tools
+    Undo(undo::Undo),
     /// Restore committed offsets that were deleted or have expired
     Undelete(undelete::Undelete),
     /// Show or set how long the offsets of a group are kept
@@ -91,11 +99,13 @@ pub(crate) fn run(group: &Group) -> Result<(), Failure> {
         Group::Watch(watch) => watch::run(watch),
         Group::Peek(peek) => peek::run(peek),
         Group::Forecast(forecast) => forecast::run(forecast),
+        Group::History(history) => history::run(history),
         Group::Reset(reset) => reset::run(reset),
         Group::Create(create) => reset::run_create(create),
         Group::Copy(copy) => copy::run(copy),
         Group::Delete(delete) => delete::run(delete),
         Group::DeleteOffsets(delete) => delete_offsets::run(delete),
+        Group::Undo(undo) => undo::run(undo),
         Group::Undelete(undelete) => undelete::run(undelete),
         Group::Retention(retention) => retention::run(retention),
         Group::Snapshot(verb) => snapshot::run(verb),

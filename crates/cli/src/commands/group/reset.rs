@@ -14,7 +14,7 @@ use milepost_client::{Cluster, TopicPartition};
 
 use super::change::{Change, ChangeFlags, check_new_name};
 use super::select::Chosen;
-use super::target_offsets::{Offsets, Source};
+use super::target_offsets::Source;
 use super::{plan_view, similar};
 use crate::cluster_flags::ClusterFlags;
 use crate::failure::{Failure, say, say_few};
@@ -25,7 +25,7 @@ use crate::{clock, quote};
 pub(in crate::commands) const GROUPS_AND_TARGET: &str = "GROUP|TARGET";
 
 const SHORT_TARGETS: &str = "\
-Targets: earliest, latest, N, +N, -N, @TIME, group:G, file:F, snapshot:S";
+Targets: earliest, latest, N, +N, -N, @TIME, position@TIME, group:G, file:F, …";
 
 const RESET_EXAMPLE: &str = "Example: milepost group reset billing @-1h --topic orders --dry-run";
 const CREATE_EXAMPLE: &str = "Example: milepost group create billing earliest --topic orders";
@@ -35,6 +35,8 @@ Targets:
   earliest, latest    the start or the end of the log
   N, +N, -N           offset N; N records forward; N records back
   @TIME               the first record at this time or later, such as @2026-01-31T12:00Z or @-1h30m
+  position@TIME       where the group was at this time, by its history; never further on
+  position:NAME@TIME  where another group was at this time
   group:NAME          the committed offsets of another group
   file:PATH           the offsets in a file, such as one of `milepost group export`
   snapshot:NAME       the offsets in a snapshot";
@@ -72,8 +74,8 @@ pub(crate) struct Reset {
     topics: Vec<TopicFilter>,
     /// Move all topics with committed offsets
     ///
-    /// The command moves only partitions with a committed offset. If the target is a group, a file or a snapshot, it moves all
-    /// partitions that have an offset there. `--all` is an older name of this flag.
+    /// The command moves only partitions with a committed offset. If the target is a position, a group, a file or a snapshot, it moves
+    /// all partitions that have an offset there. `--all` is an older name of this flag.
     #[arg(long, alias = "all", conflicts_with = "topics")]
     all_topics: bool,
     #[command(flatten)]
@@ -108,7 +110,7 @@ pub(crate) struct Create {
     target: String,
     /// Topic of the group, or partitions of it: orders:0,1
     ///
-    /// Can be given several times. Optional for the targets group:, file: and snapshot:, which name topics themselves.
+    /// Can be given several times. Optional for the targets position, group:, file: and snapshot:, which name topics themselves.
     #[arg(long = "topic", short, value_name = "TOPIC[:P,P]")]
     topics: Vec<TopicFilter>,
     #[command(flatten)]
@@ -137,13 +139,14 @@ pub(super) fn run(reset: &Reset) -> Result<(), Failure> {
         ));
     }
     let mut cluster = reset.cluster.connect()?;
-    let source = Source::of(&mut cluster, &target, reset.change.store())?;
+    let (names, refused) = selection.names(&mut cluster)?;
+    let history = (&reset.change.recorded, &reset.cluster);
+    let source = Source::of(&mut cluster, &target, &names, reset.change.store(), history)?;
     if let (Some(source), false) = (&source, selection.is_one_name()) {
         source.check_for_many()?;
     }
     let wanted = Wanted { target: &target, source: source.as_ref(), topics: &reset.topics };
     let metadata = if reset.keep_metadata { Metadata::Kept } else { Metadata::Cleared };
-    let (names, refused) = selection.names(&mut cluster)?;
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     let mut planned = Planned::default();
     for part in names.chunks(GROUPS_AT_ONCE) {
@@ -233,22 +236,35 @@ impl Planned {
 pub(super) fn run_create(create: &Create) -> Result<(), Failure> {
     check_new_name(&create.group)?;
     let target = Target::parse(&create.target, clock::now()).map_err(|error| invalid(&error))?;
-    let is_said = matches!(target, Target::Group(_) | Target::File(_) | Target::Snapshot(_));
+    let is_said =
+        matches!(target, Target::Position(_) | Target::Group(_) | Target::File(_) | Target::Snapshot(_));
     if create.topics.is_empty() && !is_said {
         return Err(Failure::Usage("specify the topics with --topic".to_owned()));
     }
     let mut cluster = create.cluster.connect()?;
     let group = gather::group(&mut cluster, &create.group)?;
-    let source = Source::of(&mut cluster, &target, create.change.store())?;
+    let (names, history) = (std::slice::from_ref(&create.group), (&create.change.recorded, &create.cluster));
+    let source = Source::of(&mut cluster, &target, names, create.change.store(), history)?;
     let wanted = Wanted { target: &target, source: source.as_ref(), topics: &create.topics };
     let (facts, destination) = wanted.named().facts(&mut cluster, &group)?.map_err(Failure::from)?;
     if let Some(late) = too_late(&group.group, &destination) {
         say(&late);
     }
     let plan = create::plan(&facts, &destination).map_err(Failure::from)?;
+    if plan.meant().is_empty() && matches!(target, Target::Position(_)) {
+        return Err(had_no_offsets(&group.group).into());
+    }
     let change =
         Change { verb: "create", flags: &create.change, report: &create.report, cluster: &create.cluster };
     change.carry_out(&mut cluster, vec![plan])
+}
+
+/// The error for a time at which there was nothing to go back to.
+fn had_no_offsets(group: &str) -> Reason {
+    Reason::other(format!(
+        "{}: there were no committed offsets at that time; use a later one",
+        shown_name(group)
+    ))
 }
 
 /// The error for an invalid target, with the corrected command if it is known.
@@ -324,12 +340,20 @@ impl Scope<'_> {
             Err(why) => return Ok(Err(why)),
         };
         let plan = reset::plan(&facts, &destination, metadata);
+        // The history knows the group, so its name is not mistyped.
+        if matches!(self.wanted.target, Target::Position(past) if past.group.is_none()) {
+            return Ok(if plan.meant().is_empty() {
+                Err(had_no_offsets(&group.group))
+            } else {
+                Ok((plan, None))
+            });
+        }
         let is_absent = facts.presence == Presence::Absent && facts.committed.is_empty();
         // If there is nothing to write, the reasons in the plan say more.
         if is_absent && (plan.left_out.is_empty() || !plan.moves.is_empty()) {
             return Ok(Err(similar::no_group(cluster, &group.group)?));
         }
-        let is_void = plan.moves.is_empty() && plan.left_out.is_empty();
+        let is_void = plan.meant().is_empty();
         Ok(if is_void { Err(nothing()) } else { Ok((plan, too_late(&group.group, &destination))) })
     }
 
@@ -370,13 +394,18 @@ impl Scope<'_> {
         if let Some(why) = group.keeps_no_offsets().or_else(|| group.unknown.clone()) {
             return Ok(Err(why));
         }
-        let offsets =
-            match self.wanted.source.map(|source| source.offsets(cluster, &group.group)).transpose()? {
-                Some(Err(why)) => return Ok(Err(why)),
-                Some(Ok(offsets)) => Some(offsets),
-                None => None,
-            };
-        let of_source: Vec<TopicPartition> = offsets.iter().flat_map(Offsets::partitions).cloned().collect();
+        let offsets = match self
+            .wanted
+            .source
+            .map(|source| source.offsets(cluster, &group.group, &self.topics))
+            .transpose()?
+        {
+            Some(Err(why)) => return Ok(Err(why)),
+            Some(Ok(offsets)) => Some(offsets),
+            None => None,
+        };
+        let of_source: Vec<TopicPartition> =
+            offsets.iter().flat_map(|offsets| &offsets.partitions).cloned().collect();
         let scope: BTreeSet<TopicPartition> = match (&offsets, self.topics.as_slice()) {
             (None, []) => committed_scope(group),
             (Some(_), []) => of_source.into_iter().collect(),
@@ -394,14 +423,14 @@ impl Scope<'_> {
         let destination = match (offsets, self.wanted.target) {
             (Some(offsets), _) => {
                 left_out = offsets.left_out;
-                Destination::Given(offsets.committed, offsets.epochs)
+                offsets.destination
             }
             (None, Target::Earliest) => Destination::Start,
             (None, Target::Latest) => Destination::End,
             (None, Target::At(offset)) => Destination::At(*offset),
             (None, Target::Shift(count)) => Destination::Shift(*count),
             (None, Target::Since(time)) => gather::since(cluster, &scope, *time)?,
-            (None, Target::Group(_) | Target::File(_) | Target::Snapshot(_)) => {
+            (None, Target::Position(_) | Target::Group(_) | Target::File(_) | Target::Snapshot(_)) => {
                 return Ok(Err(Reason::other("the target was not read")));
             }
         };

@@ -1,4 +1,4 @@
-//! Targets that contain offsets: another group, a file, a snapshot. Each is read once for all groups.
+//! Targets that contain offsets: another group, a file, a snapshot, the history. Each is read once for all groups.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -6,28 +6,45 @@ use std::path::Path;
 use milepost_admin::formats::any::{self, OffsetFile};
 use milepost_admin::formats::{OffsetRow, Rows};
 use milepost_admin::plan::EpochSource;
+use milepost_admin::plan::reset::Destination;
+use milepost_admin::recorded::Earlier;
 use milepost_admin::snapshot::Snapshot;
-use milepost_admin::{Reason, Target, counted, few, gather, same_topic, shown_name};
+use milepost_admin::{Reason, Target, TopicFilter, counted, few, gather, same_topic, shown_name};
 use milepost_client::groups::Committed;
 use milepost_client::{Cluster, TopicPartition};
 
 use super::change::StoreFlags;
+use super::past::Past;
 use super::snapshot::refuse_other_cluster;
+use crate::cluster_flags::ClusterFlags;
 use crate::failure::{Failure, say};
+use crate::recorded::RecordedFlags;
 
 /// The offsets for one group.
 #[derive(Clone)]
 pub(super) struct Offsets {
-    pub(super) committed: BTreeMap<TopicPartition, Committed>,
-    /// Where to look up missing leader epochs.
-    pub(super) epochs: EpochSource,
-    /// Partitions of the target that cannot be used.
+    pub(super) destination: Destination,
+    /// All partitions of the target.
+    pub(super) partitions: BTreeSet<TopicPartition>,
+    /// Those that cannot be used.
     pub(super) left_out: BTreeMap<TopicPartition, Reason>,
 }
 
 impl Offsets {
-    pub(super) fn partitions(&self) -> impl Iterator<Item = &TopicPartition> {
-        self.committed.keys().chain(self.left_out.keys())
+    fn given(
+        committed: BTreeMap<TopicPartition, Committed>,
+        epochs: EpochSource,
+        left_out: BTreeMap<TopicPartition, Reason>,
+    ) -> Self {
+        let partitions = committed.keys().chain(left_out.keys()).cloned().collect();
+        Self { destination: Destination::Given(committed, epochs), partitions, left_out }
+    }
+}
+
+impl From<Earlier> for Offsets {
+    fn from(earlier: Earlier) -> Self {
+        let partitions = earlier.partitions().cloned().collect();
+        Self { destination: Destination::Earlier(earlier.positions), partitions, left_out: earlier.left_out }
     }
 }
 
@@ -38,16 +55,20 @@ pub(super) enum Source {
     Rows(Vec<OffsetRow>, String),
     /// A snapshot, and its name or path.
     Snapshot(Snapshot, String),
+    Past(Box<Past>),
 }
 
 impl Source {
-    /// Reads the target. `None` if it is a position in the log.
+    /// Reads the target for these groups. `None` if it is a position in the log.
     pub(super) fn of(
         cluster: &mut Cluster,
         target: &Target,
+        groups: &[String],
         store: &StoreFlags,
+        history: (&RecordedFlags, &ClusterFlags),
     ) -> Result<Option<Self>, Failure> {
         Ok(Some(match target {
+            Target::Position(past) => Self::Past(Box::new(Past::load(cluster, history, past, groups)?)),
             Target::Group(other) => Self::Group(of_group(cluster, other)?),
             Target::File(path) => match read(path)? {
                 OffsetFile::Snapshot(snapshot) => Self::Snapshot(snapshot, path.display().to_string()),
@@ -70,24 +91,24 @@ impl Source {
         &self,
         cluster: &mut Cluster,
         group: &str,
+        topics: &[TopicFilter],
     ) -> Result<Result<Offsets, Reason>, Failure> {
         let offsets = match self {
             Self::Group(offsets) => offsets.clone(),
-            Self::Rows(rows, _) => Offsets {
-                committed: gather::offsets_in_rows(rows, group),
-                epochs: EpochSource::Log,
-                left_out: BTreeMap::new(),
-            },
+            Self::Rows(rows, _) => {
+                Offsets::given(gather::offsets_in_rows(rows, group), EpochSource::Log, BTreeMap::new())
+            }
+            Self::Past(past) => return Ok(past.positions(cluster, group, topics)?.map(Offsets::from)),
             Self::Snapshot(snapshot, _) => of_snapshot(cluster, snapshot, group)?,
         };
-        let is_empty = offsets.partitions().next().is_none();
-        Ok(if is_empty { Err(self.lacks(group)) } else { Ok(offsets) })
+        Ok(if offsets.partitions.is_empty() { Err(self.lacks(group)) } else { Ok(offsets) })
     }
 
     /// The error for a group without offsets, with the groups that have some.
     fn lacks(&self, group: &str) -> Reason {
         let (name, groups): (&str, BTreeSet<&str>) = match self {
             Self::Group(_) => ("the other group", BTreeSet::new()),
+            Self::Past(_) => ("the history", BTreeSet::new()),
             Self::Rows(rows, name) => (name, rows.iter().filter_map(|row| row.group.as_deref()).collect()),
             Self::Snapshot(snapshot, name) => {
                 let has_offsets = |row: &&milepost_admin::snapshot::Row| {
@@ -106,6 +127,7 @@ impl Source {
     pub(super) fn lacking(&self, group: &str) -> Option<&str> {
         let (name, has_group) = match self {
             Self::Group(_) => return None,
+            Self::Past(_) => return Some("the history"),
             Self::Rows(rows, name) => {
                 (name, rows.iter().any(|row| row.group.as_deref().is_none_or(|named| named == group)))
             }
@@ -127,7 +149,7 @@ impl Source {
                     "{name} does not name a group, so it works for one group only; specify its name before the target"
                 )))
             }
-            Self::Group(_) | Self::Rows(..) | Self::Snapshot(..) => Ok(()),
+            Self::Group(_) | Self::Rows(..) | Self::Snapshot(..) | Self::Past(_) => Ok(()),
         }
     }
 }
@@ -153,7 +175,7 @@ fn of_group(cluster: &mut Cluster, other: &str) -> Result<Offsets, Failure> {
             shown_name(&other.group)
         )));
     }
-    Ok(Offsets { committed, epochs: EpochSource::AsGiven, left_out })
+    Ok(Offsets::given(committed, EpochSource::AsGiven, left_out))
 }
 
 /// Offsets of a snapshot. If it is from another cluster, its leader epochs and topic ids do not apply.
@@ -161,10 +183,10 @@ fn of_snapshot(cluster: &mut Cluster, snapshot: &Snapshot, group: &str) -> Resul
     let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
     let committed = gather::offsets_in_snapshot(snapshot, group, cluster_id.as_deref()).unwrap_or_default();
     if snapshot.header.cluster_id != cluster_id {
-        return Ok(Offsets { committed, epochs: EpochSource::Log, left_out: BTreeMap::new() });
+        return Ok(Offsets::given(committed, EpochSource::Log, BTreeMap::new()));
     }
     let mut ids = snapshot.topic_ids().remove(group).unwrap_or_default();
     ids.retain(|one, _| committed.contains_key(one));
     let left_out = same_topic::made_again(cluster, &ids)?;
-    Ok(Offsets { committed, epochs: EpochSource::AsGiven, left_out })
+    Ok(Offsets::given(committed, EpochSource::AsGiven, left_out))
 }

@@ -1,29 +1,23 @@
-//! `milepost group undelete`: restores deleted and expired offsets that are still in the log.
-
-use std::collections::{BTreeMap, BTreeSet};
+//! `milepost group undelete`: restores deleted and expired offsets that the history has.
 
 use clap::Args;
-use milepost_admin::history::{self, History};
+use milepost_admin::plan::EpochSource;
 use milepost_admin::plan::reset::{self, Destination, Metadata};
-use milepost_admin::plan::{EpochSource, LeftOut};
-use milepost_admin::target::write_time;
+use milepost_admin::recorded::removed;
 use milepost_admin::{TopicFilter, gather, shown_name};
-use milepost_client::groups::Committed;
-use milepost_client::{Cluster, TopicPartition};
 
 use super::change::{Change, ChangeFlags};
-use super::plan_view;
+use super::{past, plan_view, undo};
 use crate::cluster_flags::ClusterFlags;
-use crate::commands::offsets::of_cluster;
-use crate::failure::{Failure, say};
+use crate::failure::{Failure, say, say_few};
 use crate::report::ReportFlags;
 
 const HELP: &str = "\
-The command reads the last commit before the deletion from __consumer_offsets, and commits it again with its leader epoch and \
-metadata. Kafka compacts this log, so a deleted commit may be gone soon: do not wait.
+The command takes the last commit before the deletion from the history, and commits it again with its leader epoch and metadata. \
+Without a recorded history it reads __consumer_offsets. Kafka compacts this log, so a deleted commit may be gone soon: do not wait.
 
-The command does not change partitions that have a committed offset, nor topics that were deleted and created again. \
-`milepost offsets history` shows all commits that are left.";
+The command does not change topics that were deleted and created again, nor partitions that have a committed offset. For those it says \
+what the group has skipped since the deletion, and prints the `milepost group undo` that brings it back.";
 
 fn help() -> String {
     format!("{HELP}\n\n{}", plan_view::HELP)
@@ -50,21 +44,34 @@ pub(crate) struct Undelete {
 
 pub(super) fn run(undelete: &Undelete) -> Result<(), Failure> {
     let mut cluster = undelete.cluster.connect()?;
-    let history = of_cluster(&mut cluster, &undelete.group, None)?;
-    let (restored, left_out) = lost(&mut cluster, undelete, &history)?;
-    if restored.is_empty() && left_out.is_empty() {
-        return Err(Failure::Failed(format!(
-            "{}: no deleted or expired offsets found",
-            shown_name(&undelete.group)
-        )));
-    }
-    let lost = restored.keys().chain(left_out.iter().map(|one| &one.partition)).collect();
-    TopicFilter::check_used(&undelete.topics, &lost).map_err(Failure::Usage)?;
+    let wanted = past::events_of(&undelete.group);
+    let found = past::load(&mut cluster, &undelete.change.recorded, &undelete.cluster, &wanted)?;
     let group = gather::group_to_write(&mut cluster, &undelete.group)?.map_err(Failure::from)?;
-    let scope: BTreeSet<TopicPartition> = restored.keys().cloned().collect();
-    let facts = gather::reset(&mut cluster, &group, scope)?;
-    let mut plan = reset::plan(&facts, &Destination::Given(restored, EpochSource::AsGiven), Metadata::Kept);
-    plan.left_out.extend(left_out);
+    let mut removed = removed::of_group(&found.history, &group, &undelete.topics);
+    let name = shown_name(&undelete.group);
+    say_few(&removed.skipped);
+    if let Some(event) = removed.to_undo {
+        let command = undo::command(event, &undelete.cluster, &undelete.change.recorded);
+        say(&format!("{name}: to bring the skipped records back, stop the consumers and run: {command}"));
+    }
+    if removed.earlier.partitions().next().is_none() {
+        return Err(Failure::Failed(match removed.to_undo {
+            Some(_) => {
+                format!("{name}: nothing was changed, because undelete does not overwrite committed offsets")
+            }
+            None => format!("{name}: no deleted or expired offsets found"),
+        }));
+    }
+    TopicFilter::check_used(&undelete.topics, &removed.earlier.partitions().collect())
+        .map_err(Failure::Usage)?;
+    removed.earlier.check_topics(&mut cluster)?;
+    say_few(&removed.times);
+    let mut facts = gather::reset(&mut cluster, &group, removed.earlier.partitions().cloned().collect())?;
+    facts.left_out.extend(removed.earlier.left_out);
+    let restored =
+        removed.earlier.positions.into_iter().filter_map(|(one, committed)| Some((one, committed?)));
+    let plan =
+        reset::plan(&facts, &Destination::Given(restored.collect(), EpochSource::AsGiven), Metadata::Kept);
     let change = Change {
         verb: "undelete",
         flags: &undelete.change,
@@ -72,32 +79,4 @@ pub(super) fn run(undelete: &Undelete) -> Result<(), Failure> {
         cluster: &undelete.cluster,
     };
     change.carry_out(&mut cluster, vec![plan])
-}
-
-/// The offsets to restore, and those that cannot be restored.
-fn lost(
-    cluster: &mut Cluster,
-    undelete: &Undelete,
-    history: &History,
-) -> Result<(BTreeMap<TopicPartition, Committed>, Vec<LeftOut>), Failure> {
-    let is_meant = |one: &TopicPartition| {
-        undelete.topics.is_empty() || undelete.topics.iter().any(|topic| topic.takes(one))
-    };
-    let mut lost = history.lost();
-    lost.retain(|one, _| is_meant(one));
-    let names: BTreeSet<&str> = lost.keys().map(|one| &*one.topic).collect();
-    let names: Vec<&str> = names.into_iter().collect();
-    let metadata = cluster.metadata(Some(&names))?;
-    let (mut restored, mut left_out) = (BTreeMap::new(), Vec::new());
-    for (one, lost) in lost {
-        let now = metadata.topic(&one.topic).and_then(|topic| topic.id);
-        match history::put_back(one, &lost, now) {
-            Ok(committed) => {
-                say(&format!("{one}: the offset was deleted at {}", write_time(lost.removed)));
-                restored.insert(one.clone(), committed);
-            }
-            Err(why) => left_out.push(LeftOut { partition: one.clone(), why }),
-        }
-    }
-    Ok((restored, left_out))
 }

@@ -13,7 +13,7 @@ use milepost_client::Cluster;
 use milepost_client::start::Start;
 use milepost_model::{Offset, PartitionIndex, Timestamp};
 
-use super::log::{self, Sink, TOPIC, Until};
+use super::log::{self, Newest, Sink, TOPIC, Until};
 use crate::clock;
 use crate::cluster_flags::ClusterFlags;
 use crate::documents::offsets_history as documents;
@@ -26,6 +26,8 @@ const HELP: &str = "\
 Kafka compacts __consumer_offsets: in the end, only the last commit for each partition remains. The command prints what is left, and \
 reports on standard error since when the history is complete. An offset that was committed in a transaction has the time at which \
 the transaction ended.
+
+`milepost group history` shows resets, deletions and expiries in words, also after compaction.
 
 Columns:
   OFFSET   the committed offset; `-` if it was deleted or expired
@@ -61,7 +63,7 @@ pub(crate) struct OffsetsHistory {
     cluster: ClusterFlags,
 }
 
-fn history_time(text: &str) -> Result<Timestamp, String> {
+pub(in crate::commands) fn history_time(text: &str) -> Result<Timestamp, String> {
     let text = text.strip_prefix('@').unwrap_or(text);
     parse_time(text, clock::now()).map_err(|error| quote::correction(&error))
 }
@@ -70,16 +72,20 @@ pub(super) fn run(flags: &OffsetsHistory) -> Result<(), Failure> {
     flags.report.check_columns(COLUMNS)?;
     let only = flags.partition.map(PartitionIndex);
     let (group, paths) = flags.subject()?;
+    let mut is_unfinished = false;
     let history = if paths.is_empty() {
         of_cluster(&mut flags.cluster.connect()?, group, only)?
     } else {
         let mut reading = Reading { history: History::of(group) };
-        log::read_files(&paths, only, &mut reading)?;
+        if log::read_files(&paths, only, &mut reading)? == Newest::MayBeMissing {
+            reading.history.note_unread_end();
+            is_unfinished = true;
+        }
         reading.history
     };
     let is_nothing = history.events().next().is_none();
     // Without any commits, a complete history would be misleading: the name may be wrong.
-    if !(is_nothing && history.reach() == Reach::Everything) {
+    if !(is_unfinished || is_nothing && history.reach() == Reach::Everything) {
         say(&format!("{}: {}", shown_name(group), reach_in_words(history.reach(), flags.at)));
     }
     if history.pending() > 0 {
@@ -96,6 +102,10 @@ pub(super) fn run(flags: &OffsetsHistory) -> Result<(), Failure> {
         let by_then = if flags.at.is_some() { " up to this time" } else { "" };
         let of_these = if flags.topics.is_empty() { "" } else { " for these topics" };
         say(&format!("{}: no commits found{of_these}{by_then}", shown_name(group)));
+    }
+    if paths.is_empty() && flags.report.is_for_people() {
+        let command = quote::command("group history", [group], &flags.cluster.words());
+        say(&format!("for resets, deletions and expiries, also after compaction: {command}"));
     }
     flags.report.show(&document, COLUMNS, &document.events, IfEmpty::Reported)
 }
@@ -119,11 +129,7 @@ impl OffsetsHistory {
 }
 
 /// The history of a group, from a cluster's log.
-pub(crate) fn of_cluster(
-    cluster: &mut Cluster,
-    group: &str,
-    only: Option<PartitionIndex>,
-) -> Result<History, Failure> {
+fn of_cluster(cluster: &mut Cluster, group: &str, only: Option<PartitionIndex>) -> Result<History, Failure> {
     let mut reading = Reading { history: History::of(group) };
     log::read_cluster(cluster, only, Start::Earliest, Until::End, &mut reading)?;
     Ok(reading.history)

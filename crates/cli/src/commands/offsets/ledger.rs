@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use milepost_admin::Reason;
 use milepost_admin::ledger::Ledger;
+use milepost_admin::recorded::witness::Witness;
 use milepost_batch::BatchView;
 use milepost_client::{ClientError, Cluster, Deadline, TopicPartition, offsets};
 use milepost_model::{Offset, PartitionIndex};
@@ -35,6 +36,16 @@ pub(in crate::commands) fn read(
     partitions: &BTreeSet<PartitionIndex>,
     time: Option<Duration>,
 ) -> Result<History, ClientError> {
+    read_with(cluster, partitions, time, None)
+}
+
+/// As [`read`], and a witness also gets each batch.
+pub(in crate::commands) fn read_with(
+    cluster: &mut Cluster,
+    partitions: &BTreeSet<PartitionIndex>,
+    time: Option<Duration>,
+    witness: Option<&mut Witness>,
+) -> Result<History, ClientError> {
     let mut history = History::default();
     let until = time.map_or(Until::End, |time| Until::EndOr(Deadline::after(time)));
     let (mut starts, mut ends) = (BTreeMap::new(), BTreeMap::new());
@@ -54,7 +65,7 @@ pub(in crate::commands) fn read(
         "reading __consumer_offsets",
         usize::try_from(offsets.sum::<i64>()).unwrap_or_default(),
     );
-    let mut reading = Reading { ledger: Ledger::default(), progress, damaged: BTreeMap::new() };
+    let mut reading = Reading { ledger: Ledger::default(), witness, progress, damaged: BTreeMap::new() };
     let readable: Vec<TopicPartition> = ends.keys().cloned().collect();
     for part in readable.chunks(PARTITIONS_AT_ONCE) {
         let from = part.iter().map(|one| (one.clone(), starts[one])).collect();
@@ -77,7 +88,7 @@ pub(in crate::commands) fn read(
 }
 
 impl History {
-    fn sum_up(&mut self, reading: Reading, readable: usize, time: Option<Duration>) {
+    fn sum_up(&mut self, reading: Reading<'_>, readable: usize, time: Option<Duration>) {
         let left = readable - self.whole.len();
         if let Some(time) = time
             && left > 0
@@ -105,14 +116,15 @@ impl History {
     }
 }
 
-struct Reading {
+struct Reading<'a> {
     ledger: Ledger,
+    witness: Option<&'a mut Witness>,
     progress: Progress,
     /// The last unreadable batch of each partition.
     damaged: BTreeMap<PartitionIndex, String>,
 }
 
-impl Sink for Reading {
+impl Sink for Reading<'_> {
     type Error = ClientError;
 
     fn batch(
@@ -123,6 +135,9 @@ impl Sink for Reading {
     ) -> Result<(), ClientError> {
         let log = log.unwrap_or_default();
         self.progress.advance(usize::try_from(batch.last_offset_delta()).unwrap_or_default() + 1);
+        if let Some(witness) = &mut self.witness {
+            witness.take(log, batch);
+        }
         match self.ledger.take(log, batch) {
             Ok(()) => Ok(()),
             Err(error) => self.damaged(Some(log), &format!("the batch at {}: {error}", batch.base_offset())),

@@ -1,13 +1,14 @@
 //! Reads the batches of `__consumer_offsets` from a cluster or from the files of a broker, in order within each
 //! partition.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use milepost_batch::BatchView;
 use milepost_broker::import::Batches;
+use milepost_broker::storage::{self, Unwritten};
 use milepost_client::offsets::{self, Moment};
 use milepost_client::start::{self, Start};
 use milepost_client::{ClientError, Cluster, Deadline, Isolation, Reader, TopicPartition};
@@ -112,12 +113,23 @@ pub(crate) fn read_partitions<E: From<ClientError>>(
     Ok(Reached::End)
 }
 
-/// Reads segment files, partition folders, and folders that contain partition folders.
+/// Whether files have the newest records of their log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Newest {
+    Included,
+    MayBeMissing,
+}
+
+/// Reads segment files, partition folders, and folders that contain partition folders. Says if they may lack the newest records.
 pub(super) fn read_files(
     paths: &[PathBuf],
     only: Option<PartitionIndex>,
     sink: &mut dyn Sink<Error = Failure>,
-) -> Result<(), Failure> {
+) -> Result<Newest, Failure> {
+    let doubts: BTreeSet<String> = paths.iter().filter_map(|path| doubt(path, paths)).collect();
+    for doubt in &doubts {
+        say(&format!("the newest records may be missing: {doubt}"));
+    }
     for path in paths {
         if path.is_file() {
             let log = path.parent().and_then(partition_of);
@@ -132,7 +144,40 @@ pub(super) fn read_files(
             }
         }
     }
-    sink.pause()
+    sink.pause()?;
+    Ok(if doubts.is_empty() { Newest::Included } else { Newest::MayBeMissing })
+}
+
+/// Why one of these paths may lack the newest records of its log.
+fn doubt(path: &Path, all: &[PathBuf]) -> Option<String> {
+    // Reading reports a path that does not exist.
+    let path = path.canonicalize().ok()?;
+    let above_partitions = path.ancestors().find(|one| one.is_dir() && partition_of(one).is_none());
+    if let Some(folder) = above_partitions.filter(|folder| storage::is_data_folder(folder)) {
+        let shown = folder.display();
+        match tempfile::tempfile().map(|scratch| storage::unwritten(folder, scratch)) {
+            Ok(Ok(Unwritten::Nothing)) => {}
+            Ok(Ok(Unwritten::InUse)) => {
+                return Some(format!(
+                    "{shown} is in use, and its journal was not read; ask the server, or stop the program"
+                ));
+            }
+            Ok(Ok(Unwritten::InJournal)) => {
+                return Some(format!(
+                    "the journal of {shown} has newer writes, and was not read; ask a server that uses the folder"
+                ));
+            }
+            Ok(Err(error)) => return Some(format!("cannot look into the journal of {shown}: {error}")),
+            Err(error) => {
+                return Some(format!("cannot create a temporary file to look into the journal: {error}"));
+            }
+        }
+    }
+    let is_segment = |file: &PathBuf| file.extension().is_some_and(|extension| extension == "log");
+    let folder = path.parent().filter(|folder| path.is_file() && partition_of(folder).is_some())?;
+    let last = fs::read_dir(folder).ok()?.flatten().map(|entry| entry.path()).filter(is_segment).max()?;
+    let is_read = all.iter().filter_map(|one| one.canonicalize().ok()).any(|one| last.starts_with(one));
+    (!is_read).then(|| format!("the log goes on in {}", last.display()))
 }
 
 fn read_batches(

@@ -7,7 +7,7 @@ mod log;
 
 use clap::Subcommand;
 
-pub(super) use history::of_cluster;
+pub(super) use history::history_time;
 pub(super) use log::TOPIC;
 
 use crate::failure::Failure;

@@ -130,7 +130,8 @@ impl GroupForecast {
         target: &Target,
         topics: &[TopicFilter],
     ) -> Result<OffsetPlan, Failure> {
-        let source = Source::of(cluster, target, &self.store)?;
+        let (names, history) = (std::slice::from_ref(&self.group), (&self.recorded, &self.cluster));
+        let source = Source::of(cluster, target, names, &self.store, history)?;
         reset::plan_of(cluster, group, target, source.as_ref(), topics)
     }
 }

@@ -96,7 +96,7 @@ pub(super) fn run(dump: &Dump) -> Result<(), Failure> {
     let notation = if matches!(shape, Shape::Json | Shape::Kafka) { Notation::Json } else { Notation::Text };
     let mut printer = Printer { shape, filter, output: Output::new(notation) };
     if !dump.paths.is_empty() {
-        return log::read_files(&dump.paths, only, &mut printer);
+        return log::read_files(&dump.paths, only, &mut printer).map(drop);
     }
     let mut cluster = dump.cluster.connect()?;
     let until = if dump.follow { Until::Stopped } else { Until::End };

@@ -1,0 +1,92 @@
+//! `milepost group undo`: takes back an event of the history, also one of another tool.
+
+use clap::Args;
+use milepost_admin::plan::reset::{self, Destination, Metadata};
+use milepost_admin::recorded::undo::{self, Effects};
+use milepost_admin::{TopicFilter, counted, gather, shown_name};
+use milepost_history::{Event, EventId};
+
+use super::change::{Change, ChangeFlags};
+use super::{past, plan_view};
+use crate::cluster_flags::ClusterFlags;
+use crate::failure::{Failure, say, say_few};
+use crate::quote;
+use crate::recorded::RecordedFlags;
+use crate::report::ReportFlags;
+
+const EXAMPLE: &str = "Example: milepost group undo billing --dry-run";
+
+const HELP: &str = "\
+The command commits the offsets, leader epochs and metadata that the group had before the event. It deletes the offset of a partition \
+that had none. This also works after the consumers have moved on: the command lists the skipped records that come back, and those that \
+the group reads twice. `milepost group history` shows the events.
+
+An undo is an event too. If taking an event back would skip records again, --yes is not enough: name the event with --event.
+
+The command does not change topics that were deleted and created again.";
+
+/// The flags of `group undo`.
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLE, after_long_help = format!("{EXAMPLE}\n\n{HELP}\n\n{}", plan_view::HELP))]
+pub(crate) struct Undo {
+    /// Group to move back; it must have no members
+    group: String,
+    /// Event to undo [default: the last reset, rewind, deletion or expiry]
+    #[arg(long, short, value_name = "ID")]
+    event: Option<EventId>,
+    /// Only this topic, or partitions of it: orders:0,1
+    ///
+    /// Can be given several times.
+    #[arg(long = "topic", short, value_name = "TOPIC[:P,P]")]
+    topics: Vec<TopicFilter>,
+    #[command(flatten)]
+    change: ChangeFlags,
+    #[command(flatten)]
+    report: ReportFlags,
+    #[command(flatten)]
+    cluster: ClusterFlags,
+}
+
+pub(super) fn run(flags: &Undo) -> Result<(), Failure> {
+    let mut cluster = flags.cluster.connect()?;
+    let group = gather::group_to_write(&mut cluster, &flags.group)?.map_err(Failure::from)?;
+    let found =
+        past::load(&mut cluster, &flags.change.recorded, &flags.cluster, &past::events_of(&flags.group))?;
+    let event = undo::choose(&found.history, &flags.group, flags.event, &flags.topics)?;
+    let mut earlier = undo::before(&found.history, event, &flags.topics);
+    TopicFilter::check_used(&flags.topics, &earlier.partitions().collect()).map_err(Failure::Usage)?;
+    earlier.check_topics(&mut cluster)?;
+    let mut facts = gather::reset(&mut cluster, &group, earlier.partitions().cloned().collect())?;
+    facts.left_out.extend(earlier.left_out);
+    let plan = reset::plan(&facts, &Destination::Earlier(earlier.positions), Metadata::Kept);
+    let effects = undo::effects(&found.history, event, &plan, &facts.logs);
+    effects.summary.iter().for_each(|sentence| say(sentence));
+    for sentences in [&effects.replays, &effects.gone, &effects.warnings] {
+        say_few(sentences);
+    }
+    flags.refuse_unseen_skip(event, &effects)?;
+    let change =
+        Change { verb: "undo", flags: &flags.change, report: &flags.report, cluster: &flags.cluster };
+    change.carry_out(&mut cluster, vec![plan])
+}
+
+impl Undo {
+    /// A script that runs twice would undo its own undo, and nobody would see the warning.
+    fn refuse_unseen_skip(&self, event: &Event, effects: &Effects) -> Result<(), Failure> {
+        if effects.skipped_again == 0 || !self.change.yes || self.event.is_some() {
+            return Ok(());
+        }
+        Err(Failure::Failed(format!(
+            "{}: nothing was changed, because the undo would skip {} again; to do it anyway, add --event {}",
+            shown_name(&self.group),
+            counted(effects.skipped_again, "record"),
+            event.id()
+        )))
+    }
+}
+
+/// The command that undoes an event.
+pub(super) fn command(event: &Event, cluster: &ClusterFlags, recorded: &RecordedFlags) -> String {
+    let flags = format!(" --event {}{}{}", event.id(), recorded.words(), cluster.words());
+    quote::command("group undo", [&*event.group], &flags)
+}

@@ -1,0 +1,280 @@
+//! `group history`, `group undo`, `position@TIME`, and what `doctor`, `describe` and `undelete` take from the history.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use milepost_client::groups::{self, Committed};
+use milepost_client::{
+    Cluster, CommitOutcome, GroupEvent, GroupMember, GroupOptions, Options, TopicPartition,
+};
+use milepost_model::{LeaderEpoch, Offset, PartitionIndex};
+use serde_json::{Value, json};
+
+use crate::commands::groups::server;
+use crate::commands::groups_changed::committed;
+use crate::commands::support::{Ran, Server, eventually};
+
+/// A client that is not milepost.
+fn client(server: &Server) -> Cluster {
+    let options = Options { client_id: "their-tool".to_owned(), ..Options::default() };
+    Cluster::connect(vec![server.bootstrap.parse().unwrap()], options).unwrap()
+}
+
+fn offsets(offsets: &[(i32, i64)], is_member: bool) -> BTreeMap<TopicPartition, Committed> {
+    let one = |(partition, offset): &(i32, i64)| {
+        let metadata = if is_member { format!("at {offset}") } else { String::new() };
+        let committed = Committed {
+            offset: Offset(*offset),
+            leader_epoch: is_member.then_some(LeaderEpoch(0)),
+            metadata,
+        };
+        (TopicPartition::new("t", PartitionIndex(*partition)), committed)
+    };
+    offsets.iter().map(one).collect()
+}
+
+/// A member of `g` commits these offsets of `t` without reading, and leaves.
+fn consume(server: &Server, to: &[(i32, i64)]) {
+    let mut cluster = client(server);
+    let mut member = GroupMember::new(&mut cluster, GroupOptions::new("g"), &["t".to_owned()]).unwrap();
+    while !matches!(member.poll(&mut cluster, Duration::from_secs(1)).unwrap(), GroupEvent::Assigned(_)) {}
+    assert!(matches!(member.commit(&mut cluster, &offsets(to, true)).unwrap(), CommitOutcome::Stored));
+    member.leave(&mut cluster).unwrap();
+}
+
+/// Another tool moves `g`.
+fn reset(server: &Server, to: &[(i32, i64)]) {
+    let results = groups::alter(&mut client(server), "g", &offsets(to, false)).unwrap();
+    results.into_values().for_each(Result::unwrap);
+}
+
+/// Another tool deletes `g`.
+fn delete(server: &Server) {
+    groups::delete(&mut client(server), &["g"]).unwrap().into_values().for_each(Result::unwrap);
+}
+
+/// The state of `g` after its member has committed this offset for `t-0` alone.
+fn at(offset: i64) -> Vec<(Value, Value, Value, Value)> {
+    vec![(json!(0), json!(offset), json!(0), json!(format!("at {offset}")))]
+}
+
+/// A time after all that has happened, and before all that follows.
+fn moment() -> u128 {
+    let now = || SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis();
+    let moment = now() + 1;
+    eventually("the clock goes on", || now() > moment);
+    moment
+}
+
+fn skips(server: &Server) -> Vec<Value> {
+    let ran = server.run(&["doctor", "g", "--format", "json"]);
+    let document: Value = serde_json::from_str(&ran.stdout).unwrap_or_else(|_| panic!("{ran:?}"));
+    let findings = document["findings"].as_array().unwrap().iter();
+    findings.filter(|finding| finding["rule"] == "skipped-records").cloned().collect()
+}
+
+/// Runs a command that the program has printed at the end of this text.
+fn run_printed(server: &Server, text: &str, more: &[&str]) -> Ran {
+    let (_, command) = text.rsplit_once("milepost ").unwrap_or_else(|| panic!("no command in {text}"));
+    server.run(&[&command.split_whitespace().collect::<Vec<_>>(), more].concat())
+}
+
+#[track_caller]
+fn assert_says(ran: &Ran, code: i32, parts: &[&str]) {
+    assert_eq!(ran.code, code, "{ran:?}");
+    for part in parts {
+        assert!(ran.stderr.contains(part), "{part:?} is not in {ran:?}");
+    }
+}
+
+fn line_with<'a>(text: &'a str, part: &str) -> &'a str {
+    text.lines().find(|line| line.contains(part)).unwrap_or_else(|| panic!("{part:?} is not in {text}"))
+}
+
+#[test]
+fn a_deletion_is_found_and_undone_after_the_consumer_has_committed_again() {
+    let server = server();
+    consume(&server, &[(0, 3)]);
+    delete(&server);
+    consume(&server, &[(0, 8)]);
+    consume(&server, &[(0, 10)]);
+
+    let undelete = server.run(&["group", "undelete", "g", "--yes"]);
+    assert_says(
+        &undelete,
+        1,
+        &["t-0: the group was at 3 before the deletion", " 5 records (offsets 3 to 7)"],
+    );
+    assert_eq!(committed(&server, "g"), at(10), "undelete overwrites nothing");
+
+    let found = skips(&server);
+    let says = found[0]["says"].as_str().unwrap();
+    assert!(
+        found.len() == 1 && says.contains(" 5 records of t:0 (offsets 3 to 7) with the deletion"),
+        "{found:?}"
+    );
+    assert!(says.ends_with("they still exist"), "{says}");
+    assert_eq!(
+        run_printed(&server, found[0]["read"].as_str().unwrap(), &[]).lines(),
+        ["3", "4", "5", "6", "7"]
+    );
+
+    let undone = run_printed(&server, line_with(&undelete.stderr, "group undo"), &["--yes"]);
+    assert_says(&undone, 0, &["5 skipped records (offsets 3 to 7)", "2 records twice (offsets 8 to 9)"]);
+    assert_eq!((committed(&server, "g"), skips(&server)), (at(3), Vec::new()));
+    assert_says(&server.run(&["group", "undelete", "g", "--yes"]), 1, &["no deleted or expired offsets"]);
+}
+
+#[test]
+fn the_reset_of_another_tool_is_found_and_undone_with_the_missing_offset() {
+    let server = server();
+    server.run_with(&["produce", "t", "--partition", "1"], "a\nb\nc\n").ok();
+    consume(&server, &[(0, 3)]);
+    assert_says(
+        &server.run(&["group", "undo", "g", "--yes"]),
+        1,
+        &["has no reset, rewind, deletion or expiry"],
+    );
+    reset(&server, &[(0, 10), (1, 2)]);
+    consume(&server, &[(1, 3)]);
+
+    let found = skips(&server);
+    assert!(
+        found[0]["says"].as_str().unwrap().starts_with("skipped 7 records of t:0 (offsets 3 to 9)"),
+        "{found:?}"
+    );
+    let planned = run_printed(&server, found[0]["fix"].as_str().unwrap(), &["--dry-run", "--format", "json"]);
+    assert_says(
+        &planned,
+        0,
+        &["brings back 7 skipped records", "WARNING: t-1 had no offset", "the 3 records"],
+    );
+    assert_eq!(planned.json()["groups"][0]["partitions"][1]["change"], "deletes");
+
+    let undone = server.run(&["group", "undo", "g", "--yes"]).ok();
+    assert_eq!((committed(&server, "g"), skips(&server)), (at(3), Vec::new()));
+
+    // The last event is now a part of the undo, and taking it back would skip the records again.
+    let again = server.run(&["group", "undo", "g", "--yes"]);
+    assert_says(&again, 1, &["WARNING: t-1: the undo skips 2 records", "nothing was changed", "add --event"]);
+    assert_eq!(committed(&server, "g"), at(3));
+    run_printed(&server, line_with(&undone, "undo: "), &[]).ok();
+    assert_eq!(committed(&server, "g").len(), 2, "the snapshot of the undo has both offsets");
+}
+
+#[test]
+fn a_move_back_is_undone_without_a_warning() {
+    let server = server();
+    consume(&server, &[(0, 0)]);
+    consume(&server, &[(0, 8)]);
+    reset(&server, &[(0, 0)]);
+    consume(&server, &[(0, 2)]);
+    let undone = server.run(&["group", "undo", "g", "--yes"]);
+    assert!(undone.code == 0 && !undone.stderr.contains("WARNING"), "{undone:?}");
+    assert_eq!((committed(&server, "g"), skips(&server)), (at(8), Vec::new()));
+}
+
+#[test]
+fn only_a_skip_that_nobody_has_confirmed_is_a_finding() {
+    let server = server();
+    consume(&server, &[(0, 3)]);
+    // With another client id, only the snapshot tells that the reset was ours.
+    let file = server.folder.path().join("client.properties");
+    std::fs::write(&file, "client.id=ann\n").unwrap();
+    let config = file.to_str().unwrap();
+    server.run(&["group", "reset", "g", "6", "--topic", "t:0", "--yes", "--client-config", config]).ok();
+    assert_eq!(skips(&server), Vec::<Value>::new());
+    reset(&server, &[(0, 9)]);
+    let found = skips(&server);
+    assert!(found.len() == 1 && found[0]["says"].as_str().unwrap().contains("(offsets 6 to 8)"), "{found:?}");
+}
+
+#[test]
+fn an_undo_refuses_a_topic_that_was_created_again() {
+    let server = server();
+    consume(&server, &[(0, 3)]);
+    reset(&server, &[(0, 10)]);
+    let history = server.run(&["group", "history", "g", "--format", "json"]).json();
+    let id = history["events"][1]["id"].as_str().unwrap();
+    server.run(&["topic", "delete", "t", "--yes"]).ok();
+    crate::commands::groups::fill(&server);
+    assert_says(
+        &server.run(&["group", "undo", "g", "--event", id, "--yes"]),
+        1,
+        &["the topic was recreated since"],
+    );
+    assert_says(&server.run(&["group", "undo", "g", "--event", "00000000"]), 1, &["has no event 00000000"]);
+    assert_eq!(server.run(&["group", "undo", "g", "--event", "last"]).code, 2);
+}
+
+#[test]
+fn the_history_has_events_and_progress() {
+    let server = server();
+    consume(&server, &[(0, 1)]);
+    consume(&server, &[(0, 3)]);
+    reset(&server, &[(0, 6)]);
+    consume(&server, &[(0, 9)]);
+    let history = server.run(&["group", "history", "g", "--format", "json"]).json();
+    let of = |array: &str, field: &str| {
+        history[array].as_array().unwrap().iter().map(|one| one[field].clone()).collect::<Vec<_>>()
+    };
+    assert_eq!(of("events", "says"), ["t-0: first commit at 1", "t-0: from 3 to 6, 3 records forward"]);
+    assert_eq!(history["events"][1]["partitions"][0]["old_metadata"], "at 3");
+    assert_eq!(of("progress", "consumed").iter().filter_map(Value::as_u64).sum::<u64>(), 5, "{history}");
+    assert_eq!((of("progress", "lag").pop(), &history["is_current"]), (Some(json!(1)), &json!(true)));
+    let shown = server.run(&["group", "history", "g", "--limit", "1", "--columns", "what"]);
+    assert_says(&shown, 0, &["reaches back to", "left out 1 older event"]);
+    assert!(shown.stdout.contains("reset\nprogress\n") && !shown.stdout.contains("start"), "{shown:?}");
+
+    delete(&server);
+    let all = server.run(&["group", "history", "--no-headers", "--columns", "group,what"]).lines();
+    assert_eq!(all, ["g  reset", "g  deletion"]);
+    assert_says(&server.run(&["group", "history", "nobody"]), 0, &["nobody: the history has no events"]);
+}
+
+#[test]
+fn describe_and_doctor_say_how_a_group_comes_back() {
+    let server = server();
+    consume(&server, &[(0, 3)]);
+    delete(&server);
+    let parts = ["g: the group went with the deletion", "does not exist [GROUP_ID_NOT_FOUND]"];
+    assert_says(&server.run(&["doctor", "g"]), 1, &parts);
+    let described = server.run(&["group", "describe", "g"]);
+    assert_says(&described, 1, &parts);
+    run_printed(&server, line_with(&described.stderr, "group undo"), &["--yes"]).ok();
+    assert_eq!((committed(&server, "g"), skips(&server)), (at(3), Vec::new()));
+}
+
+#[test]
+fn a_position_at_a_time_is_a_target() {
+    let server = server();
+    consume(&server, &[(0, 3)]);
+    let time = moment();
+    reset(&server, &[(0, 10), (1, 0)]);
+    let (own, named) = (format!("position@{time}"), format!("position:g@{time}"));
+
+    let read = server.run(&["consume", "t", "--from", &named, "--count", "2"]);
+    assert_eq!(read.lines(), ["3", "4"]);
+    assert_says(&server.run(&["consume", "t", "--from", &own]), 2, &["use position:GROUP@TIME"]);
+    assert_says(
+        &server.run(&["consume", "t", "--group", "g", "--from", &own]),
+        2,
+        &["group reset g position@2"],
+    );
+    server.run(&["group", "create", "new", &named, "--yes"]).ok();
+    assert_eq!(committed(&server, "new"), at(3));
+
+    let moved = server.run(&["group", "reset", "g", &own, "--all-topics", "--yes"]);
+    assert_says(&moved, 0, &["the positions are exact", "no offset in t-1"]);
+    assert_eq!(committed(&server, "g"), at(3));
+    delete(&server);
+    server.run(&["group", "reset", "g", &own, "--all-topics", "--yes"]).ok();
+    assert_eq!(committed(&server, "g"), at(3));
+
+    let refused =
+        |group: &str, target: &str| server.run(&["group", "reset", group, target, "--all-topics", "--yes"]);
+    assert_says(&refused("g", "position@-30d"), 1, &["t-0: the history does not have the position at"]);
+    assert_says(&refused("g", "position@2999-01-01T00:00Z"), 2, &["is in the future"]);
+    assert_says(&refused("nobody", &own), 1, &["nobody: the history has no position of this group"]);
+    assert_eq!(committed(&server, "g"), at(3));
+}

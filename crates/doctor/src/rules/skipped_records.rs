@@ -1,0 +1,160 @@
+//! The history shows that the group has passed over records.
+
+use std::collections::BTreeMap;
+
+use super::{Hit, Rule};
+use crate::facts::{Facts, GroupFacts, Log, PartitionFacts, SkipFacts};
+use crate::finding::{Command, Fix, Severity, Subject};
+use crate::words::counted;
+
+pub(super) const RULE: Rule = Rule {
+    id: "skipped-records",
+    severity: Severity::Critical,
+    why: "the group continues after these records and will not read them; its lag does not show that",
+    check,
+};
+
+fn check(facts: &Facts) -> Vec<Hit> {
+    facts.groups.iter().flat_map(of_group).collect()
+}
+
+fn of_group(group: &GroupFacts) -> Vec<Hit> {
+    let partition = |skip: &SkipFacts| {
+        let key = (skip.topic.as_str(), skip.partition);
+        let found = group.partitions.binary_search_by(|one| (one.topic.as_str(), one.partition).cmp(&key));
+        found.ok().map(|index| &group.partitions[index])
+    };
+    let skips = group.skips.iter().map(|skip| (skip, partition(skip)));
+    let skips: Vec<_> = skips.filter(|(skip, one)| is_open(skip, *one)).collect();
+    let mut totals: BTreeMap<&str, (usize, i64)> = BTreeMap::new();
+    for (skip, _) in &skips {
+        let (partitions, records) = totals.entry(&skip.event).or_default();
+        (*partitions, *records) = (*partitions + 1, records.saturating_add(count(skip)));
+    }
+    skips.iter().map(|(skip, one)| hit(group, skip, *one, totals[skip.event.as_str()])).collect()
+}
+
+fn count(skip: &SkipFacts) -> i64 {
+    skip.offsets.end.0 - skip.offsets.start.0
+}
+
+/// Whether a skip is still worth a finding.
+fn is_open(skip: &SkipFacts, one: Option<&PartitionFacts>) -> bool {
+    let Some(one) = one else { return true };
+    let start = one.ends().map(|(start, _)| start);
+    if skip.is_overtaken {
+        // `below-log-start` reports a group that is still there.
+        return one.log != Log::Gone && one.committed() != Some(skip.offsets.start);
+    }
+    // An undo has brought back all that was left.
+    let is_undone = skip.has_gone_back && start >= Some(skip.offsets.end);
+    one.log != Log::Gone && !is_undone
+}
+
+fn hit(group: &GroupFacts, skip: &SkipFacts, one: Option<&PartitionFacts>, total: (usize, i64)) -> Hit {
+    let (first, end) = (skip.offsets.start, skip.offsets.end);
+    let start =
+        if skip.is_overtaken { Some(end) } else { one.and_then(PartitionFacts::ends).map(|ends| ends.0) };
+    let left = start.map_or(first, |start| start.clamp(first, end));
+    let state = match start {
+        None => "whether they still exist is unknown".to_owned(),
+        Some(_) if left == first => "they still exist".to_owned(),
+        Some(_) if left == end => "retention has deleted them".to_owned(),
+        Some(_) => format!("retention has deleted {} of them", left.0 - first.0),
+    };
+    let verb = if skip.is_certain { "skipped" } else { "may have skipped up to" };
+    let in_all = match total {
+        (1, _) => String::new(),
+        (partitions, records) => format!("; {records} in all {partitions} partitions"),
+    };
+    let says = format!(
+        "{verb} {} of {}:{} (offsets {first} to {}{in_all}) with {}; {state}",
+        counted(count(skip), "record"),
+        skip.topic,
+        skip.partition,
+        end.plus(-1),
+        skip.cause
+    );
+    let read = (left < end).then(|| {
+        let command = Command::new("consume", &[&skip.topic]).with("--partition", skip.partition.to_string());
+        command
+            .with("--from", left.to_string())
+            .with("--count", (end.0 - left.0).to_string())
+            .flag("--until-end")
+    });
+    let fix = match read {
+        Some(_) => Command::new("group undo", &[&group.group]).with("--event", &skip.event).into(),
+        None => {
+            Fix::ByHand("produce the records again from their source, if the group needs them".to_owned())
+        }
+    };
+    let (topic, partition) = (Some(skip.topic.clone()), Some(skip.partition));
+    Hit { subject: Subject { group: Some(group.group.clone()), topic, partition }, says, fix, read }
+}
+
+#[cfg(test)]
+mod tests {
+    use milepost_model::{Offset, PartitionIndex};
+
+    use super::*;
+    use crate::testing::{findings, partition, well};
+
+    /// The log has the offsets 2 to 9.
+    fn skip(first: i64, end: i64) -> SkipFacts {
+        SkipFacts {
+            topic: "t".to_owned(),
+            partition: PartitionIndex(0),
+            offsets: Offset(first)..Offset(end),
+            is_certain: true,
+            is_overtaken: false,
+            has_gone_back: false,
+            event: "1".to_owned(),
+            cause: "the reset".to_owned(),
+        }
+    }
+
+    fn found(skip: SkipFacts) -> Vec<String> {
+        findings(&RULE, |facts| facts.groups[0].skips = vec![skip])
+    }
+
+    #[test]
+    fn a_skip_has_its_range_its_evidence_and_the_fate_of_its_records() {
+        assert_eq!(
+            found(skip(2, 5)),
+            ["skipped 3 records of t:0 (offsets 2 to 4) with the reset; they still exist"]
+        );
+        assert_eq!(
+            found(SkipFacts { is_certain: false, ..skip(1, 5) }),
+            [
+                "may have skipped up to 4 records of t:0 (offsets 1 to 4) with the reset; retention has deleted 1 of them"
+            ]
+        );
+        assert!(found(skip(0, 2))[0].ends_with("retention has deleted them"));
+        assert!(found(SkipFacts { has_gone_back: true, ..skip(0, 2) }).is_empty());
+        assert_eq!(found(SkipFacts { has_gone_back: true, ..skip(0, 3) }).len(), 1);
+    }
+
+    #[test]
+    fn the_commands_read_what_is_left_and_undo_the_event() {
+        let mut facts = well();
+        facts.groups[0].skips = vec![skip(1, 5), SkipFacts { partition: PartitionIndex(1), ..skip(3, 9) }];
+        let found = RULE.find(&facts);
+        assert!(found[0].says.contains("(offsets 1 to 4; 10 in all 2 partitions)"), "{found:?}");
+        assert!(found[1].says.ends_with("whether they still exist is unknown"), "{found:?}");
+        assert_eq!(found[0].fix, Command::new("group undo", &["g"]).with("--event", "1").into());
+        let read =
+            Command::new("consume", &["t"]).with("--partition", "0").with("--from", "2").with("--count", "3");
+        assert_eq!(found[0].read, Some(read.flag("--until-end")));
+    }
+
+    #[test]
+    fn a_group_below_the_start_of_the_log_is_left_to_the_other_rule() {
+        let at = |offset| {
+            findings(&RULE, |facts| {
+                facts.groups[0].partitions = vec![partition(0, offset)];
+                facts.groups[0].skips = vec![SkipFacts { is_overtaken: true, ..skip(0, 2) }];
+            })
+        };
+        assert_eq!((at(0).len(), at(7).len()), (0, 1));
+    }
+}
