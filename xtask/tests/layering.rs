@@ -79,8 +79,11 @@ const ALLOWED: &[(&str, &[&str])] = &[
         ],
     ),
     ("measure", &[]),
-    // Its members of classic groups encode subscriptions and assignments.
-    ("bench", &["model", "wire", "batch", "records", "client", "measure", "store", "remote"]),
+    // Its members of classic groups encode subscriptions and assignments. It measures a history in a folder without a server.
+    (
+        "bench",
+        &["model", "wire", "batch", "records", "client", "admin", "history", "measure", "store", "remote"],
+    ),
     // Its simulated consumers exchange subscriptions and assignments, so it knows their format.
     // It plants bugs in the crates of the server.
     ("sim", &["model", "wire", "batch", "records", "groups", "storage", "store", "volumes", "log", "broker"]),

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use milepost_client::{ClientError, Cluster, Metadata, PartitionMetadata, TopicPartition};
-use milepost_metrics::{Broker, Collected, Group, GroupPartition, GroupTopic, Topic};
+use milepost_metrics::{Broker, Collected, Group, GroupPartition, GroupTopic, Skipped, Topic};
 
 use crate::collect::{self, Detail, GROUPS_AT_ONCE};
 use crate::expiries::Expiries;
@@ -28,17 +28,23 @@ pub struct Exported {
     pub reasons: Vec<Reason>,
 }
 
-/// Collects these groups and all topics. There will be no more than `series_max` series about them.
+/// Collects these groups with their skips, and all topics. There will be no more than `series_max` series about them.
 ///
 /// # Errors
 /// If the cluster does not answer at all.
 pub fn collect(
     cluster: &mut Cluster,
     groups: &[&str],
+    skipped: &[Skipped],
     series_max: usize,
     expiries: &mut Expiries,
 ) -> Result<Exported, ClientError> {
-    let collected = Collected::new(series_max);
+    let mut collected = Collected::new(series_max);
+    let names: BTreeSet<&str> = groups.iter().copied().collect();
+    skipped
+        .iter()
+        .filter(|one| names.contains(&*one.group))
+        .for_each(|one| collected.add_skipped(one.clone()));
     let mut exported = Exported { collected, missing: 0, reasons: Vec::new() };
     for part in groups.chunks(GROUPS_AT_ONCE) {
         for facts in collect::groups(cluster, part, Detail::Members)? {

@@ -2,7 +2,7 @@
 //! measures only the disk.
 //!
 //! It uses the wire protocol alone, so that one command measures milepost and Kafka alike. It must never depend on the crates of
-//! the server, except to measure a store alone, and reports when it is itself the limit.
+//! the server, except to measure a store or a history alone, and reports when it is itself the limit.
 
 mod client;
 mod cluster;
@@ -12,6 +12,7 @@ mod crowd;
 mod disk;
 mod error;
 mod generator;
+mod history;
 mod limited;
 mod load;
 mod produce;
@@ -60,6 +61,9 @@ enum Command {
     Failover(failover::Failover),
     /// Measure a cluster of three servers beside its store alone
     Store(speed::Speed),
+    /// Measure the size of a history, and the cost of recording it
+    #[command(subcommand)]
+    History(history::History),
     /// Run the bare server of `compare`
     #[command(hide = true)]
     Bare(compare::bare::Bare),
@@ -73,6 +77,7 @@ fn main() -> ExitCode {
         Command::Disk(disk) => disk::run(disk),
         Command::Compare(compare) => compare::run(compare),
         Command::Failover(flags) => failover::run(flags),
+        Command::History(flags) => history::run(flags),
         Command::Bare(flags) => compare::bare::run(flags),
         Command::Store(flags) => speed::run(flags),
     };

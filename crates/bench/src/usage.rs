@@ -12,7 +12,12 @@ pub(crate) fn cpu_time(pid: u32) -> Result<Duration, BenchError> {
 
 /// The physical memory that the process uses.
 pub(crate) fn memory_bytes(pid: u32) -> Result<u64, BenchError> {
-    read(pid, "status", resident_bytes)
+    read(pid, "status", |status| bytes_of("VmRSS:", status))
+}
+
+/// The most physical memory that the process has used.
+pub(crate) fn peak_memory_bytes(pid: u32) -> Result<u64, BenchError> {
+    read(pid, "status", |status| bytes_of("VmHWM:", status))
 }
 
 /// Whether the process exists and has not ended.
@@ -47,8 +52,8 @@ impl Stat {
     }
 }
 
-fn resident_bytes(status: &str) -> Option<u64> {
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
+fn bytes_of(field: &str, status: &str) -> Option<u64> {
+    let line = status.lines().find_map(|line| line.strip_prefix(field))?;
     let kibibytes: u64 = line.trim().strip_suffix("kB")?.trim().parse().ok()?;
     Some(kibibytes * 1024)
 }
@@ -67,10 +72,10 @@ mod tests {
     #[test]
     fn memory_is_read_in_bytes() {
         assert_eq!(
-            resident_bytes("VmHWM:\t  900 kB\nVmRSS:\t  512 kB\nRssAnon:\t 100 kB\n"),
+            bytes_of("VmRSS:", "VmHWM:\t  900 kB\nVmRSS:\t  512 kB\nRssAnon:\t 100 kB\n"),
             Some(512 * 1024)
         );
-        assert_eq!(resident_bytes("Name:\tzombie\n"), None);
+        assert_eq!(bytes_of("VmRSS:", "Name:\tzombie\n"), None);
     }
 
     #[test]

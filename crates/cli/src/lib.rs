@@ -114,10 +114,16 @@ enum Command {
     Doctor(commands::doctor::Doctor),
     /// Show the lag of all groups to Prometheus
     ///
-    /// The exporter runs until Ctrl-C or SIGTERM. It only reads, and needs the rights to describe groups and topics. The
+    /// The exporter runs until Ctrl-C or SIGTERM. Without --record it only reads, and needs the rights to describe groups and topics. The
     /// metrics have the names of Kafka's usual exporters, so existing dashboards work. A milepost server needs no exporter:
     /// see `milepost serve --metrics`.
     Exporter(commands::exporter::Exporter),
+    /// Keep a history of all groups' positions, on any cluster
+    ///
+    /// The recorder follows __consumer_offsets into a folder or a topic, so that resets, deletions and expiries can be undone
+    /// after compaction. It prints each event, and runs until Ctrl-C or SIGTERM. Without the right to read that topic, it polls.
+    /// A milepost server keeps a history by itself.
+    Record(commands::record::Record),
     /// Write lines from standard input to a topic
     Produce(commands::produce::Produce),
     /// Print the records of topics
@@ -154,6 +160,7 @@ pub fn main() -> ExitCode {
         Command::Offsets(offsets) => failure::exit(commands::offsets::run(&offsets)),
         Command::Doctor(doctor) => failure::exit(commands::doctor::run(&doctor)),
         Command::Exporter(exporter) => failure::exit(commands::exporter::run(&exporter)),
+        Command::Record(record) => failure::exit(commands::record::run(&record)),
         Command::Produce(produce) => failure::exit(commands::produce::run(&produce)),
         Command::Consume(consume) => failure::exit(commands::consume::run(&consume)),
         Command::Completion(completion) => failure::exit(commands::completion::run(&completion)),

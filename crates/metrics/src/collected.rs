@@ -67,6 +67,19 @@ pub struct GroupPartition {
     pub lag: Option<i64>,
 }
 
+/// The records of a topic that a group has skipped.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Skipped {
+    /// The group, which may be gone.
+    pub group: Arc<str>,
+    /// The topic.
+    pub topic: Arc<str>,
+    /// Whether that is certain, and not only possible.
+    pub is_certain: bool,
+    /// Their number.
+    pub records: u64,
+}
+
 /// A topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Topic {
@@ -124,6 +137,7 @@ pub struct Collected {
     pub brokers: Vec<Broker>,
     groups: Vec<Group>,
     topics: Vec<Topic>,
+    skipped: Vec<Skipped>,
     /// The groups that have their partitions, in order.
     detailed: Vec<usize>,
     series: usize,
@@ -182,6 +196,7 @@ impl Collected {
             brokers: Vec::new(),
             groups: Vec::new(),
             topics: Vec::new(),
+            skipped: Vec::new(),
             detailed: Vec::new(),
             series: 0,
             series_max,
@@ -230,6 +245,21 @@ impl Collected {
             group.forget_partitions();
         }
         self.groups.push(group);
+    }
+
+    /// The skipped records that are not left out, in the order in which they came.
+    #[must_use]
+    pub fn skipped(&self) -> &[Skipped] {
+        &self.skipped
+    }
+
+    /// Adds skipped records. Call it before the groups are added, so that those leave room.
+    pub fn add_skipped(&mut self, skipped: Skipped) {
+        if self.make_room(1) {
+            self.skipped.push(skipped);
+        } else {
+            self.omitted.groups += 1;
+        }
     }
 
     /// Adds a topic.

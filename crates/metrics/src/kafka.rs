@@ -79,6 +79,11 @@ const UNDER_REPLICATED: Metric = Metric::gauge(
     PARTITION,
     "1 if a replica of a partition is not in sync.",
 );
+const SKIPPED: Metric = Metric::gauge(
+    "milepost_group_skipped_records",
+    &["group", "topic", "evidence"],
+    "Records that a group has skipped in the last seven days, unless that was undone. The evidence is certain or possible.",
+);
 const OMITTED: Metric = Metric::gauge(
     "milepost_metrics_omitted_series",
     &["about"],
@@ -104,6 +109,7 @@ pub const KAFKA_METRICS: &[Metric] = &[
     REPLICAS,
     IN_SYNC,
     UNDER_REPLICATED,
+    SKIPPED,
     OMITTED,
 ];
 
@@ -122,6 +128,11 @@ pub fn write_kafka(page: &mut Page<'_>, collected: &Collected) -> fmt::Result {
             .map(|broker| ([broker.id.into(), broker.address.as_str().into()], Value::Whole(1))),
     )?;
     write_topics(page, collected.topics())?;
+    let skipped = collected.skipped().iter().map(|one| {
+        let evidence = if one.is_certain { "certain" } else { "possible" };
+        ([&*one.group, &*one.topic, evidence].map(Into::into), one.records.into())
+    });
+    page.write(&SKIPPED, skipped)?;
     let omitted = collected.omitted();
     let series = [
         ("groups", omitted.groups),

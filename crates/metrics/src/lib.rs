@@ -17,7 +17,8 @@ mod process;
 pub mod request;
 
 pub use collected::{
-    Broker, Collected, Group, GroupPartition, GroupTopic, Omitted, PartitionTotals, Topic, TopicPartition,
+    Broker, Collected, Group, GroupPartition, GroupTopic, Omitted, PartitionTotals, Skipped, Topic,
+    TopicPartition,
 };
 pub use kafka::{KAFKA_METRICS, write_kafka};
 pub use metric::{Kind, Metric};

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use milepost_client::groups::{self, Retention};
 use milepost_client::offsets::{self, Moment};
 use milepost_client::{ClientError, Cluster, Metadata, TopicPartition, stamps, topics};
 use milepost_history::{Context, Event, Recorder};
@@ -68,8 +69,8 @@ pub(super) fn restart_shorter(recorder: &mut Recorder, ends: &Ends, now: Timesta
 /// The retentions of offsets that the cluster has reported. `None` is one that it has not.
 #[derive(Debug, Default)]
 pub(super) struct Retentions {
-    of_broker: Option<Option<i64>>,
-    of_groups: BTreeMap<String, Option<i64>>,
+    of_broker: Option<Option<Retention>>,
+    of_groups: BTreeMap<String, Option<Retention>>,
 }
 
 /// The context of a recorder. It asks the cluster when a group loses offsets, and collects the events.
@@ -79,28 +80,29 @@ pub(super) struct Asking<'a> {
     pub(super) events: &'a mut Vec<Event>,
 }
 
-fn retention_ms(settings: &topics::Settings) -> Option<i64> {
-    let minutes: i64 = settings.get(RETENTION)?.parse().ok()?;
-    Some(if minutes < 0 { i64::MAX } else { minutes.saturating_mul(60_000) })
+fn of_broker(cluster: &mut Cluster) -> Option<Retention> {
+    let brokers = cluster.metadata(Some(&[])).ok()?.brokers;
+    let settings = topics::settings_of_a_broker(cluster, &brokers)?.ok()?;
+    settings.get(RETENTION)?.parse().ok().map(Retention::Minutes)
 }
 
 impl Context for Asking<'_> {
     // Without an answer the event is a removal, which claims neither an expiry nor a deletion.
     fn offsets_retention_ms(&mut self, group: &str) -> Option<i64> {
-        let (cluster, Retentions { of_broker, of_groups }) = (&mut *self.cluster, &mut *self.retentions);
-        let of_broker = (*of_broker.get_or_insert_with(|| {
-            let brokers = cluster.metadata(Some(&[])).ok()?.brokers;
-            retention_ms(&topics::settings_of_a_broker(cluster, &brokers)?.ok()?)
-        }))?;
-        if of_groups.len() >= GROUPS_MAX {
-            of_groups.clear();
+        let (cluster, known) = (&mut *self.cluster, &mut *self.retentions);
+        if known.of_groups.len() >= GROUPS_MAX {
+            known.of_groups.clear();
         }
-        *of_groups.entry(group.to_owned()).or_insert_with(|| {
-            match topics::settings_of_group(cluster, group) {
-                Ok(settings) => retention_ms(&settings).or(Some(of_broker)),
-                // Kafka 3 has no settings of groups.
-                Err(error) => error.code().map(|_| of_broker),
+        let retention = known.of_groups.entry(group.to_owned()).or_insert_with(|| {
+            match groups::retention(cluster, &[group]).ok()?.remove(group)? {
+                Ok(Some(retention)) => Some(retention.effective()),
+                // Kafka has no such setting for groups, so the user needs no right to see it.
+                Ok(None) | Err(_) => *known.of_broker.get_or_insert_with(|| of_broker(cluster)),
             }
+        });
+        Some(match (*retention)? {
+            Retention::Minutes(minutes) => i64::from(minutes) * 60_000,
+            Retention::Forever => i64::MAX,
         })
     }
 

@@ -16,6 +16,7 @@ pub(crate) mod import;
 pub(crate) mod man;
 pub(crate) mod offsets;
 pub(crate) mod produce;
+pub(crate) mod record;
 pub(crate) mod serve;
 pub(crate) mod test;
 pub(crate) mod topic;

@@ -6,7 +6,7 @@ use super::schema::{self, Field};
 use super::{
     backup, check, cluster, doctor, group_delete, group_describe, group_export, group_history, group_list,
     group_members, group_peek, group_state, group_watch, import, offset_change, offsets_dump,
-    offsets_history, records, snapshots, topics,
+    offsets_history, record, records, snapshots, topics,
 };
 use crate::generated;
 
@@ -81,6 +81,7 @@ fn all() -> Vec<Described> {
         described::<group_export::GroupExport>(&["group export"], Form::Lines),
         described::<offsets_history::OffsetsHistory>(&["offsets history"], Form::Document),
         described::<offsets_dump::Entry>(&["offsets dump"], Form::Lines),
+        described::<record::RecordedEvent>(&["record"], Form::Lines),
         described::<doctor::Doctor>(&["doctor"], Form::Document),
         described::<topics::TopicList>(&["topic list"], Form::Document),
         described::<topics::TopicDescribe>(&["topic describe"], Form::Document),

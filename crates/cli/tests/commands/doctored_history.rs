@@ -23,13 +23,13 @@ const DAY_MS: i64 = 24 * HOUR_MS;
 
 type Written = (Timestamp, Vec<u8>, Vec<u8>);
 
-fn ago(ms: i64) -> Timestamp {
+pub(crate) fn ago(ms: i64) -> Timestamp {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
     Timestamp(i64::try_from(since.as_millis()).unwrap() - ms)
 }
 
 /// A commit for `t:0`, whose log has the records 0 to 9.
-fn committed(group: &str, offset: i64, time: Timestamp, expires: Option<Timestamp>) -> Written {
+pub(crate) fn committed(group: &str, offset: i64, time: Timestamp, expires: Option<Timestamp>) -> Written {
     let (mut key, mut value) = (Vec::new(), Vec::new());
     OffsetCommitKey { group, topic: "t", partition: PartitionIndex(0) }.encode(&mut key).unwrap();
     let commit = OffsetCommitValue {
@@ -76,13 +76,18 @@ fn shared_by(protocol_type: &str, group: &str, generation: i32, members: usize) 
 
 /// A server with this log of committed offsets, one batch for each record.
 fn server_with(log: impl IntoIterator<Item = Written>) -> Server {
+    server_with_offsets((0..).zip(log))
+}
+
+/// The same with the offsets of the records, between which compaction may have left holes.
+pub(crate) fn server_with_offsets(log: impl IntoIterator<Item = (i64, Written)>) -> Server {
     let folder = tempfile::tempdir().unwrap();
     let from = folder.path().join("kafka");
     for partition in ["__consumer_offsets-0", "t-0"] {
         fs::create_dir_all(from.join(partition)).unwrap();
     }
     let mut bytes = Vec::new();
-    for (offset, (time, key, value)) in (0..).zip(log) {
+    for (offset, (time, key, value)) in log {
         let mut builder = BatchBuilder::new(BatchOptions::coordinator(None));
         builder.append(time, Some(&key), Some(&value), &[]).unwrap();
         let mut batch = builder.build(Offset(offset));

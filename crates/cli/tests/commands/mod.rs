@@ -29,6 +29,7 @@ mod placeholders;
 mod producing;
 mod proxy;
 mod reaching;
+mod recording;
 mod retained;
 mod scale;
 mod serving;

@@ -125,7 +125,7 @@ impl Server {
         let mut command = Command::new(PROGRAM);
         command.args(arguments).env("MILEPOST_BOOTSTRAP", &self.bootstrap);
         command.env("MILEPOST_SNAPSHOTS", self.folder.path().join("snapshots"));
-        command.env("XDG_CONFIG_HOME", self.folder.path());
+        command.env("XDG_CONFIG_HOME", self.folder.path()).env("XDG_DATA_HOME", self.folder.path());
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
         command
     }

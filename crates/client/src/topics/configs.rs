@@ -1,4 +1,4 @@
-//! The settings of topics, brokers and groups.
+//! The settings of topics and brokers.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,6 @@ use crate::metadata::Broker;
 /// The resource types of Kafka's protocol.
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
-const GROUP: i8 = 32;
 /// The config source of a value that was set for the topic itself.
 const SET_ON_THE_TOPIC: i8 = 1;
 /// The most topics in one request.
@@ -77,16 +76,6 @@ pub fn settings_of_a_broker(
         }
     }
     last
-}
-
-/// The effective settings of a group.
-///
-/// # Errors
-/// If the broker does not answer, or refuses, as Kafka does before version 4.
-pub fn settings_of_group(cluster: &mut Cluster, group: &str) -> Result<Settings, ClientError> {
-    let deadline = cluster.deadline();
-    let answers = ask(cluster.connection(Target::Any, deadline)?, GROUP, &[group], deadline, holding)?;
-    answers.into_iter().next().expect("each name has a result")
 }
 
 fn holding(result: &DescribeConfigsResult<'_>) -> Settings {

@@ -8,7 +8,7 @@ mod delete_records;
 mod describe;
 
 pub use add_partitions::{add_partitions, check_partitions};
-pub use configs::{Settings, TopicConfig, settings_of_a_broker, settings_of_group, settings_of_topics};
+pub use configs::{Settings, TopicConfig, settings_of_a_broker, settings_of_topics};
 pub use create::{NewTopic, create};
 pub use delete::{delete, missing};
 pub use delete_records::delete_records;

@@ -92,6 +92,7 @@ fn change_topics(cluster: &mut Cluster) -> Result<(), ClientError> {
     let topic = NewTopic { name: "parcels".to_owned(), partitions: Some(1), ..NewTopic::default() };
     _ = topics::create(cluster, &topic);
     _ = topics::add_partitions(cluster, &topic.name, 2);
+    _ = topics::delete_records(cluster, &TopicPartition::new(&*topic.name, PartitionIndex(0)), Offset::ZERO);
     topics::delete(cluster, &topic.name)
 }
 

@@ -96,8 +96,9 @@ impl Source {
         if Some(until) < self.restarted {
             return;
         }
-        let new =
-            Gap { reason, from: self.last_time.max(self.restarted), until, source: self.index, group: None };
+        // The last time may come from the clock of the recorder, which may be ahead of the broker's.
+        let from = self.last_time.max(self.restarted).min(Some(until));
+        let new = Gap { reason, from, until, source: self.index, group: None };
         let gap = self.unwritten_gap.get_or_insert(new);
         gap.until = gap.until.max(until);
     }

@@ -111,7 +111,7 @@ pub trait Logs {
 }
 
 /// Appends to a history. It changes nothing before its first [`Writer::append`]. After an error, the caller opens another one.
-pub trait Writer {
+pub trait Writer: Send {
     /// Appends chunks of one log, and waits until they are durable.
     ///
     /// # Errors
@@ -141,7 +141,10 @@ impl Location {
     }
 
     /// Opens the history for writing, and creates its folder or topic if necessary.
-    pub(super) fn open_to_write(
+    ///
+    /// # Errors
+    /// If it cannot be created or read, is not a history, or another recorder has locked it.
+    pub fn open_to_write(
         &self,
         cluster: &mut Cluster,
         limits: Limits,

@@ -1,5 +1,8 @@
 //! `milepost exporter`: serves the metrics of any cluster until a signal stops it.
 
+mod recorder;
+mod skips;
+
 use std::net::TcpListener;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -13,10 +16,14 @@ use milepost_client::{ClientError, Cluster};
 use milepost_metrics::{Health, Metric, Source, render, write_kafka, write_process};
 
 use super::exporter_expiries::ExpiryReader;
-use super::group::Filter;
+use super::group::{Filter, StoreFlags};
+use super::record::RecordingFlags;
 use crate::cluster_flags::{ClusterFlags, parse_seconds, parse_seconds_or_none};
 use crate::failure::{Failure, say, say_few};
 use crate::output;
+use crate::recorded::RecordedFlags;
+use recorder::Recorder;
+use skips::Skips;
 
 const UP: Metric = Metric::gauge("milepost_exporter_up", &[], "1 if the cluster answered the last time.");
 const MISSING: Metric = Metric::gauge(
@@ -30,6 +37,11 @@ const COLLECTED: Metric = Metric::gauge(
     "milepost_exporter_last_collection_timestamp_seconds",
     &[],
     "When the cluster was asked, in seconds since 1970.",
+);
+const RECORDER_CURRENT: Metric = Metric::gauge(
+    "milepost_exporter_recorder_current",
+    &[],
+    "1 if the recorder is at most about a minute behind the cluster. Only with --record.",
 );
 
 /// How long an operation takes at most, unless `--timeout` says otherwise. Until then the page shows the last numbers.
@@ -56,8 +68,17 @@ pub(crate) struct Exporter {
     /// Only that topic tells when offsets expire. The exporter reads it for groups that have lag and no members, and do not commit.
     #[arg(long, value_name = "SECONDS", default_value = "3600", value_parser = parse_seconds_or_none, hide_short_help = true)]
     expiry_interval: Duration,
+    /// Also keep a history of positions, as `milepost record` does
+    #[arg(long)]
+    record: bool,
     #[command(flatten)]
     filter: Filter,
+    #[command(flatten)]
+    recording: RecordingFlags,
+    #[command(flatten)]
+    store: StoreFlags,
+    #[command(flatten)]
+    recorded: RecordedFlags,
     #[command(flatten)]
     cluster: ClusterFlags,
 }
@@ -110,6 +131,14 @@ pub(crate) fn run(exporter: &Exporter) -> Result<(), Failure> {
     let (address, socket) = listen()
         .map_err(|error| Failure::Failed(format!("cannot listen on {}: {error}", exporter.listen)))?;
     let mut cluster = exporter.cluster.connect_for_steps_of(TIMEOUT)?;
+    let mut named = exporter.recorded.named(&exporter.cluster)?;
+    let mut recorder = None;
+    if exporter.record {
+        let options = exporter.recording.options(&mut cluster, named)?;
+        named = Some(options.location.clone());
+        recorder = Some(Recorder::start(&cluster, options)?);
+    }
+    let mut skips = Skips::new(named, exporter.store.store().ok());
     let cache = Arc::new(PageCache::default());
     milepost_metrics::serve(socket, Arc::clone(&cache) as Arc<dyn Source>)
         .map_err(|error| Failure::Failed(format!("cannot start a thread: {error}")))?;
@@ -119,29 +148,34 @@ pub(crate) fn run(exporter: &Exporter) -> Result<(), Failure> {
     let mut reader = ExpiryReader::every(exporter.expiry_interval);
     loop {
         let begun = Instant::now();
-        let collected = collect(&mut cluster, exporter, &mut reader.expiries);
+        let collected = collect(&mut cluster, exporter, &mut skips, &mut reader.expiries);
         if matches!(collected, Err(ClientError::Stopped)) {
-            return Ok(());
+            break;
         }
         report(&mut reported, &collected);
-        cache.replace(last(collected, begun.elapsed(), started_at));
+        let is_recorder_current = recorder.as_ref().map(Recorder::is_current);
+        cache.replace(last(collected, begun.elapsed(), started_at, is_recorder_current));
         reader.step(&cluster);
         if cluster.pause(exporter.interval.saturating_sub(begun.elapsed())).is_err() {
-            return Ok(());
+            break;
         }
     }
+    recorder.map_or(Ok(()), Recorder::finish)
 }
 
 fn collect(
     cluster: &mut Cluster,
     exporter: &Exporter,
+    skips: &mut Skips,
     expiries: &mut Expiries,
 ) -> Result<Exported, ClientError> {
     let listed = exporter.filter.list(cluster)?;
     let names: Vec<&str> = listed.groups.keys().map(String::as_str).collect();
-    let mut exported = exported::collect(cluster, &names, exporter.series_max, expiries)?;
+    skips.refresh(cluster);
+    let mut exported = exported::collect(cluster, &names, &skips.skipped, exporter.series_max, expiries)?;
     exported.missing += listed.refused.len();
     exported.reasons.extend(listed.refused.iter().map(Reason::from));
+    exported.reasons.extend(skips.reasons.iter().cloned());
     Ok(exported)
 }
 
@@ -161,7 +195,12 @@ fn report(reported: &mut Vec<String>, collected: &Result<Exported, ClientError>)
 }
 
 /// The page about the last look at the cluster. Without an answer it shows no groups, because old numbers would look like new ones.
-fn last(collected: Result<Exported, ClientError>, took: Duration, started_at: SystemTime) -> Last {
+fn last(
+    collected: Result<Exported, ClientError>,
+    took: Duration,
+    started_at: SystemTime,
+    is_recorder_current: Option<bool>,
+) -> Last {
     let problem = collected.as_ref().err().map(ToString::to_string);
     let exported = collected.ok();
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -169,6 +208,7 @@ fn last(collected: Result<Exported, ClientError>, took: Duration, started_at: Sy
         page.write_one(&UP, exported.is_some())?;
         page.write_one(&DURATION, took.as_secs_f64())?;
         page.write_one(&COLLECTED, now.as_secs_f64())?;
+        is_recorder_current.map_or(Ok(()), |is_current| page.write_one(&RECORDER_CURRENT, is_current))?;
         write_process(page, started_at)?;
         match &exported {
             Some(exported) => {
