@@ -14,6 +14,7 @@ mod config_changes;
 mod errors;
 mod fetch_sessions;
 mod handlers;
+mod history_logs;
 pub mod import;
 pub mod input;
 pub mod metrics;

@@ -4,7 +4,7 @@
 //! with `milepost_`.
 
 use std::fmt;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use milepost_coordinator::PartitionStates;
 use milepost_groups::{GroupState, GroupType};
@@ -15,7 +15,7 @@ use milepost_model::Room;
 use milepost_storage::Space;
 use milepost_wire::ApiKey;
 
-use crate::node::{ClusterCounts, Counters, Metrics, ServerState, TakeoverCause, type_name};
+use crate::node::{ClusterCounts, Counters, HistoryCounts, Metrics, ServerState, TakeoverCause, type_name};
 
 const BUILD: Metric = Metric::gauge("milepost_build_info", &["version"], "1 for the version of the server.");
 const READY: Metric = Metric::gauge("milepost_ready", &[], "1 if clients can connect, as /readyz says.");
@@ -111,6 +111,24 @@ const EXPIRED_IDS: Metric = Metric::counter(
     &[],
     "Transactional ids that were removed after transactional.id.expiration.ms.",
 );
+const HISTORY_STATE: Metric = Metric::gauge(
+    "milepost_history_state",
+    &["state"],
+    "1 for the state of the history of positions: recording, off or damaged.",
+);
+const HISTORY_EVENTS: Metric = Metric::counter(
+    "milepost_history_events_total",
+    &["kind"],
+    "Events that the history has recorded, such as reset, deletion or expiry.",
+);
+const HISTORY_GAPS: Metric =
+    Metric::counter("milepost_history_gaps_total", &[], "Times in which the history may lack events.");
+const HISTORY_SIZE: Metric =
+    Metric::gauge("milepost_history_size_bytes", &["tier"], "Size of the history: events, coarse or fine.");
+const HISTORY_MEMORY: Metric =
+    Metric::gauge("milepost_history_memory_bytes", &[], "Estimated memory of the history.");
+const HISTORY_BEHIND: Metric =
+    Metric::gauge("milepost_history_behind_seconds", &[], "How far the history is behind the commits.");
 const NODE: Metric =
     Metric::gauge("milepost_cluster_server_info", &["name"], "1 for the name of this server in its cluster.");
 const SERVERS: Metric = Metric::gauge(
@@ -210,6 +228,12 @@ const SERVER_METRICS: &[Metric] = &[
     GROUPS,
     TRANSACTIONS,
     EXPIRED_IDS,
+    HISTORY_STATE,
+    HISTORY_EVENTS,
+    HISTORY_GAPS,
+    HISTORY_SIZE,
+    HISTORY_MEMORY,
+    HISTORY_BEHIND,
     NODE,
     SERVERS,
     TAKEOVERS,
@@ -249,6 +273,7 @@ pub(crate) fn write(page: &mut Page<'_>, metrics: Option<&Metrics>, started: Sys
     write_memory(page, &metrics.counters)?;
     write_groups(page, &metrics.counters)?;
     write_transactions(page, &metrics.counters)?;
+    write_history(page, metrics.counters.history.as_ref())?;
     write_cluster(page, metrics.counters.cluster.as_ref())?;
     let partitions = metrics.collected.partition_totals();
     page.write_one(&OFFLINE, partitions.offline)?;
@@ -311,6 +336,7 @@ fn write_storage(page: &mut Page<'_>, counters: &Counters) -> fmt::Result {
 fn write_memory(page: &mut Page<'_>, counters: &Counters) -> fmt::Result {
     let (limits, stored) = (&counters.memory_limits, &counters.stored);
     let parts = limits.of_buffers().into_iter().chain(limits.state_bytes.map(|bytes| ("state", bytes)));
+    let parts = parts.chain([("history", limits.history_bytes)]);
     page.write(&MEMORY_LIMIT, parts.map(|(part, bytes)| ([part.into()], bytes.into())))?;
     let state = [
         ("groups", stored.groups_bytes),
@@ -321,6 +347,20 @@ fn write_memory(page: &mut Page<'_>, counters: &Counters) -> fmt::Result {
     ];
     write_each(page, &MEMORY_STATE, state.map(|(of, bytes)| (of, bytes as u64)))?;
     page.write_one(&MEMORY_FULL, counters.room != Room::Plenty)
+}
+
+fn write_history(page: &mut Page<'_>, history: Option<&HistoryCounts>) -> fmt::Result {
+    let labelled = |(label, number): (&'static str, u64)| ([Label::from(label)], Value::from(number));
+    let states = history.into_iter().flat_map(|HistoryCounts { is_recording, is_damaged, .. }| {
+        [("recording", *is_recording), ("off", !is_recording && !is_damaged), ("damaged", *is_damaged)]
+    });
+    page.write(&HISTORY_STATE, states.map(|(state, holds)| labelled((state, holds.into()))))?;
+    page.write(&HISTORY_EVENTS, history.into_iter().flat_map(|history| history.events).map(labelled))?;
+    page.write(&HISTORY_GAPS, history.map(|history| ([], history.gaps.into())))?;
+    page.write(&HISTORY_SIZE, history.into_iter().flat_map(|history| history.sizes_bytes).map(labelled))?;
+    page.write(&HISTORY_MEMORY, history.map(|history| ([], history.memory_bytes.into())))?;
+    let behind = history.map(|history| Duration::from_millis(history.behind_ms));
+    page.write(&HISTORY_BEHIND, behind.map(|behind| ([], behind.as_secs_f64().into())))
 }
 
 fn write_cluster(page: &mut Page<'_>, cluster: Option<&ClusterCounts>) -> fmt::Result {

@@ -98,7 +98,7 @@ fn the_table_of_metrics_has_all_of_them() {
 fn the_table_of_apis_is_the_one_served() {
     let expected: Vec<String> = ADVERTISED
         .iter()
-        .filter(|range| !range.key.is_for_clusters())
+        .filter(|range| !range.key.is_own())
         .map(|range| {
             let versions = match (range.min_served, range.max) {
                 (min, max) if min == max => max.to_string(),

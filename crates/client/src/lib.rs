@@ -18,6 +18,7 @@ pub mod epochs;
 mod error;
 mod group;
 pub mod groups;
+pub mod history;
 mod isolation;
 mod leaders;
 mod metadata;

@@ -107,6 +107,11 @@ impl<S: Shard> Coordinators<S> {
         Some(self.shards[self.index(partition)?].status())
     }
 
+    /// The offset that the next record of a shard gets; `None` unless the shard is loaded.
+    pub fn next_offset(&self, partition: PartitionIndex) -> Option<Offset> {
+        self.shards[self.index(partition)?].next_offset()
+    }
+
     /// The shards, in the order of their partitions.
     pub fn shards(&self) -> impl Iterator<Item = &ShardRuntime<S>> {
         self.shards.iter()

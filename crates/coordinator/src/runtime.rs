@@ -142,6 +142,10 @@ impl<S: Shard> ShardRuntime<S> {
         }
     }
 
+    pub(crate) fn next_offset(&self) -> Option<Offset> {
+        if let State::Active(active) = &self.state { Some(active.batch.next()) } else { None }
+    }
+
     /// Whether [`ShardRuntime::flush`] has something to append.
     pub(crate) fn has_open_batch(&self) -> bool {
         matches!(&self.state, State::Active(active) if !active.batch.is_empty())

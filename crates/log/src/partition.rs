@@ -81,6 +81,8 @@ pub struct PartitionLog {
     removals: usize,
     /// The number of readers that need the segments to stay in place.
     pins: u32,
+    /// The cleaner leaves the records from this offset on.
+    uncleaned_from: Option<Offset>,
     /// A cleaning up to this offset was requested, whatever the settings are.
     cleaning_wanted: Option<Offset>,
     /// Why the cleaner skips the log, if it does.
@@ -123,6 +125,7 @@ impl PartitionLog {
             replacement: None,
             removals: 0,
             pins: 0,
+            uncleaned_from: None,
             cleaning_wanted: None,
             uncleanable: None,
         }

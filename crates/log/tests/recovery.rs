@@ -556,3 +556,22 @@ fn a_start_on_a_full_disk_completes_the_indexes_with_the_reserve() {
     assert_eq!((report.batches_restored, report.offline), (1, Vec::new()));
     assert_eq!(read_all(&mut set, id).len(), 2);
 }
+
+#[test]
+fn a_partition_with_the_id_of_a_deleted_one_gets_none_of_its_batches() {
+    let system = SimulatedFileSystem::new(1);
+    let (mut set, _) = open_simulated(&system);
+    let id = create(&mut set, 1, small_segments());
+    append(&mut set, id, &numbered(5, 0, 0, &[b"old", b"older"])).expect("appends");
+    settle(&mut set, now(1));
+    set.delete_partition(id);
+    settle(&mut set, now(2));
+    drop(set);
+    let (mut set, _) = open_simulated(&system);
+    create(&mut set, 1, small_segments());
+    append(&mut set, id, &numbered(6, 0, 0, &[b"new"])).expect("appends");
+    settle(&mut set, now(3));
+    drop(set);
+    let (mut set, _) = open_simulated(&system);
+    assert_eq!(read_all(&mut set, id), [(0, b"new".to_vec())]);
+}

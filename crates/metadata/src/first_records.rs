@@ -10,7 +10,7 @@ use milepost_log::{CleanupPolicy, LogSet, PartitionConfig};
 use milepost_model::{Now, PartitionIndex, TopicId, TopicPartition};
 
 use crate::image::{MetadataRecord, Topic};
-use crate::metadata_log::{METADATA_PARTITION, MetadataLog, ProposeError};
+use crate::metadata_log::{HISTORY_TOPIC, METADATA_PARTITION, MetadataLog, ProposeError};
 
 /// The topic that holds committed offsets and groups.
 pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
@@ -89,10 +89,16 @@ impl MetadataLog {
 
     /// The same for one log.
     pub fn remove_if_orphan(&self, logs: &mut LogSet, id: TopicPartition) {
-        if id != METADATA_PARTITION && self.image().topic_by_id(id.topic).is_none() {
+        if self.is_orphan(id) {
             tracing::info!("deleting partition {id}: its topic was deleted");
             logs.delete_partition(id);
         }
+    }
+
+    /// Whether a log has no topic, and is none of the server's own.
+    #[must_use]
+    pub fn is_orphan(&self, id: TopicPartition) -> bool {
+        id != METADATA_PARTITION && id.topic != HISTORY_TOPIC && self.image().topic_by_id(id.topic).is_none()
     }
 
     /// Proposes the missing records: the cluster's id, which `new_cluster_id` creates, and the topic of committed offsets.

@@ -22,7 +22,7 @@ pub use first_records::{
     new_offsets_topic, offsets_partition_config, random_uuid,
 };
 pub use format_level::{
-    FORMAT_LEVEL_MAX, FORMAT_LEVEL_MIN, GROUP_RETENTION_FROM_LEVEL, TAKEOVERS_FROM_LEVEL,
+    FORMAT_LEVEL_MAX, FORMAT_LEVEL_MIN, GROUP_RETENTION_FROM_LEVEL, HISTORY_FROM_LEVEL, TAKEOVERS_FROM_LEVEL,
 };
 pub use image::{
     BrokerConfigs, ClientEntity, ClientQuotas, EntityName, GroupConfigs, InvalidRecord, MetadataChange,
@@ -30,6 +30,6 @@ pub use image::{
 };
 pub use load::{LoadError, MetadataLoad};
 pub use metadata_log::{
-    MAX_PENDING_PROPOSALS, METADATA_DIRECTORY, METADATA_PARTITION, MetadataLog, ProposeError,
+    HISTORY_TOPIC, MAX_PENDING_PROPOSALS, METADATA_DIRECTORY, METADATA_PARTITION, MetadataLog, ProposeError,
 };
 pub use milepost_records::metadata::Takeover;

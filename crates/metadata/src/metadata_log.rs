@@ -25,6 +25,9 @@ pub const METADATA_PARTITION: TopicPartition = TopicPartition {
     partition: PartitionIndex(0),
 };
 
+/// The id of the logs with the history of positions, which have no topic either. No random UUID has these bytes.
+pub const HISTORY_TOPIC: TopicId = TopicId(*b"milepost-history");
+
 /// The folder of the metadata log.
 pub const METADATA_DIRECTORY: &str = "__milepost_metadata-0";
 

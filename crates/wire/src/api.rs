@@ -29,9 +29,9 @@ use crate::messages::{
     list_transactions::ListTransactionsRequest, metadata::MetadataRequest,
     offset_commit::OffsetCommitRequest, offset_delete::OffsetDeleteRequest, offset_fetch::OffsetFetchRequest,
     offset_for_leader_epoch::OffsetForLeaderEpochRequest, produce::ProduceRequest,
-    sasl_authenticate::SaslAuthenticateRequest, sasl_handshake::SaslHandshakeRequest,
-    sync_group::SyncGroupRequest, txn_offset_commit::TxnOffsetCommitRequest,
-    write_txn_markers::WriteTxnMarkersRequest,
+    read_history::ReadHistoryRequest, sasl_authenticate::SaslAuthenticateRequest,
+    sasl_handshake::SaslHandshakeRequest, sync_group::SyncGroupRequest,
+    txn_offset_commit::TxnOffsetCommitRequest, write_txn_markers::WriteTxnMarkersRequest,
 };
 use crate::reader::Reader;
 use crate::schema::Message;
@@ -210,6 +210,7 @@ apis! {
     DescribeTopicPartitions = 75, advertised 0, served 0 - 0, flexible Some(0), DescribeTopicPartitionsRequest<'a>;
     DescribeServers      = 32000, advertised 0, served 0 - 0, flexible Some(0), DescribeServersRequest;
     AlterCluster         = 32001, advertised 0, served 0 - 0, flexible Some(0), AlterClusterRequest<'a>;
+    ReadHistory          = 32002, advertised 0, served 0 - 0, flexible Some(0), ReadHistoryRequest<'a>;
 
     @known
     ShareGroupDescribe   = 77, known 1 - 1, flexible Some(0);
@@ -224,7 +225,13 @@ impl ApiKey {
         self as i16
     }
 
-    /// Whether the API is not one of Kafka's. Only the servers of a cluster advertise it.
+    /// Whether the API is not one of Kafka's.
+    #[must_use]
+    pub const fn is_own(self) -> bool {
+        self.code() >= Self::DescribeServers.code()
+    }
+
+    /// Whether only the servers of a cluster advertise the API.
     #[must_use]
     pub const fn is_for_clusters(self) -> bool {
         matches!(self, Self::DescribeServers | Self::AlterCluster)

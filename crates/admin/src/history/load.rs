@@ -17,7 +17,7 @@ use super::offsets_log::{self, Asking, Ends, Retentions, TOPIC};
 /// The longest time between two samples of a recorder for a folder or topic.
 pub const INTERVAL_MS_MAX: i64 = 600_000;
 /// A recorder that catches up writes samples long after their time, for at most about this long.
-const CATCH_UP_MS: i64 = 3_600_000;
+pub const CATCH_UP_MS: i64 = 3_600_000;
 const WAIT: Duration = Duration::from_millis(200);
 
 /// What a command needs from a history.

@@ -107,7 +107,7 @@ impl Needs {
                 Self { group: READ, ..NONE }
             }
             ApiKey::OffsetCommit => Self { group: READ, topic: READ, ..NONE },
-            ApiKey::OffsetFetch | ApiKey::ConsumerGroupDescribe => {
+            ApiKey::OffsetFetch | ApiKey::ConsumerGroupDescribe | ApiKey::ReadHistory => {
                 Self { group: DESCRIBE, topic: DESCRIBE, ..NONE }
             }
             ApiKey::OffsetDelete => Self { group: DELETE, topic: READ, ..NONE },

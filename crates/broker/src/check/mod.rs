@@ -25,6 +25,7 @@ use milepost_transactions::{TransactionSettings, Transactions};
 
 pub use rules::{RULES, Rule, Severity};
 
+use crate::history_logs;
 use crate::storage::settings_of_views;
 use crate::topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 
@@ -283,8 +284,7 @@ fn check_logs(
     }
     let Some(image) = image else { return };
     if journal == Journal::Complete {
-        for id in all.iter().filter(|id| **id != METADATA_PARTITION && image.topic_by_id(id.topic).is_none())
-        {
+        for id in all.iter().filter(|id| metadata.as_ref().is_some_and(|metadata| metadata.is_orphan(**id))) {
             let folder = logs.log(*id).map(|log| log.directory().to_owned());
             checked.add(Finding {
                 file: folder,
@@ -369,6 +369,8 @@ impl Subject {
     fn new(image: Option<&MetadataImage>, id: TopicPartition) -> Self {
         let topic = if id == METADATA_PARTITION {
             METADATA_DIRECTORY.rsplit_once('-').map(|(topic, _)| topic.to_owned())
+        } else if let Some(tier) = history_logs::tier_of(id) {
+            Some(history_logs::name(tier))
         } else {
             image.and_then(|image| image.topic_by_id(id.topic)).map(|topic| topic.name.clone())
         };

@@ -16,6 +16,9 @@ const CLEANER: &str = "log.cleaner.dedupe.buffer.size";
 const CEILING_BYTES_MIN: usize = 16 << 20;
 /// The size of all fetch sessions together, if the ceiling allows it.
 const FETCH_SESSIONS_BYTES: usize = 64 << 20;
+/// The memory of the history of positions is that of the state divided by this number, up to the second one.
+const HISTORY_PARTS: usize = 8;
+const HISTORY_BYTES: usize = 512 << 20;
 
 /// The most memory that each part of the server takes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -30,6 +33,8 @@ pub struct MemoryLimits {
     pub acls_bytes: usize,
     /// The newest records, for consumers at the end of a partition.
     pub recent_records_bytes: usize,
+    /// The history of positions; 0 if it is turned off.
+    pub history_bytes: usize,
     /// Groups, offsets, topics, producers and transactional ids; `None` without a ceiling.
     pub state_bytes: Option<usize>,
     /// One request, or its answer, while the server handles it; `None` without a ceiling.
@@ -40,7 +45,7 @@ impl MemoryLimits {
     /// What messages call [`MemoryLimits::one_request_bytes`].
     pub(crate) const ONE_REQUEST: &str = "a quarter of milepost.memory.max.bytes";
 
-    /// Reads the limits out of checked values. The state gets at least a quarter of the ceiling, whatever the other settings are.
+    /// Reads the limits out of checked values. The state and its history get at least a quarter of the ceiling, whatever the other settings are.
     pub(super) fn read(values: &Values) -> Self {
         // The last quarter of the machine is for what is not counted: the program, connections, indexes, and gaps in the heap.
         let of_machine = values.machine_bytes.map(|bytes| (bytes / 4 * 3).max(CEILING_BYTES_MIN));
@@ -51,8 +56,11 @@ impl MemoryLimits {
         let needed = 2 * Self::buffers(&Values::default(), |bytes| bytes).buffers_bytes();
         let share = |bytes: usize| (bytes as u128 * ceiling.min(needed) as u128 / needed as u128) as usize;
         let buffers = Self::buffers(values, share);
+        let rest_bytes = ceiling.saturating_sub(buffers.buffers_bytes()).max(ceiling / 4);
+        let history_bytes = buffers.history_bytes.min(rest_bytes / HISTORY_PARTS);
         Self {
-            state_bytes: Some(ceiling.saturating_sub(buffers.buffers_bytes()).max(ceiling / 4)),
+            history_bytes,
+            state_bytes: Some(rest_bytes - history_bytes),
             one_request_bytes: Some(ceiling / 4),
             ..buffers
         }
@@ -64,7 +72,9 @@ impl MemoryLimits {
             let bytes = bytes(values, name).expect("the kind bounds it from below");
             if values.get(broker_setting(name)).1 == Source::Default { share(bytes) } else { bytes }
         };
+        let has_history = values.get(broker_setting("milepost.history.enable")).0.trim() == "true";
         Self {
+            history_bytes: if has_history { HISTORY_BYTES } else { 0 },
             requests_bytes: setting(REQUESTS),
             cleaner_bytes: setting(CLEANER),
             fetch_sessions_bytes: share(FETCH_SESSIONS_BYTES),
@@ -75,7 +85,7 @@ impl MemoryLimits {
         }
     }
 
-    /// The names and limits of all parts but the state.
+    /// The names and limits of all parts but the state and its history.
     pub(crate) fn of_buffers(&self) -> [(&'static str, usize); 5] {
         [
             ("requests", self.requests_bytes),
@@ -180,16 +190,17 @@ mod tests {
         let unlimited = limits(None, &[]).unwrap();
         assert_eq!(unlimited.state_bytes, None);
         let large = MemoryLimits {
-            state_bytes: Some((3_072 - 776) * MIB),
+            history_bytes: 287 * MIB,
+            state_bytes: Some((3_072 - 776 - 287) * MIB),
             one_request_bytes: Some(768 * MIB),
             ..unlimited
         };
         assert_eq!(limits(Some(4_096), &[]), Ok(large));
         let small = limits(Some(4_096), &[(CEILING, 388)]).unwrap();
         assert_eq!((small.requests_bytes, small.acls_bytes), (128 * MIB, 16 * MIB));
-        assert_eq!((small.buffers_bytes(), small.state_bytes), (194 * MIB, Some(194 * MIB)));
+        assert_eq!((small.buffers_bytes(), small.state_bytes), (194 * MIB, Some(194 * MIB / 8 * 7)));
         let set = limits(None, &[(CEILING, 388), (REQUESTS, 200)]).unwrap();
-        assert_eq!((set.requests_bytes, set.state_bytes), (200 * MIB, Some(122 * MIB)));
+        assert_eq!((set.requests_bytes, set.state_bytes), (200 * MIB, Some(122 * MIB / 8 * 7)));
     }
 
     #[test]
@@ -197,7 +208,7 @@ mod tests {
         let error = limits(None, &[(CEILING, 400), (REQUESTS, 300)]).unwrap_err();
         assert!(error.contains(CEILING) && error.contains("queued.max.request.bytes (314572800)"), "{error}");
         assert!(limits(None, &[(CEILING, 15)]).unwrap_err().contains("at least 16777216"));
-        assert_eq!(limits(Some(1_024), &[(REQUESTS, 2_000)]).unwrap().state_bytes, Some(192 * MIB));
+        assert_eq!(limits(Some(1_024), &[(REQUESTS, 2_000)]).unwrap().state_bytes, Some(168 * MIB));
     }
 
     #[test]

@@ -25,11 +25,15 @@ pub(super) const fn setting(
     Setting { name, kind, default, documentation }
 }
 
-/// Two parts of a table as one, which has `ROWS` rows.
-pub(super) const fn joined<const ROWS: usize>(first: &[Setting], second: &[Setting]) -> [Setting; ROWS] {
-    let mut all = [first[0]; ROWS];
-    let (begin, end) = all.split_at_mut(first.len());
-    begin.copy_from_slice(first);
-    end.copy_from_slice(second);
+/// The parts of a table as one, which has `ROWS` rows.
+pub(super) const fn joined<const ROWS: usize>(mut parts: &[&[Setting]]) -> [Setting; ROWS] {
+    let mut all = [parts[0][0]; ROWS];
+    let mut rest = all.as_mut_slice();
+    while let [part, later @ ..] = parts {
+        let (rows, after) = rest.split_at_mut(part.len());
+        rows.copy_from_slice(part);
+        (rest, parts) = (after, later);
+    }
+    assert!(rest.is_empty(), "the parts have fewer rows");
     all
 }

@@ -1,5 +1,6 @@
 //! The table of broker settings. Names, defaults and bounds are Kafka's unless the text says otherwise.
 
+use super::history::HISTORY_SETTINGS;
 use super::kind::{COUNT, INT_MAX, Kind, MS_INT, MS_LONG};
 use super::setting::{Setting, joined, setting};
 use super::transaction_settings::TRANSACTION_SETTINGS;
@@ -9,10 +10,11 @@ const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.Standard
 
 /// Every broker setting, sorted by name.
 pub const BROKER_SETTINGS: &[Setting] =
-    &joined::<{ GENERAL.len() + TRANSACTION_SETTINGS.len() }>(GENERAL, TRANSACTION_SETTINGS);
+    &joined::<ROWS>(&[FIRST, HISTORY_SETTINGS, LATER, TRANSACTION_SETTINGS]);
+const ROWS: usize = FIRST.len() + HISTORY_SETTINGS.len() + LATER.len() + TRANSACTION_SETTINGS.len();
 
-/// All but those of transactions.
-const GENERAL: &[Setting] = &[
+/// Those before the settings of the history.
+const FIRST: &[Setting] = &[
     setting(
         "advertised.listeners",
         Kind::Text,
@@ -347,6 +349,10 @@ const GENERAL: &[Setting] = &[
         "2147483647",
         "Maximum number of commits per second of each group. Above it, the server tells the group's members to wait. This setting does not exist in Kafka.",
     ),
+];
+
+/// Those between the settings of the history and those of transactions.
+const LATER: &[Setting] = &[
     setting(
         "milepost.memory.max.bytes",
         Kind::Long { min: -1, max: i64::MAX },

@@ -9,6 +9,7 @@ use milepost_login::scram::SALT_BYTES;
 use super::audit::AuditSettings;
 use super::connections::{ConnectionLimits, limit};
 use super::error::ConfigError;
+use super::history::HistorySettings;
 use super::listeners::{Listener, Listeners};
 use super::lookup::broker_setting;
 use super::memory::MemoryLimits;
@@ -67,6 +68,8 @@ pub struct BrokerSettings {
     pub monitoring: MonitoringSettings,
     /// Where the audit log is written; `None`: there is none.
     pub audit: Option<AuditSettings>,
+    /// The history of positions.
+    pub history: HistorySettings,
     /// Maximum number of commits per second of each group; `None` for no limit.
     pub group_commits_per_second: Option<f64>,
     /// The shortest session timeout that a member of a group can have.
@@ -185,6 +188,7 @@ impl BrokerSettings {
             connections: ConnectionLimits::read(&text)?,
             monitoring: MonitoringSettings::read(&text)?,
             audit: AuditSettings::read(&text),
+            history: HistorySettings::read(&text),
             group_commits_per_second: limit(int("milepost.group.commits.per.second")).map(f64::from),
             session_min_ms: ms("group.min.session.timeout.ms")
                 .min(ms("group.consumer.min.session.timeout.ms")),

@@ -64,6 +64,7 @@ mod offset_delete;
 mod offset_fetch;
 mod offset_for_leader_epoch;
 mod produce;
+mod read_history;
 mod sasl_authenticate;
 mod sasl_handshake;
 mod sync_group;
@@ -197,6 +198,7 @@ fn handle_body(node: &mut Node, context: Context<'_>, body: RequestBody<'_>) -> 
         Body::DescribeCluster(request) => describe_cluster::handle(node, context, &request),
         Body::DescribeServers(request) => describe_servers::handle(node, context, &request),
         Body::AlterCluster(request) => alter_cluster::handle(node, context, &request),
+        Body::ReadHistory(request) => read_history::handle(node, context, &request),
         Body::Produce(request) => produce::handle(node, context, &request),
         Body::Fetch(request) => fetch::handle(node, context, &request),
         Body::ListOffsets(request) => list_offsets::handle(node, context, &request),

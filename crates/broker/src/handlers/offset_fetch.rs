@@ -107,7 +107,23 @@ fn ask(
             Some(permit.ask(|group_id| Request::OffsetFetch(group.request(group_id, stability))))
         })
         .collect();
-    node.ask_all(now, key, parts, move |node, now, key, results| then(node, now, key, &asked, results));
+    node.ask_all(now, key, parts, move |node, now, key, results| {
+        note_missing(node, key, &asked, &results);
+        then(node, now, key, &asked, results);
+    });
+}
+
+/// Tells the history of the named partitions without an offset. A consumer then begins where its settings say.
+fn note_missing(node: &mut Node, key: &RequestKey, asked: &Asked, results: &GroupResults) {
+    for (group, result) in asked.0.iter().filter(|group| group.denied.is_none()).zip(results) {
+        let Ok(Reply::OffsetFetch(offsets)) = result else { continue };
+        let topics = group.topics.iter().flatten().filter(|topic| topic.known.is_ok());
+        let named = topics
+            .flat_map(|topic| topic.partitions.iter().map(|index| (&*topic.name, PartitionIndex(*index))));
+        let missing =
+            named.zip(offsets).filter_map(|(named, offset)| matches!(offset, Ok(None)).then_some(named));
+        node.note_missing_offsets(key, &group.group_id, missing);
+    }
 }
 
 impl AskedGroup {

@@ -11,15 +11,17 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use milepost_batch::BatchView;
-use milepost_log::{LogKind, PartitionConfig, PartitionRemains, read_remains};
+use milepost_history::{Gap, GapReason, Recorder, Settings, Tier};
+use milepost_log::{AppendOrigin, LogKind, PartitionConfig, PartitionRemains, read_remains};
 use milepost_metadata::{METADATA_DIRECTORY, METADATA_PARTITION, MetadataLog, MetadataRecord, Topic};
-use milepost_model::{LeaderEpoch, Now, Offset, ProducerId, TopicId, TopicPartition};
+use milepost_model::{LeaderEpoch, Now, Offset, ProducerId, Timestamp, TopicId, TopicPartition};
 use milepost_storage::{AcquireError, FileName, RecoveredRound};
 
 use super::error::{of_append, of_read};
 use super::target::{PRODUCER_ID_GAP, TOPICS_PER_BATCH, Target, filler};
 use super::{ImportError, Progress, Stage};
 use crate::config::BrokerSettings;
+use crate::history_logs;
 use crate::topics::{TRANSACTIONS_TOPIC, check_name, new_transactions_topic};
 
 /// Clients ignore a leader epoch below one that they have seen, and the store may have lost the newest ones.
@@ -77,9 +79,9 @@ pub fn salvage(
     let metadata = partitions.remove(&METADATA_PARTITION).unwrap_or_default();
     copy.partition(METADATA_PARTITION, METADATA_DIRECTORY, LogKind::Internal, &metadata)?;
     copy.target.metadata = MetadataLog::load(&mut copy.target.logs)?;
-    if copy.target.metadata.image().cluster_id().is_none() {
-        return Err(ImportError::NothingToSalvage);
-    }
+    let cluster_id =
+        copy.target.metadata.image().cluster_id().ok_or(ImportError::NothingToSalvage)?.to_owned();
+    copy.history(&mut partitions, &cluster_id, clock())?;
     copy.restore_topics(&partitions, settings, clock())?;
     let topics: Vec<_> = copy.target.metadata.image().topics().cloned().collect();
     let mut progress = Progress { stage: Stage::Writing, partitions: 0, of: partitions.len(), bytes: 0 };
@@ -112,23 +114,62 @@ struct Cursor<'a> {
     epoch: LeaderEpoch,
     /// Whether offsets before the next batch are lost if it does not follow the last one. Otherwise compaction has removed them.
     is_gap_loss: bool,
+    /// The time of the last batch before the first loss.
+    whole_until: Option<Timestamp>,
+    has_lost: bool,
 }
 
 impl Copy<'_, '_> {
+    /// Copies the logs of the history, and removes them from `partitions`. Events may be lost also at the end of their log, so the history
+    /// gets a gap until now.
+    fn history(
+        &mut self,
+        partitions: &mut BTreeMap<TopicPartition, PartitionRemains>,
+        cluster_id: &str,
+        now: Now,
+    ) -> Result<(), ImportError> {
+        for tier in Tier::ALL {
+            let (id, directory) = (history_logs::partition(tier), history_logs::directory(tier));
+            let Some(remains) = partitions.remove(&id) else { continue };
+            let from = self.partition(id, &directory, history_logs::KIND, &remains)?;
+            if tier == Tier::Events {
+                let mut recorder = Recorder::new(Settings::new(cluster_id, 0));
+                let gap =
+                    Gap { reason: GapReason::Unreadable, from, until: now.wall, source: None, group: None };
+                recorder.mark_gap(&gap, now.wall);
+                for batch in recorder.take_chunks().iter().map(history_logs::batch_of) {
+                    self.target
+                        .logs
+                        .append(id, &batch, AppendOrigin::Coordinator, now)
+                        .map_err(of_append(&directory))?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the time of the last batch before the first loss.
     fn partition(
         &mut self,
         id: TopicPartition,
         directory: &str,
         kind: LogKind,
         from: &PartitionRemains,
-    ) -> Result<(), ImportError> {
+    ) -> Result<Option<Timestamp>, ImportError> {
         // The default settings delete nothing. The server gives each log those of its topic.
         self.target
             .logs
             .create_partition(id, directory, kind, PartitionConfig::default())
             .map_err(of_append(directory))?;
-        let mut cursor =
-            Cursor { id, directory, log_start: from.log_start, epoch: LeaderEpoch(0), is_gap_loss: false };
+        let mut cursor = Cursor {
+            id,
+            directory,
+            log_start: from.log_start,
+            epoch: LeaderEpoch(0),
+            is_gap_loss: false,
+            whole_until: None,
+            has_lost: false,
+        };
         for file in &from.files {
             let pieces = (self.read_file)(file)?;
             for (index, run) in pieces.split(Option::is_none).enumerate() {
@@ -144,7 +185,8 @@ impl Copy<'_, '_> {
         }
         self.fill_up_to(&mut cursor, from.log_start)?;
         self.target.settle(directory)?;
-        self.target.logs.advance_log_start(id, from.log_start).map_err(of_read(directory))
+        self.target.logs.advance_log_start(id, from.log_start).map_err(of_read(directory))?;
+        Ok(cursor.whole_until)
     }
 
     /// Appends the whole batches in these bytes, which may begin and end anywhere. No real batch reaches beyond `end`.
@@ -166,6 +208,9 @@ impl Copy<'_, '_> {
                 continue;
             };
             self.note_gap(cursor, batch.base_offset());
+            if !cursor.has_lost {
+                cursor.whole_until = Some(batch.max_timestamp());
+            }
             cursor.epoch = cursor.epoch.max(batch.leader_epoch());
             self.target.append(cursor.id, batch.bytes(), cursor.directory)?;
             self.bytes += batch.size_bytes() as u64;
@@ -187,6 +232,7 @@ impl Copy<'_, '_> {
     fn note_gap(&mut self, cursor: &mut Cursor<'_>, next: Offset) {
         let offsets = self.target.log_end(cursor.id).max(cursor.log_start)..next;
         if std::mem::take(&mut cursor.is_gap_loss) && !offsets.is_empty() {
+            cursor.has_lost = true;
             let topic = name_in(cursor.directory).to_owned();
             self.found.lost.push(LostOffsets { topic, partition: cursor.id.partition.0, offsets });
         }

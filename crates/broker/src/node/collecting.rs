@@ -51,6 +51,8 @@ pub(super) struct Collecting {
 /// What comes next.
 #[derive(Debug)]
 enum Next {
+    /// The records that the groups after this one have skipped.
+    Skipped(Option<Arc<str>>),
     /// To ask this coordinator for the groups after this one.
     Ask(PartitionIndex, Option<Arc<str>>),
     /// The answer of this coordinator.
@@ -170,7 +172,7 @@ impl Node {
         let series_max = self.settings.monitoring.series_max;
         self.collecting.get_or_insert_with(|| Collecting {
             collected: Collected::new(series_max),
-            next: Next::Ask(PartitionIndex(0), None),
+            next: Next::Skipped(None),
         });
     }
 
@@ -202,6 +204,11 @@ impl Node {
             return;
         };
         match next {
+            Next::Skipped(last) => {
+                let group = owned.history.collect_skipped(last.as_deref(), collected, now.wall, budget);
+                *next =
+                    if group.is_some() { Next::Skipped(group) } else { Next::Ask(PartitionIndex(0), None) };
+            }
             Next::Ask(shard, after) => {
                 let (shard, after) = (*shard, after.take());
                 *next = Next::Answer(shard);

@@ -33,6 +33,8 @@ const SILENT_REQUESTS_MAX: usize = 8192;
 pub const IN_FLIGHT_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// The most unsent bytes of answers of one connection.
 pub const OUTPUT_BYTES_MAX: usize = 8 * 1024 * 1024;
+/// How much of a client id is kept with each request.
+const CLIENT_ID_BYTES_MAX: usize = 255;
 
 #[derive(Debug)]
 enum Slot {
@@ -47,6 +49,8 @@ enum Slot {
 #[derive(Debug)]
 struct Connection {
     session: Rc<Session>,
+    /// That of the last request.
+    client_id: Rc<str>,
     /// `None` if the listener does not want its clients to log in.
     login: Option<Box<Login>>,
     /// The sequence number of the first slot.
@@ -127,6 +131,7 @@ impl Connections {
         let id = ConnectionId(self.next);
         let connection = Connection {
             session: Rc::new(session),
+            client_id: Rc::default(),
             login: login.map(Box::new),
             first: 0,
             slots: VecDeque::new(),
@@ -291,7 +296,13 @@ impl Connections {
         connection.slots.push_back(Slot::Waiting(request_bytes));
         connection.asked_bytes += request_bytes;
         self.memory.note_requests(0, request_bytes);
+        let client_id = header.client_id.unwrap_or_default();
+        let client_id = &client_id[..client_id.floor_char_boundary(CLIENT_ID_BYTES_MAX)];
+        if *connection.client_id != *client_id {
+            connection.client_id = client_id.into();
+        }
         Some(RequestKey {
+            client_id: Rc::clone(&connection.client_id),
             session: Rc::clone(&connection.session),
             connection: id,
             sequence: connection.first + connection.slots.len() as u64 - 1,

@@ -6,7 +6,7 @@ use milepost_model::{Latencies, Room};
 use milepost_storage::{Device, Space};
 use milepost_transactions::TransactionCounts;
 
-use super::{ClusterCounts, LoginCounts, Node, RequestCounts, StoredState};
+use super::{ClusterCounts, HistoryCounts, LoginCounts, Node, RequestCounts, StoredState};
 use crate::config::MemoryLimits;
 
 /// What was counted since the start, and what exists now.
@@ -44,6 +44,8 @@ pub struct Counters {
     pub memory_limits: MemoryLimits,
     /// `None` without a cluster.
     pub cluster: Option<ClusterCounts>,
+    /// The history of positions; `None` while another server owns the journal.
+    pub history: Option<HistoryCounts>,
     /// The storage; `None` while another server owns the journal.
     pub storage: Option<StorageState>,
 }
@@ -87,6 +89,7 @@ impl Node {
             round_time: owned.round_times.latency().clone(),
             group_counts: *owned.coordinators.counts(),
             transaction_counts: transactions.map(|shards| *shards.counts()).unwrap_or_default(),
+            history: Some(owned.history.counts(&owned.logs, self.called_at())),
             storage: Some(StorageState { space: owned.logs.space(), device: owned.logs.device() }),
             ..of_process
         }

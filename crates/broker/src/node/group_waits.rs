@@ -187,7 +187,18 @@ impl Node {
         let wait = GroupWait::Client(key.clone(), respond);
         let tickets = owned.waits.groups.open(wait, parts.len());
         for (ticket, (shard, request)) in tickets.zip(parts) {
+            let moves_offsets = matches!(
+                request,
+                Request::OffsetCommit(_)
+                    | Request::TxnOffsetCommit(_)
+                    | Request::OffsetDelete(_)
+                    | Request::DeleteGroups(_)
+            );
+            let first = owned.coordinators.next_offset(shard).filter(|_| moves_offsets);
             owned.coordinators.submit(&mut owned.logs, now, shard, ticket, request);
+            if let Some((first, end)) = first.zip(owned.coordinators.next_offset(shard)) {
+                owned.history.note_request(key, shard, first..end);
+            }
         }
     }
 

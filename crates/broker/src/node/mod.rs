@@ -28,6 +28,7 @@ mod fetch_budget;
 mod fetch_turns;
 mod fetch_waits;
 mod group_waits;
+mod history;
 mod load_waits;
 mod logins;
 mod long_responses;
@@ -89,6 +90,8 @@ pub use disposal::Disposal;
 pub(crate) use durable_waits::Edge;
 pub(crate) use fetch_waits::{Awaited, FetchWait, UnfinishedFetch, WaitPolicy};
 pub(crate) use group_waits::{GroupResult, GroupResults, ListedGroups};
+pub use history::HistoryCounts;
+pub(crate) use history::{HistoryPage, HistoryQuery};
 pub use logins::LoginCounts;
 use logins::Logins;
 pub(crate) use logins::{mechanism_code, stored};
@@ -412,8 +415,10 @@ impl Node {
                     // It may have written something, or wait itself.
                     return;
                 }
-                self.stopping = Stopping::Checkpointing(now.monotonic.plus_ms(STOP_CHECKPOINT_MS));
-                if let Some(owned) = &mut self.ownership {
+                if let Some(owned) = &mut self.ownership
+                    && owned.history.finish(&owned.logs, now.monotonic)
+                {
+                    self.stopping = Stopping::Checkpointing(now.monotonic.plus_ms(STOP_CHECKPOINT_MS));
                     owned.logs.begin_clean_stop(now);
                 }
             }

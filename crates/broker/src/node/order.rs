@@ -52,7 +52,8 @@ impl Overlap {
             | ApiKey::DescribeProducers
             | ApiKey::Fetch
             | ApiKey::ListOffsets
-            | ApiKey::OffsetForLeaderEpoch => Self::Reads,
+            | ApiKey::OffsetForLeaderEpoch
+            | ApiKey::ReadHistory => Self::Reads,
 
             ApiKey::Produce
             | ApiKey::AddOffsetsToTxn

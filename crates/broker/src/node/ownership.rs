@@ -12,6 +12,7 @@ use milepost_metadata::{MetadataImage, MetadataLog};
 use milepost_model::{Budget, Instant, LeaderEpoch, Now, Shard, TopicPartition};
 use milepost_transactions::Transactions;
 
+use super::history::History;
 use super::markers::MarkerWrites;
 use super::release::SkippedSweeps;
 use super::round_times::RoundTimes;
@@ -34,6 +35,7 @@ pub(super) struct Ownership {
     /// `None` until `__transaction_state` exists.
     pub(super) transactions: Option<Coordinators<Transactions>>,
     pub(super) markers: MarkerWrites,
+    pub(super) history: History,
     pub(super) waits: Waits,
     pub(super) fetch_sessions: FetchSessions,
     pub(super) producer_ids: ProducerIds,
@@ -156,6 +158,7 @@ impl Ownership {
             self.coordinators.next_deadline(),
             self.transactions.as_ref().and_then(Coordinators::next_deadline),
             self.markers.next_deadline(),
+            self.history.next_deadline(),
             self.waits.next_deadline(),
         ];
         Instant::earliest(&deadlines)
@@ -223,7 +226,7 @@ impl Node {
         };
         self.disposal.add(std::mem::replace(&mut self.last_known, last_known));
         self.end_all(now, End::Fenced(&mut ended.waits));
-        let Ownership { logs, metadata, coordinators, transactions, .. } = ended;
-        self.disposal.add((logs, metadata, coordinators, transactions));
+        let Ownership { logs, metadata, coordinators, transactions, history, .. } = ended;
+        self.disposal.add((logs, metadata, coordinators, transactions, history.into_large_parts()));
     }
 }

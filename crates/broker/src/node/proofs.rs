@@ -44,6 +44,7 @@ fn shows_journal(api: ApiKey) -> bool {
         | ApiKey::ListTransactions
         | ApiKey::OffsetFetch
         | ApiKey::OffsetForLeaderEpoch
+        | ApiKey::ReadHistory
         | ApiKey::ShareGroupDescribe
         | ApiKey::StreamsGroupDescribe => true,
 

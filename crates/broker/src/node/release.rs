@@ -53,6 +53,7 @@ impl Node {
                 return done("the end of the ownership");
             }
         }
+        owned.history.note_progress(&progress, now.monotonic);
         self.resume_downloaded(&progress.downloaded);
         if progress.advanced.is_empty() {
             self.continue_woken(&mut budgets.waits);
@@ -106,6 +107,9 @@ impl Node {
             self.logins.awaits_records = false;
         }
         self.disconnect_deleted_users(&changes);
+        if !changes.is_empty() {
+            self.adjust_history(now);
+        }
         changes.into_iter().for_each(|change| self.apply_change(now, change, budget));
         self.update_topic_logs(now, budget);
     }
@@ -122,6 +126,7 @@ impl Node {
                     id: topic.id,
                     without_topic_id: OffsetsWithoutTopicId::Delete,
                 };
+                owned.history.note_topic_deleted(&topic.name, now);
                 owned.topic_logs.delete(topic);
                 owned.coordinators.on_topics_deleted(&mut owned.logs, now, &[deleted].into(), budget);
             }

@@ -24,6 +24,8 @@ pub struct ConnectionId(pub u64);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RequestKey {
     pub(crate) session: Rc<Session>,
+    /// Its beginning, if it is long.
+    pub(crate) client_id: Rc<str>,
     pub(crate) connection: ConnectionId,
     pub(crate) sequence: u64,
     pub(crate) api: ApiKey,
@@ -152,6 +154,7 @@ mod tests {
         let now = Now { monotonic: Instant(0), wall: Timestamp(0) };
         let key = RequestKey {
             session: std::rc::Rc::default(),
+            client_id: "test".into(),
             connection: ConnectionId(1),
             sequence: 0,
             api: ApiKey::SaslAuthenticate,

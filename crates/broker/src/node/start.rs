@@ -12,6 +12,7 @@ use milepost_storage::Engine;
 
 use super::broker_configs::StartValues;
 use super::disposal::Disposal;
+use super::history::History;
 use super::logins::{self, Logins};
 use super::markers::MarkerWrites;
 use super::membership::Membership;
@@ -131,6 +132,7 @@ impl Node {
 
     /// Its time does not depend on the number of topics, because [`OpenedLogs::prepare`] has visited them.
     fn lead(&mut self, opened: OpenedLogs, now: Now) -> Result<(), StartError> {
+        let hash_key = opened.hash_key;
         let Some((mut logs, mut metadata, prepared)) = opened.into_parts() else { return Ok(()) };
         let Prepared { cluster_topics, topic_logs } = prepared;
         self.check_cluster_id(metadata.image().cluster_id())?;
@@ -148,6 +150,7 @@ impl Node {
             logs,
             round_times: RoundTimes::default(),
             metadata,
+            history: History::new(&coordinators, hash_key),
             coordinators,
             transactions: None,
             markers: MarkerWrites::default(),
@@ -172,6 +175,7 @@ impl Node {
         self.ownership = Some(owned);
         self.update_quotas();
         self.update_topic_logs(now, &mut Budget::default());
+        self.adjust_history(now);
         Ok(())
     }
 

@@ -65,6 +65,10 @@ impl Node {
                 break;
             }
         }
+        if self.ownership.as_ref().is_some_and(|owned| owned.history.is_due(now.monotonic)) {
+            self.continue_history(now, clock);
+            done("the history of positions");
+        }
         self.continue_paused_fetches(now, done);
         self.continue_long_responses(now, clock, done);
         self.work_left_at = budgets.upkeep.work_left_at();
@@ -98,6 +102,7 @@ impl Node {
             || owned.has_open_batches()
             || owned.topic_logs.has_work()
             || owned.markers.has_due(now.monotonic)
+            || owned.history.is_due(now.monotonic)
             || owned.logs.is_round_due(now)
             || owned.logs.is_due(now)
     }

@@ -149,7 +149,7 @@ fn a_group_has_its_own_retention_only_once_no_older_server_can_take_over() {
     assert_eq!(retain(&mut Broker::start(&[]), SET, Some("-1")), None, "a single server has no levels");
 }
 
-fn upgrade(broker: &mut Broker, format_level: i16) -> Option<String> {
+pub(crate) fn upgrade(broker: &mut Broker, format_level: i16) -> Option<String> {
     let frame = broker.ask(0, &AlterClusterRequest { action: UPGRADE, format_level, ..Default::default() });
     frame.read::<AlterClusterResponse<'_>>().error_message.map(str::to_owned)
 }

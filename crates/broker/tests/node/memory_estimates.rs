@@ -33,7 +33,8 @@ fn sizes(create: Create, count: usize) -> (f64, f64) {
             broker.pass_ms(1_100);
         }
     }
-    let estimate = broker.counters().stored.total_bytes();
+    let counters = broker.counters();
+    let estimate = counters.stored.total_bytes() + counters.history.map_or(0, |history| history.memory_bytes);
     let node = broker.take_node();
     let freed = allocation_counter::measure(move || drop(node));
     (estimate as f64, -(freed.bytes_current + freed.count_current * OVERHEAD_BYTES) as f64)

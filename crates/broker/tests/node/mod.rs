@@ -26,6 +26,7 @@ mod group_admin;
 mod group_configs;
 mod harness;
 mod held_offline;
+mod history;
 mod known_bugs;
 mod known_holes;
 mod large_batches;

@@ -67,6 +67,7 @@ use milepost_wire::messages::offset_for_leader_epoch::{
     OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
 use milepost_wire::messages::produce::{ProduceRequest, ProduceResponse};
+use milepost_wire::messages::read_history::ReadHistoryRequest;
 use milepost_wire::messages::sasl_authenticate::SaslAuthenticateRequest;
 use milepost_wire::messages::sasl_handshake::SaslHandshakeRequest;
 use milepost_wire::messages::txn_offset_commit::{
@@ -294,6 +295,8 @@ fn of_the_cluster() -> Vec<(ApiKey, Ask)> {
         // Later versions tell the time.
         one(ApiKey::DescribeQuorum, 0, DescribeQuorumRequest { topics: vec![quorum] }),
         one(ApiKey::DescribeServers, 0, DescribeServersRequest::default()),
+        // Behind the end of its log, because the history follows the other requests in the background.
+        one(ApiKey::ReadHistory, 0, ReadHistoryRequest { offset: i64::MAX, ..Default::default() }),
         one(ApiKey::AlterCluster, 0, AlterClusterRequest::default()),
         one(ApiKey::ListConfigResources, 1, ListConfigResourcesRequest::default()),
         one(ApiKey::DescribeClientQuotas, 1, DescribeClientQuotasRequest::default()),

@@ -165,6 +165,7 @@ fn meaning(topic: &str) -> &'static str {
         "__consumer_offsets" => "; groups may have gone back to earlier committed offsets",
         "__transaction_state" => "; transactions may hang",
         "__milepost_metadata" => "; check the topics, settings, users and ACLs that were changed last",
+        "__milepost_history_events" => "; the history of positions lacks some events",
         _ => "",
     }
 }

@@ -1,6 +1,7 @@
 //! Finds the history of a cluster, and reads what a command needs from it. Every command gets a history through [`RecordedFlags::load`].
 
 mod flags;
+mod server;
 
 use std::fmt;
 use std::hash::{BuildHasher as _, RandomState};
@@ -98,7 +99,10 @@ pub(crate) fn load(
     let (reader, began) = (wanted.reader(&cluster_id), clock::now());
     let (extent, found) = Default::default();
     let mut loading = Loading { cluster, cluster_id, wanted, began, reader, extent, found };
-    let mut kept = loading.find(named)?;
+    if named.is_none() {
+        loading.read_server()?;
+    }
+    let mut kept = if loading.found.is_current { None } else { loading.find(named)? };
     if let Some(kept) = &mut kept {
         loading.read_kept(kept)?;
     }

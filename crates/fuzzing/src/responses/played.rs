@@ -64,10 +64,9 @@ fn apis() -> impl Iterator<Item = &'static ApiVersionRange> {
     ADVERTISED.iter().chain(KNOWN)
 }
 
-/// The byte that names an API in an input. Those of clusters begin at 200.
+/// The byte that names an API in an input. Those that Kafka lacks begin at 200.
 pub(super) fn byte_of(api: ApiKey) -> u8 {
-    let code =
-        if api.is_for_clusters() { api.code() - ApiKey::DescribeServers.code() + 200 } else { api.code() };
+    let code = if api.is_own() { api.code() - ApiKey::DescribeServers.code() + 200 } else { api.code() };
     u8::try_from(code).expect("the numbers of APIs are small")
 }
 

@@ -116,7 +116,8 @@ impl ClusterTopics {
     }
 
     /// The settings of a group.
-    pub(crate) fn config_of(&self, group: &str) -> GroupConfig {
+    #[must_use]
+    pub fn config_of(&self, group: &str) -> GroupConfig {
         let (own, default) =
             (self.group_configs.get(group).copied().unwrap_or_default(), self.default_config);
         GroupConfig {

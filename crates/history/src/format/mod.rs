@@ -84,7 +84,8 @@ pub struct ChunkHeader {
     pub written: Timestamp,
     pub(crate) writer: u32,
     checksum: u32,
-    entries_bytes: usize,
+    /// The length of its entries without compression. The time to read it depends on that.
+    pub entries_bytes: usize,
 }
 
 impl ChunkHeader {

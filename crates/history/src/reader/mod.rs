@@ -121,6 +121,12 @@ impl Reader {
         })
     }
 
+    /// The topics whose logs the reader wants so far.
+    #[must_use]
+    pub fn topics(&self) -> &BTreeSet<String> {
+        &self.query.topics
+    }
+
     /// Takes an event that a recorder has just written, without its chunk.
     pub fn take_event(&mut self, event: Event) {
         event.moves.iter().for_each(|one| want(&mut self.query, &one.place.topic));

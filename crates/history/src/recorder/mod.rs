@@ -236,6 +236,35 @@ impl Recorder {
         self.sample_now();
     }
 
+    /// Whether the history has records of a partition of `__consumer_offsets` at this offset or later. If the partition ends there, it
+    /// needs [`Recorder::restart_source`].
+    #[must_use]
+    pub fn has_read_beyond(&self, source: PartitionIndex, end: Offset) -> bool {
+        self.sources.get(&source).is_some_and(|source| {
+            let has_events_there = !source.recorded_there.is_empty();
+            source.next.max(source.recorded_until.plus(i64::from(has_events_there))) > end
+        })
+    }
+
+    /// Continues a partition of `__consumer_offsets` at `next`, because the driver cannot read what lies before. That is a gap.
+    pub fn skip_to(&mut self, source: PartitionIndex, next: Offset, now: Timestamp) {
+        let state = self.sources.entry(source).or_insert_with(|| Source::new(source));
+        state.note_gap(GapReason::Unreadable, now);
+        (state.next, state.is_uncertain, state.gap_number) = (next, true, state.gap_number.wrapping_add(1));
+    }
+
+    /// Writes a gap of which only the driver knows.
+    pub fn mark_gap(&mut self, gap: &Gap, now: Timestamp) {
+        self.outbox.now = now;
+        self.outbox.push_gap(gap);
+    }
+
+    /// How many gaps this recorder has written.
+    #[must_use]
+    pub fn gap_count(&self) -> u64 {
+        self.outbox.gap_count
+    }
+
     /// The topics in which a group has an offset, in order, after `last`.
     pub fn topics(&self, last: Option<&str>) -> impl Iterator<Item = &Arc<str>> + use<'_> {
         self.groups.topics_after(last)

@@ -26,6 +26,7 @@ const QUOTA_BURST_MS: i64 = 4 * DAY_MS;
 pub(super) struct Outbox {
     /// The time of the driver's last call.
     pub(super) now: Timestamp,
+    pub(super) gap_count: u64,
     cluster_id: String,
     writer: u32,
     /// By tier: the time and the entries of the next chunk.
@@ -39,6 +40,7 @@ impl Outbox {
     pub(super) fn new(settings: &Settings) -> Self {
         Self {
             now: Timestamp::default(),
+            gap_count: 0,
             cluster_id: settings.cluster_id.clone(),
             writer: KeyedHash::new(settings.seed).hash_one("writer") as u32,
             open: Default::default(),
@@ -114,6 +116,7 @@ impl Outbox {
     }
 
     pub(super) fn push_gap(&mut self, gap: &Gap) {
+        self.gap_count += 1;
         events::put_gap(gap, &mut self.open(Tier::Events).1);
     }
 

@@ -73,20 +73,34 @@ impl Restore {
     /// # Errors
     /// If it is damaged, newer than this version, or of another cluster. The driver must then write nothing.
     pub fn take(&mut self, chunk: &[u8]) -> Result<(), FormatError> {
+        self.take_and_tell(chunk, &mut |_| {})
+    }
+
+    /// As [`Restore::take`], and calls `tell` with each event as it is stored.
+    ///
+    /// # Errors
+    /// Those of [`Restore::take`].
+    pub fn take_and_tell(&mut self, chunk: &[u8], tell: &mut dyn FnMut(&Event)) -> Result<(), FormatError> {
         let settings = &self.recorder.as_ref().expect("the restore is not finished").settings;
         let opened = Opened::new(chunk, Some(&settings.cluster_id))?;
         if opened.header.tier == Tier::Fine {
             self.oldest_fine.get_or_insert(opened.header.written);
         }
-        opened.for_each(|entry| self.take_entry(&opened.header, entry))
+        opened.for_each(|entry| self.take_entry(&opened.header, entry, tell))
     }
 
-    fn take_entry(&mut self, chunk: &ChunkHeader, entry: Entry<'_>) -> Result<(), FormatError> {
+    fn take_entry(
+        &mut self,
+        chunk: &ChunkHeader,
+        entry: Entry<'_>,
+        tell: &mut dyn FnMut(&Event),
+    ) -> Result<(), FormatError> {
         let settings = &self.recorder.as_ref().expect("the restore is not finished").settings;
         match (entry.kind, chunk.tier.rate()) {
             (Kind::GroupSample, _) if !settings.records(entry.name) => {}
             (Kind::Event, _) => {
                 let event = events::decode_event(entry)?;
+                tell(&event);
                 if let Some(record) = event.record {
                     let (last, there) = self.recorded.entry(record.source).or_default();
                     if record.offset > *last {

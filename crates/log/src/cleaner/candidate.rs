@@ -57,10 +57,9 @@ pub(crate) fn candidate(partition: &PartitionLog, now: Option<SteadyTime>) -> Op
     let next_bases = partition.segments().iter().skip(1).map(Segment::base_offset);
     let sealed = partition.segments().iter().zip(next_bases);
     let live = sealed.skip_while(|(_, next_base)| *next_base <= partition.log_start_offset());
-    // Above it, transactions may still be aborted.
-    let stable_end = partition.last_stable_offset();
+    let cleanable_end = partition.cleanable_end();
     let cleanable = |(segment, next_base): &(&Segment, Offset)| {
-        *next_base <= stable_end && is_durable(segment) && is_old_enough(partition, segment, now)
+        *next_base <= cleanable_end && is_durable(segment) && is_old_enough(partition, segment, now)
     };
     let sources: Vec<_> = live.take_while(cleanable).map(|(segment, _)| segment).collect();
     let clean_count = sources.iter().take_while(|segment| segment.id().generation > 0).count();

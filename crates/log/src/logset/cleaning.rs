@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use milepost_model::{Budget, Instant, Now, SteadyTime, Sweep, TopicPartition};
+use milepost_model::{Budget, Instant, Now, Offset, SteadyTime, Sweep, TopicPartition};
 use milepost_storage::Space;
 
 use super::LogSet;
@@ -244,6 +244,14 @@ impl LogSet {
     pub fn pin(&mut self, id: TopicPartition) {
         if let Some(partition) = self.partitions.get_mut(id) {
             partition.pin();
+        }
+    }
+
+    /// Lets no further pass clean the records from an offset on, for a follower that must read each of them. `None` ends that. Ignores
+    /// unknown partitions.
+    pub fn keep_uncleaned(&mut self, id: TopicPartition, from: Option<Offset>) {
+        if let Some(partition) = self.partitions.get_mut(id) {
+            partition.keep_uncleaned(from);
         }
     }
 

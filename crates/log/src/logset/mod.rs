@@ -166,7 +166,7 @@ impl LogSet {
 
     /// Creates an empty partition. It accepts batches at once, and is durable with a later round ([`PartitionLog::is_durable`]). An
     /// existing one is only configured. If the folder exists, because a deleted topic of the same name is not removed yet, the name
-    /// gets the topic's id as suffix. The id of a deleted partition is never used again.
+    /// gets the topic's id as suffix. The id of a deleted partition may be used again only after the next start.
     ///
     /// # Errors
     /// [`AppendError::DiskFull`], [`AppendError::Poisoned`], [`AppendError::Fenced`].

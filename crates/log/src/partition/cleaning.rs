@@ -21,6 +21,15 @@ impl PartitionLog {
         self.pins > 0
     }
 
+    pub(crate) fn keep_uncleaned(&mut self, from: Option<Offset>) {
+        self.uncleaned_from = from;
+    }
+
+    /// Above this offset, transactions may still be aborted, or a follower has not read the records.
+    pub(crate) fn cleanable_end(&self) -> Offset {
+        self.last_stable_offset().min(self.uncleaned_from.unwrap_or(self.log_end))
+    }
+
     pub(crate) fn replacement(&self) -> Option<&Replacement> {
         self.replacement.as_ref()
     }
@@ -80,7 +89,7 @@ impl PartitionLog {
     pub(crate) fn must_wait_for_cleaning(&self) -> bool {
         let is_dirty = |segment: &Segment| segment.id().generation == 0 && segment.accepted().log_bytes > 0;
         let is_busy = self.is_pinned() || self.replacement.is_some() || self.has_removed_files();
-        self.sealed_segments().any(is_dirty) && (is_busy || self.last_stable_offset() < self.log_end)
+        self.sealed_segments().any(is_dirty) && (is_busy || self.cleanable_end() < self.log_end)
     }
 
     /// Whether a sealed segment that begins below `end` was not cleaned yet.

@@ -62,7 +62,7 @@ fn another_implementation_reads_and_writes_the_same() {
     // TxnOffsetCommit 6, WriteTxnMarkers 2, StreamsGroupDescribe and DescribeShareGroupOffsets 1, of which the other crate
     // knows two responses. Golden frames cover those.
     let all: usize =
-        cases().iter().filter(|case| !case.api.is_for_clusters()).map(|case| case.versions().count()).sum();
+        cases().iter().filter(|case| !case.api.is_own()).map(|case| case.versions().count()).sum();
     assert_eq!(compared, (all - 20) as u64 * SEEDS);
 }
 

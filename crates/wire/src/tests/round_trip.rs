@@ -124,7 +124,7 @@ fn the_table_is_that_of_kafka_4_4() {
     ];
     let table: Vec<_> = ADVERTISED
         .iter()
-        .filter(|range| !range.key.is_for_clusters())
+        .filter(|range| !range.key.is_own())
         .map(|range| {
             (range.key.code(), range.min_advertised, range.min_served, range.max, range.flexible_from)
         })

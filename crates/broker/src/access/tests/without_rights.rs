@@ -43,6 +43,7 @@ const TOLD: &[(&[ErrorCode], &[ApiKey])] = &[
             ApiKey::OffsetCommit,
             ApiKey::OffsetDelete,
             ApiKey::OffsetFetch,
+            ApiKey::ReadHistory,
             ApiKey::SyncGroup,
         ],
     ),

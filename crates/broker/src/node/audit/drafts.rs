@@ -59,6 +59,7 @@ impl Node {
             | Body::DescribeClientQuotas(_)
             | Body::DescribeQuorum(_)
             | Body::DescribeServers(_)
+            | Body::ReadHistory(_)
             | Body::SaslHandshake(_)
             | Body::SaslAuthenticate(_)
             | Body::DescribeUserScramCredentials(_)

@@ -29,8 +29,15 @@ pub(crate) struct Notice {
 impl Notice {
     /// A line about a request.
     pub(crate) fn of_request(key: &RequestKey, what: String, why: String) -> Self {
-        let (user, address) = (cut(key.session.principal.as_str()).into_owned(), key.session.host.clone());
-        Self { user, address, api: Some(key.api), ..Self::new(what, why) }
+        Self {
+            api: Some(key.api),
+            ..Self::of_client(key.session.principal.as_str(), &key.session.host, what, why)
+        }
+    }
+
+    /// A line about what a client has done.
+    pub(crate) fn of_client(user: &str, address: &str, what: String, why: String) -> Self {
+        Self { user: cut(user).into_owned(), address: address.to_owned(), ..Self::new(what, why) }
     }
 
     /// A line about a connection.

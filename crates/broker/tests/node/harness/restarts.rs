@@ -107,6 +107,19 @@ impl Broker {
         self.kill();
     }
 
+    /// Kills the node, changes its logs, and starts it again.
+    pub(crate) fn with_logs(&mut self, change: impl FnOnce(&mut LogSet, milepost_model::Now)) {
+        self.node = None;
+        let engine = MemoryEngine::open(&self.disk).expect("nobody else has the disk");
+        let (mut logs, _) =
+            LogSet::open(engine, log_settings(&self.settings), self.now).expect("the logs open");
+        change(&mut logs, self.now);
+        logs.begin_round(self.now);
+        logs.poll(self.now);
+        drop(logs);
+        self.kill();
+    }
+
     /// Tells the node to stop and lets it do so.
     pub(crate) fn stop(&mut self) {
         self.node().begin_stop();

@@ -26,6 +26,8 @@ pub(super) enum RestoreStep {
 #[derive(Debug, Default)]
 pub(super) struct Recovered {
     pub(super) partitions: BTreeMap<TopicPartition, PartitionImage>,
+    /// The round of each deletion. What comes before it is not of a later partition with the same id.
+    deleted_in: BTreeMap<TopicPartition, RoundNumber>,
     /// The round that the checkpoint covers.
     covered: RoundNumber,
     /// The number of later rounds.
@@ -40,7 +42,7 @@ pub(super) fn read_images(document: Document, replay: &mut Replay) -> Result<Rec
         return Err(OpenError::MissingRounds { expected: covered.next(), found: replay.begins_at });
     }
     let partitions = document.partitions.into_iter().map(|image| (image.id, image)).collect();
-    let mut recovered = Recovered { partitions, covered, rounds: 0, last_round: covered };
+    let mut recovered = Recovered { partitions, covered, last_round: covered, ..Recovered::default() };
     let mut last_in_journal = RoundNumber(replay.begins_at.0.saturating_sub(1));
     while let Some(piece) = read_piece(replay)? {
         for round in piece {
@@ -70,7 +72,8 @@ pub(super) fn read_steps(
     let mut steps: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for round in piece.into_iter().filter(|round| round.number() > recovered.covered) {
         let FoundRound::Intact(round) = round else { continue };
-        for (id, entry) in entries(round) {
+        let number = round.number;
+        for (id, entry) in entries(round).filter(|(id, _)| recovered.deleted_in.get(id) < Some(&number)) {
             let step = match entry? {
                 JournalEntry::AddSegment(segment) => RestoreStep::AddSegment(segment),
                 JournalEntry::Data(batches) => RestoreStep::Data(batches),
@@ -122,7 +125,10 @@ impl Recovered {
             JournalEntry::CreatePartition { kind, directory } => {
                 self.partitions.entry(id).or_insert_with(|| empty_image(id, kind, &directory));
             }
-            JournalEntry::DeletePartition => _ = self.partitions.remove(&id),
+            JournalEntry::DeletePartition => {
+                self.partitions.remove(&id);
+                self.deleted_in.insert(id, self.last_round);
+            }
             JournalEntry::AddSegment(_) | JournalEntry::Data(_) => _ = self.partition(id),
             JournalEntry::LogStart(offset) => {
                 let image = self.partition(id);

@@ -1,0 +1,115 @@
+//! ReadHistory (32002), version 0: a page of the history of positions.
+//!
+//! The first page of events waits until the history has everything from before the request, and any page for a download. It waits as a fetch
+//! does, and shares their budget.
+
+use std::collections::BTreeSet;
+
+use milepost_history::Tier;
+use milepost_log::LogSet;
+use milepost_model::{Instant, Offset, Timestamp};
+use milepost_wire::ErrorCode;
+use milepost_wire::messages::read_history::{
+    NAMES_MAX, ReadHistoryRequest, ReadHistoryResponse, RefusedGroup,
+};
+
+use super::{Context, Handled};
+use crate::errors::Refusal;
+use crate::history_logs;
+use crate::node::{
+    Awaited, FetchWait, HistoryPage, HistoryQuery, Node, RequestKey, UnfinishedFetch, WaitPolicy,
+};
+
+/// The longest wait, in milliseconds.
+const WAIT_MS_MAX: u64 = 30_000;
+/// To filter a byte of the history takes as long as to fetch this many.
+const COST_FACTOR: usize = 8;
+
+pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &ReadHistoryRequest<'_>) -> Handled {
+    match query(request) {
+        Ok(query) => {
+            let wait_ms = u64::try_from(request.max_wait_ms).unwrap_or(0).min(WAIT_MS_MAX);
+            let policy = if wait_ms == 0 { WaitPolicy::ReadAvailable } else { WaitPolicy::UntilDeadline };
+            let deadline = context.now.monotonic.plus_ms(wait_ms);
+            Box::new(Reading(query)).read_again(node, context.key.clone(), deadline, policy);
+        }
+        Err(why) => refuse(node, context.key, &Refusal::with_message(ErrorCode::InvalidRequest, why)),
+    }
+    Ok(())
+}
+
+fn query(request: &ReadHistoryRequest<'_>) -> Result<HistoryQuery, String> {
+    let tier = u8::try_from(request.tier).ok().and_then(Tier::from_number);
+    let names = |names: &Option<Vec<&str>>| match names {
+        Some(names) if names.len() > NAMES_MAX => {
+            Err(format!("the request has {} names in one list; send at most {NAMES_MAX}", names.len()))
+        }
+        _ => Ok(names
+            .as_ref()
+            .map(|names| names.iter().map(|name| (*name).to_owned()).collect::<BTreeSet<_>>())),
+    };
+    Ok(HistoryQuery {
+        tier: tier.ok_or_else(|| format!("the history has no tier {}; ask for 0, 1 or 2", request.tier))?,
+        from: Timestamp(request.from_timestamp),
+        offset: (request.offset >= 0).then_some(Offset(request.offset)),
+        groups: names(&request.groups)?,
+        topics: names(&request.topics)?,
+        sweep: None,
+    })
+}
+
+struct Reading(HistoryQuery);
+
+impl UnfinishedFetch for Reading {
+    fn may_be_enough(&self, _: &Node, _: &LogSet, _: &RequestKey) -> bool {
+        true
+    }
+
+    fn read_again(
+        mut self: Box<Self>,
+        node: &mut Node,
+        key: RequestKey,
+        deadline: Instant,
+        policy: WaitPolicy,
+    ) {
+        let awaited = if policy != WaitPolicy::RespondNow && node.is_fetch_budget_spent() {
+            Awaited::FirstTurn
+        } else {
+            let may_wait = policy == WaitPolicy::UntilDeadline && node.called_at() < deadline;
+            match node.read_history(&key, &mut self.0, may_wait) {
+                Ok(page) if may_wait && page.is_worth_waiting => {
+                    Awaited::Download { since: node.last_fetch_wake() }
+                }
+                Ok(page) => return respond(node, &key, &self.0, &page),
+                Err(refusal) => return refuse(node, &key, &refusal),
+            }
+        };
+        let watched = (awaited != Awaited::FirstTurn).then(|| history_logs::partition(self.0.tier));
+        let partitions = Vec::from_iter(watched);
+        node.park_fetch(FetchWait { key, deadline, awaited, partitions, session: None, fetch: self });
+    }
+}
+
+fn respond(node: &mut Node, key: &RequestKey, query: &HistoryQuery, page: &HistoryPage) {
+    node.spend_fetch_budget(page.cost_bytes * COST_FACTOR);
+    let access = node.access(key);
+    let named = query.groups.iter().flatten().filter(|_| query.offset.is_none());
+    let refused =
+        named.filter_map(|id| Some(RefusedGroup { group_id: id, error_code: access.group(id).err()? }));
+    let response = ReadHistoryResponse {
+        state: page.state,
+        is_current: page.is_current,
+        through_timestamp: page.through.map_or(-1, |time| time.0),
+        has_more: page.has_more,
+        next_offset: page.next.map_or(-1, |next| next.0),
+        refused_groups: refused.collect(),
+        chunks: page.chunks.iter().map(Vec::as_slice).collect(),
+        ..ReadHistoryResponse::default()
+    };
+    node.respond(key, &response);
+}
+
+fn refuse(node: &Node, key: &RequestKey, refusal: &Refusal) {
+    let (error_code, error_message) = (refusal.code, refusal.message.as_deref());
+    node.respond(key, &ReadHistoryResponse { error_code, error_message, ..ReadHistoryResponse::default() });
+}

@@ -1,0 +1,88 @@
+//! Reads the end of the history when an ownership begins, for a recorder that continues it.
+
+use milepost_history::{ChunkHeader, Recorder, Restore, Settings, Tier};
+use milepost_log::LogSet;
+use milepost_model::{Budget, Now, Offset, PartitionIndex, Timestamp};
+
+use super::recent::Recent;
+use crate::history_logs::{self, Unread};
+
+/// How many bytes of entries cost as much as one entry of a budget.
+const BYTES_PER_ENTRY: usize = 128;
+/// About how many bytes of events are read for [`Recent`], if the recorder needs fewer.
+const RECENT_BYTES: u64 = 32 << 20;
+
+pub(super) struct Restoring {
+    settings: Settings,
+    /// The ends of the partitions of `__consumer_offsets` before this ownership wrote to them.
+    ends: Vec<Offset>,
+    restore: Option<Restore>,
+    /// The tier that is being read, and its next chunk if that is known.
+    tier: Option<(Tier, Option<Offset>)>,
+}
+
+impl Restoring {
+    pub(super) fn new(settings: Settings, ends: Vec<Offset>) -> Self {
+        Self { settings, ends, restore: None, tier: Some((Tier::Events, None)) }
+    }
+
+    /// Continues as far as the budget allows. Returns the recorder at the end.
+    pub(super) fn step(
+        &mut self,
+        logs: &mut LogSet,
+        recent: &mut Recent,
+        now: Now,
+        budget: &mut Budget<'_>,
+    ) -> Result<Option<Recorder>, Unread> {
+        let restore = match &mut self.restore {
+            Some(restore) => restore,
+            None => {
+                let newest = newest_coarse(logs)?.map(|newest| newest.min(now.wall));
+                self.restore.insert(Restore::new(self.settings.clone(), newest))
+            }
+        };
+        while let Some((tier, next)) = &mut self.tier {
+            let tier = *tier;
+            let next = match next {
+                Some(next) => next,
+                None => next.insert(first_offset(logs, tier, restore.from(tier))?),
+            };
+            let has_ended = history_logs::read(logs, tier, next, |chunk| {
+                restore.take_and_tell(chunk, &mut |event| recent.add(event))?;
+                budget.spend(1 + ChunkHeader::parse(chunk)?.entries_bytes / BYTES_PER_ENTRY);
+                Ok(!budget.is_exceeded())
+            })?;
+            if !has_ended {
+                return Ok(None);
+            }
+            self.tier = Tier::from_number(tier.number() + 1).map(|tier| (tier, None));
+        }
+        let Some(mut recorder) = restore.finish(budget) else { return Ok(None) };
+        for (source, end) in (0..).map(PartitionIndex).zip(&self.ends) {
+            if recorder.has_read_beyond(source, *end) {
+                recorder.restart_source(source, now.wall);
+            }
+        }
+        Ok(Some(recorder))
+    }
+}
+
+/// When the last coarse chunk was written.
+fn newest_coarse(logs: &mut LogSet) -> Result<Option<Timestamp>, Unread> {
+    let (mut last, mut newest) = (history_logs::offsets(logs, Tier::Coarse)?.end.plus(-1), None);
+    history_logs::read(logs, Tier::Coarse, &mut last, |chunk| {
+        newest = Some(ChunkHeader::parse(chunk)?.written);
+        Ok(true)
+    })?;
+    Ok(newest)
+}
+
+fn first_offset(logs: &mut LogSet, tier: Tier, from: Timestamp) -> Result<Offset, Unread> {
+    let needed = history_logs::offset_at(logs, tier, from)?;
+    let Some(log) = logs.log(history_logs::partition(tier)).filter(|_| tier == Tier::Events) else {
+        return Ok(needed);
+    };
+    let count = log.high_watermark().0.abs_diff(log.log_start_offset().0);
+    let recent = count.saturating_mul(RECENT_BYTES) / log.size_bytes().max(RECENT_BYTES);
+    Ok(needed.min(log.high_watermark().plus(-recent.cast_signed())))
+}

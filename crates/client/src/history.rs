@@ -1,0 +1,102 @@
+//! The history of positions that milepost's server keeps. Its chunks are only bytes here.
+
+use milepost_model::Timestamp;
+use milepost_wire::messages::read_history::{
+    BELOW_FORMAT_LEVEL, NAMES_MAX, RECORDING, ReadHistoryRequest, ReadHistoryResponse,
+};
+use milepost_wire::{ApiKey, ErrorCode};
+
+use crate::{ClientError, Cluster, Target};
+
+/// The longest time that the server waits for the newest events or for a download, in milliseconds.
+const WAIT_MS_MAX: i32 = 5_000;
+
+/// What to read.
+#[derive(Clone, Debug)]
+pub struct Asked<'a> {
+    /// The number of the log.
+    pub tier: u8,
+    /// The chunks that were written from this time on.
+    pub from: Timestamp,
+    /// The [`Page::next`] of the last page; the default for the first one.
+    pub cursor: Cursor,
+    /// `None`: all. Too many names mean all too.
+    pub groups: Option<Vec<&'a str>>,
+    /// The topics whose logs are wanted, in the same way.
+    pub topics: Option<Vec<&'a str>>,
+}
+
+/// Where a page begins.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Cursor(Option<i64>);
+
+/// Whether a server records its history.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum State {
+    /// It does.
+    Recording,
+    /// Its settings say no.
+    Disabled,
+    /// The format level of its cluster is too low.
+    BelowFormatLevel,
+}
+
+/// A part of one log.
+#[derive(Clone, Debug)]
+pub struct Page {
+    /// Whether the server records.
+    pub state: State,
+    /// On the first page of events: whether the log has each event from before the request, or a gap.
+    pub is_current: bool,
+    /// The time until which it has.
+    pub through: Option<Timestamp>,
+    /// On a first page: the named groups that the client may not describe.
+    pub refused_groups: Vec<String>,
+    /// There may be none although more follow.
+    pub chunks: Vec<Vec<u8>>,
+    /// `None` at the end.
+    pub next: Option<Cursor>,
+}
+
+/// Reads a page. `None`: the cluster keeps no history, because it is Kafka or an older milepost.
+///
+/// # Errors
+/// If the cluster refuses or does not answer, or its history is damaged.
+pub fn page(cluster: &mut Cluster, asked: &Asked<'_>) -> Result<Option<Page>, ClientError> {
+    const WHAT: &str = "cannot read the history";
+    let deadline = cluster.deadline();
+    let half_timeout_ms = i32::try_from(cluster.options().timeout.as_millis() / 2).unwrap_or(i32::MAX);
+    let request = ReadHistoryRequest {
+        max_wait_ms: half_timeout_ms.min(WAIT_MS_MAX),
+        tier: asked.tier.cast_signed(),
+        from_timestamp: asked.from.0,
+        offset: asked.cursor.0.unwrap_or(-1),
+        groups: asked.groups.clone().filter(|names| names.len() <= NAMES_MAX),
+        topics: asked.topics.clone().filter(|names| names.len() <= NAMES_MAX),
+    };
+    cluster.with(Target::Any, deadline, |connection| {
+        if !connection.has(ApiKey::ReadHistory) {
+            return Ok(None);
+        }
+        let version = connection.version(ApiKey::ReadHistory)?;
+        let answer = connection.call(&request, version, deadline)?;
+        let answer: ReadHistoryResponse<'_> = answer.decode()?;
+        ClientError::of_code(WHAT, answer.error_code, answer.error_message)?;
+        if answer.has_more && answer.next_offset <= request.offset {
+            // The server still downloads it.
+            ClientError::of_code(WHAT, ErrorCode::RequestTimedOut, None)?;
+        }
+        Ok(Some(Page {
+            state: match answer.state {
+                RECORDING => State::Recording,
+                BELOW_FORMAT_LEVEL => State::BelowFormatLevel,
+                _ => State::Disabled,
+            },
+            is_current: answer.is_current,
+            through: (answer.through_timestamp >= 0).then_some(Timestamp(answer.through_timestamp)),
+            refused_groups: answer.refused_groups.iter().map(|group| group.group_id.to_owned()).collect(),
+            chunks: answer.chunks.iter().map(|chunk| chunk.to_vec()).collect(),
+            next: answer.has_more.then_some(Cursor(Some(answer.next_offset))),
+        }))
+    })
+}

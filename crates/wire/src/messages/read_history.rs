@@ -1,0 +1,55 @@
+//! ReadHistory (32002). Only milepost has it.
+
+use crate::error_code::ErrorCode;
+
+/// The most groups, and the most topics, that a request names.
+pub const NAMES_MAX: usize = 2_000;
+
+/// The state of a server that records the history.
+pub const RECORDING: i8 = 0;
+/// The state of one whose settings say no.
+pub const DISABLED: i8 = 1;
+/// The state of a cluster whose format level has no history.
+pub const BELOW_FORMAT_LEVEL: i8 = 2;
+
+messages! {
+    /// Asks for a page of one log of the history of positions.
+    pub struct ReadHistoryRequest<'a>: request of ReadHistory {
+        /// How long the server may wait for a download, and, on the first page of events, for the newest ones.
+        max_wait_ms: i32 [0..],
+        /// 0 for events, 1 for coarse and 2 for fine samples.
+        tier: i8 [0..],
+        /// The chunks that were written from this time on.
+        from_timestamp: i64 [0..],
+        /// The `next_offset` of the last page; -1 for the first one.
+        offset: i64 [0..] = -1,
+        /// `None`: all that the client may describe.
+        groups: Option<Vec<&'a str>> [0..] nullable [0..],
+        /// The starts and ends of the logs of these topics, and of those in which the page has positions. `None`: all.
+        topics: Option<Vec<&'a str>> [0..] nullable [0..],
+    }
+
+    /// A page. It may be empty although more follow.
+    pub struct ReadHistoryResponse<'a>: response of ReadHistory {
+        throttle_time_ms: i32 [0..],
+        error_code: ErrorCode [0..],
+        error_message: Option<&'a str> [0..] nullable [0..],
+        state: i8 [0..],
+        /// On the first page of events: whether the log has each event from before the request, or a gap.
+        is_current: bool [0..],
+        /// The time until which it has; -1 if that is unknown.
+        through_timestamp: i64 [0..] = -1,
+        has_more: bool [0..],
+        next_offset: i64 [0..] = -1,
+        /// On a first page: the named groups that the client may not describe.
+        refused_groups: Vec<RefusedGroup<'a>> [0..],
+        /// In the format of `milepost-history`.
+        chunks: Vec<&'a [u8]> [0..],
+    }
+
+    /// A group whose history is left out.
+    pub struct RefusedGroup<'a> {
+        group_id: &'a str [0..],
+        error_code: ErrorCode [0..],
+    }
+}
