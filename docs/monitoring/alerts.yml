@@ -132,6 +132,16 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The offsets of {{ $labels.consumergroup }} in {{ $labels.topic }} expire in {{ $value | humanizeDuration }}, and records wait"
+      # It ends with the undo, or after seven days.
+      - alert: GroupSkippedRecords
+        expr: milepost_group_skipped_records > 0
+        for: 2m
+        labels:
+          severity: '{{ if eq $labels.evidence "certain" }}critical{{ else }}warning{{ end }}'
+        annotations:
+          summary: >-
+            {{ $labels.group }} {{ if eq $labels.evidence "certain" }}skipped{{ else }}may have skipped up to{{ end }}
+            {{ $value | printf "%.0f" }} records of {{ $labels.topic }}
       - alert: GroupRebalances
         expr: milepost_consumergroup_state{state=~"PreparingRebalance|CompletingRebalance"} == 1
         for: 5m

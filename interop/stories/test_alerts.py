@@ -36,6 +36,14 @@ CASES: dict[str, tuple[dict[str, str], list[str]]] = {
 }
 
 
+def play(test: dict[str, object], tmp_path: pathlib.Path) -> None:
+    # JSON is YAML, too.
+    (tmp_path / "test.yml").write_text(json.dumps({"rule_files": [str(ALERTS)], "tests": [{"interval": "1m", **test}]}))
+    command = ["promtool", "test", "rules", str(tmp_path / "test.yml")]
+    ran = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert ran.returncode == 0, ran.stdout + ran.stderr
+
+
 @pytest.mark.parametrize("case", CASES)
 def test_an_alert_about_a_group_fires_only_for_its_case(case: str, tmp_path: pathlib.Path) -> None:
     values, firing = CASES[case]
@@ -45,9 +53,23 @@ def test_an_alert_about_a_group_fires_only_for_its_case(case: str, tmp_path: pat
         "exp_samples": [{"labels": f'{{alertname="{alert}"}}', "value": 1} for alert in firing],
     }
     series = [{"series": SERIES[name], "values": text} for name, text in values.items()]
-    test = {"interval": "1m", "input_series": series, "promql_expr_test": [query]}
-    # JSON is YAML, too.
-    (tmp_path / "test.yml").write_text(json.dumps({"rule_files": [str(ALERTS)], "tests": [test]}))
-    command = ["promtool", "test", "rules", str(tmp_path / "test.yml")]
-    ran = subprocess.run(command, capture_output=True, text=True, check=False)
-    assert ran.returncode == 0, ran.stdout + ran.stderr
+    play({"input_series": series, "promql_expr_test": [query]}, tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("evidence", "severity", "verb"),
+    [("certain", "critical", "skipped"), ("possible", "warning", "may have skipped up to")],
+)
+def test_the_alert_about_skips_claims_what_the_evidence_shows_and_ends_with_the_undo(
+    evidence: str, severity: str, verb: str, tmp_path: pathlib.Path
+) -> None:
+    name = f'milepost_group_skipped_records{{group="g",topic="t",evidence="{evidence}"}}'
+    alert = {
+        "exp_labels": {"group": "g", "topic": "t", "evidence": evidence, "severity": severity},
+        "exp_annotations": {"summary": f"g {verb} 1234567 records of t"},
+    }
+    moments = [
+        {"alertname": "GroupSkippedRecords", "eval_time": time, "exp_alerts": alerts}
+        for time, alerts in [("5m", [alert]), ("12m", [])]
+    ]
+    play({"input_series": [{"series": name, "values": "1234567x9 stale"}], "alert_rule_test": moments}, tmp_path)

@@ -173,6 +173,8 @@ fn the_corpus_answers_every_request_of_the_client_in_every_version() {
     assert!(apis.remove(&ApiKey::Heartbeat));
     // The client refuses brokers that have only its lowest version.
     assert!(apis.remove(&ApiKey::SaslHandshake));
+    // Its lowest version cannot list groups.
+    assert!(apis.remove(&ApiKey::ListConfigResources));
     let answered: BTreeSet<_> = corpus("responses").iter().flat_map(|input| answered(input)).collect();
     for api in apis {
         let versions = answered.iter().filter(|(key, _)| *key == api).map(|(_, version)| *version);

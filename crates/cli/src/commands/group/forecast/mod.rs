@@ -106,7 +106,8 @@ pub(super) fn run(command: &GroupForecast) -> Result<(), Failure> {
     let document = Document::new(&group.group, &forecast, &errors);
     command.report.show(&document, COLUMNS, &document.partitions, IfEmpty::Reported)?;
     if command.report.is_for_any_words() {
-        output::print(&sentences::summary(&group.group, &forecast, &command.cluster.words()))?;
+        let flags = command.recorded.words() + &command.cluster.words();
+        output::print(&sentences::summary(&group.group, &forecast, &flags))?;
     }
     Failure::of_reasons(errors)
 }
