@@ -12,16 +12,13 @@ use milepost_model::Timestamp;
 pub const TIMES: &str =
     "milliseconds since 1970, 2026-01-31T12:00Z, 2026-01-31T12:00+01:00, -1h30m before now, or now";
 
-/// Numbers from here on are accepted as milliseconds. This is the year 1980, and no log is older.
-const MILLISECONDS_FROM: i64 = 315_532_800_000;
-/// The range of times that a number in another unit may mean: from 1980 to 2286, where numbers of seconds get an eleventh digit.
-const LIKELY_MS: Range<i64> = MILLISECONDS_FROM..10_000_000_000_000;
+/// Numbers that probably count seconds: from 1980 to 2286, where they get an eleventh digit.
+const LIKELY_SECONDS: Range<i64> = 315_532_800..10_000_000_000;
+/// The times that microseconds and nanoseconds may mean: from 2011, when Kafka appeared, to 2100. This excludes 999…9, with which
+/// scripts mean the distant future.
+const LIKELY_MS: Range<i64> = 1_293_840_000_000..4_102_444_800_000;
 /// The range of years that the digits of a date may mean.
 const LIKELY_YEARS: RangeInclusive<i16> = 1980..=2100;
-/// Numbers from here on must have a smaller unit: as milliseconds they are after the year 9999.
-const MICROSECONDS_FROM: i64 = 253_402_300_800_000;
-/// Numbers from here on can only be nanoseconds.
-const NANOSECONDS_FROM: i64 = MICROSECONDS_FROM * 1000;
 
 /// Why a text is not accepted as a time.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,8 +42,6 @@ pub enum TimeError {
         reading: &'static str,
         /// Its time in that case, in an accepted form.
         meant: String,
-        /// Whether that time is plausible.
-        is_likely: bool,
     },
 }
 
@@ -55,7 +50,7 @@ impl TimeError {
     #[must_use]
     pub fn correction(&self) -> Option<(&str, &str)> {
         match self {
-            Self::Unreadable(_) | Self::Number { is_likely: false, .. } => None,
+            Self::Unreadable(_) => None,
             Self::NoZone { text, utc } => Some((text, utc)),
             Self::Number { text, meant, .. } => Some((text, meant)),
         }
@@ -70,7 +65,7 @@ impl fmt::Display for TimeError {
                 let plain = utc.trim_end_matches('Z');
                 write!(f, "{text:?} has no time zone: write {utc} for UTC, or for example {plain}+01:00")
             }
-            Self::Number { text, in_ms, reading, meant, .. } => write!(
+            Self::Number { text, in_ms, reading, meant } => write!(
                 f,
                 "ambiguous time {text}: {in_ms} if it is in milliseconds, {meant} {reading}; write the full time, or for example -1h for one hour ago"
             ),
@@ -80,7 +75,7 @@ impl fmt::Display for TimeError {
 
 impl std::error::Error for TimeError {}
 
-/// Parses a time: milliseconds since 1970, a date and time with a time zone (seconds are optional), `now`, or a time before
+/// Parses a time: milliseconds (or a smaller unit) since 1970, a date and time with a time zone (seconds are optional), `now`, or a time before
 /// now such as `-1h30m`.
 ///
 /// # Errors
@@ -109,25 +104,23 @@ pub fn parse_time(text: &str, now: Timestamp) -> Result<Timestamp, TimeError> {
 }
 
 fn by_number(text: &str, number: i64) -> Result<Timestamp, TimeError> {
-    let date = date_of_digits(text);
-    let (unit, ms) = match number {
-        // This is the same time in every unit.
-        0 => return Ok(Timestamp(0)),
-        MILLISECONDS_FROM..MICROSECONDS_FROM if date.is_none() => return Ok(Timestamp(number)),
-        ..MICROSECONDS_FROM => ("if it is in seconds", number.saturating_mul(1000)),
-        MICROSECONDS_FROM..NANOSECONDS_FROM => ("if it is in microseconds", number / 1000),
-        _ => ("if it is in nanoseconds", number / 1_000_000),
-    };
     let written = |ms| {
         Moment::from_millisecond(ms)
-            .map_or_else(|_| "after the year 9999".to_owned(), |moment| moment.to_string())
+            .expect("a date in digits or a likely time is before the year 9999")
+            .to_string()
     };
-    let is_likely = date.is_some() || LIKELY_MS.contains(&ms);
-    let (reading, meant) = match date {
-        Some(date) => ("if it is a date", date),
-        None => (unit, written(ms)),
+    let ambiguous = |reading, meant| {
+        Err(TimeError::Number { text: text.to_owned(), in_ms: written(number), reading, meant })
     };
-    Err(TimeError::Number { text: text.to_owned(), in_ms: written(number), reading, meant, is_likely })
+    if let Some(date) = date_of_digits(text) {
+        return ambiguous("if it is a date", date);
+    }
+    if LIKELY_SECONDS.contains(&number) {
+        return ambiguous("if it is in seconds", written(number * 1000));
+    }
+    // Microseconds and nanoseconds are not ambiguous: as milliseconds they are after the year 9999.
+    let of_smaller_unit = [number / 1000, number / 1_000_000].into_iter().find(|ms| LIKELY_MS.contains(ms));
+    Ok(Timestamp(of_smaller_unit.unwrap_or(number)))
 }
 
 /// The meaning of digits as a year, or as a date with an optional time and without separators: `2026`, `20261217`,
@@ -181,14 +174,6 @@ mod tests {
                 "1970-01-20T16:13:20Z if it is in milliseconds, 2023-11-14T22:13:20Z if it is in seconds",
             ),
             (
-                "1700000000000000",
-                "after the year 9999 if it is in milliseconds, 2023-11-14T22:13:20Z if it is in microseconds",
-            ),
-            (
-                "1700000000000000000",
-                "after the year 9999 if it is in milliseconds, 2023-11-14T22:13:20Z if it is in nanoseconds",
-            ),
-            (
                 "20261217",
                 "1970-01-01T05:37:41.217Z if it is in milliseconds, 2026-12-17T00:00:00Z if it is a date",
             ),
@@ -213,29 +198,12 @@ mod tests {
     }
 
     #[test]
-    fn a_small_number_is_refused_without_a_suggestion_of_the_year_1970() {
-        for (text, words) in [
-            (
-                "3600",
-                "1970-01-01T00:00:03.6Z if it is in milliseconds, 1970-01-01T01:00:00Z if it is in seconds",
-            ),
-            (
-                "120000",
-                "1970-01-01T00:02:00Z if it is in milliseconds, 1970-01-02T09:20:00Z if it is in seconds",
-            ),
-            ("9999999", "if it is in seconds; write the full time, or for example -1h for one hour ago"),
-            (
-                "1",
-                "1970-01-01T00:00:00.001Z if it is in milliseconds, 1970-01-01T00:00:01Z if it is in seconds",
-            ),
-            (
-                "315532799999",
-                "1979-12-31T23:59:59.999Z if it is in milliseconds, after the year 9999 if it is in seconds",
-            ),
-        ] {
-            let error = parse_time(text, NOW).unwrap_err();
-            assert!(error.to_string().contains(words), "{error}");
-            assert_eq!(error.correction(), None, "{error}");
+    fn a_number_with_one_plausible_reading_is_accepted() {
+        for text in ["1", "3600", "315532799999", "999999999999999", "9999999999999999"] {
+            assert_eq!(parse_time(text, NOW), Ok(Timestamp(text.parse().unwrap())));
+        }
+        for text in ["1700000000000000", "1700000000000000000"] {
+            assert_eq!(parse_time(text, NOW), Ok(NOW));
         }
     }
 

@@ -100,7 +100,7 @@ impl ClusterFlags {
             stop,
             ..defaults
         };
-        Cluster::connect(bootstrap, options).map_err(unconnected)
+        log_in(bootstrap, options).map_err(unconnected)
     }
 
     /// The flags that select the cluster, for another command line.
@@ -134,6 +134,18 @@ impl ClusterFlags {
             Failure::Usage("cannot find the profiles: neither HOME nor XDG_CONFIG_HOME is set".to_owned())
         })?;
         settings::profile(&path, name)
+    }
+}
+
+/// Connects. A properties file does not name its encoding, so a login that is refused in Latin-1 is tried once more in UTF-8.
+fn log_in(bootstrap: Vec<Address>, mut options: Options) -> Result<Cluster, ClientError> {
+    let in_utf8 = options.security.login.as_ref().and_then(settings::in_utf8);
+    match Cluster::connect(bootstrap.clone(), options.clone()) {
+        Err(ClientError::Authentication { .. }) if in_utf8.is_some() => {
+            options.security.login = in_utf8;
+            Cluster::connect(bootstrap, options)
+        }
+        result => result,
     }
 }
 

@@ -54,6 +54,16 @@ pub(crate) enum IfEmpty<'a> {
 /// The heading of these flags in the help.
 const HEADING: &str = "Output options";
 
+/// The names of columns in 28f9633, and their names today.
+const RENAMED_COLUMNS: [(&str, &str); 6] = [
+    ("END", "LOG-END"),
+    ("EPOCH", "LEADER-EPOCH"),
+    ("METADATA-SAYS", "METADATA-DECODED"),
+    ("NEVER", "NEVER-COMMITTED"),
+    ("STANDING", "STATUS"),
+    ("START", "LOG-START"),
+];
+
 /// The options of a report.
 #[derive(Debug, Args)]
 pub(crate) struct ReportFlags {
@@ -133,9 +143,10 @@ impl ReportFlags {
                 .map_err(|error| Failure::Failed(format!("cannot write the answer as YAML: {error}"))),
             ReportFormat::Table | ReportFormat::Wide | ReportFormat::Csv => {
                 let rows: Vec<_> = rows.into_iter().collect();
-                let chosen = match self.named(columns)? {
-                    named if !named.is_empty() => named,
-                    _ if self.format == ReportFormat::Table => shown(columns, &rows),
+                let named = self.named(columns)?;
+                let chosen = match self.format {
+                    _ if !named.is_empty() => named.iter().collect(),
+                    ReportFormat::Table => shown(columns, &rows),
                     _ => columns.iter().collect(),
                 };
                 if self.format == ReportFormat::Csv {
@@ -149,11 +160,19 @@ impl ReportFlags {
         }
     }
 
-    /// The columns that `--columns` names, in its order.
-    fn named<'a, Row>(&self, columns: &'a [Column<Row>]) -> Result<Vec<&'a Column<Row>>, Failure> {
+    /// The columns that `--columns` names, in its order. A former name is also the heading, because a script may look for it.
+    fn named<Row>(&self, columns: &[Column<Row>]) -> Result<Vec<Column<Row>>, Failure> {
+        let by_name =
+            |name: &str| columns.iter().find(|column| column.name.eq_ignore_ascii_case(name)).copied();
+        let by_former_name = |name: &str| {
+            let (former, today) =
+                RENAMED_COLUMNS.iter().find(|(former, _)| former.eq_ignore_ascii_case(name))?;
+            let mut column = by_name(today)?;
+            column.name = former;
+            Some(column)
+        };
         let find = |name: &String| {
-            let found = columns.iter().find(|column| column.name.eq_ignore_ascii_case(name.trim()));
-            found.ok_or_else(|| {
+            by_name(name.trim()).or_else(|| by_former_name(name.trim())).ok_or_else(|| {
                 let known: Vec<&str> = columns.iter().map(|column| column.name).collect();
                 Failure::Usage(format!("unknown column {name:?}; available: {}", known.join(", ")))
             })

@@ -66,6 +66,7 @@ mod error;
 mod next_offset;
 mod open;
 mod options;
+mod recovery;
 mod shared;
 mod store;
 
@@ -74,10 +75,10 @@ pub use compaction::Compaction;
 pub use error::{Error, OpenError};
 pub use next_offset::{CommittedPartition, NextOffset};
 pub use options::{DEFAULT_TIMEOUT_MS, Options, Surroundings};
+pub use recovery::{FormerNames, RecoveryReport};
 pub use store::OffsetStore;
 
 pub use milepost_groups::{CommittedOffset, GroupError};
-pub use milepost_log::RecoveryReport;
 pub use milepost_model::{Generation, LeaderEpoch, Offset, PartitionIndex};
 pub use milepost_storage::{AcquireError, Durability, Place, TornTail};
 

@@ -4,13 +4,15 @@ use std::path::Path;
 use std::sync::Arc;
 
 use milepost_groups::CommittedOffset;
-use milepost_log::{RecoveryReport, read_covered};
+use milepost_log::read_covered;
 use milepost_model::{Generation, PartitionIndex};
 use milepost_storage::{FlushMode, LocalEngine, LocalSettings, LossPolicy};
 
 use crate::call::{CommitFuture, Operation, Outcome};
 use crate::shared::Shared;
-use crate::{CommittedPartition, Compaction, Error, NextOffset, OpenError, Options, Surroundings, open};
+use crate::{
+    CommittedPartition, Compaction, Error, NextOffset, OpenError, Options, RecoveryReport, Surroundings, open,
+};
 
 /// The committed offsets of groups in one data folder. Clones share the folder.
 ///
@@ -62,7 +64,7 @@ impl OffsetStore {
         surroundings: Surroundings,
     ) -> Result<Self, OpenError> {
         let (engine, recovery) = open::open(engine, options, surroundings)?;
-        Ok(Self { shared: Arc::new(Shared::new(engine)), recovery: Arc::new(recovery) })
+        Ok(Self { shared: Arc::new(Shared::new(engine)), recovery: Arc::new(RecoveryReport::of(recovery)) })
     }
 
     /// What recovery did when the folder was opened, including a truncated end of the journal.

@@ -1,6 +1,6 @@
 //! The CSV of `kafka-consumer-groups --export` and `--from-file`: `topic,partition,offset` for one group, or
 //! `group,topic,partition,offset`, without headings. Names with blanks, commas and similar characters are in quotes, and so
-//! are long names. Blanks outside of quotes are part of the name too.
+//! are long names. Blanks outside of quotes are part of the name too, unless other fields of the row have some.
 //!
 //! Files from spreadsheets with semicolons or tabs, and tables with headings, are accepted as well.
 
@@ -46,7 +46,10 @@ pub fn read(text: &str, separator: char) -> Result<Rows, String> {
         let at_line = |why: String| format!("line {line}: {why}");
         let length = match record(rest, separator) {
             Ok((fields, length)) => {
-                let fields: Vec<&str> = fields.iter().map(AsRef::as_ref).collect();
+                let mut fields: Vec<&str> = fields.iter().map(AsRef::as_ref).collect();
+                if columns.is_none() && !rest.starts_with('"') && is_padded(&fields[1..]) {
+                    fields[0] = fields[0].trim();
+                }
                 if let Some(found) = Columns::of_headings(&fields).map_err(at_line)? {
                     columns = Some(found);
                     length
@@ -74,6 +77,11 @@ pub fn read(text: &str, separator: char) -> Result<Rows, String> {
         rest = &rest[length..];
     }
     Ok(read)
+}
+
+/// Whether a topic or a number has blanks around it. Those only align the columns, so those around the group do too.
+fn is_padded(fields: &[&str]) -> bool {
+    fields.iter().any(|field| field.trim() != *field)
 }
 
 /// Converts a row without headings. Spreadsheets write empty fields at the end of a line.
@@ -196,6 +204,11 @@ mod tests {
         let mut out = Vec::new();
         write(&mut out, &read(KAFKA, ',').unwrap().rows).unwrap();
         assert_eq!(String::from_utf8(out).unwrap(), KAFKA);
+    }
+
+    #[test]
+    fn blanks_that_align_the_columns_are_not_part_of_a_name() {
+        assert_eq!(groups(" pay  , orders, 0, 2\n\"pay \", orders, 0, 2\n"), ["pay", "pay "]);
     }
 
     #[test]

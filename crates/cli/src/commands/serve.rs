@@ -191,7 +191,8 @@ fn start_log(filter: &str, format: LogFormat) -> Result<(), Failure> {
 /// Parses a log level, or a filter with the levels of modules.
 fn log_targets(filter: &str) -> Result<Targets, String> {
     // `Targets` takes any other word for the name of a module, and then logs nothing else.
-    let mut levels = filter.split(',').filter(|directive| !directive.contains('='));
+    let is_module = |directive: &str| directive.starts_with("milepost") || directive.contains("::");
+    let mut levels = filter.split(',').filter(|directive| !directive.contains('=') && !is_module(directive));
     if let Some(unknown) = levels.find(|level| level.parse::<LevelFilter>().is_err()) {
         return Err(format!("unknown level {unknown:?}; use error, warn, info, debug, trace or off"));
     }
@@ -262,15 +263,30 @@ fn serve_node(bound: Bound, node: Node, clock: SystemClock, open: OpenEngine) ->
 }
 
 fn load_settings(serve: &Serve) -> Result<BrokerSettings, Failure> {
+    let Some(file) = &serve.config else { return load_above(serve, |_| Ok(())) };
+    let as_toml = || load_above(serve, |loader| loader.file(file));
+    if file.extension().is_none_or(|extension| extension != "properties") {
+        return as_toml();
+    }
+    let pairs = server_properties(file).map_err(Failure::Configuration)?;
+    // As properties, the tables and quoted names of TOML are unknown settings, which would only be ignored.
+    let has_names_of_toml = pairs.keys().any(|name| name.starts_with(['[', '"', '\'']));
+    let as_properties = load_above(serve, |loader| loader.properties(file, pairs));
+    // 28f9633 read every file as TOML. A pipe cannot be read again.
+    if (as_properties.is_err() || has_names_of_toml) && file.is_file() {
+        return as_toml().or(as_properties);
+    }
+    as_properties
+}
+
+/// The settings of the environment and the flags, above those that `read_file` sets.
+fn load_above(
+    serve: &Serve,
+    read_file: impl FnOnce(&mut Loader) -> Result<(), ConfigError>,
+) -> Result<BrokerSettings, Failure> {
     let mut loader = Loader::default();
     loader.machine();
-    match &serve.config {
-        Some(file) if file.extension().is_some_and(|extension| extension == "properties") => {
-            loader.properties(file, server_properties(file).map_err(Failure::Configuration)?)?;
-        }
-        Some(file) => loader.file(file)?,
-        None => {}
-    }
+    read_file(&mut loader)?;
     if serve.kafka_environment {
         loader.kafka_environment(environment())?;
     }
@@ -429,9 +445,10 @@ mod tests {
         for filter in ["warn", "INFO", "off", "milepost_log=debug", "info,milepost::requests=trace"] {
             assert!(log_targets(filter).is_ok(), "{filter}");
         }
-        for (filter, unknown) in
-            [("warning", "warning"), ("loud", "loud"), ("info,milepost_log", "milepost_log")]
-        {
+        let alone = log_targets("warn,milepost_log").unwrap();
+        assert!(alone.would_enable("milepost_log::logset", &tracing::Level::TRACE));
+        assert!(!alone.would_enable("milepost_broker", &tracing::Level::INFO));
+        for (filter, unknown) in [("warning", "warning"), ("loud", "loud"), ("milepost_log,loud", "loud")] {
             let why = log_targets(filter).unwrap_err();
             assert!(why.starts_with(&format!("unknown level {unknown:?}; use error, warn, ")), "{why}");
         }

@@ -144,6 +144,8 @@ fn store(settings: &Properties, which: &str) -> Result<Option<Vec<u8>>, String> 
 }
 
 pub(super) fn file(path: &str) -> Result<Vec<u8>, String> {
+    // A properties file is read as Latin-1, but most editors save it as UTF-8.
+    let path = if Path::new(path).exists() { path.to_owned() } else { properties::utf8(path) };
     milepost_broker::input::read(path.as_ref(), milepost_broker::input::FILE_BYTES_MAX)
         .map_err(|error| format!("{path}: {error}"))
 }

@@ -1,9 +1,11 @@
 //! Parses `sasl.jaas.config`: one login module and its options, in the syntax of Java's JAAS files. It follows Kafka's
-//! `JaasContext` step by step, so that it reads the same passwords.
+//! `JaasContext` step by step, so that it reads the same passwords. Where Kafka refuses the text, a plain list of options is accepted too.
 
 use std::collections::BTreeMap;
 use std::iter::Peekable;
 use std::str::Chars;
+
+use regex::Regex;
 
 /// The flag after the name of the module. Kafka's clients treat all of them alike.
 const FLAGS: [&str; 4] = ["required", "requisite", "sufficient", "optional"];
@@ -15,9 +17,38 @@ const QUOTES: &str = "put each value in quotes, and write \\\" for a quote in a 
 /// The options of the login module.
 ///
 /// # Errors
-/// If Kafka's clients refuse the setting too. The message repeats only names of known options, because anything else
-/// may be a part of a password.
+/// If the options are not clear. The message repeats only names of known options, because anything else may be a part of a
+/// password.
 pub(super) fn options(text: &str) -> Result<BTreeMap<String, String>, String> {
+    as_in_kafka(text).or_else(|why| as_list(text).ok_or(why))
+}
+
+/// The forms that 28f9633 also read: without the module, its flag or the semicolon, and with any word as a value.
+fn as_list(text: &str) -> Option<BTreeMap<String, String>> {
+    // White space is only that of ASCII, because the bytes of a letter in UTF-8 can be other white space in Latin-1.
+    const BLANK: &str = "[[:space:]]";
+    const NAME: &str = "[[:word:].$-]+";
+    const VALUE: &str = r#""(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*'|[^[:space:];"']+"#;
+    let pattern = |pattern: &str| Regex::new(pattern).expect("the pattern is constant");
+    let option = format!("({NAME}){BLANK}*={BLANK}*({VALUE})");
+    let whole = format!("^(?:{NAME}{BLANK}+){{0,2}}{option}(?:{BLANK}+{option})*{BLANK}*;?$");
+    if !pattern(&whole).is_match(text.trim_ascii()) {
+        return None;
+    }
+    let unquoted = |value: &str| {
+        let mut tokens = Tokens(value.chars().peekable());
+        let quote = tokens.0.next_if(|letter| matches!(letter, '"' | '\''));
+        quote.map_or_else(|| value.to_owned(), |quote| tokens.quoted(quote))
+    };
+    Some(
+        pattern(&option)
+            .captures_iter(text)
+            .map(|found| (found[1].to_owned(), unquoted(&found[2])))
+            .collect(),
+    )
+}
+
+fn as_in_kafka(text: &str) -> Result<BTreeMap<String, String>, String> {
     let mut tokens = Tokens(text.chars().peekable());
     let Some(Token::Word(_)) = tokens.next() else {
         return Err("expected the name of a login module".to_owned());
@@ -188,14 +219,23 @@ mod tests {
     }
 
     #[test]
+    fn a_plain_list_of_options_is_read_although_kafka_refuses_it() {
+        for (text, password) in [
+            (r#"a.B required username="ops" password="se cret""#, "se cret"),
+            (r#"username="ops" password='username=x;';"#, "username=x;"),
+            (r#"a.B username = ops password = "a\"b""#, "a\"b"),
+            ("a.B required username=ops password=12345;", "12345"),
+            ("a.B required username=ops password=-a/b@c= ;", "-a/b@c="),
+        ] {
+            assert!(as_in_kafka(text).is_err(), "{text}");
+            assert_eq!(user(text), Ok(("ops".to_owned(), password.to_owned())), "{text}");
+        }
+    }
+
+    #[test]
     fn a_refused_setting_is_reported_without_its_password() {
         for options in [
-            "username=\"ops\" password=12345;",
-            "username=\"ops\" password=1secret;",
-            "username=\"ops\" password=secret/b;",
-            "username=\"ops\" password=secret@b;",
-            "username=\"ops\" password=-secret;",
-            "username=\"ops\" password=\"secret\"",
+            "username=\"ops\" password=1 secret;",
             "username=\"ops\" password=\"secret;",
             "username=\"ops\" password=\"secret\nb\";",
             "username=\"ops\" # c\n password=\"secret\";",
@@ -217,9 +257,9 @@ mod tests {
             let error = user(&format!("a.B required password=\"ab\"{sign}x\";")).unwrap_err();
             assert!(!error.contains(sign), "{error}");
         }
-        let error = user("a.B needed password=\"x\";").unwrap_err();
+        let error = user("a.B needed;").unwrap_err();
         assert_eq!(error, "expected \"required\" after the login module");
-        for text in ["", ";", "a.B", "a.B required", "a.B sometimes password=\"x\";"] {
+        for text in ["", ";", "a.B", "a.B required", "a.B sometimes;"] {
             assert!(options(text).is_err(), "{text:?}");
         }
     }

@@ -6,6 +6,7 @@ use milepost_client::{Hash, Login, User};
 use milepost_http::Authorities;
 
 use super::client::{file, pem};
+use super::properties::utf8;
 use super::{Properties, jaas};
 use crate::credentials::{Endpoint, TokenOrigin, aws_login};
 
@@ -42,6 +43,19 @@ pub(super) fn login(all: &Properties) -> Result<Login, String> {
         "OAUTHBEARER" => settings.token(),
         "AWS_MSK_IAM" => settings.aws(),
         _ => Err(format!("sasl.mechanism={name} is not supported; {MECHANISMS}")),
+    }
+}
+
+/// The login that a properties file means if it is in UTF-8, as 28f9633 read it, and not in Latin-1. `None` if both are the same.
+pub(crate) fn in_utf8(login: &Login) -> Option<Login> {
+    let decoded = |user: &User| {
+        let (name, password) = (utf8(&user.name), utf8(&user.password));
+        (name != user.name || password != user.password).then_some(User { name, password })
+    };
+    match login {
+        Login::Plain(user) => decoded(user).map(Login::Plain),
+        Login::Scram(hash, user) => decoded(user).map(|user| Login::Scram(*hash, user)),
+        Login::Token { .. } | Login::Aws(_) => None,
     }
 }
 

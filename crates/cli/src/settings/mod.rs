@@ -11,6 +11,7 @@ mod properties;
 use std::collections::BTreeMap;
 
 pub(crate) use client::{ClientSettings, home_folder};
+pub(crate) use login::in_utf8;
 pub(crate) use profile::{config_path, profile, profiles};
 
 use crate::failure::Failure;
@@ -41,12 +42,13 @@ pub(crate) fn server_properties(path: &std::path::Path) -> Result<Properties, St
     properties::parse(&read_small(path)?).map_err(|why| format!("{}: {why}", path.display()))
 }
 
-/// Whether the name has the form of Kafka's settings: lower-case words with dots between them.
+/// Whether the name has the form of Kafka's settings, lower-case words with dots between them, or is one of the few without a dot.
 fn is_setting(name: &str) -> bool {
+    const WITHOUT_DOT: [&str; 5] = ["acks", "debug", "log_level", "partitioner", "retries"];
     let is_word = |word: &str| {
         !word.is_empty() && word.chars().all(|letter| letter.is_ascii_lowercase() || letter == '-')
     };
-    name.contains('.') && name.split('.').all(is_word)
+    WITHOUT_DOT.contains(&name) || (name.contains('.') && name.split('.').all(is_word))
 }
 
 /// Reads a settings file that the user named.

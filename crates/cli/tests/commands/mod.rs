@@ -28,6 +28,7 @@ mod placeholders;
 mod producing;
 mod proxy;
 mod reaching;
+mod released_inputs;
 mod scale;
 mod serving;
 mod support;
