@@ -29,6 +29,8 @@ mod progress;
 mod quote;
 #[cfg(test)]
 mod reference;
+#[cfg(test)]
+mod released_tests;
 mod report;
 mod settings;
 mod short_help;

@@ -2,7 +2,6 @@
 //! with which Kafka had bugs, each named after its ticket, and a test that shows that the check can fail.
 
 #[allow(dead_code, reason = "this test needs only a part of it")]
-
 use std::sync::Arc;
 
 use crate::harness::compaction::{Dice, Removable, cleaned, cleaned_whole, first_unstable};

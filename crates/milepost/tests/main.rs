@@ -2,4 +2,5 @@
 #![allow(clippy::unwrap_used, reason = "a failed step fails the test")]
 
 mod day_of_commits;
+mod released;
 mod store;

@@ -1,7 +1,7 @@
 //! The JSON documents that the program prints, with one module for each command, and the parts that several of them share.
 //!
 //! These types are the only place where a field is named. `docs/json.md` is generated from them and their doc comments, and a test
-//! compares them with the fields of the last release (`page.rs`): fields are only ever added.
+//! compares them with the fields of the releases (`page.rs`): fields are only ever added.
 
 pub(crate) mod backup;
 pub(crate) mod check;

@@ -1,4 +1,4 @@
-//! Tests that keep `docs/json.md` up to date, and the documents compatible with the last release.
+//! Tests that keep `docs/json.md` up to date, and the documents compatible with the releases.
 
 use schemars::JsonSchema;
 
@@ -9,9 +9,7 @@ use super::{
     snapshots, topics,
 };
 use crate::generated;
-
-/// The fields of the last release, one on each line. Replace them with those of the new release when it is published.
-const RELEASED: &str = include_str!("../../tests/json_fields_0.1.0.txt");
+use crate::released_tests::record;
 
 const INTRODUCTION: &str = "\
 # JSON output
@@ -122,26 +120,6 @@ fn line(field: &Field) -> String {
     format!("| `{}` | {}{optional} | {meaning} |\n", field.path, field.kind)
 }
 
-/// A line for each field with its type, and one for each value of an enumeration.
-fn lines() -> Vec<String> {
-    let mut lines = Vec::new();
-    for document in all() {
-        let name = document.commands[0];
-        for field in &document.fields {
-            let optional = if field.is_optional { ", optional" } else { "" };
-            lines.push(format!("{name} {}: {}{optional}", field.path, field.kind));
-            lines.extend(field.values.iter().map(|(value, _)| format!("{name} {} = {value:?}", field.path)));
-        }
-    }
-    lines
-}
-
-/// The fields that a program for the last release would miss.
-fn missing(released: &str, lines: &[String]) -> Vec<String> {
-    let released = released.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
-    released.filter(|line| !lines.iter().any(|one| one == line)).map(str::to_owned).collect()
-}
-
 #[test]
 fn the_documents_page_is_up_to_date() {
     generated::check("json.md", &page());
@@ -159,15 +137,15 @@ fn every_documented_field_has_a_description() {
 }
 
 #[test]
-fn no_field_of_the_last_release_was_removed_or_has_another_type() {
-    let missing = missing(RELEASED, &lines());
-    assert!(missing.is_empty(), "fields are only ever added, but these are missing:\n{}", missing.join("\n"));
-}
-
-#[test]
-fn a_removed_field_and_a_changed_type_are_noticed() {
-    let released = "# comment\ngroup list .a: integer\ngroup list .b: string\n\ngroup list .c = \"ok\"";
-    let lines =
-        ["group list .a: string", "group list .b: string", "group list .d: string"].map(str::to_owned);
-    assert_eq!(missing(released, &lines), ["group list .a: integer", "group list .c = \"ok\""]);
+fn released_fields_keep_their_types_and_values() {
+    let mut today = record::Facts::new();
+    for document in all() {
+        for field in &document.fields {
+            let optional = if field.is_optional { ", optional" } else { "" };
+            let facts = today.entry(format!("{} {}", document.commands[0], field.path)).or_default();
+            facts.push(format!("{}{optional}", field.kind));
+            facts.extend(field.values.iter().map(|(value, _)| format!("{value:?}")));
+        }
+    }
+    record::check("json.txt", &today);
 }

@@ -1,0 +1,45 @@
+//! What programs of releases rely on. `tests/released/README.md` explains the files.
+
+#[path = "../../../tests/released/34f7b88d/library.rs"]
+#[allow(clippy::all, clippy::pedantic, reason = "the program is frozen")]
+mod api_of_34f7b88d;
+
+use std::process::Command;
+
+use milepost::{Error, Generation, LeaderEpoch, NextOffset, Offset, OffsetStore, PartitionIndex};
+
+fn open_released() -> (OffsetStore, tempfile::TempDir) {
+    let folder = tempfile::tempdir().unwrap();
+    let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/released/34f7b88d/library-folder.tar.gz");
+    assert!(Command::new("tar").args(["-xzf", archive, "-C"]).arg(folder.path()).status().unwrap().success());
+    (OffsetStore::open(folder.path()).unwrap(), folder)
+}
+
+#[test]
+fn a_folder_of_the_library_of_34f7b88d_opens_whole() {
+    let (store, _folder) = open_released();
+    let all = store.committed_all("billing").unwrap();
+    let offsets = all.iter().map(|one| {
+        let committed = &one.committed;
+        (&*one.topic, one.partition.0, committed.offset().0, committed.leader_epoch(), committed.metadata())
+    });
+    let expected = [("orders", 0, 42, Some(LeaderEpoch(3)), "für später"), ("orders", 1, 7, None, "")];
+    assert_eq!(Vec::from_iter(offsets), expected);
+    let late =
+        store.commit("billing", Generation(1), [NextOffset::new("orders", PartitionIndex(0), Offset(43))]);
+    assert_eq!(late, Err(Error::StaleGeneration { current: Generation(2) }));
+    assert_eq!(store.generation("emptied"), Ok(Some(Generation(1))));
+    assert_eq!(store.committed_all("emptied"), Ok(Vec::new()));
+}
+
+#[test]
+#[allow(deprecated, reason = "programs for 28f9633 use these names")]
+fn the_report_of_recovery_has_the_fields_of_28f9633() {
+    let (store, _folder) = open_released();
+    let report = store.recovery();
+    assert!(0 < report.batches_restored && report.batches_restored < report.bytes_restored, "{report:?}");
+    assert_eq!(
+        (report.batches_refilled, report.bytes_refilled),
+        (report.batches_restored, report.bytes_restored)
+    );
+}
