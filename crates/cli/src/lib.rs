@@ -30,6 +30,8 @@ mod quote;
 mod recorded;
 #[cfg(test)]
 mod reference;
+#[cfg(test)]
+mod released_tests;
 mod report;
 mod settings;
 mod short_help;
