@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use crate::commands::groups::server;
 use crate::commands::groups_changed::committed;
-use crate::commands::support::{Ran, Server, eventually};
+use crate::commands::support::{Ran, Server, eventually, run_alone};
 
 /// A client that is not milepost.
 fn client(server: &Server) -> Cluster {
@@ -277,4 +277,21 @@ fn a_position_at_a_time_is_a_target() {
     assert_says(&refused("g", "position@2999-01-01T00:00Z"), 2, &["is in the future"]);
     assert_says(&refused("nobody", &own), 1, &["nobody: the history has no position of this group"]);
     assert_eq!(committed(&server, "g"), at(3));
+}
+
+#[test]
+fn the_server_has_the_history_with_its_actors_and_so_has_a_backup() {
+    let server = server();
+    consume(&server, &[(0, 3)]);
+    reset(&server, &[(0, 6)]);
+    let history = |server: &Server| server.run(&["group", "history", "g", "--format", "json"]).json();
+    let first = history(&server);
+    assert_eq!((&first["sources"], &first["is_current"]), (&json!(["the server"]), &json!(true)));
+    assert!(first["events"][1].to_string().contains("their-tool"), "{first}");
+
+    let (data, copy) = (server.folder.path().join("data"), tempfile::tempdir().unwrap());
+    run_alone(&["backup", "--data-dir", data.to_str().unwrap(), "data"], copy.path()).ok();
+    let checked = run_alone(&["check", "data", "--format", "json"], copy.path()).ok();
+    assert!(!checked.contains("deleted-topic"), "{checked}");
+    assert_eq!(history(&Server::start_in(copy))["events"], first["events"]);
 }
