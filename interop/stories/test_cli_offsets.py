@@ -3,8 +3,11 @@ them.
 """
 
 import json
+from pathlib import Path
 
+from harness.cli import Cli
 from harness.patience import wait_until
+from harness.tools import Shell
 
 FORMATTERS = "org.apache.kafka.tools.consumer"
 
@@ -71,6 +74,21 @@ def test_a_group_has_a_history_and_what_was_deleted_comes_back(cli, shell, name,
     ]
     cli.run("group", "undelete", name, "--yes").ok()
     assert shell.group_offsets(name) == {(name, 0): ("2", "3", "1")}
+
+
+def test_a_reset_by_kafkas_tool_is_found_and_undone(cli: Cli, shell: Shell, name: str, tmp_path: Path) -> None:
+    cli.environment["MILEPOST_SNAPSHOTS"] = str(tmp_path)
+    shell.create(name)
+    shell.type_records(name, "one", "two", "three")
+    assert cli.run("consume", name, "--group", name, "--count", "1").lines() == ["one"]
+    shell("kafka-consumer-groups", "--reset-offsets", "--group", name, "--topic", name, "--to-latest", "--execute")
+    events = cli.run("group", "history", name, "--format", "json").json()["events"]
+    assert [event["kind"] for event in events] == ["start", "reset"]
+    found = cli.run("doctor", name, "--format", "csv", "--columns", "rule,found").out
+    assert f"skipped-records,skipped 2 records of {name}:0 (offsets 1 to 2)" in found
+    cli.run("group", "undo", name, "--yes").ok()
+    assert "skipped-records" not in cli.run("doctor", name).out
+    assert cli.run("consume", name, "--group", name, "--until-end").lines() == ["two", "three"]
 
 
 def test_the_doctor_finds_what_is_wrong_and_nothing_else(cli, shell, name, tmp_path):
