@@ -10,9 +10,17 @@ use milepost_client::{
 use milepost_model::{LeaderEpoch, Offset, PartitionIndex};
 use serde_json::{Value, json};
 
-use crate::commands::groups::server;
+use crate::commands::groups::{fill, server};
 use crate::commands::groups_changed::committed;
 use crate::commands::support::{Ran, Server, eventually, run_alone};
+
+/// A server that, like Kafka, has only `__consumer_offsets`.
+fn server_without_history() -> Server {
+    let server =
+        Server::start_with(tempfile::tempdir().unwrap(), &["--set", "milepost.history.enable=false"]);
+    fill(&server);
+    server
+}
 
 /// A client that is not milepost.
 fn client(server: &Server) -> Cluster {
@@ -93,11 +101,15 @@ fn line_with<'a>(text: &'a str, part: &str) -> &'a str {
 
 #[test]
 fn a_deletion_is_found_and_undone_after_the_consumer_has_committed_again() {
-    let server = server();
-    consume(&server, &[(0, 3)]);
-    delete(&server);
-    consume(&server, &[(0, 8)]);
-    consume(&server, &[(0, 10)]);
+    undo_a_deletion(&server());
+    undo_a_deletion(&server_without_history());
+}
+
+fn undo_a_deletion(server: &Server) {
+    consume(server, &[(0, 3)]);
+    delete(server);
+    consume(server, &[(0, 8)]);
+    consume(server, &[(0, 10)]);
 
     let undelete = server.run(&["group", "undelete", "g", "--yes"]);
     assert_says(
@@ -105,9 +117,9 @@ fn a_deletion_is_found_and_undone_after_the_consumer_has_committed_again() {
         1,
         &["t-0: the group was at 3 before the deletion", " 5 records (offsets 3 to 7)"],
     );
-    assert_eq!(committed(&server, "g"), at(10), "undelete overwrites nothing");
+    assert_eq!(committed(server, "g"), at(10), "undelete overwrites nothing");
 
-    let found = skips(&server);
+    let found = skips(server);
     let says = found[0]["says"].as_str().unwrap();
     assert!(
         found.len() == 1 && says.contains(" 5 records of t:0 (offsets 3 to 7) with the deletion"),
@@ -115,35 +127,39 @@ fn a_deletion_is_found_and_undone_after_the_consumer_has_committed_again() {
     );
     assert!(says.ends_with("they still exist"), "{says}");
     assert_eq!(
-        run_printed(&server, found[0]["read"].as_str().unwrap(), &[]).lines(),
+        run_printed(server, found[0]["read"].as_str().unwrap(), &[]).lines(),
         ["3", "4", "5", "6", "7"]
     );
 
-    let undone = run_printed(&server, line_with(&undelete.stderr, "group undo"), &["--yes"]);
+    let undone = run_printed(server, line_with(&undelete.stderr, "group undo"), &["--yes"]);
     assert_says(&undone, 0, &["5 skipped records (offsets 3 to 7)", "2 records twice (offsets 8 to 9)"]);
-    assert_eq!((committed(&server, "g"), skips(&server)), (at(3), Vec::new()));
+    assert_eq!((committed(server, "g"), skips(server)), (at(3), Vec::new()));
     assert_says(&server.run(&["group", "undelete", "g", "--yes"]), 1, &["no deleted or expired offsets"]);
 }
 
 #[test]
 fn the_reset_of_another_tool_is_found_and_undone_with_the_missing_offset() {
-    let server = server();
+    undo_a_reset(&server());
+    undo_a_reset(&server_without_history());
+}
+
+fn undo_a_reset(server: &Server) {
     server.run_with(&["produce", "t", "--partition", "1"], "a\nb\nc\n").ok();
-    consume(&server, &[(0, 3)]);
+    consume(server, &[(0, 3)]);
     assert_says(
         &server.run(&["group", "undo", "g", "--yes"]),
         1,
         &["has no reset, rewind, deletion or expiry"],
     );
-    reset(&server, &[(0, 10), (1, 2)]);
-    consume(&server, &[(1, 3)]);
+    reset(server, &[(0, 10), (1, 2)]);
+    consume(server, &[(1, 3)]);
 
-    let found = skips(&server);
+    let found = skips(server);
     assert!(
         found[0]["says"].as_str().unwrap().starts_with("skipped 7 records of t:0 (offsets 3 to 9)"),
         "{found:?}"
     );
-    let planned = run_printed(&server, found[0]["fix"].as_str().unwrap(), &["--dry-run", "--format", "json"]);
+    let planned = run_printed(server, found[0]["fix"].as_str().unwrap(), &["--dry-run", "--format", "json"]);
     assert_says(
         &planned,
         0,
@@ -152,14 +168,14 @@ fn the_reset_of_another_tool_is_found_and_undone_with_the_missing_offset() {
     assert_eq!(planned.json()["groups"][0]["partitions"][1]["change"], "deletes");
 
     let undone = server.run(&["group", "undo", "g", "--yes"]).ok();
-    assert_eq!((committed(&server, "g"), skips(&server)), (at(3), Vec::new()));
+    assert_eq!((committed(server, "g"), skips(server)), (at(3), Vec::new()));
 
     // The last event is now a part of the undo, and taking it back would skip the records again.
     let again = server.run(&["group", "undo", "g", "--yes"]);
     assert_says(&again, 1, &["WARNING: t-1: the undo skips 2 records", "nothing was changed", "add --event"]);
-    assert_eq!(committed(&server, "g"), at(3));
-    run_printed(&server, line_with(&undone, "undo: "), &[]).ok();
-    assert_eq!(committed(&server, "g").len(), 2, "the snapshot of the undo has both offsets");
+    assert_eq!(committed(server, "g"), at(3));
+    run_printed(server, line_with(&undone, "undo: "), &[]).ok();
+    assert_eq!(committed(server, "g").len(), 2, "the snapshot of the undo has both offsets");
 }
 
 #[test]
@@ -197,7 +213,7 @@ fn an_undo_refuses_a_topic_that_was_created_again() {
     let history = server.run(&["group", "history", "g", "--format", "json"]).json();
     let id = history["events"][1]["id"].as_str().unwrap();
     server.run(&["topic", "delete", "t", "--yes"]).ok();
-    crate::commands::groups::fill(&server);
+    fill(&server);
     assert_says(
         &server.run(&["group", "undo", "g", "--event", id, "--yes"]),
         1,
@@ -209,11 +225,15 @@ fn an_undo_refuses_a_topic_that_was_created_again() {
 
 #[test]
 fn the_history_has_events_and_progress() {
-    let server = server();
-    consume(&server, &[(0, 1)]);
-    consume(&server, &[(0, 3)]);
-    reset(&server, &[(0, 6)]);
-    consume(&server, &[(0, 9)]);
+    show_the_history(&server());
+    show_the_history(&server_without_history());
+}
+
+fn show_the_history(server: &Server) {
+    consume(server, &[(0, 1)]);
+    consume(server, &[(0, 3)]);
+    reset(server, &[(0, 6)]);
+    consume(server, &[(0, 9)]);
     let history = server.run(&["group", "history", "g", "--format", "json"]).json();
     let of = |array: &str, field: &str| {
         history[array].as_array().unwrap().iter().map(|one| one[field].clone()).collect::<Vec<_>>()
@@ -226,7 +246,7 @@ fn the_history_has_events_and_progress() {
     assert_says(&shown, 0, &["reaches back to", "left out 1 older event"]);
     assert!(shown.stdout.contains("reset\nprogress\n") && !shown.stdout.contains("start"), "{shown:?}");
 
-    delete(&server);
+    delete(server);
     let all = server.run(&["group", "history", "--no-headers", "--columns", "group,what"]).lines();
     assert_eq!(all, ["g  reset", "g  deletion"]);
     assert_says(&server.run(&["group", "history", "nobody"]), 0, &["nobody: the history has no events"]);
@@ -234,23 +254,31 @@ fn the_history_has_events_and_progress() {
 
 #[test]
 fn describe_and_doctor_say_how_a_group_comes_back() {
-    let server = server();
-    consume(&server, &[(0, 3)]);
-    delete(&server);
+    explain_a_missing_group(&server());
+    explain_a_missing_group(&server_without_history());
+}
+
+fn explain_a_missing_group(server: &Server) {
+    consume(server, &[(0, 3)]);
+    delete(server);
     let parts = ["g: the group went with the deletion", "does not exist [GROUP_ID_NOT_FOUND]"];
     assert_says(&server.run(&["doctor", "g"]), 1, &parts);
     let described = server.run(&["group", "describe", "g"]);
     assert_says(&described, 1, &parts);
-    run_printed(&server, line_with(&described.stderr, "group undo"), &["--yes"]).ok();
-    assert_eq!((committed(&server, "g"), skips(&server)), (at(3), Vec::new()));
+    run_printed(server, line_with(&described.stderr, "group undo"), &["--yes"]).ok();
+    assert_eq!((committed(server, "g"), skips(server)), (at(3), Vec::new()));
 }
 
 #[test]
 fn a_position_at_a_time_is_a_target() {
-    let server = server();
-    consume(&server, &[(0, 3)]);
+    go_back_to_a_time(&server());
+    go_back_to_a_time(&server_without_history());
+}
+
+fn go_back_to_a_time(server: &Server) {
+    consume(server, &[(0, 3)]);
     let time = moment();
-    reset(&server, &[(0, 10), (1, 0)]);
+    reset(server, &[(0, 10), (1, 0)]);
     let (own, named) = (format!("position@{time}"), format!("position:g@{time}"));
 
     let read = server.run(&["consume", "t", "--from", &named, "--count", "2"]);
@@ -262,21 +290,40 @@ fn a_position_at_a_time_is_a_target() {
         &["group reset g position@2"],
     );
     server.run(&["group", "create", "new", &named, "--yes"]).ok();
-    assert_eq!(committed(&server, "new"), at(3));
+    assert_eq!(committed(server, "new"), at(3));
 
     let moved = server.run(&["group", "reset", "g", &own, "--all-topics", "--yes"]);
     assert_says(&moved, 0, &["the positions are exact", "no offset in t-1"]);
-    assert_eq!(committed(&server, "g"), at(3));
-    delete(&server);
+    assert_eq!(committed(server, "g"), at(3));
+    delete(server);
     server.run(&["group", "reset", "g", &own, "--all-topics", "--yes"]).ok();
-    assert_eq!(committed(&server, "g"), at(3));
+    assert_eq!(committed(server, "g"), at(3));
 
     let refused =
         |group: &str, target: &str| server.run(&["group", "reset", group, target, "--all-topics", "--yes"]);
     assert_says(&refused("g", "position@-30d"), 1, &["t-0: the history does not have the position at"]);
     assert_says(&refused("g", "position@2999-01-01T00:00Z"), 2, &["is in the future"]);
     assert_says(&refused("nobody", &own), 1, &["nobody: the history has no position of this group"]);
-    assert_eq!(committed(&server, "g"), at(3));
+    assert_eq!(committed(server, "g"), at(3));
+}
+
+#[test]
+fn doctor_asks_for_a_history_once_and_uses_that_of_a_recorder() {
+    let server = server_without_history();
+    consume(&server, &[(0, 3)]);
+    let hints = || server.run(&["doctor"]).stderr.matches("`milepost record` keeps one").count();
+    assert_eq!(hints(), 1);
+
+    let mut recorder = server.spawn(&["record", "--format=json"]);
+    reset(&server, &[(0, 5)]);
+    while serde_json::from_str::<Value>(&recorder.line()).unwrap()["kind"] != "reset" {}
+    recorder.signal("TERM");
+    recorder.end().ok();
+    // The first reset is in the folder, and the second one only in `__consumer_offsets`.
+    reset(&server, &[(0, 9)]);
+    assert_eq!((hints(), skips(&server).len()), (0, 2));
+    run_printed(&server, skips(&server)[0]["fix"].as_str().unwrap(), &["--yes"]).ok();
+    assert_eq!((committed(&server, "g"), skips(&server)), (at(3), Vec::new()));
 }
 
 #[test]
