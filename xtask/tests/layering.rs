@@ -86,7 +86,13 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ),
     // Its simulated consumers exchange subscriptions and assignments, so it knows their format.
     // It plants bugs in the crates of the server.
-    ("sim", &["model", "wire", "batch", "records", "groups", "storage", "store", "volumes", "log", "broker"]),
+    (
+        "sim",
+        &[
+            "model", "wire", "batch", "records", "groups", "history", "storage", "store", "volumes", "log",
+            "broker",
+        ],
+    ),
     (
         "fuzzing",
         &[

@@ -8,6 +8,7 @@
 
 mod event;
 mod format;
+mod planted_bug;
 mod position;
 mod reader;
 mod recorder;
@@ -17,6 +18,7 @@ mod tier;
 
 pub use event::{Actor, Event, EventId, EventKind, Gap, GapReason, Move, Resumed};
 pub use format::{CHUNK_BYTES_MAX, Chunk, ChunkHeader, Filter, FormatError, HEADER_BYTES, extract};
+pub use planted_bug::PlantedBug;
 pub use position::{LogEnds, Members, Place, Position, RecordId};
 pub use reader::{Evidence, History, LogPoint, PastPosition, Point, Query, Reader, SKIP_LASTS_MS, Skip};
 pub use recorder::{Cause, Context, NoContext, Recorder, Restore, Settings};

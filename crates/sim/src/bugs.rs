@@ -6,6 +6,7 @@ mod hasty_journal;
 use milepost_broker::PlantedBug as BrokerBug;
 use milepost_broker::config::BrokerSettings;
 use milepost_groups::PlantedBug as GroupBug;
+use milepost_history::PlantedBug as HistoryBug;
 use milepost_log::{LogSettings, PlantedBug as LogBug};
 use milepost_model::Planted;
 use milepost_storage::{Bugs, Engine, SimulatedFileSystem};
@@ -26,6 +27,8 @@ pub enum PlantedBug {
     Broker(BrokerBug),
     /// The coordinators of groups have a bug of their own.
     Groups(GroupBug),
+    /// The recorder of the history has a bug of its own.
+    History(HistoryBug),
     /// The logs have a bug of their own.
     Log(LogBug),
     /// The journal is far away and has a bug.
@@ -77,6 +80,7 @@ impl PlantedBug {
         match self {
             Self::Log(bug) => logs.planted_bug = Some(bug),
             Self::Broker(bug) => settings.planted = Planted::new(bug),
+            Self::History(bug) => settings.history.planted = Planted::new(bug),
             Self::Groups(bug) => settings.groups.planted = Planted::new(bug),
             _ => {}
         }

@@ -96,6 +96,7 @@ pub(crate) enum Asked {
         is_classic: bool,
     },
     ListTransactions,
+    History,
 }
 
 /// Which answers to a heartbeat are correct.

@@ -59,10 +59,12 @@ pub struct Counts {
     pub takeovers_with_other_clock: u64,
     /// Pauses of a cluster after which its wall clocks counted as steady.
     pub long_pauses: u64,
+    /// Deletions of offsets that a check found in the history.
+    pub deletions_recorded: u64,
 }
 
 impl Counts {
-    fn all(&mut self) -> [&mut u64; 28] {
+    fn all(&mut self) -> [&mut u64; 29] {
         [
             &mut self.batches_repeated,
             &mut self.member_commits,
@@ -92,6 +94,7 @@ impl Counts {
             &mut self.contenders_died,
             &mut self.takeovers_with_other_clock,
             &mut self.long_pauses,
+            &mut self.deletions_recorded,
         ]
     }
 

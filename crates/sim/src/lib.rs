@@ -30,5 +30,6 @@ pub use check::Violation;
 pub use counts::Counts;
 pub use milepost_broker::PlantedBug as BrokerBug;
 pub use milepost_groups::PlantedBug as GroupBug;
+pub use milepost_history::PlantedBug as HistoryBug;
 pub use milepost_log::PlantedBug as LogBug;
 pub use run::{Report, run};

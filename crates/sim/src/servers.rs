@@ -25,7 +25,8 @@ pub(crate) struct Servers {
 impl Servers {
     /// `expiry_interval_ms`: how often coordinators look for expired offsets.
     pub(crate) fn choose(seed: u64, dice: &mut Rng, expiry_interval_ms: u64) -> Checked<Self> {
-        let settings = broker_settings(dice, expiry_interval_ms)?;
+        let mut settings = broker_settings(dice, expiry_interval_ms)?;
+        settings.history.sample_interval_ms = Rng::new(seed, "history").pick(&[100, 1_000, 60_000]);
         let logs = LogSettings {
             checkpoint_journal_bytes: dice.pick(&[2000, 8000, 30_000]),
             max_round_bytes: dice.pick(&[1500, 20_000, 4 << 20]),

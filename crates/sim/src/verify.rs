@@ -13,6 +13,8 @@ const MARKER_CHECKS_MAX: usize = 200;
 const MARKER_PAUSE_MS: u64 = 10;
 /// How long the verifier waits before it asks again for records that are being downloaded.
 const DOWNLOAD_PAUSE_MS: u64 = 50;
+/// Steps within which the history must have caught up, and have been read.
+const HISTORY_STEPS_MAX: usize = 5_000;
 /// Small, so that a partition is read in pieces.
 const READ_BYTES: i32 = 3000;
 
@@ -53,7 +55,27 @@ impl World {
                 or_interrupted!(self.read_whole(PartitionKey { topic, index }));
             }
         }
-        self.check_offsets()
+        or_interrupted!(self.check_offsets());
+        self.read_history()
+    }
+
+    fn read_history(&mut self) -> Checked<Completion> {
+        self.history = Default::default();
+        for _ in 0..HISTORY_STEPS_MAX {
+            self.collect()?;
+            if !self.has_power() {
+                return Ok(Completion::Interrupted);
+            }
+            if self.in_flight(VERIFIER) == 0 && !self.ask_history()? {
+                self.check_history()?;
+                return Ok(Completion::Complete);
+            }
+            if !self.step() {
+                self.wait();
+                self.pass_ms(1);
+            }
+        }
+        Err(Violation::new("the history does not catch up".to_owned()))
     }
 
     /// Waits until the node has loaded everything.

@@ -8,7 +8,9 @@ use std::env;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Instant;
 
-use milepost_sim::{BrokerBug, Counts, FarJournalBug, GroupBug, LogBug, PlantedBug, Report, StoreBug, run};
+use milepost_sim::{
+    BrokerBug, Counts, FarJournalBug, GroupBug, HistoryBug, LogBug, PlantedBug, Report, StoreBug, run,
+};
 
 /// Seeds of a full run, and of an ordinary one.
 const FULL_SEEDS: u64 = 1000;
@@ -214,6 +216,11 @@ fn generations_that_return_after_a_downgrade_are_noticed() {
 #[test]
 fn a_change_of_settings_that_resets_others_is_noticed() {
     assert_noticed(PlantedBug::Broker(BrokerBug::OtherSettingReset), "after a start, and not one of");
+}
+
+#[test]
+fn a_history_that_resumes_beyond_its_samples_is_noticed() {
+    assert_noticed(PlantedBug::History(HistoryBug::ResumedAtLastEvent), "was deleted, and the history has 0");
 }
 
 #[test]

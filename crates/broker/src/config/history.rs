@@ -53,6 +53,8 @@ pub struct HistorySettings {
     pub retention_ms: i64,
     /// The retention of fine samples.
     pub fine_retention_ms: i64,
+    /// A bug for the simulation to find.
+    pub planted: milepost_model::Planted<milepost_history::PlantedBug>,
 }
 
 impl HistorySettings {
@@ -66,6 +68,7 @@ impl HistorySettings {
             sample_interval_ms: number("milepost.history.sample.interval.ms").unsigned_abs(),
             retention_ms: number("milepost.history.retention.ms"),
             fine_retention_ms: number("milepost.history.fine.retention.ms"),
+            planted: milepost_model::Planted::default(),
         }
     }
 }

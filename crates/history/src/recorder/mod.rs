@@ -25,11 +25,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use milepost_batch::BatchView;
-use milepost_model::{Instant, Offset, PartitionIndex, Timestamp};
+use milepost_model::{Instant, Offset, PartitionIndex, Planted, Timestamp};
 
 use crate::settled::Open;
 use crate::tier::{HOUR_MS, MINUTE_MS, Rate};
-use crate::{Actor, Chunk, Event, Gap, GapReason, LogEnds, Place, RecordId};
+use crate::{Actor, Chunk, Event, Gap, GapReason, LogEnds, Place, PlantedBug, RecordId};
 use commits::Pending;
 use groups::Groups;
 use logs::Logs;
@@ -57,6 +57,8 @@ pub struct Settings {
     pub only_group: Option<String>,
     /// A random number, new for each recorder, so that clients cannot choose names that collide.
     pub seed: u128,
+    /// A bug for the simulation to find.
+    pub planted: Planted<PlantedBug>,
 }
 
 impl Settings {
@@ -76,6 +78,7 @@ impl Settings {
             is_polling: false,
             only_group: None,
             seed,
+            planted: Planted::default(),
         }
     }
 

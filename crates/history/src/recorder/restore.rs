@@ -182,6 +182,9 @@ impl Restore {
             if last >= source.recorded_until {
                 (source.recorded_until, source.recorded_there) = (last, there);
             }
+            if recorder.settings.planted.is(crate::PlantedBug::ResumedAtLastEvent) {
+                source.next = source.next.max(last);
+            }
         }
         for (sampler, cursor) in recorder.samplers.iter_mut().zip([coarse, fine]) {
             sampler.written = cursor.map(|cursor| cursor.sources).unwrap_or_default();

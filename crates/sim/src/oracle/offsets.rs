@@ -130,6 +130,37 @@ impl Offsets {
         Ok(())
     }
 
+    /// The server's history of positions has this offset for a group.
+    pub(crate) fn recorded(&self, group: usize, offset: i64) -> Checked {
+        let mut entries = self
+            .histories
+            .iter()
+            .filter(|(key, _)| key.group == group)
+            .flat_map(|(_, history)| &history.entries);
+        let standing = entries.find(|entry| entry.offset == Some(offset)).map(|entry| entry.standing);
+        promise!(
+            standing.is_some_and(|standing| standing != Standing::Never),
+            "the history has offset {offset}, which is {standing:?}"
+        );
+        Ok(())
+    }
+
+    /// The offsets that were acknowledged, and then certainly deleted before another commit.
+    pub(crate) fn deleted(&self, key: OffsetKey) -> impl Iterator<Item = i64> + use<> {
+        let entries = self.histories.get(&key).into_iter().flat_map(|history| &history.entries);
+        let entries: Vec<Entry> =
+            entries.filter(|entry| entry.standing != Standing::Never).copied().collect();
+        let is_deletion = |pair: &&[Entry]| {
+            pair.iter().all(|entry| entry.standing == Standing::Acknowledged) && pair[1].offset.is_none()
+        };
+        entries
+            .windows(2)
+            .filter(is_deletion)
+            .filter_map(|pair| pair[0].offset)
+            .collect::<Vec<_>>()
+            .into_iter()
+    }
+
     /// A node that has just started returned this offset. Later commits are lost for good, and earlier ones were replaced.
     pub(crate) fn settle_after_start(&mut self, key: OffsetKey, offset: Option<i64>) {
         let Some(history) = self.histories.get_mut(&key) else { return };

@@ -118,6 +118,15 @@ impl TransactionalOffsets {
         Ok(())
     }
 
+    /// The server's history of positions has this offset for a group, so its transaction was committed.
+    pub(crate) fn recorded(&self, group: usize, offset: i64, transactions: &mut Transactions) -> Checked {
+        let pending = self.all.iter().find(|pending| pending.key.group == group && pending.offset == offset);
+        let pending = pending.ok_or_else(|| {
+            Violation::new(format!("the history has offset {offset}, which was never committed"))
+        })?;
+        transactions.ended(pending.transaction, TransactionEnd::Commit)
+    }
+
     fn find(&self, key: OffsetKey, offset: i64) -> Checked<usize> {
         let place = self.all.iter().position(|pending| pending.key == key && pending.offset == offset);
         place.ok_or_else(|| Violation::new(format!("{key:?}: offset {offset} was never committed")))

@@ -3,6 +3,7 @@
 mod committing;
 mod consumers;
 mod fetching_offsets;
+mod history;
 mod machines;
 mod members;
 mod producing;
@@ -29,6 +30,7 @@ use crate::storage::Storage;
 use crate::trace::Trace;
 use consumers::Protocol;
 use fetching_offsets::FetchedOffsets;
+use history::HistoryPages;
 use machines::Machines;
 
 pub(crate) use consumers::{Beat, CONSUMER_TIMEOUT_MS, Consumer};
@@ -103,6 +105,7 @@ pub(crate) struct World {
     pub(crate) has_large_records: bool,
     /// The offsets outside transactions that OffsetFetch returned since the verifier took the last ones.
     pub(crate) fetched_offsets: FetchedOffsets,
+    pub(crate) history: HistoryPages,
     monotonic_us: u64,
     wall_ms: i64,
     machines: Machines,
@@ -162,6 +165,7 @@ impl World {
             disturbances: vec![0; FIRST_TRANSACTIONAL_GROUP],
             counts: Counts::default(),
             has_large_records: true,
+            history: HistoryPages::default(),
             monotonic_us: 0,
             wall_ms: START_MS,
             machines: Machines::default(),
@@ -431,6 +435,7 @@ impl World {
             Asked::ConsumerLeaves { is_classic: false } => {
                 read::<ConsumerGroupHeartbeatResponse<'_>>(pending, frame).map(drop)
             }
+            Asked::History => self.history_answered(&read(pending, frame)?),
             Asked::ListTransactions => self.transactions_listed(&read(pending, frame)?),
             Asked::OffsetDelete { deletions } => self.offsets_deleted(deletions, &read(pending, frame)?),
             Asked::DeleteGroup { deletions } => self.group_deleted(deletions, &read(pending, frame)?),

@@ -224,6 +224,7 @@ fn codes(pending: &Pending, frame: &[u8]) -> Checked<Vec<ErrorCode>> {
         | Asked::DeleteRecords { .. }
         | Asked::ChangeSettings(_)
         | Asked::DescribeSettings
+        | Asked::History
         | Asked::ListTransactions => unreachable!("{pending:?} was sent to the owner"),
     })
 }

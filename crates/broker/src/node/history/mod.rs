@@ -160,6 +160,7 @@ impl History {
         let settings = Settings {
             sample_interval_ms: known.settings.history.sample_interval_ms,
             memory_bytes_max: memory_bytes - memory_bytes / RECENT_PARTS,
+            planted: known.settings.history.planted,
             ..Settings::new(cluster_id, self.seed)
         };
         let next_offsets = self.sources.all().map(|id| {
