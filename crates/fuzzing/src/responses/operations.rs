@@ -10,7 +10,7 @@ use milepost_client::topics::{self, NewTopic};
 use milepost_client::{
     ClientError, Cluster, Fetched, GroupEvent, GroupMember, GroupOptions, Hash, Isolation, Login, Options,
     OutgoingRecord, Polled, Producer, ProducerOptions, Reader, Security, TopicPartition, User, epochs,
-    servers, stamps,
+    history, servers, stamps,
 };
 use milepost_model::{Offset, PartitionIndex, Timestamp};
 
@@ -42,6 +42,7 @@ pub(super) const OPERATIONS: &[Operation] = &[
     Operation { security: plain, run: describe_topics },
     Operation { security: scram, run: describe_topics },
     operation(manage_cluster),
+    operation(read_history),
 ];
 
 pub(super) const TOPIC: &str = "orders";
@@ -100,6 +101,12 @@ fn manage_cluster(cluster: &mut Cluster) -> Result<(), ClientError> {
     _ = servers::status(cluster);
     _ = servers::hand_over(cluster, "b");
     Ok(())
+}
+
+fn read_history(cluster: &mut Cluster) -> Result<(), ClientError> {
+    let (cursor, groups) = (history::Cursor::default(), Some(vec![GROUP]));
+    history::page(cluster, &history::Asked { tier: 0, from: Timestamp(0), cursor, groups, topics: None })
+        .map(drop)
 }
 
 fn list_groups(cluster: &mut Cluster) -> Result<(), ClientError> {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use milepost_history::{EventKind, Tier};
+use milepost_history::{EventKind, Recorder, Tier};
 use milepost_log::{LogSet, PartitionLog};
 use milepost_metrics::Collected;
 use milepost_model::{Budget, Instant, Timestamp};
@@ -50,10 +50,9 @@ impl History {
             is_recording: self.is_running(),
             is_damaged: matches!(self.state, State::Damaged(_)),
             events: KINDS.map(|kind| (kind.name(), self.notes.events.get(&kind).copied().unwrap_or(0))),
-            gaps: recorder.map_or(0, |recorder| recorder.gap_count()),
+            gaps: recorder.map_or(0, Recorder::gap_count),
             sizes_bytes: Tier::ALL.map(|tier| (tier.name(), size_bytes(tier))),
-            memory_bytes: recorder.map_or(0, |recorder| recorder.size_bytes())
-                + self.notes.recent.size_bytes(),
+            memory_bytes: recorder.map_or(0, Recorder::size_bytes) + self.notes.recent.size_bytes(),
             behind_ms: self.behind_ms(now),
         }
     }
@@ -66,7 +65,7 @@ impl History {
         now: Timestamp,
         budget: &mut Budget<'_>,
     ) -> Option<Arc<str>> {
-        // A later event may take a skip back.
+        // An event that is not restored yet may take a skip back.
         let State::Recording(_) = self.state else { return None };
         let (group, skipped) = self.notes.recent.skipped_after(last, now, budget)?;
         skipped.into_iter().for_each(|one| collected.add_skipped(one));

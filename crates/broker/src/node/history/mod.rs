@@ -20,7 +20,7 @@ mod writing;
 use milepost_coordinator::Coordinators;
 use milepost_groups::Groups;
 use milepost_history::{Settings, Tier};
-use milepost_log::{LogSet, Progress, Space};
+use milepost_log::{LogSet, PartitionConfig, PartitionLog, Progress, Space};
 use milepost_metadata::{HISTORY_FROM_LEVEL, HISTORY_TOPIC, MetadataImage};
 use milepost_model::{Budget, Instant, Now, Offset, PartitionIndex, TopicId, TopicPartition};
 
@@ -78,7 +78,7 @@ impl Sources {
 
     /// The end of the durable records of each.
     fn ends(self, logs: &LogSet) -> Vec<Offset> {
-        self.all().map(|id| logs.log(id).map_or(Offset::ZERO, |log| log.high_watermark())).collect()
+        self.all().map(|id| logs.log(id).map_or(Offset::ZERO, PartitionLog::high_watermark)).collect()
     }
 }
 
@@ -164,7 +164,7 @@ impl History {
             ..Settings::new(cluster_id, self.seed)
         };
         let next_offsets = self.sources.all().map(|id| {
-            let of_log = logs.log(id).map(|log| log.log_end_offset());
+            let of_log = logs.log(id).map(PartitionLog::log_end_offset);
             known.groups.next_offset(id.partition).or(of_log).unwrap_or_default()
         });
         self.notes = Notes::new(next_offsets, memory_bytes / RECENT_PARTS, now.wall);
@@ -291,7 +291,7 @@ impl History {
         tracing::error!("{}", lines::of_damage(&why));
         self.sources.all().for_each(|id| logs.keep_uncleaned(id, None));
         for tier in Tier::ALL {
-            logs.configure(history_logs::partition(tier), history_logs::KIND, Default::default());
+            logs.configure(history_logs::partition(tier), history_logs::KIND, PartitionConfig::default());
         }
         (self.state, self.notes) = (State::Damaged(why), Notes::default());
         (self.due, self.behind_since) = (None, None);

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use milepost_batch::BatchView;
 use milepost_history::{LogEnds, Recorder};
 use milepost_log::{FirstBatch, IsolationLevel, LogSet, ReadError};
@@ -217,7 +218,7 @@ fn read(
         Err(ReadError::Store(error)) => return Err(Unread::Failed(error.to_string())),
         Err(error) => {
             tracing::warn!(partition = %id, %error, "the history of positions cannot read __consumer_offsets");
-            Default::default()
+            Bytes::new()
         }
     };
     let (mut rest, mut records) = (&bytes[..], 0);
