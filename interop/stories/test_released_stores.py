@@ -39,4 +39,4 @@ def test_a_store_of_34f7b88d_opens_whole(stores, level):  # noqa: F811
     asked(server, lambda line: wire.commit(line, "billing", {("orders", 0): (18, "")})["orders", 0])
     server.kill()
     server.join()
-    check(3, 18)
+    check(4, 18)
