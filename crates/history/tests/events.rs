@@ -1,7 +1,7 @@
 //! Which records become events, and what the events say.
 
 use milepost_history::EventKind::{Deletion, Expiry, Removal, Reset, Rewind, Start};
-use milepost_history::{GapReason, Members, NoContext, Position, Settings, Tier};
+use milepost_history::{Context, GapReason, Members, NoContext, Position, RecordId, Settings, Tier};
 use milepost_model::{LeaderEpoch, Offset, TransactionEnd};
 use milepost_records::offsets::consumer_group::{
     ConsumerGroupKey, ConsumerGroupMemberMetadataValue, ConsumerGroupPart, ConsumerGroupRecord,
@@ -246,4 +246,36 @@ fn a_clock_that_was_wrong_for_a_while_hides_no_later_event() {
     rig.now = rig.now.plus_ms(-30 * DAY_MS);
     rig.commit("g", &[(0, 2)]);
     assert!(rig.events().contains(&(Reset, vec![(0, Some(9), Some(2))])));
+}
+
+#[test]
+fn a_commit_without_an_epoch_is_a_reset_between_those_of_a_consumer_that_assigns() {
+    for first_epoch in [Some(LeaderEpoch(3)), None] {
+        let mut rig = Rig::new();
+        rig.leader_epoch = first_epoch;
+        rig.consume("g", &[(0, 10)]);
+        for reset in [80, 200] {
+            rig.leader_epoch = None;
+            rig.commit("g", &[(0, reset)]);
+            rig.leader_epoch = Some(LeaderEpoch(3));
+            (1..=6).for_each(|step| rig.commit("g", &[(0, reset + step)]));
+        }
+        let expected = [(Reset, vec![(0, Some(10), Some(80))]), (Reset, vec![(0, Some(86), Some(200))])];
+        assert_eq!(rig.events()[1..], expected);
+    }
+}
+
+#[test]
+fn the_resets_of_a_known_tool_never_count_as_a_consumer() {
+    struct Tool;
+    impl Context for Tool {
+        fn is_by_tool(&mut self, _: RecordId) -> bool {
+            true
+        }
+    }
+    let mut rig = Rig::new();
+    rig.context = Box::new(Tool);
+    rig.consume("g", &[(0, 10)]);
+    (2..10).for_each(|step| rig.commit("g", &[(0, step * 10)]));
+    assert_eq!(rig.events().iter().filter(|event| event.0 == Reset).count(), 8);
 }

@@ -44,8 +44,9 @@ pub(crate) type Pair = (Vec<u8>, Option<Vec<u8>>);
 
 pub(crate) struct Rig {
     pub(crate) now: Timestamp,
-    /// The metadata of the next commits.
+    /// The metadata and the epoch of the next commits.
     pub(crate) metadata: String,
+    pub(crate) leader_epoch: Option<LeaderEpoch>,
     pub(crate) recorder: Recorder,
     pub(crate) context: Box<dyn Context>,
     pub(crate) stored: Vec<Chunk>,
@@ -66,6 +67,7 @@ impl Rig {
         Self {
             now: START,
             metadata: String::new(),
+            leader_epoch: Some(LeaderEpoch(3)),
             recorder: Recorder::new(settings),
             context: Box::new(Kafka),
             stored: Vec::new(),
@@ -97,7 +99,7 @@ impl Rig {
         let value = offset.map(|offset| {
             let commit = OffsetCommitValue {
                 offset: Offset(offset),
-                leader_epoch: Some(LeaderEpoch(3)),
+                leader_epoch: self.leader_epoch,
                 metadata: &self.metadata,
                 commit_timestamp: self.now,
                 expire_timestamp: None,

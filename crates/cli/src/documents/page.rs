@@ -9,7 +9,7 @@ use super::{
     offsets_history, record, records, snapshots, topics,
 };
 use crate::generated;
-use crate::released_tests::record;
+use crate::released_tests;
 
 const INTRODUCTION: &str = "\
 # JSON output
@@ -143,7 +143,7 @@ fn every_documented_field_has_a_description() {
 
 #[test]
 fn released_fields_keep_their_types_and_values() {
-    let mut today = record::Facts::new();
+    let mut today = released_tests::record::Facts::new();
     for document in all() {
         for field in &document.fields {
             let optional = if field.is_optional { ", optional" } else { "" };
@@ -152,5 +152,5 @@ fn released_fields_keep_their_types_and_values() {
             facts.extend(field.values.iter().map(|(value, _)| format!("{value:?}")));
         }
     }
-    record::check("json.txt", &today);
+    released_tests::record::check("json.txt", &today);
 }

@@ -116,12 +116,16 @@ fn offset_before(moved: &Move) -> Option<Offset> {
 /// Empties the resets that were the first commits of a consumer.
 fn retract(proof: &Event, open: &Open, all: &mut [Event]) {
     let client = |event: &Event| event.actor.as_ref().map(|actor| actor.client_id.clone());
+    let has_epoch = |event: &Event| {
+        event.moves.iter().flat_map(|one| &one.after).any(|after| after.leader_epoch.is_some())
+    };
     for index in open.events.iter().rev() {
         let event = &mut all[*index];
         if Some(event.time) < proof.previous {
             break;
         }
-        let is_of_other = client(event).zip(client(proof)).is_some_and(|(one, other)| one != other);
+        let is_of_other = client(event).zip(client(proof)).is_some_and(|(one, other)| one != other)
+            || has_epoch(event) != has_epoch(proof);
         if event.kind == EventKind::Reset && !is_of_other && !event.moves.iter().any(Move::is_backward) {
             event.moves.clear();
         }

@@ -99,7 +99,7 @@ pub enum Cause {
     TopicDeleted,
 }
 
-/// What a driver knows beyond the records. The recorder asks only when it writes an event.
+/// What a driver knows beyond the records. The recorder asks when it writes an event, unless a method says otherwise.
 pub trait Context {
     /// The retention of this group's offsets. With it, the recorder tells an expiry from a deletion if it gets no cause.
     fn offsets_retention_ms(&mut self, _group: &str) -> Option<i64> {
@@ -109,6 +109,11 @@ pub trait Context {
     /// What caused the record with which an event of this group begins. `place` is the first partition of the event.
     fn cause(&mut self, _group: &str, _place: &Place, _record: RecordId) -> Option<Cause> {
         None
+    }
+
+    /// Whether a tool of administrators has written this record. The recorder asks for each commit from outside a group.
+    fn is_by_tool(&mut self, _record: RecordId) -> bool {
+        false
     }
 
     /// Where a consumer began to read a partition for which its group had no offset.

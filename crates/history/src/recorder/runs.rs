@@ -6,7 +6,8 @@
 //! | somebody outside | reset | reset | reset; start if the group never had members |
 //! | somebody outside, steadily | rewind | progress | start |
 //!
-//! The records do not tell a tool from a consumer that uses `assign()`. The consumer shows itself by committing again and again.
+//! The records do not tell a tool from a consumer that uses `assign()`. The consumer shows itself by committing again and again. A tool
+//! shows itself to the driver, or by a commit without a leader epoch where the consumer had one; its commits are always resets.
 
 use std::sync::Arc;
 
@@ -53,6 +54,7 @@ enum Committer {
     Member,
     Outsider,
     SelfAssigned,
+    Tool,
 }
 
 impl Run {
@@ -64,6 +66,9 @@ impl Run {
         };
         self.bytes += 80 + place.topic.len() + metadata(before) + metadata(after);
         self.is_notable |= before.is_none() || change.was_overtaken || change.moved.is_backward();
+        if self.committer != Committer::Member && has_epoch(before) && after.is_some() && !has_epoch(after) {
+            self.committer = Committer::Tool;
+        }
         self.changes.push(change);
     }
 
@@ -107,6 +112,7 @@ impl Applier<'_> {
         series.membership.is_self_assigned &= !is_after_pause;
         let committer = match series.membership.members() {
             Members::Active => Committer::Member,
+            _ if at.record.is_some_and(|record| self.context.is_by_tool(record)) => Committer::Tool,
             _ if series.membership.is_self_assigned => Committer::SelfAssigned,
             _ => Committer::Outsider,
         };
@@ -122,7 +128,10 @@ impl Applier<'_> {
     #[inline]
     pub(super) fn finish_run(&mut self) {
         let Some((index, is_removal)) = self.run.of.take() else { return };
-        if is_removal || self.run.is_notable || self.run.committer == Committer::Outsider {
+        if is_removal
+            || self.run.is_notable
+            || matches!(self.run.committer, Committer::Outsider | Committer::Tool)
+        {
             self.write_events(index, is_removal);
         }
         self.run.changes.clear();
@@ -145,9 +154,11 @@ impl Applier<'_> {
         let group = self.groups.at(index);
         let is_new = group.series.membership.members() == Members::Never
             && moves.iter().all(|one| one.before.is_none());
-        if self.run.committer == Committer::Outsider && !self.source.is_uncertain && !is_new {
-            let is_steady = !has_backward && self.run.longest_streak >= STEADY_COMMITS;
-            if has_backward {
+        let is_by_tool = self.run.committer == Committer::Tool;
+        if (is_by_tool || self.run.committer == Committer::Outsider) && !self.source.is_uncertain && !is_new {
+            let ends_streak = has_backward || is_by_tool;
+            let is_steady = !ends_streak && self.run.longest_streak >= STEADY_COMMITS;
+            if ends_streak {
                 group.streak_since = None;
             }
             if !is_steady {
@@ -241,6 +252,11 @@ impl Applier<'_> {
             self.context.on_event(&event);
         }
     }
+}
+
+#[inline]
+fn has_epoch(position: &Option<Position>) -> bool {
+    position.as_ref().is_some_and(|position| position.leader_epoch.is_some())
 }
 
 /// One move for each partition, in order. Several requests can share a batch.

@@ -19,6 +19,9 @@ pub use folder::FolderLogs;
 pub use folder_writer::FolderWriter;
 use topic::{TopicLogs, TopicWriter};
 
+/// The writer of a history, and its logs as they are.
+pub type OpenHistory = (Box<dyn Writer>, Box<dyn Logs>);
+
 /// The topic in which commands look for a history.
 pub const DEFAULT_TOPIC: &str = "__milepost_history";
 
@@ -144,11 +147,7 @@ impl Location {
     ///
     /// # Errors
     /// If it cannot be created or read, is not a history, or another recorder has locked it.
-    pub fn open_to_write(
-        &self,
-        cluster: &mut Cluster,
-        limits: Limits,
-    ) -> Result<(Box<dyn Writer>, Box<dyn Logs>), HistoryError> {
+    pub fn open_to_write(&self, cluster: &mut Cluster, limits: Limits) -> Result<OpenHistory, HistoryError> {
         Ok(match self {
             Self::Folder(path) => {
                 let (writer, logs) = FolderWriter::open(path, limits)?;

@@ -10,6 +10,7 @@ use milepost_metadata::MetadataImage;
 use milepost_model::{Instant, Offset, PartitionIndex, ProducerId};
 use milepost_wire::ApiKey;
 
+use super::recent::COMMAND_LINE;
 use crate::access::Session;
 use crate::audit::cut;
 use crate::node::RequestKey;
@@ -45,6 +46,12 @@ impl Client {
             && self.session.principal == key.session.principal
     }
 
+    /// Whether it has the default client id of our command line, or of Java's admin client, which Kafka's tools use.
+    #[inline]
+    fn is_tool(&self) -> bool {
+        *self.id == *COMMAND_LINE || self.id.starts_with("adminclient-")
+    }
+
     pub(super) fn actor(&self) -> Actor {
         Actor {
             principal: Some(cut(self.session.principal.as_str()).into_owned()),
@@ -58,6 +65,8 @@ struct Source {
     /// From here on, a record without a request is the server's own.
     complete_from: Offset,
     requests: VecDeque<(Range<Offset>, Client)>,
+    /// The end of the last records of a tool.
+    tools_until: Offset,
 }
 
 impl Source {
@@ -81,7 +90,11 @@ pub(super) struct Causes {
 impl Causes {
     /// `next_offsets`: those of the first records that this will be told of, in each partition.
     pub(super) fn new(next_offsets: impl Iterator<Item = Offset>) -> Self {
-        let sources = next_offsets.map(|complete_from| Source { complete_from, requests: VecDeque::new() });
+        let sources = next_offsets.map(|complete_from| Source {
+            complete_from,
+            requests: VecDeque::new(),
+            tools_until: complete_from,
+        });
         Self { sources: sources.collect(), ..Self::default() }
     }
 
@@ -94,7 +107,11 @@ impl Causes {
             self.requests -= 1;
         }
         if self.requests < REQUESTS_MAX {
-            source.requests.push_back((offsets, Client::of(key)));
+            let client = Client::of(key);
+            if client.is_tool() {
+                source.tools_until = offsets.end;
+            }
+            source.requests.push_back((offsets, client));
             self.requests += 1;
         } else {
             source.complete_from = offsets.end;
@@ -128,6 +145,13 @@ impl Causes {
         if requests.is_empty() {
             requests.shrink_to(IDLE_REQUESTS_MAX);
         }
+    }
+
+    #[inline]
+    pub(super) fn is_by_tool(&self, record: RecordId) -> bool {
+        let source =
+            self.sources.get(index(record.source)).filter(|source| record.offset < source.tools_until);
+        source.and_then(|source| source.client_of(record.offset)).is_some_and(Client::is_tool)
     }
 
     /// What has caused a record about this topic.

@@ -9,7 +9,7 @@ use milepost_metrics::Skipped;
 use milepost_model::{Budget, Offset, PartitionIndex, Timestamp};
 
 /// The client id of the command line, which commits only what a person has confirmed.
-const COMMAND_LINE: &str = "milepost";
+pub(super) const COMMAND_LINE: &str = "milepost";
 /// The most events of one group, and their memory. Its skips are computed in one step.
 const GROUP_EVENTS_MAX: usize = 128;
 const GROUP_BYTES_MAX: usize = 8 << 20;
@@ -31,8 +31,10 @@ struct Group {
     events: VecDeque<(u64, Event)>,
     bytes: usize,
     /// The numbers of skipped records by topic, evidence and time; `None` after a change.
-    skips: Option<BTreeMap<(Arc<str>, Evidence, Timestamp), u64>>,
+    skips: Option<BTreeMap<SkipKey, u64>>,
 }
+
+type SkipKey = (Arc<str>, Evidence, Timestamp);
 
 /// An offset that has expired or was deleted.
 #[derive(Clone, Copy)]

@@ -68,6 +68,10 @@ impl Context for Witness<'_> {
         self.causes.of(record, &place.topic, self.known.image, self.now.monotonic)
     }
 
+    fn is_by_tool(&mut self, record: RecordId) -> bool {
+        self.causes.is_by_tool(record)
+    }
+
     fn began_at(&mut self, group: &str, place: &Place) -> Option<Offset> {
         let partition = topics::partition(self.known.image.topic(&place.topic)?, place.partition.0)?;
         self.returns.take(group, partition, self.now.monotonic)
