@@ -145,7 +145,7 @@ fn check_positions(history: &History, truth: &Truth) -> Result<(), TestCaseError
                         );
                     }
                     Some(PastPosition::NoOffset) => {
-                        prop_assert_eq!(true_offset, None, "{}-{} at {:?}", name, partition, time)
+                        prop_assert_eq!(true_offset, None, "{}-{} at {:?}", name, partition, time);
                     }
                     _ => prop_assert!(true_offset.is_none() || !history.gaps.is_empty()),
                 }

@@ -199,7 +199,7 @@ impl Rig {
             match retain_records(&batch, None, keeps).unwrap() {
                 Retained::Unchanged => drop(kept.insert(offset, bytes)),
                 Retained::Rewritten(new) if BatchView::parse(&new).unwrap().0.record_count() > 0 => {
-                    drop(kept.insert(offset, new))
+                    drop(kept.insert(offset, new));
                 }
                 Retained::Rewritten(_) => {}
             }

@@ -129,7 +129,7 @@ fn a_group_that_never_had_a_backlog_is_at_least_as_fast_as_its_peak() {
 fn a_backlog_in_one_partition_is_read_at_the_pace_of_that_partition() {
     let played = Played::new(&[(0, 120_000), (0, 120_000)]).run(10, 100, 0);
     let found = played.forecast(|one| {
-        one.start.offset = Some(Offset(120_000 * i64::from(one.start.partition.partition.0)))
+        one.start.offset = Some(Offset(120_000 * i64::from(one.start.partition.partition.0)));
     });
     assert_eq!((found.records, found.reading_ms), (Some(120_000), Some(20 * MINUTE_MS)));
 }

@@ -137,7 +137,7 @@ impl Loading<'_> {
                 Ok(logs) => match logs.and_then(|logs| Some((kept::last_written(&*logs)?, logs))) {
                     Some((last_written, logs)) => all.push(Kept { location, logs, last_written }),
                     None if is_named => {
-                        self.note(format!("{location} has no history; `milepost record` writes one"))
+                        self.note(format!("{location} has no history; `milepost record` writes one"));
                     }
                     None => {}
                 },

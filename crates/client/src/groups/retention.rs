@@ -111,7 +111,7 @@ fn read(result: &DescribeConfigsResult<'_>) -> Result<Option<GroupRetention>, Cl
         return Ok(None);
     }
     ClientError::of_code(
-        &format!("settings of {}", result.resource_name),
+        format!("settings of {}", result.resource_name),
         result.error_code,
         result.error_message,
     )?;
@@ -145,7 +145,7 @@ pub fn set_retention(cluster: &mut Cluster, group: &str, own: Option<Retention>)
             connection.call(&request, version, deadline)?.decode()?;
         let result = answer.responses.first().ok_or_else(|| lacking("IncrementalAlterConfigs", group))?;
         ClientError::of_code(
-            &format!("cannot change the retention of {group}"),
+            format!("cannot change the retention of {group}"),
             result.error_code,
             result.error_message,
         )

@@ -109,7 +109,7 @@ impl Reader {
                 Kind::Cursor => self.take_cursor(&Cursor::decode(entry.body)?),
                 Kind::Gap => self.take_gap(format::events::decode_gap(entry)?),
                 Kind::LogSample if self.query.topics.contains(entry.name) => {
-                    self.take_logs(&header, entry)?
+                    self.take_logs(&header, entry)?;
                 }
                 Kind::LogSample => {}
                 _ if !self.query.has_group(entry.name) => {}

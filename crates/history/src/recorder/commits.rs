@@ -133,7 +133,7 @@ impl Applier<'_> {
             let at = Written { log, offset: record.offset, time: record.timestamp }.into();
             match Record::decode(record.key, record.value) {
                 Ok(Record::OffsetCommit { key, value: Some(value) }) => {
-                    self.commit(at, record.offset, key, value.into())
+                    self.commit(at, record.offset, key, value.into());
                 }
                 Ok(Record::OffsetCommit { key, value: None }) => self.remove(at, key),
                 Ok(Record::GroupMetadata { key, value }) => {
@@ -143,7 +143,7 @@ impl Applier<'_> {
                     self.change_members(at, key.group, |membership| membership.classic = has_members);
                 }
                 Ok(Record::ConsumerGroup { key, value }) => {
-                    self.apply_consumer(at, key.group, key.part, value.is_some())
+                    self.apply_consumer(at, key.group, key.part, value.is_some());
                 }
                 Ok(Record::Unknown { .. }) => {}
                 Err(_) => is_readable = false,

@@ -89,7 +89,7 @@ impl Recorder {
             for one in &moves {
                 match &one.after {
                     Some(position) => {
-                        applier.commit(at, Offset::ZERO, key(&group, &one.place), position.into())
+                        applier.commit(at, Offset::ZERO, key(&group, &one.place), position.into());
                     }
                     None => applier.remove(at, key(&group, &one.place)),
                 }

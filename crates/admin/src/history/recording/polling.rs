@@ -111,7 +111,7 @@ fn poll(
         match positions.and_then(|positions| Ok((positions, members(&description?)))) {
             Ok((positions, members)) => {
                 tape.with(cluster, |recorder, context| {
-                    recorder.observe(&group, members, &positions, time, context)
+                    recorder.observe(&group, members, &positions, time, context);
                 });
                 tape.make_room(host)?;
             }

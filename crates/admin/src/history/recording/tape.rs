@@ -90,7 +90,7 @@ impl Tape {
         let now = host.now();
         loop {
             self.with(cluster, |recorder, context| {
-                recorder.sample(now, &mut Budget::new(usize::MAX), context)
+                recorder.sample(now, &mut Budget::new(usize::MAX), context);
             });
             self.store(host)?;
             if !self.recorder.is_sampling() {
