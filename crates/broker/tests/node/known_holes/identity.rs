@@ -30,8 +30,8 @@ fn cve_2017_12610_nobody_acts_as_another_user() {
     }
 }
 
-/// Kafka compared passwords byte by byte and stopped at the first difference, so the time told how many were right. No test can measure
-/// that reliably. So it looks for comparisons of secrets that do not use `is_equal`.
+/// Kafka compared passwords byte by byte and stopped at the first difference, so the time told how many were right. A test beside
+/// `is_equal` measures its time, and this one looks for comparisons of secrets that do not use it.
 #[test]
 fn cve_2021_38153_no_secret_is_compared_with_an_operator() {
     fn search(folder: &Path, found: &mut Vec<String>) {
