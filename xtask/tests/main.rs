@@ -7,4 +7,5 @@ mod known_bugs;
 mod layering;
 mod lengths;
 mod links;
+mod test_programs;
 mod wording;

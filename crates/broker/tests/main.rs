@@ -1,4 +1,4 @@
-//! The integration tests of this crate. They are one program, which links once.
+//! The integration tests of this crate. They are one program, which links once; only `sockets.rs` has its own.
 #![allow(clippy::unwrap_used, reason = "a failed step fails the test")]
 
 mod documentation;
@@ -6,4 +6,3 @@ mod importing;
 mod monitoring;
 mod node;
 mod secure;
-mod sockets;
