@@ -30,7 +30,7 @@ def test_compare(pytestconfig, tmp_path, server, workloads):
     # On a busy machine, `bench` may rightly refuse to report a short measurement.
     for seconds in (1, 4, 16):
         done = subprocess.run([*command, f"--seconds={seconds}"], capture_output=True, text=True, timeout=3 * PATIENCE_SECONDS)
-        if "try a larger --seconds" not in done.stderr and "requests of the load failed" not in done.stderr:
+        if "try a larger --seconds" not in done.stderr:
             break
     assert done.returncode == 0, done.stderr
     figures = {one["name"]: one["servers"][server]["figures"] for one in json.loads(done.stdout)["workloads"]}

@@ -12,8 +12,6 @@ CODECS = ["none", "gzip", "snappy", "lz4", "zstd"]
 def skip_unless_known(can, client, codec):
     if codec != "none" and not can(codec):
         pytest.skip(f"{client} lacks {codec}")
-    if client == "kafka-python" and codec not in ("none", "gzip"):
-        pytest.skip("kafka-python needs more packages for it")
 
 
 @pytest.mark.parametrize("codec", CODECS)
