@@ -13,6 +13,7 @@ from harness import asked as requests
 from harness import capabilities
 from harness import packages as package_maker
 from harness import server as servers
+from harness import tiers
 from harness.cli import Cli
 from harness.member import Clients
 from harness.programs import NEEDED_OPTIONS, PROGRAMS
@@ -38,18 +39,21 @@ def pytest_addoption(parser):
     group.addoption("--rust", help="the folder of the Rust client programs")
     group.addoption("--tools-class-path", help="the class path of Kafka's command-line tools")
     group.addoption("--store-server", help="the program of a server compatible with S3, for clusters")
-    group.addoption("--tier", choices=["ci", "full"], default="full", help="how many cycles the long stories run")
+    group.addoption("--tier", choices=tiers.TIERS, default="full", help="which stories run, and with how many cycles")
+    group.addoption("--only-slow", action="store_true", help="leave out the stories of the default tier")
     group.addoption("--counts", help="the file for the numbers of passed, failed and skipped stories")
     group.addoption("--results", help="the file for the results of each client")
+    group.addoption("--earlier-results", help="the results of the default tier, which --results then includes")
 
 
 def pytest_configure(config):
     # With several workers, only the process that started them receives all results.
     if config.getoption("--results") and not hasattr(config, "workerinput"):
-        config.pluginmanager.register(Results(config.getoption("--results")))
+        config.pluginmanager.register(Results(config.getoption("--results"), config.getoption("--earlier-results")))
 
 
 def pytest_collection_modifyitems(config, items):
+    tiers.select(config, items)
     if config.getoption("--kafka"):
         skip = pytest.mark.skip(reason="only milepost guarantees this")
         for item in items:
@@ -64,6 +68,7 @@ def pytest_terminal_summary(terminalreporter, config):
         stats = terminalreporter.stats
         count = lambda *kinds: sum(len(stats.get(kind, [])) for kind in kinds)
         counts = {"passed": count("passed"), "failed": count("failed", "error"), "skipped": count("skipped")}
+        counts["unexpected_skips"] = tiers.report_unexpected_skips(terminalreporter)
         with open(path, "w") as out:
             json.dump(counts, out)
 

@@ -31,11 +31,17 @@ TITLES = {**{client: program.title for client, program in PROGRAMS.items()}, "kc
 class Results:
     """A pytest plugin of the process that receives all results."""
 
-    def __init__(self, path):
+    def __init__(self, path, earlier_path=None):
         self.path = path
         self.stories = {}
         self.versions = dict.fromkeys(TITLES)
         self.apis = {}
+        if earlier_path:
+            with open(earlier_path) as file:
+                earlier = json.load(file)
+            self.stories = {one["story"]: one for one in earlier["stories"]}
+            self.versions |= {one["client"]: one["version"] for one in earlier["clients"]}
+            self.apis = {api: {client: set(one) for client, one in used.items()} for api, used in earlier["apis"].items()}
 
     def pytest_runtest_logreport(self, report):
         told = dict(report.user_properties)

@@ -22,12 +22,12 @@ SETTINGS = {"offsets.topic.num.partitions": "3"}
 SLOW = {"expiry_by_retention"}
 
 
-@pytest.fixture(params=SCRIPTS, ids=lambda path: path.stem)
-def script(request, full_tier):
-    one = Script(request.param)
-    if request.param.stem in SLOW and not full_tier:
-        pytest.skip("it lets a minute pass")
-    return one
+@pytest.fixture(
+    params=[pytest.param(path, marks=[pytest.mark.full_tier_only] if path.stem in SLOW else []) for path in SCRIPTS],
+    ids=lambda path: path.stem,
+)
+def script(request):
+    return Script(request.param)
 
 
 def told(server, script):
@@ -36,8 +36,7 @@ def told(server, script):
         _, apis = wire.api_versions(connection)
     try:
         for api in script.needs:
-            if api not in apis:
-                pytest.skip(f"the server does not offer API {api} yet")
+            assert api in apis, f"the server does not offer API {api}"
         return Teller(server).tell(script)
     finally:
         server.end()

@@ -7,7 +7,7 @@ use clap::Args;
 use serde_json::Value;
 
 use crate::apis_table;
-use crate::process::{self, TaskError};
+use crate::process::TaskError;
 use crate::workspace::Workspace;
 
 /// The flags of `cargo xtask clients-table`.
@@ -33,20 +33,15 @@ pub(crate) fn run(options: &Options) -> Result<(), TaskError> {
     fs::write(&path, filled).map_err(TaskError::file(&path))
 }
 
-/// Fails if the tables differ from the results of the last full run of the stories. A machine that lacks a client skips the
-/// comparison; under `CI=true` a missing client is an error.
+/// Fails if the tables differ from the results of the last full run of the stories.
 pub(crate) fn check(workspace: &Workspace) -> Result<(), TaskError> {
     let results = results(workspace)?;
     let table = Table::read(&results)?;
     if let Some(client) = table.clients.iter().find(|client| client.version.is_none()) {
-        if process::in_ci() {
-            return Err(TaskError::Missing(format!("the client {}", client.name)));
-        }
-        println!(
-            "skip: no story ran with {}, so the tables of docs/compatibility.md are not compared",
+        return Err(TaskError::Unexpected(format!(
+            "no story ran with {}; provide what cargo xtask test --tier ci needs, and run it",
             client.name
-        );
-        return Ok(());
+        )));
     }
     let (_, page) = page(workspace)?;
     let (_, present, _) = around(&page)?;

@@ -6,10 +6,10 @@ use std::process::Command;
 
 use clap::Args;
 
-use crate::interop;
 use crate::process::{self, TaskError};
 use crate::stories::{Profile, build_binary};
 use crate::workspace::Workspace;
+use crate::{prerequisites, programs};
 
 /// The flags of `cargo xtask faults`.
 #[derive(Args)]
@@ -34,7 +34,8 @@ pub(crate) struct Options {
 /// `cargo xtask faults`.
 pub(crate) fn run(options: &Options) -> Result<(), TaskError> {
     let workspace = Workspace::find()?;
-    interop::set_up_stores(&workspace)?;
+    prerequisites::check_stores()?;
+    let store_server = programs::build_versitygw(&workspace)?;
     let program = options.program.clone().map_or_else(|| build_binary(&workspace, Profile::Release), Ok)?;
     process::run(
         Command::new("python3")
@@ -42,7 +43,7 @@ pub(crate) fn run(options: &Options) -> Result<(), TaskError> {
             .args(["-m", "faults", "--milepost"])
             .arg(program)
             .arg("--store-server")
-            .arg(workspace.interop_cache().join("versitygw/versitygw"))
+            .arg(store_server)
             .arg(format!("--faults={}", options.faults))
             .args(options.only.iter().map(|kind| format!("--only={kind}")))
             .arg(format!("--seed={}", options.seed))

@@ -12,12 +12,8 @@ use crate::workspace::Workspace;
 /// The dependencies of the Kafka broker and its command-line tools.
 pub(crate) const KAFKA_POM: &str = "interop/kafka/pom.xml";
 
-/// Fetches the Java client and Kafka Streams, compiles the programs that use them, and returns the class path; `None`
-/// without a JDK and Maven.
-pub(crate) fn set_up_clients(workspace: &Workspace) -> Result<Option<String>, TaskError> {
-    if !is_installed() {
-        return Ok(None);
-    }
+/// Fetches the Java client and Kafka Streams, compiles the programs that use them, and returns the class path.
+pub(crate) fn set_up_clients(workspace: &Workspace) -> Result<String, TaskError> {
     let folder = workspace.interop_cache().join("java");
     let jars = fetch(&workspace.root.join("interop/java/pom.xml"), &folder)?;
     compile(
@@ -26,33 +22,21 @@ pub(crate) fn set_up_clients(workspace: &Workspace) -> Result<Option<String>, Ta
         &jars,
         &folder.join("classes"),
     )
-    .map(Some)
 }
 
 /// The same for the steady load with the Java client 3.6, which never returns to its bootstrap addresses.
-pub(crate) fn set_up_old_client(workspace: &Workspace) -> Result<Option<String>, TaskError> {
-    if !is_installed() {
-        return Ok(None);
-    }
+pub(crate) fn set_up_old_client(workspace: &Workspace) -> Result<String, TaskError> {
     let folder = workspace.interop_cache().join("java-3.6");
     let jars = fetch(&workspace.root.join("interop/java/3.6/pom.xml"), &folder)?;
-    compile(workspace, &["Steady.java"], &jars, &folder.join("classes")).map(Some)
+    compile(workspace, &["Steady.java"], &jars, &folder.join("classes"))
 }
 
-/// Fetches Kafka's command-line tools, compiles the program that runs them, and returns the class path; `None` without
-/// a JDK and Maven.
-pub(crate) fn set_up_tools(workspace: &Workspace) -> Result<Option<String>, TaskError> {
-    if !is_installed() {
-        return Ok(None);
-    }
+/// Fetches Kafka's command-line tools, compiles the program that runs them, and returns the class path.
+pub(crate) fn set_up_tools(workspace: &Workspace) -> Result<String, TaskError> {
     let folder = workspace.interop_cache().join("kafka");
     fs::create_dir_all(&folder).map_err(TaskError::file(&folder))?;
     let jars = fetch(&workspace.root.join(KAFKA_POM), &folder)?;
-    compile(workspace, &["Tools.java"], &jars, &folder.join("classes")).map(Some)
-}
-
-fn is_installed() -> bool {
-    process::exists("javac", "-version") && process::exists("mvn", "--version")
+    compile(workspace, &["Tools.java"], &jars, &folder.join("classes"))
 }
 
 fn compile(

@@ -6,17 +6,15 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::process::{self, TaskError};
+use crate::programs::QUICK_C_BUILD;
 use crate::python::same_text;
 use crate::workspace::Workspace;
 
 const LOCK: &str = "package-lock.json";
 
 /// Downloads the packages if the lock file has changed, and copies the client programs next to them, where Node resolves their
-/// imports. Returns their folder, or `None` without Node and npm.
-pub(crate) fn set_up(workspace: &Workspace) -> Result<Option<PathBuf>, TaskError> {
-    if !process::exists("node", "--version") || !process::exists("npm", "--version") {
-        return Ok(None);
-    }
+/// imports. Returns their folder.
+pub(crate) fn set_up(workspace: &Workspace) -> Result<PathBuf, TaskError> {
     let source = workspace.root.join("interop/js");
     let folder = workspace.interop_cache().join("js");
     fs::create_dir_all(&folder).map_err(TaskError::file(&folder))?;
@@ -28,7 +26,7 @@ pub(crate) fn set_up(workspace: &Workspace) -> Result<Option<PathBuf>, TaskError
         fs::copy(source.join(LOCK), &fetched).map_err(TaskError::file(&fetched))?;
     }
     copy(&source, &folder, |name| name.ends_with(".js"))?;
-    Ok(Some(folder))
+    Ok(folder)
 }
 
 fn fetch(folder: &Path) -> Result<(), TaskError> {
@@ -38,7 +36,8 @@ fn fetch(folder: &Path) -> Result<(), TaskError> {
             .args(["ci", "--no-audit", "--no-fund", "--loglevel=error"])
             // If npm finds no prebuilt binary of Confluent's client, it builds it from source. This makes it link the libraries
             // of this machine instead of downloading its own.
-            .env("CKJS_LINKING", "dynamic"),
+            .env("CKJS_LINKING", "dynamic")
+            .envs(QUICK_C_BUILD),
     )
 }
 

@@ -1,4 +1,4 @@
-//! Developer commands, one module each: `test` runs all tests, `stories` only those with real clients, `clients-table`
+//! Developer commands, one module each: `test` runs the tests, `stories` only those with real clients, `clients-table`
 //! compares their results with `docs/compatibility.md`, `kafka` starts a real Kafka broker on loopback, `pictures` draws the
 //! pictures of the documentation, `faults` plays faults on real clusters, and `package` makes the packages for users.
 //!
@@ -8,6 +8,7 @@
 
 mod apis_table;
 mod clients_table;
+mod counts;
 mod faults;
 mod interop;
 mod java;
@@ -15,12 +16,15 @@ mod javascript;
 mod kafka;
 mod package;
 mod pictures;
+mod prerequisites;
 mod process;
 mod programs;
 mod python;
+mod rust_tests;
 mod steps;
 mod stories;
 mod test;
+mod tier;
 mod workspace;
 
 use std::process::ExitCode;
@@ -36,7 +40,7 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Run all tests: the Rust tests, then the stories with real clients
+    /// Run the tests of a tier: the Rust tests, then the stories with real clients
     Test(test::Options),
     /// Run only the stories with real clients
     Stories(stories::Options),

@@ -1,6 +1,6 @@
 //! Runs other programs, and describes a failure in one sentence.
 
-use std::io;
+use std::io::{self, BufRead as _, BufReader};
 use std::path::PathBuf;
 use std::process::{Command, ExitStatus, Stdio};
 
@@ -31,8 +31,8 @@ pub(crate) enum TaskError {
         /// The error of the operating system.
         source: io::Error,
     },
-    /// Under `CI=true` every tool must be installed.
-    #[error("{0} is not installed, and CI=true allows no skipped stories")]
+    /// What the tests need and this machine lacks, one on each line.
+    #[error("this machine lacks:\n  {0}\nprovide that, or pass --allow-skips to run the other tests")]
     Missing(String),
     /// A program wrote unexpected output, or a result is wrong.
     #[error("{0}")]
@@ -55,36 +55,80 @@ impl TaskError {
 
 /// Runs the command without standard input and waits for it. It inherits this process's output.
 pub(crate) fn run(command: &mut Command) -> Result<(), TaskError> {
-    command.stdin(Stdio::null());
-    let status = command.status().map_err(|source| TaskError::Start { program: name(command), source })?;
-    if status.success() { Ok(()) } else { Err(TaskError::Failed { program: line(command), status }) }
+    let status = prepare(command).status().map_err(cannot_start(command))?;
+    check(command, status)
+}
+
+/// An output of a program.
+#[derive(Clone, Copy)]
+pub(crate) enum Stream {
+    /// Standard output.
+    Output,
+    /// Standard error.
+    Errors,
+}
+
+/// Like [`run`], but each line of one stream goes to `see` and then to standard output.
+pub(crate) fn watch(
+    command: &mut Command,
+    stream: Stream,
+    mut see: impl FnMut(&str),
+) -> Result<(), TaskError> {
+    let (reader, writer) = io::pipe().map_err(cannot_start(command))?;
+    let direct = |command: &mut Command, to: Stdio| {
+        match stream {
+            Stream::Output => command.stdout(to),
+            Stream::Errors => command.stderr(to),
+        };
+    };
+    direct(command, writer.into());
+    let mut child = prepare(command).spawn().map_err(cannot_start(command))?;
+    // The pipe ends only when the command has dropped its copy of the writer.
+    direct(command, Stdio::null());
+    let read = BufReader::new(reader).split(b'\n').try_for_each(|bytes| {
+        let bytes = bytes?;
+        let text = String::from_utf8_lossy(&bytes);
+        see(&text);
+        println!("{text}");
+        Ok(())
+    });
+    let waited = child.wait();
+    let status = read.and(waited).map_err(TaskError::file(format!("the output of {}", name(command))))?;
+    check(command, status)
 }
 
 /// Runs the command and returns its standard output; its standard error stays visible.
 pub(crate) fn output(command: &mut Command) -> Result<String, TaskError> {
-    command.stdin(Stdio::null()).stderr(Stdio::inherit());
-    let output = command.output().map_err(|source| TaskError::Start { program: name(command), source })?;
-    if !output.status.success() {
-        return Err(TaskError::Failed { program: line(command), status: output.status });
-    }
+    let output = prepare(command).stderr(Stdio::inherit()).output().map_err(cannot_start(command))?;
+    check(command, output.status)?;
     String::from_utf8(output.stdout)
         .map_err(|_| TaskError::Unexpected(format!("{} printed bytes that are not text", name(command))))
 }
 
-/// Whether the program can be started. Its output is discarded.
-pub(crate) fn exists(program: &str, arguments: &str) -> bool {
-    let status = Command::new(program)
-        .args(arguments.split(' '))
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .status();
-    status.is_ok_and(|status| status.success())
+/// Whether the command starts and succeeds. Its output is discarded.
+pub(crate) fn succeeds(command: &mut Command) -> bool {
+    prepare(command).stdout(Stdio::null()).stderr(Stdio::null()).status().is_ok_and(|status| status.success())
 }
 
-/// Whether a missing tool is an error: with `CI=true`.
-pub(crate) fn in_ci() -> bool {
-    std::env::var_os("CI").is_some_and(|value| value == "true")
+/// Closes standard input, and removes the variables with which `cargo run` describes this package. Build scripts such as that of
+/// `ring` watch them, so every change between `cargo xtask` and plain `cargo` would rebuild most crates.
+fn prepare(command: &mut Command) -> &mut Command {
+    for (variable, _) in std::env::vars_os() {
+        let name = variable.to_string_lossy();
+        if name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_") {
+            command.env_remove(&variable);
+        }
+    }
+    command.stdin(Stdio::null())
+}
+
+fn cannot_start(command: &Command) -> impl FnOnce(io::Error) -> TaskError + use<> {
+    let program = name(command);
+    |source| TaskError::Start { program, source }
+}
+
+fn check(command: &Command, status: ExitStatus) -> Result<(), TaskError> {
+    if status.success() { Ok(()) } else { Err(TaskError::Failed { program: line(command), status }) }
 }
 
 fn name(command: &Command) -> String {
@@ -94,4 +138,16 @@ fn name(command: &Command) -> String {
 fn line(command: &Command) -> String {
     let arguments = command.get_args().map(|argument| argument.to_string_lossy().into_owned());
     std::iter::once(name(command)).chain(arguments).collect::<Vec<_>>().join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_program_does_not_inherit_the_variables_of_this_package() {
+        assert!(std::env::var_os("CARGO_PKG_NAME").is_some(), "cargo sets it for tests too");
+        let script = "echo \"$CARGO_PKG_NAME$CARGO_MANIFEST_DIR\"";
+        assert_eq!(output(Command::new("sh").args(["-c", script])).unwrap(), "\n");
+    }
 }

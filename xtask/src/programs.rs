@@ -8,11 +8,11 @@ use std::process::Command;
 use crate::process::{self, TaskError};
 use crate::workspace::Workspace;
 
-/// Builds the Go clients and returns their folder; `None` without the toolchain.
-pub(crate) fn build_go(workspace: &Workspace) -> Result<Option<PathBuf>, TaskError> {
-    if !process::exists("go", "version") {
-        return Ok(None);
-    }
+/// Builds librdkafka without optimisation, which takes most of its build time. No story needs a fast client.
+pub(crate) const QUICK_C_BUILD: [(&str, &str); 2] = [("CFLAGS", "-O0 -g0"), ("CXXFLAGS", "-O0 -g0")];
+
+/// Builds the Go clients and returns their folder.
+pub(crate) fn build_go(workspace: &Workspace) -> Result<PathBuf, TaskError> {
     let folder = workspace.interop_cache().join("go");
     fs::create_dir_all(&folder).map_err(TaskError::file(&folder))?;
     process::run(
@@ -24,39 +24,34 @@ pub(crate) fn build_go(workspace: &Workspace) -> Result<Option<PathBuf>, TaskErr
             .arg(&folder)
             .args(["./franz-go", "./sarama", "./kafka-go", "./steady", "./testcontainers"]),
     )?;
-    Ok(Some(folder))
+    Ok(folder)
 }
 
 /// The server compatible with S3 on which `crates/remote` is tested. Older versions let several creations of one object win.
 const VERSITYGW: &str = "github.com/versity/versitygw/cmd/versitygw@v1.8.0";
 
-/// Builds a server compatible with S3, where the tests of `crates/remote` find it; `None` without the toolchain. The first build takes
-/// some minutes.
-pub(crate) fn build_versitygw(workspace: &Workspace) -> Result<Option<()>, TaskError> {
-    if !process::exists("go", "version") {
-        return Ok(None);
-    }
+/// Builds a server compatible with S3, where the tests of `crates/remote` find it, and returns its path. The first
+/// build takes some minutes.
+pub(crate) fn build_versitygw(workspace: &Workspace) -> Result<PathBuf, TaskError> {
     let folder = workspace.interop_cache().join("versitygw");
     process::run(
         Command::new("go").env("GOTOOLCHAIN", "local").env("GOBIN", &folder).args(["install", VERSITYGW]),
     )?;
-    Ok(Some(()))
+    Ok(folder.join("versitygw"))
 }
 
 /// Builds the Rust clients and returns their folder. They have a workspace and a lock file of their own, so that their
-/// dependencies never affect ours. `None` without make and a C compiler, which librdkafka needs.
-pub(crate) fn build_rust(workspace: &Workspace) -> Result<Option<PathBuf>, TaskError> {
-    if !process::exists("make", "--version") || !process::exists("cc", "--version") {
-        return Ok(None);
-    }
+/// dependencies never affect ours.
+pub(crate) fn build_rust(workspace: &Workspace) -> Result<PathBuf, TaskError> {
     let folder = workspace.interop_cache().join("rust");
     process::run(
         workspace
             .cargo()
+            .envs(QUICK_C_BUILD)
             .args(["build", "--locked", "--quiet", "--manifest-path"])
             .arg(workspace.root.join("interop/rust/Cargo.toml"))
             .arg("--target-dir")
             .arg(&folder),
     )?;
-    Ok(Some(folder.join("debug")))
+    Ok(folder.join("debug"))
 }

@@ -7,18 +7,14 @@ use std::process::Command;
 use crate::process::{self, TaskError};
 use crate::workspace::Workspace;
 
-/// Creates the environment if it is missing or `interop/requirements.txt` has changed. Returns its Python, or `None` if
-/// Python is not installed.
-pub(crate) fn set_up(workspace: &Workspace) -> Result<Option<PathBuf>, TaskError> {
-    if !process::exists("python3", "--version") {
-        return Ok(None);
-    }
+/// Creates the environment if it is missing or `interop/requirements.txt` has changed. Returns its Python.
+pub(crate) fn set_up(workspace: &Workspace) -> Result<PathBuf, TaskError> {
     let folder = workspace.interop_cache().join("venv");
     let python = folder.join("bin/python");
     let wanted = workspace.root.join("interop/requirements.txt");
     let installed = folder.join("requirements.txt");
     if same_text(&wanted, &installed) {
-        return Ok(Some(python));
+        return Ok(python);
     }
     fs::create_dir_all(&folder).map_err(TaskError::file(&folder))?;
     process::run(Command::new("python3").args(["-m", "venv", "--clear"]).arg(&folder))?;
@@ -30,7 +26,7 @@ pub(crate) fn set_up(workspace: &Workspace) -> Result<Option<PathBuf>, TaskError
     )?;
     // Written last, so that an interrupted installation is repeated.
     fs::copy(&wanted, &installed).map_err(TaskError::file(&installed))?;
-    Ok(Some(python))
+    Ok(python)
 }
 
 /// Whether both files exist and are equal.

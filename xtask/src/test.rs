@@ -1,55 +1,90 @@
-//! `cargo xtask test`: runs all tests. It sets up the clients and the stores, and runs the Rust tests and then the stories with real clients.
+//! `cargo xtask test`: runs the tests of a tier. It checks the machine, sets up the clients while the Rust tests build, and runs
+//! the Rust tests and then the stories with real clients.
+
+use std::thread;
 
 use clap::Args;
 
-use crate::clients_table;
+use crate::counts::{Counts, Skips};
 use crate::interop::{self, Kit};
-use crate::process::{self, TaskError};
+use crate::process::TaskError;
 use crate::steps::Steps;
-use crate::stories::{self, Request, Server, Tier};
+use crate::stories::{self, Profile, Request, Server};
+use crate::tier::{Part, Tier};
 use crate::workspace::Workspace;
+use crate::{clients_table, prerequisites, rust_tests};
 
 /// The flags of `cargo xtask test`.
 #[derive(Args)]
 pub(crate) struct Options {
-    /// `full` runs all cycles of the long stories, against the release binary; `ci` fewer, against the binary of the Rust tests
-    #[arg(long, value_enum, default_value_t = Tier::Full)]
+    /// Which tests run; the stories of `full` use the release build
+    #[arg(long, value_enum, default_value_t = Tier::Default)]
     tier: Tier,
+    /// With `--tier ci`: leave out the tests of the default tier, which has run before
+    #[arg(long)]
+    only_slow: bool,
+    /// Pass although tests are skipped because this machine lacks something
+    #[arg(long)]
+    allow_skips: bool,
 }
 
-/// Runs all tests. The stories also run if a Rust test fails, so that one run shows every failure.
+/// Runs the tests. The stories also run if a Rust test fails, so that one run shows every failure.
 pub(crate) fn run(options: &Options) -> Result<(), TaskError> {
     let workspace = Workspace::find()?;
+    let (tier, part) = (options.tier, part(options, &workspace)?);
+    let skips = if options.allow_skips { Skips::Allowed } else { Skips::Refused };
     let mut steps = Steps::default();
-    let kit = steps.run("set-up of the clients", || Kit::set_up(&workspace));
-    // `steps` records the outcomes.
-    let _ = steps.run("set-up of the stores", || interop::set_up_stores(&workspace));
-    let _ = steps.run("Rust tests", || {
-        let arguments = ["test", "--workspace", "--no-fail-fast"];
-        process::run(workspace.cargo().args(arguments).env("TEST_TIER", options.tier.name()))
-    });
-    let binary = steps.run("binary for the stories", || match options.tier {
-        // A release build would take a fifth of the time that continuous integration has.
-        Tier::Ci => stories::tested_binary(&workspace),
-        Tier::Full => stories::build_binary(&workspace, stories::Profile::Release),
-    });
-    let mut counts = None;
-    if let (Ok(kit), Ok(binary)) = (&kit, binary) {
-        let request =
-            Request { tier: options.tier, binary: &binary, against: Server::Milepost, pytest_arguments: &[] };
-        let _ = steps.run("stories with real clients", || {
-            let told = stories::run(&workspace, kit, &request)?;
-            let verdict = told.verdict();
-            counts = Some(told);
-            verdict
+    // The caller prints this error, so it is not a step.
+    prerequisites::check(tier, skips)?;
+    let kit = steps.run("build of the Rust tests, set-up of the clients", || prepare(&workspace, tier))?;
+    let binary = match tier {
+        Tier::Default | Tier::Ci => stories::tested_binary(&workspace)?,
+        Tier::Full => steps.run("release build", || stories::build_binary(&workspace, Profile::Release))?,
+    };
+
+    let mut total = Counts::default();
+    let mut test = |name, run: &dyn Fn() -> Result<Counts, TaskError>| {
+        // `steps` records the outcome.
+        let _ = steps.run(name, || {
+            let counts = run().inspect_err(|_| total.note_failure())?;
+            total += counts;
+            counts.verdict(skips)
         });
-        if kit.python.is_some() {
-            let _ = steps.run("tables in docs/compatibility.md", || clients_table::check(&workspace));
-        }
+    };
+    if part == Part::Whole {
+        test("Rust tests", &|| Ok(rust_tests::run(&workspace, tier)));
+    }
+    if tier != Tier::Default {
+        test("Rust tests on real stores", &|| Ok(rust_tests::run_on_stores(&workspace)));
+    }
+    let request = Request { tier, part, binary: &binary, against: Server::Milepost, pytest_arguments: &[] };
+    test("stories with real clients", &|| stories::run(&workspace, &kit, &request));
+    // The tables show all stories, so they differ from a run with skips.
+    if tier != Tier::Default && !total.has_unexpected_skips() {
+        let _ = steps.run("tables in docs/compatibility.md", || clients_table::check(&workspace));
     }
     steps.print();
-    if let Some(counts) = counts {
-        println!("\nstories with real clients:\n{counts}");
-    }
+    println!("\nRust tests and stories:\n{total}");
     steps.verdict()
+}
+
+fn part(options: &Options, workspace: &Workspace) -> Result<Part, TaskError> {
+    let problem = if !options.only_slow {
+        return Ok(Part::Whole);
+    } else if options.tier != Tier::Ci {
+        format!("--only-slow does not work with the tier {}; pass --tier ci", options.tier.name())
+    } else if !workspace.default_story_results().exists() {
+        "--only-slow needs the results of the default tier; run cargo xtask test first".to_owned()
+    } else {
+        return Ok(Part::Slow);
+    };
+    Err(TaskError::Unexpected(problem))
+}
+
+fn prepare(workspace: &Workspace, tier: Tier) -> Result<Kit, TaskError> {
+    thread::scope(|scope| {
+        let kit = scope.spawn(|| Kit::set_up(workspace, tier));
+        rust_tests::build(workspace)?;
+        interop::joined(kit)
+    })
 }

@@ -50,6 +50,11 @@ impl Workspace {
     pub(crate) fn story_results(&self) -> PathBuf {
         self.interop_cache().join("results.json")
     }
+
+    /// The results of the last run of the default tier, which a run of the slow stories completes.
+    pub(crate) fn default_story_results(&self) -> PathBuf {
+        self.interop_cache().join("results-default.json")
+    }
 }
 
 fn cargo_at(folder: &Path) -> Command {

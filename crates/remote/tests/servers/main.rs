@@ -1,6 +1,6 @@
 //! The conformance suite of stores on real servers, and what only these can show: versitygw, a server compatible with S3, and
-//! PostgreSQL. The tests start both themselves. `cargo xtask test` provides them; without one, its tests are skipped, except with
-//! `CI=true`.
+//! PostgreSQL. The tests start both themselves. `cargo xtask test --tier ci` builds versitygw. Without a server, its tests are
+//! skipped. `TEST_STORES=none` deselects all tests, as the default tier does.
 //!
 //! `STORE=az://CONTAINER/PATH` adds a store of your own to the suite, with the credentials in the environment. Choose a path that nobody has
 //! used.
@@ -11,7 +11,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-use libtest_mimic::{Arguments, Failed, Trial};
+use libtest_mimic::{Arguments, Trial};
 use milepost_remote::{Environment, RemoteStore, open_store};
 use milepost_store::check;
 use milepost_store::conformance::CHECKS;
@@ -38,6 +38,9 @@ use process::Missing;
 
 fn main() -> ExitCode {
     let arguments = Arguments::from_args();
+    if std::env::var("TEST_STORES").is_ok_and(|value| value == "none") {
+        return libtest_mimic::run(&arguments, Vec::new()).exit_code();
+    }
     // The list of tests needs no server.
     let gateway = if arguments.list { Err(Missing("versitygw")) } else { Gateway::start() };
     let database = if arguments.list { Err(Missing("PostgreSQL")) } else { Database::start() };
@@ -73,17 +76,13 @@ fn conformance(server: &str, store: Result<RemoteStore, &Missing>) -> Vec<Trial>
     trials
 }
 
-/// A test that is skipped if its server is missing, or fails with `CI=true`.
+/// A test that is skipped if its server is missing.
 fn trial(name: &str, test: Result<impl FnOnce() + Send + 'static, &Missing>) -> Trial {
     match test {
         Ok(test) => Trial::test(name, move || {
             test();
             Ok(())
         }),
-        Err(missing) if std::env::var("CI").is_ok_and(|value| value == "true") => {
-            let reason = missing.to_string();
-            Trial::test(name, move || Err(Failed::from(reason)))
-        }
         Err(missing) => {
             let reason = missing.to_string();
             Trial::test(format!("{name} ({reason})"), || Ok(())).with_ignored_flag(true)

@@ -1,0 +1,160 @@
+//! What the tests need on the machine and cannot download. The commands check it before they build anything.
+
+use std::process::Command;
+
+use crate::counts::Skips;
+use crate::process::{self, TaskError};
+use crate::tier::Tier;
+
+/// A toolchain, a system tool or a privilege.
+pub(crate) struct Prerequisite {
+    name: &'static str,
+    /// A shell command that succeeds if the machine has it.
+    probe: &'static str,
+    /// The Debian packages that apt-get installs under `CI=true`, separated by spaces.
+    packages: &'static str,
+}
+
+impl Prerequisite {
+    const fn given(name: &'static str, probe: &'static str) -> Self {
+        Self { name, probe, packages: "" }
+    }
+
+    const fn package(name: &'static str, probe: &'static str, packages: &'static str) -> Self {
+        Self { name, probe, packages }
+    }
+
+    /// Whether the machine has it.
+    pub(crate) fn is_met(&self) -> bool {
+        process::succeeds(Command::new("sh").args(["-c", self.probe]))
+    }
+}
+
+const PYTHON: Prerequisite = Prerequisite::given(
+    "Python 3.11 or later with venv (python3)",
+    "python3 -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 11))'",
+);
+/// For the Java client, Kafka's tools and Kafka brokers.
+pub(crate) const JAVA: Prerequisite = Prerequisite::given(
+    "a JDK 17 or later with Maven (javac, mvn)",
+    "javac --release 17 -version && mvn --version",
+);
+/// For the JavaScript clients.
+pub(crate) const NODE: Prerequisite =
+    Prerequisite::given("Node with npm (node, npm)", "node --version && npm --version");
+/// For the Go clients and the server compatible with S3.
+pub(crate) const GO: Prerequisite = Prerequisite::given("Go (go)", "go version");
+/// For librdkafka, which the Rust and JavaScript clients build.
+pub(crate) const LIBRDKAFKA_TOOLS: Prerequisite = Prerequisite::package(
+    "make, a C++ compiler, pkg-config and the headers of OpenSSL",
+    "make --version && c++ --version && pkg-config --exists openssl",
+    "make g++ pkg-config libssl-dev",
+);
+
+/// What every tier needs beside Rust and a C compiler, without which this program cannot be built.
+const BASIC: &[Prerequisite] = &[
+    PYTHON,
+    JAVA,
+    Prerequisite::given("bash", "bash --version"),
+    Prerequisite::given("the program kill (procps)", "env kill -l"),
+];
+
+/// What the stores of clusters and their faults need.
+const STORES: &[Prerequisite] = &[
+    GO,
+    // Debian keeps the programs of each version in a folder of its own.
+    Prerequisite::package(
+        "PostgreSQL (initdb)",
+        "initdb --version || ls /usr/lib/postgresql/*/bin/initdb",
+        "postgresql",
+    ),
+    Prerequisite::package("iproute2 (ip)", "ip -Version", "iproute2"),
+    Prerequisite::given("root, for mounts, network namespaces and containers", "[ \"$(id -u)\" = 0 ]"),
+];
+
+/// What the other slow stories need.
+const SLOW: &[Prerequisite] = &[
+    NODE,
+    LIBRDKAFKA_TOOLS,
+    Prerequisite::package("curl", "curl --version", "curl"),
+    Prerequisite::package("strace", "strace --version", "strace"),
+    Prerequisite::package("kcat", "kcat -V", "kcat"),
+    Prerequisite::package("GnuPG (gpg, gpg-agent)", "gpg-agent --version", "gnupg"),
+    Prerequisite::package("Nix (nix)", "nix --version", "nix-bin"),
+    Prerequisite::package("Prometheus (prometheus)", "prometheus --version", "prometheus"),
+    Prerequisite::package("Podman (podman)", "podman --version", "podman"),
+    Prerequisite::package("iptables", "iptables --version", "iptables"),
+    Prerequisite::package(
+        "Podman's plugin for the names of containers (dnsname or aardvark-dns)",
+        "[ -e /usr/lib/cni/dnsname ] || [ -e /usr/libexec/podman/aardvark-dns ]",
+        "golang-github-containernetworking-plugin-dnsname",
+    ),
+    Prerequisite::package("docker-compose", "docker-compose --version", "docker-compose"),
+];
+
+/// Checks what a tier needs.
+pub(crate) fn check(tier: Tier, skips: Skips) -> Result<(), TaskError> {
+    match tier {
+        Tier::Default => require(&[BASIC], skips),
+        Tier::Ci | Tier::Full => require(&[BASIC, STORES, SLOW], skips),
+    }
+}
+
+/// Checks what `cargo xtask faults` needs.
+pub(crate) fn check_stores() -> Result<(), TaskError> {
+    require(&[STORES], Skips::Allowed)
+}
+
+/// Names all that is missing in one message, which is an error unless skips are allowed.
+fn require(lists: &[&[Prerequisite]], skips: Skips) -> Result<(), TaskError> {
+    let mut missing: Vec<&Prerequisite> =
+        lists.iter().copied().flatten().filter(|one| !one.is_met()).collect();
+    let packages: Vec<&str> = missing.iter().flat_map(|one| one.packages.split_whitespace()).collect();
+    if !packages.is_empty() && std::env::var_os("CI").is_some_and(|value| value == "true") {
+        // What is still missing is reported below.
+        if let Err(error) = install(&packages) {
+            eprintln!("xtask: {error}");
+        }
+        missing.retain(|one| !one.is_met());
+    }
+    if missing.is_empty() {
+        return Ok(());
+    }
+    let names = missing.iter().map(|one| one.name).collect::<Vec<_>>().join("\n  ");
+    match skips {
+        Skips::Refused => Err(TaskError::Missing(names)),
+        Skips::Allowed => {
+            println!("this machine lacks the following, so some tests cannot run:\n  {names}");
+            Ok(())
+        }
+    }
+}
+
+fn install(packages: &[&str]) -> Result<(), TaskError> {
+    process::run(Command::new("apt-get").args(["-qq", "update"]))?;
+    process::run(
+        Command::new("apt-get")
+            .env("DEBIAN_FRONTEND", "noninteractive")
+            .args(["-qq", "install", "--yes", "--no-install-recommends"])
+            .args(packages),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_message_names_all_that_is_missing() {
+        let first = [Prerequisite::given("alpha", "false"), Prerequisite::given("beta", "true")];
+        let second = [Prerequisite::given("gamma", "exit 127")];
+        let message = require(&[&first, &second], Skips::Refused).unwrap_err().to_string();
+        assert!(message.contains("\n  alpha\n  gamma\n") && !message.contains("beta"), "{message}");
+        assert!(require(&[&first, &second], Skips::Allowed).is_ok());
+    }
+
+    #[test]
+    fn the_default_tier_never_calls_apt_get() {
+        assert!(BASIC.iter().all(|one| one.packages.is_empty()));
+    }
+}
