@@ -1,0 +1,25 @@
+name: toolchains
+description: Installs the toolchains of all tiers. The tests install the system tools themselves, because runners set CI=true.
+
+runs:
+  using: composite
+  steps:
+    - run: rustup toolchain install 1.95 --profile minimal --component clippy,rustfmt && rustup default 1.95
+      shell: bash
+    - uses: actions/setup-python@v5
+      with:
+        python-version: "3.11"
+    - uses: actions/setup-java@v4
+      with:
+        distribution: temurin
+        java-version: "17"
+    - uses: actions/setup-node@v4
+      with:
+        node-version: "22"
+    - uses: actions/setup-go@v5
+      with:
+        go-version: "1.26"
+        cache: false
+    # The tests run as root. `cargo xtask package` reads the history, and downloads the shells of its image with apt-get.
+    - run: sudo git config --system --add safe.directory "$GITHUB_WORKSPACE" && sudo apt-get update
+      shell: bash
