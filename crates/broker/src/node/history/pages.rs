@@ -35,7 +35,7 @@ pub(crate) struct HistoryQuery {
 pub(crate) struct HistoryPage {
     /// As on the wire.
     pub(crate) state: i8,
-    /// Whether the log has each event from before the request, or a gap.
+    /// On the first page of events: whether the log has each event from before the request, or a gap.
     pub(crate) is_current: bool,
     /// The time until which it has.
     pub(crate) through: Option<Timestamp>,
@@ -64,17 +64,17 @@ impl History {
             State::Damaged(why) => return Err(Unread::Damaged(why.clone())),
             State::Waiting => BELOW_FORMAT_LEVEL,
             State::Off => DISABLED,
-            State::Restoring(_) => RECORDING,
-            State::Recording(recording) => {
+            State::Recording(recording) if is_first => {
                 let sweep = *query.sweep.get_or_insert(recording.next_sweep());
                 let durable = recording.durable();
                 page.is_current = durable.is_some_and(|durable| durable.number >= sweep);
                 page.through = durable.map(|durable| durable.began.wall);
-                if is_first && recording.next_sweep() == sweep {
+                if recording.next_sweep() == sweep {
                     self.follow_at(now, now);
                 }
                 RECORDING
             }
+            State::Restoring(_) | State::Recording(_) => RECORDING,
         };
         if is_first && may_wait && !page.is_current && self.is_running() && logs.space() == Space::Ready {
             return Ok(HistoryPage { is_worth_waiting: true, ..page });
