@@ -227,6 +227,8 @@ pub struct SkipFacts {
     pub is_certain: bool,
     /// Whether the cause is that retention deleted them.
     pub is_overtaken: bool,
+    /// Whether `group undo` takes the event back.
+    pub is_undoable: bool,
     /// Whether the group has gone back since, but only to the end of these offsets.
     pub has_gone_back: bool,
     /// The id of the event that caused it.

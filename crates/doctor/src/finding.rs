@@ -128,7 +128,11 @@ impl Fix {
             let named: Vec<_> = command.flags.extract_if(.., |(flag, _)| *flag == TOPIC).collect();
             for name in named.into_iter().filter_map(|(_, name)| name) {
                 let (topic, partitions) = name.split_once(':').unwrap_or((&name, ""));
-                topics.entry(topic.to_owned()).or_default().push(partitions.to_owned());
+                let all = topics.entry(topic.to_owned()).or_default();
+                // The findings of one partition follow each other.
+                if all.last().is_none_or(|last| last != partitions) {
+                    all.push(partitions.to_owned());
+                }
             }
         }
         let merged = commands.pop().filter(|last| commands.iter().all(|one| one == last))?;

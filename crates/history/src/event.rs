@@ -36,7 +36,8 @@ pub struct Event {
 /// What happened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum EventKind {
-    /// The first commit for partitions without an offset.
+    /// The first commit for partitions without an offset. A recorder also writes a consumer's first commit after an overtaking as a
+    /// start, with [`Move::before`]; the reader moves that to [`Move::resumed`].
     Start,
     /// A commit from outside the group, such as that of a tool.
     Reset,
@@ -92,7 +93,7 @@ pub struct Move {
     pub after: Option<Position>,
     /// For a first commit: where the consumer began to read, if the server saw that.
     pub began: Option<Offset>,
-    /// For a removal: the first commit after it. The reader sets it.
+    /// For a removal or an overtaking: the first commit after it. The reader sets it.
     pub resumed: Option<Resumed>,
 }
 
@@ -114,7 +115,7 @@ impl Move {
     }
 }
 
-/// The first commit after a removal.
+/// The first commit after a removal or an overtaking.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Resumed {
     /// Its time.

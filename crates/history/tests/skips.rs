@@ -1,7 +1,7 @@
 //! Which events are skips, and how sure they are.
 
 use milepost_history::Evidence::{Certain, Possible};
-use milepost_history::{Context, EventKind, Evidence, LogEnds, Place};
+use milepost_history::{Actor, Context, EventKind, Evidence, LogEnds, Place};
 use milepost_model::{Offset, PartitionIndex};
 
 use crate::rig::{DAY_MS, HOUR_MS, MINUTE_MS, Rig};
@@ -60,7 +60,7 @@ fn the_undo_of_a_rewind_skips_nothing() {
 fn a_skip_after_a_removal_is_certain_only_if_the_server_saw_where_the_consumer_began() {
     struct Saw(Option<i64>);
     impl Context for Saw {
-        fn began_at(&mut self, _: &str, _: &Place) -> Option<Offset> {
+        fn began_at(&mut self, _: &str, _: &Place, _: Option<&Actor>) -> Option<Offset> {
             self.0.map(Offset)
         }
     }
@@ -91,8 +91,12 @@ fn retention_that_overtakes_a_group_stays_visible_after_it_has_moved_on() {
     note_start(&mut rig, 300);
     note_start(&mut rig, 400);
     rig.consume("g", &[(0, 450)]);
+    rig.consume("g", &[(0, 500)]);
+    assert_eq!(skips(&mut rig), [(100, 400, Certain), (400, 450, Possible)]);
+    let kinds: Vec<_> = rig.events().iter().map(|event| event.0).collect();
+    assert_eq!(kinds, [EventKind::Start, EventKind::Overtaken]);
+    rig.commit("g", &[(0, 400)]);
     assert_eq!(skips(&mut rig), [(100, 400, Certain)]);
-    assert_eq!(rig.events().iter().filter(|event| event.0 == EventKind::Overtaken).count(), 1);
 }
 
 #[test]

@@ -100,7 +100,7 @@ fn move_in<'a>(event: &'a Event, place: &Place) -> Option<&'a Move> {
     event.moves.binary_search_by(|one| one.place.cmp(place)).ok().map(|index| &event.moves[index])
 }
 
-/// The position with which a group went on: for a removal, the first commit after it.
+/// The position with which a group went on: for a removal or an overtaking, the first commit after it.
 fn next_position(moved: &Move) -> Option<&Position> {
     moved.resumed.as_ref().map(|resumed| &resumed.position).or(moved.after.as_ref())
 }

@@ -40,14 +40,14 @@ pub fn steps(
     now: Option<(&GroupFacts, Timestamp)>,
 ) -> Vec<Step> {
     let lines = lines(history, group, now);
-    let events: Vec<_> =
-        history.events_of(group).filter(|event| event.kind != EventKind::Overtaken).collect();
     let (mut jumps, mut borders) = (BTreeSet::new(), BTreeSet::new());
-    for event in &events {
-        borders.insert(event.time);
+    for event in history.events_of(group) {
         for one in &event.moves {
-            jumps.insert((&one.place, event.time, next_position(one).map(|next| next.offset)));
-            borders.extend(one.resumed.as_ref().map(|resumed| resumed.time));
+            let own = (event.kind != EventKind::Overtaken).then_some(event.time);
+            for time in own.into_iter().chain(one.resumed.as_ref().map(|resumed| resumed.time)) {
+                jumps.insert((&one.place, time, next_position(one).map(|next| next.offset)));
+                borders.insert(time);
+            }
         }
     }
     // By time, the offsets that the group has consumed.

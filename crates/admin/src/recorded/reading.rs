@@ -24,8 +24,11 @@ impl Reading {
     pub(super) fn of(events: &[&Event], place: &Place, now: Option<Offset>) -> Self {
         let mut reading = Self::default();
         let mut from = Some(Offset::ZERO);
-        for event in events.iter().filter(|event| event.kind != EventKind::Overtaken) {
+        for event in events {
             let Some(moved) = move_in(event, place) else { continue };
+            if event.kind == EventKind::Overtaken && moved.resumed.is_none() {
+                continue;
+            }
             let (before, next) = (moved.before.as_ref(), next_position(moved));
             reading.go_on(from, before.map(|before| before.offset));
             let is_other = before.zip(next).is_some_and(|(before, next)| before.is_of_other_topic(next));

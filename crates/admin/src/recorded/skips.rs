@@ -119,6 +119,7 @@ fn resumed(event: &Event, place: &Place) -> Option<Commit> {
 /// The commit whose plan has shown a skip. The plan of a deletion does not show where a consumer will start.
 fn commit_of(skip: &Skip<'_>, events: &ByGroup<'_>) -> Option<Commit> {
     match skip.event.kind {
+        EventKind::Overtaken if !skip.is_deleted => None,
         EventKind::Overtaken => {
             let events = events.get(&*skip.event.group)?.iter();
             let resets =
@@ -137,14 +138,17 @@ pub(crate) fn facts(skip: &Skip<'_>) -> SkipFacts {
     let moved = move_in(skip.event, skip.place);
     let began = moved.and_then(|moved| moved.resumed.as_ref()?.began);
     let target = began.or(moved.and_then(next_position).map(|next| next.offset));
+    let is_undoable = skip.event.kind != EventKind::Overtaken;
+    let commit = if is_undoable || skip.is_deleted { "" } else { "the first commit after " };
     SkipFacts {
         topic: skip.place.topic.to_string(),
         partition: skip.place.partition,
         offsets: skip.offsets.clone(),
         is_certain: skip.evidence == Evidence::Certain,
-        is_overtaken: skip.event.kind == EventKind::Overtaken,
+        is_overtaken: skip.is_deleted,
+        is_undoable,
         has_gone_back: Some(skip.offsets.end) < target,
         event: skip.event.id().to_string(),
-        cause: words::headline(skip.event),
+        cause: format!("{commit}{}", words::headline(skip.event)),
     }
 }

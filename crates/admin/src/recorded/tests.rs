@@ -6,7 +6,7 @@ use milepost_model::{Offset, PartitionIndex, Timestamp};
 
 use super::past::{self, Density};
 use super::undo::{self, Effects};
-use super::{committed, partition, removed, skips, words};
+use super::{committed, partition, progress, removed, skips, words};
 use crate::facts::{self, GroupFacts, PartitionFacts};
 use crate::plan::reset::{self, Destination, Metadata};
 use crate::plan::{OffsetPlan, Presence};
@@ -104,7 +104,7 @@ fn an_undo_warns_of_exactly_the_records_that_were_never_read() {
         effects.warnings,
         ["WARNING: t-0: the undo skips 70 records that the group may never have read (offsets 30 to 99)"]
     );
-    assert_eq!(effects.skipped_again, 70);
+    assert_eq!((effects.skipped_again, effects.brought_back_by_others), (70, 0));
     let read_later = history([moved(1, 10, 100), moved(9, 120, 10), moved(19, 150, 0)]);
     assert!(undone(&read_later, 30, (0, 200)).1.warnings.is_empty());
     // The group has chosen its first position itself.
@@ -191,4 +191,24 @@ fn a_snapshot_confirms_only_the_move_that_follows_it() {
     // The reset that `below-log-start` recommends ends the matter.
     let overtaken = history([event(10, EventKind::Overtaken, Some(5), Some(50)), moved(9000, 5, 50)]);
     assert_eq!([8999, 9].map(|second| left(&overtaken, saved(second, Some(5)))), [0, 1]);
+}
+
+#[test]
+fn the_first_commit_after_an_overtaking_is_a_possible_skip_and_no_progress() {
+    let history = history([
+        event(1, EventKind::Start, None, Some(10)),
+        event(10, EventKind::Overtaken, Some(10), Some(50)),
+        event(20, EventKind::Start, Some(10), Some(100)),
+    ]);
+    assert_eq!(
+        words::what(&history.events[1]),
+        "t-0: retention deleted 40 unread records (offsets 10 to 49), next commit at 100"
+    );
+    let facts = history.skips(Timestamp(0)).iter().map(skips::facts).collect::<Vec<_>>();
+    let found: Vec<_> =
+        facts.iter().map(|one| (one.offsets.end.0, one.is_certain, one.is_overtaken)).collect();
+    assert_eq!(found, [(50, true, true), (100, false, false)]);
+    assert!(!facts[1].is_undoable && facts[1].cause.starts_with("the first commit after the loss"));
+    let steps = progress::steps(&history, "g", Timestamp(0), Some((&group(Some(105)), Timestamp(30_000))));
+    assert_eq!(steps.iter().map(|step| step.consumed).sum::<u64>(), 5);
 }

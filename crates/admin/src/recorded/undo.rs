@@ -7,7 +7,7 @@ use milepost_history::{Event, EventId, EventKind, Evidence, History, Skip};
 use milepost_model::{Offset, Timestamp};
 
 use super::reading::{Ranges, Reading, common, count};
-use super::{Earlier, is_meant, partition, place, words};
+use super::{Earlier, is_meant, move_in, partition, place, words};
 use crate::facts::Logs;
 use crate::plan::{Move, OffsetPlan};
 use crate::reason::Reason;
@@ -77,6 +77,8 @@ pub struct Effects {
     pub warnings: Vec<String>,
     /// The number of unread offsets that the plan jumps over, and that an event has skipped before.
     pub skipped_again: u64,
+    /// The part of `skipped_again` that another event has brought back, and not the one that is undone.
+    pub brought_back_by_others: u64,
 }
 
 /// The sums of a plan.
@@ -110,14 +112,19 @@ pub fn effects(history: &History, event: &Event, plan: &OffsetPlan, logs: &Logs)
                     &mut total,
                 );
             }
-            (Some(old), _) => effects.note_jump(moved, old, &reading),
+            (Some(old), _) => effects.note_jump(event, moved, old, &reading),
             // The offset that comes back may itself be the end of a jump. And whoever removed only some offsets, such as an undo, may
             // have wanted the records of an earlier jump back.
             (None, last) => {
                 let is_partial = !event.is_group_gone && event.kind != EventKind::Expiry;
                 let read_until =
                     if is_partial { reading.first } else { reading.read_until(moved.new.offset) };
-                effects.note_jump(moved, last.map_or(read_until, |last| last.min(read_until)), &reading);
+                effects.note_jump(
+                    event,
+                    moved,
+                    last.map_or(read_until, |last| last.min(read_until)),
+                    &reading,
+                );
             }
         }
     }
@@ -169,7 +176,7 @@ impl Effects {
         total.twice = total.twice.saturating_add(sums.twice);
     }
 
-    fn note_jump(&mut self, moved: &Move, from: Offset, reading: &Reading) {
+    fn note_jump(&mut self, event: &Event, moved: &Move, from: Offset, reading: &Reading) {
         let from = moved.log.map_or(from, |log| from.max(log.start.offset));
         let (_, unread) = reading.split(&(from..moved.new.offset));
         if unread.is_empty() {
@@ -178,6 +185,14 @@ impl Effects {
         let since_first = |range: &Range<Offset>| range.start.max(reading.first)..range.end;
         let again: Ranges = unread.iter().map(since_first).collect();
         self.skipped_again = self.skipped_again.saturating_add(count(&again));
+        let own_from = match move_in(event, &place(&moved.partition)).and_then(|one| one.after.as_ref()) {
+            Some(after) => after.offset,
+            // The removal is still in effect.
+            None if moved.old.is_none() => from,
+            None => moved.new.offset,
+        };
+        let of_others: Ranges = again.iter().map(|range| common(range, &(from..own_from))).collect();
+        self.brought_back_by_others = self.brought_back_by_others.saturating_add(count(&of_others));
         self.warnings.push(format!(
             "WARNING: {}: the undo skips {} that the group may never have read{}",
             moved.partition,

@@ -62,14 +62,17 @@ fn of_one(event: &Event, moved: &Move) -> String {
     let before = moved.before.as_ref().map(|before| before.offset);
     let next = next_position(moved).map(|next| next.offset);
     let way = distance(std::slice::from_ref(moved));
+    if let (EventKind::Overtaken, Some((before, start))) = (event.kind, moved.offsets()) {
+        let deleted = counted(start.0.abs_diff(before.0), "unread record");
+        let then =
+            moved.resumed.as_ref().map(|resumed| format!(", next commit at {}", resumed.position.offset));
+        return format!(
+            "retention deleted {deleted}{}{}",
+            offsets(&[before..start]),
+            then.unwrap_or_default()
+        );
+    }
     match (before, next) {
-        (Some(before), Some(start)) if event.kind == EventKind::Overtaken => {
-            format!(
-                "retention deleted {}{}",
-                counted(start.0.abs_diff(before.0), "unread record"),
-                offsets(&[before..start])
-            )
-        }
         (Some(before), Some(next)) if event.kind.is_removal() => {
             format!("removed at {before}, next commit at {next}, {way}")
         }
@@ -85,7 +88,11 @@ fn of_many(event: &Event) -> String {
     let moves = &event.moves;
     let with_both = moves.iter().filter(|one| one.before.is_some() && next_position(one).is_some()).count();
     match event.kind {
-        EventKind::Overtaken => format!("retention deleted {}", counted(sums(moves).0, "unread record")),
+        EventKind::Overtaken => {
+            let deleted =
+                moves.iter().filter_map(Move::offsets).map(|(before, start)| start.0.abs_diff(before.0));
+            format!("retention deleted {}", counted(deleted.fold(0, u64::saturating_add), "unread record"))
+        }
         kind if kind.is_removal() && with_both == 0 => "removed".to_owned(),
         kind if kind.is_removal() => format!("removed, next commits in {with_both}, {}", distance(moves)),
         _ if with_both == 0 => "first commits".to_owned(),

@@ -107,7 +107,7 @@ struct Partition {
     partition: i32,
     #[serde(flatten)]
     offsets: OldAndNew,
-    /// After a removal, the next committed offset; else null.
+    /// After a removal or an overtaking, the next committed offset; else null.
     resumed_offset: Option<i64>,
     /// The time of that commit, in milliseconds since 1970; else null.
     resumed_ms: Option<i64>,

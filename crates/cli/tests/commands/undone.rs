@@ -179,6 +179,35 @@ fn undo_a_reset(server: &Server) {
 }
 
 #[test]
+fn the_fixes_of_two_skips_in_any_order_lose_no_record() {
+    let server = server();
+    consume(&server, &[(0, 1)]);
+    reset(&server, &[(0, 4)]);
+    consume(&server, &[(0, 5)]);
+    reset(&server, &[(0, 8)]);
+    let found = skips(&server);
+    assert_eq!(found.len(), 2, "{found:?}");
+    for finding in found {
+        run_printed(&server, finding["fix"].as_str().unwrap(), &["--yes"]).ok();
+        assert_eq!(committed(&server, "g"), at(1));
+    }
+    let history = server.run(&["group", "history", "g", "--format", "json"]).json();
+    let undo = |index: usize| {
+        server.run(&[
+            "group",
+            "undo",
+            "g",
+            "--yes",
+            "--event",
+            history["events"][index]["id"].as_str().unwrap(),
+        ])
+    };
+    assert_says(&undo(2), 1, &["would skip 3 records again", "leave out --yes"]);
+    assert_eq!(committed(&server, "g"), at(1));
+    assert_says(&undo(3), 0, &["WARNING: t-0: the undo skips 6 records"]);
+}
+
+#[test]
 fn a_move_back_is_undone_without_a_warning() {
     let server = server();
     consume(&server, &[(0, 0)]);
@@ -341,4 +370,15 @@ fn the_server_has_the_history_with_its_actors_and_so_has_a_backup() {
     let checked = run_alone(&["check", "data", "--format", "json"], copy.path()).ok();
     assert!(!checked.contains("deleted-topic"), "{checked}");
     assert_eq!(history(&Server::start_in(copy))["events"], first["events"]);
+}
+
+#[test]
+fn a_missing_right_is_no_empty_history() {
+    let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    let server = Server::start_with(tempfile::tempdir().unwrap(), &["--set", authorizer]);
+    for verb in ["history", "undo"] {
+        let ran = server.run(&["group", verb, "g"]);
+        assert_says(&ran, 1, &["[GROUP_AUTHORIZATION_FAILED]"]);
+        assert!(!ran.stderr.contains("the history has no"), "{ran:?}");
+    }
 }

@@ -6,9 +6,8 @@ use super::{Hit, Rule};
 use crate::expiry::retention_ms;
 use crate::facts::{Facts, GroupFacts, Retention, TopicFacts};
 use crate::finding::{Fix, Severity};
+use crate::time::{HOUR_MS, MINUTE_MS};
 use crate::words::counted;
-
-const HOUR_MS: i64 = 3_600_000;
 
 pub(super) const RULE: Rule = Rule {
     id: "offset-retention-below-topic-retention",
@@ -32,6 +31,15 @@ fn shortest(facts: &Facts) -> BTreeMap<&str, (i64, &GroupFacts)> {
     shortest
 }
 
+/// A retention time. Rounding to hours or days could make two different ones look equal.
+fn duration(ms: i64) -> String {
+    match (ms % HOUR_MS, ms % MINUTE_MS) {
+        (0, _) => counted(ms / HOUR_MS, "hour"),
+        (_, 0) => counted(ms / MINUTE_MS, "minute"),
+        _ => format!("{ms} ms"),
+    }
+}
+
 fn check(facts: &Facts) -> Vec<Hit> {
     let shortest = shortest(facts);
     let hit = |(name, topic): (&String, &TopicFacts)| {
@@ -43,11 +51,8 @@ fn check(facts: &Facts) -> Vec<Hit> {
         if keeps_ms <= offsets_ms {
             return None;
         }
-        let keeps = if keeps_ms == i64::MAX {
-            "forever".to_owned()
-        } else {
-            format!("for {}", counted(keeps_ms / HOUR_MS, "hour"))
-        };
+        let keeps =
+            if keeps_ms == i64::MAX { "forever".to_owned() } else { format!("for {}", duration(keeps_ms)) };
         let (whose, fix) = if group.retention == Retention::OfCluster {
             (
                 "an empty group",
@@ -58,7 +63,7 @@ fn check(facts: &Facts) -> Vec<Hit> {
         };
         let says = format!(
             "{name} keeps records {keeps}, but committed offsets of {whose} expire after {}",
-            counted(offsets_ms / HOUR_MS, "hour")
+            duration(offsets_ms)
         );
         Some(Hit::topic(name, says, Fix::ByHand(fix.to_owned())))
     };
@@ -97,5 +102,6 @@ mod tests {
         assert!(with(Retention::Forever).is_empty() && with(Retention::OwnMs(200 * HOUR_MS)).is_empty());
         let found = "t keeps records for 200 hours, but committed offsets of g expire after 3 hours";
         assert_eq!(with(Retention::OwnMs(3 * HOUR_MS)), [found]);
+        assert!(with(Retention::OwnMs(60_000))[0].ends_with("expire after 1 minute"));
     }
 }

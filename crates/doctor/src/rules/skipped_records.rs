@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use milepost_model::{Offset, PartitionIndex};
+
 use super::{Hit, Rule};
 use crate::facts::{Facts, GroupFacts, Log, PartitionFacts, SkipFacts};
 use crate::finding::{Command, Fix, Severity, Subject};
@@ -25,13 +27,58 @@ fn of_group(group: &GroupFacts) -> Vec<Hit> {
         found.ok().map(|index| &group.partitions[index])
     };
     let skips = group.skips.iter().map(|skip| (skip, partition(skip)));
-    let skips: Vec<_> = skips.filter(|(skip, one)| is_open(skip, *one)).collect();
-    let mut totals: BTreeMap<&str, (usize, i64)> = BTreeMap::new();
+    let skips = skips.map(|(skip, one)| (within_log(skip, one), one));
+    let skips: Vec<_> = skips.filter(|(skip, one)| !skip.offsets.is_empty() && is_open(skip, *one)).collect();
+    let mut totals: BTreeMap<(&str, bool), (usize, i64)> = BTreeMap::new();
     for (skip, _) in &skips {
-        let (partitions, records) = totals.entry(&skip.event).or_default();
+        let (partitions, records) = totals.entry((&skip.event, skip.is_overtaken)).or_default();
         (*partitions, *records) = (*partitions + 1, records.saturating_add(count(skip)));
     }
-    skips.iter().map(|(skip, one)| hit(group, skip, *one, totals[skip.event.as_str()])).collect()
+    let fixes = fixes(&group.group, &skips);
+    let hit = |(skip, one): &(SkipFacts, Option<&PartitionFacts>)| {
+        let fix = fixes.get(&(skip.topic.as_str(), skip.partition));
+        hit(group, skip, *one, totals[&(skip.event.as_str(), skip.is_overtaken)], fix)
+    };
+    skips.iter().map(hit).collect()
+}
+
+/// A reset can go beyond the end of the log, where there are no records to skip.
+fn within_log(skip: &SkipFacts, one: Option<&PartitionFacts>) -> SkipFacts {
+    let end =
+        one.and_then(PartitionFacts::ends).map_or(skip.offsets.end, |(_, end)| end.min(skip.offsets.end));
+    SkipFacts { offsets: skip.offsets.start..end, ..skip.clone() }
+}
+
+/// For each partition, the command that goes back to the oldest skip with records left. That brings back the later ones too, and the
+/// undo of a later one would skip the oldest again.
+fn fixes<'a>(
+    group: &str,
+    skips: &'a [(SkipFacts, Option<&PartitionFacts>)],
+) -> BTreeMap<(&'a str, PartitionIndex), Command> {
+    let left = skips.iter().map(|(skip, one)| (skip, first_left(skip, *one).unwrap_or(skip.offsets.start)));
+    let left: Vec<_> = left.filter(|(skip, first)| *first < skip.offsets.end).collect();
+    let is_one_event = left.windows(2).all(|pair| pair[0].0.event == pair[1].0.event);
+    let mut fixes = BTreeMap::new();
+    for (skip, first) in left {
+        let name = format!("{}:{}", skip.topic, skip.partition);
+        let undo = Command::new("group undo", &[group]).with("--event", &skip.event);
+        let command = match (skip.is_undoable, is_one_event) {
+            (true, true) => undo,
+            // The event may have moved other partitions, which need another event.
+            (true, false) => undo.of_topic(name),
+            (false, _) => Command::new("group reset", &[group, &first.to_string()]).of_topic(name),
+        };
+        fixes.entry((skip.topic.as_str(), skip.partition)).or_insert(command);
+    }
+    fixes
+}
+
+/// The first of the offsets that retention has not deleted, or their end. `None` if the start of the log is unknown.
+fn first_left(skip: &SkipFacts, one: Option<&PartitionFacts>) -> Option<Offset> {
+    if skip.is_overtaken {
+        return Some(skip.offsets.end);
+    }
+    Some(one?.ends()?.0.clamp(skip.offsets.start, skip.offsets.end))
 }
 
 fn count(skip: &SkipFacts) -> i64 {
@@ -51,11 +98,16 @@ fn is_open(skip: &SkipFacts, one: Option<&PartitionFacts>) -> bool {
     one.log != Log::Gone && !is_undone
 }
 
-fn hit(group: &GroupFacts, skip: &SkipFacts, one: Option<&PartitionFacts>, total: (usize, i64)) -> Hit {
+fn hit(
+    group: &GroupFacts,
+    skip: &SkipFacts,
+    one: Option<&PartitionFacts>,
+    total: (usize, i64),
+    fix: Option<&Command>,
+) -> Hit {
     let (first, end) = (skip.offsets.start, skip.offsets.end);
-    let start =
-        if skip.is_overtaken { Some(end) } else { one.and_then(PartitionFacts::ends).map(|ends| ends.0) };
-    let left = start.map_or(first, |start| start.clamp(first, end));
+    let start = first_left(skip, one);
+    let left = start.unwrap_or(first);
     let state = match start {
         None => "whether they still exist is unknown".to_owned(),
         Some(_) if left == first => "they still exist".to_owned(),
@@ -82,8 +134,8 @@ fn hit(group: &GroupFacts, skip: &SkipFacts, one: Option<&PartitionFacts>, total
             .with("--count", (end.0 - left.0).to_string())
             .flag("--until-end")
     });
-    let fix = match read {
-        Some(_) => Command::new("group undo", &[&group.group]).with("--event", &skip.event).into(),
+    let fix = match fix.filter(|_| read.is_some()) {
+        Some(command) => command.clone().into(),
         None => {
             Fix::ByHand("produce the records again from their source, if the group needs them".to_owned())
         }
@@ -94,8 +146,6 @@ fn hit(group: &GroupFacts, skip: &SkipFacts, one: Option<&PartitionFacts>, total
 
 #[cfg(test)]
 mod tests {
-    use milepost_model::{Offset, PartitionIndex};
-
     use super::*;
     use crate::testing::{findings, partition, well};
 
@@ -107,6 +157,7 @@ mod tests {
             offsets: Offset(first)..Offset(end),
             is_certain: true,
             is_overtaken: false,
+            is_undoable: true,
             has_gone_back: false,
             event: "1".to_owned(),
             cause: "the reset".to_owned(),
@@ -145,6 +196,37 @@ mod tests {
         let read =
             Command::new("consume", &["t"]).with("--partition", "0").with("--from", "2").with("--count", "3");
         assert_eq!(found[0].read, Some(read.flag("--until-end")));
+    }
+
+    #[test]
+    fn offsets_beyond_the_end_of_the_log_are_no_records() {
+        assert_eq!(
+            found(skip(2, 5000)),
+            ["skipped 8 records of t:0 (offsets 2 to 9) with the reset; they still exist"]
+        );
+        assert!(found(skip(10, 5000)).is_empty());
+    }
+
+    #[test]
+    fn no_fix_undoes_another() {
+        let fixes = |skips: Vec<SkipFacts>| {
+            let mut facts = well();
+            facts.groups[0].skips = skips;
+            RULE.find(&facts).into_iter().map(|finding| finding.fix).collect::<Vec<_>>()
+        };
+        let undo =
+            |event, name| Fix::from(Command::new("group undo", &["g"]).with("--event", event).of_topic(name));
+        let later = SkipFacts { event: "2".to_owned(), ..skip(6, 9) };
+        let other = SkipFacts { partition: PartitionIndex(1), ..later.clone() };
+        assert_eq!(
+            fixes(vec![skip(2, 5), later.clone(), other]),
+            [undo("1", "t:0"), undo("1", "t:0"), undo("2", "t:1")]
+        );
+        let reset = Fix::from(Command::new("group reset", &["g", "2"]).of_topic("t:0"));
+        assert_eq!(
+            fixes(vec![SkipFacts { is_undoable: false, ..skip(1, 5) }, later]),
+            [reset.clone(), reset]
+        );
     }
 
     #[test]

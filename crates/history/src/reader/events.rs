@@ -31,7 +31,7 @@ struct Open {
     overtaken: BTreeMap<Place, usize>,
 }
 
-/// Joins the parts of an event, and a removal with the first commit after it. Drops the progress of consumers that use `assign()`.
+/// Joins the parts of an event, and a removal or an overtaking with the first commit after it. Drops the progress of consumers that use `assign()`.
 pub(super) fn joined(events: Vec<Event>) -> Vec<Event> {
     let mut all: Vec<Event> = Vec::new();
     let mut groups: BTreeMap<Arc<str>, Open> = BTreeMap::new();
@@ -82,14 +82,21 @@ fn is_part(earlier: &Event, later: &Event) -> bool {
         && later.moves.iter().all(is_new)
 }
 
-/// Adds first commits to the removals before them. Those of a start move there; a reset stays an event of its own.
+/// Adds first commits to the removals and overtakings before them. Those of a start move there; a reset stays an event of its own.
 fn resume(event: &mut Event, open: &mut Open, all: &mut [Event]) {
     let Event { kind, time, members, .. } = *event;
     event.moves.retain(|one| {
-        let (Some(position), Some(index)) = (&one.after, open.removed.remove(&one.place)) else {
-            return true;
-        };
+        let Some(position) = &one.after else { return true };
         let resumed = Resumed { time, position: position.clone(), began: one.began, members };
+        if kind == EventKind::Start && one.before.is_some() {
+            let passed =
+                open.overtaken.remove(&one.place).and_then(|index| find(&mut all[index], &one.place));
+            if let Some(passed) = passed.filter(|passed| offset_before(passed) == offset_before(one)) {
+                passed.resumed = Some(resumed);
+            }
+            return false;
+        }
+        let Some(index) = open.removed.remove(&one.place) else { return true };
         if let Some(removal) = find(&mut all[index], &one.place) {
             removal.resumed = Some(resumed);
         }

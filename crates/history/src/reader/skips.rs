@@ -26,6 +26,8 @@ pub struct Skip<'a> {
     pub time: Timestamp,
     /// How sure that is.
     pub evidence: Evidence,
+    /// Whether the cause is that retention deleted them. An overtaking can also cause a skip of the records after those.
+    pub is_deleted: bool,
 }
 
 /// How sure a skip is.
@@ -60,7 +62,9 @@ impl History {
         let mut tracks: BTreeMap<(&str, &Place), Track<'_>> = BTreeMap::new();
         for event in &self.events {
             for moved in &event.moves {
-                tracks.entry((&event.group, &moved.place)).or_default().take(event, moved);
+                let track = tracks.entry((&event.group, &moved.place)).or_default();
+                track.take(event, moved);
+                track.take_return(event, moved);
             }
         }
         let skips = tracks.into_values().flat_map(|track| track.skips);
@@ -70,7 +74,8 @@ impl History {
 
 impl<'a> Track<'a> {
     fn take(&mut self, event: &'a Event, moved: &'a Move) {
-        let resumed = moved.resumed.as_ref();
+        let is_deleted = event.kind == EventKind::Overtaken;
+        let resumed = moved.resumed.as_ref().filter(|_| !is_deleted);
         let (Some(before), Some(after)) =
             (&moved.before, resumed.map(|one| &one.position).or(moved.after.as_ref()))
         else {
@@ -102,7 +107,19 @@ impl<'a> Track<'a> {
         if !offsets.is_empty() {
             let evidence = if is_proven && event.is_exact { Evidence::Certain } else { Evidence::Possible };
             let time = resumed.map_or(event.time, |resumed| resumed.time);
-            self.skips.push(Skip { event, place: &moved.place, offsets, time, evidence });
+            self.skips.push(Skip { event, place: &moved.place, offsets, time, evidence, is_deleted });
+        }
+    }
+
+    /// After an overtaking, a consumer begins at the start or at the end of the log. Its first commit does not tell which.
+    fn take_return(&mut self, event: &'a Event, moved: &'a Move) {
+        let (Some(before), Some(start), Some(resumed)) = (&moved.before, &moved.after, &moved.resumed) else {
+            return;
+        };
+        let offsets = start.offset.max(self.read_until)..resumed.position.offset;
+        if !offsets.is_empty() && !before.is_of_other_topic(&resumed.position) {
+            let (time, evidence) = (resumed.time, Evidence::Possible);
+            self.skips.push(Skip { event, place: &moved.place, offsets, time, evidence, is_deleted: false });
         }
     }
 
@@ -110,7 +127,7 @@ impl<'a> Track<'a> {
     fn go_back(&mut self, from: Offset, to: Offset) {
         let mut is_undo = false;
         self.skips.retain_mut(|skip| {
-            if skip.event.kind != EventKind::Overtaken && to < skip.offsets.end {
+            if !skip.is_deleted && to < skip.offsets.end {
                 (skip.offsets.end, is_undo) = (to, true);
             }
             !skip.offsets.is_empty()

@@ -116,8 +116,8 @@ pub trait Context {
         false
     }
 
-    /// Where a consumer began to read a partition for which its group had no offset.
-    fn began_at(&mut self, _group: &str, _place: &Place) -> Option<Offset> {
+    /// Where the client that makes the first commit began to read a partition for which its group had no offset.
+    fn began_at(&mut self, _group: &str, _place: &Place, _committer: Option<&Actor>) -> Option<Offset> {
         None
     }
 

@@ -9,6 +9,7 @@
 //! The records do not tell a tool from a consumer that uses `assign()`. The consumer shows itself by committing again and again. A tool
 //! shows itself to the driver, or by a commit without a leader epoch where the consumer had one; its commits are always resets.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use milepost_model::Timestamp;
@@ -141,6 +142,7 @@ impl Applier<'_> {
     fn write_events(&mut self, index: usize, is_removal: bool) {
         let changes = std::mem::take(&mut self.run.changes);
         let overtaken = changes.iter().filter(|change| change.was_overtaken);
+        let returned: BTreeSet<_> = overtaken.clone().map(|change| change.moved.place.clone()).collect();
         let overtaken = overtaken.filter_map(|change| self.overtaken(&change.moved)).collect();
         self.write(index, EventKind::Overtaken, overtaken);
         let moves = joined(changes.into_iter().map(|change| change.moved).collect());
@@ -168,14 +170,14 @@ impl Applier<'_> {
             group.series.note_change();
             self.write(index, EventKind::SelfAssigned, moves.first().cloned().into_iter().collect());
         }
-        let (starts, mut others): (Vec<Move>, Vec<Move>) =
-            moves.into_iter().partition(|one| one.before.is_none());
         // A tool may have moved the group of a consumer that uses `assign()`; its undo needs all partitions.
-        others.retain(|one| {
-            one.is_backward() || (has_backward && self.run.committer == Committer::SelfAssigned)
-        });
+        let needs_all = has_backward && self.run.committer == Committer::SelfAssigned;
+        let (rewinds, mut starts): (Vec<Move>, Vec<Move>) =
+            moves.into_iter().partition(|one| one.before.is_some() && (needs_all || one.is_backward()));
+        // After an overtaking, `auto.offset.reset` decides where a consumer begins, as it does without an offset.
+        starts.retain(|one| one.before.is_none() || returned.contains(&one.place));
         self.write(index, EventKind::Start, starts);
-        self.write(index, EventKind::Rewind, others);
+        self.write(index, EventKind::Rewind, rewinds);
     }
 
     /// What the start of the log had passed when a group moved on.
@@ -241,13 +243,14 @@ impl Applier<'_> {
             _ => {}
         }
         for first in event.moves.iter_mut().filter(|one| one.before.is_none() && one.after.is_some()) {
-            first.began = self.context.began_at(&group.name, &first.place);
+            first.began = self.context.began_at(&group.name, &first.place, event.actor.as_ref());
         }
         // A later recorder takes a written event to mean that all gaps before it are written too.
         if let Some(gap) = self.source.unwritten_gap.take() {
             self.outbox.push_gap(&gap);
         }
-        let is_of_consumer = matches!(kind, EventKind::Rewind | EventKind::Overtaken);
+        let is_of_consumer = matches!(kind, EventKind::Rewind | EventKind::Overtaken)
+            || (kind == EventKind::Start && event.moves.iter().all(|one| one.before.is_some()));
         if self.outbox.push_event(&event, &mut group.quotas[usize::from(is_of_consumer)]) {
             self.context.on_event(&event);
         }

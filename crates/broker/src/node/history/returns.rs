@@ -1,11 +1,13 @@
 //! Where consumers begin to read after their group has lost its offsets.
 //!
 //! A Fetch names no group. It counts for a group if its client id, host and principal are those of a request that was told "no offset" for
-//! the partition. Two programs can share all three, so fetches on a second connection make the beginning unknown.
+//! the partition. Two programs can share all three, so fetches on a second connection make the beginning unknown. A lag monitor gets the
+//! same answer, so only the client that makes the first commit counts.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use milepost_history::Actor;
 use milepost_model::{Instant, Offset, TopicPartition};
 
 use super::causes::Client;
@@ -72,15 +74,22 @@ impl Returns {
         }
     }
 
-    /// The group has committed again. Returns the lowest offset that its consumers have read, if that is known.
-    pub(super) fn take(&mut self, group: &str, partition: TopicPartition, now: Instant) -> Option<Offset> {
+    /// The group has committed again. Returns the lowest offset that the committer has read, if that is known.
+    pub(super) fn take(
+        &mut self,
+        group: &str,
+        partition: TopicPartition,
+        committer: Option<&Actor>,
+        now: Instant,
+    ) -> Option<Offset> {
         let all = self.told.get_mut(&partition)?;
         let of_group: Vec<Told> = all.extract_if(.., |told| *told.group == *group).collect();
         self.count -= of_group.len();
         if all.is_empty() {
             self.told.remove(&partition);
         }
-        let is_known = now >= self.silent_until && of_group.iter().all(|told| !told.is_doubtful);
-        of_group.iter().filter_map(|told| Some(told.fetched?.1)).min().filter(|_| is_known)
+        let told = of_group.iter().find(|told| Some(&told.client.actor()) == committer)?;
+        let (_, lowest) = told.fetched?;
+        (now >= self.silent_until && !told.is_doubtful).then_some(lowest)
     }
 }

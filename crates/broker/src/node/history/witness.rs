@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use milepost_groups::OffsetsRetention;
-use milepost_history::{Cause, Context, Event, EventKind, Place, RecordId};
+use milepost_history::{Actor, Cause, Context, Event, EventKind, Place, RecordId};
 use milepost_model::{Now, Offset, Timestamp};
 
 use super::causes::Causes;
@@ -72,9 +72,9 @@ impl Context for Witness<'_> {
         self.causes.is_by_tool(record)
     }
 
-    fn began_at(&mut self, group: &str, place: &Place) -> Option<Offset> {
+    fn began_at(&mut self, group: &str, place: &Place, committer: Option<&Actor>) -> Option<Offset> {
         let partition = topics::partition(self.known.image.topic(&place.topic)?, place.partition.0)?;
-        self.returns.take(group, partition, self.now.monotonic)
+        self.returns.take(group, partition, committer, self.now.monotonic)
     }
 
     fn on_event(&mut self, event: &Event) {

@@ -134,6 +134,19 @@ fn the_fetch_of_another_client_proves_nothing_and_the_first_commit_gets_the_warn
 }
 
 #[test]
+fn a_lag_monitor_that_also_reads_hides_no_skip() {
+    let mut broker = started(&[]);
+    consume(&mut broker, "g", &[10]);
+    delete(&mut broker, "g");
+    let (monitor, consumer) = (broker.connect_as(Principal::user("monitor")), broker.connect());
+    assert_eq!(offset_or_code(&broker.ask_on(monitor, 5, &committed("g"))), Ok(-1));
+    broker.ask_on(monitor, 12, &fetch(0, 0));
+    come_back(&mut broker, "g", &[(consumer, 100)]);
+    consume(&mut broker, "g", &[101]);
+    assert_eq!(skipped(&mut broker), [("g".to_owned(), true, 90)]);
+}
+
+#[test]
 fn a_reset_by_the_command_line_is_no_skip_and_others_end_after_seven_days() {
     let mut broker = started(&["offsets.retention.minutes=100000"]);
     let client = broker.main();

@@ -83,6 +83,13 @@ pub(super) fn run(flags: &History) -> Result<(), Failure> {
     };
     let found = past::load(&mut cluster, &flags.recorded, &flags.cluster, &wanted)?;
     let document = document(flags, &found, group.as_ref(), (recent, now));
+    // Without the right on a group, its history only looks empty.
+    if let Some(why) = group.and_then(|group| group.unknown)
+        && document.events.is_empty()
+        && document.progress.is_empty()
+    {
+        return Err(why.into());
+    }
     if flags.report.is_for_people() {
         say_reach(&found, &document);
     }

@@ -21,7 +21,8 @@ The command commits the offsets, leader epochs and metadata that the group had b
 that had none. This also works after the consumers have moved on: the command lists the skipped records that come back, and those that \
 the group reads twice. `milepost group history` shows the events.
 
-An undo is an event too. If taking an event back would skip records again, --yes is not enough: name the event with --event.
+An undo is an event too. If taking an event back would skip records again, --yes is not enough: name the event with --event. \
+If the undo would skip records that another event has brought back, only an answer to the question confirms it.
 
 The command does not change topics that were deleted and created again.";
 
@@ -52,7 +53,8 @@ pub(super) fn run(flags: &Undo) -> Result<(), Failure> {
     let group = gather::group_to_write(&mut cluster, &flags.group)?.map_err(Failure::from)?;
     let found =
         past::load(&mut cluster, &flags.change.recorded, &flags.cluster, &past::events_of(&flags.group))?;
-    let event = undo::choose(&found.history, &flags.group, flags.event, &flags.topics)?;
+    let event = undo::choose(&found.history, &flags.group, flags.event, &flags.topics)
+        .map_err(|why| group.unknown.clone().unwrap_or(why))?;
     let mut earlier = undo::before(&found.history, event, &flags.topics);
     TopicFilter::check_used(&flags.topics, &earlier.partitions().collect()).map_err(Failure::Usage)?;
     earlier.check_topics(&mut cluster)?;
@@ -71,16 +73,21 @@ pub(super) fn run(flags: &Undo) -> Result<(), Failure> {
 }
 
 impl Undo {
-    /// A script that runs twice would undo its own undo, and nobody would see the warning.
+    /// A script that runs twice would undo its own undo, the undo of a later skip would repeat an earlier one, and nobody would see the warning.
     fn refuse_unseen_skip(&self, event: &Event, effects: &Effects) -> Result<(), Failure> {
-        if effects.skipped_again == 0 || !self.change.yes || self.event.is_some() {
+        let is_named = self.event.is_some() && effects.brought_back_by_others == 0;
+        if effects.skipped_again == 0 || !self.change.yes || is_named {
             return Ok(());
         }
+        let remedy = if effects.brought_back_by_others == 0 {
+            format!("add --event {}", event.id())
+        } else {
+            "leave out --yes and confirm the plan, or use `milepost group reset`".to_owned()
+        };
         Err(Failure::Failed(format!(
-            "{}: nothing was changed, because the undo would skip {} again; to do it anyway, add --event {}",
+            "{}: nothing was changed, because the undo would skip {} again; to do it anyway, {remedy}",
             shown_name(&self.group),
-            counted(effects.skipped_again, "record"),
-            event.id()
+            counted(effects.skipped_again, "record")
         )))
     }
 }
