@@ -74,14 +74,13 @@ fn one_answer_has_many_formats() {
     let server = server();
     commit(&server, "g", &[(0, 4, None, "")]);
     let run = |flags: &[&str]| server.run(&[&["group", "list", "--lag"], flags].concat()).ok();
-    assert_eq!(
-        run(&["--format", "csv"]),
-        format!(
-            "GROUP,TYPE,STATE,PROTOCOL,COORDINATOR,PARTITIONS,LAG,STABLE-LAG,NEVER-COMMITTED,BEYOND-END,UNKNOWN,WAITING\n\
-             g,classic,Empty,-,{},2,6,6,1,0,0,6\n",
-            server.bootstrap
-        )
+    let until_time_lag = format!(
+        "GROUP,TYPE,STATE,PROTOCOL,COORDINATOR,PARTITIONS,LAG,STABLE-LAG,NEVER-COMMITTED,BEYOND-END,UNKNOWN,WAITING,TIME-LAG\n\
+         g,classic,Empty,-,{},2,6,6,1,0,0,6,",
+        server.bootstrap
     );
+    let csv = run(&["--format", "csv"]);
+    assert!(csv.strip_prefix(&until_time_lag).is_some_and(|rest| rest.lines().count() == 1), "{csv}");
     assert!(
         run(&["--format", "yaml"]).contains("\n  group: g\n")
             || run(&["--format", "yaml"]).contains("- coordinator:")
