@@ -10,6 +10,7 @@ pub(crate) fn is_equal(left: &[u8], right: &[u8]) -> bool {
 }
 
 #[cfg(test)]
+#[expect(clippy::disallowed_types, reason = "only a clock shows where a comparison ends")]
 mod tests {
     use std::hint::black_box;
     use std::time::{Duration, Instant};
