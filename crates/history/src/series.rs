@@ -97,9 +97,14 @@ impl Series {
     /// The index of a list, or where it belongs.
     #[inline]
     pub(crate) fn find(&self, name: &str) -> Result<usize, usize> {
+        self.find_bytes(name.as_bytes())
+    }
+
+    #[inline]
+    pub(crate) fn find_bytes(&self, name: &[u8]) -> Result<usize, usize> {
         match &self.lists[..] {
-            [only] if *only.name == *name => Ok(0),
-            lists => lists.binary_search_by(|list| (*list.name).cmp(name)),
+            [only] if only.name.as_bytes() == name => Ok(0),
+            lists => lists.binary_search_by(|list| list.name.as_bytes().cmp(name)),
         }
     }
 

@@ -131,7 +131,7 @@ fn a_tool_can_move_a_group_that_never_had_members() {
         rig.commit("g", &[(0, offset), (1, offset)]);
     }
     assert_eq!(rig.events().len(), 1);
-    rig.commit("g", &[(0, 50), (1, 150)]);
+    rig.commit("g", &[(1, 150), (0, 50)]);
     rig.wait(2 * HOUR_MS);
     rig.commit("g", &[(0, 400)]);
     let expected = [

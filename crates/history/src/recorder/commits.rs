@@ -131,6 +131,11 @@ impl Applier<'_> {
         for record in &batch.records()? {
             let record = record?;
             let at = Written { log, offset: record.offset, time: record.timestamp }.into();
+            if let (Some(key), Some(value)) = (record.key, record.value)
+                && self.progress(at, record.offset, key, value).is_some()
+            {
+                continue;
+            }
             match Record::decode(record.key, record.value) {
                 Ok(Record::OffsetCommit { key, value: Some(value) }) => {
                     self.commit(at, record.offset, key, value.into());
@@ -233,6 +238,7 @@ impl Applier<'_> {
             return self.slot(key).into_iter().for_each(|slot| slot.written = written);
         };
         self.continue_run(index, false, at);
+        self.keep_steps(index);
         let Some((list, slot, is_new)) = self.find_or_add_slot(index, key, commit, at.time) else { return };
         let series = &mut self.groups.at(index).series;
         let list = &mut series.lists[list];

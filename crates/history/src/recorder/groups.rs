@@ -77,7 +77,12 @@ impl Groups {
 
     #[inline]
     pub(super) fn find(&mut self, name: &str) -> Option<usize> {
-        let is_it = |index: usize| self.get(index).is_some_and(|group| *group.name == *name);
+        self.find_bytes(name.as_bytes())
+    }
+
+    #[inline]
+    pub(super) fn find_bytes(&mut self, name: &[u8]) -> Option<usize> {
+        let is_it = |index: usize| self.get(index).is_some_and(|group| group.name.as_bytes() == name);
         if !is_it(self.last) {
             let hash = self.hash.hash_one(name);
             self.last = self.index.find(hash, |(other, index)| *other == hash && is_it(*index))?.1;
@@ -111,7 +116,7 @@ impl Groups {
             streak_since: None,
             quotas: Default::default(),
         });
-        let hash = self.hash.hash_one(name);
+        let hash = self.hash.hash_one(name.as_bytes());
         self.index.insert_unique(hash, (hash, index), |(hash, _)| *hash);
         Some(index)
     }
@@ -136,7 +141,9 @@ impl Groups {
         self.replace_series(index, Series::default());
         let group = self.table[index].take().expect("the caller has found this group");
         self.bytes -= GROUP_BYTES + group.name.len();
-        if let Ok(entry) = self.index.find_entry(self.hash.hash_one(&*group.name), |entry| entry.1 == index) {
+        if let Ok(entry) =
+            self.index.find_entry(self.hash.hash_one(group.name.as_bytes()), |entry| entry.1 == index)
+        {
             entry.remove();
         }
         self.free.push(index);

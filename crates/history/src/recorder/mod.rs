@@ -16,6 +16,7 @@ mod groups;
 mod logs;
 mod outbox;
 mod polling;
+mod progress;
 mod restore;
 mod runs;
 mod sampling;
@@ -30,7 +31,7 @@ use milepost_model::{Instant, Offset, PartitionIndex, Planted, Timestamp};
 use crate::settled::Open;
 use crate::tier::{HOUR_MS, MINUTE_MS, Rate};
 use crate::{Actor, Chunk, Event, Gap, GapReason, LogEnds, Place, PlantedBug, RecordId};
-use commits::Pending;
+use commits::{Applier, Pending};
 use groups::Groups;
 use logs::Logs;
 use outbox::Outbox;
@@ -188,25 +189,23 @@ impl Recorder {
         now: Timestamp,
         context: &mut dyn Context,
     ) {
-        if batch.next_offset() <= self.next_offset(source) {
-            return;
-        }
-        self.outbox.now = now;
-        let mut state = self.sources.remove(&source).unwrap_or_else(|| match self.polled_until {
+        let Self { settings, groups, logs, sources, open, run, outbox, polled_until, .. } = self;
+        let source = sources.entry(source).or_insert_with(|| match *polled_until {
             Some(time) => Source::restarted(source, time),
             None => Source::new(source),
         });
-        state.note_batch(batch);
-        let mut open = std::mem::take(&mut self.open);
-        let mut applier = self.applier(&mut state, context);
-        let is_readable = applier.apply_batch(batch, &mut open);
+        if batch.next_offset() <= source.next {
+            return;
+        }
+        outbox.now = now;
+        source.note_batch(batch);
+        let mut applier = Applier { settings, groups, logs, source, run, outbox, context };
+        let is_readable = applier.apply_batch(batch, open);
         applier.finish_run();
         if !is_readable {
-            state.note_gap(GapReason::Unreadable, batch.max_timestamp());
+            source.note_gap(GapReason::Unreadable, batch.max_timestamp());
         }
-        state.finish_batch(batch.max_timestamp());
-        self.open = open;
-        self.sources.insert(source, state);
+        source.finish_batch(batch.max_timestamp());
     }
 
     /// Notes that the driver has passed on all that `__consumer_offsets` had at this time.

@@ -16,6 +16,7 @@ use milepost_model::Timestamp;
 
 use super::Cause;
 use super::commits::{Applier, At};
+use super::progress::Step;
 use crate::format::Kind;
 use crate::tier::{HOUR_MS, Rate};
 use crate::{Event, EventKind, Members, Move, Position};
@@ -39,8 +40,9 @@ pub(super) struct Run {
     of: Option<(usize, bool)>,
     at: At,
     previous: Option<Timestamp>,
-    committer: Committer,
+    pub(super) committer: Committer,
     changes: Vec<Change>,
+    pub(super) steps: Vec<Step>,
     bytes: usize,
     /// Whether any change is a step back or a first commit, or follows an overtaking.
     is_notable: bool,
@@ -50,7 +52,7 @@ pub(super) struct Run {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Committer {
+pub(super) enum Committer {
     #[default]
     Member,
     Outsider,
@@ -122,8 +124,9 @@ impl Applier<'_> {
             series.lists.iter_mut().flat_map(|list| &mut list.slots).for_each(|slot| slot.streak = 0);
         }
         let previous = (!series.lists.is_empty()).then_some(series.time);
-        let changes = std::mem::take(&mut self.run.changes);
-        *self.run = Run { of: Some((index, is_removal)), at, previous, committer, changes, ..Run::default() };
+        let run = &mut *self.run;
+        (run.of, run.at, run.previous, run.committer) = (Some((index, is_removal)), at, previous, committer);
+        (run.bytes, run.is_notable, run.longest_streak, run.last_use) = (0, false, 0, None);
     }
 
     #[inline]
@@ -136,6 +139,7 @@ impl Applier<'_> {
             self.write_events(index, is_removal);
         }
         self.run.changes.clear();
+        self.run.steps.clear();
     }
 
     #[cold]
