@@ -100,4 +100,6 @@ class Reader:
 def shows(block, output):
     """Whether a page shows this output."""
     pattern = "\n".join(".*".join(map(re.escape, line.rstrip().split("…"))) for line in block.splitlines())
-    return re.fullmatch(pattern, "\n".join(line.rstrip() for line in output.splitlines())) is not None
+    # The server logs this warning in the background, so its place in the output varies.
+    lines = [line.rstrip() for line in output.splitlines() if " has returned to the group " not in line]
+    return re.fullmatch(pattern, "\n".join(lines)) is not None

@@ -69,6 +69,8 @@ def test_one_lost_round_is_refused_and_costs_only_its_own_record(scene, tmp_path
     scene.produce("orders", values)
     with scene.server.connect() as connection:
         wire.commit(connection, "billing", {("orders", 0): (30, "")})
+    # The command waits until the history is stored.
+    scene.stores.run("group", "history", "billing", "-b", scene.server.bootstrap).ok()
     assert scene.accept_loss("--format", "json").json()["missing"] is None
     scene.server.kill()
     (lost,) = scene.objects("journal", b"value-10")

@@ -15,7 +15,8 @@ IMAGE = "milepost-kafka:8.0.0"
 READ = "first"
 
 
-@pytest.fixture(scope="session")
+# Not for the session: an engine that nothing uses ends by itself.
+@pytest.fixture(scope="module")
 def engine(packages, tmp_path_factory):
     """A container engine that has the image."""
     reason = engines.missing()
