@@ -94,7 +94,9 @@ def polls_until_it_may_follow(cli: Cli, shell: Shell, as_alice: str, place: str)
     assert ended.ok() == "" and "so the recorder polls every 0.2 s" in ended.err, ended
     reset(shell, 1)
     recorder = record(cli, place)
-    assert change(recorder) == ("reset", 2, 1, True)
+    first = change(recorder)
+    # The recorder follows from the start of its last whole poll, so a move during that poll comes again.
+    assert (change(recorder) if first == ("reset", 4, 2, True) else first) == ("reset", 2, 1, True)
     assert recorder.stop().ok() == ""
 
 
