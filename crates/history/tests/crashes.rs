@@ -13,7 +13,7 @@ const GROUPS: [&str; 3] = ["a", "b", "c"];
 
 #[derive(Clone, Debug)]
 enum Step {
-    /// A member moves a partition by so much, perhaps in the open transaction.
+    /// A member adds `by` to an offset, perhaps in the open transaction.
     Commit {
         group: usize,
         partition: i32,
@@ -32,7 +32,7 @@ enum Step {
     Read(usize),
     Sample(usize),
     Store,
-    /// So many of the chunks that were being written are durable.
+    /// The recorder crashes after this number of chunks of its current write have become durable.
     Crash(usize),
     Compact,
 }

@@ -207,7 +207,7 @@ impl Rig {
         self.log = kept;
     }
 
-    /// Passes at most so many batches to the recorder.
+    /// Passes at most `count` batches to the recorder.
     pub(crate) fn read(&mut self, count: usize) {
         let batches: Vec<_> = self.log.range(self.recorder.next_offset(SOURCE)..).collect();
         for (_, bytes) in batches.iter().take(count) {

@@ -32,7 +32,7 @@ impl Played {
         BEGIN.plus_ms(self.minute * MINUTE_MS)
     }
 
-    /// For some minutes, the group reads and the logs grow by so many records a second in each partition.
+    /// Advances the time. `read` and `written` are records per second in each partition.
     fn run(mut self, minutes: i64, read: i64, written: i64) -> Self {
         for _ in 0..minutes {
             self.minute += 1;

@@ -113,8 +113,8 @@ pub fn effects(history: &History, event: &Event, plan: &OffsetPlan, logs: &Logs)
                 );
             }
             (Some(old), _) => effects.note_jump(event, moved, old, &reading),
-            // The offset that comes back may itself be the end of a jump. And whoever removed only some offsets, such as an undo, may
-            // have wanted the records of an earlier jump back.
+            // An earlier jump may have set the restored offset. A partial removal, such as an undo, may also have been meant to bring
+            // back the records of an earlier jump.
             (None, last) => {
                 let is_partial = !event.is_group_gone && event.kind != EventKind::Expiry;
                 let read_until =

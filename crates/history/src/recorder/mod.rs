@@ -302,7 +302,7 @@ impl Recorder {
         self.samplers.iter().map(Sampler::deadline).min().unwrap_or_default()
     }
 
-    /// Whether so many chunks wait that the driver must store them before it passes more batches.
+    /// Whether the queue of chunks is full. The driver must then store them before it passes more batches.
     #[must_use]
     pub fn is_full(&self) -> bool {
         self.outbox.is_full()

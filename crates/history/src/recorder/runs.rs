@@ -21,9 +21,9 @@ use crate::format::Kind;
 use crate::tier::{HOUR_MS, Rate};
 use crate::{Event, EventKind, Members, Move, Position};
 
-/// So many commits from outside for one partition, none of them back, show a consumer that uses `assign()`.
+/// The recorder assumes a consumer with `assign()` after this number of outside commits for one partition without a rewind.
 const STEADY_COMMITS: u8 = 5;
-/// After so long without a commit, the next one from outside may be a tool's again.
+/// The recorder drops that assumption after this time without a commit.
 const STEADY_PAUSE_MS: i64 = HOUR_MS;
 /// A run ends when its changes take about this much. The reader joins the events again.
 const RUN_BYTES_MAX: usize = 256 << 10;
