@@ -1,0 +1,1 @@
+//! Finds AWS credentials and signs requests, with the crates of AWS.

@@ -1,0 +1,1 @@
+//! Consumers of Kafka that commit the right offset.

@@ -1,0 +1,1 @@
+//! Adapters that read and move positions in systems other than Kafka.
