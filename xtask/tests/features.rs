@@ -38,3 +38,12 @@ fn the_crate_for_tests_needs_no_c_compiler() {
     assert!(builds_c(&server) && server.contains("libzstd"), "the server lacks its C libraries: {server}");
     assert!(!builds_c(&testing), "make the dependency part of the broker's feature `server`: {testing}");
 }
+
+#[test]
+fn only_the_features_of_the_consumer_library_bring_a_client_or_a_database() {
+    let (core, program) = (features("milepost-consumer"), features("milepost-cli"));
+    for name in ["rdkafka", "postgres", "sqlite", "tokio"] {
+        assert!(!core.contains(name), "the core of the library depends on {name}: {core}");
+    }
+    assert!(!program.contains("rdkafka"), "the program builds librdkafka: {program}");
+}

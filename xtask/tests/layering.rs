@@ -78,6 +78,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "remote", "volumes", "testing", "settings", "history",
         ],
     ),
+    // The library for consumers works with any Kafka, and builds in seconds.
+    ("consumer", &[]),
     ("measure", &[]),
     // Its members of classic groups encode subscriptions and assignments. It measures a history in a folder without a server.
     (
@@ -129,6 +131,7 @@ const WITHOUT_ASYNC: &[&str] = &[
     "milepost",
     "client",
     "admin",
+    "consumer",
 ];
 
 /// Crates without input and output: they must not depend on anything that gives access to a disk, a socket, a clock or
@@ -136,6 +139,7 @@ const WITHOUT_ASYNC: &[&str] = &[
 const PURE: &[&str] =
     &["access", "model", "wire", "batch", "records", "groups", "transactions", "doctor", "history"];
 
+const CONSUMER: &str = "milepost-consumer";
 const ASYNC: &[&str] = &["tokio", "mio", "async-std", "smol", "futures", "futures-util", "futures-executor"];
 const IMPURE: &[&str] = &["rustix", "socket2", "rand", "getrandom", "chrono", "tempfile"];
 
@@ -157,13 +161,20 @@ impl Packages {
         let names: BTreeMap<&str, &str> = list(&metadata["packages"])
             .map(|package| (text(&package["id"]), text(&package["name"])))
             .collect();
-        let needs = list(&metadata["resolve"]["nodes"])
+        let mut needs = list(&metadata["resolve"]["nodes"])
             .map(|node| (names[text(&node["id"])].to_owned(), needed_by(node, &names)))
             .fold(BTreeMap::<String, BTreeSet<String>>::new(), |mut all, (name, needed)| {
                 // Two versions of one package count as one: neither is allowed.
                 all.entry(name).or_default().extend(needed);
                 all
             });
+        // Only the tests of `consumer` switch its adapters on; `features.rs` checks that.
+        let consumer = list(&metadata["packages"]).filter(|package| package["name"] == CONSUMER);
+        for dependency in consumer.flat_map(|package| list(&package["dependencies"])) {
+            if dependency["optional"] == true {
+                needs.entry(CONSUMER.to_owned()).or_default().remove(text(&dependency["name"]));
+            }
+        }
         let members = list(&metadata["workspace_members"]).map(|id| names[text(id)].to_owned()).collect();
         Self { needs, members }
     }

@@ -1,0 +1,178 @@
+//! The records of one assignment of one partition, from the oldest unfinished one to the newest.
+//!
+//! The prefix is one of delivered records, not of integers: an offset that never arrives holds nothing back.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Instant;
+
+use crate::commit::Position;
+use crate::partition::Partition;
+use crate::status::{PartitionStatus, Unfinished};
+use crate::token::{DROPPED, FINISHED, Slots, Token};
+
+/// Why a record got no token. The tracker is unchanged, and the record must not be processed now.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum Refused {
+    /// The partition is not assigned.
+    #[error("the partition is not assigned; drop the record, or call `assign` first")]
+    NotAssigned,
+    /// The window of the partition is full.
+    #[error("the window of the partition is full; deliver the record again when `room` is above 0")]
+    Full,
+    /// The partition is already past this offset.
+    #[error("offset {offset} is before {expected}, the next one of the partition; call `rewind` to go back")]
+    Overlap {
+        /// The offset of the record.
+        offset: i64,
+        /// The lowest offset that the tracker accepts.
+        expected: i64,
+    },
+    /// No record can have this offset.
+    #[error("{0} is not the offset of a record; pass the offset that the client delivered")]
+    InvalidOffset(i64),
+}
+
+/// An offset to continue at, with the leader epoch of what precedes it. The two only move together.
+#[derive(Clone, Copy, Debug)]
+struct Mark {
+    next_offset: i64,
+    leader_epoch: Option<i32>,
+}
+
+#[derive(Debug)]
+struct Entry {
+    offset: i64,
+    leader_epoch: Option<i32>,
+    delivered_at: Instant,
+}
+
+impl Entry {
+    fn after(&self) -> Mark {
+        Mark { next_offset: self.offset + 1, leader_epoch: self.leader_epoch }
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Window {
+    slots: Arc<Slots>,
+    entries: VecDeque<Entry>,
+    /// The slot of the first entry. The others follow in a ring.
+    first_slot: usize,
+    /// The position before the first entry.
+    start: Option<Mark>,
+    /// The position once all entries are finished.
+    end: Option<Mark>,
+    pub(crate) committed: Option<i64>,
+}
+
+impl Window {
+    pub(crate) fn new(size: usize, committed: Option<i64>) -> Self {
+        let mark = committed.map(|next_offset| Mark { next_offset, leader_epoch: None });
+        let (slots, entries) = (Slots::new(size), VecDeque::new());
+        Self { slots, entries, first_slot: 0, start: mark, end: mark, committed }
+    }
+
+    /// The lowest offset that may be delivered.
+    pub(crate) fn expected(&self) -> Option<i64> {
+        self.end.map(|end| end.next_offset)
+    }
+
+    pub(crate) fn deliver(
+        &mut self,
+        offset: i64,
+        leader_epoch: Option<i32>,
+        now: Instant,
+    ) -> Result<Token, Refused> {
+        if !(0..i64::MAX).contains(&offset) {
+            return Err(Refused::InvalidOffset(offset));
+        }
+        if let Some(expected) = self.expected().filter(|expected| offset < *expected) {
+            return Err(Refused::Overlap { offset, expected });
+        }
+        self.forget_finished();
+        if self.entries.len() == self.slots.count() {
+            return Err(Refused::Full);
+        }
+        let token = self.slots.issue(self.slot(self.entries.len()));
+        let entry = Entry { offset, leader_epoch, delivered_at: now };
+        // Committing where a partition began keeps a restart from choosing its start again.
+        self.start.get_or_insert(Mark { next_offset: offset, leader_epoch: None });
+        self.end = Some(entry.after());
+        self.entries.push_back(entry);
+        Ok(token)
+    }
+
+    pub(crate) fn skip_to(&mut self, next_offset: i64, leader_epoch: Option<i32>) {
+        if next_offset >= 0 && self.expected().is_none_or(|expected| expected < next_offset) {
+            self.end = Some(Mark { next_offset, leader_epoch });
+        }
+    }
+
+    pub(crate) fn room(&self) -> usize {
+        self.slots.count() - self.entries.len() + self.finished_prefix()
+    }
+
+    /// The position, unless it is committed already.
+    pub(crate) fn uncommitted(&self, partition: &Partition) -> Option<Position> {
+        let Mark { next_offset, leader_epoch } = self.mark_after(self.finished_prefix())?;
+        (self.committed != Some(next_offset)).then(|| Position {
+            partition: partition.clone(),
+            next_offset,
+            leader_epoch,
+            assignment: Arc::clone(&self.slots),
+        })
+    }
+
+    pub(crate) fn status(&self, partition: &Partition) -> PartitionStatus {
+        let prefix = self.finished_prefix();
+        let oldest = self.entries.get(prefix).map(|entry| Unfinished {
+            offset: entry.offset,
+            delivered_at: entry.delivered_at,
+            records_behind: self.entries.len() - prefix - 1,
+            dropped: self.state(prefix) == DROPPED,
+        });
+        PartitionStatus {
+            partition: partition.clone(),
+            position: self.mark_after(prefix).map(|mark| mark.next_offset),
+            committed: self.committed,
+            unfinished: (prefix..self.entries.len()).filter(|index| self.state(*index) != FINISHED).count(),
+            oldest,
+        }
+    }
+
+    fn forget_finished(&mut self) {
+        let prefix = self.finished_prefix();
+        self.start = self.mark_after(prefix);
+        self.first_slot = self.slot(prefix);
+        self.entries.drain(..prefix);
+    }
+
+    /// The position if the first `prefix` entries are finished.
+    fn mark_after(&self, prefix: usize) -> Option<Mark> {
+        match prefix {
+            _ if prefix == self.entries.len() => self.end,
+            0 => self.start,
+            _ => Some(self.entries[prefix - 1].after()),
+        }
+    }
+
+    fn finished_prefix(&self) -> usize {
+        (0..self.entries.len()).take_while(|index| self.state(*index) == FINISHED).count()
+    }
+
+    fn state(&self, index: usize) -> u8 {
+        self.slots.state(self.slot(index))
+    }
+
+    fn slot(&self, index: usize) -> usize {
+        (self.first_slot + index) % self.slots.count()
+    }
+}
+
+impl Drop for Window {
+    fn drop(&mut self) {
+        self.slots.revoke();
+    }
+}
