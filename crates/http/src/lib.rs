@@ -1,18 +1,18 @@
-//! Short requests to services beside Kafka: identity providers and clouds.
+//! Requests to services beside Kafka: identity providers, clouds, and the HTTP interfaces of other systems.
 //!
 //! A request has a limit for its time and for the size of its answer, follows no redirect, and blocks the thread. So a service can
 //! neither keep the caller busy nor send it elsewhere with its credentials. Errors never contain what was sent.
 
+mod client;
 mod proxy;
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use milepost_login::pem::{self, PemError};
-use ureq::tls::{Certificate, RootCerts, TlsConfig};
-use ureq::{Agent, Error, http};
+use milepost_login::pem::PemError;
 
-/// The largest answer. The keys of an identity provider or a token have some kilobytes.
+pub use client::{Client, Identity, Response, Tls};
+
+/// The largest answer to [`send`]. The keys of an identity provider or a token have some kilobytes.
 pub const ANSWER_BYTES_MAX: u64 = 1 << 20;
 /// How much of an answer an error keeps.
 const KEPT_BYTES: usize = 4096;
@@ -52,7 +52,7 @@ pub struct Request<'a> {
 /// Why there is no good answer.
 #[derive(Debug, thiserror::Error)]
 pub enum HttpError {
-    /// The certificates of the authorities cannot be read.
+    /// A certificate or a key cannot be read.
     #[error(transparent)]
     Authorities(#[from] PemError),
     /// The service did not answer.
@@ -84,66 +84,23 @@ pub fn send(
     authorities: &Authorities,
     timeout: Duration,
 ) -> Result<Vec<u8>, HttpError> {
-    let url = shown(request.url);
-    let unreachable = |error: Error| {
-        let why = match error {
-            Error::Io(error) => error.to_string(),
-            Error::Timeout(_) => format!("no answer within {timeout:?}"),
-            Error::BodyExceedsLimit(_) => format!("the answer has more than {ANSWER_BYTES_MAX} bytes"),
-            other => other.to_string(),
-        };
-        HttpError::Unreachable { url: url.clone(), why }
-    };
-    let mut config = Agent::config_builder()
-        .timeout_global(Some(timeout))
-        .http_status_as_error(false)
-        .max_redirects(0)
-        .user_agent("milepost");
-    if request.url.starts_with("https:") {
-        config = config.tls_config(tls(authorities)?);
-    }
-    let uri =
-        http::Uri::try_from(request.url).map_err(|error| unreachable(http::Error::from(error).into()))?;
-    let proxy = proxy::choose(&uri, |name| std::env::var(name).ok());
-    config = config.proxy(proxy.map_err(|why| HttpError::Unreachable { url: url.clone(), why })?);
-    let method = match request.method {
-        Method::Get => http::Method::GET,
-        Method::Post(_) => http::Method::POST,
-        Method::Put => http::Method::PUT,
-    };
-    let mut built = http::Request::builder().method(method).uri(uri);
-    for (name, value) in request.headers {
-        built = built.header(*name, *value);
-    }
-    let agent = config.build().new_agent();
-    let sent = match request.method {
-        Method::Get | Method::Put => built.body(()).map_err(Error::from).and_then(|built| agent.run(built)),
+    let tls = Tls { authorities: authorities.clone(), identity: None };
+    let mut headers = request.headers.to_vec();
+    let (method, body) = match request.method {
+        Method::Get => ("GET", None),
+        Method::Put => ("PUT", None),
         Method::Post(form) => {
-            let built = built.header("content-type", "application/x-www-form-urlencoded");
-            built.body(form).map_err(Error::from).and_then(|built| agent.run(built))
+            headers.push(("content-type", "application/x-www-form-urlencoded"));
+            ("POST", Some(form.as_bytes()))
         }
     };
-    let mut response = sent.map_err(unreachable)?;
-    let status = response.status();
-    let answer = response.body_mut().with_config().limit(ANSWER_BYTES_MAX).read_to_vec();
-    let mut answer = answer.map_err(unreachable)?;
-    if status.is_success() {
-        return Ok(answer);
+    let Response { status, mut body, .. } =
+        Client::new(tls, timeout, ANSWER_BYTES_MAX).send(method, request.url, &headers, body)?;
+    if (200..300).contains(&status) {
+        return Ok(body);
     }
-    answer.truncate(KEPT_BYTES);
-    Err(HttpError::Refused { url, status: status.as_u16(), answer })
-}
-
-fn tls(authorities: &Authorities) -> Result<TlsConfig, PemError> {
-    let trusted = match authorities {
-        Authorities::System => rustls_native_certs::load_native_certs().certs,
-        Authorities::Pem(text) => pem::certificates(text)?,
-    };
-    let trusted = trusted.iter().map(|certificate| Certificate::from_der(certificate).to_owned());
-    Ok(TlsConfig::builder()
-        .root_certs(RootCerts::from(trusted))
-        .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()))
-        .build())
+    body.truncate(KEPT_BYTES);
+    Err(HttpError::Refused { url: shown(request.url), status, answer: body })
 }
 
 /// An address without the parts that may contain passwords.

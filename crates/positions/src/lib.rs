@@ -1,1 +1,28 @@
-//! One model of the positions of readers in any system, with its plans and rules.
+//! One model of the positions of readers in any system.
+//!
+//! An [`Address`] names a server, or a [`Reader`] on it: a slot, a consumer, a subscription, a group. A reader has a [`Position`] in each
+//! of its [`Lane`]s. An [`Adapter`] knows one system: it reads a [`Listing`], turns a [`Target`] into a [`Plan`], and applies that.
+//! The checks of plans, the [`rules`], snapshots and the [`history`] are pure functions of these values.
+//!
+//! Shared code only compares places. Each number and unit comes from the system, and what the system does not tell stays unknown.
+
+mod adapter;
+mod address;
+pub mod history;
+pub mod keeper;
+mod measure;
+mod place;
+mod plan;
+mod problem;
+mod reader;
+pub mod rules;
+mod saved;
+
+pub use adapter::{Adapter, Effort};
+pub use address::Address;
+pub use measure::{Measure, Quality, Unit};
+pub use place::{Place, Position, Side, Start};
+pub use plan::{Consent, Effect, Plan, Step, Target, Undo};
+pub use problem::{Cause, Problem};
+pub use reader::{Activity, Holes, Known, Lane, Listing, Loss, Margin, Native, Reader, Standing};
+pub use saved::{Difference, Saved, SavedLane, differences};

@@ -1,1 +1,46 @@
-//! Adapters that read and move positions in systems other than Kafka.
+//! The adapters of the model in `positions`, one folder for each system.
+//!
+//! A folder has the system's description ([`System`]), its requests, the pure functions that turn answers into readers and plans, and
+//! its rules. A new system is such a folder, a Cargo feature, and a line in [`SYSTEMS`]. No other code knows its name.
+
+#[cfg(feature = "connect")]
+mod connect;
+mod context;
+#[cfg(feature = "flink")]
+pub mod flink;
+pub mod kafka;
+#[cfg(feature = "kinesis")]
+mod kinesis;
+#[cfg(feature = "nats")]
+mod nats;
+#[cfg(feature = "postgres")]
+mod postgres;
+#[cfg(feature = "pulsar")]
+mod pulsar;
+#[cfg(any(feature = "connect", feature = "pulsar"))]
+mod rest;
+mod system;
+#[cfg(feature = "zookeeper")]
+mod zookeeper;
+
+pub use context::{ConnectKafka, Context};
+pub use system::{Opened, System};
+
+/// The systems of this build.
+pub const SYSTEMS: &[&System] = &[
+    &kafka::SYSTEM,
+    #[cfg(feature = "postgres")]
+    &postgres::SYSTEM,
+    #[cfg(feature = "connect")]
+    &connect::SYSTEM,
+    #[cfg(feature = "nats")]
+    &nats::SYSTEM,
+    #[cfg(feature = "pulsar")]
+    &pulsar::SYSTEM,
+    #[cfg(feature = "kinesis")]
+    &kinesis::SYSTEM,
+    #[cfg(feature = "zookeeper")]
+    &zookeeper::SYSTEM,
+    #[cfg(feature = "flink")]
+    &flink::SYSTEM,
+];

@@ -1,0 +1,192 @@
+//! A client that keeps its connections for further requests.
+
+use std::fmt;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use milepost_login::pem::{self, PemError};
+use rustls::crypto::ring::default_provider;
+use rustls::pki_types::CertificateDer;
+use rustls::{ClientConfig, RootCertStore};
+use ureq::tls::{Certificate, ClientCert, PrivateKey, RootCerts, TlsConfig};
+use ureq::{Agent, AsSendBody, Error, http};
+
+use crate::{Authorities, HttpError, proxy, shown};
+
+/// Whom a client trusts, and who it is.
+#[derive(Clone, Debug, Default)]
+pub struct Tls {
+    /// Whose certificates are trusted.
+    pub authorities: Authorities,
+    /// Its own certificate.
+    pub identity: Option<Identity>,
+}
+
+/// A client's certificate and key, as the texts of PEM files.
+#[derive(Clone)]
+pub struct Identity {
+    /// The chain of certificates.
+    pub certificates: Vec<u8>,
+    /// The private key.
+    pub key: Vec<u8>,
+}
+
+impl fmt::Debug for Identity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Identity")
+    }
+}
+
+/// An answer with any status.
+#[derive(Clone, Debug)]
+pub struct Response {
+    /// The status, such as 404.
+    pub status: u16,
+    /// The headers that are text, with names in lower case.
+    pub headers: Vec<(String, String)>,
+    /// The content.
+    pub body: Vec<u8>,
+}
+
+impl Response {
+    /// The first header with this name in lower case.
+    #[must_use]
+    pub fn header(&self, name: &str) -> Option<&str> {
+        self.headers.iter().find(|(found, _)| found == name).map(|(_, value)| value.as_str())
+    }
+}
+
+/// Sends requests, from any number of threads.
+#[derive(Debug)]
+pub struct Client {
+    tls: Tls,
+    timeout: Duration,
+    answer_bytes_max: u64,
+    /// For plain and for encrypted connections. Only the second one reads the system's authorities.
+    agents: [OnceLock<Agent>; 2],
+}
+
+impl Client {
+    /// A client whose requests each take no longer than `timeout`.
+    #[must_use]
+    pub fn new(tls: Tls, timeout: Duration, answer_bytes_max: u64) -> Self {
+        Self { tls, timeout, answer_bytes_max, agents: Default::default() }
+    }
+
+    /// Sends a request once.
+    ///
+    /// # Errors
+    /// If there is no whole answer. A status is never an error.
+    pub fn send(
+        &self,
+        method: &str,
+        url: &str,
+        headers: &[(&str, &str)],
+        body: Option<&[u8]>,
+    ) -> Result<Response, HttpError> {
+        let unreachable = |why: String| HttpError::Unreachable { url: shown(url), why };
+        let failed = |error: Error| {
+            unreachable(match error {
+                Error::Io(error) => error.to_string(),
+                Error::Timeout(_) => format!("no answer within {:?}", self.timeout),
+                Error::BodyExceedsLimit(_) => {
+                    format!("the answer has more than {} bytes", self.answer_bytes_max)
+                }
+                other => other.to_string(),
+            })
+        };
+        let uri = http::Uri::try_from(url).map_err(|error| failed(http::Error::from(error).into()))?;
+        let proxy = proxy::choose(&uri, |name| std::env::var(name).ok()).map_err(unreachable)?;
+        let agent = self.agent(uri.scheme_str() == Some("https"))?;
+        let built = http::Request::builder().method(method).uri(uri);
+        let built = headers.iter().fold(built, |built, (name, value)| built.header(*name, *value));
+        let mut response = match body {
+            None => run(agent, built.body(()), proxy),
+            Some(body) => run(agent, built.body(body), proxy),
+        }
+        .map_err(failed)?;
+        let text = |(name, value): (&http::HeaderName, &http::HeaderValue)| {
+            Some((name.as_str().to_owned(), value.to_str().ok()?.to_owned()))
+        };
+        Ok(Response {
+            status: response.status().as_u16(),
+            headers: response.headers().iter().filter_map(text).collect(),
+            body: response
+                .body_mut()
+                .with_config()
+                .limit(self.answer_bytes_max)
+                .read_to_vec()
+                .map_err(failed)?,
+        })
+    }
+
+    fn agent(&self, is_encrypted: bool) -> Result<&Agent, PemError> {
+        let slot = &self.agents[usize::from(is_encrypted)];
+        if let Some(agent) = slot.get() {
+            return Ok(agent);
+        }
+        let mut config = Agent::config_builder()
+            .timeout_global(Some(self.timeout))
+            .http_status_as_error(false)
+            .max_redirects(0)
+            .user_agent("milepost");
+        if is_encrypted {
+            config = config.tls_config(self.tls.config()?);
+        }
+        Ok(slot.get_or_init(|| config.build().new_agent()))
+    }
+}
+
+fn run(
+    agent: &Agent,
+    request: Result<http::Request<impl AsSendBody>, http::Error>,
+    proxy: Option<ureq::Proxy>,
+) -> Result<http::Response<ureq::Body>, Error> {
+    agent.run(agent.configure_request(request?).proxy(proxy).build())
+}
+
+impl Tls {
+    /// The same settings for a connection that is not HTTP.
+    ///
+    /// # Errors
+    /// If a certificate or the key cannot be read, or they do not belong together.
+    pub fn client_config(&self) -> Result<ClientConfig, PemError> {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(self.trusted()?);
+        let builder = ClientConfig::builder_with_provider(Arc::new(default_provider()))
+            .with_safe_default_protocol_versions()
+            .expect("ring has ciphers for the default versions")
+            .with_root_certificates(roots);
+        match &self.identity {
+            Some(Identity { certificates, key }) => builder
+                .with_client_auth_cert(pem::certificates(certificates)?, pem::private_key(key)?)
+                .map_err(|error| PemError::Certificate(format!("they do not fit the key: {error}"))),
+            None => Ok(builder.with_no_client_auth()),
+        }
+    }
+
+    fn trusted(&self) -> Result<Vec<CertificateDer<'static>>, PemError> {
+        match &self.authorities {
+            Authorities::System => Ok(rustls_native_certs::load_native_certs().certs),
+            Authorities::Pem(text) => pem::certificates(text),
+        }
+    }
+
+    fn config(&self) -> Result<TlsConfig, PemError> {
+        let owned = |all: Vec<CertificateDer<'_>>| -> Vec<Certificate<'static>> {
+            all.iter().map(|certificate| Certificate::from_der(certificate).to_owned()).collect()
+        };
+        let mut identity = None;
+        if let Some(Identity { certificates, key }) = &self.identity {
+            // ureq would panic if they did not belong together.
+            self.client_config()?;
+            let key = PrivateKey::from_pem(key).map_err(|error| PemError::Key(error.to_string()))?;
+            identity = Some(ClientCert::new_with_certs(&owned(pem::certificates(certificates)?), key));
+        }
+        Ok(TlsConfig::builder()
+            .root_certs(RootCerts::from(owned(self.trusted()?)))
+            .client_cert(identity)
+            .unversioned_rustls_crypto_provider(Arc::new(default_provider()))
+            .build())
+    }
+}

@@ -1,0 +1,68 @@
+//! The one trait that each system implements.
+
+use crate::{Listing, Plan, Problem, Reader, Target};
+
+/// How much a look may cost. No look changes anything.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Effort {
+    /// It is repeated every few seconds, perhaps for thousands of readers. It has positions, standing, lag, and the facts of the rules
+    /// about losses.
+    Routine,
+    /// A person waits for it once. It has all that rules and snapshots need.
+    Thorough,
+    /// A move follows. It also does what it takes to learn whether a program reads.
+    BeforeMove,
+}
+
+/// The access to what one address names. Each call blocks, and each request has a timeout.
+///
+/// A move is: [`Adapter::read`], [`Adapter::plan`], [`Plan::check`], the question, another read, the snapshot, [`Adapter::keep`],
+/// [`Adapter::apply`], and a last read that decides whether it worked. The address then names exactly one reader.
+pub trait Adapter: Send {
+    /// Reads the readers at or below the address. After an error, a later call connects again.
+    ///
+    /// # Errors
+    /// If nothing could be read. [`crate::Cause::NotFound`] if what the address names does not exist.
+    fn read(&mut self, effort: Effort) -> Result<Listing, Problem>;
+
+    /// Looks the target up, and plans the move. It changes nothing.
+    ///
+    /// The reader has only the lanes that the user chose. It is [`Reader::absent`] if a saved one no longer exists.
+    ///
+    /// # Errors
+    /// If the system or this reader cannot move there.
+    fn plan(&mut self, _reader: &Reader, _target: &Target) -> Result<Plan, Problem> {
+        Err(read_only())
+    }
+
+    /// Creates a reader with this name beside the given one, at its positions, so that the system keeps the data. It is called if the
+    /// plan has a [`Plan::keeper`].
+    ///
+    /// # Errors
+    /// If the keeper is not known to exist in all lanes.
+    fn keep(&mut self, _reader: &Reader, _name: &str) -> Result<(), Problem> {
+        Err(read_only())
+    }
+
+    /// Writes the steps of a plan for this target. The reader is from the look just before. Between two lanes, it heeds a signal.
+    ///
+    /// # Errors
+    /// At the first failure. Some lanes may have moved.
+    fn apply(&mut self, _reader: &Reader, _target: &Target, _plan: &Plan) -> Result<(), Problem> {
+        Err(read_only())
+    }
+
+    /// Deletes the keeper that the address names.
+    ///
+    /// # Errors
+    /// If it may still exist. [`crate::Cause::NotFound`] if it did not.
+    fn release(&mut self) -> Result<(), Problem> {
+        Err(Problem::other("milepost makes no keepers in this system"))
+    }
+}
+
+fn read_only() -> Problem {
+    Problem::other(
+        "milepost only reads these positions; `milepost group copy` copies them into a Kafka group",
+    )
+}

@@ -1,0 +1,137 @@
+//! Amounts in the units of each system.
+
+use std::fmt;
+
+/// A unit. Amounts in different units are never added or converted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Unit {
+    /// Offsets of Kafka.
+    Offsets,
+    /// Messages.
+    Messages,
+    /// Entries of Pulsar, each with one message or a batch.
+    Entries,
+    /// Bytes.
+    Bytes,
+    /// Milliseconds.
+    Milliseconds,
+}
+
+impl Unit {
+    /// Its name in the plural.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Offsets => "offsets",
+            Self::Messages => "messages",
+            Self::Entries => "entries",
+            Self::Bytes => "bytes",
+            Self::Milliseconds => "milliseconds",
+        }
+    }
+}
+
+/// How an amount relates to the true one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Quality {
+    /// It is the true one.
+    Exact,
+    /// The true one may be smaller.
+    AtMost,
+    /// The true one may be larger.
+    AtLeast,
+}
+
+/// An amount with its unit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Measure {
+    /// The amount.
+    pub amount: u64,
+    /// Its unit.
+    pub unit: Unit,
+    /// Whether it is exact.
+    pub quality: Quality,
+}
+
+impl Measure {
+    /// An exact amount.
+    #[must_use]
+    pub const fn exact(amount: u64, unit: Unit) -> Self {
+        Self { amount, unit, quality: Quality::Exact }
+    }
+
+    /// An upper bound. A bound of 0 is exact.
+    #[must_use]
+    pub const fn at_most(amount: u64, unit: Unit) -> Self {
+        Self { amount, unit, quality: if amount == 0 { Quality::Exact } else { Quality::AtMost } }
+    }
+
+    /// A lower bound.
+    #[must_use]
+    pub const fn at_least(amount: u64, unit: Unit) -> Self {
+        Self { amount, unit, quality: Quality::AtLeast }
+    }
+
+    /// The amount in two lanes together: the longer time, or the sum. `None` for different units or opposite bounds.
+    #[must_use]
+    pub fn with(self, other: Self) -> Option<Self> {
+        let quality = match (self.quality, other.quality) {
+            (Quality::Exact, quality) | (quality, Quality::Exact) => quality,
+            (one, other) => (one == other).then_some(one)?,
+        };
+        let amount = match self.unit {
+            Unit::Milliseconds => self.amount.max(other.amount),
+            _ => self.amount.saturating_add(other.amount),
+        };
+        (self.unit == other.unit).then_some(Self { amount, unit: self.unit, quality })
+    }
+}
+
+impl fmt::Display for Measure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self.quality {
+            Quality::Exact => "",
+            Quality::AtMost => "up to ",
+            Quality::AtLeast => "at least ",
+        })?;
+        let scaled = |f: &mut fmt::Formatter<'_>, steps: &[(u64, &str)], smallest: &str| match steps
+            .iter()
+            .find(|(size, _)| self.amount >= *size)
+        {
+            Some((size, name)) => write!(f, "{:.1} {name}", self.amount as f64 / *size as f64),
+            None => write!(f, "{} {smallest}", self.amount),
+        };
+        match (self.unit, self.amount) {
+            (Unit::Milliseconds, 0) => f.write_str("0 s"),
+            (Unit::Milliseconds, _) => {
+                scaled(f, &[(86_400_000, "d"), (3_600_000, "h"), (60_000, "min"), (1000, "s")], "ms")
+            }
+            (Unit::Entries, 1) => f.write_str("1 entry"),
+            (unit, 1) => write!(f, "1 {}", unit.name().trim_end_matches('s')),
+            (Unit::Bytes, _) => scaled(f, &[(1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")], "bytes"),
+            (unit, amount) => write!(f, "{amount} {}", unit.name()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_amount_is_shown_with_its_unit_and_its_bound() {
+        assert_eq!(Measure::exact(1, Unit::Entries).to_string(), "1 entry");
+        assert_eq!(Measure::at_most(12, Unit::Messages).to_string(), "up to 12 messages");
+        assert_eq!(Measure::exact(3 << 19, Unit::Bytes).to_string(), "1.5 MiB");
+        assert_eq!(Measure::at_least(90_000, Unit::Milliseconds).to_string(), "at least 1.5 min");
+    }
+
+    #[test]
+    fn counts_add_up_and_times_do_not() {
+        let both = |unit| Measure::exact(2, unit).with(Measure::at_most(3, unit));
+        assert_eq!(both(Unit::Entries), Some(Measure::at_most(5, Unit::Entries)));
+        assert_eq!(both(Unit::Milliseconds), Some(Measure::at_most(3, Unit::Milliseconds)));
+        assert_eq!(Measure::exact(1, Unit::Bytes).with(Measure::exact(1, Unit::Entries)), None);
+        assert_eq!(Measure::at_least(1, Unit::Bytes).with(Measure::at_most(1, Unit::Bytes)), None);
+    }
+}

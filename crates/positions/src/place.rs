@@ -1,0 +1,157 @@
+//! Places between records, and the positions of readers. Snapshots and histories store these types as JSON.
+
+use std::cmp::Ordering;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// How a system's value relates to the boundary that it stands for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Side {
+    /// It names the next record, as an offset of Kafka does.
+    Before,
+    /// It names the last record that is done.
+    After,
+    /// It names no record.
+    Between,
+}
+
+/// A boundary between records.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Place {
+    /// The value in the system's own notation, such as `0/1BDE280`.
+    pub text: String,
+    /// What it names.
+    pub side: Side,
+    /// Decimal numbers of any length that order the places of a lane; empty if the system has no order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    order: Vec<String>,
+}
+
+impl Place {
+    /// A place with an order. The numbers are decimal and not negative, the most significant first. They must be the same for both
+    /// sides of a boundary: "after 3" and "before 4" both have `[4]`.
+    pub fn new(text: impl Into<String>, side: Side, order: impl IntoIterator<Item: ToString>) -> Self {
+        Self { text: text.into(), side, order: order.into_iter().map(|number| number.to_string()).collect() }
+    }
+
+    /// A place that only its reader understands. Equal places must have equal texts.
+    pub fn opaque(text: impl Into<String>) -> Self {
+        Self { text: text.into(), side: Side::Between, order: Vec::new() }
+    }
+
+    /// Which of two places in a lane comes first, if that is known.
+    #[must_use]
+    pub fn compare(&self, other: &Self) -> Option<Ordering> {
+        fn numbers(place: &Place) -> impl Iterator<Item = (usize, &str)> {
+            place
+                .order
+                .iter()
+                .map(|number| number.trim_start_matches('0'))
+                .map(|number| (number.len(), number))
+        }
+        if self.order.is_empty() || other.order.is_empty() {
+            return (self.text == other.text).then_some(Ordering::Equal);
+        }
+        Some(numbers(self).cmp(numbers(other)))
+    }
+}
+
+impl fmt::Display for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}{}", if self.side == Side::After { "after " } else { "" }, self.text)
+    }
+}
+
+/// Where a reader starts that has a policy instead of a place.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Start {
+    /// At the oldest record.
+    Earliest,
+    /// At the end, wherever that is when it starts.
+    Latest,
+    /// Where its own configuration or another store says.
+    Elsewhere,
+}
+
+/// Where a reader goes on in a lane.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Position {
+    /// At this place.
+    At(Place),
+    /// It has a policy, and the system's word for it, such as `TRIM_HORIZON`.
+    Policy(Start, String),
+    /// The lane has ended, and the reader has read all of it.
+    Finished,
+    /// It has no position.
+    Never,
+    /// The position is unknown, for this reason.
+    Unknown(String),
+}
+
+impl Position {
+    /// The place, if it is one.
+    #[must_use]
+    pub fn place(&self) -> Option<&Place> {
+        if let Self::At(place) = self { Some(place) } else { None }
+    }
+
+    /// Which of two positions in a lane comes first, if that is known.
+    #[must_use]
+    pub fn compare(&self, other: &Self) -> Option<Ordering> {
+        match (self, other) {
+            (Self::At(one), Self::At(other)) => one.compare(other),
+            (Self::Unknown(_), _) | (_, Self::Unknown(_)) => None,
+            _ if self == other => Some(Ordering::Equal),
+            (Self::Policy(Start::Earliest, _), Self::At(_) | Self::Finished)
+            | (Self::At(_), Self::Finished) => Some(Ordering::Less),
+            (Self::At(_) | Self::Finished, Self::Policy(Start::Earliest, _))
+            | (Self::Finished, Self::At(_)) => Some(Ordering::Greater),
+            _ => None,
+        }
+    }
+
+    /// Whether both are known to be the same.
+    #[must_use]
+    pub fn is_same(&self, other: &Self) -> bool {
+        self.compare(other) == Some(Ordering::Equal)
+    }
+}
+
+impl fmt::Display for Position {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::At(place) => place.fmt(f),
+            Self::Policy(_, word) => f.write_str(word),
+            Self::Finished => f.write_str("finished"),
+            Self::Never => f.write_str("none"),
+            Self::Unknown(_) => f.write_str("unknown"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn places_are_ordered_by_numbers_of_any_length() {
+        let at = |order: &[&str]| Place::new("x", Side::Before, order);
+        let long = "9".repeat(129);
+        assert_eq!(at(&["9"]).compare(&at(&["10"])), Some(Ordering::Less));
+        assert_eq!(at(&[&long, "0"]).compare(&at(&["1", "7"])), Some(Ordering::Greater));
+        assert_eq!(at(&["3", "9"]).compare(&at(&["03", "10"])), Some(Ordering::Less));
+        assert_eq!(Place::new("3", Side::After, [4]).compare(&at(&["4"])), Some(Ordering::Equal));
+    }
+
+    #[test]
+    fn opaque_and_unknown_positions_have_no_order() {
+        assert_eq!(Place::opaque("{}").compare(&Place::opaque("{}")), Some(Ordering::Equal));
+        assert_eq!(Place::opaque("1").compare(&Place::opaque("2")), None);
+        let unknown = Position::Unknown(String::new());
+        assert!(!unknown.is_same(&unknown));
+    }
+}

@@ -1,0 +1,276 @@
+//! Moves: their targets, their plans, and the checks that all systems share.
+
+use std::cmp::Ordering;
+
+use milepost_model::Timestamp;
+
+use crate::{Activity, Measure, Position, Problem, Reader, Saved, Standing};
+
+/// Where a reader goes on.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Target {
+    /// At the oldest record.
+    Earliest,
+    /// After the newest record.
+    Latest,
+    /// At this record, in the system's notation.
+    Place(String),
+    /// This many records further on, or back if negative.
+    Shift(i64),
+    /// At the first record of this time or later.
+    Since(Timestamp),
+    /// At the positions in the text of a file, in the system's own format.
+    File(String),
+    /// Where it was.
+    Saved(Saved),
+}
+
+/// What a move does to one lane.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Step {
+    /// The name of the lane.
+    pub lane: String,
+    /// The position before.
+    pub from: Position,
+    /// The position after. The next look must find a position that [`Position::is_same`].
+    pub to: Position,
+    /// What the reader will notice.
+    pub effect: Effect,
+    /// The data that the system may delete after the move, unless a keeper holds it.
+    pub deletes: Option<Measure>,
+}
+
+/// What a reader will notice, with the amount if the system tells it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Effect {
+    /// Nothing, and the lane is not written.
+    Nothing,
+    /// It reads records again.
+    Replays(Option<Measure>),
+    /// It never reads some records.
+    Skips(Option<Measure>),
+    /// The position changes, in no known direction.
+    Changes,
+}
+
+impl Step {
+    /// A step that deletes nothing. Its effect follows from the order of the positions, and `distance` is the amount between them.
+    #[must_use]
+    pub fn new(lane: &str, from: &Position, to: Position, distance: Option<Measure>) -> Self {
+        let effect = match to.compare(from) {
+            Some(Ordering::Equal) => Effect::Nothing,
+            Some(Ordering::Less) => Effect::Replays(distance),
+            Some(Ordering::Greater) => Effect::Skips(distance),
+            None => Effect::Changes,
+        };
+        Self { lane: lane.to_owned(), from: from.clone(), to, effect, deletes: None }
+    }
+}
+
+/// Whether a move can be taken back, given its snapshot and its keeper.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Undo {
+    /// The reader then gets exactly the records that it would have got.
+    Exact,
+    /// The position comes back, but this does not: "3 acknowledged messages come again".
+    Partial(String),
+    /// It cannot, for this reason.
+    Impossible(String),
+}
+
+/// The move of one reader.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Plan {
+    /// A step for each lane.
+    pub steps: Vec<Step>,
+    /// Whether it can be taken back.
+    pub undo: Undo,
+    /// If the undo needs a keeper: what that costs while it exists, such as "it holds all WAL from 0/1BDE088 on".
+    pub keeper: Option<String>,
+    /// If the reader must be deleted and created with another configuration: why, and what that changes.
+    pub recreates: Option<String>,
+    /// What else the user should know.
+    pub notes: Vec<String>,
+}
+
+/// The risks that the user accepts.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Consent {
+    /// A move without an undo.
+    pub irreversible: bool,
+    /// See [`Plan::recreates`].
+    pub recreate: bool,
+}
+
+impl Plan {
+    /// A plan without a keeper or notes.
+    #[must_use]
+    pub const fn new(steps: Vec<Step>, undo: Undo) -> Self {
+        Self { steps, undo, keeper: None, recreates: None, notes: Vec::new() }
+    }
+
+    /// The steps that write something.
+    pub fn changes(&self) -> impl Iterator<Item = &Step> {
+        self.steps.iter().filter(|step| step.effect != Effect::Nothing)
+    }
+
+    /// Whether it writes nothing.
+    #[must_use]
+    pub fn is_void(&self) -> bool {
+        self.changes().next().is_none()
+    }
+
+    /// The plan if no snapshot is saved, and therefore no keeper is made.
+    #[must_use]
+    pub fn without_snapshot(self) -> Self {
+        match self.keeper {
+            Some(_) => Self {
+                undo: Undo::Impossible("without a snapshot, milepost makes no keeper".to_owned()),
+                keeper: None,
+                ..self
+            },
+            None => self,
+        }
+    }
+
+    /// Refuses a plan that is wrong in any system, even if the system would accept it.
+    ///
+    /// # Errors
+    /// The first reason.
+    pub fn check(&self, reader: &Reader, consent: Consent) -> Result<(), Problem> {
+        let refuse = |words: String| Err(Problem::other(words));
+        for step in self.changes() {
+            let lane = reader.lane(&step.lane);
+            if let Position::Unknown(why) = &step.from {
+                return refuse(format!(
+                    "the position in {} is unknown, so it cannot be saved: {why}",
+                    step.lane
+                ));
+            }
+            if let Some((to, end)) = step.to.place().zip(lane.and_then(|lane| lane.end.get()))
+                && to.compare(end) == Some(Ordering::Greater)
+            {
+                return refuse(format!(
+                    "the target ({to}) is beyond the end of {} ({end}), so records that arrive later would be skipped; use latest",
+                    step.lane
+                ));
+            }
+        }
+        if self.is_void() {
+            return Ok(());
+        }
+        match &reader.activity {
+            Activity::Active(who) => return refuse(format!("{who}; stop it first")),
+            Activity::Unknown(why) => {
+                return refuse(format!("cannot tell whether a program reads it: {why}"));
+            }
+            Activity::Idle | Activity::SeemsIdle | Activity::Absent => {}
+        }
+        match (&self.recreates, &self.undo) {
+            (Some(why), _) if !consent.recreate => refuse(format!("{why}; add --recreate to allow that")),
+            (_, Undo::Impossible(why)) if !consent.irreversible => {
+                refuse(format!("this move cannot be undone: {why}; add --irreversible to allow it"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// The first lane of the plan that is no longer where the plan found it.
+    #[must_use]
+    pub fn outdated_by(&self, reader: &Reader) -> Option<&Step> {
+        self.changes().find(|step| !position_in(reader, &step.lane).is_same(&step.from))
+    }
+}
+
+impl Step {
+    /// The position of the step's lane in a later look, and whether the step has landed.
+    #[must_use]
+    pub fn read_back<'a>(&self, reader: &'a Reader) -> (&'a Position, bool) {
+        let found = position_in(reader, &self.lane);
+        let is_valid =
+            reader.lane(&self.lane).is_none_or(|lane| !matches!(lane.standing, Standing::Invalid(_)));
+        (found, is_valid && found.is_same(&self.to))
+    }
+}
+
+impl Target {
+    /// Refuses saved positions that are unknown, or belong to other data than the reader has now.
+    ///
+    /// # Errors
+    /// The first such lane.
+    pub fn check(&self, reader: &Reader) -> Result<(), Problem> {
+        let Self::Saved(saved) = self else { return Ok(()) };
+        for then in &saved.lanes {
+            let now = reader.lane(&then.name).and_then(|lane| lane.source.as_ref());
+            if let Some((old, new)) = then.source.as_ref().zip(now).filter(|(old, new)| old != new) {
+                return Err(Problem::other(format!(
+                    "{} was replaced since the position was saved ({old} then, {new} now), so the position would mean other records; choose a new one",
+                    then.name
+                )));
+            }
+            if let Position::Unknown(why) = &then.position {
+                return Err(Problem::other(format!("the saved position in {} is unknown: {why}", then.name)));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn position_in<'a>(reader: &'a Reader, lane: &str) -> &'a Position {
+    reader.lane(lane).map_or(&Position::Never, |lane| &lane.position)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::rules::testing::{at, reader};
+
+    fn to(next: u64) -> Plan {
+        Plan::new(vec![Step::new("lane", &at(5), at(next), None)], Undo::Exact)
+    }
+
+    fn refusal(plan: &Plan, reader: &Reader) -> String {
+        plan.check(reader, Consent::default()).unwrap_err().words
+    }
+
+    #[test]
+    fn a_target_beyond_the_end_is_refused() {
+        assert_eq!(to(10).check(&reader(), Consent::default()), Ok(()));
+        assert!(refusal(&to(11), &reader()).contains("beyond the end"));
+    }
+
+    #[test]
+    fn a_reader_that_may_be_active_is_not_moved() {
+        for activity in [Activity::Active("x reads".to_owned()), Activity::Unknown("no right".to_owned())] {
+            let busy = Reader { activity, ..reader() };
+            assert!(to(1).check(&busy, Consent { irreversible: true, recreate: true }).is_err());
+            assert_eq!(to(5).check(&busy, Consent::default()), Ok(()));
+        }
+    }
+
+    #[test]
+    fn each_risk_needs_its_own_consent() {
+        let unkept = Plan { keeper: Some(String::new()), ..to(7) }.without_snapshot();
+        assert!(refusal(&unkept, &reader()).contains("--irreversible"));
+        assert_eq!(unkept.check(&reader(), Consent { irreversible: true, recreate: false }), Ok(()));
+        let recreating = Plan { recreates: Some(String::new()), ..to(7) };
+        assert!(recreating.check(&reader(), Consent { irreversible: true, recreate: false }).is_err());
+    }
+
+    #[test]
+    fn a_position_is_not_restored_into_other_data() {
+        let (mut then, mut now) = (reader(), reader());
+        (then.lanes[0].source, now.lanes[0].source) = (Some("a".to_owned()), Some("b".to_owned()));
+        let target = Target::Saved(Saved::of(&then));
+        assert_eq!(target.check(&then), Ok(()));
+        assert!(target.check(&now).unwrap_err().words.contains("was replaced"));
+    }
+
+    #[test]
+    fn a_later_look_shows_whether_a_plan_is_outdated_or_done() {
+        let (plan, mut later) = (to(7), reader());
+        assert!(plan.outdated_by(&later).is_none() && !plan.steps[0].read_back(&later).1);
+        later.lanes[0].position = at(7);
+        assert!(plan.outdated_by(&later).is_some() && plan.steps[0].read_back(&later).1);
+    }
+}

@@ -1,0 +1,279 @@
+//! What an adapter has seen of readers at one moment.
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use crate::{Address, Measure, Place, Position, Problem, Unit};
+
+/// The readers below an address.
+#[derive(Clone, Debug)]
+pub struct Listing {
+    /// The name of the system.
+    pub system: &'static str,
+    /// The address that was read.
+    pub address: Address,
+    /// The readers, keepers included.
+    pub readers: Vec<Reader>,
+    /// Facts about the server, or about sources without readers.
+    pub native: Native,
+    /// Why readers may be missing. A reader that is absent from a listing without such problems does not exist.
+    pub missing: Vec<Problem>,
+    /// Why other facts are missing, such as settings that need more rights.
+    pub unseen: Vec<Problem>,
+}
+
+impl Listing {
+    /// A complete listing.
+    #[must_use]
+    pub fn new(system: &'static str, address: &Address, readers: Vec<Reader>) -> Self {
+        let (missing, unseen) = (Vec::new(), Vec::new());
+        Self { system, address: address.clone(), readers, native: Native::default(), missing, unseen }
+    }
+
+    /// The reader with this address.
+    #[must_use]
+    pub fn reader(&self, address: &Address) -> Option<&Reader> {
+        self.readers.iter().find(|reader| reader.address.is_same(address))
+    }
+}
+
+/// Something that keeps positions under one name: a group, a slot, a consumer, a subscription, a table of leases, a connector.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Reader {
+    /// Its address, with the user and the options that reach it.
+    pub address: Address,
+    /// Whether a program reads with it.
+    pub activity: Activity,
+    /// Its lanes, in order.
+    pub lanes: Vec<Lane>,
+    /// The system's own fields.
+    pub native: Native,
+}
+
+impl Reader {
+    /// A reader that does not exist, which a restore may create.
+    #[must_use]
+    pub fn absent(address: &Address) -> Self {
+        Self {
+            address: address.clone(),
+            activity: Activity::Absent,
+            lanes: Vec::new(),
+            native: Native::default(),
+        }
+    }
+
+    /// The lane with this name.
+    #[must_use]
+    pub fn lane(&self, name: &str) -> Option<&Lane> {
+        self.lanes.iter().find(|lane| lane.name == name)
+    }
+
+    /// The lag over all lanes, in each unit that all of them have. A finished lane has none.
+    #[must_use]
+    pub fn lag(&self) -> Vec<Measure> {
+        let lanes = || self.lanes.iter().filter(|lane| lane.position != Position::Finished);
+        let total =
+            |first: &Measure| lanes().skip(1).try_fold(*first, |sum, lane| sum.with(lane.lag_in(sum.unit)?));
+        lanes().take(1).flat_map(|lane| &lane.lag).filter_map(total).collect()
+    }
+}
+
+/// Whether a program reads.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Activity {
+    /// One does. The words name it, and say how to stop it if that is not obvious: "process 4711 (pg_recvlogical) reads it".
+    Active(String),
+    /// The system says that none does.
+    Idle,
+    /// The system cannot tell, but there is no sign of one.
+    SeemsIdle,
+    /// It is unknown, for this reason.
+    Unknown(String),
+    /// The reader does not exist.
+    Absent,
+}
+
+impl Activity {
+    /// Its name in tables and JSON.
+    #[must_use]
+    pub const fn name(&self) -> &'static str {
+        match self {
+            Self::Active(_) => "active",
+            Self::Idle => "idle",
+            Self::SeemsIdle => "seems-idle",
+            Self::Unknown(_) => "unknown",
+            Self::Absent => "absent",
+        }
+    }
+}
+
+/// A sequence of records with one position: a partition, a shard, a stream, the WAL.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Lane {
+    /// Its name, unique in its reader and the same at each look.
+    pub name: String,
+    /// What identifies the data, such as the id of a topic or the time of a stream's creation. A position is never restored into
+    /// another source.
+    pub source: Option<String>,
+    /// Where the reader goes on.
+    pub position: Position,
+    /// What is done or open after the position.
+    pub holes: Holes,
+    /// The place before the oldest record.
+    pub start: Known<Place>,
+    /// The place after the newest record.
+    pub end: Known<Place>,
+    /// Whether the position is usable.
+    pub standing: Standing,
+    /// What waits, in each unit that the system tells; the most useful first. Empty if it is unknown.
+    pub lag: Vec<Measure>,
+    /// The limits that would cost the reader something.
+    pub margins: Vec<Margin>,
+    /// The bytes that the system keeps because of this position.
+    pub kept_bytes: Option<u64>,
+    /// The system's own fields.
+    pub native: Native,
+}
+
+impl Lane {
+    /// A lane of which only the position is known.
+    pub fn new(name: impl Into<String>, position: Position) -> Self {
+        Self {
+            name: name.into(),
+            source: None,
+            position,
+            holes: Holes::Impossible,
+            start: Known::NotInThisSystem,
+            end: Known::NotInThisSystem,
+            standing: Standing::Unchecked,
+            lag: Vec::new(),
+            margins: Vec::new(),
+            kept_bytes: None,
+            native: Native::default(),
+        }
+    }
+
+    /// The lag in this unit.
+    #[must_use]
+    pub fn lag_in(&self, unit: Unit) -> Option<Measure> {
+        self.lag.iter().copied().find(|lag| lag.unit == unit)
+    }
+
+    /// Whether records are known to wait.
+    #[must_use]
+    pub fn has_lag(&self) -> bool {
+        self.lag.first().is_some_and(|lag| lag.amount > 0)
+    }
+}
+
+/// A fact that a system may lack, or may not have told.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Known<T> {
+    /// The fact.
+    Is(T),
+    /// The system has no such thing.
+    NotInThisSystem,
+    /// It is unknown, for this reason.
+    Unknown(String),
+}
+
+impl<T> Known<T> {
+    /// The fact, if it is known.
+    pub const fn get(&self) -> Option<&T> {
+        if let Self::Is(fact) = self { Some(fact) } else { None }
+    }
+}
+
+/// Records after the position that were delivered, and finished out of order.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Holes {
+    /// The system keeps none.
+    Impossible,
+    /// This many delivered messages are not acknowledged. The system does not tell which.
+    Open(u64),
+    /// These ranges are done, in the system's notation.
+    Done(Vec<String>),
+}
+
+/// How a position relates to the data.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Standing {
+    /// The reader can go on there.
+    Within,
+    /// Unread records were deleted. With [`crate::Quality::AtMost`], they may have been none that the reader wants.
+    BelowStart(Option<Measure>),
+    /// It is after the newest record.
+    BeyondEnd,
+    /// The system has given the position up, for this reason.
+    Invalid(String),
+    /// The lane no longer exists.
+    Gone,
+    /// It could not be compared with the data.
+    Unchecked,
+}
+
+impl Standing {
+    /// Its name in tables and JSON.
+    #[must_use]
+    pub const fn name(&self) -> &'static str {
+        match self {
+            Self::Within => "ok",
+            Self::BelowStart(_) => "below-start",
+            Self::BeyondEnd => "beyond-end",
+            Self::Invalid(_) => "invalid",
+            Self::Gone => "gone",
+            Self::Unchecked => "unchecked",
+        }
+    }
+}
+
+/// The distance to a limit. A reader that has read everything has no margin for records.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Margin {
+    /// What the reader loses at the limit.
+    pub loses: Loss,
+    /// What is left.
+    pub left: Measure,
+    /// The limit, in the same unit.
+    pub limit: u64,
+    /// The system's name for the limit, such as `max_age`.
+    pub setting: &'static str,
+}
+
+/// What a limit costs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Loss {
+    /// Unread records.
+    Records,
+    /// The position itself.
+    Position,
+}
+
+/// Fields that only one system has, as a JSON object. Output and snapshots contain them, so they hold no secret.
+///
+/// It is kept as text, which takes a tenth of the memory of a tree.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Native(Option<Box<str>>);
+
+impl Native {
+    /// The fields of an adapter's own struct.
+    ///
+    /// # Panics
+    /// If the type has no form in JSON.
+    pub fn of(facts: &impl Serialize) -> Self {
+        Self(Some(serde_json::to_string(facts).expect("facts are plain data").into()))
+    }
+
+    /// The adapter's struct again. `None` if there are no fields, or those of another type.
+    #[must_use]
+    pub fn get<T: DeserializeOwned>(&self) -> Option<T> {
+        serde_json::from_str(self.0.as_ref()?).ok()
+    }
+
+    /// The fields, or null.
+    #[must_use]
+    pub fn json(&self) -> Value {
+        self.get().unwrap_or(Value::Null)
+    }
+}

@@ -1,0 +1,143 @@
+//! Rules about readers: listings in, findings out. [`shared`] has those that fit several systems, and each adapter has its own.
+//!
+//! A rule reports nothing about unknown facts. A rule that means the same as one of `doctor`'s for Kafka has its id.
+
+pub mod shared;
+#[cfg(test)]
+pub(crate) mod testing;
+
+use milepost_doctor::{Command, Finding, Subject};
+pub use milepost_doctor::{Fix, Severity};
+use milepost_model::Timestamp;
+
+use crate::{Address, Lane, Listing, Reader, keeper};
+
+/// All that one command has seen, for the rules that compare.
+#[derive(Clone, Copy, Debug)]
+pub struct Survey<'a> {
+    /// The time of the look.
+    pub now: Timestamp,
+    /// What each address showed. An address that could not be read is absent.
+    pub listings: &'a [Listing],
+    /// The time and the result of an earlier look, if there was one.
+    pub earlier: Option<(Timestamp, &'a [Listing])>,
+}
+
+impl<'a> Survey<'a> {
+    /// One look.
+    #[must_use]
+    pub const fn new(now: Timestamp, listings: &'a [Listing]) -> Self {
+        Self { now, listings, earlier: None }
+    }
+
+    /// The listings of one system.
+    pub fn of(&self, system: &'a str) -> impl Iterator<Item = &'a Listing> + use<'a> {
+        self.listings.iter().filter(move |listing| listing.system == system)
+    }
+
+    /// A reader in the earlier look.
+    #[must_use]
+    pub fn earlier(&self, address: &Address) -> Option<&'a Reader> {
+        self.earlier?.1.iter().find_map(|listing| listing.reader(address))
+    }
+}
+
+/// A rule.
+#[derive(Clone, Copy, Debug)]
+pub struct Rule {
+    /// Its id, which never changes.
+    pub id: &'static str,
+    /// Whether a critical finding means that records are lost. The recorder keeps such findings, because their evidence disappears.
+    pub is_loss: bool,
+    /// Why it is a problem.
+    pub why: &'static str,
+    /// Examines one listing of its system.
+    pub check: fn(&Listing, &Survey<'_>) -> Vec<Hit>,
+}
+
+/// A finding without the constant parts of its rule.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Hit {
+    /// What it is about.
+    pub address: Address,
+    /// The lane, if it is about one.
+    pub lane: Option<String>,
+    /// The problem.
+    pub alarm: Alarm,
+}
+
+/// A problem, and its remedy.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Alarm {
+    /// How severe it is.
+    pub severity: Severity,
+    /// The evidence, in the system's own terms.
+    pub says: String,
+    /// How to solve it.
+    pub fix: Fix,
+}
+
+impl Alarm {
+    /// A problem whose remedy is not a command of milepost.
+    pub fn by_hand(severity: Severity, says: impl Into<String>, fix: impl Into<String>) -> Self {
+        Self { severity, says: says.into(), fix: Fix::ByHand(fix.into()) }
+    }
+
+    /// A problem that a command such as `group reset` solves.
+    pub fn command(
+        severity: Severity,
+        says: impl Into<String>,
+        name: &'static str,
+        operands: &[&str],
+    ) -> Self {
+        let operands = operands.iter().map(|operand| (*operand).to_owned()).collect();
+        Self {
+            severity,
+            says: says.into(),
+            fix: Fix::Milepost(Command { name, operands, flags: Vec::new() }),
+        }
+    }
+}
+
+impl Rule {
+    /// Applies the rule to a listing. The group of a finding is an address, and its topic is a lane.
+    #[must_use]
+    pub fn find(&self, listing: &Listing, survey: &Survey<'_>) -> Vec<Finding> {
+        let finding = |hit: Hit| Finding {
+            rule: self.id,
+            severity: hit.alarm.severity,
+            subject: Subject { group: Some(hit.address.to_string()), topic: hit.lane, partition: None },
+            says: hit.alarm.says,
+            why: self.why,
+            fix: hit.alarm.fix,
+            read: None,
+        };
+        (self.check)(listing, survey).into_iter().map(finding).collect()
+    }
+}
+
+/// Applies a function to each reader that is not a keeper.
+pub fn each_reader(listing: &Listing, check: impl Fn(&Reader) -> Option<Alarm>) -> Vec<Hit> {
+    let hit = |reader: &Reader| {
+        check(reader).map(|alarm| Hit { address: reader.address.clone(), lane: None, alarm })
+    };
+    without_keepers(listing).filter_map(hit).collect()
+}
+
+/// Applies a function to each lane of each reader that is not a keeper.
+pub fn each_lane(listing: &Listing, check: impl Fn(&Reader, &Lane) -> Option<Alarm>) -> Vec<Hit> {
+    let lanes =
+        without_keepers(listing).flat_map(|reader| reader.lanes.iter().map(move |lane| (reader, lane)));
+    let hit = |(reader, lane): (&Reader, &Lane)| {
+        check(reader, lane).map(|alarm| Hit {
+            address: reader.address.clone(),
+            lane: Some(lane.name.clone()),
+            alarm,
+        })
+    };
+    lanes.filter_map(hit).collect()
+}
+
+fn without_keepers(listing: &Listing) -> impl Iterator<Item = &Reader> {
+    listing.readers.iter().filter(|reader| keeper::made(&reader.address).is_none())
+}

@@ -1,0 +1,305 @@
+//! The rules that need only the model. Each system lists those that apply to it.
+
+use super::{Alarm, Hit, Rule, Severity, each_lane};
+use crate::{
+    Activity, Lane, Loss, Margin, Measure, Position, Quality, Reader, Standing, Start, Unit, keeper,
+};
+
+/// A margin is small below this part of its limit.
+const SMALL_MARGIN_DIVISOR: u64 = 4;
+/// An unread reader is worth a notice from this size on, which is one segment of PostgreSQL's WAL.
+const KEPT_BYTES_NOTICE: u64 = 16 << 20;
+const KEPT_BYTES_WARNING: u64 = 1 << 30;
+/// A keeper counts as forgotten after an hour.
+const KEEPER_AGE_MS_MAX: u64 = 3_600_000;
+
+/// [`Standing::BelowStart`].
+pub const BELOW_LOG_START: Rule = Rule {
+    id: "below-log-start",
+    is_loss: true,
+    why: "the records in between are lost, and no trace of that remains once the reader goes on",
+    check: |listing, _| each_lane(listing, below_start),
+};
+
+fn below_start(_: &Reader, lane: &Lane) -> Option<Alarm> {
+    let Standing::BelowStart(lost) = &lane.standing else { return None };
+    let (severity, verb) = match lost.map(|lost| lost.quality) {
+        Some(Quality::AtMost) => (Severity::Warning, "may have deleted"),
+        _ => (Severity::Critical, "deleted"),
+    };
+    let lost = lost.map_or_else(|| "records".to_owned(), |lost| lost.to_string());
+    let start =
+        lane.start.get().map_or_else(String::new, |start| format!(", but the data starts at {start}"));
+    let says =
+        format!("retention {verb} {lost} of {} unread: the position is {}{start}", lane.name, lane.position);
+    Some(Alarm::by_hand(severity, says, "get the lost records from their origin, and raise the retention"))
+}
+
+/// [`Standing::BeyondEnd`].
+pub const BEYOND_LOG_END: Rule = Rule {
+    id: "beyond-log-end",
+    is_loss: true,
+    why: "the reader may skip the records that arrive until the end reaches its position, while its lag shows 0",
+    check: |listing, _| {
+        each_lane(listing, |_, lane| {
+            let end = lane.end.get().filter(|_| lane.standing == Standing::BeyondEnd)?;
+            let says = format!("the position in {} is {}, but the end is {end}", lane.name, lane.position);
+            Some(Alarm::by_hand(
+                Severity::Critical,
+                says,
+                "move the reader back to the first record that it has not processed",
+            ))
+        })
+    },
+};
+
+/// [`Standing::Invalid`].
+pub const POSITION_INVALID: Rule = Rule {
+    id: "position-invalid",
+    is_loss: true,
+    why: "the position still looks normal, but the reader can never go on from it",
+    check: |listing, _| {
+        each_lane(listing, |_, lane| {
+            let Standing::Invalid(why) = &lane.standing else { return None };
+            Some(Alarm::by_hand(
+                Severity::Critical,
+                why,
+                "create the reader again, and copy the whole data to its destination",
+            ))
+        })
+    },
+};
+
+/// [`Standing::Gone`].
+pub const TOPIC_GONE: Rule = Rule {
+    id: "topic-gone",
+    is_loss: false,
+    why: "if a topic with this name is created, the old position applies to its records",
+    check: |listing, _| {
+        each_lane(listing, |_, lane| {
+            let says = || format!("there is a position for {}, which does not exist", lane.name);
+            let fix = "check that the Kafka cluster is the right one; leave the topic out when you copy the positions";
+            (lane.standing == Standing::Gone).then(|| Alarm::by_hand(Severity::Warning, says(), fix))
+        })
+    },
+};
+
+/// A small margin that loses records.
+pub const SHRINKING_MARGIN: Rule = Rule {
+    id: "shrinking-margin",
+    is_loss: false,
+    why: "at the limit, the system deletes records that the reader has not read",
+    check: |listing, _| {
+        each_lane(listing, |_, lane| {
+            let is_lost = matches!(lane.standing, Standing::BelowStart(_) | Standing::Invalid(_));
+            let Margin { left, setting, .. } = small_margin(lane, Loss::Records).filter(|_| !is_lost)?;
+            let says = format!("{left} left until {setting} deletes unread records of {}", lane.name);
+            Some(Alarm::by_hand(
+                Severity::Warning,
+                says,
+                format!("let the reader catch up, or raise {setting}"),
+            ))
+        })
+    },
+};
+
+/// A small margin that loses the position.
+pub const NEAR_EXPIRY: Rule = Rule {
+    id: "near-expiry",
+    is_loss: false,
+    why: "the position is then gone; a client that creates it again usually starts at the end, and skips what waits",
+    check: |listing, _| {
+        each_lane(listing, |_, lane| {
+            let Margin { left, setting, .. } = small_margin(lane, Loss::Position)?;
+            let says = format!("{left} left until {setting} ends the position in {}", lane.name);
+            Some(Alarm::by_hand(Severity::Warning, says, format!("start the reader, or raise {setting}")))
+        })
+    },
+};
+
+fn small_margin(lane: &Lane, loses: Loss) -> Option<&Margin> {
+    let is_small = |margin: &&Margin| margin.left.amount <= margin.limit / SMALL_MARGIN_DIVISOR;
+    lane.margins.iter().filter(|margin| margin.loses == loses).find(is_small)
+}
+
+/// A policy instead of a place.
+pub const NEVER_COMMITTED: Rule = Rule {
+    id: "never-committed",
+    is_loss: false,
+    why: "until the reader stores a place, each start applies the policy again, which skips or repeats records",
+    check: |listing, _| {
+        each_lane(listing, |_, lane| {
+            let Position::Policy(start, word) = &lane.position else { return None };
+            let (severity, effect) = match start {
+                Start::Latest => (Severity::Warning, "skips all records that arrived since"),
+                Start::Earliest | Start::Elsewhere => (Severity::Notice, "reads the same records again"),
+            };
+            let says = format!("the position in {} is {word}, so a restart {effect}", lane.name);
+            Some(Alarm::by_hand(severity, says, "let the reader store its position after the first records"))
+        })
+    },
+};
+
+/// An active reader with lag, at the same position in two looks.
+pub const UNMOVED_BETWEEN_LOOKS: Rule = Rule {
+    id: "unmoved-between-looks",
+    is_loss: false,
+    why: "the reader may be stuck on a record, or may not store its position",
+    check: |listing, survey| {
+        each_lane(listing, |reader, lane| {
+            let (Activity::Active(_), Some((then, _))) = (&reader.activity, survey.earlier) else {
+                return None;
+            };
+            let earlier = survey.earlier(&reader.address)?.lane(&lane.name)?;
+            let lag =
+                lane.lag.first().filter(|_| earlier.has_lag() && earlier.position.is_same(&lane.position))?;
+            let span = Measure::exact(survey.now.0.abs_diff(then.0), Unit::Milliseconds);
+            let says = format!(
+                "the position in {} stayed {} for {span}, with a lag of {lag}",
+                lane.name, lane.position
+            );
+            Some(Alarm::by_hand(Severity::Warning, says, "look at the log of the program that reads"))
+        })
+    },
+};
+
+/// An unread reader that keeps data without a limit.
+pub const HOLDS_STORAGE: Rule = Rule {
+    id: "holds-storage",
+    is_loss: false,
+    why: "the system keeps everything after this position, until its disk is full",
+    check: |listing, _| {
+        each_lane(listing, |reader, lane| {
+            let is_unread = matches!(reader.activity, Activity::Idle | Activity::SeemsIdle);
+            let is_limited = lane.margins.iter().any(|margin| margin.loses == Loss::Records);
+            let kept =
+                lane.kept_bytes.filter(|kept| is_unread && !is_limited && *kept >= KEPT_BYTES_NOTICE)?;
+            let severity = if kept >= KEPT_BYTES_WARNING { Severity::Warning } else { Severity::Notice };
+            let says = format!(
+                "nothing reads it, and it holds {} of {}",
+                Measure::exact(kept, Unit::Bytes),
+                lane.name
+            );
+            Some(Alarm::by_hand(severity, says, "start its reader, or delete it if nobody needs it"))
+        })
+    },
+};
+
+/// Any keeper.
+pub const FORGOTTEN_KEEPER: Rule = Rule {
+    id: "forgotten-keeper",
+    is_loss: false,
+    why: "a keeper holds all data since a move, so that the move can be undone; it can fill a disk",
+    check: |listing, survey| {
+        let hit = |reader: &Reader| {
+            let age_ms =
+                u64::try_from(survey.now.0.saturating_sub(keeper::made(&reader.address)?.0)).unwrap_or(0);
+            let severity = if age_ms > KEEPER_AGE_MS_MAX { Severity::Warning } else { Severity::Notice };
+            let kept = reader.lanes.iter().map(|lane| lane.kept_bytes).sum::<Option<u64>>();
+            let kept = kept.map_or_else(String::new, |kept| {
+                format!(", and it holds {}", Measure::exact(kept, Unit::Bytes))
+            });
+            let says =
+                format!("milepost made this keeper {} ago{kept}", Measure::exact(age_ms, Unit::Milliseconds));
+            let alarm = Alarm::command(severity, says, "group delete", &[&reader.address.to_string()]);
+            Some(Hit { address: reader.address.clone(), lane: None, alarm })
+        };
+        listing.readers.iter().filter_map(hit).collect()
+    },
+};
+
+#[cfg(test)]
+mod tests {
+    use milepost_model::Timestamp;
+
+    use super::*;
+    use crate::rules::Survey;
+    use crate::rules::testing::{at, listing, reader};
+
+    const NOW: Timestamp = Timestamp(10_000_000);
+    const ALL: [Rule; 10] = [
+        BELOW_LOG_START,
+        BEYOND_LOG_END,
+        POSITION_INVALID,
+        TOPIC_GONE,
+        SHRINKING_MARGIN,
+        NEAR_EXPIRY,
+        NEVER_COMMITTED,
+        UNMOVED_BETWEEN_LOOKS,
+        HOLDS_STORAGE,
+        FORGOTTEN_KEEPER,
+    ];
+
+    /// The findings of all rules about a changed reader, which was unchanged a second before.
+    fn found(change: impl FnOnce(&mut Reader)) -> Vec<(&'static str, Severity)> {
+        let mut changed = reader();
+        change(&mut changed);
+        let (now, before) = ([listing(vec![changed])], [listing(vec![reader()])]);
+        let survey = Survey { earlier: Some((NOW.plus_ms(-1000), &before)), ..Survey::new(NOW, &now) };
+        ALL.iter().flat_map(|rule| rule.find(&now[0], &survey)).map(|one| (one.rule, one.severity)).collect()
+    }
+
+    fn margin(loses: Loss, left: u64) -> Vec<Margin> {
+        vec![Margin { loses, left: Measure::exact(left, Unit::Bytes), limit: 100, setting: "limit" }]
+    }
+
+    #[test]
+    fn a_position_outside_the_data_is_found() {
+        let with = |standing| found(|reader| reader.lanes[0].standing = standing);
+        assert_eq!(with(Standing::Within), []);
+        assert_eq!(with(Standing::Unchecked), []);
+        assert_eq!(with(Standing::BelowStart(None)), [("below-log-start", Severity::Critical)]);
+        let perhaps = Standing::BelowStart(Some(Measure::at_most(3, Unit::Messages)));
+        assert_eq!(with(perhaps), [("below-log-start", Severity::Warning)]);
+        assert_eq!(with(Standing::BeyondEnd), [("beyond-log-end", Severity::Critical)]);
+        assert_eq!(with(Standing::Invalid(String::new())), [("position-invalid", Severity::Critical)]);
+        assert_eq!(with(Standing::Gone), [("topic-gone", Severity::Warning)]);
+    }
+
+    #[test]
+    fn the_last_quarter_of_a_margin_is_found() {
+        let with = |loses, left| found(|reader| reader.lanes[0].margins = margin(loses, left));
+        assert_eq!(with(Loss::Records, 26), []);
+        assert_eq!(with(Loss::Records, 25), [("shrinking-margin", Severity::Warning)]);
+        assert_eq!(with(Loss::Position, 25), [("near-expiry", Severity::Warning)]);
+    }
+
+    #[test]
+    fn a_start_at_the_end_is_worse_than_one_at_the_beginning() {
+        let with = |start| found(|reader| reader.lanes[0].position = Position::Policy(start, String::new()));
+        assert_eq!(with(Start::Latest), [("never-committed", Severity::Warning)]);
+        assert_eq!(with(Start::Earliest), [("never-committed", Severity::Notice)]);
+    }
+
+    #[test]
+    fn only_an_active_reader_can_be_stuck() {
+        let active_at = |next| {
+            found(|reader| {
+                (reader.activity, reader.lanes[0].position) = (Activity::Active(String::new()), at(next))
+            })
+        };
+        assert_eq!(active_at(5), [("unmoved-between-looks", Severity::Warning)]);
+        assert_eq!(active_at(6), []);
+    }
+
+    #[test]
+    fn storage_is_reported_unless_a_limit_frees_it() {
+        let with = |margins| {
+            found(|reader| (reader.lanes[0].kept_bytes, reader.lanes[0].margins) = (Some(1 << 30), margins))
+        };
+        assert_eq!(with(Vec::new()), [("holds-storage", Severity::Warning)]);
+        assert_eq!(with(margin(Loss::Records, 90)), []);
+    }
+
+    #[test]
+    fn a_keeper_has_only_its_own_finding() {
+        let made = |time| {
+            found(|reader| {
+                reader.address = reader.address.sibling(&keeper::name(time, 0));
+                reader.lanes[0].kept_bytes = Some(1 << 30);
+            })
+        };
+        assert_eq!(made(NOW), [("forgotten-keeper", Severity::Notice)]);
+        assert_eq!(made(Timestamp(0)), [("forgotten-keeper", Severity::Warning)]);
+    }
+}
