@@ -19,6 +19,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("settings", &[]),
     // It reads certificates as every other side of a connection does.
     ("http", &["login"]),
+    // The crates of AWS send their requests through our HTTP client. They need tokio, so `client` gets a signer from its caller.
+    ("aws", &["http"]),
     ("groups", &["model", "records"]),
     // The rules work on facts that `admin` collected; they know no cluster.
     ("doctor", &["model"]),

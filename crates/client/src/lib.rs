@@ -57,6 +57,6 @@ pub use options::Options;
 pub use producer::{Delivery, OutgoingRecord, Partitioning, Producer, ProducerOptions};
 pub use reader::{Fetched, Moved, Polled, Reader, Record};
 pub use renewed::{Fetch, Lease, Renewed};
-pub use security::{AwsKeys, Hash, Login, NameCheck, Roots, Security, Tls, TlsOptions, User};
+pub use security::{AwsSigner, Hash, Login, NameCheck, Roots, Security, Tls, TlsOptions, User};
 pub use stop::Stop;
 pub use topic_partition::TopicPartition;

@@ -37,7 +37,7 @@ pub enum Login {
         fields: Vec<(String, String)>,
     },
     /// AWS_MSK_IAM: AWS knows the keys.
-    Aws(Renewed<AwsKeys>),
+    Aws(Renewed<AwsSigner>),
 }
 
 impl Login {
@@ -69,24 +69,8 @@ impl fmt::Debug for User {
     }
 }
 
-/// The keys of an identity in AWS.
-#[derive(Clone)]
-pub struct AwsKeys {
-    /// The access key id.
-    pub id: String,
-    /// The secret access key. It is never printed.
-    pub secret: String,
-    /// The session token of temporary keys. It is never printed.
-    pub session_token: Option<String>,
-    /// The region of brokers whose names do not contain theirs.
-    pub region: Option<String>,
-}
-
-impl fmt::Debug for AwsKeys {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("AwsKeys").field("id", &self.id).field("region", &self.region).finish_non_exhaustive()
-    }
-}
+/// Signs the message of AWS_MSK_IAM for a broker's host name, or returns the reason why it cannot.
+pub type AwsSigner = Arc<dyn Fn(&str) -> Result<String, String> + Send + Sync>;
 
 /// The trusted certificate authorities.
 #[derive(Clone, Debug, Default)]

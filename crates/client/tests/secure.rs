@@ -7,8 +7,8 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use milepost_client::{
-    Address, ClientError, Connection, Deadline, Login, NameCheck, Options, Roots, Security, Tls, TlsOptions,
-    User,
+    Address, AwsSigner, ClientError, Connection, Deadline, Lease, Login, NameCheck, Options, Renewed, Roots,
+    Security, Tls, TlsOptions, User,
 };
 use milepost_wire::messages::api_versions::{ApiVersion, ApiVersionsResponse};
 use milepost_wire::messages::sasl_authenticate::SaslAuthenticateResponse;
@@ -103,7 +103,11 @@ fn read(stream: &mut impl std::io::Read) -> Option<Asked> {
 
 fn open(host: &str, port: u16, tls: &TlsOptions) -> Result<Connection, ClientError> {
     let user = User { name: "alice".to_owned(), password: "secret".to_owned() };
-    let security = Security { tls: Some(Tls::new(tls).unwrap()), login: Some(Login::Plain(user)) };
+    open_with(host, port, tls, Login::Plain(user))
+}
+
+fn open_with(host: &str, port: u16, tls: &TlsOptions, login: Login) -> Result<Connection, ClientError> {
+    let security = Security { tls: Some(Tls::new(tls).unwrap()), login: Some(login) };
     let options = Options { security, ..Options::default() };
     let address = Address { host: host.to_owned(), port };
     Connection::open(&address, &options, Deadline::after(PATIENCE))
@@ -119,6 +123,15 @@ fn a_trusted_broker_gets_the_login() {
     drop(open("localhost", port, &trusting()).unwrap());
     let token = broker.join().unwrap().unwrap();
     assert!(token.ends_with(b"\0alice\0secret"), "{}", token.escape_ascii());
+}
+
+#[test]
+fn a_broker_of_aws_gets_the_message_that_the_caller_signs_for_it() {
+    let signer: AwsSigner = Arc::new(|host| Ok(format!("signed for {host}")));
+    let login = Login::Aws(Renewed::new(move |_| Ok(Lease { value: Arc::clone(&signer), lasts: None })));
+    let (port, broker) = broker(ErrorCode::None);
+    drop(open_with("localhost", port, &trusting(), login).unwrap());
+    assert!(broker.join().unwrap().unwrap().ends_with(b"signed for localhost"));
 }
 
 #[test]

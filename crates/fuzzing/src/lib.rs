@@ -4,7 +4,6 @@
 //! mutations of them. Whatever the input, a target must neither panic nor hang, nor use more memory than [`Target::memory`]
 //! allows. Requests have their own target and test in `milepost-wire`.
 
-mod aws_profile;
 mod broker_settings;
 mod control_request;
 mod example;
@@ -52,7 +51,7 @@ pub struct Memory {
 }
 
 /// All targets.
-pub const TARGETS: [Target; 19] = [
+pub const TARGETS: [Target; 18] = [
     record_batches::TARGET,
     records::TARGET,
     log::CHECKPOINT,
@@ -71,7 +70,6 @@ pub const TARGETS: [Target; 19] = [
     broker_settings::TARGET,
     shared_store::TARGET,
     link_messages::TARGET,
-    aws_profile::TARGET,
 ];
 
 /// Parses an input with the target of this name.

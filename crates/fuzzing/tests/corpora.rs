@@ -54,11 +54,6 @@ fn play_corpus(name: &str) {
 }
 
 #[test]
-fn aws_profile() {
-    play_corpus("aws_profile");
-}
-
-#[test]
 fn profiles() {
     play_corpus("profiles");
 }

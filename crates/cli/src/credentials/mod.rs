@@ -1,8 +1,6 @@
 //! Credentials that are fetched when a connection needs them: tokens of identity providers, and keys of AWS.
 
 mod aws;
-mod aws_profile;
-mod instance;
 mod process;
 mod tokens;
 
@@ -10,9 +8,6 @@ use std::time::{Duration, SystemTime};
 
 pub(crate) use aws::aws_login;
 pub(crate) use tokens::{Endpoint, TokenOrigin};
-
-/// A variable of the environment. Tests pass their own.
-type Environment<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 /// The time until a moment in seconds since 1970. `None` if it has passed.
 fn time_until(seconds: f64) -> Option<Duration> {

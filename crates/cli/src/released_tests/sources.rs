@@ -38,7 +38,14 @@ pub(super) fn literals(paths: &[&str], form: &str) -> BTreeSet<String> {
 
 #[test]
 fn environment_variables_stay() {
-    let paths = ["crates/cli/src", "crates/http/src", "crates/remote/src"];
+    // The crates of AWS read some variables themselves, and a test sets each of those.
+    let paths = [
+        "crates/cli/src",
+        "crates/http/src",
+        "crates/remote/src",
+        "crates/aws/src",
+        "crates/aws/tests/keys.rs",
+    ];
     let form = "(?:AWS_|AZURE_|IDENTITY_|KAFKA_|MILEPOST_|PG|XDG_)[A-Z0-9_]+|HOME|NO_COLOR|TERM";
     // This one is a mechanism of SASL.
     let names = literals(&paths, form).into_iter().filter(|name| name != "AWS_MSK_IAM");

@@ -3,10 +3,9 @@
 //! A broker limits sessions if a token expires or `connections.max.reauth.ms` is set. The connection then counts as unusable a little
 //! earlier, and [`Cluster`](crate::Cluster) opens a new one, which authenticates again. Only [`Connection::open`] calls this.
 
-mod aws;
 mod scram;
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use milepost_login::bearer;
 use milepost_login::scram::Hash;
@@ -20,7 +19,7 @@ use crate::connection::Connection;
 use crate::deadline::Deadline;
 use crate::error::ClientError;
 use crate::renewed::Renewed;
-use crate::security::{AwsKeys, Login, User};
+use crate::security::{AwsSigner, Login, User};
 use scram::Scram;
 
 /// The first version of the handshake after which the messages of the mechanism are in SaslAuthenticate requests.
@@ -63,7 +62,7 @@ pub(crate) fn authenticate(
         }
         Login::Scram(hash, user) => scram(connection, user, *hash, deadline),
         Login::Token { token, fields } => with_token(connection, token, fields, deadline),
-        Login::Aws(keys) => with_aws(connection, keys, deadline),
+        Login::Aws(signer) => with_aws(connection, signer, deadline),
     };
     last.map(|answer| answer.lasts)
 }
@@ -76,7 +75,7 @@ pub(crate) fn prepare(address: &Address, login: &Login, deadline: Deadline) -> R
     match login {
         Login::Plain(_) | Login::Scram(..) => Ok(()),
         Login::Token { token, .. } => fetched(address, token, deadline).map(drop),
-        Login::Aws(keys) => fetched(address, keys, deadline).map(drop),
+        Login::Aws(signer) => fetched(address, signer, deadline).map(drop),
     }
 }
 
@@ -131,19 +130,13 @@ fn with_token(
 
 fn with_aws(
     connection: &mut Connection,
-    keys: &Renewed<AwsKeys>,
+    signer: &Renewed<AwsSigner>,
     deadline: Deadline,
 ) -> Result<Answer, ClientError> {
-    let current = fetched(connection.address(), keys, deadline)?;
-    let host = connection.address().host.clone();
-    let region = aws::region_of(&host).or(current.region.as_deref());
-    let region = region.ok_or_else(|| {
-        refuse(connection.address(), "the name of the broker does not contain its AWS region; set AWS_REGION")
-    })?;
-    let now = jiff::Timestamp::try_from(SystemTime::now());
-    let now = now.map_err(|_| refuse(connection.address(), "the clock of this machine is wrong"))?;
-    let message = aws::message(&current, region, &host, now);
-    step(connection, message.as_bytes(), deadline).inspect_err(|_| keys.forget())
+    let address = connection.address();
+    let sign = fetched(address, signer, deadline)?;
+    let message = sign(&address.host).map_err(|why| refuse(address, why))?;
+    step(connection, message.as_bytes(), deadline).inspect_err(|_| signer.forget())
 }
 
 /// Sends a message of the mechanism and returns the answer.

@@ -1,4 +1,0 @@
-//! See `crates/fuzzing`. Put the input of a finding into `corpus/aws_profile`, where an ordinary test plays it.
-#![no_main]
-
-libfuzzer_sys::fuzz_target!(|input: &[u8]| milepost_fuzzing::parse("aws_profile", input));
