@@ -77,7 +77,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         "cli",
         &[
             "model", "broker", "client", "http", "admin", "doctor", "records", "batch", "metrics", "cluster",
-            "remote", "volumes", "testing", "settings", "history",
+            "remote", "volumes", "testing", "settings", "history", "aws",
         ],
     ),
     // The library for consumers works with any Kafka, and builds in seconds.
