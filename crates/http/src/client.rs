@@ -13,6 +13,9 @@ use ureq::{Agent, AsSendBody, Error, http};
 
 use crate::{Authorities, HttpError, proxy, shown};
 
+/// The unused connections that a client keeps to one host, so that this many threads need no new ones.
+const IDLE_CONNECTIONS_MAX: usize = 8;
+
 /// Whom a client trusts, and who it is.
 #[derive(Clone, Debug, Default)]
 pub struct Tls {
@@ -92,6 +95,8 @@ impl Client {
                 Error::BodyExceedsLimit(_) => {
                     format!("the answer has more than {} bytes", self.answer_bytes_max)
                 }
+                // Its message would repeat the whole address.
+                Error::BadUri(_) => "expected http://HOST or https://HOST".to_owned(),
                 other => other.to_string(),
             })
         };
@@ -114,7 +119,8 @@ impl Client {
             body: response
                 .body_mut()
                 .with_config()
-                .limit(self.answer_bytes_max)
+                // ureq also refuses an answer that only reaches its limit.
+                .limit(self.answer_bytes_max.saturating_add(1))
                 .read_to_vec()
                 .map_err(failed)?,
         })
@@ -129,6 +135,7 @@ impl Client {
             .timeout_global(Some(self.timeout))
             .http_status_as_error(false)
             .max_redirects(0)
+            .max_idle_connections_per_host(IDLE_CONNECTIONS_MAX)
             .user_agent("milepost");
         if is_encrypted {
             config = config.tls_config(self.tls.config()?);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use milepost_http::{ANSWER_BYTES_MAX, Authorities, HttpError, Method, Request, send};
+use milepost_http::{ANSWER_BYTES_MAX, Authorities, Client, HttpError, Identity, Method, Request, Tls, send};
 use milepost_login::pem;
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 
@@ -110,4 +110,75 @@ fn a_service_can_neither_answer_too_much_nor_too_late() {
     let url = format!("http://{}/", silent.local_addr().expect("bound"));
     let error = get(&url, Duration::from_millis(50)).unwrap_err().to_string();
     assert!(error.ends_with("no answer within 50ms"), "{error}");
+}
+
+#[test]
+fn a_client_returns_any_status_and_keeps_its_connection() {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let url = format!("http://{}/", listener.local_addr().expect("bound"));
+    let service = std::thread::spawn(move || {
+        let (mut stream, _) = listener.accept().expect("a client");
+        for status in [404, 307] {
+            assert!(stream.read(&mut [0; 4096]).expect("a request") > 0);
+            let answer = format!("HTTP/1.1 {status} X\r\nLocation: /b\r\ncontent-length: 3\r\n\r\nwhy");
+            stream.write_all(answer.as_bytes()).expect("the client reads");
+        }
+    });
+    // The answers have exactly the largest size.
+    let client = Client::new(Tls::default(), PATIENCE, 3);
+    for status in [404, 307] {
+        let response = client.send("DELETE", &url, &[], None).expect("an answer");
+        assert_eq!((response.status, response.header("location")), (status, Some("/b")));
+        assert_eq!(response.body, b"why");
+    }
+    service.join().expect("both requests came on one connection");
+}
+
+#[test]
+fn a_part_of_an_answer_is_an_error() {
+    let half = b"HTTP/1.1 200 OK\r\ncontent-length: 4\r\n\r\n12";
+    for broken in [&half[..], b"SSH-2.0\r\n\r\n", b""] {
+        let (address, _) = service(broken.to_vec());
+        assert!(matches!(get(&format!("http://{address}/"), PATIENCE), Err(HttpError::Unreachable { .. })));
+    }
+}
+
+#[test]
+fn the_timeout_also_ends_an_answer_that_trickles() {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let url = format!("http://{}/", listener.local_addr().expect("bound"));
+    std::thread::spawn(move || {
+        let (mut stream, _) = listener.accept().expect("a client");
+        let mut next: &[u8] = b"HTTP/1.1 200 OK\r\ncontent-length: 1000000\r\n\r\n";
+        while stream.write_all(std::mem::replace(&mut next, b" ")).is_ok() {
+            std::thread::sleep(Duration::from_millis(10));
+        }
+    });
+    let error = get(&url, Duration::from_millis(200)).unwrap_err().to_string();
+    assert!(error.ends_with("no answer within 200ms"), "{error}");
+}
+
+/// None of these requests is sent.
+#[test]
+fn a_malformed_request_is_not_repeated_in_its_error() {
+    let client = Client::new(Tls::default(), PATIENCE, 1);
+    for (url, header) in [
+        ("user:hidden@127.0.0.1:1", "a"),
+        ("user:hidden@127.0.0.1:1/a", "a"),
+        ("/a?key=hidden", "a"),
+        ("http://user:hidden@127.0.0.1:1/a b", "a"),
+        ("http://127.0.0.1:1/", "hidden\n"),
+    ] {
+        let error = client.send("GET", url, &[("authorization", header)], None).unwrap_err().to_string();
+        assert!(!error.contains("hidden"), "{error}");
+    }
+}
+
+#[test]
+fn a_key_of_another_certificate_is_an_error_and_is_never_shown() {
+    let read = |name| std::fs::read(format!("{FIXTURES}/{name}")).expect("the fixture exists");
+    let identity = Identity { certificates: read("client.pem"), key: read("server-key.pem") };
+    assert_eq!(format!("{identity:?}"), "Identity");
+    let client = Client::new(Tls { identity: Some(identity), ..Tls::default() }, PATIENCE, 1);
+    assert!(matches!(client.send("GET", "https://127.0.0.1:1/", &[], None), Err(HttpError::Authorities(_))));
 }
