@@ -27,18 +27,29 @@ pub struct Place {
     /// Decimal numbers of any length that order the places of a lane; empty if the system has no order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     order: Vec<String>,
+    /// See [`Place::also`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    alias: Vec<String>,
 }
 
 impl Place {
     /// A place with an order. The numbers are decimal and not negative, the most significant first. They must be the same for both
     /// sides of a boundary: "after 3" and "before 4" both have `[4]`.
     pub fn new(text: impl Into<String>, side: Side, order: impl IntoIterator<Item: ToString>) -> Self {
-        Self { text: text.into(), side, order: order.into_iter().map(|number| number.to_string()).collect() }
+        Self { text: text.into(), side, order: texts(order), alias: Vec::new() }
+    }
+
+    /// Adds other numbers of the same boundary. The end of a segment is the start of the next one, but a look may know only one of
+    /// the two segments.
+    #[must_use]
+    pub fn also(self, order: impl IntoIterator<Item: ToString>) -> Self {
+        let alias = texts(order);
+        if alias == self.order { self } else { Self { alias, ..self } }
     }
 
     /// A place that only its reader understands. Equal places must have equal texts.
     pub fn opaque(text: impl Into<String>) -> Self {
-        Self { text: text.into(), side: Side::Between, order: Vec::new() }
+        Self { text: text.into(), side: Side::Between, order: Vec::new(), alias: Vec::new() }
     }
 
     /// Which of two places in a lane comes first, if that is known.
@@ -54,8 +65,18 @@ impl Place {
         if self.order.is_empty() || other.order.is_empty() {
             return (self.text == other.text).then_some(Ordering::Equal);
         }
+        let is_alias = |one: &Self, other: &Self| {
+            !one.alias.is_empty() && (one.alias == other.order || one.alias == other.alias)
+        };
+        if is_alias(self, other) || is_alias(other, self) {
+            return Some(Ordering::Equal);
+        }
         Some(numbers(self).cmp(numbers(other)))
     }
+}
+
+fn texts(numbers: impl IntoIterator<Item: ToString>) -> Vec<String> {
+    numbers.into_iter().map(|number| number.to_string()).collect()
 }
 
 impl fmt::Display for Place {
@@ -145,6 +166,14 @@ mod tests {
         assert_eq!(at(&[&long, "0"]).compare(&at(&["1", "7"])), Some(Ordering::Greater));
         assert_eq!(at(&["3", "9"]).compare(&at(&["03", "10"])), Some(Ordering::Less));
         assert_eq!(Place::new("3", Side::After, [4]).compare(&at(&["4"])), Some(Ordering::Equal));
+    }
+
+    #[test]
+    fn a_boundary_between_segments_equals_both_of_its_names() {
+        let at = |order: [u8; 2]| Place::new("x", Side::After, order);
+        let both = at([9, 0]).also([3, 4]);
+        assert_eq!([both.compare(&at([3, 4])), at([9, 0]).compare(&both)], [Some(Ordering::Equal); 2]);
+        assert_eq!(at([3, 3]).compare(&both), Some(Ordering::Less));
     }
 
     #[test]
