@@ -1,12 +1,19 @@
 //! JSON over HTTP, for the addresses `SYSTEM+http://` and `SYSTEM+https://`.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD as BASE64;
+mod login;
+#[cfg(test)]
+pub(crate) mod mock;
+#[cfg(test)]
+mod tests;
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+
 use milepost_http::{Client, HttpError, Response};
-use milepost_positions::{Address, Problem};
+use milepost_positions::{Address, Cause, Problem};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use self::login::Login;
 use crate::Context;
 
 /// The options of such an address. `redirects` has further hosts, separated by commas, that may get the login.
@@ -19,16 +26,20 @@ const ANSWER_BYTES_MAX: u64 = 64 << 20;
 const REDIRECTS_MAX: usize = 5;
 /// How much of a server's explanation an error repeats.
 const REASON_CHARS_MAX: usize = 300;
+/// The statuses of a proxy without its server, and of a server that starts or stops.
+const UNAVAILABLE: [u16; 3] = [502, 503, 504];
 
 /// The HTTP interface of a system.
 pub(crate) struct Rest {
     client: Client,
     scheme: &'static str,
-    /// With their ports. A read tries them in order.
+    /// With their ports.
     hosts: Vec<String>,
-    /// The hosts that the user has named, without ports.
-    trusted: Vec<String>,
-    authorization: Option<String>,
+    /// The index of the host that answered last. A request begins there, so that a dead host costs one timeout.
+    current: AtomicUsize,
+    /// The hosts that may get the login, if there is one. An entry without a port covers all ports.
+    trusted: Option<Vec<String>>,
+    login: Login,
 }
 
 impl Rest {
@@ -46,36 +57,42 @@ impl Rest {
                 address.scheme
             )));
         }
-        let value = |name: &str| {
-            context.value(address, name, Some(&format!("{prefix}_{}", name.to_ascii_uppercase())))
-        };
-        let token = match context.file(address, "token-file", None)? {
-            Some(bytes) => Some(String::from_utf8_lossy(&bytes).into_owned()),
-            None => value("token").map(str::to_owned),
-        };
-        let basic = |user: &str| {
-            format!("Basic {}", BASE64.encode(format!("{user}:{}", value("password").unwrap_or_default())))
-        };
-        let user = address.user.as_deref().or_else(|| value("user"));
+        let is_encrypted = address.scheme.ends_with("https");
+        let mut for_tls = ["ca", "cert", "key"].into_iter().filter(|name| address.option(name).is_some());
+        if !is_encrypted && let Some(name) = for_tls.next() {
+            let scheme = &address.scheme;
+            return Err(Problem::invalid(format!(
+                "the option {name} is for TLS, which {scheme}:// does not use; write {scheme}s://"
+            )));
+        }
+        let (tls, login) = (context.tls(address, [None; 3])?, Login::new(address, context, prefix)?);
         let allowed =
             context.value(address, "redirects", None).into_iter().flat_map(|hosts| hosts.split(','));
+        let named = hosts.iter().map(String::as_str).chain(allowed);
+        let has_login = login.header().is_some() || (is_encrypted && tls.identity.is_some());
         Ok(Self {
-            client: Client::new(context.tls(address, [None; 3])?, context.timeout, ANSWER_BYTES_MAX),
-            scheme: if address.scheme.ends_with("https") { "https" } else { "http" },
-            trusted: hosts.iter().map(String::as_str).chain(allowed).map(without_port).collect(),
+            client: Client::new(tls, context.timeout, ANSWER_BYTES_MAX),
+            scheme: if is_encrypted { "https" } else { "http" },
+            trusted: has_login.then(|| named.map(|host| host.trim().to_ascii_lowercase()).collect()),
             hosts,
-            authorization: token.map(|token| format!("Bearer {}", token.trim())).or_else(|| user.map(basic)),
+            current: AtomicUsize::new(0),
+            login,
         })
     }
 
     /// Reads a path, which begins with a slash and is encoded already.
     pub(crate) fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, Problem> {
-        let body = success("GET", path, self.send("GET", path, None)?)?;
+        self.ask("GET", path)
+    }
+
+    /// Sends a request without a content, and reads its answer. An empty answer counts as `null`.
+    pub(crate) fn ask<T: DeserializeOwned>(&self, method: &str, path: &str) -> Result<T, Problem> {
+        let body = success(method, path, self.send(method, path, None)?)?;
         // The parser's message could quote a secret in the answer.
         serde_json::from_slice(if body.is_empty() { b"null" } else { &body }).map_err(|error| {
             let (line, column) = (error.line(), error.column());
             Problem::other(format!(
-                "the answer to GET {path} is not the expected JSON (line {line}, column {column}); check the port and the scheme"
+                "the answer to {method} {path} is not the expected JSON (line {line}, column {column}); check the port and the scheme"
             ))
         })
     }
@@ -88,65 +105,106 @@ impl Rest {
     /// Sends a request, and follows its redirects. Any other status is an answer.
     pub(crate) fn send(&self, method: &str, path: &str, body: Option<&Value>) -> Result<Response, Problem> {
         let body = body.map(|body| body.to_string().into_bytes());
-        let at = |host: &String, method, body| {
-            self.follow(method, format!("{}://{host}{path}", self.scheme), body)
-        };
-        let (last, others) = self.hosts.split_last().expect("there is a host");
-        for host in others {
+        let (first, count) = (self.current.load(Ordering::Relaxed), self.hosts.len());
+        let mut failures = Vec::new();
+        for tried in 0..count {
+            let (index, is_last) = ((first + tried) % count, tried + 1 == count);
+            let url = format!("{}://{}{path}", self.scheme, self.hosts[index]);
             // A change goes only to a host that has answered a read, so that it is never sent twice.
-            match at(host, "GET", None) {
-                Err(problem) if problem.cause == milepost_positions::Cause::Unreachable => {}
-                answer if method == "GET" => return answer,
-                _ => return at(host, method, body.as_deref()),
+            let is_probe = method != "GET" && !is_last;
+            let answer = match is_probe {
+                true => self.exchange("GET", &url, None),
+                false => self.follow(method, url.clone(), body.as_deref()),
+            };
+            match answer {
+                Err(problem) if problem.cause == Cause::Unreachable => failures.push(problem.words),
+                Ok(Response { status, .. }) if !is_last && UNAVAILABLE.contains(&status) => {
+                    failures.push(format!("{} answered with the status {status}", self.hosts[index]));
+                }
+                answer => {
+                    self.current.store(index, Ordering::Relaxed);
+                    return if is_probe { self.follow(method, url, body.as_deref()) } else { answer };
+                }
             }
         }
-        at(last, method, body.as_deref())
+        Err(Problem::unreachable(failures.join("; ")))
     }
 
     fn follow(&self, method: &str, mut url: String, body: Option<&[u8]>) -> Result<Response, Problem> {
-        let mut headers = vec![("accept", "application/json"), ("content-type", "application/json")];
-        headers.extend(self.authorization.as_deref().map(|value| ("authorization", value)));
         for _ in 0..=REDIRECTS_MAX {
-            let response = self.client.send(method, &url, &headers, body).map_err(|error| match error {
-                HttpError::Authorities(_) => Problem::invalid(error.to_string()),
-                HttpError::Unreachable { .. } | HttpError::Refused { .. } => {
-                    Problem::unreachable(error.to_string())
-                }
-            })?;
+            let response = self.exchange(method, &url, body)?;
             match response.header("location").filter(|_| matches!(response.status, 307 | 308)) {
-                Some(location) => url = self.checked(location)?,
+                Some(location) => url = self.redirected(&url, location)?,
                 None => return Ok(response),
             }
         }
         Err(Problem::other(format!("the server redirected a request more than {REDIRECTS_MAX} times")))
     }
 
-    /// A redirect may not drop the encryption, or take the login to a host that the user has not named.
-    fn checked(&self, location: &str) -> Result<String, Problem> {
-        let rest = location.strip_prefix(self.scheme).and_then(|rest| rest.strip_prefix("://"));
-        let authority =
-            rest.and_then(|rest| rest.split(['/', '?', '#']).next()).filter(|host| !host.contains('@'));
-        let Some(host) = authority.map(without_port) else {
+    fn exchange(&self, method: &str, url: &str, body: Option<&[u8]>) -> Result<Response, Problem> {
+        let send = |authorization: Option<&str>| {
+            let mut headers = vec![("accept", "application/json"), ("content-type", "application/json")];
+            headers.extend(authorization.map(|value| ("authorization", value)));
+            self.client.send(method, url, &headers, body).map_err(|error| match error {
+                HttpError::Authorities(_) => Problem::invalid(error.to_string()),
+                HttpError::Unreachable { .. } | HttpError::Refused { .. } => {
+                    Problem::unreachable(error.to_string())
+                }
+            })
+        };
+        let used = self.login.header();
+        let mut response = send(used.as_deref())?;
+        if response.status == 401
+            && let Some(renewed) = self.login.renewed().filter(|renewed| Some(renewed) != used.as_ref())
+        {
+            response = send(Some(&renewed))?;
+        }
+        if response.status >= 400 {
+            response.body = self.login.hidden_in(&response.body);
+        }
+        Ok(response)
+    }
+
+    /// The URL that a redirect leads to. It may not drop the encryption, or take the login to a server that the user has not named.
+    fn redirected(&self, url: &str, location: &str) -> Result<String, Problem> {
+        let scheme = self.scheme;
+        if let Some(authority) = authority(scheme, url).filter(|_| location.starts_with('/'))
+            && !location.starts_with("//")
+        {
+            return Ok(format!("{scheme}://{authority}{location}"));
+        }
+        let Some(authority) = authority(scheme, location).map(str::to_ascii_lowercase) else {
             return Err(Problem::other(format!(
-                "the server redirects to an address that is not {}://HOST",
-                self.scheme
+                "the server redirects to an address that is not {scheme}://HOST; check the scheme and the port"
             )));
         };
-        let covers = |trusted: &String| match trusted.strip_prefix('*') {
-            Some(suffix) => suffix.starts_with('.') && host.ends_with(suffix),
-            None => *trusted == host,
+        let (host, port) = split_port(&authority);
+        let port = port.unwrap_or(if scheme == "https" { "443" } else { "80" });
+        let covers = |trusted: &String| {
+            let (name, only_port) = split_port(trusted);
+            let domain = name.strip_prefix('*').filter(|domain| domain.starts_with('.'));
+            domain.map_or(name == host, |domain| host.ends_with(domain))
+                && only_port.is_none_or(|only| only == port)
         };
-        if self.authorization.is_some() && !self.trusted.iter().any(covers) {
+        if self.trusted.as_ref().is_some_and(|trusted| !trusted.iter().any(covers)) {
             return Err(Problem::denied(format!(
-                "the server redirects to {host}, which would get the login; allow that with the option redirects={host}"
+                "the server redirects to {authority}, which would get the login; allow that with the option redirects={host}"
             )));
         }
         Ok(location.to_owned())
     }
 }
 
-fn without_port(host: &str) -> String {
-    host.rsplit_once(':').filter(|_| !host.ends_with(']')).map_or(host, |(name, _)| name).to_ascii_lowercase()
+/// The host and the port of a URL with this scheme, unless it has a user or a character that parsers may read differently.
+fn authority<'a>(scheme: &str, url: &'a str) -> Option<&'a str> {
+    let authority = url.strip_prefix(scheme)?.strip_prefix("://")?.split(['/', '?', '#']).next()?;
+    let is_plain = authority.chars().all(|one| one.is_ascii_alphanumeric() || "-_.:[]".contains(one));
+    (is_plain && !authority.is_empty()).then_some(authority)
+}
+
+fn split_port(host: &str) -> (&str, Option<&str>) {
+    let split = host.rsplit_once(':').filter(|_| !host.ends_with(']'));
+    split.map_or((host, None), |(name, port)| (name, Some(port)))
 }
 
 /// The content of a successful answer, or the problem with the server's explanation.
@@ -157,12 +215,16 @@ pub(crate) fn success(method: &str, path: &str, response: Response) -> Result<Ve
     let answer: Value = serde_json::from_slice(&response.body).unwrap_or_default();
     let reason = ["message", "reason"].iter().find_map(|field| answer[field].as_str()?.trim().lines().next());
     let reason = reason.map_or_else(String::new, |reason| {
-        format!(": {}", reason.chars().take(REASON_CHARS_MAX).collect::<String>())
+        let shown = reason.chars().filter(|one| !one.is_control()).take(REASON_CHARS_MAX);
+        format!(": {}", shown.collect::<String>())
     });
     let words = format!("{method} {path} got the status {}{reason}", response.status);
     Err(match response.status {
         401 | 403 => Problem::denied(format!("{words}; check the login and its rights")),
-        404 => Problem::not_found(words),
+        // A page of a proxy or of another program does not show that a reader is gone.
+        404 if answer.is_object() => Problem::not_found(words),
+        300..=399 | 404 => Problem::other(format!("{words}; check the port and the scheme")),
+        status if UNAVAILABLE.contains(&status) => Problem::unreachable(words),
         _ => Problem::other(words),
     })
 }

@@ -1,0 +1,82 @@
+//! An HTTP server on loopback, for tests.
+
+use std::io::{BufRead as _, BufReader, Read, Write};
+use std::net::TcpListener;
+use std::sync::{Arc, Mutex};
+
+use rustls::{ServerConfig, ServerConnection, StreamOwned};
+
+/// What a client has sent.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Request {
+    /// The method and the path.
+    pub(crate) line: String,
+    pub(crate) authorization: Option<String>,
+    pub(crate) body: String,
+}
+
+/// A server that answers one request on each connection.
+pub(crate) struct Mock {
+    pub(crate) port: u16,
+    requests: Arc<Mutex<Vec<Request>>>,
+}
+
+impl Mock {
+    /// `respond` returns the whole answer; see [`answer`]. With an empty one, the server only closes the connection.
+    pub(crate) fn new(respond: impl Fn(&Request) -> String + Send + 'static) -> Self {
+        Self::with_tls(None, respond)
+    }
+
+    pub(crate) fn with_tls(
+        tls: Option<Arc<ServerConfig>>,
+        respond: impl Fn(&Request) -> String + Send + 'static,
+    ) -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let mock = Self { port: listener.local_addr().unwrap().port(), requests: Arc::default() };
+        let requests = Arc::clone(&mock.requests);
+        let respond = move |request: Request| {
+            requests.lock().unwrap().push(request.clone());
+            respond(&request)
+        };
+        std::thread::spawn(move || {
+            for stream in listener.incoming().flatten() {
+                // A client may refuse the certificate, or leave before the end of the answer.
+                let _ = match tls.clone().map(|tls| ServerConnection::new(tls).unwrap()) {
+                    Some(session) => serve(StreamOwned::new(session, stream), &respond),
+                    None => serve(stream, &respond),
+                };
+            }
+        });
+        mock
+    }
+
+    pub(crate) fn requests(&self) -> Vec<Request> {
+        self.requests.lock().unwrap().clone()
+    }
+
+    pub(crate) fn lines(&self) -> Vec<String> {
+        self.requests().into_iter().map(|request| request.line).collect()
+    }
+}
+
+fn serve(stream: impl Read + Write, respond: &impl Fn(Request) -> String) -> std::io::Result<()> {
+    let mut stream = BufReader::new(stream);
+    let (mut request, mut length) = (Request::default(), 0);
+    for line in stream.by_ref().lines() {
+        let line = line?;
+        match line.split_once(": ") {
+            Some(("authorization", value)) => request.authorization = Some(value.to_owned()),
+            Some(("content-length", value)) => length = value.parse().unwrap(),
+            Some(_) => {}
+            None if line.is_empty() => break,
+            None => request.line = line.replace(" HTTP/1.1", ""),
+        }
+    }
+    stream.by_ref().take(length).read_to_string(&mut request.body)?;
+    stream.get_mut().write_all(respond(request).as_bytes())?;
+    stream.get_mut().flush()
+}
+
+pub(crate) fn answer(status: u16, body: &str) -> String {
+    format!("HTTP/1.1 {status} X\r\ncontent-length: {}\r\nconnection: close\r\n\r\n{body}", body.len())
+}
