@@ -1,0 +1,410 @@
+//! The adapter with a mock, whose answers have the form and the values of those of Pulsar 4.2.
+
+use std::sync::{Arc, Mutex};
+
+use milepost_model::Timestamp;
+use milepost_positions::rules::{Severity, Survey};
+use milepost_positions::{Activity, Cause, Consent, Effect, Holes, Measure, Saved, Undo, Unit};
+use serde_json::{Value, json};
+
+use super::*;
+use crate::rest::mock::{Mock, answer};
+
+const NAMESPACE: &str = "/admin/v2/persistent/t/n";
+const KEEPER: &str = "milepost_undo_1_0";
+
+/// The topic `t/n/o`, with the subscription `s` in two partitions. The first has the ledgers 7 and 9 with four entries each, and
+/// 10 with two. Of its entries 1 to 10, `s` has acknowledged 1 to 8, except 3 and 6. The second has read its two entries.
+struct Server {
+    mock: Mock,
+    /// By path, without the namespace and the query. A number above 299 is a status.
+    answers: Arc<Mutex<Value>>,
+    context: Context,
+}
+
+impl Server {
+    fn new() -> Self {
+        let stats = |backlog: u64, bytes: u64| {
+            let subscription = json!({
+                "msgBacklog": backlog, "backlogSize": bytes, "earliestMsgPublishTimeInBacklog": 0, "type": "Shared",
+                "totalMsgExpired": 0, "lastAckedTimestamp": 0, "consumers": [], "isDurable": true, "isReplicated": false,
+            });
+            json!({ "msgInCounter": 10, "subscriptions": { "s": subscription }, "topicCreationTimeStamp": 1_798_327_230_981_u64 })
+        };
+        let internal = |end: &str, ledgers: &[(u64, u64)], at: &str, done: &str| {
+            let ledgers = Vec::from_iter(
+                ledgers.iter().map(|(id, entries)| json!({ "ledgerId": id, "entries": entries })),
+            );
+            let cursor = json!({ "markDeletePosition": at, "individuallyDeletedMessages": done });
+            json!({ "lastConfirmedEntry": end, "ledgers": ledgers, "cursors": { "s": cursor } })
+        };
+        let quota =
+            json!({ "limit": -1, "limitSize": -1, "limitTime": -1, "policy": "producer_request_hold" });
+        let done = "[(7:2..7:3],(9:-1..9:0],(9:1..9:3]]";
+        let answers = Arc::new(Mutex::new(json!({
+            "/admin/v2/tenants": ["t"],
+            "/admin/v2/namespaces/t": ["t/n"],
+            "/admin/v2/brokers/configuration/runtime": { "managedLedgerMaxUnackedRangesToPersist": "10000", "tokenSecretKey": "hunter2" },
+            "": ["persistent://t/n/o-partition-1", "persistent://t/n/o-partition-0"],
+            "/partitioned": ["persistent://t/n/o"],
+            "/o/partitions": { "partitions": 2, "deleted": false },
+            "/o/retention": { "retentionTimeInMinutes": 0, "retentionSizeInMB": 0 },
+            "/o/messageTTL": 0,
+            "/o/subscriptionExpirationTime": 0,
+            "/o/backlogQuotaMap": { "destination_storage": quota, "message_age": quota },
+            "/o-partition-0/stats": stats(4, 289),
+            "/o-partition-0/internalStats": internal("10:1", &[(7, 4), (9, 4), (10, 0)], "7:1", done),
+            "/o-partition-0/subscription/s/analyzeBacklog": { "entries": 4, "messages": 40, "aborted": false },
+            "/o-partition-0/messageid/5": { "ledgerId": 9, "entryId": 0, "partitionIndex": 0 },
+            "/o-partition-1/stats": stats(0, 0),
+            "/o-partition-1/internalStats": internal("8:1", &[(8, 0)], "8:1", "[]"),
+            "/o-partition-1/messageid/5": { "ledgerId": 8, "entryId": 2, "partitionIndex": 1 },
+        })));
+        let shared = Arc::clone(&answers);
+        let mock = Mock::new(move |request| {
+            let (method, path) = request.line.split('?').next().unwrap().split_once(' ').unwrap();
+            let found = shared.lock().unwrap()[path.strip_prefix(NAMESPACE).unwrap_or(path)].clone();
+            match (found.as_u64().filter(|status| *status > 299), found) {
+                (Some(status), _) => answer(status.try_into().unwrap(), r#"{"reason":"no"}"#),
+                (None, Value::Null) if method == "GET" => answer(404, r#"{"reason":"not found"}"#),
+                (None, found) => answer(200, &found.to_string()),
+            }
+        });
+        Self { mock, answers, context: Context::default() }
+    }
+
+    /// Sets a field of an answer, or the whole answer.
+    fn set(&self, path: &str, fields: &[&str], value: Value) -> &Self {
+        let mut answers = self.answers.lock().unwrap();
+        *fields.iter().fold(&mut answers[path], |found, field| &mut found[*field]) = value;
+        self
+    }
+
+    fn stat(&self, field: &str, value: Value) -> &Self {
+        self.set("/o-partition-0/stats", &["subscriptions", "s", field], value)
+    }
+
+    fn cursor(&self, at: &str) -> &Self {
+        let cursor = json!({ "markDeletePosition": at, "individuallyDeletedMessages": "[]" });
+        self.set("/o-partition-0/internalStats", &["cursors", "s"], cursor)
+    }
+
+    fn unsubscribe(&self, partition: u8) -> &Self {
+        self.set(&format!("/o-partition-{partition}/stats"), &["subscriptions"], json!({}))
+    }
+
+    fn address(&self, path: &str) -> Address {
+        Address::parse(&format!("pulsar+http://127.0.0.1:{}/{path}", self.mock.port)).unwrap()
+    }
+
+    fn open(&self, path: &str) -> Box<dyn Adapter> {
+        open(&self.address(path), &self.context).unwrap()
+    }
+
+    fn reader(&self) -> Reader {
+        self.open("t/n/o/s").read(Effort::Thorough).unwrap().readers.remove(0)
+    }
+
+    /// The plan for the first partition alone.
+    fn plan(&self, target: &Target) -> Result<Plan, Problem> {
+        let mut reader = self.reader();
+        reader.lanes.truncate(1);
+        let plan = self.open("t/n/o/s").plan(&reader, target)?;
+        plan.check(&reader, Consent::default()).map(|()| plan)
+    }
+
+    fn changes(&self) -> Vec<String> {
+        let requests = self.mock.requests().into_iter();
+        let changes =
+            requests.filter(|one| !one.line.starts_with("GET") && !one.line.ends_with("analyzeBacklog"));
+        changes.map(|one| format!("{} {}", one.line.replace(NAMESPACE, ""), one.body)).collect()
+    }
+
+    fn findings(&self) -> Vec<(&'static str, Severity)> {
+        let listings = [self.open("t/n").read(Effort::Routine).unwrap()];
+        let survey = Survey::new(self.context.now(), &listings);
+        let found = SYSTEM.rules.iter().flat_map(|rule| rule.find(&listings[0], &survey));
+        found.map(|finding| (finding.rule, finding.severity)).collect()
+    }
+
+    fn ago(&self, minutes: i64) -> Value {
+        json!(self.context.now().0 - minutes * 60_000)
+    }
+}
+
+fn entries(count: u64) -> Option<Measure> {
+    Some(Measure::exact(count, Unit::Entries))
+}
+
+fn place(text: &str) -> Target {
+    Target::Place(text.to_owned())
+}
+
+#[test]
+fn an_address_of_the_binary_protocol_is_told_the_admin_port() {
+    for (address, says) in
+        [("pulsar://h:6650", "pulsar+http://HOST:8080/"), ("pulsar+ssl://h", "pulsar+https://HOST:8443/")]
+    {
+        let problem = open(&Address::parse(address).unwrap(), &Context::default()).err().unwrap();
+        assert!(problem.cause == Cause::Invalid && problem.words.contains(says), "{problem}");
+    }
+}
+
+#[test]
+fn a_subscription_has_a_lane_for_each_partition() {
+    let server = Server::new();
+    let reader = server.reader();
+    let lanes = reader.lanes.iter().map(|lane| format!("{} {}", lane.name, lane.position));
+    assert_eq!(Vec::from_iter(lanes), ["o-partition-0 after 7:1", "o-partition-1 after 8:1"]);
+    assert_eq!(reader.lag(), [entries(4).unwrap(), Measure::exact(40, Unit::Messages)]);
+    assert!(
+        matches!(&reader.lanes[0].holes, Holes::Done(done) if done[0] == "(7:2..7:3]" && done.len() == 3)
+    );
+    assert!(!format!("{reader:?}").contains("hunter2"));
+    for path in ["", "t", "t/n", "t/n/o"] {
+        let listing = server.open(path).read(Effort::Routine).unwrap();
+        assert_eq!(Saved::positions_of(&listing.readers[0]), Saved::positions_of(&reader));
+        assert_eq!((listing.readers.len(), listing.missing, listing.unseen), (1, Vec::new(), Vec::new()));
+    }
+    assert_eq!((server.findings(), server.changes()), (Vec::new(), Vec::new()));
+    for path in ["x", "t/x", "t/n/x", "t/n/o/x"] {
+        assert_eq!(server.open(path).read(Effort::Routine).unwrap_err().cause, Cause::NotFound, "{path}");
+    }
+}
+
+#[test]
+fn a_routine_look_reads_no_entry_and_remembers_policies() {
+    let server = Server::new();
+    let mut adapter = server.open("t/n/o/s");
+    adapter.read(Effort::Routine).unwrap();
+    let first = server.mock.lines().len();
+    adapter.read(Effort::Routine).unwrap();
+    assert_eq!((first, server.mock.lines().len() - first), (10, 5));
+    assert!(
+        !server.mock.lines().iter().any(|line| line.contains("Backlog=true&") && line.ends_with("=true"))
+    );
+    server.stat("msgBacklog", json!(10_001)).reader();
+    assert!(!server.mock.lines().iter().any(|line| line.ends_with("analyzeBacklog")));
+}
+
+#[test]
+fn readers_and_compaction_are_no_subscriptions() {
+    let server = Server::new();
+    for (name, is_durable) in [("reader-1", false), ("__compaction", true)] {
+        server.set("/o-partition-0/stats", &["subscriptions", name], json!({ "isDurable": is_durable }));
+        let cursor = json!({ "markDeletePosition": "7:0", "individuallyDeletedMessages": "[]" });
+        server.set("/o-partition-0/internalStats", &["cursors", name], cursor);
+    }
+    assert_eq!(server.open("t/n").read(Effort::Routine).unwrap().readers.len(), 1);
+}
+
+#[test]
+fn a_partition_that_cannot_be_read_is_unknown_and_never_absent() {
+    let server = Server::new();
+    server.set("/o-partition-1/internalStats", &["lastConfirmedEntry"], json!("?"));
+    let listing = server.open("t/n").read(Effort::Routine).unwrap();
+    assert!(listing.missing[0].words.contains("lastConfirmedEntry"));
+    assert!(matches!(listing.readers[0].lanes[1].position, Position::Unknown(_)));
+    assert!(server.plan(&Target::Latest).unwrap_err().words.contains("cannot tell whether"));
+    assert_eq!(server.open("t/n/o/x").read(Effort::Routine).unwrap_err().cause, Cause::Other);
+}
+
+#[test]
+fn a_look_gives_up_on_a_server_that_is_down() {
+    let server = Server::new();
+    server.set("/o/partitions", &[], json!({ "partitions": 1000 }));
+    (0..1000).for_each(|index| _ = server.set(&format!("/o-partition-{index}/stats"), &[], json!(503)));
+    assert_eq!(server.open("t/n/o").read(Effort::Routine).unwrap_err().cause, Cause::Unreachable);
+    assert!(server.mock.lines().len() < 20);
+    server.set("/o/partitions", &[], json!({ "partitions": u64::MAX }));
+    assert!(server.open("t/n/o").read(Effort::Routine).unwrap_err().words.contains("more than 100000"));
+}
+
+#[test]
+fn policies_that_need_more_rights_are_unseen_and_a_move_assumes_the_worst() {
+    let server = Server::new();
+    server.set("/o/retention", &[], json!({ "retentionTimeInMinutes": -1, "retentionSizeInMB": -1 }));
+    let plan = server.plan(&Target::Latest).unwrap();
+    assert_eq!((plan.keeper, plan.steps[0].deletes), (None, None));
+    server.set("/o/retention", &[], json!(403)).set(
+        "/admin/v2/brokers/configuration/runtime",
+        &[],
+        json!(401),
+    );
+    let listing = server.open("t/n").read(Effort::Routine).unwrap();
+    assert_eq!((listing.readers.len(), listing.missing.len(), listing.unseen.len()), (1, 0, 2));
+    let plan = server.plan(&Target::Latest).unwrap();
+    assert!(plan.keeper.is_some() && plan.notes[0].contains("retention is unknown"), "{plan:?}");
+}
+
+#[test]
+fn each_target_counts_entries_and_what_is_acknowledged() {
+    let server = Server::new();
+    for (target, to, effect, deletes) in [
+        (Target::Earliest, "7:-1", Effect::Replays(entries(6)), None),
+        (Target::Latest, "10:1", Effect::Skips(entries(4)), entries(8)),
+        (place("7:2"), "7:1", Effect::Replays(entries(4)), None),
+        (place("9:2"), "9:1", Effect::Skips(entries(2)), entries(4)),
+        (place("7:4"), "9:-1", Effect::Skips(entries(1)), entries(2)),
+        (Target::Since(Timestamp(5)), "9:-1", Effect::Skips(entries(1)), entries(2)),
+        (Target::Shift(7), "10:0", Effect::Skips(entries(3)), entries(7)),
+        (Target::Shift(i64::MAX), "10:1", Effect::Skips(entries(4)), entries(8)),
+        (Target::Shift(i64::MIN), "7:-1", Effect::Replays(entries(6)), None),
+    ] {
+        let plan = server.plan(&target).unwrap();
+        let step = &plan.steps[0];
+        assert_eq!(
+            (step.to.place().unwrap().text.as_str(), step.effect, step.deletes),
+            (to, effect, deletes)
+        );
+        assert_eq!(plan.keeper.is_some(), deletes.is_some());
+        assert!(
+            matches!(&plan.undo, Undo::Partial(lost) if lost.ends_with("4 entries come again")),
+            "{plan:?}"
+        );
+    }
+    assert!(server.plan(&place("9:2")).unwrap().notes[0].ends_with("after the target: 2 entries come again"));
+    assert!(server.plan(&Target::Shift(-3)).unwrap().notes[0].contains("only 2 entries before"));
+    assert_eq!(server.cursor("7:1").plan(&Target::Latest).unwrap().undo, Undo::Exact);
+    assert!(server.plan(&place("7:2")).unwrap().is_void());
+}
+
+#[test]
+fn a_place_from_which_pulsar_would_go_elsewhere_is_refused() {
+    let server = Server::new();
+    for (text, says) in [
+        ("10:3", "beyond the end"),
+        ("11:0", "beyond the end"),
+        ("3:0", "before the oldest entry of o-partition-0 (7:0)"),
+        ("7:5", "the next one is 9:0"),
+        ("8:1", "use --lane o-partition-1"),
+        ("7", "expected LEDGER:ENTRY"),
+    ] {
+        let words = server.plan(&place(text)).unwrap_err().words;
+        assert!(words.contains(says), "{words}");
+    }
+    let both = server.open("t/n/o/s").plan(&server.reader(), &place("9:1")).unwrap_err();
+    assert!(both.words.ends_with("use --lane o-partition-0"), "{both}");
+}
+
+#[test]
+fn latest_is_the_end_that_the_user_saw() {
+    let server = Server::new();
+    let reader = server.reader();
+    server.set("/o-partition-0/internalStats", &["lastConfirmedEntry"], json!("10:3"));
+    let plan = server.open("t/n/o/s").plan(&reader, &Target::Latest).unwrap();
+    assert_eq!((plan.steps[0].to.to_string(), plan.changes().count()), ("after 10:1".to_owned(), 1));
+}
+
+#[test]
+fn a_restore_says_what_comes_again_and_refuses_what_is_gone() {
+    let server = Server::new();
+    let saved = Target::Saved(Saved::of(&server.reader()));
+    assert!(server.plan(&saved).unwrap().is_void());
+    let plan = server.cursor("10:1").plan(&saved).unwrap();
+    assert_eq!(plan.steps[0].effect, Effect::Replays(entries(8)));
+    assert!(plan.notes[0].ends_with("cannot be set: 4 entries come again"), "{plan:?}");
+    server.set("/o-partition-0/internalStats", &["ledgers"], json!([{ "ledgerId": 10, "entries": 0 }]));
+    let words = server.plan(&saved).unwrap_err().words;
+    assert!(
+        words.contains("deleted the entries of o-partition-0 between") && words.contains("use earliest"),
+        "{words}"
+    );
+}
+
+#[test]
+fn a_restore_creates_a_deleted_subscription() {
+    let server = Server::new();
+    let saved = Target::Saved(Saved::of(&server.stat("isReplicated", json!(true)).reader()));
+    server.unsubscribe(0).unsubscribe(1);
+    server.set("/o-partition-0/internalStats", &["ledgers"], json!([{ "ledgerId": 10, "entries": 0 }]));
+    let (mut adapter, absent) = (server.open("t/n/o/s"), Reader::absent(&server.address("t/n/o/s")));
+    let plan = adapter.plan(&absent, &saved).unwrap();
+    assert!(plan.notes[0].ends_with("and 10:0, so the subscription goes on there"), "{plan:?}");
+    adapter.apply(&absent, &saved, &plan).unwrap();
+    assert_eq!(
+        server.changes().iter().map(|line| line.split_once(" {").unwrap().0).collect::<Vec<_>>(),
+        [0, 1].map(|index| format!("PUT /o-partition-{index}/subscription/s?replicated=true"))
+    );
+    server.set("/o-partition-1/stats", &["topicCreationTimeStamp"], json!(7));
+    assert!(adapter.plan(&absent, &saved).unwrap_err().words.contains("o-partition-1 was replaced"));
+}
+
+#[test]
+fn a_signal_ends_a_move_and_a_failure_leaves_no_part_of_a_keeper() {
+    let server = Server::new();
+    let (mut adapter, reader) = (server.open("t/n/o/s"), server.reader());
+    server.set(&format!("/o-partition-1/subscription/{KEEPER}"), &[], json!(404));
+    assert!(adapter.keep(&reader, KEEPER).is_err());
+    let methods = server.changes().into_iter().map(|line| line.split_once("/sub").unwrap().0.to_owned());
+    let expected =
+        ["PUT /o-partition-0", "PUT /o-partition-1", "DELETE /o-partition-0", "DELETE /o-partition-1"];
+    assert_eq!(Vec::from_iter(methods), expected);
+    let plan = adapter.plan(&reader, &Target::Earliest).unwrap();
+    server.context.stop.set();
+    assert!(adapter.apply(&reader, &Target::Earliest, &plan).unwrap_err().words.starts_with("interrupted"));
+    assert_eq!(adapter.release().unwrap_err().cause, Cause::Invalid);
+    assert_eq!(server.changes().len(), expected.len());
+    assert_eq!(server.open(&format!("t/n/o/{KEEPER}")).release(), Ok(()));
+}
+
+#[test]
+fn losses_and_their_approach_are_found() {
+    let server = Server::new();
+    server.set("/o/messageTTL", &[], json!(240)).stat("earliestMsgPublishTimeInBacklog", server.ago(1));
+    assert!(server.plan(&Target::Earliest).unwrap().notes[0].contains("messageTTL"));
+    server.stat("earliestMsgPublishTimeInBacklog", server.ago(3));
+    assert_eq!(server.findings(), [("shrinking-margin", Severity::Warning)]);
+    assert_eq!(
+        Server::new().stat("totalMsgExpired", json!(5)).findings(),
+        [("records-expired", Severity::Critical)]
+    );
+    let unkept = [("nobody-keeps-records", Severity::Warning)];
+    assert_eq!(Server::new().unsubscribe(1).findings(), unkept);
+    assert_eq!(Server::new().unsubscribe(0).unsubscribe(1).findings(), unkept);
+}
+
+#[test]
+fn a_quota_drops_entries_or_stops_producers() {
+    let with = |limit: u64, policy: &str| {
+        let quota = json!({ "limitSize": limit, "limitTime": -1, "policy": policy });
+        Server::new().set("/o/backlogQuotaMap", &["destination_storage"], quota).findings()
+    };
+    assert_eq!(with(1000, "producer_exception"), []);
+    assert_eq!(with(300, "producer_exception"), [("backlog-quota", Severity::Warning)]);
+    assert_eq!(with(200, "producer_request_hold"), [("backlog-quota", Severity::Critical)]);
+    let evicting = [("backlog-quota", Severity::Notice), ("shrinking-margin", Severity::Warning)];
+    assert_eq!(with(300, "consumer_backlog_eviction"), evicting);
+}
+
+#[test]
+fn an_older_version_has_the_expiry_only_for_the_namespace() {
+    let server = Server::new();
+    server.set("/o/subscriptionExpirationTime", &[], json!(404));
+    server.set("/admin/v2/namespaces/t/n/subscriptionExpirationTime", &[], json!(60));
+    assert_eq!(server.findings(), [("near-expiry", Severity::Notice)]);
+    assert_eq!(server.stat("lastConsumedFlowTimestamp", server.ago(1)).findings(), []);
+    let late = server.stat("lastConsumedFlowTimestamp", server.ago(50));
+    assert_eq!(late.findings(), [("near-expiry", Severity::Warning)]);
+    assert_eq!(server.stat("isReplicated", json!(true)).findings(), []);
+}
+
+#[test]
+fn holes_are_found_when_they_are_many_or_old() {
+    let limit = ["managedLedgerMaxUnackedRangesToPersist"];
+    let many = Server::new().set("/admin/v2/brokers/configuration/runtime", &limit, json!("4")).findings();
+    assert_eq!(many, [("too-many-holes", Severity::Warning)]);
+    let stuck = [("stuck-hole", Severity::Warning)];
+    assert_eq!(Server::new().stat("blockedSubscriptionOnUnackedMsgs", json!(true)).findings(), stuck);
+
+    let server = Server::new();
+    let consumer = json!({ "consumerName": "c", "address": "/127.0.0.1:5", "connectedSince": "2020-12-26T23:20:32.115863105Z" });
+    server.stat("consumers", json!([consumer])).stat("lastAckedTimestamp", server.ago(0));
+    assert_eq!(
+        server.reader().activity,
+        Activity::Active(r#"the consumer "c" at 127.0.0.1:5 reads it"#.to_owned())
+    );
+    assert_eq!(server.stat("earliestMsgPublishTimeInBacklog", server.ago(1)).findings(), []);
+    assert_eq!(server.stat("earliestMsgPublishTimeInBacklog", server.ago(11)).findings(), stuck);
+    assert_eq!(server.stat("msgDelayed", json!(1)).findings(), []);
+}
