@@ -6,10 +6,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use milepost_client::{Address, ClientError, Cluster, Options};
+use milepost_client::{Address, ClientError, Cluster, Options, Stop};
 
 use crate::failure::{Failure, say};
 use crate::interrupt;
+use crate::pipeline::{Pipeline, is_kafka, is_other_system};
 use crate::quote;
 use crate::settings::{self, ClientSettings, Properties};
 
@@ -24,16 +25,17 @@ pub(crate) const RECORDED_VARIABLE: &str = "MILEPOST_RECORDED";
 /// The environment variables of the client commands. `serve` must not take them for settings.
 pub(crate) const CLIENT_VARIABLES: [&str; 5] =
     [BOOTSTRAP_VARIABLE, CONTROL_VARIABLE, PROFILE_VARIABLE, RECORDED_VARIABLE, SNAPSHOTS_VARIABLE];
-const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:9092";
+pub(crate) const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:9092";
 /// Above these flags in the help.
 const HEADING: &str = "Connection options";
 
 /// The flags that select a cluster and how to connect to it.
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub(crate) struct ClusterFlags {
     /// Brokers to connect to, comma-separated [env: MILEPOST_BOOTSTRAP] [default: 127.0.0.1:9092]
     ///
-    /// The environment variable has no effect if --profile or --client-config names the brokers.
+    /// The environment variable has no effect if --profile or --client-config names the brokers. Commands that take addresses of other
+    /// systems also take one here; a name is then the rest of its path.
     #[arg(long, short, value_name = "HOST:PORT", help_heading = HEADING, hide_short_help = true)]
     bootstrap: Option<String>,
     /// Use this profile of ~/.config/milepost/config.toml [env: MILEPOST_PROFILE]
@@ -73,6 +75,11 @@ impl ClusterFlags {
 
     /// As [`ClusterFlags::connect`], with another default for `--timeout`.
     pub(crate) fn connect_for_steps_of(&self, timeout: Duration) -> Result<Cluster, Failure> {
+        self.connect_until(timeout, interrupt::catch()?)
+    }
+
+    /// As [`ClusterFlags::connect_for_steps_of`], for a caller that handles signals itself.
+    pub(crate) fn connect_until(&self, timeout: Duration, stop: Stop) -> Result<Cluster, Failure> {
         let profile = self.named_profile();
         let settings = ClientSettings::of(self.file_settings(profile.as_deref())?)?;
         // A profile must name its own cluster, not that of the environment.
@@ -81,9 +88,11 @@ impl ClusterFlags {
                 "profile {name:?} does not set bootstrap.servers; set it there, or use --bootstrap"
             )));
         }
-        let variable = std::env::var(BOOTSTRAP_VARIABLE).ok().filter(|value| !value.is_empty());
-        let bootstrap = self.bootstrap.clone().or(settings.bootstrap).or(variable);
+        let bootstrap = self.bootstrap.clone().or(settings.bootstrap).or_else(bootstrap_variable);
         let bootstrap = bootstrap.as_deref().unwrap_or(DEFAULT_BOOTSTRAP);
+        if is_other_system(bootstrap) {
+            return Err(only_kafka(bootstrap));
+        }
         if settings.security.tls.is_none() && names_tls(bootstrap) {
             say(
                 "this connection is not encrypted, although the address names TLS; set security.protocol=SSL or SASL_SSL in a \
@@ -91,7 +100,6 @@ impl ClusterFlags {
             );
         }
         let bootstrap = Address::parse_list(bootstrap)?;
-        let stop = interrupt::catch()?;
         let defaults = Options::default();
         let timeout = self.timeout.unwrap_or(timeout);
         let options = Options {
@@ -103,6 +111,69 @@ impl ClusterFlags {
             ..defaults
         };
         log_in(bootstrap, options).map_err(unconnected)
+    }
+
+    /// For a command that knows only Kafka: turns names of the form `kafka://HOST/GROUP` into groups of that cluster, and refuses other
+    /// addresses.
+    pub(crate) fn localise(&mut self, names: &mut [String]) -> Result<(), Failure> {
+        if !names.iter().any(|name| crate::pipeline::is_address(name)) {
+            return Ok(());
+        }
+        let mut cluster: Option<Self> = None;
+        for name in names {
+            let Some(pipeline) = Pipeline::of(self, std::slice::from_ref(name))? else { continue };
+            let address = &pipeline.addresses[0];
+            if !is_kafka(address) {
+                return Err(only_kafka(name));
+            }
+            let flags = pipeline.kafka_flags(address);
+            if address.path.is_empty()
+                || cluster.as_ref().is_some_and(|other| other.bootstrap != flags.bootstrap)
+            {
+                return Err(Failure::Usage(format!(
+                    "{address}: expected kafka://HOST/GROUP, with the same cluster for all groups"
+                )));
+            }
+            (*name, cluster) = (address.name().to_owned(), Some(flags));
+        }
+        if let Some(cluster) = cluster {
+            *self = cluster;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn bootstrap(&self) -> Option<&str> {
+        self.bootstrap.as_deref()
+    }
+
+    pub(crate) fn with_bootstrap(&self, bootstrap: Option<String>) -> Self {
+        Self { bootstrap, ..self.clone() }
+    }
+
+    pub(crate) fn timeout(&self) -> Option<Duration> {
+        self.timeout
+    }
+
+    /// Whether the command line itself names a profile.
+    pub(crate) fn has_profile(&self) -> bool {
+        self.profile.is_some()
+    }
+
+    /// The brokers in the profile or the file of settings.
+    pub(crate) fn brokers_in_file(&self) -> Result<Option<String>, Failure> {
+        settings::brokers(self.file_settings(self.named_profile().as_deref())?)
+    }
+
+    /// The variable for `--bootstrap`, if neither a profile nor a file names a cluster.
+    pub(crate) fn variable_without_file(&self) -> Result<Option<String>, Failure> {
+        let Some(variable) = bootstrap_variable().filter(|_| !self.has_profile()) else { return Ok(None) };
+        Ok(self.brokers_in_file()?.is_none().then_some(variable))
+    }
+
+    /// The Kafka brokers that the user has named in any way.
+    pub(crate) fn named_brokers(&self) -> Result<Option<String>, Failure> {
+        let all = [self.bootstrap.clone(), self.brokers_in_file()?, self.variable_without_file()?];
+        Ok(all.into_iter().flatten().find(|bootstrap| !is_other_system(bootstrap)))
     }
 
     /// The flags that select the cluster, for another command line.
@@ -118,10 +189,15 @@ impl ClusterFlags {
 
     /// A setting of the profile, if there is one.
     pub(crate) fn profile_setting(&self, name: &str) -> Result<Option<String>, Failure> {
+        Ok(self.profile_settings()?.remove(name))
+    }
+
+    /// All settings of the profile.
+    pub(crate) fn profile_settings(&self) -> Result<Properties, Failure> {
         if self.client_config.is_some() {
-            return Ok(None);
+            return Ok(Properties::new());
         }
-        Ok(self.file_settings(self.named_profile().as_deref())?.remove(name))
+        self.file_settings(self.named_profile().as_deref())
     }
 
     /// The name of the profile to use, if any. The profile of the environment counts only if nothing else names the
@@ -157,6 +233,18 @@ fn log_in(bootstrap: Vec<Address>, mut options: Options) -> Result<Cluster, Clie
         }
         result => result,
     }
+}
+
+fn bootstrap_variable() -> Option<String> {
+    std::env::var(BOOTSTRAP_VARIABLE).ok().filter(|value| !value.is_empty())
+}
+
+/// The rest of the address is not repeated: nothing has checked it for a password.
+fn only_kafka(address: &str) -> Failure {
+    let scheme = address.split("://").next().unwrap_or_default();
+    Failure::Usage(format!(
+        "this command works only with Kafka, not with {scheme}://; `milepost group describe` takes any address"
+    ))
 }
 
 /// Adds what to do next if no server listens on an address of this machine.

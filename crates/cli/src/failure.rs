@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use milepost_admin::{Cause, Reason};
 use milepost_client::ClientError;
 use milepost_doctor::Severity;
+use milepost_positions::Problem;
 
 use crate::exit_code;
 use crate::visible::{visible, visible_lines};
@@ -49,7 +50,37 @@ impl From<Reason> for Failure {
     }
 }
 
+impl From<Problem> for Failure {
+    fn from(problem: Problem) -> Self {
+        use milepost_positions::Cause;
+        match problem.cause {
+            Cause::Invalid => Self::Usage(problem.words),
+            Cause::Unreachable => Self::Unreachable(problem.words),
+            Cause::Denied | Cause::NotFound | Cause::Other => Self::Failed(problem.words),
+        }
+    }
+}
+
 impl Failure {
+    /// As [`Failure::of_some`], for the problems of other systems.
+    pub(crate) fn of_problems(mut problems: Vec<Problem>) -> Result<(), Self> {
+        let last = problems.pop();
+        problems.iter().for_each(|problem| say(&problem.words));
+        last.map_or(Ok(()), |problem| Err(problem.into()))
+    }
+
+    /// The failure as one of several problems.
+    pub(crate) fn into_problem(self) -> Problem {
+        match self {
+            Self::Usage(words) => Problem::invalid(words),
+            Self::Unreachable(words) => Problem::unreachable(words),
+            Self::Failed(words) | Self::NotChecked(words) => Problem::other(words),
+            Self::Found(_) | Self::Stopped | Self::NobodyReads => {
+                Problem::other("the command was interrupted")
+            }
+        }
+    }
+
     /// Reports every error. The last one decides the exit code.
     pub(crate) fn of_some(refused: Vec<ClientError>) -> Result<(), Self> {
         let mut outcome = Ok(());

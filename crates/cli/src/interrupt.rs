@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::time::{Duration, Instant};
 
 use milepost_client::Stop;
 use signal_hook::consts::{SIGINT, SIGTERM};
@@ -23,4 +24,13 @@ pub(crate) fn catch() -> Result<Stop, Failure> {
         .map_err(|error| Failure::Failed(format!("cannot handle signals: {error}")))?;
     }
     Ok(Stop::watching(flag))
+}
+
+/// Waits for that moment. Returns false if a signal comes first.
+pub(crate) fn pause_until(until: Instant, stop: &Stop) -> bool {
+    const SLICE: Duration = Duration::from_millis(50);
+    while let Some(left) = until.checked_duration_since(Instant::now()).filter(|_| !stop.is_set()) {
+        std::thread::sleep(left.min(SLICE));
+    }
+    !stop.is_set()
 }

@@ -24,6 +24,7 @@ mod other_tools;
 mod output;
 mod palette;
 mod paths;
+mod pipeline;
 mod private_server;
 mod progress;
 mod quote;
@@ -101,7 +102,7 @@ enum Command {
     #[command(subcommand)]
     Topic(commands::topic::Topic),
     /// Inspect consumer groups, and change their committed offsets
-    #[command(subcommand)]
+    #[command(subcommand, after_long_help = commands::group::ADDRESS_HELP)]
     Group(commands::group::Group),
     /// Read the log of committed offsets
     ///
@@ -158,7 +159,7 @@ pub fn main() -> ExitCode {
         Command::Check(check) => failure::exit(commands::check::run(&check)),
         Command::Cluster(command) => failure::exit(commands::cluster::run(&command)),
         Command::Topic(topic) => failure::exit(commands::topic::run(&topic)),
-        Command::Group(group) => failure::exit(commands::group::run(&group)),
+        Command::Group(mut group) => failure::exit(commands::group::run(&mut group)),
         Command::Offsets(offsets) => failure::exit(commands::offsets::run(&offsets)),
         Command::Doctor(doctor) => failure::exit(commands::doctor::run(&doctor)),
         Command::Exporter(exporter) => failure::exit(commands::exporter::run(&exporter)),

@@ -129,6 +129,12 @@ impl Address {
         format!("{system}://{}", self.hosts.to_ascii_lowercase())
     }
 
+    /// What it names, without the user and the options: `pulsar://broker:8080/shop/`.
+    #[must_use]
+    pub fn key(&self) -> String {
+        self.path.iter().fold(self.server() + "/", |key, name| key + &Self::encoded(name) + "/")
+    }
+
     /// Whether it names the same as `other`, or something below that. Users and options do not count.
     #[must_use]
     pub fn is_within(&self, other: &Self) -> bool {

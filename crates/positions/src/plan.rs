@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 use milepost_model::Timestamp;
 
-use crate::{Activity, Measure, Position, Problem, Reader, Saved, Standing};
+use crate::{Activity, Measure, Position, Problem, Reader, Saved, SavedLane, Standing};
 
 /// Where a reader goes on.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -173,6 +173,19 @@ impl Plan {
             }
             _ => Ok(()),
         }
+    }
+
+    /// The positions that the plan writes, so that a restore can finish an interrupted move.
+    #[must_use]
+    pub fn targets(&self, reader: &Reader) -> Saved {
+        let lane = |step: &Step| SavedLane {
+            name: step.lane.clone(),
+            source: reader.lane(&step.lane).and_then(|lane| lane.source.clone()),
+            position: step.to.clone(),
+            done: Vec::new(),
+            native: serde_json::Value::Null,
+        };
+        Saved { lanes: self.changes().map(lane).collect(), is_partial: true, ..Saved::of(reader) }
     }
 
     /// The first lane of the plan that is no longer where the plan found it.

@@ -250,6 +250,17 @@ pub enum Loss {
     Position,
 }
 
+impl Loss {
+    /// Its name in JSON and labels.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Records => "records",
+            Self::Position => "position",
+        }
+    }
+}
+
 /// Fields that only one system has, as a JSON object. Output and snapshots contain them, so they hold no secret.
 ///
 /// It is kept as text, which takes a tenth of the memory of a tree.

@@ -67,8 +67,13 @@ impl Saved {
             done: Vec::new(),
             native: Value::Null,
         });
-        let address = reader.address.clone();
-        Self { address, lanes: lanes.collect(), is_partial: false, keeper: None, native: Value::Null }
+        Self::of_lanes(&reader.address, lanes.collect())
+    }
+
+    /// A reader of which only these lanes are known, which are all that it had.
+    #[must_use]
+    pub fn of_lanes(address: &Address, lanes: Vec<SavedLane>) -> Self {
+        Self { address: address.clone(), lanes, is_partial: false, keeper: None, native: Value::Null }
     }
 
     /// The lane with this name.

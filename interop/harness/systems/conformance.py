@@ -28,6 +28,8 @@ class Rig(abc.ABC):
     parent: str
     # An address of a reader that does not exist.
     absent: str
+    # Whether the recorder polls the system. Kafka has a log of its commits.
+    is_polled = True
 
     @abc.abstractmethod
     def produce(self, count: int) -> None:
@@ -130,11 +132,11 @@ class Suite:
     def moves(self, rig: MovableRig) -> None:
         """The client finds each record as the plan said, after a move and after its undo."""
         before = self.position()
-        reset = ("group", "reset", rig.address, rig.target(SKIPPED_TO), "--format", "json")
+        reset = ["group", "reset", rig.address, rig.target(SKIPPED_TO), "--format", "json"]
         if rig.undo == "impossible":
             ran = self.cli.run(*reset, "--yes")
             assert ran.code == 1 and "--irreversible" in ran.err, ran
-            reset += ("--irreversible",)  # type: ignore[assignment]
+            reset.append("--irreversible")
         [plan] = self.cli.run(*reset, "--dry-run").json()["readers"]
         assert (plan["undo"], plan["keeper"] is not None) == (rig.undo, rig.has_keeper), plan
         assert plan["steps"][0]["effect"] in ("skips", "changes") and self.position() == before, plan
@@ -150,6 +152,13 @@ class Suite:
             assert not [one for one in self.listed() if one["is_keeper"]]
             assert rig.consume(RECORDS - READ) == list(range(READ + 1, RECORDS + 1))
 
+    def records(self) -> None:
+        recorder = self.cli.start("record", self.rig.address, "--poll-interval", "1", "--sample-interval", "1")
+        history = ("group", "history", self.rig.address, "--format", "json")
+        wait_until(lambda: '"progress"' in self.cli.run(*history).out, "the recorder stored no position", 0.5)
+        assert recorder.stop().code == 0
+        assert self.cli.run(*history).json()["events"][-1]["lanes"][0]["new"] == self.position()
+
     def run(self) -> None:
         rig = self.rig
         rig.produce(RECORDS)
@@ -158,11 +167,8 @@ class Suite:
         self.errors()
         self.cli.run("group", "snapshot", "create", rig.address, "--name", "conformance").ok()
         assert self.cli.run("group", "snapshot", "diff", "conformance", "--format", "json").json()["differences"] == []
-        recorder = self.cli.start("record", rig.address, "--poll-interval", "1", "--sample-interval", "1")
-        history = ("group", "history", rig.address, "--format", "json")
-        wait_until(lambda: '"progress"' in self.cli.run(*history).out, "the recorder stored no position", 0.5)
-        assert recorder.stop().code == 0
-        assert self.cli.run(*history).json()["events"][-1]["lanes"][0]["new"] == self.position()
+        if rig.is_polled:
+            self.records()
         if isinstance(rig, MovableRig):
             self.refusals(rig)
             self.moves(rig)

@@ -41,13 +41,20 @@ pub fn read(path: &Path) -> Result<OffsetFile, String> {
     parse(&mut std::io::BufReader::new(file)).map_err(|why| format!("{}: {why}", path.display()))
 }
 
+fn of_groups(snapshot: Snapshot) -> Result<OffsetFile, String> {
+    if snapshot.readers.is_empty() {
+        return Ok(OffsetFile::Snapshot(snapshot));
+    }
+    Err("this is a snapshot of addresses; use group snapshot restore".to_owned())
+}
+
 /// Our own format has lines that begin with a brace. There may be many, so they are read one by one.
 fn parse(input: &mut dyn BufRead) -> Result<OffsetFile, String> {
     let begin = input.fill_buf().map_err(|error| error.to_string())?;
     let mark = if begin.starts_with(MARK) { MARK.len() } else { 0 };
     if begin[mark..].trim_ascii_start().starts_with(b"{") {
         input.consume(mark);
-        return snapshot::read(input).map(OffsetFile::Snapshot);
+        return of_groups(snapshot::read(input)?);
     }
     let text = text::decode(&read_bounded(input, FILE_BYTES_MAX)?)?;
     let mut begin = text.as_str();
@@ -59,7 +66,7 @@ fn parse(input: &mut dyn BufRead) -> Result<OffsetFile, String> {
         return Err("the file is empty".to_owned());
     }
     if first.trim_start().starts_with('{') {
-        return snapshot::read(&mut begin.as_bytes()).map(OffsetFile::Snapshot);
+        return of_groups(snapshot::read(&mut begin.as_bytes())?);
     }
     match kafka_csv::separator(begin) {
         Some(separator) => apart(kafka_csv::read(&text, separator)?),

@@ -8,6 +8,7 @@ mod gaps;
 pub mod kept;
 pub mod load;
 pub mod offsets_log;
+pub mod polled;
 pub mod recording;
 #[cfg(test)]
 pub(crate) mod tests;

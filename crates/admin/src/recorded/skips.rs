@@ -55,7 +55,7 @@ pub(super) fn without_confirmed<'a>(
 ) -> Vec<Skip<'a>> {
     let events = by_group(history, &skips);
     let mut confirmed = BTreeSet::new();
-    for Snapshot { header, rows } in snapshots {
+    for Snapshot { header, rows, .. } in snapshots {
         for row in rows {
             let (Some((group, events)), Some(saved)) = (events.get_key_value(row.group.as_str()), row.place)
             else {

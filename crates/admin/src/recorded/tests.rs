@@ -169,7 +169,11 @@ fn saved(second: i64, offset: Option<i64>) -> Snapshot {
         record_time: None,
     };
     let rows = vec![Row { group: "g".to_owned(), place: Some(place), ..Row::default() }];
-    Snapshot { header: Header { created: Timestamp(second * 1000), ..Header::default() }, rows }
+    Snapshot {
+        header: Header { created: Timestamp(second * 1000), ..Header::default() },
+        rows,
+        readers: Vec::new(),
+    }
 }
 
 #[test]

@@ -64,7 +64,7 @@ pub fn capture(
 ) -> Result<Capture, ClientError> {
     let mut unreadable: BTreeMap<TopicPartition, Reason> = BTreeMap::new();
     let mut hidden = None;
-    let mut snapshot = Snapshot { header, rows: Vec::new() };
+    let mut snapshot = Snapshot { header, ..Snapshot::default() };
     let mut lacking = Vec::new();
     for part in groups.chunks(GROUPS_AT_ONCE) {
         let gathered = collect::groups(cluster, part, Detail::Times(snapshot.header.created))?;

@@ -81,7 +81,7 @@ mod tests {
             captured: Captured::Group,
             ..Row::default()
         };
-        Snapshot { header: Header::default(), rows: places.iter().map(row).collect() }
+        Snapshot { header: Header::default(), rows: places.iter().map(row).collect(), readers: Vec::new() }
     }
 
     #[test]

@@ -1,4 +1,5 @@
-//! The file format: a header in the first line, then one line for each partition of each group. Fields are only ever added.
+//! The file format: a header in the first line, then one line for each partition of each group. In version 2, each line is a reader
+//! that an address names instead. Fields are only ever added.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, Write};
@@ -12,8 +13,12 @@ use super::{Captured, Header, Place, Row, Snapshot};
 
 /// The name of the format, in the first line.
 pub const FORMAT: &str = "milepost-offsets";
-/// The version of the format. Files of other versions are refused.
+/// The version of a file with the rows of groups.
 pub const VERSION: u32 = 1;
+/// The version of a file with readers.
+const READERS_VERSION: u32 = 2;
+/// The maximum length of a line with a reader, which has all its lanes and holes.
+const READER_BYTES_MAX: u64 = 256 << 20;
 /// The maximum length of a line. It must have space for the largest metadata that brokers accept.
 const LINE_BYTES_MAX: u64 = 1 << 20;
 /// The maximum size of a file: the maximum number of rows, with names of the usual length.
@@ -74,7 +79,7 @@ pub fn write(out: &mut dyn Write, snapshot: &Snapshot) -> io::Result<()> {
     let Header { name, label, created, cluster_id } = &snapshot.header;
     let header = HeaderLine {
         format: FORMAT.to_owned(),
-        version: VERSION,
+        version: if snapshot.readers.is_empty() { VERSION } else { READERS_VERSION },
         name: name.clone(),
         label: label.clone(),
         created_ms: created.0,
@@ -83,6 +88,16 @@ pub fn write(out: &mut dyn Write, snapshot: &Snapshot) -> io::Result<()> {
     writeln!(out, "{}", serde_json::to_string(&header)?)?;
     for row in &snapshot.rows {
         writeln!(out, "{}", serde_json::to_string(&line_of(row, cluster_id.as_ref()))?)?;
+    }
+    for reader in &snapshot.readers {
+        let line = serde_json::to_string(reader)?;
+        if line.len() as u64 >= READER_BYTES_MAX - 1 {
+            return Err(io::Error::other(format!(
+                "{} needs more than {READER_BYTES_MAX} bytes",
+                reader.address
+            )));
+        }
+        writeln!(out, "{line}")?;
     }
     Ok(())
 }
@@ -116,30 +131,37 @@ fn line_of(row: &Row, cluster_id: Option<&String>) -> RowLine {
 /// A description of the problem, with the line number.
 pub fn read(input: &mut dyn BufRead) -> Result<Snapshot, String> {
     let mut line = String::new();
-    if !next_line(input, &mut line, 1)? {
+    if !next_line(input, &mut line, 1, LINE_BYTES_MAX)? {
         return Err("the file is empty".to_owned());
     }
     let header: HeaderLine =
         serde_json::from_str(&line).map_err(|error| format!("line 1: invalid snapshot header: {error}"))?;
-    if header.format != FORMAT || header.version != VERSION {
+    if header.format != FORMAT || ![VERSION, READERS_VERSION].contains(&header.version) {
         let (format, version) = (header.format, header.version);
-        return Err(format!("line 1: unsupported format {format} {version}; expected {FORMAT} {VERSION}"));
+        return Err(format!(
+            "line 1: unsupported format {format} {version}; expected {FORMAT} {VERSION} or {READERS_VERSION}"
+        ));
     }
+    let has_readers = header.version == READERS_VERSION;
     let HeaderLine { name, label, created_ms, cluster_id, .. } = header;
     let header = Header { name, label, created: Timestamp(created_ms), cluster_id };
-    let mut snapshot = Snapshot { header, rows: Vec::new() };
+    let mut snapshot = Snapshot { header, ..Snapshot::default() };
     let (mut number, mut size_bytes) = (2, 0);
-    while next_line(input, &mut line, number)? {
+    while next_line(input, &mut line, number, if has_readers { READER_BYTES_MAX } else { LINE_BYTES_MAX })? {
         size_bytes += line.len() as u64;
         if size_bytes > FILE_BYTES_MAX {
             return Err(format!("the file is too large; the limit is {FILE_BYTES_MAX} bytes"));
         }
-        if !line.trim().is_empty() {
+        if has_readers && !line.trim().is_empty() {
+            snapshot
+                .readers
+                .push(serde_json::from_str(&line).map_err(|error| format!("line {number}: {error}"))?);
+        } else if !line.trim().is_empty() {
             let row: RowLine =
                 serde_json::from_str(&line).map_err(|error| format!("line {number}: {error}"))?;
             snapshot.rows.push(row_of(row).map_err(|error| format!("line {number}: {error}"))?);
         }
-        if snapshot.rows.len() > ROWS_MAX {
+        if snapshot.rows.len() + snapshot.readers.len() > ROWS_MAX {
             return Err(format!("the file has too many rows; the limit is {ROWS_MAX}"));
         }
         number += 1;
@@ -149,15 +171,20 @@ pub fn read(input: &mut dyn BufRead) -> Result<Snapshot, String> {
 }
 
 /// Reads the next line. Returns whether there was one.
-fn next_line(input: &mut dyn BufRead, line: &mut String, number: usize) -> Result<bool, String> {
+fn next_line(
+    input: &mut dyn BufRead,
+    line: &mut String,
+    number: usize,
+    bytes_max: u64,
+) -> Result<bool, String> {
     line.clear();
-    let read = io::Read::take(&mut *input, LINE_BYTES_MAX)
+    let read = io::Read::take(&mut *input, bytes_max)
         .read_line(line)
         .map_err(|error| format!("line {number}: {error}"))?;
-    match u64::try_from(read) {
-        Ok(LINE_BYTES_MAX) => Err(format!("line {number} is too long; the limit is {LINE_BYTES_MAX} bytes")),
-        _ => Ok(read > 0),
+    if read as u64 == bytes_max {
+        return Err(format!("line {number} is too long; the limit is {bytes_max} bytes"));
     }
+    Ok(read > 0)
 }
 
 fn row_of(line: RowLine) -> Result<Row, String> {

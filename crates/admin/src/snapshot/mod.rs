@@ -84,6 +84,8 @@ pub struct Snapshot {
     pub header: Header,
     /// The rows, by group and partition.
     pub rows: Vec<Row>,
+    /// The readers that were named by addresses. A snapshot has these, or rows.
+    pub readers: Vec<milepost_positions::Saved>,
 }
 
 impl Row {

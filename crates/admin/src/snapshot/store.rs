@@ -129,7 +129,7 @@ impl Store {
     /// If the folder cannot be read.
     pub fn list(&self) -> Result<Vec<Kept>, StoreError> {
         let kept = |name: String| {
-            let found = self.load(&name).map(|one| (one.header, one.rows.len()));
+            let found = self.load(&name).map(|one| (one.header, one.rows.len() + one.readers.len()));
             (name, found)
         };
         Ok(self.names()?.into_iter().map(kept).collect())
@@ -185,7 +185,7 @@ mod tests {
     use super::*;
 
     fn named(name: &str) -> Snapshot {
-        Snapshot { header: Header { name: name.to_owned(), ..Header::default() }, rows: Vec::new() }
+        Snapshot { header: Header { name: name.to_owned(), ..Header::default() }, ..Snapshot::default() }
     }
 
     #[test]

@@ -11,16 +11,20 @@ use milepost_admin::time::{parse_span_ms, write_time};
 use milepost_admin::{few, shown_name};
 use milepost_client::{ClientError, Cluster};
 use milepost_history::{Event, Move, Position};
-use milepost_model::Now;
+use milepost_model::{Now, Timestamp};
+use milepost_positions::Effort;
 
 use crate::cluster_flags::{ClusterFlags, Format, parse_seconds};
+use crate::documents::positions::past::Event as PolledEvent;
 use crate::documents::record::RecordedEvent;
-use crate::failure::{Failure, say};
+use crate::failure::{Failure, say, say_few};
+use crate::pipeline::{Looker, Pipeline, Recorder, RecorderOptions, is_kafka};
 use crate::recorded::{self, RecordedFlags, default_folder};
 use crate::visible::visible;
-use crate::{clock, output};
+use crate::{clock, interrupt, output};
 
 const HEADING: &str = "Recording options";
+const NO_HOME: &str = "cannot find the folder of the history: HOME is not set; use --recorded";
 const HOUR_MS: i64 = 3_600_000;
 /// A restart needs the coarse samples of more than a day.
 const RETENTION_HOURS_MIN: i64 = 48;
@@ -30,6 +34,9 @@ const MEGABYTES_MIN: u64 = 100;
 /// The flags of `record`.
 #[derive(Debug, Args)]
 pub(crate) struct Record {
+    /// Addresses to poll [default: the Kafka cluster]
+    #[arg(value_name = "ADDRESS")]
+    addresses: Vec<String>,
     /// Output format
     #[arg(long, value_enum, default_value_t = Format::Text)]
     format: Format,
@@ -49,7 +56,9 @@ pub(super) struct RecordingFlags {
     /// Coarse samples are 60 times as far apart, and at most an hour.
     #[arg(long, value_name = "SECONDS", default_value = "60", value_parser = parse_interval, help_heading = HEADING, hide_short_help = true)]
     sample_interval: Duration,
-    /// Time between two polls, if __consumer_offsets is forbidden
+    /// Time between two polls
+    ///
+    /// The recorder polls other systems, and Kafka if __consumer_offsets is forbidden.
     #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = parse_interval, help_heading = HEADING, hide_short_help = true)]
     poll_interval: Duration,
     /// Keep events and coarse samples for this long
@@ -77,18 +86,36 @@ fn parse_retention<const HOURS_MIN: i64>(text: &str) -> Result<i64, String> {
 }
 
 impl RecordingFlags {
+    fn limits(&self) -> Limits {
+        Limits {
+            retention_ms: self.retention,
+            fine_retention_ms: self.fine_retention,
+            size_bytes: self.max_megabytes << 20,
+        }
+    }
+
+    /// The options for the histories of other systems.
+    pub(super) fn polled(
+        &self,
+        recorded: &RecordedFlags,
+        cluster: &ClusterFlags,
+    ) -> Result<RecorderOptions, Failure> {
+        let root = recorded.root(cluster)?.ok_or_else(|| Failure::Usage(NO_HOME.to_owned()))?;
+        Ok(RecorderOptions {
+            root,
+            limits: self.limits(),
+            sample_interval: self.sample_interval,
+            poll_interval: self.poll_interval,
+        })
+    }
+
     /// The options for the history that the user has named, or for the folder of the cluster.
     pub(super) fn options(&self, cluster: &mut Cluster, named: Option<Location>) -> Result<Options, Failure> {
         let metadata = cluster.metadata(Some(&[]))?;
         let location = named.or_else(|| default_folder(cluster_id(&metadata)).map(Location::Folder));
-        let no_home = "cannot find the folder of the history: HOME is not set; use --recorded";
         Ok(Options {
-            location: location.ok_or_else(|| Failure::Usage(no_home.to_owned()))?,
-            limits: Limits {
-                retention_ms: self.retention,
-                fine_retention_ms: self.fine_retention,
-                size_bytes: self.max_megabytes << 20,
-            },
+            location: location.ok_or_else(|| Failure::Usage(NO_HOME.to_owned()))?,
+            limits: self.limits(),
             interval: self.sample_interval,
             poll_interval: self.poll_interval,
         })
@@ -181,10 +208,99 @@ fn line(event: &Event) -> String {
 }
 
 pub(crate) fn run(record: &Record) -> Result<(), Failure> {
-    let named = record.recorded.named(&record.cluster)?;
-    let mut cluster = record.cluster.connect()?;
-    let options = record.recording.options(&mut cluster, named)?;
+    let Some(mut pipeline) = addresses(&record.cluster, &record.addresses)? else {
+        return follow(record, record.cluster.connect()?);
+    };
+    let kafka = pipeline.addresses.iter().filter(|address| is_kafka(address));
+    let mut clusters: Vec<ClusterFlags> = kafka.map(|address| pipeline.kafka_flags(address)).collect();
+    clusters.dedup_by(|one, other| one.bootstrap() == other.bootstrap());
+    pipeline.keep(|address| !is_kafka(address));
+    let looker = Looker::new(&pipeline)?;
+    let (pipeline, stop) = (&pipeline, &pipeline.stop);
+    // The first failure ends all recorders, so that a supervisor notices it.
+    let ending = |outcome: Result<(), Failure>| outcome.inspect_err(|_| stop.set());
+    std::thread::scope(|scope| {
+        let following = |flags| scope.spawn(move || ending(follow_when_reachable(record, flags, pipeline)));
+        let threads: Vec<_> = clusters.iter().map(following).collect();
+        let polled =
+            if pipeline.addresses.is_empty() { Ok(()) } else { ending(poll(record, pipeline, looker)) };
+        let joined = threads.into_iter().map(|thread| {
+            thread.join().unwrap_or_else(|_| Err(Failure::Failed("the recorder has failed".to_owned())))
+        });
+        joined.collect::<Vec<_>>().into_iter().fold(polled, Result::and)
+    })
+}
+
+/// The operands of a command that takes addresses, and no groups.
+pub(super) fn addresses(cluster: &ClusterFlags, names: &[String]) -> Result<Option<Pipeline>, Failure> {
+    match Pipeline::of(cluster, names)? {
+        None if !names.is_empty() => Err(Failure::Usage(
+            "this command takes only addresses such as nats://HOST; beside them, name a Kafka cluster as kafka://HOST, not with --bootstrap".to_owned(),
+        )),
+        pipeline => Ok(pipeline),
+    }
+}
+
+fn follow(record: &Record, mut cluster: Cluster) -> Result<(), Failure> {
+    let options = record.recording.options(&mut cluster, record.recorded.named(&record.cluster)?)?;
     let mut console = Console::new(Some(record.format));
     let recording = console.open(&mut cluster, &options)?;
     console.record(&mut cluster, recording, |_| {})
+}
+
+fn follow_when_reachable(record: &Record, flags: &ClusterFlags, pipeline: &Pipeline) -> Result<(), Failure> {
+    loop {
+        match flags
+            .connect_until(pipeline.timeout, pipeline.stop.clone())
+            .and_then(|cluster| follow(record, cluster))
+        {
+            Err(Failure::Unreachable(why)) => say(&why),
+            Err(Failure::Stopped) => return Ok(()),
+            outcome => return outcome,
+        }
+        if !interrupt::pause_until(Instant::now() + record.recording.poll_interval, &pipeline.stop) {
+            return Ok(());
+        }
+    }
+}
+
+fn poll(record: &Record, pipeline: &Pipeline, mut looker: Looker) -> Result<(), Failure> {
+    let options = record.recording.polled(&record.recorded, &record.cluster)?;
+    let (mut recorder, mut reported) = (Recorder::open(&pipeline.addresses, &options)?, Vec::new());
+    loop {
+        let next = Instant::now() + options.poll_interval;
+        let look = match looker.look(Effort::Routine) {
+            Err(Failure::Stopped) => break,
+            look => look?,
+        };
+        report(&mut reported, look.errors().into_iter().map(|problem| problem.words).collect());
+        for event in recorder.observe(&look)?.iter().map(PolledEvent::from) {
+            let line = format!(
+                "{} {} {}: {}",
+                write_time(Timestamp(event.time_ms)),
+                event.address,
+                event.kind,
+                event.words()
+            );
+            match record.format {
+                Format::Text => output::print(&format!("{}\n", visible(&line)))?,
+                Format::Json => output::print_line(&event)?,
+            }
+        }
+        if !interrupt::pause_until(next, &pipeline.stop) {
+            break;
+        }
+    }
+    recorder.finish()
+}
+
+/// Reports why something is missing, unless it was reported the last time.
+pub(super) fn report(reported: &mut Vec<String>, reasons: Vec<String>) {
+    if reasons != *reported {
+        match reasons.is_empty() {
+            true => say("the cluster answers completely again"),
+            false => say_few(&reasons),
+        }
+        *reported = reasons;
+    }
 }

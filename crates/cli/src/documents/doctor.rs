@@ -27,9 +27,9 @@ pub(crate) struct Finding {
     pub(crate) rule: &'static str,
     /// How bad it is.
     pub(crate) severity: Severity,
-    /// Group id; null if it is about the cluster.
+    /// Group id, or the address of a reader; null if it is about the cluster.
     pub(crate) group: Option<String>,
-    /// Topic name; null if it is about more than a topic.
+    /// Topic name, or the lane of a reader; null if it is about more than that.
     topic: Option<String>,
     /// Partition number; null if it is about more than a partition.
     partition: Option<i32>,

@@ -26,6 +26,7 @@ pub(crate) mod offsets_dump;
 pub(crate) mod offsets_history;
 #[cfg(test)]
 mod page;
+pub(crate) mod positions;
 pub(crate) mod record;
 pub(crate) mod records;
 #[cfg(test)]

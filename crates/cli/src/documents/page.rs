@@ -6,7 +6,7 @@ use super::schema::{self, Field};
 use super::{
     backup, check, cluster, doctor, group_delete, group_describe, group_export, group_history, group_list,
     group_members, group_peek, group_state, group_watch, import, offset_change, offsets_dump,
-    offsets_history, record, records, snapshots, topics,
+    offsets_history, positions, record, records, snapshots, topics,
 };
 use crate::generated;
 use crate::released_tests;
@@ -80,6 +80,19 @@ fn all() -> Vec<Described> {
         described::<offsets_history::OffsetsHistory>(&["offsets history"], Form::Document),
         described::<offsets_dump::Entry>(&["offsets dump"], Form::Lines),
         described::<record::RecordedEvent>(&["record"], Form::Lines),
+        described::<positions::Readers>(
+            &["group list ADDRESS", "group describe ADDRESS", "group watch ADDRESS"],
+            Form::Document,
+        ),
+        described::<positions::changes::Moves>(
+            &["group reset ADDRESS", "group undo ADDRESS", "group snapshot restore"],
+            Form::Document,
+        ),
+        described::<positions::changes::Released>(&["group delete ADDRESS"], Form::Document),
+        described::<positions::past::SavedReaders>(&["group snapshot show (addresses)"], Form::Document),
+        described::<positions::past::Differences>(&["group snapshot diff (addresses)"], Form::Document),
+        described::<positions::past::Events>(&["group history ADDRESS"], Form::Document),
+        described::<positions::past::Event>(&["record ADDRESS"], Form::Lines),
         described::<doctor::Doctor>(&["doctor"], Form::Document),
         described::<topics::TopicList>(&["topic list"], Form::Document),
         described::<topics::TopicDescribe>(&["topic describe"], Form::Document),

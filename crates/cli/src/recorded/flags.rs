@@ -38,6 +38,14 @@ impl RecordedFlags {
         Ok(text.and_then(|text| parse(&text).ok()))
     }
 
+    /// The folder that has the histories of other systems: the named one, or the default. A topic holds only Kafka's history.
+    pub(crate) fn root(&self, flags: &ClusterFlags) -> Result<Option<PathBuf>, Failure> {
+        Ok(match self.named(flags)? {
+            Some(Location::Folder(path)) => Some(path),
+            Some(Location::Topic(_)) | None => default_root(),
+        })
+    }
+
     /// This flag, for another command line.
     pub(crate) fn words(&self) -> String {
         match &self.recorded {
@@ -60,5 +68,9 @@ fn parse(text: &str) -> Result<Location, &'static str> {
 /// The folder for the history of a cluster. `None` without a home folder.
 pub(crate) fn default_folder(cluster_id: &str) -> Option<PathBuf> {
     let name = utf8_percent_encode(cluster_id, UNSAFE).to_string();
-    Some(home_folder("XDG_DATA_HOME", ".local/share")?.join("milepost").join("history").join(name))
+    Some(default_root()?.join(name))
+}
+
+fn default_root() -> Option<PathBuf> {
+    Some(home_folder("XDG_DATA_HOME", ".local/share")?.join("milepost").join("history"))
 }

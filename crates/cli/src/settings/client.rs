@@ -11,6 +11,9 @@ use super::{Properties, properties};
 use crate::failure::Failure;
 use crate::quote;
 
+/// The names of the setting with the brokers; the first one counts.
+const BROKERS: [&str; 2] = ["bootstrap.servers", "metadata.broker.list"];
+
 /// The settings of a connection.
 #[derive(Debug, Default)]
 pub(crate) struct ClientSettings {
@@ -31,18 +34,42 @@ pub(crate) fn home_folder(variable: &str, below_home: &str) -> Option<PathBuf> {
 impl ClientSettings {
     /// Interprets settings. It ignores all that do not concern connections: such files also have settings of consumers
     /// and producers.
-    pub(crate) fn of(mut settings: Properties) -> Result<Self, Failure> {
-        if let Some(path) = settings.remove(CLIENT_CONFIG) {
-            let mut below = properties(Path::new(&path))?;
-            below.append(&mut settings);
-            settings = below;
-        }
-        let mut providers = Providers::new(settings.iter().map(|(name, value)| (&**name, &**value)));
-        for (name, value) in settings.iter_mut().filter(|(name, _)| takes_placeholders(name)) {
-            *value = providers.resolve(value).map_err(|why| Failure::Usage(format!("{name}: {why}")))?;
-        }
+    pub(crate) fn of(settings: Properties) -> Result<Self, Failure> {
+        let mut settings = with_client_config(settings)?;
+        let providers = resolve(&mut settings, takes_placeholders)?;
         understand(&settings).map_err(|why| Failure::Usage(providers.hide(&why)))
     }
+}
+
+fn with_client_config(mut settings: Properties) -> Result<Properties, Failure> {
+    let Some(path) = settings.remove(CLIENT_CONFIG) else { return Ok(settings) };
+    let mut below = properties(Path::new(&path))?;
+    below.append(&mut settings);
+    Ok(below)
+}
+
+fn resolve(settings: &mut Properties, is_meant: impl Fn(&str) -> bool) -> Result<Providers, Failure> {
+    let mut providers = Providers::new(settings.iter().map(|(name, value)| (&**name, &**value)));
+    for (name, value) in settings.iter_mut().filter(|(name, _)| is_meant(name)) {
+        *value = providers.resolve(value).map_err(|why| Failure::Usage(format!("{name}: {why}")))?;
+    }
+    Ok(providers)
+}
+
+/// Only these settings, with their placeholders resolved.
+pub(crate) fn resolved(
+    mut settings: Properties,
+    is_meant: impl Fn(&str) -> bool,
+) -> Result<Properties, Failure> {
+    resolve(&mut settings, &is_meant)?;
+    settings.retain(|name, _| is_meant(name));
+    Ok(settings)
+}
+
+/// The brokers that settings name. It reads no key and starts no login.
+pub(crate) fn brokers(settings: Properties) -> Result<Option<String>, Failure> {
+    let found = resolved(with_client_config(settings)?, |name| BROKERS.contains(&name))?;
+    Ok(found.into_values().next())
 }
 
 /// Whether a setting concerns connections. Others may have providers that only their own program knows. In a command, `${A:-b}` is
@@ -70,7 +97,7 @@ fn understand(settings: &Properties) -> Result<ClientSettings, String> {
     let tls = if encrypted { Some(tls(settings)?) } else { None };
     let login = if authenticated { Some(login(settings)?) } else { None };
     Ok(ClientSettings {
-        bootstrap: first(&["bootstrap.servers", "metadata.broker.list"]),
+        bootstrap: first(&BROKERS),
         client_id: first(&["client.id"]),
         security: Security { tls, login },
     })

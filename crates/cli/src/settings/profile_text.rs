@@ -1,6 +1,6 @@
 //! Parses the text of a file with profiles.
 
-use super::Properties;
+use super::{ADDRESSES, Properties};
 
 /// The settings of one profile.
 pub(super) fn parse(text: &str, name: &str) -> Result<Properties, String> {
@@ -38,6 +38,11 @@ fn flatten(above: &str, table: &toml::Table, settings: &mut Properties) -> Resul
             toml::Value::String(text) => drop(settings.insert(name, text.clone())),
             toml::Value::Integer(number) => drop(settings.insert(name, number.to_string())),
             toml::Value::Boolean(flag) => drop(settings.insert(name, flag.to_string())),
+            toml::Value::Array(all) if name == ADDRESSES => {
+                let all: Option<Vec<String>> =
+                    all.iter().map(|one| Some(one.as_str()?.trim().replace(' ', "%20"))).collect();
+                settings.insert(name, all.ok_or("addresses: expected a list of texts")?.join(" "));
+            }
             _ => return Err(format!("{name}: expected text, a number, true or false")),
         }
     }

@@ -26,7 +26,7 @@ pub fn extract(chunk: &[u8], filter: &mut dyn Filter) -> Result<Option<Chunk>, F
         match entry.kind {
             Kind::Gap | Kind::Cursor => entry.put(&mut kept),
             Kind::LogSample if filter.keeps_logs_of(entry.name) => entry.put(&mut kept),
-            Kind::LogSample => {}
+            Kind::LogSample | Kind::Note => {}
             _ if !filter.keeps_group(entry.name) => {}
             Kind::GroupGap => entry.put(&mut kept),
             Kind::GroupSample => {

@@ -14,12 +14,13 @@
 //! | any | the entries, as one block of LZ4 |
 //!
 //! Numbers in the header are big-endian. An entry is its kind, the name of its group or topic, and its body; both have a length, so a
-//! reader skips what it does not need. `events`, `samples` and `cursor` describe the bodies.
+//! reader skips what it does not need. `events`, `samples`, `cursor` and `notes` describe the bodies.
 
 mod bytes;
 pub(crate) mod cursor;
 pub(crate) mod events;
 mod filter;
+pub(crate) mod notes;
 pub(crate) mod samples;
 
 use milepost_model::Timestamp;
@@ -35,7 +36,7 @@ pub const HEADER_BYTES: usize = 29;
 const CHECKED_FROM: usize = 12;
 /// The largest chunk, with and without compression. Most have about 100 KB; only a group with megabytes of metadata makes a large one.
 pub const CHUNK_BYTES_MAX: usize = 16 << 20;
-/// The number of Kafka's notation of a position: an offset, a leader epoch and metadata. Other systems get other numbers.
+/// The number of Kafka's notation of a position: an offset, a leader epoch and metadata. That of other systems is in `notes`.
 const KAFKA_NOTATION: u8 = 0;
 
 /// Why bytes are not a usable part of a history.
@@ -136,11 +137,20 @@ pub(crate) enum Kind {
     Cursor,
     GroupSample,
     LogSample,
+    /// About another system than Kafka.
+    Note,
 }
 
 impl Kind {
-    const ALL: [Self; 6] =
-        [Self::Event, Self::Gap, Self::GroupGap, Self::Cursor, Self::GroupSample, Self::LogSample];
+    const ALL: [Self; 7] = [
+        Self::Event,
+        Self::Gap,
+        Self::GroupGap,
+        Self::Cursor,
+        Self::GroupSample,
+        Self::LogSample,
+        Self::Note,
+    ];
 }
 
 #[derive(Clone, Copy, Debug)]

@@ -111,7 +111,7 @@ impl Reader {
                 Kind::LogSample if self.query.topics.contains(entry.name) => {
                     self.take_logs(&header, entry)?;
                 }
-                Kind::LogSample => {}
+                Kind::LogSample | Kind::Note => {}
                 _ if !self.query.has_group(entry.name) => {}
                 Kind::GroupGap => self.take_gap(format::events::decode_gap(entry)?),
                 Kind::Event => self.take_event(format::events::decode_event(entry)?),

@@ -173,6 +173,7 @@ pub(super) fn list(folder: &Path, tier: Tier) -> Result<Vec<Segment>, HistoryErr
         match Segment::parse(folder, &name).filter(|_| segments.len() < FILES_MAX) {
             Some((of, segment)) if of == tier => segments.push(segment),
             Some(_) => {}
+            None if name == super::SYSTEMS_FOLDER => {}
             // File systems and file managers add these.
             None if name == LOCK
                 || name == "lost+found"

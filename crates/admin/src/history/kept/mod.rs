@@ -25,6 +25,9 @@ pub type OpenHistory = (Box<dyn Writer>, Box<dyn Logs>);
 /// The topic in which commands look for a history.
 pub const DEFAULT_TOPIC: &str = "__milepost_history";
 
+/// The folder, within that of a history, for the histories of other systems.
+pub(super) const SYSTEMS_FOLDER: &str = "systems";
+
 /// Where a history is kept.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Location {

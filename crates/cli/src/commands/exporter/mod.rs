@@ -1,5 +1,6 @@
 //! `milepost exporter`: serves the metrics of any cluster until a signal stops it.
 
+mod readers;
 mod recorder;
 mod skips;
 
@@ -12,16 +13,18 @@ use milepost_admin::Reason;
 use milepost_admin::expiries::Expiries;
 use milepost_admin::exported::{self, Exported};
 use milepost_broker::config::{Endpoint, parse_metrics_address};
-use milepost_client::{ClientError, Cluster};
+use milepost_client::{ClientError, Cluster, Stop};
 use milepost_metrics::{Health, Metric, Source, render, write_kafka, write_process};
+use milepost_positions::{Effort, Problem};
 
 use super::exporter_expiries::ExpiryReader;
 use super::group::{Filter, StoreFlags};
-use super::record::RecordingFlags;
+use super::record::{self, RecordingFlags};
 use crate::cluster_flags::{ClusterFlags, parse_seconds, parse_seconds_or_none};
-use crate::failure::{Failure, say, say_few};
-use crate::output;
+use crate::failure::Failure;
+use crate::pipeline::{self, Look, Looker, Pipeline, is_kafka};
 use crate::recorded::RecordedFlags;
+use crate::{interrupt, output};
 use recorder::Recorder;
 use skips::Skips;
 
@@ -50,6 +53,9 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// The flags of `exporter`.
 #[derive(Debug, Args)]
 pub(crate) struct Exporter {
+    /// Addresses to look at [default: the Kafka cluster]
+    #[arg(value_name = "ADDRESS")]
+    addresses: Vec<String>,
     /// Port for /metrics, /livez and /readyz
     ///
     /// Only this machine can reach it, unless you specify an address: `--listen 0.0.0.0:9308`.
@@ -130,37 +136,125 @@ pub(crate) fn run(exporter: &Exporter) -> Result<(), Failure> {
         || TcpListener::bind((host.as_str(), *port)).and_then(|socket| Ok((socket.local_addr()?, socket)));
     let (address, socket) = listen()
         .map_err(|error| Failure::Failed(format!("cannot listen on {}: {error}", exporter.listen)))?;
-    let mut cluster = exporter.cluster.connect_for_steps_of(TIMEOUT)?;
-    let mut named = exporter.recorded.named(&exporter.cluster)?;
-    let mut recorder = None;
-    if exporter.record {
-        let options = exporter.recording.options(&mut cluster, named)?;
-        named = Some(options.location.clone());
-        recorder = Some(Recorder::start(&cluster, options)?);
-    }
-    let mut skips = Skips::new(named, exporter.store.store().ok());
+    let (mut kafka, mut others, stop) = match record::addresses(&exporter.cluster, &exporter.addresses)? {
+        None => {
+            let stop = interrupt::catch()?;
+            let cluster = Connected::open(exporter, &exporter.cluster, &stop)?;
+            (Some((exporter.cluster.clone(), Some(cluster))), None, stop)
+        }
+        Some(pipeline) => {
+            // A whole cluster keeps the metrics that dashboards for Kafka know.
+            let mut pipeline = pipeline.with_timeout(TIMEOUT);
+            let whole = pipeline
+                .addresses
+                .iter()
+                .find(|address| is_kafka(address) && address.path.is_empty())
+                .cloned();
+            pipeline.keep(|address| Some(address) != whole.as_ref());
+            let kafka = whole.map(|address| (pipeline.kafka_flags(&address), None));
+            (kafka, Some(Others::open(exporter, &pipeline)?), pipeline.stop)
+        }
+    };
     let cache = Arc::new(PageCache::default());
     milepost_metrics::serve(socket, Arc::clone(&cache) as Arc<dyn Source>)
         .map_err(|error| Failure::Failed(format!("cannot start a thread: {error}")))?;
     output::print(&format!("milepost exporter ready listen={address}\n"))?;
     let started_at = SystemTime::now();
     let mut reported = Vec::new();
-    let mut reader = ExpiryReader::every(exporter.expiry_interval);
     loop {
         let begun = Instant::now();
-        let collected = collect(&mut cluster, exporter, &mut skips, &mut reader.expiries);
-        if matches!(collected, Err(ClientError::Stopped)) {
+        let collected =
+            kafka.as_mut().map(|(flags, connected)| Connected::collect(connected, exporter, flags, &stop));
+        let look = others.as_mut().map(|others| others.look(exporter));
+        if stop.is_set() {
             break;
         }
-        report(&mut reported, &collected);
-        let is_recorder_current = recorder.as_ref().map(Recorder::is_current);
-        cache.replace(last(collected, begun.elapsed(), started_at, is_recorder_current));
-        reader.step(&cluster);
-        if cluster.pause(exporter.interval.saturating_sub(begun.elapsed())).is_err() {
+        let mut connected = kafka.as_mut().and_then(|(_, connected)| connected.as_mut());
+        let is_recorder_current =
+            connected.as_ref().and_then(|one| one.recorder.as_ref()).map(Recorder::is_current);
+        let looked =
+            Looked { collected, look: look.transpose()?, took: begun.elapsed(), is_recorder_current };
+        record::report(&mut reported, looked.reasons());
+        cache.replace(looked.last(started_at, exporter.series_max));
+        connected.iter_mut().for_each(|one| one.expiries.step(&one.cluster));
+        if !interrupt::pause_until(begun + exporter.interval, &stop) {
             break;
         }
     }
-    recorder.map_or(Ok(()), Recorder::finish)
+    let polled = others.and_then(|others| others.recorder).map_or(Ok(()), pipeline::Recorder::finish);
+    kafka.and_then(|(_, connected)| connected?.recorder).map_or(Ok(()), Recorder::finish).and(polled)
+}
+
+/// The Kafka cluster, once it has answered.
+struct Connected {
+    cluster: Cluster,
+    skips: Skips,
+    expiries: ExpiryReader,
+    recorder: Option<Recorder>,
+}
+
+impl Connected {
+    fn open(exporter: &Exporter, flags: &ClusterFlags, stop: &Stop) -> Result<Self, Failure> {
+        let mut cluster = flags.connect_until(TIMEOUT, stop.clone())?;
+        let mut named = exporter.recorded.named(&exporter.cluster)?;
+        let mut recorder = None;
+        if exporter.record {
+            let options = exporter.recording.options(&mut cluster, named)?;
+            named = Some(options.location.clone());
+            recorder = Some(Recorder::start(&cluster, options)?);
+        }
+        let skips = Skips::new(named, exporter.store.store().ok());
+        Ok(Self { cluster, skips, expiries: ExpiryReader::every(exporter.expiry_interval), recorder })
+    }
+
+    /// Connects first if necessary: beside other systems, the exporter also starts while Kafka is down.
+    fn collect(
+        slot: &mut Option<Self>,
+        exporter: &Exporter,
+        flags: &ClusterFlags,
+        stop: &Stop,
+    ) -> Result<Exported, String> {
+        let this = match slot {
+            Some(this) => this,
+            None => slot
+                .insert(Self::open(exporter, flags, stop).map_err(|failure| failure.into_problem().words)?),
+        };
+        collect(&mut this.cluster, exporter, &mut this.skips, &mut this.expiries.expiries)
+            .map_err(|error| error.to_string())
+    }
+}
+
+/// The other addresses.
+struct Others {
+    looker: Looker,
+    recorder: Option<pipeline::Recorder>,
+}
+
+impl Others {
+    fn open(exporter: &Exporter, pipeline: &Pipeline) -> Result<Self, Failure> {
+        let open = || {
+            let options = exporter.recording.polled(&exporter.recorded, &exporter.cluster)?;
+            let polled: Vec<_> =
+                pipeline.addresses.iter().filter(|address| !is_kafka(address)).cloned().collect();
+            pipeline::Recorder::open(
+                &polled,
+                &pipeline::RecorderOptions { poll_interval: exporter.interval, ..options },
+            )
+        };
+        Ok(Self { looker: Looker::new(pipeline)?, recorder: exporter.record.then(open).transpose()? })
+    }
+
+    /// The recorder gets all readers: one that a filter hides would seem removed.
+    fn look(&mut self, exporter: &Exporter) -> Result<Look, Failure> {
+        let mut look = self.looker.look(Effort::Routine)?;
+        if let Some(recorder) = &mut self.recorder {
+            recorder.observe(&look)?;
+        }
+        look.listings
+            .iter_mut()
+            .for_each(|listing| listing.readers.retain(|reader| exporter.filter.takes_reader(reader)));
+        Ok(look)
+    }
 }
 
 fn collect(
@@ -179,44 +273,50 @@ fn collect(
     Ok(exported)
 }
 
-/// Reports why something is missing, unless it was reported the last time.
-fn report(reported: &mut Vec<String>, collected: &Result<Exported, ClientError>) {
-    let reasons: Vec<String> = match collected {
-        Ok(exported) => exported.reasons.iter().map(|reason| reason.words.clone()).collect(),
-        Err(error) => vec![error.to_string()],
-    };
-    if reasons != *reported {
-        match reasons.is_empty() {
-            true => say("the cluster answers completely again"),
-            false => say_few(&reasons),
-        }
-        *reported = reasons;
-    }
+/// The result of one round.
+struct Looked {
+    /// `None` without a Kafka cluster.
+    collected: Option<Result<Exported, String>>,
+    look: Option<Look>,
+    took: Duration,
+    is_recorder_current: Option<bool>,
 }
 
-/// The page about the last look at the cluster. Without an answer it shows no groups, because old numbers would look like new ones.
-fn last(
-    collected: Result<Exported, ClientError>,
-    took: Duration,
-    started_at: SystemTime,
-    is_recorder_current: Option<bool>,
-) -> Last {
-    let problem = collected.as_ref().err().map(ToString::to_string);
-    let exported = collected.ok();
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let page = render(move |page| {
-        page.write_one(&UP, exported.is_some())?;
-        page.write_one(&DURATION, took.as_secs_f64())?;
-        page.write_one(&COLLECTED, now.as_secs_f64())?;
-        is_recorder_current.map_or(Ok(()), |is_current| page.write_one(&RECORDER_CURRENT, is_current))?;
-        write_process(page, started_at)?;
-        match &exported {
-            Some(exported) => {
+impl Looked {
+    /// Why something is missing.
+    fn reasons(&self) -> Vec<String> {
+        let of_kafka = match &self.collected {
+            Some(Ok(exported)) => exported.reasons.iter().map(|reason| reason.words.clone()).collect(),
+            Some(Err(words)) => vec![words.clone()],
+            None => Vec::new(),
+        };
+        let problems = self.look.iter().flat_map(|look| look.errors().into_iter().chain(look.unseen()));
+        of_kafka.into_iter().chain(problems.map(|Problem { words, .. }| words)).collect()
+    }
+
+    /// The page. Without an answer it shows no groups, because old numbers would look like new ones. The exporter is ready if anything
+    /// has answered.
+    fn last(self, started_at: SystemTime, series_max: usize) -> Last {
+        let is_up = match &self.collected {
+            Some(collected) => collected.is_ok(),
+            None => self.look.as_ref().is_some_and(|look| look.failed.is_empty()),
+        };
+        let is_ready = is_up || self.look.as_ref().is_some_and(|look| !look.listings.is_empty());
+        let problem = self.reasons().into_iter().next().filter(|_| !is_ready);
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let page = render(move |page| {
+            page.write_one(&UP, is_up)?;
+            page.write_one(&DURATION, self.took.as_secs_f64())?;
+            page.write_one(&COLLECTED, now.as_secs_f64())?;
+            self.is_recorder_current
+                .map_or(Ok(()), |is_current| page.write_one(&RECORDER_CURRENT, is_current))?;
+            write_process(page, started_at)?;
+            if let Some(Ok(exported)) = &self.collected {
                 page.write_one(&MISSING, exported.missing)?;
-                write_kafka(page, &exported.collected)
+                write_kafka(page, &exported.collected)?;
             }
-            None => Ok(()),
-        }
-    });
-    Last { page: page.into(), problem }
+            self.look.as_ref().map_or(Ok(()), |look| readers::write(page, look, series_max))
+        });
+        Last { page: page.into(), problem }
+    }
 }

@@ -23,7 +23,7 @@ use crate::settings::home_folder;
 use crate::{clock, confirm, output};
 
 /// Above these flags in the help.
-const HEADING: &str = "Safety options";
+pub(super) const HEADING: &str = "Safety options";
 
 /// Refuses an empty name for a new group, which is probably an unset variable of a shell.
 pub(super) fn check_new_name(group: &str) -> Result<(), Failure> {
@@ -66,7 +66,7 @@ impl StoreFlags {
     }
 
     /// These flags, for another command line.
-    fn words(&self) -> String {
+    pub(super) fn words(&self) -> String {
         self.snapshots
             .as_ref()
             .map_or_else(String::new, |folder| quote::flag("--snapshots", &folder.to_string_lossy()))
@@ -84,7 +84,7 @@ pub(super) struct ChangeFlags {
     pub(super) dry_run: bool,
     /// Do not save a snapshot first; the change cannot be undone then
     #[arg(long, help_heading = HEADING, hide_short_help = true)]
-    no_snapshot: bool,
+    pub(super) no_snapshot: bool,
     #[command(flatten)]
     store: StoreFlags,
     #[command(flatten)]
@@ -246,7 +246,7 @@ impl Change<'_> {
             created: now,
             ..Header::default()
         };
-        let mut whole = snapshot::Snapshot { header, rows: Vec::new() };
+        let mut whole = snapshot::Snapshot { header, ..snapshot::Snapshot::default() };
         let mut notes = BTreeSet::new();
         for (group, scope) in groups {
             let part = snapshot::capture(cluster, whole.header.clone(), &[group], scope)?;

@@ -5,13 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use clap::Args;
 use milepost_admin::gather::{self, Origin, Places};
 use milepost_admin::plan::{LeftOut, OffsetPlan, Presence, copy};
-use milepost_admin::{GroupFacts, NameMap, TopicFilter, counted, shown_name};
+use milepost_admin::{GroupFacts, NameMap, Reason, TopicFilter, counted, shown_name};
+use milepost_client::groups::Committed;
 use milepost_client::{Cluster, TopicPartition};
+use milepost_positions::{Activity, Effort, Known};
+use milepost_systems::kafka::logs;
 
 use super::change::{Change, ChangeFlags, check_new_name};
-use super::plan_view;
+use super::{plan_view, readers};
 use crate::cluster_flags::ClusterFlags;
 use crate::failure::{Failure, say};
+use crate::pipeline::{Looker, Pipeline, is_kafka};
 use crate::report::ReportFlags;
 
 /// The flags of `group copy`.
@@ -19,6 +23,8 @@ use crate::report::ReportFlags;
 #[command(after_long_help = plan_view::HELP)]
 pub(crate) struct Copy {
     /// Group to copy from; it may have members
+    ///
+    /// It can also be the address of a Flink savepoint, or of a group in ZooKeeper. Name the cluster with kafka://HOST/GROUP then.
     from: String,
     /// Group to copy to; created if it does not exist
     to: String,
@@ -91,18 +97,79 @@ fn topics(text: &str) -> Result<(String, String), String> {
     })
 }
 
-pub(super) fn run(copy: &Copy) -> Result<(), Failure> {
-    let mut cluster = copy.cluster.connect()?;
-    let from = gather::group(&mut cluster, &copy.from)?;
-    if let Some(reason) = &from.unknown {
-        return Err(reason.clone().into());
+/// The offsets of a source, and the partitions for which it has none that can be copied.
+type Offsets = (BTreeMap<TopicPartition, Committed>, BTreeMap<TopicPartition, Reason>);
+
+fn of_group(cluster: &mut Cluster, name: &str) -> Result<Offsets, Failure> {
+    let from = gather::group(cluster, name)?;
+    match from.unknown.clone().or_else(|| from.absence()) {
+        Some(reason) => Err(reason.into()),
+        None => Ok((gather::committed(&from), gather::unknown(&from, []))),
     }
-    if let Some(absence) = from.absence() {
-        return Err(absence.into());
+}
+
+/// The offsets of a reader in another system, whose lanes must be partitions of Kafka.
+fn of_reader(pipeline: &Pipeline) -> Result<Offsets, Failure> {
+    let address = &pipeline.addresses[0];
+    readers::change::check_one(address)?;
+    let mut alone = pipeline.clone();
+    alone.keep(|other| other == address);
+    let look = Looker::new(&alone)?.look(Effort::Routine)?;
+    Failure::of_problems(look.errors())?;
+    let (mut committed, mut unknown) = Offsets::default();
+    for (_, reader) in look.readers() {
+        if let Activity::Active(who) = &reader.activity {
+            say(&format!("{address}: {who}, so the copy may be outdated at once"));
+        }
+        for lane in &reader.lanes {
+            let Some(partition) =
+                logs::partition_of(&lane.name).filter(|_| lane.start != Known::NotInThisSystem)
+            else {
+                return Err(Failure::Usage(format!(
+                    "{address} has no offsets of Kafka, so they cannot be copied into a group"
+                )));
+            };
+            let is_new = !committed.contains_key(&partition) && !unknown.contains_key(&partition);
+            match (logs::offset_of(&lane.position), &lane.position) {
+                _ if !is_new => {
+                    return Err(Failure::Failed(format!(
+                        "{address} has several positions for {partition}; name one reader"
+                    )));
+                }
+                (Some(offset), _) => drop(
+                    committed
+                        .insert(partition, Committed { offset, leader_epoch: None, metadata: String::new() }),
+                ),
+                (None, position) => {
+                    let why = Reason::other(format!(
+                        "{partition}: the position is {position}, not an offset; set one with group reset"
+                    ));
+                    unknown.insert(partition, why);
+                }
+            }
+        }
     }
+    Ok((committed, unknown))
+}
+
+pub(super) fn run(copy: &mut Copy) -> Result<(), Failure> {
+    let mut names = [copy.from.clone(), copy.to.clone()];
+    let pipeline = Pipeline::of(&copy.cluster, &names)?.filter(|pipeline| !is_kafka(&pipeline.addresses[0]));
+    copy.cluster.localise(&mut names[usize::from(pipeline.is_some())..])?;
+    [copy.from, copy.to] = names;
+    let (mut cluster, (mut committed, mut unknown)) = match pipeline {
+        Some(pipeline) => {
+            let offsets = of_reader(&pipeline)?;
+            (copy.cluster.connect()?, offsets)
+        }
+        None => {
+            let mut cluster = copy.cluster.connect()?;
+            let offsets = of_group(&mut cluster, &copy.from)?;
+            (cluster, offsets)
+        }
+    };
     let is_meant =
         |one: &TopicPartition| copy.topics.is_empty() || copy.topics.iter().any(|topic| topic.takes(one));
-    let (mut committed, mut unknown) = (gather::committed(&from), gather::unknown(&from, []));
     TopicFilter::check_used(&copy.topics, &committed.keys().chain(unknown.keys()).collect())
         .map_err(Failure::Usage)?;
     committed.retain(|one, _| is_meant(one));
@@ -131,7 +198,7 @@ pub(super) fn run(copy: &Copy) -> Result<(), Failure> {
 
 /// Offsets without the times of their records.
 pub(super) fn without_times(
-    committed: BTreeMap<TopicPartition, milepost_client::groups::Committed>,
+    committed: BTreeMap<TopicPartition, Committed>,
 ) -> BTreeMap<TopicPartition, gather::Source> {
     let without = |committed| gather::Source { committed, time: None, topic_id: None };
     committed.into_iter().map(|(one, committed)| (one, without(committed))).collect()

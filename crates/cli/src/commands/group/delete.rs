@@ -9,11 +9,13 @@ use milepost_admin::snapshot::Scope;
 use milepost_admin::{Reason, shown_name};
 
 use super::change::{Change, ChangeFlags};
+use super::readers::keepers;
 use super::select::Selection;
 use crate::cluster_flags::ClusterFlags;
 use crate::documents::group_delete::{Deletion, Group, GroupDelete};
 use crate::failure::{Failure, say};
 use crate::palette::{Palette, Tone};
+use crate::pipeline::is_kafka;
 use crate::report::{self, IfEmpty, ReportFlags};
 use crate::table::{Cell, Column};
 use crate::{confirm, output};
@@ -22,7 +24,9 @@ const HELP: &str = "\
 The cluster does not delete a group that has members.
 
 Before it deletes anything, the command saves the committed offsets as a snapshot, and prints the command that restores them. It \
-cannot save the start offsets of share groups.";
+cannot save the start offsets of share groups.
+
+With the address of a keeper, the command releases it. It deletes nothing else in other systems.";
 
 /// The flags of `group delete`.
 #[derive(Debug, Args)]
@@ -38,7 +42,15 @@ pub(crate) struct Delete {
     cluster: ClusterFlags,
 }
 
-pub(super) fn run(delete: &Delete) -> Result<(), Failure> {
+pub(super) fn run(delete: &mut Delete) -> Result<(), Failure> {
+    if delete.selection.is_by_name()
+        && let Some((pipeline, _)) = delete.selection.pipeline(&delete.cluster)?
+    {
+        if !pipeline.addresses.iter().all(is_kafka) {
+            return keepers::run(&pipeline, &delete.change, &delete.report);
+        }
+        delete.cluster.localise(delete.selection.names_mut())?;
+    }
     delete.report.check_columns(COLUMNS)?;
     let mut cluster = delete.cluster.connect()?;
     let stop = cluster.options().stop.clone();

@@ -46,7 +46,8 @@ pub(crate) struct DeleteOffsets {
     cluster: ClusterFlags,
 }
 
-pub(super) fn run(delete: &DeleteOffsets) -> Result<(), Failure> {
+pub(super) fn run(delete: &mut DeleteOffsets) -> Result<(), Failure> {
+    delete.cluster.localise(std::slice::from_mut(&mut delete.group))?;
     if delete.topics.is_empty() && !delete.unsubscribed && !delete.gone {
         return Err(Failure::Usage(
             "specify which offsets to delete: --topic, --unsubscribed or --gone".to_owned(),

@@ -5,8 +5,11 @@ use std::collections::BTreeSet;
 use clap::{Args, ValueEnum};
 use milepost_admin::collect::{self, Detail, GROUPS_AT_ONCE};
 use milepost_admin::{GroupFacts, PartitionFacts, Reason, RecordTimes, TopicFilter, Totals, counted};
+use milepost_positions::Effort;
 
 use super::commit_times::CommitTimes;
+use super::readers::show::{self, Rows, Shown};
+use super::readers::{self, Lanes};
 use super::select::Selection;
 use super::silent::Silent;
 use super::sums::{Summed, sums};
@@ -44,7 +47,7 @@ METADATA-DECODED shows metadata that a parallel consumer or Kafka Streams commit
 
 /// The flags of `group describe`.
 #[derive(Debug, Args)]
-#[command(after_long_help = HELP)]
+#[command(after_long_help = format!("{HELP}\n\n{}", readers::HELP))]
 pub(crate) struct Describe {
     #[command(flatten)]
     selection: Selection,
@@ -89,6 +92,20 @@ enum By {
 }
 
 pub(super) fn run(describe: &Describe) -> Result<(), Failure> {
+    if let Some((pipeline, filter)) = describe.selection.pipeline(&describe.cluster)? {
+        readers::refuse(&[
+            ("--commit-times", describe.commit_times),
+            ("--time-lag", describe.time_lag),
+            ("--by topic", describe.by == By::Topic),
+        ])?;
+        let shown = Shown {
+            filter,
+            lanes: Lanes { names: &[], topics: &describe.topics },
+            only_with_lag: describe.only_with_lag,
+        };
+        let rows = if describe.by == By::Group { Rows::Readers } else { Rows::Lanes };
+        return show::run(&pipeline, shown, (Effort::Thorough, rows), &describe.report);
+    }
     describe.check()?;
     let mut cluster = describe.cluster.connect()?;
     let (names, refused) = describe.selection.names(&mut cluster)?;

@@ -7,13 +7,14 @@ use milepost_admin::{GroupFacts, counted, gather, shown_name};
 use milepost_history::EventKind;
 use milepost_model::Timestamp;
 
-use super::{past, words};
+use super::{Sources, StoreFlags, past, readers, words};
 use crate::clock;
 use crate::cluster_flags::ClusterFlags;
 use crate::commands::offsets::history_time;
 use crate::documents::group_history::{Event, Gap, GroupHistory, Kind, Progress};
 use crate::failure::{Failure, say};
 use crate::palette::Tone;
+use crate::pipeline::{Pipeline, is_kafka};
 use crate::recorded::{Found, OffsetsLog, RecordedFlags, Source, Wanted};
 use crate::report::{IfEmpty, ReportFlags};
 use crate::table::{Cell, Column};
@@ -47,7 +48,7 @@ what __consumer_offsets still has.";
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLE, after_long_help = format!("{EXAMPLE}\n\n{HELP}"))]
 pub(crate) struct History {
-    /// Group to show [default: the recent events of all, without starts]
+    /// Group or address [default: the recent events of all, without starts]
     group: Option<String>,
     /// Begin at this time, such as -2h or 2026-01-31T12:00Z
     ///
@@ -63,9 +64,30 @@ pub(crate) struct History {
     cluster: ClusterFlags,
     #[command(flatten)]
     recorded: RecordedFlags,
+    #[command(flatten)]
+    store: StoreFlags,
 }
 
-pub(super) fn run(flags: &History) -> Result<(), Failure> {
+pub(super) fn run(flags: &mut History) -> Result<(), Failure> {
+    match Pipeline::of(&flags.cluster, flags.group.as_slice())? {
+        Some(pipeline) if !pipeline.addresses.iter().all(is_kafka) => {
+            let sources = Sources {
+                recorded: &flags.recorded,
+                cluster: &flags.cluster,
+                store: flags.store.store().ok(),
+            };
+            return readers::history::run(&pipeline, &sources, (flags.since, flags.limit), &flags.report);
+        }
+        Some(pipeline) => {
+            flags.cluster = pipeline.kafka_flags(&pipeline.addresses[0]);
+            flags.group = pipeline.addresses[0].path.first().cloned();
+        }
+        None => {}
+    }
+    of_groups(flags)
+}
+
+fn of_groups(flags: &History) -> Result<(), Failure> {
     flags.report.check_columns(&columns(flags))?;
     let mut cluster = flags.cluster.connect()?;
     // The offsets come first, so that the history has each event before them.

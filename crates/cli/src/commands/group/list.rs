@@ -7,7 +7,10 @@ use milepost_admin::collect::{self, Detail, GROUPS_AT_ONCE};
 use milepost_admin::{Reason, RecordTimes, Totals};
 use milepost_client::Cluster;
 use milepost_client::groups::GroupListing;
+use milepost_positions::Effort;
 
+use super::readers::show::{self, Rows, Shown};
+use super::readers::{self, Lanes};
 use super::select::{Filter, why_empty};
 use super::silent::Silent;
 use super::sums::{Summed, sums};
@@ -38,8 +41,11 @@ const EXAMPLE: &str = "Example: milepost group list --lag --match '^billing'";
 
 /// The flags of `group list`.
 #[derive(Debug, Args)]
-#[command(after_help = EXAMPLE, after_long_help = format!("{HELP}\n\n{EXAMPLE}"))]
+#[command(after_help = EXAMPLE, after_long_help = format!("{HELP}\n\n{}\n\n{EXAMPLE}", readers::HELP))]
 pub(crate) struct List {
+    /// Addresses of other systems, such as nats://HOST
+    #[arg(value_name = "ADDRESS")]
+    addresses: Vec<String>,
     #[command(flatten)]
     filter: Filter,
     #[command(flatten)]
@@ -98,6 +104,20 @@ impl Line {
 }
 
 pub(super) fn run(list: &List) -> Result<(), Failure> {
+    if let Some(pipeline) = list.filter.pipeline(&list.cluster, &list.addresses)? {
+        readers::refuse(&[
+            ("--unused-for", list.unused.is_given()),
+            ("--sort", matches!(list.sort, Sort::State | Sort::Type)),
+        ])?;
+        let shown =
+            Shown { filter: &list.filter, lanes: Lanes::default(), only_with_lag: list.only_with_lag };
+        let rows = if list.sort == Sort::Lag { Rows::ReadersByLag } else { Rows::Readers };
+        return show::run(&pipeline, shown, (Effort::Routine, rows), &list.report);
+    }
+    if !list.addresses.is_empty() {
+        let words = "group list takes only addresses such as nats://HOST, and none beside Kafka's --bootstrap; to select groups, use --match";
+        return Err(Failure::Usage(words.to_owned()));
+    }
     let with_lag = list.lag || list.time_lag || list.only_with_lag || list.sort == Sort::Lag;
     let columns = columns(with_lag, list.time_lag);
     list.report.check_columns(&columns)?;

@@ -48,7 +48,8 @@ impl<'a> MemberRow<'a> {
     ];
 }
 
-pub(super) fn run(members: &Members) -> Result<(), Failure> {
+pub(super) fn run(members: &mut Members) -> Result<(), Failure> {
+    members.cluster.localise(members.selection.names_mut())?;
     members.report.check_columns(MemberRow::COLUMNS)?;
     let mut cluster = members.cluster.connect()?;
     let mut groups = Vec::new();

@@ -14,6 +14,7 @@ mod metadata_view;
 mod past;
 mod peek;
 mod plan_view;
+mod readers;
 mod reset;
 mod retention;
 mod select;
@@ -35,6 +36,8 @@ use clap::Subcommand;
 pub(super) use change::StoreFlags;
 pub(super) use commit_times::with_commits;
 pub(super) use past::{Past, say_departures};
+pub(crate) use readers::HELP as ADDRESS_HELP;
+pub(super) use readers::history::Sources;
 pub(super) use reset::GROUPS_AND_TARGET;
 pub(super) use select::{Filter, why_empty};
 pub(super) use unused::Unused;
@@ -90,7 +93,7 @@ pub(crate) enum Group {
 }
 
 /// Runs the command.
-pub(crate) fn run(group: &Group) -> Result<(), Failure> {
+pub(crate) fn run(group: &mut Group) -> Result<(), Failure> {
     match group {
         Group::List(list) => list::run(list),
         Group::Describe(describe) => describe::run(describe),

@@ -79,7 +79,8 @@ struct Seen {
     hidden: Option<Hidden>,
 }
 
-pub(super) fn run(peek: &Peek) -> Result<(), Failure> {
+pub(super) fn run(peek: &mut Peek) -> Result<(), Failure> {
+    peek.cluster.localise(std::slice::from_mut(&mut peek.group))?;
     peek.report.check_columns(RecordRow::COLUMNS)?;
     let mut cluster = peek.cluster.connect()?;
     let group = gather::group(&mut cluster, &peek.group)?;

@@ -13,11 +13,13 @@ use milepost_admin::{
 use milepost_client::{Cluster, TopicPartition};
 
 use super::change::{Change, ChangeFlags, check_new_name};
+use super::readers::{self, MoveFlags};
 use super::select::Chosen;
 use super::target_offsets::Source;
 use super::{plan_view, similar};
 use crate::cluster_flags::ClusterFlags;
 use crate::failure::{Failure, say, say_few};
+use crate::pipeline::{Pipeline, is_address, is_kafka};
 use crate::report::ReportFlags;
 use crate::{clock, quote};
 
@@ -58,11 +60,11 @@ fn help(example: &str, of_plan: &str) -> String {
 #[derive(Debug, Args)]
 #[command(
     after_help = short_help(RESET_EXAMPLE),
-    after_long_help = help(RESET_EXAMPLE, plan_view::LONG_HELP),
+    after_long_help = format!("{}\n\n{}", help(RESET_EXAMPLE, plan_view::LONG_HELP), readers::HELP),
     override_usage = "milepost group reset [OPTIONS] [GROUP]... <TARGET>"
 )]
 pub(crate) struct Reset {
-    /// Groups to move, then the target (see below)
+    /// Groups or addresses, then the target (see below)
     ///
     /// Instead of naming groups, you can select them with --match, --state, --type, --idle, --unused-for or --all-groups.
     #[arg(value_name = GROUPS_AND_TARGET, required = true, allow_negative_numbers = true)]
@@ -91,6 +93,8 @@ pub(crate) struct Reset {
     /// This renews the time of the commit. Without members, Kafka deletes offsets offsets.retention.minutes after that time.
     #[arg(long, hide_short_help = true)]
     renew: bool,
+    #[command(flatten)]
+    moves: MoveFlags,
     #[command(flatten)]
     change: ChangeFlags,
     #[command(flatten)]
@@ -121,7 +125,17 @@ pub(crate) struct Create {
     cluster: ClusterFlags,
 }
 
-pub(super) fn run(reset: &Reset) -> Result<(), Failure> {
+pub(super) fn run(reset: &mut Reset) -> Result<(), Failure> {
+    let groups = reset.words.len().saturating_sub(1);
+    if let Some(pipeline) = reset.pipeline()? {
+        return reset.move_readers(&pipeline);
+    }
+    reset.moves.check_for_groups()?;
+    reset.cluster.localise(&mut reset.words[..groups])?;
+    move_groups(reset)
+}
+
+fn move_groups(reset: &Reset) -> Result<(), Failure> {
     let (target, names) = reset.words.split_last().ok_or_else(|| Failure::Usage("no target".to_owned()))?;
     let target = match Target::parse(target, clock::now()) {
         // A single word is probably the group.
@@ -186,6 +200,37 @@ pub(super) fn run(reset: &Reset) -> Result<(), Failure> {
 }
 
 impl Reset {
+    /// The addresses to move. The targets that only Kafka has turn a `kafka://` address into a group.
+    fn pipeline(&self) -> Result<Option<Pipeline>, Failure> {
+        let Some((target, names)) = self.words.split_last() else { return Ok(None) };
+        if is_address(target) && Pipeline::of(&self.cluster, &self.words)?.is_some() {
+            return Err(Failure::Usage(
+                "no target after the address: add where the reader continues, such as earliest".to_owned(),
+            ));
+        }
+        let pipeline = if names.is_empty() { None } else { Pipeline::of(&self.cluster, names)? };
+        let is_kafkas = matches!(
+            Target::parse(target, clock::now()),
+            Ok(Target::Position(_) | Target::Group(_) | Target::File(_))
+        );
+        Ok(pipeline.filter(|pipeline| !is_kafkas || !pipeline.addresses.iter().all(is_kafka)))
+    }
+
+    fn move_readers(&self, pipeline: &Pipeline) -> Result<(), Failure> {
+        readers::refuse(&[
+            ("a filter", self.chosen.is_given()),
+            ("--keep-metadata", self.keep_metadata),
+            ("--renew", self.renew),
+        ])?;
+        let text = self.words.last().map_or("", String::as_str);
+        let mut wanted = Vec::new();
+        for address in &pipeline.addresses {
+            wanted.push((address.clone(), readers::targets::of(text, address, &self.change, &self.cluster)?));
+        }
+        let (flags, moves, topics, report) = (&self.change, &self.moves, &self.topics[..], &self.report);
+        readers::change::Change { verb: "reset", pipeline, flags, moves, topics, report }.carry_out(wanted)
+    }
+
     /// The error for a group without a target, with the command that has one.
     fn lacks_target(&self, group: &str) -> Failure {
         let scope = if self.topics.is_empty() && !self.all_topics { " --all-topics" } else { "" };
@@ -233,7 +278,8 @@ impl Planned {
     }
 }
 
-pub(super) fn run_create(create: &Create) -> Result<(), Failure> {
+pub(super) fn run_create(create: &mut Create) -> Result<(), Failure> {
+    create.cluster.localise(std::slice::from_mut(&mut create.group))?;
     check_new_name(&create.group)?;
     let target = Target::parse(&create.target, clock::now()).map_err(|error| invalid(&error))?;
     let is_said =

@@ -65,7 +65,8 @@ fn parse(text: &str) -> Result<Own, String> {
     }
 }
 
-pub(super) fn run(command: &GroupRetention) -> Result<(), Failure> {
+pub(super) fn run(command: &mut GroupRetention) -> Result<(), Failure> {
+    command.cluster.localise(std::slice::from_mut(&mut command.group))?;
     command.report.check_columns(COLUMNS)?;
     if command.group.is_empty() {
         return Err(Failure::Usage(

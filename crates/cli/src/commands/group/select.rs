@@ -9,8 +9,10 @@ use milepost_records::connect_protocol::PROTOCOL_TYPE;
 use regex::Regex;
 
 use super::unused::Unused;
-use super::words;
+use super::{readers, words};
+use crate::cluster_flags::ClusterFlags;
 use crate::failure::Failure;
+use crate::pipeline::Pipeline;
 
 /// Above the flags that select groups, in the help.
 pub(super) const HEADING: &str = "Filter options";
@@ -74,11 +76,32 @@ impl Filter {
             group.kind.as_ref() == Some(&asked) && (!is_connect(kind) || group.protocol_type == PROTOCOL_TYPE)
         };
         (self.kind.is_empty() || self.kind.iter().any(is_kind))
-            && self.pattern.as_ref().is_none_or(|pattern| pattern.is_match(&group.group))
+            && self.takes_name(&group.group)
             && (!self.idle || has_no_members(group))
     }
 
-    fn is_given(&self) -> bool {
+    pub(in crate::commands) fn takes_name(&self, name: &str) -> bool {
+        self.pattern.as_ref().is_none_or(|pattern| pattern.is_match(name))
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        self.idle
+    }
+
+    /// The addresses of a command line, if it has any.
+    pub(in crate::commands) fn pipeline(
+        &self,
+        cluster: &ClusterFlags,
+        names: &[String],
+    ) -> Result<Option<Pipeline>, Failure> {
+        let pipeline = Pipeline::of(cluster, names)?;
+        if pipeline.is_some() {
+            readers::refuse(&[("--state", !self.state.is_empty()), ("--type", !self.kind.is_empty())])?;
+        }
+        Ok(pipeline)
+    }
+
+    pub(super) fn is_given(&self) -> bool {
         self.pattern.is_some() || !self.state.is_empty() || !self.kind.is_empty() || self.idle
     }
 }
@@ -154,7 +177,7 @@ impl Chosen {
 /// Groups given by name or selected by flags.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Selection {
-    /// Names of groups
+    /// Names of groups, or addresses
     #[arg(value_name = "GROUP")]
     names: Vec<String>,
     /// All groups
@@ -167,6 +190,17 @@ pub(crate) struct Selection {
 }
 
 impl Selection {
+    /// The addresses of the command line, if it has any. The filters then select among their readers.
+    pub(super) fn pipeline(&self, cluster: &ClusterFlags) -> Result<Option<(Pipeline, &Filter)>, Failure> {
+        let Some(pipeline) = self.filter.pipeline(cluster, &self.names)? else { return Ok(None) };
+        readers::refuse(&[("--unused-for", self.unused.is_given())])?;
+        Ok(Some((pipeline, &self.filter)))
+    }
+
+    pub(super) fn names_mut(&mut self) -> &mut [String] {
+        &mut self.names
+    }
+
     /// The names of the groups in order, and the errors of brokers that did not list theirs.
     pub(crate) fn names(&self, cluster: &mut Cluster) -> Result<(Vec<String>, Vec<ClientError>), Failure> {
         self.check()?;

@@ -12,12 +12,14 @@ use milepost_client::{Cluster, Stop, TopicPartition};
 use milepost_model::Timestamp;
 
 use super::change::{Change, ChangeFlags, StoreFlags};
+use super::readers::{self, MoveFlags, snapshots};
 use super::select::Selection;
 use super::{plan_view, words};
 use crate::cluster_flags::ClusterFlags;
 use crate::documents::snapshots::{Difference, Listed, Row, SnapshotDiff, SnapshotList, SnapshotShow};
 use crate::failure::{Failure, say};
 use crate::palette::Tone;
+use crate::pipeline::Pipeline;
 use crate::report::{IfEmpty, ReportFlags};
 use crate::table::{Cell, Column};
 use crate::{clock, confirm, output};
@@ -104,7 +106,7 @@ pub(crate) struct Restore {
     /// Name of the snapshot
     #[arg(value_name = "SNAPSHOT")]
     name: String,
-    /// Groups to restore [default: all]
+    /// Groups or addresses to restore [default: all]
     #[arg(value_name = "GROUP")]
     groups: Vec<String>,
     /// Only this topic, or partitions of it: orders:0,1
@@ -112,6 +114,8 @@ pub(crate) struct Restore {
     /// Can be given several times.
     #[arg(long = "topic", short, value_name = "TOPIC[:P,P]")]
     topics: Vec<TopicFilter>,
+    #[command(flatten)]
+    moves: MoveFlags,
     #[command(flatten)]
     change: ChangeFlags,
     #[command(flatten)]
@@ -192,13 +196,16 @@ fn run_create(create: &Create) -> Result<(), Failure> {
         return Err(Failure::Usage(StoreError::BadName(create.name.clone()).to_string()));
     }
     let store = create.store.store()?;
-    let mut cluster = create.cluster.connect()?;
     let header = Header {
         name: create.name.clone(),
         label: create.label.clone(),
         created: clock::now(),
         cluster_id: None,
     };
+    if let Some((pipeline, filter)) = create.selection.pipeline(&create.cluster)? {
+        return snapshots::create(&pipeline, filter, header, &store);
+    }
+    let mut cluster = create.cluster.connect()?;
     let snapshot = captured(&mut cluster, &create.selection, header)?;
     let path = store.save(&snapshot).map_err(|error| failed(&error))?;
     let groups = counted(snapshot.groups().len(), "group");
@@ -243,6 +250,9 @@ const ROWS: &[Column<Row>] = &[
 
 fn run_show(show: &Show) -> Result<(), Failure> {
     let snapshot = show.store.store()?.load(&show.name).map_err(|error| failed(&error))?;
+    if !snapshot.readers.is_empty() {
+        return snapshots::show(&snapshot, &show.report);
+    }
     let document = SnapshotShow::from(&snapshot);
     show.report.show(&document, ROWS, &document.rows, IfEmpty::Say("the snapshot is empty"))
 }
@@ -263,9 +273,12 @@ const DIFFERENCES: &[Column<Difference>] = &[
 fn run_diff(diff: &Diff) -> Result<(), Failure> {
     let store = diff.store.store()?;
     let old = store.load(&diff.old).map_err(|error| failed(&error))?;
-    let new = match &diff.new {
-        Some(name) => {
-            let new = store.load(name).map_err(|error| failed(&error))?;
+    let new = diff.new.as_ref().map(|name| store.load(name)).transpose().map_err(|error| failed(&error))?;
+    if new.iter().chain([&old]).any(|snapshot| !snapshot.readers.is_empty()) {
+        return snapshots::diff(&old, new, &diff.cluster, &diff.report);
+    }
+    let new = match new {
+        Some(new) => {
             let (theirs, ours) = (&old.header.cluster_id, &new.header.cluster_id);
             if theirs != ours {
                 let [theirs, ours] = [theirs, ours].map(|id| id.as_deref().unwrap_or("-"));
@@ -302,6 +315,16 @@ fn moved(one: &Difference) -> Option<String> {
 
 fn run_restore(restore: &Restore) -> Result<(), Failure> {
     let snapshot = restore.change.store().store()?.load(&restore.name).map_err(|error| failed(&error))?;
+    if !snapshot.readers.is_empty() {
+        let wanted = snapshots::chosen(snapshot, &restore.groups)?;
+        let pipeline =
+            &Pipeline::with(&restore.cluster, wanted.iter().map(|(address, _)| address.clone()).collect())?;
+        let (flags, moves, topics, report) =
+            (&restore.change, &restore.moves, &restore.topics[..], &restore.report);
+        return readers::change::Change { verb: "restore", pipeline, flags, moves, topics, report }
+            .carry_out(wanted);
+    }
+    restore.moves.check_for_groups()?;
     let mut cluster = restore.cluster.connect()?;
     let groups = chosen(&snapshot, restore)?;
     refuse_other_cluster(&mut cluster, &snapshot)?;
@@ -347,6 +370,11 @@ fn run_restore(restore: &Restore) -> Result<(), Failure> {
 
 /// Refuses a snapshot of another cluster, where the same offsets mean other records.
 pub(super) fn refuse_other_cluster(cluster: &mut Cluster, snapshot: &Snapshot) -> Result<(), Failure> {
+    if !snapshot.readers.is_empty() {
+        return Err(Failure::Failed(
+            "the snapshot is of addresses, not of groups; use group snapshot restore".to_owned(),
+        ));
+    }
     let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
     if snapshot.header.cluster_id == cluster_id {
         return Ok(());

@@ -35,7 +35,8 @@ const COLUMNS: &[Column<Group>] = &[
     Column::wide("SUBTOPOLOGIES", |row| Cell::or_dash(row.topology.as_ref().map(subtopologies))),
 ];
 
-pub(super) fn run(state: &State) -> Result<(), Failure> {
+pub(super) fn run(state: &mut State) -> Result<(), Failure> {
+    state.cluster.localise(state.selection.names_mut())?;
     state.report.check_columns(COLUMNS)?;
     let mut cluster = state.cluster.connect()?;
     let mut groups = Vec::new();

@@ -89,7 +89,8 @@ pub(crate) struct Import {
     cluster: ClusterFlags,
 }
 
-pub(super) fn run_export(export: &Export) -> Result<(), Failure> {
+pub(super) fn run_export(export: &mut Export) -> Result<(), Failure> {
+    export.cluster.localise(export.selection.names_mut())?;
     let mut cluster = export.cluster.connect()?;
     let header = Header { name: EXPORT_NAME.to_owned(), created: clock::now(), ..Header::default() };
     let snapshot = captured(&mut cluster, &export.selection, header)?;

@@ -42,7 +42,8 @@ pub(crate) struct Undelete {
     cluster: ClusterFlags,
 }
 
-pub(super) fn run(undelete: &Undelete) -> Result<(), Failure> {
+pub(super) fn run(undelete: &mut Undelete) -> Result<(), Failure> {
+    undelete.cluster.localise(std::slice::from_mut(&mut undelete.group))?;
     let mut cluster = undelete.cluster.connect()?;
     let wanted = past::events_of(&undelete.group);
     let found = past::load(&mut cluster, &undelete.change.recorded, &undelete.cluster, &wanted)?;

@@ -7,9 +7,11 @@ use milepost_admin::{TopicFilter, counted, gather, shown_name};
 use milepost_history::{Event, EventId};
 
 use super::change::{Change, ChangeFlags};
-use super::{past, plan_view};
+use super::readers::{self, MoveFlags};
+use super::{Sources, past, plan_view};
 use crate::cluster_flags::ClusterFlags;
 use crate::failure::{Failure, say, say_few};
+use crate::pipeline::{Pipeline, is_kafka};
 use crate::quote;
 use crate::recorded::RecordedFlags;
 use crate::report::ReportFlags;
@@ -30,7 +32,7 @@ The command does not change topics that were deleted and created again.";
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLE, after_long_help = format!("{EXAMPLE}\n\n{HELP}\n\n{}", plan_view::HELP))]
 pub(crate) struct Undo {
-    /// Group to move back; it must have no members
+    /// Group or address to move back; it must have no members
     group: String,
     /// Event to undo [default: the last reset, rewind, deletion or expiry]
     #[arg(long, short, value_name = "ID")]
@@ -41,6 +43,8 @@ pub(crate) struct Undo {
     #[arg(long = "topic", short, value_name = "TOPIC[:P,P]")]
     topics: Vec<TopicFilter>,
     #[command(flatten)]
+    moves: MoveFlags,
+    #[command(flatten)]
     change: ChangeFlags,
     #[command(flatten)]
     report: ReportFlags,
@@ -48,7 +52,29 @@ pub(crate) struct Undo {
     cluster: ClusterFlags,
 }
 
-pub(super) fn run(flags: &Undo) -> Result<(), Failure> {
+pub(super) fn run(flags: &mut Undo) -> Result<(), Failure> {
+    match Pipeline::of(&flags.cluster, std::slice::from_ref(&flags.group))? {
+        Some(pipeline) if !is_kafka(&pipeline.addresses[0]) => undo_reader(flags, &pipeline),
+        _ => {
+            flags.moves.check_for_groups()?;
+            flags.cluster.localise(std::slice::from_mut(&mut flags.group))?;
+            undo_group(flags)
+        }
+    }
+}
+
+fn undo_reader(undo: &Undo, pipeline: &Pipeline) -> Result<(), Failure> {
+    let (flags, moves, topics, report) = (&undo.change, &undo.moves, &undo.topics[..], &undo.report);
+    let address = &pipeline.addresses[0];
+    readers::change::check_one(address)?;
+    let sources =
+        Sources { recorded: &flags.recorded, cluster: &undo.cluster, store: flags.store().store().ok() };
+    let before = sources.before(address, undo.event.map(|id| id.to_string()).as_deref(), flags.yes)?;
+    let wanted = vec![(address.clone(), milepost_positions::Target::Saved(before))];
+    readers::change::Change { verb: "undo", pipeline, flags, moves, topics, report }.carry_out(wanted)
+}
+
+fn undo_group(flags: &Undo) -> Result<(), Failure> {
     let mut cluster = flags.cluster.connect()?;
     let group = gather::group_to_write(&mut cluster, &flags.group)?.map_err(Failure::from)?;
     let found =

@@ -68,7 +68,8 @@ pub(crate) struct GroupForecast {
     recorded: RecordedFlags,
 }
 
-pub(super) fn run(command: &GroupForecast) -> Result<(), Failure> {
+pub(super) fn run(command: &mut GroupForecast) -> Result<(), Failure> {
+    command.cluster.localise(std::slice::from_mut(&mut command.group))?;
     command.report.check_columns(COLUMNS)?;
     let target = command.target.as_deref().map(|text| Target::parse(text, clock::now()));
     let target = target.transpose().map_err(|error| reset::invalid(&error))?;

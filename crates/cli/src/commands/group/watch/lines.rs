@@ -58,12 +58,12 @@ pub(super) fn run(watch: &Watch, mut cluster: Cluster, subject: &Subject) -> Res
 }
 
 /// A signal is the normal end, unless `--count` sets another.
-fn stopped(watch: &Watch) -> Result<(), Failure> {
+pub(super) fn stopped(watch: &Watch) -> Result<(), Failure> {
     if watch.count.is_some() { Err(Failure::Stopped) } else { Ok(()) }
 }
 
 /// Waits for that moment. Returns false if a signal comes first.
-fn wait(until: Instant, stop: &Stop, output: &Output) -> Result<bool, Failure> {
+pub(super) fn wait(until: Instant, stop: &Stop, output: &Output) -> Result<bool, Failure> {
     loop {
         if stop.is_set() {
             return Ok(false);

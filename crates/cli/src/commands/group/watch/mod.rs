@@ -13,6 +13,7 @@ mod keys;
 mod lines;
 mod listing;
 mod partition_column;
+mod readers;
 mod refresher;
 mod refreshes;
 mod screen;
@@ -28,6 +29,8 @@ use std::time::Duration;
 use clap::Args;
 use milepost_admin::TopicFilter;
 
+use super::readers::Lanes;
+use super::readers::show::Shown;
 use super::select::Selection;
 use crate::cluster_flags::{ClusterFlags, Format, parse_seconds};
 use crate::failure::Failure;
@@ -92,7 +95,10 @@ pub(crate) struct Watch {
 }
 
 pub(super) fn run(watch: &Watch) -> Result<(), Failure> {
-    watch.selection.check_quick()?;
+    let pipeline = watch.selection.pipeline(&watch.cluster)?;
+    if pipeline.is_none() {
+        watch.selection.check_quick()?;
+    }
     if watch.format == Format::Text {
         if watch.count.is_some() {
             return Err(Failure::Usage("--count needs --format json".to_owned()));
@@ -102,6 +108,14 @@ pub(super) fn run(watch: &Watch) -> Result<(), Failure> {
                 "standard output is not a terminal; use --format json, or milepost group describe".to_owned(),
             ));
         }
+    }
+    if let Some((pipeline, filter)) = pipeline {
+        let shown = Shown {
+            filter,
+            lanes: Lanes { names: &[], topics: &watch.topics },
+            only_with_lag: watch.only_with_lag,
+        };
+        return readers::run(watch, &pipeline.with_timeout(STEP), shown);
     }
     let cluster = watch.cluster.connect_for_steps_of(STEP)?;
     let subject = Subject { selection: watch.selection.clone(), topics: watch.topics.clone() };

@@ -1,26 +1,25 @@
 //! `milepost doctor`: finds problems with groups and their offsets.
 
-use std::time::{Duration, Instant};
+mod kafka;
+mod pipeline;
+
+use std::time::Duration;
 
 use clap::Args;
-use milepost_admin::checkup::{self, Checkup};
-use milepost_admin::recorded::skips;
-use milepost_admin::recorded::witness::Witness;
 use milepost_admin::{Cause, Reason, counted};
-use milepost_client::Cluster;
-use milepost_doctor::{Finding, Fix, Severity, examine};
+use milepost_doctor::{Finding, Fix, Severity};
 
-use super::group::{Filter, StoreFlags, Unused, say_departures, why_empty};
-use super::offsets::ledger::{self, History};
-use crate::clock;
+use super::group::{ADDRESS_HELP, Filter, StoreFlags, Unused, why_empty};
 use crate::cluster_flags::{ClusterFlags, parse_seconds, parse_seconds_or_none};
 use crate::documents::doctor as documents;
 use crate::failure::{Failure, say};
 use crate::palette::Tone;
 use crate::quote::{self, quoted};
-use crate::recorded::{self, Found, OffsetsLog, RecordedFlags, Wanted};
+use crate::recorded::RecordedFlags;
 use crate::report::{IfEmpty, ReportFlags};
 use crate::table::{Cell, Column};
+use kafka::{Scope, examine_cluster};
+use pipeline::examine_pipeline;
 
 /// The number of similar findings from which a table shows one line for all.
 const FOLDED_FROM: usize = 4;
@@ -38,9 +37,9 @@ Exit codes:
 
 /// The flags of `doctor`.
 #[derive(Debug, Args)]
-#[command(after_long_help = HELP)]
+#[command(after_long_help = format!("{HELP}\n\n{ADDRESS_HELP}"))]
 pub(crate) struct Doctor {
-    /// Groups to check [default: all]
+    /// Groups or addresses to check [default: all]
     #[arg(value_name = "GROUP")]
     groups: Vec<String>,
     #[command(flatten)]
@@ -64,51 +63,46 @@ pub(crate) struct Doctor {
     store: StoreFlags,
 }
 
+/// What a check of a Kafka cluster, or of other systems, has found.
+#[derive(Default)]
+struct Examined {
+    found: Vec<Finding>,
+    /// The flags for the commands that solve them, and the address for Kafka's tools.
+    flags: String,
+    address: String,
+    unseen: Vec<Reason>,
+    /// Why a named group or reader is not there.
+    missed: Option<Reason>,
+    checked: usize,
+}
+
 pub(crate) fn run(doctor: &Doctor) -> Result<(), Failure> {
     doctor.report.check_columns(COLUMNS)?;
-    let mut cluster = doctor.cluster.connect()?;
-    let (names, refused) = if doctor.groups.is_empty() {
-        let listed = doctor.filter.list(&mut cluster)?;
-        (listed.groups.into_keys().collect(), listed.refused)
-    } else {
-        (doctor.groups.clone(), Vec::new())
+    let pipeline = doctor.filter.pipeline(&doctor.cluster, &doctor.groups)?;
+    let parts = match &pipeline {
+        Some(pipeline) => examine_pipeline(doctor, pipeline)?,
+        None => vec![examine_cluster(&Scope { doctor, cluster: &doctor.cluster, groups: &doctor.groups })?],
     };
-    let begun = Instant::now();
-    let mut checkup = checkup::gather(&mut cluster, &names)?;
-    let (history, recorded) = read_logs(doctor, &mut cluster, &checkup)?;
-    if let Some(between) = doctor.between {
-        let left = between.saturating_sub(begun.elapsed());
-        say(&format!("first check done; checking again in {} s", left.as_secs_f32().ceil()));
-        cluster.pause(left)?;
-        let ms = i64::try_from(begun.elapsed().as_millis()).unwrap_or(i64::MAX);
-        let before = std::mem::replace(&mut checkup, checkup::gather(&mut cluster, &names)?);
-        checkup.note_earlier(before, ms);
-    }
-    checkup.facts.now = Some(clock::now());
-    checkup.note(&history.ledger, &history.whole);
-    note_history(doctor, &mut cluster, &recorded, &mut checkup)?;
-    for error in refused {
-        checkup.miss("some groups", error.into());
-    }
-    for (what, reason) in history.unseen {
-        checkup.miss(&what, reason);
-    }
-    let unseen = checkup.unseen();
-    let missed = doctor.groups.iter().find(|name| checkup.absent.contains(*name));
-    let missed = missed.map(|name| Reason::no_such_group(name));
+    let unseen: Vec<Reason> = parts.iter().flat_map(|part| part.unseen.clone()).collect();
+    let missed = parts.iter().find_map(|part| part.missed.clone());
     for reason in unseen.iter().filter(|reason| Some(*reason) != missed.as_ref()) {
         say(&format!("not checked: {reason}"));
     }
-    let found = examine(&checkup.facts);
-    let address = &checkup.facts.cluster.address;
-    let described = |found: &Finding| {
-        let read = found.read.clone().map(|read| fix(doctor, address, &read.into()));
-        documents::Finding::new(found, fix(doctor, address, &found.fix), read)
+    let described = |choose: &dyn Fn(&[Finding]) -> Vec<Finding>| {
+        let mut all: Vec<_> = parts
+            .iter()
+            .flat_map(|part| choose(&part.found).into_iter().map(move |found| (part, found)))
+            .collect();
+        all.sort_by_key(|(_, found)| std::cmp::Reverse(found.severity));
+        let described = all.into_iter().map(|(part, found)| {
+            let read = found.read.clone().map(|read| fix(doctor, part, &read.into()));
+            documents::Finding::new(&found, fix(doctor, part, &found.fix), read)
+        });
+        described.collect::<Vec<_>>()
     };
-    let worst = found.iter().map(|finding| finding.severity).max();
-    let document =
-        documents::Doctor::new(worst.map(Into::into), found.iter().map(described).collect(), &unseen);
-    doctor.report.show(&document, COLUMNS, shown(doctor, &found).iter().map(described), IfEmpty::Reported)?;
+    let worst = parts.iter().flat_map(|part| &part.found).map(|finding| finding.severity).max();
+    let document = documents::Doctor::new(worst.map(Into::into), described(&<[Finding]>::to_vec), &unseen);
+    doctor.report.show(&document, COLUMNS, described(&|found| shown(doctor, found)), IfEmpty::Reported)?;
     // A listed group may have been deleted since. But for a named group that does not exist, no findings would be
     // misleading.
     if let Some(reason) = missed {
@@ -120,73 +114,16 @@ pub(crate) fn run(doctor: &Doctor) -> Result<(), Failure> {
         }
         None => {
             if doctor.report.is_for_people() {
-                say(&match checkup.facts.groups.len() {
-                    0 => why_empty(&doctor.filter, &Unused::default()).to_owned(),
-                    count => format!("no findings in {}", counted(count, "group")),
+                say(&match (parts.iter().map(|part| part.checked).sum::<usize>(), &pipeline) {
+                    (0, None) => why_empty(&doctor.filter, &Unused::default()).to_owned(),
+                    (count, None) => format!("no findings in {}", counted(count, "group")),
+                    (count, Some(_)) => format!("no findings in {}", counted(count, "reader")),
                 });
             }
             Ok(())
         }
         Some(worst) => Err(Failure::Found(worst)),
     }
-}
-
-/// Reads the history, and `__consumer_offsets`. Without a kept history, one pass over that topic serves both.
-fn read_logs(doctor: &Doctor, cluster: &mut Cluster, checkup: &Checkup) -> Result<(History, Found), Failure> {
-    let wanted = Wanted {
-        groups: (!doctor.groups.is_empty()).then(|| doctor.groups.iter().cloned().collect()),
-        offsets_log: if doctor.history.is_zero() {
-            OffsetsLog::Never
-        } else {
-            OffsetsLog::AfterKept(doctor.history)
-        },
-        ..Wanted::default()
-    };
-    let mut found = doctor.recorded.load(cluster, &doctor.cluster, &wanted)?;
-    if doctor.history.is_zero() {
-        return Ok((History::default(), found));
-    }
-    let retention_ms = checkup.facts.cluster.offsets_retention_ms;
-    let mut witness =
-        found.sources.is_empty().then(|| Witness::new(retention_ms, clock::now(), recorded::seed()));
-    let read = ledger::read_with(cluster, &checkup.homes(), Some(doctor.history), witness.as_mut())?;
-    if let Some(witness) = witness {
-        found.history = witness.finish(&read.whole);
-    }
-    Ok((read, found))
-}
-
-/// Adds the skips to the facts. Says what the history lacks, and what became of named groups that do not exist.
-fn note_history(
-    doctor: &Doctor,
-    cluster: &mut Cluster,
-    found: &Found,
-    checkup: &mut Checkup,
-) -> Result<(), Failure> {
-    found.notes.iter().for_each(|note| say(note));
-    if !found.sources.is_empty() && !found.is_current {
-        checkup.miss("the history", Reason::other("the history may lack the newest skips and undos"));
-    }
-    if found.sources.is_empty() && !checkup.facts.groups.is_empty() && doctor.report.is_for_people() {
-        say(
-            "found no recorded history, so skipped records show only until compaction; `milepost record` keeps one",
-        );
-    }
-    if !doctor.groups.is_empty() {
-        say_departures(&found.history, &checkup.absent, &doctor.cluster, &doctor.recorded);
-    }
-    let (now, cluster_id) = (clock::now(), cluster.metadata(Some(&[]))?.cluster_id);
-    // Without a home folder, no command has saved a snapshot.
-    let store = doctor.store.store().ok();
-    let skips = match skips::unconfirmed(&found.history, now, store.as_ref(), cluster_id.as_deref()) {
-        Ok(skips) => skips,
-        Err(error) => {
-            checkup.miss("snapshots", Reason::other(format!("which resets were confirmed: {error}")));
-            found.history.skips(now)
-        }
-    };
-    checkup.note_skips(&skips);
-    Ok(())
 }
 
 /// The findings in a table: many findings of a rule in one group are a single line.
@@ -226,7 +163,7 @@ const COLUMNS: &[Column<documents::Finding>] = &[
 ];
 
 /// The fix as a command line, or in words.
-fn fix(doctor: &Doctor, address: &str, fix: &Fix) -> String {
+fn fix(doctor: &Doctor, part: &Examined, fix: &Fix) -> String {
     let typed = |words: &[String]| words.iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ");
     let words: Vec<&String> = match fix {
         Fix::Milepost(command) => command
@@ -251,10 +188,10 @@ fn fix(doctor: &Doctor, address: &str, fix: &Fix) -> String {
             if command.name == "group undo" {
                 flags += &doctor.recorded.words();
             }
-            flags += &doctor.cluster.words();
+            flags += &part.flags;
             quote::command(command.name, command.operands.iter().map(String::as_str), &flags)
         }
-        Fix::Kafka(words) => format!("{} --bootstrap-server {}", typed(words), quoted(address)),
+        Fix::Kafka(words) => format!("{} --bootstrap-server {}", typed(words), quoted(&part.address)),
         Fix::ByHand(words) => words.clone(),
     }
 }

@@ -1,0 +1,131 @@
+//! Checks one Kafka cluster.
+
+use std::time::Instant;
+
+use milepost_admin::Reason;
+use milepost_admin::checkup::{self, Checkup};
+use milepost_admin::recorded::skips;
+use milepost_admin::recorded::witness::Witness;
+use milepost_client::Cluster;
+use milepost_doctor::examine;
+
+use super::{Doctor, Examined};
+use crate::clock;
+use crate::cluster_flags::ClusterFlags;
+use crate::commands::group::say_departures;
+use crate::commands::offsets::ledger::{self, History};
+use crate::failure::{Failure, say};
+use crate::recorded::{self, Found, OffsetsLog, Wanted};
+
+/// The groups to check in one Kafka cluster; without names, all.
+pub(super) struct Scope<'a> {
+    pub(super) doctor: &'a Doctor,
+    pub(super) cluster: &'a ClusterFlags,
+    pub(super) groups: &'a [String],
+}
+
+pub(super) fn examine_cluster(scope: &Scope<'_>) -> Result<Examined, Failure> {
+    let Scope { doctor, groups, .. } = *scope;
+    let mut cluster = scope.cluster.connect()?;
+    let (names, refused) = if groups.is_empty() {
+        let listed = doctor.filter.list(&mut cluster)?;
+        (listed.groups.into_keys().collect(), listed.refused)
+    } else {
+        (groups.to_vec(), Vec::new())
+    };
+    let begun = Instant::now();
+    let mut checkup = checkup::gather(&mut cluster, &names)?;
+    let (history, recorded) = read_logs(scope, &mut cluster, &checkup)?;
+    if let Some(between) = doctor.between {
+        let left = between.saturating_sub(begun.elapsed());
+        say(&format!("first check done; checking again in {} s", left.as_secs_f32().ceil()));
+        cluster.pause(left)?;
+        let ms = i64::try_from(begun.elapsed().as_millis()).unwrap_or(i64::MAX);
+        let before = std::mem::replace(&mut checkup, checkup::gather(&mut cluster, &names)?);
+        checkup.note_earlier(before, ms);
+    }
+    checkup.facts.now = Some(clock::now());
+    checkup.note(&history.ledger, &history.whole);
+    note_history(scope, &mut cluster, &recorded, &mut checkup)?;
+    for error in refused {
+        checkup.miss("some groups", error.into());
+    }
+    for (what, reason) in history.unseen {
+        checkup.miss(&what, reason);
+    }
+    Ok(Examined {
+        found: examine(&checkup.facts),
+        flags: scope.cluster.words(),
+        address: checkup.facts.cluster.address.clone(),
+        unseen: checkup.unseen(),
+        missed: groups
+            .iter()
+            .find(|name| checkup.absent.contains(*name))
+            .map(|name| Reason::no_such_group(name)),
+        checked: checkup.facts.groups.len(),
+    })
+}
+
+/// Reads the history, and `__consumer_offsets`. Without a kept history, one pass over that topic serves both.
+fn read_logs(
+    scope: &Scope<'_>,
+    cluster: &mut Cluster,
+    checkup: &Checkup,
+) -> Result<(History, Found), Failure> {
+    let doctor = scope.doctor;
+    let wanted = Wanted {
+        groups: (!scope.groups.is_empty()).then(|| scope.groups.iter().cloned().collect()),
+        offsets_log: if doctor.history.is_zero() {
+            OffsetsLog::Never
+        } else {
+            OffsetsLog::AfterKept(doctor.history)
+        },
+        ..Wanted::default()
+    };
+    let mut found = doctor.recorded.load(cluster, scope.cluster, &wanted)?;
+    if doctor.history.is_zero() {
+        return Ok((History::default(), found));
+    }
+    let retention_ms = checkup.facts.cluster.offsets_retention_ms;
+    let mut witness =
+        found.sources.is_empty().then(|| Witness::new(retention_ms, clock::now(), recorded::seed()));
+    let read = ledger::read_with(cluster, &checkup.homes(), Some(doctor.history), witness.as_mut())?;
+    if let Some(witness) = witness {
+        found.history = witness.finish(&read.whole);
+    }
+    Ok((read, found))
+}
+
+/// Adds the skips to the facts. Says what the history lacks, and what became of named groups that do not exist.
+fn note_history(
+    scope: &Scope<'_>,
+    cluster: &mut Cluster,
+    found: &Found,
+    checkup: &mut Checkup,
+) -> Result<(), Failure> {
+    let doctor = scope.doctor;
+    found.notes.iter().for_each(|note| say(note));
+    if !found.sources.is_empty() && !found.is_current {
+        checkup.miss("the history", Reason::other("the history may lack the newest skips and undos"));
+    }
+    if found.sources.is_empty() && !checkup.facts.groups.is_empty() && doctor.report.is_for_people() {
+        say(
+            "found no recorded history, so skipped records show only until compaction; `milepost record` keeps one",
+        );
+    }
+    if !scope.groups.is_empty() {
+        say_departures(&found.history, &checkup.absent, scope.cluster, &doctor.recorded);
+    }
+    let (now, cluster_id) = (clock::now(), cluster.metadata(Some(&[]))?.cluster_id);
+    // Without a home folder, no command has saved a snapshot.
+    let store = doctor.store.store().ok();
+    let skips = match skips::unconfirmed(&found.history, now, store.as_ref(), cluster_id.as_deref()) {
+        Ok(skips) => skips,
+        Err(error) => {
+            checkup.miss("snapshots", Reason::other(format!("which resets were confirmed: {error}")));
+            found.history.skips(now)
+        }
+    };
+    checkup.note_skips(&skips);
+    Ok(())
+}

@@ -1,0 +1,118 @@
+//! Checks addresses in any systems, with the rules that compare them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Instant;
+
+use milepost_admin::{Cause, Reason};
+use milepost_doctor::Finding;
+use milepost_positions::{Address, Effort, Problem};
+
+use super::kafka::{Scope, examine_cluster};
+use super::{Doctor, Examined};
+use crate::commands::group::Sources;
+use crate::failure::{Failure, say};
+use crate::interrupt;
+use crate::pipeline::{Look, Looker, Pipeline, is_kafka};
+
+/// Kafka clusters get all of Kafka's rules, and the other systems their own. All are checked at the same time.
+pub(super) fn examine_pipeline(doctor: &Doctor, pipeline: &Pipeline) -> Result<Vec<Examined>, Failure> {
+    let mut clusters: BTreeMap<String, Vec<&Address>> = BTreeMap::new();
+    for address in pipeline.addresses.iter().filter(|address| is_kafka(address)) {
+        clusters.entry(address.server()).or_default().push(address);
+    }
+    let of_cluster = |addresses: &[&Address]| {
+        let groups: Option<Vec<String>> =
+            addresses.iter().map(|address| address.path.first().cloned()).collect();
+        let (cluster, groups) = (pipeline.kafka_flags(addresses[0]), groups.unwrap_or_default());
+        match examine_cluster(&Scope { doctor, cluster: &cluster, groups: &groups }) {
+            Err(failure @ (Failure::Unreachable(_) | Failure::Failed(_))) => {
+                let mut examined = Examined::default();
+                examined.fail(failure.into_problem().about(addresses[0]));
+                Ok(examined)
+            }
+            examined => examined,
+        }
+    };
+    std::thread::scope(|scope| {
+        let threads: Vec<_> =
+            clusters.values().map(|addresses| scope.spawn(|| of_cluster(addresses))).collect();
+        let others = (!pipeline.addresses.iter().all(is_kafka)).then(|| examine_readers(doctor, pipeline));
+        let failed = |_| Err(Failure::Failed("a thread has failed".to_owned()));
+        threads.into_iter().map(|thread| thread.join().unwrap_or_else(failed)).chain(others).collect()
+    })
+}
+
+impl Examined {
+    fn miss(&mut self, problem: Problem) {
+        let cause = if problem.cause == milepost_positions::Cause::Unreachable {
+            Cause::Unreachable
+        } else {
+            Cause::Other
+        };
+        self.unseen.push(Reason { words: problem.words, cause });
+    }
+
+    /// Nothing is known about an address. Unless it is only unreachable, that is an error of the command.
+    fn fail(&mut self, problem: Problem) {
+        self.miss(problem);
+        self.missed = self.missed.take().or(self
+            .unseen
+            .last()
+            .filter(|reason| reason.cause != Cause::Unreachable)
+            .cloned());
+    }
+}
+
+/// Kafka's groups are read too, for the rules that compare.
+fn examine_readers(doctor: &Doctor, pipeline: &Pipeline) -> Result<Examined, Failure> {
+    let (mut looker, begun) = (Looker::new(pipeline)?, Instant::now());
+    let mut look = looker.look(Effort::Thorough)?;
+    let mut earlier: Option<Look> = None;
+    if let Some(between) = doctor.between {
+        say(&format!(
+            "first check done; checking again in {} s",
+            between.saturating_sub(begun.elapsed()).as_secs_f32().ceil()
+        ));
+        interrupt::pause_until(begun + between, &pipeline.stop);
+        earlier = Some(std::mem::replace(&mut look, looker.look(Effort::Thorough)?));
+    }
+    let found =
+        look.findings(earlier.as_ref()).into_iter().filter(|(listing, ..)| !is_kafka(&listing.address));
+    let mut examined = Examined {
+        found: found.map(|(.., finding)| finding).collect(),
+        flags: pipeline.words(),
+        ..Examined::default()
+    };
+    let sources =
+        Sources { recorded: &doctor.recorded, cluster: &doctor.cluster, store: doctor.store.store().ok() };
+    for address in pipeline.addresses.iter().filter(|address| !is_kafka(address)) {
+        match sources.losses(address) {
+            Ok(losses) => {
+                let is_shown = |(rule, past): &(String, Finding)| {
+                    examined.found.iter().any(|now| now.rule == rule && now.subject == past.subject)
+                };
+                let losses: Vec<Finding> =
+                    losses.into_iter().filter(|loss| !is_shown(loss)).map(|(_, finding)| finding).collect();
+                examined.found.extend(losses);
+            }
+            Err(failure) => examined.miss(failure.into_problem().about(format!("the history of {address}"))),
+        }
+    }
+    let (taken, hidden): (Vec<_>, Vec<_>) =
+        look.readers().map(|(_, reader)| reader).partition(|reader| doctor.filter.takes_reader(reader));
+    let hidden: BTreeSet<String> = hidden.iter().map(|reader| reader.address.to_string()).collect();
+    examined.checked = taken.iter().filter(|reader| !is_kafka(&reader.address)).count();
+    let mut seen = BTreeSet::new();
+    examined.found.retain(|one| {
+        one.subject.group.as_ref().is_none_or(|reader| !hidden.contains(reader))
+            && seen.insert((one.rule, one.subject.group.clone(), one.says.clone()))
+    });
+    look.listings.retain(|listing| !is_kafka(&listing.address));
+    for (address, problem) in
+        std::mem::take(&mut look.failed).into_iter().filter(|(address, _)| !is_kafka(address))
+    {
+        examined.fail(problem.about(address));
+    }
+    look.errors().into_iter().chain(look.unseen()).for_each(|problem| examined.miss(problem));
+    Ok(examined)
+}

@@ -1,0 +1,201 @@
+//! `group list` and `group describe`.
+
+use milepost_positions::{Effort, Holes, Lane, Measure, Reader, Standing, Unit, keeper};
+
+use super::Lanes;
+use crate::commands::group::Filter;
+use crate::documents::positions::{self as documents, Readers};
+use crate::failure::{Failure, say_few};
+use crate::palette::Tone;
+use crate::pipeline::{Look, Looker, Pipeline};
+use crate::report::{IfEmpty, Layout, LongDocument, ReportFlags, ReportFormat};
+use crate::table::{Cell, Column};
+
+/// Which readers and lanes are shown.
+#[derive(Clone, Copy)]
+pub(in crate::commands::group) struct Shown<'a> {
+    pub(in crate::commands::group) filter: &'a Filter,
+    pub(in crate::commands::group) lanes: Lanes<'a>,
+    pub(in crate::commands::group) only_with_lag: bool,
+}
+
+impl Shown<'_> {
+    /// Removes the others from a look.
+    pub(in crate::commands::group) fn select(self, look: &mut Look) {
+        let is_behind = |lane: &Lane| {
+            lane.has_lag() || (lane.lag.is_empty() && lane.position != milepost_positions::Position::Finished)
+        };
+        for readers in look.listings.iter_mut().map(|listing| &mut listing.readers) {
+            readers.iter_mut().for_each(|reader| reader.lanes.retain(|lane| self.lanes.takes(&lane.name)));
+            readers.retain(|reader| {
+                self.filter.takes_reader(reader)
+                    && (self.lanes.is_all() || !reader.lanes.is_empty())
+                    && (!self.only_with_lag || reader.lanes.iter().any(is_behind))
+            });
+        }
+    }
+}
+
+/// A reader with the name of its system.
+pub(in crate::commands::group) type ReaderRow<'a> = (&'static str, &'a Reader);
+
+/// The columns of a table with a row for each reader.
+fn reader_columns<'a>() -> [Column<ReaderRow<'a>>; 8] {
+    [
+        Column::new("READER", |(_, reader)| reader.address.to_string().into()),
+        Column::wide("SYSTEM", |(system, _)| (*system).into()),
+        Column::new("STATE", |(_, reader)| state(reader)),
+        Column::new("POSITION", |(_, reader)| position(reader)),
+        Column::new("LAG", |(_, reader)| lag(&reader.lag())),
+        Column::new("STATUS", |(_, reader)| worst_status(reader)),
+        Column::wide("LAG-AMOUNT", |(_, reader)| Cell::or_dash(reader.lag().first().map(|lag| lag.amount))),
+        Column::wide("LAG-UNIT", |(_, reader)| {
+            Cell::or_dash(reader.lag().first().map(|lag| lag.unit.name()))
+        }),
+    ]
+}
+
+fn lane_columns<'a>() -> [Column<(&'a Reader, &'a Lane)>; 14] {
+    [
+        Column::new("READER", |(reader, _)| reader.address.to_string().into()),
+        Column::new("STATE", |(reader, _)| state(reader)),
+        Column::new("LANE", |(_, lane)| Cell::name(&lane.name)),
+        Column::new("POSITION", |(_, lane)| lane.position.to_string().into()),
+        Column::wide("START", |(_, lane)| Cell::or_dash(lane.start.get())),
+        Column::if_any(
+            "END",
+            |(_, lane)| lane.end.get().is_some(),
+            |(_, lane)| Cell::or_dash(lane.end.get()),
+        ),
+        Column::new("LAG", |(_, lane)| lag(&lane.lag)),
+        Column::if_any("HOLES", |(_, lane)| holes(lane).is_some(), |(_, lane)| Cell::or_dash(holes(lane))),
+        Column::if_any(
+            "KEEPS",
+            |(_, lane)| lane.kept_bytes.is_some(),
+            |(_, lane)| Cell::or_dash(lane.kept_bytes.map(|bytes| Measure::exact(bytes, Unit::Bytes))),
+        ),
+        Column::if_any("MARGIN", |(_, lane)| !lane.margins.is_empty(), |(_, lane)| margins(lane)),
+        Column::new("STATUS", |(_, lane)| status(lane)),
+        Column::wide("LAG-AMOUNT", |(_, lane)| Cell::or_dash(lane.lag.first().map(|lag| lag.amount))),
+        Column::wide("LAG-UNIT", |(_, lane)| Cell::or_dash(lane.lag.first().map(|lag| lag.unit.name()))),
+        Column::wide("SOURCE", |(_, lane)| Cell::or_dash(lane.source.as_ref())),
+    ]
+}
+
+pub(in crate::commands::group) fn state(reader: &Reader) -> Cell {
+    if keeper::made(&reader.address).is_some() {
+        Cell::toned("keeper", Tone::Warning)
+    } else {
+        reader.activity.name().into()
+    }
+}
+
+pub(in crate::commands::group) fn position(reader: &Reader) -> Cell {
+    match &reader.lanes[..] {
+        [] => "none".into(),
+        [lane] => lane.position.to_string().into(),
+        lanes => format!("in {} lanes", lanes.len()).into(),
+    }
+}
+
+pub(in crate::commands::group) fn lag(measures: &[Measure]) -> Cell {
+    let words: Vec<String> = measures.iter().map(ToString::to_string).collect();
+    Cell::or_dash((!words.is_empty()).then(|| words.join(", ")))
+}
+
+fn holes(lane: &Lane) -> Option<String> {
+    const RANGES_SHOWN_MAX: usize = 3;
+    match &lane.holes {
+        Holes::Open(count @ 1..) => Some(format!("{count} open")),
+        Holes::Done(ranges) if ranges.len() > RANGES_SHOWN_MAX => {
+            Some(format!("{} ranges done", ranges.len()))
+        }
+        Holes::Done(ranges) if !ranges.is_empty() => Some(format!("done {}", ranges.join(" "))),
+        Holes::Impossible | Holes::Open(_) | Holes::Done(_) => None,
+    }
+}
+
+fn margins(lane: &Lane) -> Cell {
+    let words: Vec<String> =
+        lane.margins.iter().map(|margin| format!("{} ({})", margin.left, margin.setting)).collect();
+    Cell::or_dash((!words.is_empty()).then(|| words.join(", ")))
+}
+
+fn status(lane: &Lane) -> Cell {
+    let name = lane.standing.name().replace('-', " ");
+    match (&lane.position, &lane.standing) {
+        (milepost_positions::Position::Unknown(why), _) => {
+            Cell::toned(format!("unknown: {why}"), Tone::Warning)
+        }
+        (_, Standing::Unchecked) => "-".into(),
+        (_, Standing::Within) => name.into(),
+        (_, Standing::Invalid(why)) => Cell::toned(format!("{name}: {why}"), Tone::Bad),
+        (_, Standing::BelowStart(_) | Standing::BeyondEnd | Standing::Gone) => Cell::toned(name, Tone::Bad),
+    }
+}
+
+pub(in crate::commands::group) fn worst_status(reader: &Reader) -> Cell {
+    let rank = |cell: &Cell| (cell.tone == Tone::Bad, cell.tone == Tone::Warning, cell.text != "-");
+    reader.lanes.iter().map(status).max_by_key(rank).unwrap_or_else(|| "-".into())
+}
+
+/// What a table has a row for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::commands::group) enum Rows {
+    Readers,
+    /// Readers, with the largest lag first within each unit.
+    ReadersByLag,
+    Lanes,
+}
+
+pub(in crate::commands::group) fn run(
+    pipeline: &Pipeline,
+    shown: Shown<'_>,
+    (effort, rows): (Effort, Rows),
+    report: &ReportFlags,
+) -> Result<(), Failure> {
+    match rows {
+        Rows::Lanes => report.check_columns(&lane_columns())?,
+        Rows::Readers | Rows::ReadersByLag => report.check_columns(&reader_columns())?,
+    }
+    let mut look = Looker::new(pipeline)?.look(effort)?;
+    let is_none = look.readers().next().is_none();
+    shown.select(&mut look);
+    let mut readers: Vec<ReaderRow<'_>> = look.readers().collect();
+    if rows == Rows::ReadersByLag {
+        readers.sort_by_cached_key(|(_, reader)| {
+            std::cmp::Reverse(reader.lag().first().map(|lag| (lag.unit, lag.amount)))
+        });
+    }
+    let errors = look.errors();
+    let if_empty = match (errors.is_empty(), is_none) {
+        (false, _) => IfEmpty::Reported,
+        (true, true) => IfEmpty::Say("no readers"),
+        (true, false) => IfEmpty::Say("no reader matches the filters"),
+    };
+    let described = readers.iter().map(|(system, reader)| documents::Reader::new(system, reader));
+    if report.format == ReportFormat::Json {
+        let document = Readers::new(&look, Vec::new());
+        let mut long = LongDocument::new(Layout::Indented, "readers", &document)?;
+        described.into_iter().try_for_each(|reader| long.push(&reader))?;
+        long.end(&document)?;
+    } else {
+        let document = Readers::new(
+            &look,
+            if report.format == ReportFormat::Yaml { described.collect() } else { Vec::new() },
+        );
+        let lanes =
+            readers.iter().flat_map(|(_, reader)| reader.lanes.iter().map(move |lane| (*reader, lane)));
+        if rows == Rows::Lanes {
+            report.show(&document, &lane_columns(), lanes, if_empty_lanes(&readers, if_empty))?;
+        } else {
+            report.show(&document, &reader_columns(), &readers, if_empty)?;
+        }
+    }
+    say_few(&look.unseen().iter().map(|problem| format!("not read: {problem}")).collect::<Vec<_>>());
+    Failure::of_problems(errors)
+}
+
+fn if_empty_lanes<'a>(readers: &[ReaderRow<'_>], otherwise: IfEmpty<'a>) -> IfEmpty<'a> {
+    if readers.is_empty() { otherwise } else { IfEmpty::Say("the readers have no positions") }
+}
