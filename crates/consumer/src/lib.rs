@@ -1,6 +1,7 @@
 //! Consumers of Kafka that commit the right offset. The crate works with any Kafka, and needs nothing of the server milepost.
 //!
 //! A [`Tracker`] gives a [`Token`] for each delivered record, and knows the position that is safe to commit. It does no I/O.
+//! With the feature `rdkafka`, `Consumer` drives it for a group, and `SqlConsumer` keeps the positions in the caller's database.
 //!
 //! ```
 //! use std::time::Instant;
@@ -24,14 +25,22 @@
 //! ```
 
 mod commit;
+#[cfg(feature = "rdkafka")]
+mod kafka;
 mod partition;
+#[cfg(feature = "rdkafka")]
+pub mod sql;
 mod status;
 mod token;
 mod tracker;
 mod window;
 
 pub use commit::{Commit, Position};
+#[cfg(feature = "rdkafka")]
+pub use kafka::{Cause, Consumer, Error, OnFailure, Options, Order, Record, Start, Status};
 pub use partition::Partition;
+#[cfg(feature = "rdkafka")]
+pub use sql::SqlConsumer;
 pub use status::{Counts, PartitionStatus, Unfinished};
 pub use token::Token;
 pub use tracker::{MAX_WINDOW, Tracker};

@@ -1,0 +1,86 @@
+//! The callbacks of the client. A rebalance is only noted, so that the polling loop handles it with all its state at hand.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, PoisonError};
+
+use rdkafka::client::OAuthToken;
+use rdkafka::config::RDKafkaLogLevel;
+use rdkafka::consumer::{BaseConsumer, Consumer as _, ConsumerContext, RebalanceProtocol};
+use rdkafka::error::{KafkaError, KafkaResult};
+use rdkafka::types::RDKafkaRespErr;
+use rdkafka::{ClientContext, TopicPartitionList};
+
+pub(super) type Client<C> = BaseConsumer<Context<C>>;
+
+/// The group waits until it is applied.
+pub(super) enum Rebalance {
+    Assign(TopicPartitionList),
+    Revoke(TopicPartitionList),
+}
+
+impl Rebalance {
+    pub(super) fn apply<C: ClientContext>(&self, client: &Client<C>) -> KafkaResult<()> {
+        match (self, matches!(client.rebalance_protocol(), RebalanceProtocol::Cooperative)) {
+            (Self::Assign(list), true) => client.incremental_assign(list),
+            (Self::Assign(list), false) => client.assign(list),
+            (Self::Revoke(list), true) => client.incremental_unassign(list),
+            (Self::Revoke(_), false) => client.unassign(),
+        }
+    }
+}
+
+pub(super) struct Context<C> {
+    caller: C,
+    /// One is enough: a poll returns after each rebalance.
+    noted: Mutex<Option<Rebalance>>,
+    closing: AtomicBool,
+}
+
+impl<C> Context<C> {
+    pub(super) fn new(caller: C) -> Self {
+        Self { caller, noted: Mutex::new(None), closing: AtomicBool::new(false) }
+    }
+
+    pub(super) fn take_rebalance(&self) -> Option<Rebalance> {
+        self.noted.lock().unwrap_or_else(PoisonError::into_inner).take()
+    }
+
+    /// From now on the callback applies rebalances itself, because a client that is dropped polls until it has left its group.
+    pub(super) fn close(&self) {
+        self.closing.store(true, Ordering::Release);
+    }
+}
+
+impl<C: ClientContext> ConsumerContext for Context<C> {
+    fn rebalance(&self, client: &Client<C>, kind: RDKafkaRespErr, list: &mut TopicPartitionList) {
+        let rebalance = match kind {
+            RDKafkaRespErr::RD_KAFKA_RESP_ERR__ASSIGN_PARTITIONS => Rebalance::Assign(list.clone()),
+            _ => Rebalance::Revoke(list.clone()),
+        };
+        if !self.closing.load(Ordering::Acquire) {
+            *self.noted.lock().unwrap_or_else(PoisonError::into_inner) = Some(rebalance);
+        } else if let Err(error) = rebalance.apply(client) {
+            log::warn!("the consumer could not give its partitions back: {error}");
+        }
+    }
+}
+
+impl<C: ClientContext> ClientContext for Context<C> {
+    const ENABLE_REFRESH_OAUTH_TOKEN: bool = C::ENABLE_REFRESH_OAUTH_TOKEN;
+
+    fn log(&self, level: RDKafkaLogLevel, facility: &str, message: &str) {
+        self.caller.log(level, facility, message);
+    }
+
+    fn stats_raw(&self, statistics: &[u8]) {
+        self.caller.stats_raw(statistics);
+    }
+
+    fn error(&self, error: KafkaError, reason: &str) {
+        self.caller.error(error, reason);
+    }
+
+    fn generate_oauth_token(&self, config: Option<&str>) -> Result<OAuthToken, Box<dyn std::error::Error>> {
+        self.caller.generate_oauth_token(config)
+    }
+}

@@ -1,0 +1,67 @@
+//! Why a consumer does not start, or stops.
+
+use std::sync::Arc;
+
+use rdkafka::error::KafkaError;
+
+use crate::Partition;
+
+/// An error of the caller's work.
+pub type Cause = Box<dyn std::error::Error + Send + Sync>;
+
+/// Why a consumer does not start, or has stopped. It logs and retries all other failures.
+#[derive(Clone, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Error {
+    /// A setting or an option is wrong.
+    #[error("{0}")]
+    Config(String),
+    /// The client failed in a way that no retry repairs.
+    #[error("the Kafka client failed: {0}")]
+    Kafka(#[from] KafkaError),
+    /// The partition has no position, and the start is [`crate::Start::Fail`].
+    #[error("{0} has no stored position; set one, or choose another `Start`")]
+    NoPosition(Partition),
+    /// The log does not have the position, and the start is [`crate::Start::Fail`].
+    #[error("the position of {0} is outside its log; set a new one")]
+    OutOfRange(Partition),
+    /// The log ends before the position. Following it would lower the position, which only an operator may do.
+    #[error(
+        "{partition} continues at offset {offset} instead of {expected}, so its log was truncated or created again; \
+         set a new position"
+    )]
+    WentBack {
+        /// The partition.
+        partition: Partition,
+        /// The offset that the client delivered.
+        offset: i64,
+        /// The lowest offset that could follow.
+        expected: i64,
+    },
+    /// The client cannot decode a batch, and would skip it.
+    #[error(
+        "a batch of {partition} is unreadable ({source}); check that rdkafka has the feature for its codec"
+    )]
+    Unreadable {
+        /// The partition.
+        partition: Partition,
+        /// The error of the client.
+        source: KafkaError,
+    },
+    /// The work on a record failed. The position stays before it.
+    #[error("the record at offset {offset} of {partition} failed: {cause}")]
+    Failed {
+        /// The partition.
+        partition: Partition,
+        /// The offset of the record.
+        offset: i64,
+        /// The error of the work.
+        cause: Arc<dyn std::error::Error + Send + Sync>,
+    },
+    /// The last commit of a stopping consumer failed.
+    #[error("the last commit failed ({0}); the next consumer repeats the records since the commit before")]
+    LastCommit(KafkaError),
+    /// A thread of the consumer did not start, or panicked.
+    #[error("a thread of the consumer failed: {0}")]
+    Thread(String),
+}

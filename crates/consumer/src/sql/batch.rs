@@ -1,0 +1,93 @@
+//! The work of one transaction. Its records are reachable only after its position is written, so nobody can forget that.
+
+use std::mem;
+use std::sync::Arc;
+use std::time::Instant;
+
+use rdkafka::message::OwnedMessage;
+
+use super::statement::Statement;
+use crate::Partition;
+use crate::kafka::dispatch::{Chunk, Row};
+use crate::kafka::shared::Shared;
+
+/// Consecutive records of one partition, for one transaction. It has none if it only claims the partition or moves its position.
+///
+/// If a batch is dropped unfinished, the consumer claims the partition again and continues at the stored position.
+#[must_use = "save the batch in a transaction"]
+pub struct Batch {
+    shared: Arc<Shared>,
+    group: Arc<str>,
+    chunk: Chunk,
+    end: End,
+}
+
+#[derive(Clone, Copy)]
+enum End {
+    Dropped,
+    Fenced,
+    Committed(Row),
+}
+
+impl Batch {
+    pub(super) fn new(shared: &Arc<Shared>, group: &Arc<str>, chunk: Chunk) -> Self {
+        Self { shared: Arc::clone(shared), group: Arc::clone(group), chunk, end: End::Dropped }
+    }
+
+    /// The partition.
+    pub fn partition(&self) -> &Partition {
+        &self.chunk.lease.partition
+    }
+
+    /// The statement that saves the batch, for a driver that has no method here. Run it in the transaction, and pass its result
+    /// to [`Self::saved`].
+    pub fn statement(&self) -> Statement<'_> {
+        Statement::new(&self.group, self.partition(), self.chunk.step)
+    }
+
+    /// Takes the row that [`Self::statement`] returned, if any. `None` if the database has fenced the batch: roll back then.
+    pub fn saved(mut self, row: Option<(i64, Option<i64>)>) -> Option<Saved> {
+        let Some((claim, next_offset)) = row else {
+            log::warn!("the row of {} has changed, so the consumer drops a batch", self.partition());
+            self.end = End::Fenced;
+            return None;
+        };
+        Some(Saved { batch: self, row: Row { claim, next_offset } })
+    }
+}
+
+impl Drop for Batch {
+    fn drop(&mut self) {
+        let lease = &self.chunk.lease;
+        if let End::Committed(row) = self.end {
+            mem::take(&mut self.chunk.records).into_iter().for_each(|record| record.token.finish());
+            return self.shared.report(|dispatch| dispatch.finished(lease, Some(row)));
+        }
+        self.shared.report(|dispatch| {
+            match self.end {
+                End::Fenced => dispatch.totals.fenced_batches += 1,
+                _ => dispatch.totals.failed_work += 1,
+            }
+            dispatch.chunk_failed(lease, Instant::now());
+        });
+    }
+}
+
+/// A batch whose position is written in an open transaction.
+#[must_use = "write the results, commit the transaction, and then call `finish`"]
+pub struct Saved {
+    batch: Batch,
+    row: Row,
+}
+
+impl Saved {
+    /// The records, in their order.
+    pub fn records(&self) -> impl ExactSizeIterator<Item = &OwnedMessage> {
+        self.batch.chunk.records.iter().map(|record| &record.message)
+    }
+
+    /// Reports that the transaction is committed. If it is not, the database fences the next batch, and the records come again.
+    pub fn finish(mut self) {
+        self.batch.end = End::Committed(self.row);
+    }
+}

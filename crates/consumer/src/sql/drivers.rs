@@ -1,0 +1,71 @@
+//! Runs the statement of a batch with the usual drivers.
+
+#[cfg(feature = "tokio-postgres")]
+use tokio_postgres::types::{ToSql, Type};
+
+use super::batch::{Batch, Saved};
+use super::statement::Parameter;
+
+impl Batch {
+    /// Writes the position in a transaction of `postgres`. `None` if the database has fenced the batch: roll back then.
+    ///
+    /// # Errors
+    /// Those of the driver.
+    #[cfg(feature = "postgres")]
+    pub fn save_postgres(
+        self,
+        transaction: &mut postgres::Transaction<'_>,
+    ) -> Result<Option<Saved>, postgres::Error> {
+        let statement = self.statement();
+        let row = transaction.query_typed_opt(statement.text, &typed(&statement.parameters))?;
+        Ok(self.saved(row.as_ref().map(columns).transpose()?))
+    }
+
+    /// Writes the position in a transaction of `tokio-postgres`. `None` if the database has fenced the batch: roll back then.
+    ///
+    /// # Errors
+    /// Those of the driver.
+    #[cfg(feature = "tokio-postgres")]
+    pub async fn save_tokio_postgres(
+        self,
+        transaction: &tokio_postgres::Transaction<'_>,
+    ) -> Result<Option<Saved>, tokio_postgres::Error> {
+        let statement = self.statement();
+        let row = transaction.query_typed_opt(statement.text, &typed(&statement.parameters)).await?;
+        Ok(self.saved(row.as_ref().map(columns).transpose()?))
+    }
+
+    /// Writes the position in a transaction of `rusqlite`. `None` if the database has fenced the batch: roll back then.
+    ///
+    /// # Errors
+    /// Those of the driver.
+    #[cfg(feature = "rusqlite")]
+    pub fn save_rusqlite(self, transaction: &rusqlite::Transaction<'_>) -> rusqlite::Result<Option<Saved>> {
+        use rusqlite::OptionalExtension;
+
+        let statement = self.statement();
+        let values = statement.parameters.iter().map(|parameter| match parameter {
+            Parameter::Text(text) => text as &dyn rusqlite::ToSql,
+            Parameter::Integer(number) => number,
+        });
+        let columns = |row: &rusqlite::Row<'_>| Ok((row.get(0)?, row.get(1)?));
+        let row =
+            transaction.query_row(statement.text, rusqlite::params_from_iter(values), columns).optional()?;
+        Ok(self.saved(row))
+    }
+}
+
+/// With their types, the statement needs one round trip and no prepared statement, which a connection pooler may lose.
+#[cfg(feature = "tokio-postgres")]
+fn typed<'a>(parameters: &'a [Parameter<'a>]) -> Vec<(&'a (dyn ToSql + Sync), Type)> {
+    let typed = parameters.iter().map(|parameter| match parameter {
+        Parameter::Text(text) => (text as &(dyn ToSql + Sync), Type::TEXT),
+        Parameter::Integer(number) => (number as &(dyn ToSql + Sync), Type::INT8),
+    });
+    typed.collect()
+}
+
+#[cfg(feature = "tokio-postgres")]
+fn columns(row: &tokio_postgres::Row) -> Result<(i64, Option<i64>), tokio_postgres::Error> {
+    Ok((row.try_get(0)?, row.try_get(1)?))
+}

@@ -1,0 +1,87 @@
+//! Positions in the same transaction as the results, in PostgreSQL or SQLite.
+//!
+//! The table has one row for each partition of a group. A new owner raises its `claim`. Every later write requires that claim
+//! and the offset that the owner wrote last, so the database refuses a zombie.
+
+mod batch;
+#[cfg(any(feature = "tokio-postgres", feature = "rusqlite"))]
+mod drivers;
+mod statement;
+
+use std::sync::Arc;
+
+use rdkafka::client::DefaultClientContext;
+use rdkafka::{ClientConfig, ClientContext};
+
+pub use batch::{Batch, Saved};
+pub use statement::{CREATE_TABLE, Parameter, Statement};
+
+use crate::kafka::dispatch::Dispatch;
+use crate::kafka::running::Running;
+use crate::kafka::{Error, Home, Options, Order, Status};
+
+/// The metadata of the offsets that a [`SqlConsumer`] copies to its group. It tells tools that the real position is elsewhere.
+pub const MARK: &str = "milepost:copy-of-table=milepost_offsets";
+
+/// A member of a group whose positions are in the caller's database. The results of each record are committed there
+/// exactly once.
+///
+/// It hands out one batch of a partition at a time, so [`Options::order`] and [`Options::on_failure`] do not apply.
+/// Any number of threads and tasks may share it. Dropping it stops it, and blocks until it has left its group.
+pub struct SqlConsumer {
+    running: Running,
+    group: Arc<str>,
+}
+
+impl SqlConsumer {
+    /// Joins the group `group.id` of the configuration, and subscribes to the topics. The table of [`CREATE_TABLE`] must exist.
+    ///
+    /// # Errors
+    /// If a setting is invalid, or lets the client commit or choose a start by itself.
+    pub fn start(config: &ClientConfig, topics: &[&str], options: Options) -> Result<Self, Error> {
+        Self::start_with_context(config, DefaultClientContext, topics, options)
+    }
+
+    /// As [`Self::start`], with callbacks for OAuth tokens, statistics and the client's log.
+    ///
+    /// # Errors
+    /// As [`Self::start`].
+    pub fn start_with_context(
+        config: &ClientConfig,
+        context: impl ClientContext + 'static,
+        topics: &[&str],
+        options: Options,
+    ) -> Result<Self, Error> {
+        let (options, home) = (options.order(Order::Partition), Home::Database { mark: MARK });
+        let running = Running::start(config, context, topics, options, home)?;
+        Ok(Self { running, group: config.get("group.id").unwrap_or_default().into() })
+    }
+
+    /// Waits for the next batch. `None` once the consumer has stopped and left its group.
+    ///
+    /// # Errors
+    /// The error that stopped the consumer, at the same point.
+    pub fn recv(&self) -> Result<Option<Batch>, Error> {
+        let shared = &self.running.shared;
+        Ok(shared.wait(Dispatch::take_chunk)?.map(|chunk| Batch::new(shared, &self.group, chunk)))
+    }
+
+    /// As [`Self::recv`], for any executor. Cancelling the future loses no batch.
+    ///
+    /// # Errors
+    /// As [`Self::recv`].
+    pub async fn recv_async(&self) -> Result<Option<Batch>, Error> {
+        let shared = &self.running.shared;
+        Ok(shared.wait_async(Dispatch::take_chunk).await?.map(|chunk| Batch::new(shared, &self.group, chunk)))
+    }
+
+    /// Begins to stop, and returns at once. The consumer hands out nothing more, waits for the batches in work, and leaves its group.
+    pub fn stop(&self) {
+        self.running.stop();
+    }
+
+    /// The progress of each partition, and the totals.
+    pub fn status(&self) -> Status {
+        self.running.status()
+    }
+}

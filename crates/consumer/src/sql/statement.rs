@@ -1,0 +1,60 @@
+//! The SQL, which PostgreSQL and SQLite both accept.
+//!
+//! SQLite numbers `$` parameters in the order of their first use, so each statement uses them in ascending order.
+
+use crate::Partition;
+use crate::kafka::dispatch::Row;
+
+/// Creates the table of positions, unless it exists.
+pub const CREATE_TABLE: &str = "CREATE TABLE IF NOT EXISTS milepost_offsets (
+    group_id     TEXT NOT NULL,
+    topic        TEXT NOT NULL,
+    partition_id BIGINT NOT NULL,
+    next_offset  BIGINT CHECK (next_offset >= 0),
+    claim        BIGINT NOT NULL DEFAULT 0,
+    PRIMARY KEY (group_id, topic, partition_id)
+)";
+
+const CLAIM: &str = "INSERT INTO milepost_offsets (group_id, topic, partition_id, claim) VALUES ($1, $2, $3, 1) \
+    ON CONFLICT (group_id, topic, partition_id) DO UPDATE SET claim = milepost_offsets.claim + 1 \
+    RETURNING claim, next_offset";
+
+const ADVANCE: &str = "UPDATE milepost_offsets SET next_offset = $1 \
+    WHERE group_id = $2 AND topic = $3 AND partition_id = $4 AND claim = $5 AND next_offset IS NOT DISTINCT FROM $6 \
+    RETURNING claim, next_offset";
+
+/// The value of a parameter.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Parameter<'a> {
+    /// A `TEXT`.
+    Text(&'a str),
+    /// A `BIGINT`, or `NULL`.
+    Integer(Option<i64>),
+}
+
+/// A statement for any driver. It returns at most one row, of a `BIGINT` and a `BIGINT` that may be `NULL`.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Statement<'a> {
+    /// The text, with parameters from `$1` on.
+    pub text: &'static str,
+    /// The parameters in their order.
+    pub parameters: Vec<Parameter<'a>>,
+}
+
+impl<'a> Statement<'a> {
+    /// Moves the row to an offset, or claims it if there is no step.
+    pub(super) fn new(group: &'a str, partition: &'a Partition, step: Option<(Row, i64)>) -> Self {
+        use Parameter::{Integer, Text};
+        let (group, topic) = (Text(group), Text(partition.topic()));
+        let index = Integer(Some(partition.index().into()));
+        let Some((row, next_offset)) = step else {
+            return Self { text: CLAIM, parameters: vec![group, topic, index] };
+        };
+        let (claim, expected) = (Integer(Some(row.claim)), Integer(row.next_offset));
+        Self {
+            text: ADVANCE,
+            parameters: vec![Integer(Some(next_offset)), group, topic, index, claim, expected],
+        }
+    }
+}

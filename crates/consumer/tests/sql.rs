@@ -1,0 +1,128 @@
+//! Positions in SQLite. The stories run the same statements on PostgreSQL.
+
+use milepost_consumer::sql::{Batch, CREATE_TABLE, MARK};
+use milepost_consumer::{Options, SqlConsumer, Start};
+use milepost_testing::Fault;
+use rdkafka::Message;
+use rusqlite::Connection;
+
+use crate::support::{Kafka, OFTEN, eventually, options};
+
+#[derive(Clone, Copy, PartialEq)]
+enum Ending {
+    Commit,
+    /// The worker does not learn that the commit succeeded.
+    CommitUnseen,
+    Rollback,
+    /// The worker believes that it has committed.
+    RollbackUnseen,
+}
+
+struct Database(Connection);
+
+impl Database {
+    fn new() -> Self {
+        let connection = Connection::open_in_memory().unwrap();
+        connection.execute_batch(&format!("{CREATE_TABLE}; CREATE TABLE orders (number INTEGER)")).unwrap();
+        Self(connection)
+    }
+
+    /// Returns the number of records, or `None` if the batch is fenced.
+    fn write(&mut self, batch: Batch, ending: Ending) -> Option<usize> {
+        let transaction = self.0.transaction().unwrap();
+        let batch = batch.save_rusqlite(&transaction).unwrap()?;
+        for record in batch.records() {
+            transaction.execute("INSERT INTO orders VALUES ($1)", [record.offset()]).unwrap();
+        }
+        if matches!(ending, Ending::Commit | Ending::CommitUnseen) {
+            transaction.commit().unwrap();
+        }
+        let count = batch.records().len();
+        if matches!(ending, Ending::Commit | Ending::RollbackUnseen) {
+            batch.finish();
+        }
+        Some(count)
+    }
+
+    fn run_to(&mut self, consumer: &SqlConsumer, offset: i64) {
+        while self.position() != Some(offset) {
+            self.write(next(consumer), Ending::Commit);
+        }
+    }
+
+    fn position(&self) -> Option<i64> {
+        self.0.query_row("SELECT max(next_offset) FROM milepost_offsets", (), |row| row.get(0)).unwrap()
+    }
+
+    fn orders(&self) -> Vec<i64> {
+        let mut query = self.0.prepare("SELECT number FROM orders ORDER BY rowid").unwrap();
+        query.query_map((), |row| row.get(0)).unwrap().map(Result::unwrap).collect()
+    }
+}
+
+fn start(kafka: &Kafka, options: Options) -> SqlConsumer {
+    SqlConsumer::start(&kafka.config, &["orders"], options).unwrap()
+}
+
+fn next(consumer: &SqlConsumer) -> Batch {
+    consumer.recv().unwrap().unwrap()
+}
+
+#[test]
+fn each_record_is_stored_once_however_its_transactions_end() {
+    let (kafka, mut database) = (Kafka::with_records(40), Database::new());
+    let consumer = start(&kafka, options().window(4));
+    for ending in [Ending::Rollback, Ending::CommitUnseen, Ending::RollbackUnseen] {
+        let before = database.orders().len();
+        while database.orders().len() == before {
+            database.write(next(&consumer), Ending::Commit);
+        }
+        assert!(matches!(database.write(next(&consumer), ending), Some(1 | 2)));
+    }
+    database.run_to(&consumer, 40);
+    assert_eq!(database.orders(), Vec::from_iter(0..40));
+    let status = consumer.status();
+    assert_eq!((status.failed_work, status.fenced_batches), (2, 1));
+    eventually(|| kafka.committed_with_metadata() == Some((40, MARK.to_owned())));
+}
+
+#[test]
+fn the_database_fences_a_zombie_even_at_the_right_offset() {
+    let (kafka, mut database) = (Kafka::with_records(10), Database::new());
+    let zombie = start(&kafka, options().drain_timeout(OFTEN));
+    database.run_to(&zombie, 0);
+    let late = next(&zombie);
+    kafka.server.inject(Fault::RemoveMember { group: "billing".to_owned(), member: None }).unwrap();
+    drop(zombie);
+
+    let owner = start(&kafka, options());
+    assert_eq!(database.write(next(&owner), Ending::Commit), Some(0));
+    assert_eq!(database.write(late, Ending::Commit), None);
+    database.run_to(&owner, 10);
+    assert_eq!(database.orders(), Vec::from_iter(0..10));
+}
+
+#[test]
+fn the_row_decides_and_not_the_group() {
+    let (kafka, mut database) = (Kafka::with_records(10), Database::new());
+    kafka.commit(2);
+    let insert = "INSERT INTO milepost_offsets (group_id, topic, partition_id, next_offset) VALUES ('billing', 'orders', 0, 7)";
+    database.0.execute(insert, ()).unwrap();
+    let consumer = start(&kafka, Options::new(Start::Fail));
+    database.run_to(&consumer, 10);
+
+    // An operator moves the position of the running consumer.
+    database.0.execute("UPDATE milepost_offsets SET next_offset = 9", ()).unwrap();
+    kafka.produce(1, None);
+    database.run_to(&consumer, 11);
+    assert_eq!(database.orders(), [7, 8, 9, 9, 10]);
+}
+
+#[test]
+fn a_start_at_the_end_is_stored_so_that_a_restart_skips_nothing() {
+    let (kafka, mut database) = (Kafka::with_records(5), Database::new());
+    database.run_to(&start(&kafka, Options::new(Start::Latest)), 5);
+    kafka.produce(2, None);
+    database.run_to(&start(&kafka, Options::new(Start::Latest)), 7);
+    assert_eq!(database.orders(), [5, 6]);
+}

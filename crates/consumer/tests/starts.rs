@@ -1,0 +1,50 @@
+//! Where a consumer starts: with an offset, without one, and with one outside the log.
+
+use std::time::{Duration, SystemTime};
+
+use milepost_consumer::{Error, Options, Start};
+use rdkafka::Message;
+use rdkafka::util::millis_to_epoch;
+
+use crate::support::{Kafka, OFTEN, eventually};
+
+const HOUR: Duration = Duration::from_secs(3600);
+
+#[test]
+fn the_start_is_committed_before_any_record_is_finished() {
+    for (start, offset) in
+        [(Start::Earliest, 0), (Start::Latest, 5), (Start::Ago(2 * HOUR), 3), (Start::Ago(HOUR / 2), 5)]
+    {
+        let kafka = Kafka::with_records(0);
+        kafka.produce(3, Some(millis_to_epoch(SystemTime::now() - 3 * HOUR)));
+        kafka.produce(2, Some(millis_to_epoch(SystemTime::now() - HOUR)));
+        let consumer = kafka.consumer(Options::new(start).commit_interval(OFTEN));
+        eventually(|| kafka.committed().is_some());
+        assert_eq!(kafka.committed(), Some(offset), "{start:?}");
+        kafka.produce(1, None);
+        assert_eq!(consumer.recv().unwrap().unwrap().offset(), offset, "{start:?}");
+    }
+}
+
+#[test]
+fn a_consumer_that_must_have_an_offset_stops_without_one() {
+    let kafka = Kafka::with_records(5);
+    let first = || kafka.consumer(Options::new(Start::Fail)).recv().map(|record| record.unwrap().offset());
+    assert!(matches!(first(), Err(Error::NoPosition(partition)) if partition.to_string() == "orders-0"));
+    assert_eq!(kafka.committed(), None);
+    kafka.commit(9);
+    assert!(matches!(first(), Err(Error::OutOfRange(_))));
+
+    kafka.commit(2);
+    let consumer = kafka.consumer(Options::new(Start::Fail));
+    assert_eq!(consumer.recv().unwrap().unwrap().offset(), 2);
+}
+
+#[test]
+fn a_log_that_ends_before_the_offset_never_lowers_it() {
+    let kafka = Kafka::with_records(5);
+    kafka.commit(9);
+    let consumer = kafka.consumer(Options::new(Start::Latest));
+    assert!(matches!(consumer.recv(), Err(Error::WentBack { offset: 0, expected: 9, .. })));
+    assert_eq!(kafka.committed(), Some(9));
+}

@@ -1,0 +1,89 @@
+//! A server with the topic `orders`, and a look at the group `billing`.
+
+use std::thread;
+use std::time::{Duration, Instant};
+
+use milepost_consumer::{Consumer, Options, Record, Start};
+use milepost_testing::Server;
+use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer as _};
+use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
+use rdkafka::{ClientConfig, Offset, TopicPartitionList};
+
+/// It only ends a test that hangs.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(180);
+pub(crate) const OFTEN: Duration = Duration::from_millis(10);
+pub(crate) const NEVER: Duration = Duration::MAX;
+
+pub(crate) fn eventually(mut holds: impl FnMut() -> bool) {
+    let begun = Instant::now();
+    while !holds() {
+        assert!(begun.elapsed() < TIMEOUT, "the expected state did not come");
+        thread::sleep(Duration::from_millis(20));
+    }
+}
+
+pub(crate) fn options() -> Options {
+    Options::new(Start::Earliest).commit_interval(OFTEN).drain_timeout(TIMEOUT)
+}
+
+pub(crate) fn receive(consumer: &Consumer, count: usize) -> Vec<Record> {
+    (0..count).map(|_| consumer.recv().expect("no error").expect("a record")).collect()
+}
+
+pub(crate) struct Kafka {
+    producer: BaseProducer,
+    observer: BaseConsumer,
+    pub(crate) config: ClientConfig,
+    pub(crate) server: Server,
+}
+
+impl Kafka {
+    /// The topic has one partition with this many records.
+    pub(crate) fn with_records(count: usize) -> Self {
+        let server = Server::start().expect("a server");
+        let mut config = ClientConfig::new();
+        config.set("bootstrap.servers", server.bootstrap_servers());
+        let producer = config.create().expect("a producer");
+        config.set("group.id", "billing").set("fetch.wait.max.ms", "50");
+        let observer = config.create().expect("a consumer");
+        config.set("heartbeat.interval.ms", "100");
+        let kafka = Self { producer, observer, config, server };
+        kafka.produce(count, None);
+        kafka
+    }
+
+    /// The records have three keys in turn.
+    pub(crate) fn produce(&self, count: usize, time_ms: Option<i64>) {
+        for key in ["a", "b", "c"].into_iter().cycle().take(count) {
+            let record =
+                BaseRecord { timestamp: time_ms, ..BaseRecord::to("orders").key(key).payload("an order") };
+            self.producer.send(record).map_err(|(error, _)| error).expect("room in the producer");
+        }
+        self.producer.flush(TIMEOUT).expect("the records are stored");
+    }
+
+    pub(crate) fn consumer(&self, options: Options) -> Consumer {
+        Consumer::start(&self.config, &["orders"], options).expect("valid settings")
+    }
+
+    pub(crate) fn commit(&self, offset: i64) {
+        self.observer.commit(&list(Offset::Offset(offset)), CommitMode::Sync).expect("an empty group");
+    }
+
+    pub(crate) fn committed(&self) -> Option<i64> {
+        self.committed_with_metadata().map(|(offset, _)| offset)
+    }
+
+    pub(crate) fn committed_with_metadata(&self) -> Option<(i64, String)> {
+        let list = self.observer.committed_offsets(list(Offset::Invalid), TIMEOUT).expect("an answer");
+        let entry = list.find_partition("orders", 0)?;
+        let Offset::Offset(offset) = entry.offset() else { return None };
+        Some((offset, entry.metadata().to_owned()))
+    }
+}
+
+pub(crate) fn list(offset: Offset) -> TopicPartitionList {
+    let mut list = TopicPartitionList::new();
+    list.add_partition_offset("orders", 0, offset).expect("a valid offset");
+    list
+}
