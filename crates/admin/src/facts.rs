@@ -7,6 +7,7 @@ use milepost_client::groups::{Committed, GroupDescription, GroupKind, ShareStart
 use milepost_client::offsets::Bounds;
 use milepost_model::{Offset, Timestamp};
 
+use crate::commit_metadata::{self, Elsewhere};
 use crate::lag::{Lag, Standing};
 use crate::reason::Reason;
 use crate::words::shown_name;
@@ -260,6 +261,12 @@ impl Totals {
 }
 
 impl GroupFacts {
+    /// Where its real position is, if its committed offsets are only a copy.
+    #[must_use]
+    pub fn elsewhere(&self) -> Option<Elsewhere> {
+        commit_metadata::elsewhere(self.partitions.iter().filter_map(|one| one.position.committed()))
+    }
+
     /// Every topic with a committed offset, an assignment or a subscription, as far as known.
     #[must_use]
     pub fn topics(&self) -> BTreeSet<&str> {

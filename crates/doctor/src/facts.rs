@@ -5,6 +5,8 @@ use std::ops::Range;
 
 use milepost_model::{LeaderEpoch, Offset, PartitionIndex, Timestamp};
 
+use crate::elsewhere::Elsewhere;
+
 /// The facts for all rules.
 #[derive(Clone, Debug, Default)]
 pub struct Facts {
@@ -202,6 +204,8 @@ pub struct GroupFacts {
     pub empty_since: Option<Timestamp>,
     /// How long its unused offsets are kept.
     pub retention: Retention,
+    /// Where its real position is, if its committed offsets are only a copy.
+    pub elsewhere: Option<Elsewhere>,
     /// The group epoch, if its kind has epochs.
     pub epoch: Option<i32>,
     /// Members with an older epoch, and that epoch.

@@ -4,6 +4,7 @@
 //! facts, with the command that solves it. A rule reports nothing about unknown facts. The crate never asks a cluster, a clock or a
 //! person: `admin` collects the facts, and the command line prints the findings.
 
+mod elsewhere;
 mod expiry;
 mod facts;
 mod finding;
@@ -13,6 +14,7 @@ mod testing;
 mod time;
 mod words;
 
+pub use elsewhere::Elsewhere;
 pub use expiry::expires;
 pub use facts::{
     ClusterFacts, CommitFacts, Earlier, Facts, GroupFacts, GroupKind, Log, LogFacts, PartitionFacts,

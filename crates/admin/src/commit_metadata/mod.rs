@@ -3,6 +3,7 @@
 //!
 //! - [`done_map`]: Confluent's parallel consumer, and its fork, store which records after the offset are already done.
 //! - [`streams`]: Kafka Streams stores the stream time of a partition.
+//! - [`elsewhere`]: the library `milepost-consumer` marks an offset that is a copy of a row in a database.
 
 pub mod done_map;
 pub mod streams;
@@ -10,9 +11,15 @@ pub mod streams;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use milepost_client::groups::Committed;
+pub use milepost_doctor::Elsewhere;
 
 use done_map::DoneMap;
 use streams::StreamsMetadata;
+
+/// Precedes the name of a table. `MARK` in `milepost-consumer` begins with it.
+const COPY_OF_TABLE: &str = "milepost:copy-of-table=";
+/// Longer than PostgreSQL allows for a schema and a table together.
+const MAX_TABLE_BYTES: usize = 128;
 
 /// The decoded metadata of an offset.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,6 +28,21 @@ pub enum CommitMetadata {
     Done(DoneMap),
     /// From Kafka Streams: the stream time of the partition.
     Streams(StreamsMetadata),
+    /// The offset is a copy of a row in this table.
+    CopyOfTable(String),
+}
+
+/// Where the real position is, if one of these offsets is marked as a copy.
+#[must_use]
+pub fn elsewhere<'a>(offsets: impl IntoIterator<Item = &'a Committed>) -> Option<Elsewhere> {
+    offsets.into_iter().find_map(table).map(Elsewhere::Table)
+}
+
+/// Any client may write metadata, and messages quote the name, so only a plain one counts.
+fn table(committed: &Committed) -> Option<String> {
+    let name = committed.metadata.strip_prefix(COPY_OF_TABLE)?;
+    let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_.".contains(&byte));
+    (is_plain && (1..=MAX_TABLE_BYTES).contains(&name.len())).then(|| name.to_owned())
 }
 
 /// Decodes metadata. `None` if no known program wrote it.
@@ -28,6 +50,9 @@ pub enum CommitMetadata {
 pub fn decode(committed: &Committed) -> Option<CommitMetadata> {
     if committed.metadata.is_empty() {
         return None;
+    }
+    if let Some(table) = table(committed) {
+        return Some(CommitMetadata::CopyOfTable(table));
     }
     let bytes = BASE64.decode(&committed.metadata).ok()?;
     let done = done_map::decode(committed.offset, &bytes).map(CommitMetadata::Done);

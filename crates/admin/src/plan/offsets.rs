@@ -7,6 +7,7 @@ use milepost_client::groups::{Committed, GroupDescription};
 use milepost_client::stamps::Stamp;
 use milepost_model::{LeaderEpoch, Offset, Timestamp};
 
+use crate::commit_metadata::{self, Elsewhere};
 use crate::facts::LogFacts;
 use crate::reason::Reason;
 
@@ -184,6 +185,12 @@ pub struct OffsetPlan {
 }
 
 impl OffsetPlan {
+    /// Where the real position of the group is, if the offsets to change are only a copy.
+    #[must_use]
+    pub fn elsewhere(&self) -> Option<Elsewhere> {
+        commit_metadata::elsewhere(self.moves.iter().filter_map(|one| one.old.as_ref()))
+    }
+
     /// A plan that does nothing yet.
     #[must_use]
     pub fn new(group: impl Into<String>, presence: Presence) -> Self {

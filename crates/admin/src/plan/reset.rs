@@ -8,6 +8,7 @@ use milepost_client::offsets::Found;
 use milepost_model::Offset;
 
 use super::offsets::{EpochSource, LeftOut, Move, OffsetPlan, Presence, Span, at, clamp};
+use crate::commit_metadata;
 use crate::facts::{LogFacts, Logs};
 use crate::reason::Reason;
 
@@ -99,10 +100,9 @@ fn one(
         None => return Err(Reason::other(format!("no data about {partition}"))),
     };
     let old = facts.committed.get(partition);
-    let kept = match metadata {
-        Metadata::Kept => old.map(|old| old.metadata.clone()).unwrap_or_default(),
-        Metadata::Cleared => String::new(),
-    };
+    // The mark of a copy holds for any offset, and the next command must see it too.
+    let is_kept = metadata == Metadata::Kept || commit_metadata::elsewhere(old).is_some();
+    let kept = old.filter(|_| is_kept).map(|old| old.metadata.clone()).unwrap_or_default();
     let (new, clamped) = match destination {
         Destination::Start => (Committed { metadata: kept, ..end_of(log.start) }, None),
         Destination::End => (Committed { metadata: kept, ..end_of(log.end) }, None),

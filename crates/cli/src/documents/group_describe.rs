@@ -34,7 +34,8 @@ pub(crate) struct Group {
     pub(crate) topics: Optional<Vec<Topic>>,
     /// Sums over its partitions.
     pub(crate) totals: Totals,
-    /// Why a group of Kafka Connect workers has no committed offsets, and which groups have them; only for such a group.
+    /// Why a group of Kafka Connect workers has no committed offsets, and which groups have them; or where the real position is, if
+    /// the offsets are only a copy. Only for such groups.
     #[serde(skip_serializing_if = "Optional::is_absent")]
     pub(crate) note: Optional<String>,
 }
@@ -135,6 +136,12 @@ pub(crate) enum Decoded {
         /// What processors store, by their names: mostly times in milliseconds since 1970.
         processors: BTreeMap<String, i64>,
     },
+    /// The offset is only a copy; the real position is in a database.
+    #[serde(rename = "copy-of-table")]
+    CopyOfTable {
+        /// Name of the table that has the real position.
+        table: String,
+    },
 }
 
 /// When the offset of a partition was committed, and when it expires, as far as that is known.
@@ -230,8 +237,11 @@ fn why(one: &PartitionFacts) -> Option<&Reason> {
     }
 }
 
-/// Why the group has no committed offsets, and which groups have them.
+/// Where the real position is; or why the group has no committed offsets, and which groups have them.
 fn note(group: &GroupFacts) -> Option<String> {
+    if let Some(elsewhere) = group.elsewhere() {
+        return Some(format!("{}: {}", milepost_admin::shown_name(&group.group), elsewhere.says()));
+    }
     let known = group.known().filter(|known| known.is_connect())?;
     let connectors: BTreeSet<&str> = known
         .members
@@ -257,6 +267,7 @@ impl Decoded {
                 partition_time: streams.partition_time.map(|time| time.0),
                 processors: streams.processors,
             },
+            CommitMetadata::CopyOfTable(table) => Self::CopyOfTable { table },
         })
     }
 

@@ -58,6 +58,32 @@ fn the_metadata_of_offsets_is_checked() {
 }
 
 #[test]
+fn describe_doctor_and_reset_say_that_the_real_position_is_elsewhere() {
+    const MARK: &str = "milepost:copy-of-table=milepost_offsets";
+    const SAYS: &str =
+        "copy: the committed offsets are only a copy; the real position is in the table milepost_offsets";
+    const FIX: &str = "to move the consumers, update next_offset in the table milepost_offsets";
+    let server = server();
+    commit(&server, "copy", &[(0, 5, None, MARK)]);
+    commit(&server, "odd", &[(0, 5, Some(0), "milepost:copy-of-table=two words")]);
+    assert_eq!(rules(&server, &["copy"]), (10, vec!["position-elsewhere".to_owned()]));
+    assert_eq!(rules(&server, &["odd"]), (0, Vec::new()));
+    assert!(server.run(&["group", "describe", "copy"]).stderr.contains(SAYS));
+    let decoded = json!({"kind": "copy-of-table", "table": "milepost_offsets"});
+    assert_eq!(partitions(&server, "copy")[0]["metadata_decoded"], decoded);
+
+    // The first reset keeps the mark.
+    for target in ["earliest", "latest"] {
+        let ran = server.run(&["group", "reset", "copy", target, "--topic", "t:0", "--yes"]);
+        assert!(ran.code == 0 && ran.stderr.contains(SAYS) && ran.stderr.contains(FIX), "{ran:?}");
+    }
+
+    commit(&server, "copy", &[(0, 25, None, MARK)]);
+    let found = server.run(&["doctor", "copy", "--no-headers", "--columns", "fix"]);
+    assert!(found.code == 12 && found.stdout.lines().all(|line| line == FIX), "{found:?}");
+}
+
+#[test]
 fn a_topic_that_outlives_its_offsets_is_a_warning() {
     let server = Server::start();
     server.run(&["topic", "create", "t", "--config", "retention.ms=-1"]).ok();

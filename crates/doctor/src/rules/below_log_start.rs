@@ -25,7 +25,8 @@ fn hit(group: &GroupFacts, one: &PartitionFacts) -> Option<(String, Fix)> {
     let says = format!(
         "retention deleted {deleted}: the committed offset is {offset}, but the log starts at {start}"
     );
-    Some((says, Command::new("group reset", &[&group.group, "earliest"]).of_topic(one.name()).into()))
+    let reset = Command::new("group reset", &[&group.group, "earliest"]).of_topic(one.name());
+    Some((says, super::moving(group, reset)))
 }
 
 #[cfg(test)]

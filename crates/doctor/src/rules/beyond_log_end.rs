@@ -29,7 +29,8 @@ fn hit(group: &GroupFacts, one: &PartitionFacts) -> Option<(String, Fix)> {
             counted(left, "record")
         ),
     };
-    Some((says, Command::new("group reset", &[&group.group, "earliest"]).of_topic(one.name()).into()))
+    let reset = Command::new("group reset", &[&group.group, "earliest"]).of_topic(one.name());
+    Some((says, super::moving(group, reset)))
 }
 
 #[cfg(test)]

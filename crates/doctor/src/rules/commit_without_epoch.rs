@@ -23,8 +23,8 @@ fn hit(group: &GroupFacts, one: &PartitionFacts) -> Option<(String, Fix)> {
     else {
         return None;
     };
-    // The leader epoch is that of the last record before the offset. At the log start there is none.
-    if *offset <= start {
+    // The leader epoch is that of the last record before the offset. At the log start there is none. Nobody starts from a copy.
+    if *offset <= start || group.elsewhere.is_some() {
         return None;
     }
     let fix = format!(

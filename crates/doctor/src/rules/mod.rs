@@ -27,6 +27,7 @@ mod offsets_topic_under_replicated;
 mod partition_offline;
 mod partly_committed;
 mod pending_transaction;
+mod position_elsewhere;
 mod rare_commits;
 mod reader_without_membership;
 mod rebalances_without_progress;
@@ -91,6 +92,7 @@ pub const RULES: &[Rule] = &[
     unmoved_between_looks::RULE,
     commit_storm::RULE,
     reader_without_membership::RULE,
+    position_elsewhere::RULE,
     pending_transaction::RULE,
     metadata_near_limit::RULE,
     more_members_than_partitions::RULE,
@@ -146,6 +148,11 @@ impl Hit {
     fn offsets_topic(says: String, fix: Fix) -> Self {
         Self::topic("__consumer_offsets", says, fix)
     }
+}
+
+/// A reset of the group, unless that would not move its consumers.
+fn moving(group: &GroupFacts, reset: Command) -> Fix {
+    group.elsewhere.as_ref().map_or_else(|| reset.into(), |elsewhere| Fix::ByHand(elsewhere.how_to_move()))
 }
 
 /// Applies a function to each group.

@@ -118,7 +118,7 @@ impl Change<'_> {
         for plan in &mut plans {
             execute::complete(cluster, plan)?;
         }
-        for warnings in [of_presence, of_clamped, of_restored] {
+        for warnings in [of_presence, of_copy, of_clamped, of_restored] {
             say_few(&plans.iter().flat_map(warnings).collect::<Vec<_>>());
         }
         let left_out: Vec<Reason> =
@@ -315,6 +315,15 @@ fn of_presence(plan: &OffsetPlan) -> Vec<String> {
         }
         Presence::Absent | Presence::Empty | Presence::Members { .. } => Vec::new(),
     }
+}
+
+/// Warns if the consumers do not start from the committed offsets.
+fn of_copy(plan: &OffsetPlan) -> Vec<String> {
+    let group = shown_name(&plan.group);
+    let warning = plan.elsewhere().map(|elsewhere| {
+        format!("{group}: {}. This change does not reach it; {}", elsewhere.says(), elsewhere.how_to_move())
+    });
+    Vec::from_iter(warning)
 }
 
 /// Warns about offsets outside the log.

@@ -25,5 +25,6 @@ pub(super) fn words(decoded: &Decoded) -> String {
             };
             format!("Kafka Streams: partition time {time}{processors}")
         }
+        Decoded::CopyOfTable { table } => format!("copy of the position in the table {table}"),
     }
 }
