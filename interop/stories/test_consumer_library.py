@@ -1,0 +1,281 @@
+"""The examples of the crate `milepost-consumer`: under each scenario of the sweep, and killed and frozen on PostgreSQL."""
+
+import os
+import pathlib
+import random
+import shlex
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Iterator
+
+import pytest
+from confluent_kafka import Producer
+
+from harness import database, wire
+from harness.cli import Cli
+from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.server import Server
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+PARTITIONS = 4
+RECORDS_FOR_EACH_FAULT = 1000
+SESSION_SECONDS = 2
+SETTINGS = ("heartbeat.interval.ms=100", f"session.timeout.ms={SESSION_SECONDS * 1000}", "max.poll.interval.ms=3000")
+FULL = pytest.mark.full_tier_only
+
+pytestmark = pytest.mark.slow
+
+PRODUCE = """
+import os, confluent_kafka
+producer = confluent_kafka.Producer({"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"]})
+for number in range(60):
+    producer.produce("orders", key=str(number % 7), value=str(number))
+assert producer.flush(180) == 0
+"""
+
+# The table has no key, so that a duplicate shows. Each row takes a moment, so that faults hit open transactions.
+SLOW_TABLE = """
+CREATE TABLE orders (payload BYTEA);
+CREATE FUNCTION slowly() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(0.0005); RETURN NEW; END';
+CREATE TRIGGER slowly BEFORE INSERT ON orders FOR EACH ROW EXECUTE FUNCTION slowly();
+"""
+
+
+@pytest.fixture
+def examples(pytestconfig: pytest.Config) -> pathlib.Path:
+    """The Rust tests build them, beside the program of the benchmarks."""
+    bench = pytestconfig.getoption("--bench")
+    folder = pathlib.Path(bench or ".").parent / "examples"
+    if not (folder / "consumer_threads").exists():
+        pytest.skip("the examples are not built; run cargo test --workspace --no-run")
+    return folder
+
+
+class Postgres:
+    """One session of psql."""
+
+    def __init__(self, port: int) -> None:
+        self.address = f"postgresql://milepost@127.0.0.1:{port}"
+        self.psql = os.path.join(database.programs(), "psql")
+        command = [self.psql, "-XqAt", "-v", "ON_ERROR_STOP=1", f"{self.address}/postgres"]
+        self.session = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+
+    def ask(self, query: str) -> str:
+        """The one row of the query."""
+        assert self.session.stdin and self.session.stdout
+        print(f"{query};", file=self.session.stdin, flush=True)
+        line = self.session.stdout.readline()
+        assert line, f"psql failed at {query}"
+        return line.strip()
+
+
+@pytest.fixture
+def postgres() -> Iterator[Postgres]:
+    if not database.programs():
+        pytest.skip("PostgreSQL is not installed")
+    with tempfile.TemporaryDirectory(prefix="story-") as folder:
+        os.chmod(folder, 0o755)
+        server = database.Database(folder).start()
+        one = Postgres(server.port)
+        yield one
+        one.session.communicate()
+        server.end()
+
+
+@pytest.mark.parametrize(
+    "example",
+    ["threads", "sqlite", *(pytest.param(name, marks=FULL) for name in ("tasks", "postgres", "tokio_postgres"))],
+)
+def test_the_sweep_finds_no_mistake_in_an_example(
+    example: str, examples: pathlib.Path, cli: Cli, tmp_path: pathlib.Path, request: pytest.FixtureRequest
+) -> None:
+    # Each run has its own database, which a restarted consumer finds again.
+    name = 'run_$(echo "$MILEPOST_CONTROL $KAFKA_BOOTSTRAP_SERVERS" | tr -cd 0-9)'
+    prepare = f"export DATABASE={tmp_path}/{name}"
+    if example.endswith("postgres"):
+        server = request.getfixturevalue("postgres")
+        create = f'{server.psql} -Xq {server.address}/postgres -c "CREATE DATABASE {name}" 2>/dev/null'
+        prepare = f"{create}; export DATABASE={server.address}/{name}"
+    script = f"{prepare}; exec {shlex.join([str(examples / f'consumer_{example}'), *SETTINGS])}"
+    flags = ("--each-fault", "--jobs", "7", "--forbid", "no-reports", "--consumer", shlex.join(["sh", "-c", script]))
+    said = cli.run("test", *flags, "--", sys.executable, "-c", PRODUCE)
+    print(said)
+    said.ok()
+
+
+class Worker:
+    """An example that is started again whenever it has ended, as a service manager does."""
+
+    def __init__(
+        self, program: pathlib.Path, server: Server, postgres: Postgres, log: pathlib.Path, settings: tuple[str, ...] = SETTINGS
+    ) -> None:
+        self.name, self.command, self.log = program.name, [str(program), *settings], log
+        url = f"{postgres.address}/postgres?application_name={self.name}"
+        self.environment = {**os.environ, "KAFKA_BOOTSTRAP_SERVERS": server.bootstrap, "DATABASE": url}
+        self.process = self.spawn()
+
+    def spawn(self) -> subprocess.Popen[bytes]:
+        with open(self.log, "ab") as log:
+            return subprocess.Popen(self.command, env=self.environment, stderr=log)
+
+    def revive(self) -> None:
+        if self.process.poll() is not None:
+            self.process = self.spawn()
+
+    def kill(self) -> None:
+        self.process.kill()
+        self.process.wait()
+
+
+def cause_faults(faults: int, workers: list[Worker], server: Server, postgres: Postgres) -> int:
+    """Returns how many of the faults began while their victim was seen in a transaction."""
+    producer = Producer({"bootstrap.servers": server.bootstrap, "enable.idempotence": True})
+    choices, in_transaction = random.Random(faults), 0
+    writing = "SELECT string_agg(application_name, ' ') FROM pg_stat_activity WHERE backend_xid IS NOT NULL AND query LIKE 'INSERT INTO o%'"
+
+    for fault in range(faults):
+        produced = (fault + 1) * RECORDS_FOR_EACH_FAULT
+        for number in range(produced - RECORDS_FOR_EACH_FAULT, produced):
+            producer.produce("orders", value=str(number), partition=number % PARTITIONS)
+        assert producer.flush(PATIENCE_SECONDS) == 0
+
+        def has_work(produced: int = produced) -> list[str]:
+            for worker in workers:
+                worker.revive()
+            return postgres.ask(writing).split() or ["none"] * (int(postgres.ask("SELECT count(*) FROM orders")) >= produced)
+
+        names = wait_until(has_work, "no worker wrote", pause_seconds=0.02)
+        in_transaction += names != ["none"]
+        victim = choices.choice([worker for worker in workers if worker.name in names] or workers)
+        if fault % 2:
+            victim.kill()
+            continue
+        # The victim may get to the end of its transaction first. Most freezes outlast its session, and make it a zombie.
+        time.sleep(choices.choice([0, 0.2, 0.4]))
+        victim.process.send_signal(signal.SIGSTOP)
+        time.sleep(SESSION_SECONDS * choices.choice([0.5, 1.5, 2]))
+        victim.process.send_signal(signal.SIGCONT)
+    return in_transaction
+
+
+@pytest.mark.parametrize("faults", [6, pytest.param(100, marks=FULL)])
+def test_killed_and_frozen_workers_store_each_record_once(
+    faults: int, examples: pathlib.Path, postgres: Postgres, tmp_path: pathlib.Path, request: pytest.FixtureRequest
+) -> None:
+    server = request.getfixturevalue("kafka_server")() if faults == 100 else request.getfixturevalue("own_server")
+    with server.connect() as connection:
+        assert wire.create_topic(connection, "orders", PARTITIONS) == wire.NO_ERROR
+    postgres.ask(f"{SLOW_TABLE} SELECT 1")
+    total, log = faults * RECORDS_FOR_EACH_FAULT, tmp_path / "workers.log"
+    workers = [Worker(examples / name, server, postgres, log) for name in ("consumer_postgres", "consumer_tokio_postgres")]
+    ends = {partition: total // PARTITIONS for partition in range(PARTITIONS)}
+
+    def is_done() -> bool:
+        for worker in workers:
+            worker.revive()
+        with server.connect() as connection:
+            return all(wire.committed(connection, "billing", "orders", partition) == end for partition, end in ends.items())
+
+    try:
+        in_transaction = cause_faults(faults, workers, server, postgres)
+        wait_until(is_done, "the copy in the group did not reach the end", pause_seconds=0.5)
+    finally:
+        for worker in workers:
+            worker.kill()
+
+    numbers = "SELECT convert_from(payload, 'UTF8')::int AS n FROM orders"
+    assert postgres.ask(f"SELECT count(*), count(DISTINCT n), min(n), max(n) FROM ({numbers}) AS o") == f"{total}|{total}|0|{total - 1}"
+    assert postgres.ask("SELECT sum(next_offset) FROM milepost_offsets") == str(total)
+    fenced, claims = log.read_text().count("drops a batch"), postgres.ask("SELECT sum(claim) FROM milepost_offsets")
+    print(f"{faults} faults, {in_transaction} at a writing worker; {claims} claims, {fenced} fenced batches")
+
+    cli = Cli(request.config.getoption("--cli"), server)
+    assert "the real position is in the table milepost_offsets" in cli.run("group", "describe", "billing").err
+
+
+@pytest.mark.parametrize("example", ["consumer_postgres", "consumer_tokio_postgres"])
+def test_postgres_fences_a_worker_whose_row_has_changed(
+    example: str, examples: pathlib.Path, own_server: Server, postgres: Postgres, tmp_path: pathlib.Path
+) -> None:
+    postgres.ask("CREATE TABLE orders (payload BYTEA); SELECT 1")
+    with own_server.connect() as connection:
+        assert wire.create_topic(connection, "orders") == wire.NO_ERROR
+    worker = Worker(examples / example, own_server, postgres, tmp_path / "worker.log", settings=())
+
+    def produce_and_expect(rows: int) -> None:
+        subprocess.run([sys.executable, "-c", PRODUCE], env=worker.environment, check=True)
+        wait_until(lambda: postgres.ask("SELECT count(*) FROM orders") == str(rows))
+
+    try:
+        produce_and_expect(60)
+        # As if another worker had claimed the row, and then as if an operator had moved it back by 10.
+        postgres.ask("UPDATE milepost_offsets SET claim = claim + 1 RETURNING 1")
+        produce_and_expect(120)
+        postgres.ask("UPDATE milepost_offsets SET next_offset = 110 RETURNING 1")
+        produce_and_expect(190)
+    finally:
+        worker.kill()
+    assert worker.log.read_text().count("drops a batch") == 2
+
+
+def test_a_consumer_at_the_end_of_its_log_commits_the_leader_epoch(
+    examples: pathlib.Path, own_server: Server, pytestconfig: pytest.Config
+) -> None:
+    environment = {**os.environ, "KAFKA_BOOTSTRAP_SERVERS": own_server.bootstrap}
+    subprocess.run([sys.executable, "-c", PRODUCE], env=environment, check=True)
+    consumer = subprocess.Popen([examples / "consumer_threads"], env=environment, stdout=subprocess.DEVNULL)
+    with consumer, own_server.connect() as connection:
+        try:
+            wait_until(lambda: wire.committed(connection, "billing", "orders") == 60)
+        finally:
+            consumer.terminate()
+        assert consumer.wait() == 0
+        epoch = wire.leader_epoch(connection, "orders")
+    cli = Cli(pytestconfig.getoption("--cli"), own_server)
+    [partition] = cli.run("group", "describe", "billing", "--format", "json").json()["groups"][0]["partitions"]
+    assert (partition["offset"], partition["leader_epoch"]) == (60, epoch)
+
+
+USES = """
+fn main() -> Result<(), Box<dyn std::error::Error>> {
+    BODY
+    Ok(())
+}
+"""
+
+BODIES = {
+    "milepost-consumer": """
+        let (mut tracker, orders) = (milepost_consumer::Tracker::new(1), milepost_consumer::Partition::new("orders", 0));
+        tracker.assign(&orders, None);
+        tracker.deliver(&orders, 41, None, std::time::Instant::now())?.finish();
+        assert_eq!(tracker.status(&orders).and_then(|status| status.position), Some(42));
+    """,
+    "milepost": """
+        milepost::OffsetStore::open("offsets")?;
+        assert!(std::path::Path::new("offsets").is_dir());
+    """,
+    "milepost-testing": """
+        std::net::TcpStream::connect(milepost_testing::Server::start()?.bootstrap_servers())?;
+    """,
+}
+
+
+@FULL
+@pytest.mark.parametrize("crate", BODIES)
+def test_a_fresh_project_uses_a_crate_from_a_git_url(crate: str, tmp_path: pathlib.Path) -> None:
+    """It uses the last commit of this clone."""
+    environment = {**os.environ, "CARGO_TARGET_DIR": str(ROOT / "target/from-git"), "CARGO_PROFILE_DEV_DEBUG": "false"}
+
+    def run(*command: str) -> str:
+        return subprocess.run(command, cwd=tmp_path, env=environment, check=True, stdout=subprocess.PIPE, text=True).stdout
+
+    run("cargo", "init", "--name", "fresh", "--vcs", "none")
+    # New releases of our dependencies must not break a story.
+    shutil.copy(ROOT / "Cargo.lock", tmp_path)
+    run("cargo", "add", crate, "--git", ROOT.as_uri(), "--rev", run("git", "-C", str(ROOT), "rev-parse", "HEAD").strip())
+    (tmp_path / "src/main.rs").write_text(USES.replace("BODY", BODIES[crate]))
+    run("cargo", "run", "--quiet")
