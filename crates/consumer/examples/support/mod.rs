@@ -17,7 +17,7 @@ pub(crate) fn config() -> io::Result<ClientConfig> {
     let mut config = ClientConfig::new();
     config.set("bootstrap.servers", brokers).set("group.id", GROUP);
     for argument in env::args().skip(1) {
-        let wrong = || io::Error::other(format!("`{argument}` is no setting; write NAME=VALUE"));
+        let wrong = || io::Error::other(format!("`{argument}` is not a setting; write NAME=VALUE"));
         let (name, value) = argument.split_once('=').ok_or_else(wrong)?;
         config.set(name, value);
     }
