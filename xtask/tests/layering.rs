@@ -72,12 +72,32 @@ const ALLOWED: &[(&str, &[&str])] = &[
     // Both sides of a login share their calculations.
     ("client", &["model", "wire", "batch", "records", "login"]),
     // It reads the history of a group from `__consumer_offsets`, so it knows batches and records.
-    ("admin", &["model", "batch", "records", "client", "doctor", "history", "metrics"]),
+    ("admin", &["model", "batch", "records", "client", "doctor", "history", "metrics", "positions"]),
+    // Its rules give the findings of `doctor`, and its notes are entries of a history.
+    ("positions", &["model", "doctor", "history"]),
+    // Kafka's adapter is `admin`, and that of PostgreSQL logs in as a store does.
+    ("systems", &["model", "positions", "client", "admin", "http", "login", "aws", "remote"]),
     (
         "cli",
         &[
-            "model", "broker", "client", "http", "admin", "doctor", "records", "batch", "metrics", "cluster",
-            "remote", "volumes", "testing", "settings", "history", "aws",
+            "model",
+            "broker",
+            "client",
+            "http",
+            "admin",
+            "doctor",
+            "records",
+            "batch",
+            "metrics",
+            "cluster",
+            "remote",
+            "volumes",
+            "testing",
+            "settings",
+            "history",
+            "aws",
+            "positions",
+            "systems",
         ],
     ),
     // The library for consumers works with any Kafka, and builds in seconds.
@@ -134,12 +154,23 @@ const WITHOUT_ASYNC: &[&str] = &[
     "client",
     "admin",
     "consumer",
+    "positions",
 ];
 
 /// Crates without input and output: they must not depend on anything that gives access to a disk, a socket, a clock or
 /// randomness either.
-const PURE: &[&str] =
-    &["access", "model", "wire", "batch", "records", "groups", "transactions", "doctor", "history"];
+const PURE: &[&str] = &[
+    "access",
+    "model",
+    "wire",
+    "batch",
+    "records",
+    "groups",
+    "transactions",
+    "doctor",
+    "history",
+    "positions",
+];
 
 const CONSUMER: &str = "milepost-consumer";
 const ASYNC: &[&str] = &["tokio", "mio", "async-std", "smol", "futures", "futures-util", "futures-executor"];

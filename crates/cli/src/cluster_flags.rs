@@ -164,15 +164,19 @@ impl ClusterFlags {
         settings::brokers(self.file_settings(self.named_profile().as_deref())?)
     }
 
-    /// The variable for `--bootstrap`, if neither a profile nor a file names a cluster.
-    pub(crate) fn variable_without_file(&self) -> Result<Option<String>, Failure> {
-        let Some(variable) = bootstrap_variable().filter(|_| !self.has_profile()) else { return Ok(None) };
-        Ok(self.brokers_in_file()?.is_none().then_some(variable))
+    /// The address of another system in the variable for `--bootstrap`, unless a profile or a file names a cluster.
+    pub(crate) fn address_in_variable(&self) -> Result<Option<String>, Failure> {
+        let variable = bootstrap_variable().filter(|value| is_other_system(value) && !self.has_profile());
+        Ok(if variable.is_some() && self.brokers_in_file()?.is_none() { variable } else { None })
     }
 
-    /// The Kafka brokers that the user has named in any way.
+    /// The Kafka brokers that the user has named in any way. A profile never takes those of the environment.
     pub(crate) fn named_brokers(&self) -> Result<Option<String>, Failure> {
-        let all = [self.bootstrap.clone(), self.brokers_in_file()?, self.variable_without_file()?];
+        let all = [
+            self.bootstrap.clone(),
+            self.brokers_in_file()?,
+            bootstrap_variable().filter(|_| !self.has_profile()),
+        ];
         Ok(all.into_iter().flatten().find(|bootstrap| !is_other_system(bootstrap)))
     }
 

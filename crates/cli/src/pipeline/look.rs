@@ -10,8 +10,8 @@ use milepost_client::Stop;
 use milepost_doctor::Finding;
 use milepost_model::Timestamp;
 use milepost_positions::rules::{Rule, Survey};
-use milepost_positions::{Adapter, Address, Effort, Listing, Problem, Reader};
-use milepost_systems::System;
+use milepost_positions::{Address, Cause, Effort, Listing, Problem, Reader};
+use milepost_systems::{Opened, System};
 
 use super::Pipeline;
 use crate::clock;
@@ -74,7 +74,7 @@ impl Look {
 
 /// An adapter for each address, which keeps its connection between looks.
 pub(crate) struct Looker {
-    adapters: Vec<(Address, Box<dyn Adapter>)>,
+    adapters: Vec<(Address, Opened)>,
     stop: Stop,
 }
 
@@ -82,8 +82,8 @@ impl Looker {
     /// Refuses invalid settings before anything is read.
     pub(crate) fn new(pipeline: &Pipeline) -> Result<Self, Failure> {
         let open = |address: &Address| match pipeline.open(address) {
-            Ok(adapter) => Ok((address.clone(), adapter)),
-            Err(problem) => Err(Failure::from(problem.about(address))),
+            Err(problem) if problem.cause == Cause::Invalid => Err(Failure::from(problem.about(address))),
+            opened => Ok((address.clone(), opened)),
         };
         Ok(Self {
             adapters: pipeline.addresses.iter().map(open).collect::<Result<_, _>>()?,
@@ -111,7 +111,7 @@ impl Looker {
     }
 }
 
-fn read_all(adapters: &mut [(Address, Box<dyn Adapter>)], effort: Effort) -> Vec<Result<Listing, Problem>> {
+fn read_all(adapters: &mut [(Address, Opened)], effort: Effort) -> Vec<Result<Listing, Problem>> {
     let mut results: Vec<_> = adapters.iter().map(|_| Err(Problem::other("it was not read"))).collect();
     let threads = adapters.len().min(THREADS_MAX);
     let queue = Mutex::new(adapters.iter_mut().zip(&mut results));
@@ -120,7 +120,10 @@ fn read_all(adapters: &mut [(Address, Box<dyn Adapter>)], effort: Effort) -> Vec
         for _ in 0..threads {
             scope.spawn(|| {
                 while let Some(((_, adapter), result)) = next() {
-                    *result = adapter.read(effort);
+                    *result = adapter
+                        .as_mut()
+                        .map_err(|problem| problem.clone())
+                        .and_then(|adapter| adapter.read(effort));
                 }
             });
         }

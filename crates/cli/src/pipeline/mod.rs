@@ -72,7 +72,7 @@ impl Pipeline {
             return Ok(None);
         }
         let profile = flags.profile_settings()?;
-        let variable = flags.variable_without_file()?.filter(|value| is_other_system(value));
+        let variable = flags.address_in_variable()?;
         let bases = match bootstrap.or(variable.as_deref()) {
             Some(text) => vec![parse(text)?],
             None => addresses_in(&profile)?,

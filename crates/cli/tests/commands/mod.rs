@@ -1,5 +1,6 @@
 //! The program as users run it: real processes, and a real server on a free port.
 
+mod addressed;
 mod audited;
 mod backed_up;
 mod checked;

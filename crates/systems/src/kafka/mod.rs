@@ -14,7 +14,7 @@ use milepost_model::{LeaderEpoch, Offset};
 use milepost_positions::rules::shared;
 use milepost_positions::{
     Activity, Adapter, Address, Cause, Effect, Effort, Lane, Listing, Measure, Native, Plan, Position,
-    Problem, Reader, SavedLane, Step, Target, Undo, Unit,
+    Problem, Reader, Saved, SavedLane, Step, Target, Undo, Unit,
 };
 use serde::{Deserialize, Serialize};
 
@@ -129,6 +129,7 @@ impl Adapter for Kafka {
                 return Err(Problem::invalid("for a file, name the group and use --bootstrap"));
             }
             Target::Saved(saved) => {
+                check_topics(cluster, saved)?;
                 let mut earlier: BTreeMap<_, _> =
                     scope.iter().map(|partition| (partition.clone(), None)).collect();
                 earlier.extend(
@@ -159,6 +160,24 @@ impl Adapter for Kafka {
     }
 }
 
+/// A group loses its offsets with their topic, so its lanes no longer tell that the topic is another one.
+fn check_topics(cluster: &mut Cluster, saved: &Saved) -> Result<(), Problem> {
+    let partitions: Vec<TopicPartition> =
+        saved.lanes.iter().filter_map(|lane| logs::partition_of(&lane.name)).collect();
+    let topics: BTreeSet<&str> = partitions.iter().map(|partition| &*partition.topic).collect();
+    let metadata = cluster.metadata(Some(&Vec::from_iter(topics))).map_err(problem)?;
+    let existing = partitions.iter().filter(|partition| metadata.existing_topic(&partition.topic).is_ok());
+    let lanes =
+        existing.map(|one| Lane { source: source(one, &metadata), ..logs::lane(one, Position::Never) });
+    Target::Saved(saved.clone()).check(&Reader { lanes: lanes.collect(), ..Reader::absent(&saved.address) })
+}
+
+/// Old brokers have no ids for topics.
+fn source(partition: &TopicPartition, metadata: &milepost_client::Metadata) -> Option<String> {
+    let topic_id = metadata.topic(&partition.topic).and_then(|topic| topic.id);
+    topic_id.map(|id| id.to_string()).or_else(|| metadata.cluster_id.clone())
+}
+
 fn reader(address: &Address, group: &GroupFacts, metadata: &milepost_client::Metadata) -> Reader {
     let activity = match Presence::of(group.description.as_ref()) {
         Presence::Members { count, .. } => {
@@ -176,9 +195,8 @@ fn reader(address: &Address, group: &GroupFacts, metadata: &milepost_client::Met
             let leader_epoch = committed.leader_epoch.map(|epoch| epoch.0);
             Native::of(&Commit { leader_epoch, metadata: committed.metadata.clone() })
         };
-        let topic_id = metadata.topic(&one.partition.topic).and_then(|topic| topic.id);
         let mut lane = Lane {
-            source: topic_id.map(|id| id.to_string()).or_else(|| metadata.cluster_id.clone()),
+            source: source(&one.partition, metadata),
             native: one.position.committed().map(commit).unwrap_or_default(),
             ..logs::lane(&one.partition, position)
         };
@@ -205,6 +223,11 @@ fn committed(lane: &SavedLane) -> Option<Committed> {
 /// A typed offset beyond the end stays as it was asked, so that the shared check refuses it.
 fn plan(planned: &OffsetPlan, is_typed: bool) -> Plan {
     let mut plan = Plan::new(Vec::new(), Undo::Exact);
+    plan.notes.extend(
+        planned
+            .elsewhere()
+            .map(|one| format!("{}. This change does not reach it; {}", one.says(), one.how_to_move())),
+    );
     for one in &planned.moves {
         let (name, old) = (logs::name(&one.partition), one.old.as_ref().map(|old| old.offset));
         let mut new = one.new.offset;

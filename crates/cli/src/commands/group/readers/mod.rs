@@ -18,10 +18,10 @@ use crate::failure::Failure;
 /// What the help of a command says about addresses.
 pub(crate) const HELP: &str = "\
 Addresses name positions in other systems, in place of groups. A shorter path names all readers below it:
-  postgres://USER@HOST/DATABASE/SLOT      connect+http://HOST:8083/CONNECTOR
-  nats://HOST/STREAM/CONSUMER             kcl://REGION/TABLE?stream=NAME
-  zookeeper://HOST/GROUP                  flink:///PATH
-  kafka://HOST:9092/GROUP                 pulsar+http://HOST:8080/TENANT/NAMESPACE/TOPIC/SUBSCRIPTION";
+  postgres://USER@HOST/DATABASE/SLOT    connect+http://HOST:8083/CONNECTOR
+  nats://HOST/STREAM/CONSUMER           kcl://REGION/TABLE?stream=NAME
+  zookeeper://HOST/GROUP                flink:///PATH
+  kafka://HOST:9092/GROUP               pulsar+http://HOST:8080/TENANT/NAMESPACE/TOPIC/SUBSCRIPTION";
 
 /// The flags of moves by address.
 #[derive(Debug, Args)]
