@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 use milepost_model::Timestamp;
 
-use crate::{Activity, Measure, Position, Problem, Reader, Saved, SavedLane, Standing};
+use crate::{Activity, Holes, Lane, Measure, Position, Problem, Reader, Saved, SavedLane, Standing};
 
 /// Where a reader goes on.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -200,9 +200,13 @@ impl Step {
     #[must_use]
     pub fn read_back<'a>(&self, reader: &'a Reader) -> (&'a Position, bool) {
         let found = position_in(reader, &self.lane);
-        let is_valid =
-            reader.lane(&self.lane).is_none_or(|lane| !matches!(lane.standing, Standing::Invalid(_)));
-        (found, is_valid && found.is_same(&self.to))
+        // A step that keeps the position only brings back the ranges that were done.
+        let is_in_place = matches!(self.effect, Effect::Replays(_)) && self.from.is_same(&self.to);
+        let has_failed = |lane: &Lane| {
+            matches!(lane.standing, Standing::Invalid(_))
+                || (is_in_place && matches!(&lane.holes, Holes::Done(ranges) if !ranges.is_empty()))
+        };
+        (found, !reader.lane(&self.lane).is_some_and(has_failed) && found.is_same(&self.to))
     }
 }
 
@@ -277,6 +281,14 @@ mod tests {
         let target = Target::Saved(Saved::of(&then));
         assert_eq!(target.check(&then), Ok(()));
         assert!(target.check(&now).unwrap_err().words.contains("was replaced"));
+    }
+
+    #[test]
+    fn a_step_that_only_replays_ranges_has_not_landed_while_they_are_done() {
+        let (step, mut later) = (Step { effect: Effect::Replays(None), ..to(5).steps.remove(0) }, reader());
+        assert!(step.read_back(&later).1);
+        later.lanes[0].holes = Holes::Done(vec!["7".to_owned()]);
+        assert!(!step.read_back(&later).1);
     }
 
     #[test]

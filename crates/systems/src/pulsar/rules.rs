@@ -1,6 +1,6 @@
 //! The rules for subscriptions.
 
-use milepost_positions::rules::{Alarm, Hit, Rule, Severity, each_lane, each_reader, shared};
+use milepost_positions::rules::{Alarm, Fix, Hit, Rule, Severity, each_lane, each_reader, shared};
 use milepost_positions::{Activity, Holes, Lane, Listing, Loss, Measure, Position, Reader, Unit};
 
 use super::answers::{Policies, Quota};
@@ -53,9 +53,15 @@ const NOBODY_KEEPS_RECORDS: Rule = Rule {
     why: "Pulsar confirms a message to its producer, but keeps it only for retention and for the subscriptions that exist then",
     check: |listing, _| {
         let mut hits = each_lane(listing, |reader, lane| {
-            let says = || format!("the subscription does not exist in the partition {}", lane.name);
-            let fix = || format!("milepost group reset '{}' earliest --lane '{}'", reader.address, lane.name);
-            (lane.position == Position::Never).then(|| Alarm::by_hand(Severity::Warning, says(), fix()))
+            (lane.position == Position::Never).then(|| {
+                let says = format!("the subscription does not exist in the partition {}", lane.name);
+                let operands = [&reader.address.to_string(), "earliest"];
+                let mut alarm = Alarm::command(Severity::Warning, says, "group reset", &operands);
+                if let Fix::Milepost(command) = &mut alarm.fix {
+                    command.flags.push(("--lane", Some(lane.name.clone())));
+                }
+                alarm
+            })
         });
         let unkept = listing.native.get::<Unkept>().map(|facts| facts.unkept_topics).unwrap_or_default();
         hits.extend(unkept.into_iter().map(|path| Hit {
