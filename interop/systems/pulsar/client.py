@@ -1,0 +1,69 @@
+"""A real Pulsar client. It answers each line of JSON on its input with one line.
+
+It runs in a virtual environment of its own, because the library is large. The arguments are the URL and a token.
+"""
+
+import json
+import sys
+from typing import Any
+
+import pulsar
+
+TIMEOUT_MS = 120_000
+
+
+class Client:
+    def __init__(self, url: str, token: str) -> None:
+        self.client = pulsar.Client(
+            url,
+            authentication=pulsar.AuthenticationToken(token),
+            operation_timeout_seconds=TIMEOUT_MS // 1000,
+            logger=pulsar.FileLogger(pulsar.LoggerLevel.Error, "/dev/stderr"),
+        )
+        self.consumer: Any = None
+
+    def produce(self, topic: str, numbers: list[int], batch: int = 1) -> list[str]:
+        """Returns the place of each message. With batches, it returns nothing."""
+        producer = self.client.create_producer(
+            topic, batching_enabled=batch > 1, batching_max_messages=max(batch, 2), batching_max_publish_delay_ms=TIMEOUT_MS
+        )
+        places = []
+        for number in numbers:
+            if batch > 1:
+                producer.send_async(str(number).encode(), lambda *_: None)
+            else:
+                sent = producer.send(str(number).encode())
+                places.append(f"{sent.ledger_id()}:{sent.entry_id()}")
+        producer.flush()
+        producer.close()
+        return places
+
+    def subscribe(self, topic: str, subscription: str) -> None:
+        self.consumer = self.client.subscribe(
+            topic, subscription, consumer_type=pulsar.ConsumerType.Shared, initial_position=pulsar.InitialPosition.Earliest
+        )
+
+    def receive(self, count: int, leave: list[int]) -> list[int]:
+        """Acknowledges all but the numbers in `leave`."""
+        numbers = []
+        for _ in range(count):
+            message = self.consumer.receive(TIMEOUT_MS)
+            numbers.append(int(message.data()))
+            if numbers[-1] not in leave:
+                self.consumer.acknowledge(message)
+        return numbers
+
+    def close(self) -> None:
+        self.consumer.close()
+
+
+def main() -> None:
+    client = Client(sys.argv[1], sys.argv[2])
+    for line in sys.stdin:
+        name, arguments = json.loads(line)
+        print(json.dumps(getattr(client, name)(*arguments)), flush=True)
+    client.client.close()
+
+
+if __name__ == "__main__":
+    main()
