@@ -80,6 +80,11 @@ const SLOW: &[Prerequisite] = &[
     Prerequisite::package("strace", "strace --version", "strace"),
     Prerequisite::package("kcat", "kcat -V", "kcat"),
     Prerequisite::package("GnuPG (gpg, gpg-agent)", "gpg-agent --version", "gnupg"),
+    Prerequisite::package(
+        "a NATS server before version 2.14 (nats-server)",
+        "PATH=\"$PATH:/usr/sbin\" nats-server --version",
+        "nats-server",
+    ),
     Prerequisite::package("Nix (nix)", "nix --version", "nix-bin"),
     Prerequisite::package("Prometheus (prometheus)", "prometheus --version", "prometheus"),
     Prerequisite::package("Podman (podman)", "podman --version", "podman"),
@@ -135,6 +140,8 @@ fn install(packages: &[&str]) -> Result<(), TaskError> {
     process::run(
         Command::new("apt-get")
             .env("DEBIAN_FRONTEND", "noninteractive")
+            // The packages of servers would start their services; the tests start their own.
+            .env("SYSTEMD_OFFLINE", "1")
             .args(["-qq", "install", "--yes", "--no-install-recommends"])
             .args(packages),
     )

@@ -1,16 +1,113 @@
-//! To be replaced.
+//! The consumers of NATS JetStream. Each has one lane, its stream, and its position is the floor of its acknowledgements.
 
-use milepost_positions::Problem;
+mod answers;
+mod api;
+mod login;
+mod look;
+mod moves;
+mod plan;
+mod reader;
+mod rules;
+mod seek;
+#[cfg(test)]
+mod tests;
 
-use crate::System;
+use milepost_positions::rules::shared;
+use milepost_positions::{Adapter, Address, Effort, Listing, Plan, Problem, Reader, Target};
 
+use self::api::Api;
+use crate::{Context, Opened, System};
+
+/// NATS's own scheme `tls` is missing, because Kafka's listeners are often called so.
 pub(crate) const SYSTEM: System = System {
     name: "nats",
-    schemes: &["nats"],
-    path: &[],
+    schemes: &["nats", "nats+tls"],
+    path: &["STREAM", "CONSUMER"],
     has_user: false,
-    options: &[],
-    settings: &[],
-    rules: &[],
-    open: |_, _| Err(Problem::other("not built yet")),
+    options: &["domain", "creds", "nkey", "ca", "cert", "key", "tls_first", "inbox_prefix"],
+    settings: &[
+        "user",
+        "password",
+        "token",
+        "creds",
+        "nkey",
+        "ca",
+        "cert",
+        "key",
+        "tls_first",
+        "inbox_prefix",
+    ],
+    rules: &[
+        shared::BELOW_LOG_START,
+        shared::BEYOND_LOG_END,
+        shared::SHRINKING_MARGIN,
+        shared::NEAR_EXPIRY,
+        shared::UNMOVED_BETWEEN_LOOKS,
+        shared::HOLDS_STORAGE,
+        shared::FORGOTTEN_KEEPER,
+        rules::GIVES_UP_ON_RECORDS,
+        rules::TOO_MANY_OPEN,
+        rules::NOBODY_KEEPS_RECORDS,
+    ],
+    open,
 };
+
+fn open(address: &Address, context: &Context) -> Opened {
+    if address.hosts.is_empty() {
+        return Err(Problem::invalid("the address has no server; write nats://HOST/STREAM/CONSUMER"));
+    }
+    let names =
+        [("stream", address.part(0)), ("consumer", address.part(1)), ("domain", address.option("domain"))];
+    for (what, name) in names {
+        name.map_or(Ok(()), |name| login::check_name(what, name))?;
+    }
+    login::options(address, context)?;
+    Ok(Box::new(Nats { address: address.clone(), context: context.clone(), api: None }))
+}
+
+struct Nats {
+    address: Address,
+    context: Context,
+    api: Option<Api>,
+}
+
+impl Nats {
+    /// Keeps the connection unless the work fails.
+    fn connected<T>(&mut self, work: impl FnOnce(&mut Api) -> Result<T, Problem>) -> Result<T, Problem> {
+        let mut api = self.api.take().map_or_else(|| Api::connect(&self.address, &self.context), Ok)?;
+        let result = work(&mut api)?;
+        self.api = Some(api).filter(|api| !api.is_closed);
+        Ok(result)
+    }
+}
+
+impl Adapter for Nats {
+    fn read(&mut self, effort: Effort) -> Result<Listing, Problem> {
+        let (address, context) = (self.address.clone(), self.context.clone());
+        // Nothing answers the server's pings between two looks, so it may have closed an older connection.
+        let (is_older, mut is_closed) = (self.api.is_some(), false);
+        let listing = self.connected(|api| {
+            look::read(api, &address, &context, effort).inspect_err(|_| is_closed = api.is_closed)
+        });
+        if is_older && is_closed { self.read(effort) } else { listing }
+    }
+
+    fn plan(&mut self, reader: &Reader, target: &Target) -> Result<Plan, Problem> {
+        self.connected(|api| moves::plan(api, reader, target))
+    }
+
+    fn keep(&mut self, reader: &Reader, name: &str) -> Result<(), Problem> {
+        self.connected(|api| moves::keep(api, reader, name))
+    }
+
+    fn apply(&mut self, reader: &Reader, target: &Target, plan: &Plan) -> Result<(), Problem> {
+        let now = self.context.now();
+        self.connected(|api| moves::apply(api, reader, target, plan, now))
+    }
+
+    fn release(&mut self) -> Result<(), Problem> {
+        let address = self.address.clone();
+        let (stream, name) = moves::names(&address);
+        self.connected(|api| api.delete(stream, name))
+    }
+}

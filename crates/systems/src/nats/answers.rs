@@ -1,0 +1,216 @@
+//! The fields of JetStream's answers that the adapter needs, under the server's names. Durations are nanoseconds.
+
+use std::collections::BTreeMap;
+
+use milepost_model::Timestamp;
+use serde::{Deserialize, Serialize};
+
+/// A time in RFC 3339.
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(try_from = "String")]
+pub(super) struct Time(pub Timestamp);
+
+impl TryFrom<String> for Time {
+    type Error = jiff::Error;
+
+    fn try_from(text: String) -> Result<Self, jiff::Error> {
+        text.parse::<jiff::Timestamp>().map(|time| Self(Timestamp(time.as_millisecond())))
+    }
+}
+
+impl Time {
+    /// The milliseconds from then until `now`, or 0.
+    pub(super) fn age_ms(self, now: Timestamp) -> u64 {
+        u64::try_from(now.0.saturating_sub(self.0.0)).unwrap_or(0)
+    }
+}
+
+/// A limit, which is off at 0 and at -1.
+pub(super) fn limit(value: i64) -> Option<u64> {
+    u64::try_from(value).ok().filter(|value| *value > 0)
+}
+
+/// A limit of time in milliseconds.
+pub(super) fn limit_ms(ns: i64) -> Option<u64> {
+    limit(ns).map(|ns| ns.div_ceil(1_000_000))
+}
+
+#[derive(Debug, Deserialize)]
+pub(super) struct Refusal {
+    pub code: u16,
+    #[serde(default)]
+    pub err_code: u32,
+    #[serde(default)]
+    pub description: String,
+}
+
+/// What a list holds.
+pub(super) trait Named {
+    fn name(&self) -> &str;
+}
+
+#[derive(Debug, Deserialize)]
+pub(super) struct Page<T> {
+    pub total: usize,
+    #[serde(rename = "streams", alias = "consumers")]
+    pub items: Option<Vec<T>>,
+    /// The names of those that are offline, or whose server did not answer.
+    #[serde(default)]
+    pub missing: Vec<String>,
+}
+
+#[derive(Debug, Deserialize)]
+pub(super) struct Stream {
+    pub config: StreamConfig,
+    pub created: String,
+    pub state: StreamState,
+    #[serde(default)]
+    pub cluster: Cluster,
+}
+
+impl Named for Stream {
+    fn name(&self) -> &str {
+        &self.config.name
+    }
+}
+
+#[derive(Debug, Default, Deserialize)]
+pub(super) struct Cluster {
+    /// A single server has none.
+    pub name: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Retention {
+    #[default]
+    Limits,
+    Interest,
+    Workqueue,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct StreamConfig {
+    pub name: String,
+    pub subjects: Vec<String>,
+    pub retention: Retention,
+    pub discard: String,
+    pub max_age: i64,
+    pub max_msgs: i64,
+    pub max_bytes: i64,
+    pub max_msgs_per_subject: i64,
+    pub sources: Option<serde::de::IgnoredAny>,
+    pub subject_transform: Option<serde::de::IgnoredAny>,
+    pub consumer_limits: ConsumerLimits,
+    pub metadata: BTreeMap<String, String>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct ConsumerLimits {
+    pub inactive_threshold: i64,
+}
+
+#[derive(Debug, Deserialize)]
+pub(super) struct StreamState {
+    pub messages: u64,
+    pub bytes: u64,
+    pub first_seq: u64,
+    pub first_ts: Time,
+    pub last_seq: u64,
+}
+
+#[derive(Debug, Deserialize)]
+pub(super) struct Consumer {
+    pub name: String,
+    pub created: Time,
+    pub config: Delivery,
+    pub delivered: Progress,
+    pub ack_floor: Progress,
+    pub num_ack_pending: u64,
+    pub num_redelivered: u64,
+    pub num_waiting: u64,
+    pub num_pending: u64,
+    #[serde(default)]
+    pub push_bound: bool,
+    /// The server's time, since version 2.10.
+    pub ts: Option<Time>,
+}
+
+impl Named for Consumer {
+    fn name(&self) -> &str {
+        &self.name
+    }
+}
+
+#[derive(Debug, Deserialize)]
+pub(super) struct Progress {
+    pub consumer_seq: u64,
+    pub stream_seq: u64,
+    pub last_active: Option<Time>,
+}
+
+/// The part of a consumer's configuration that decides which messages it gets, and how. It has no free text.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Delivery {
+    #[serde(skip_serializing_if = "is_unset")]
+    pub durable_name: String,
+    pub deliver_policy: String,
+    #[serde(skip_serializing_if = "is_unset")]
+    pub opt_start_seq: u64,
+    #[serde(skip_serializing_if = "is_unset")]
+    pub opt_start_time: String,
+    #[serde(skip_serializing_if = "is_unset")]
+    pub filter_subject: String,
+    #[serde(skip_serializing_if = "is_unset")]
+    pub filter_subjects: Vec<String>,
+    pub ack_policy: String,
+    #[serde(skip_serializing_if = "is_unset")]
+    pub ack_wait: i64,
+    #[serde(skip_serializing_if = "is_unset")]
+    pub backoff: Vec<i64>,
+    #[serde(skip_serializing_if = "is_unset")]
+    pub max_deliver: i64,
+    #[serde(skip_serializing_if = "is_unset")]
+    pub max_ack_pending: i64,
+    #[serde(skip_serializing_if = "is_unset")]
+    pub inactive_threshold: i64,
+    #[serde(skip_serializing_if = "is_unset")]
+    pub deliver_subject: String,
+    #[serde(skip_serializing_if = "is_unset")]
+    pub deliver_group: String,
+    #[serde(skip_serializing_if = "is_unset")]
+    pub idle_heartbeat: i64,
+    #[serde(skip_serializing_if = "is_unset")]
+    pub flow_control: bool,
+    #[serde(skip_serializing_if = "is_unset")]
+    pub headers_only: bool,
+}
+
+fn is_unset<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+impl Delivery {
+    /// The subjects that it reads; at least one.
+    pub(super) fn filters(&self) -> Vec<&str> {
+        match (self.filter_subject.as_str(), self.filter_subjects.as_slice()) {
+            ("", []) => vec![">"],
+            ("", several) => several.iter().map(String::as_str).collect(),
+            (one, _) => vec![one],
+        }
+    }
+
+    pub(super) fn is_push(&self) -> bool {
+        !self.deliver_subject.is_empty()
+    }
+}
+
+/// A message without its content.
+#[derive(Clone, Copy, Debug, Deserialize)]
+pub(super) struct Message {
+    pub seq: u64,
+    pub time: Time,
+}

@@ -1,0 +1,280 @@
+//! A stream and one of its consumers as a reader with one lane.
+
+use milepost_model::Timestamp;
+use milepost_positions::{
+    Activity, Address, Holes, Known, Lane, Loss, Margin, Measure, Native, Place, Position, Reader, Side,
+    Standing, Unit,
+};
+use serde::{Deserialize, Serialize};
+
+use super::answers::{Consumer, Delivery, Message, Named, Retention, Stream, StreamConfig, limit, limit_ms};
+
+/// A client counts as working on open messages for `ack_wait`, but no longer than this.
+const WORKING_MS_MAX: u64 = 30_000;
+/// A stream is about to delete for `max_bytes` when less than this part is free.
+const FULL_DIVISOR: u64 = 10;
+/// The first version with `CONSUMER.RESET`.
+const RESET_SINCE: (u32, u32) = (2, 14);
+
+/// The native fields of a reader.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Facts {
+    pub ack_floor: u64,
+    pub delivered: u64,
+    pub num_pending: u64,
+    pub num_ack_pending: u64,
+    pub num_redelivered: u64,
+    /// The most messages above the floor that are done.
+    pub done_above_floor_max: u64,
+    /// The time of the last acknowledgement that the server remembers, or else of the creation.
+    pub acknowledged_ms: i64,
+    pub config: Delivery,
+}
+
+impl Facts {
+    pub(super) fn of(consumer: &Consumer) -> Self {
+        let Consumer { ack_floor, delivered, num_ack_pending, .. } = consumer;
+        let mut span = (delivered.stream_seq.saturating_add(1)).saturating_sub(next(consumer));
+        if ack_floor.stream_seq > 0 {
+            span = span.min(delivered.consumer_seq.saturating_sub(ack_floor.consumer_seq));
+        }
+        Self {
+            ack_floor: ack_floor.stream_seq,
+            delivered: delivered.stream_seq,
+            num_pending: consumer.num_pending,
+            num_ack_pending: *num_ack_pending,
+            num_redelivered: consumer.num_redelivered,
+            done_above_floor_max: span.saturating_sub(*num_ack_pending),
+            acknowledged_ms: ack_floor.last_active.unwrap_or(consumer.created).0.0,
+            config: consumer.config.clone(),
+        }
+    }
+}
+
+/// The native fields of a lane: the stream, as one consumer sees it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Log {
+    pub first_seq: u64,
+    pub last_seq: u64,
+    pub messages: u64,
+    pub retention: Retention,
+    /// Whether the consumer may leave out messages.
+    pub is_filtered: bool,
+    pub is_clustered: bool,
+    /// The version of the server that has the stream, which may be another than the connected one. Before 2.11 there is none.
+    pub server_version: Option<String>,
+}
+
+impl Log {
+    pub(super) fn of(stream: &Stream, config: &Delivery) -> Self {
+        Self {
+            first_seq: stream.state.first_seq,
+            last_seq: stream.state.last_seq,
+            messages: stream.state.messages,
+            retention: stream.config.retention,
+            is_filtered: is_filtered(&stream.config, config),
+            is_clustered: stream.cluster.name.is_some(),
+            server_version: stream.config.metadata.get("_nats.ver").cloned(),
+        }
+    }
+
+    /// The sequence of the oldest message, or the end.
+    pub(super) fn start(&self) -> u64 {
+        self.first_seq.clamp(1, self.end())
+    }
+
+    /// The sequence of the next message that arrives.
+    pub(super) fn end(&self) -> u64 {
+        self.last_seq.saturating_add(1)
+    }
+
+    /// The number of deleted messages between the two.
+    pub(super) fn gaps(&self) -> u64 {
+        (self.end() - self.start()).saturating_sub(self.messages)
+    }
+
+    /// Whether each sequence between the two is a message for the consumer.
+    pub(super) fn is_dense(&self) -> bool {
+        !self.is_filtered && self.gaps() == 0
+    }
+
+    pub(super) fn has_reset(&self) -> bool {
+        let mut numbers =
+            self.server_version.iter().flat_map(|text| text.split('.')).map(|part| part.parse().ok());
+        numbers.next().flatten().zip(numbers.next().flatten()).is_some_and(|version| version >= RESET_SINCE)
+    }
+}
+
+/// Clients set the stream's own subject as a filter, which leaves nothing out.
+fn is_filtered(stream: &StreamConfig, config: &Delivery) -> bool {
+    let filters = config.filters();
+    let has_other_subjects =
+        stream.subjects.is_empty() || stream.sources.is_some() || stream.subject_transform.is_some();
+    let is_read = |subject: &String| filters.iter().any(|filter| covers(filter, subject));
+    !filters.contains(&">") && (has_other_subjects || !stream.subjects.iter().all(is_read))
+}
+
+/// Whether a filter matches all that a subject with wildcards matches.
+fn covers(filter: &str, subject: &str) -> bool {
+    let mut tokens = subject.split('.');
+    for wanted in filter.split('.') {
+        match (wanted, tokens.next()) {
+            (">", Some(_)) => return true,
+            (_, None | Some(">")) => return false,
+            (wanted, Some(token)) if wanted != "*" && wanted != token => return false,
+            _ => {}
+        }
+    }
+    tokens.next().is_none()
+}
+
+/// The sequence at which a consumer goes on. Old servers show the floor 0 until the first acknowledgement, wherever it started.
+pub(super) fn next(consumer: &Consumer) -> u64 {
+    match consumer.num_ack_pending {
+        0 => consumer.delivered.stream_seq.saturating_add(1),
+        _ => consumer.ack_floor.stream_seq.saturating_add(1).max(consumer.config.opt_start_seq),
+    }
+}
+
+/// The place before this sequence, written as a floor.
+pub(super) fn before(next: u64) -> Place {
+    Place::new(next.saturating_sub(1).to_string(), Side::After, [next])
+}
+
+/// The inverse of [`before`].
+pub(super) fn next_of(position: &Position) -> Option<u64> {
+    position.place()?.text.parse::<u64>().ok()?.checked_add(1)
+}
+
+pub(super) fn lag(consumer: &Consumer) -> u64 {
+    consumer.num_pending.saturating_add(consumer.num_ack_pending)
+}
+
+/// The milliseconds since the last delivery or acknowledgement that the server remembers.
+pub(super) fn quiet_ms(consumer: &Consumer, now: Timestamp) -> Option<u64> {
+    let now = consumer.ts.map_or(now, |ts| ts.0);
+    let times = [consumer.delivered.last_active, consumer.ack_floor.last_active];
+    times.into_iter().flatten().map(|time| time.age_ms(now)).min()
+}
+
+/// The first unread message, if it is the oldest of the stream.
+pub(super) fn oldest_if_unread(stream: &Stream, consumer: &Consumer) -> Option<Message> {
+    let is_oldest =
+        next(consumer) <= stream.state.first_seq && !is_filtered(&stream.config, &consumer.config);
+    is_oldest.then_some(Message { seq: stream.state.first_seq, time: stream.state.first_ts })
+}
+
+/// `unread` is the first message that is not done, if it is known.
+pub(super) fn reader(
+    address: &Address,
+    stream: &Stream,
+    consumer: &Consumer,
+    unread: Option<Message>,
+    now: Timestamp,
+) -> Reader {
+    let (log, lag) = (Log::of(stream, &consumer.config), lag(consumer));
+    let now = consumer.ts.map_or(now, |ts| ts.0);
+    let activity = activity(consumer, now);
+    let mut margins = if lag == 0 { Vec::new() } else { record_margins(stream, &log, consumer, unread, now) };
+    margins.extend(expiry(consumer, now).filter(|_| !matches!(activity, Activity::Active(_))));
+    let keeps_all = log.retention != Retention::Limits && lag >= log.messages;
+    let lane = Lane {
+        source: Some(stream.created.clone()),
+        holes: Holes::Open(consumer.num_ack_pending),
+        start: Known::Is(Place::new(log.start().to_string(), Side::Before, [log.start()])),
+        end: Known::Is(before(log.end())),
+        standing: standing(&stream.config, &log, consumer),
+        lag: vec![Measure::exact(lag, Unit::Messages)],
+        margins,
+        kept_bytes: keeps_all.then_some(stream.state.bytes),
+        native: Native::of(&log),
+        ..Lane::new(stream.name(), Position::At(before(next(consumer))))
+    };
+    let address = address.with_path([stream.name(), consumer.name()]);
+    Reader { address, activity, lanes: vec![lane], native: Native::of(&Facts::of(consumer)) }
+}
+
+fn activity(consumer: &Consumer, now: Timestamp) -> Activity {
+    let working_ms = limit_ms(consumer.config.ack_wait).unwrap_or(0).min(WORKING_MS_MAX);
+    if consumer.push_bound {
+        Activity::Active(format!("a client subscribes to {}", consumer.config.deliver_subject))
+    } else if consumer.config.is_push() {
+        Activity::Idle
+    } else if consumer.num_waiting > 0 {
+        Activity::Active("a client waits for messages".to_owned())
+    } else if consumer.num_ack_pending > 0 && quiet_ms(consumer, now).is_some_and(|ms| ms < working_ms) {
+        let span = Measure::exact(working_ms, Unit::Milliseconds);
+        Activity::Active(format!("a client has worked on its open messages within the last {span}"))
+    } else {
+        Activity::SeemsIdle
+    }
+}
+
+/// The server closes an open message when it deletes it, so only undelivered ones leave a trace.
+fn standing(config: &StreamConfig, log: &Log, consumer: &Consumer) -> Standing {
+    let undelivered = consumer.delivered.stream_seq.saturating_add(1);
+    if undelivered > log.end().max(consumer.config.opt_start_seq) {
+        return Standing::BeyondEnd;
+    }
+    let lost = log.start().saturating_sub(undelivered);
+    // With a filter, the position stays while only other subjects arrive.
+    let has_limit = [config.max_age, config.max_msgs, config.max_bytes, config.max_msgs_per_subject]
+        .into_iter()
+        .any(|value| value > 0);
+    let is_connected = consumer.num_waiting > 0 || consumer.push_bound;
+    match (lost, log.is_filtered) {
+        (0, _) => Standing::Within,
+        (_, true) if !has_limit || (is_connected && consumer.num_pending == 0) => Standing::Within,
+        (_, true) => Standing::BelowStart(Some(Measure::at_most(lost, Unit::Messages))),
+        (_, false) => Standing::BelowStart(Some(Measure::exact(lost, Unit::Messages))),
+    }
+}
+
+fn record_margins(
+    stream: &Stream,
+    log: &Log,
+    consumer: &Consumer,
+    unread: Option<Message>,
+    now: Timestamp,
+) -> Vec<Margin> {
+    let (config, mut margins) = (&stream.config, Vec::new());
+    let mut add = |setting, left, limit| margins.push(Margin { loses: Loss::Records, left, limit, setting });
+    if let Some((max_ms, unread)) = limit_ms(config.max_age).zip(unread) {
+        add(
+            "max_age",
+            Measure::exact(max_ms.saturating_sub(unread.time.age_ms(now)), Unit::Milliseconds),
+            max_ms,
+        );
+    }
+    if config.discard != "old" {
+        return margins;
+    }
+    // The stream deletes the oldest first, so all messages from the first unread one on count.
+    let first =
+        unread.map(|unread| unread.seq).or((!log.is_filtered).then(|| next(consumer).max(log.start())));
+    let from_first = first.map_or(0, |first| log.end().saturating_sub(first).saturating_sub(log.gaps()));
+    let measure = if first.is_some() && log.gaps() == 0 { Measure::exact } else { Measure::at_most };
+    let left_of = |most: u64| measure(most.saturating_sub(from_first.max(lag(consumer))), Unit::Messages);
+    if let Some(max) = limit(config.max_msgs) {
+        add("max_msgs", left_of(max), max);
+    }
+    if let Some(max) = limit(config.max_bytes) {
+        let free = max.saturating_sub(stream.state.bytes);
+        if first == Some(log.start()) {
+            add("max_bytes", Measure::exact(free, Unit::Bytes), max);
+        } else if free < max / FULL_DIVISOR {
+            // The server tells how many messages it would delete first, but not their size.
+            add("max_bytes", left_of(log.messages), log.messages);
+        }
+    }
+    margins
+}
+
+/// A request that finds no message also counts as activity, but leaves no trace: a consumer that has outlived its limit gets those.
+fn expiry(consumer: &Consumer, now: Timestamp) -> Option<Margin> {
+    let limit =
+        limit_ms(consumer.config.inactive_threshold).filter(|_| !consumer.config.durable_name.is_empty())?;
+    let left = limit.checked_sub(quiet_ms(consumer, now).unwrap_or_else(|| consumer.created.age_ms(now)))?;
+    let left = Measure::at_least(left, Unit::Milliseconds);
+    Some(Margin { loses: Loss::Position, left, limit, setting: "inactive_threshold" })
+}

@@ -1,0 +1,124 @@
+//! Answers as readers, and the rules about those.
+
+use milepost_positions::rules::{Severity, Survey};
+use milepost_positions::{Address, Holes, Listing, Measure, Reader, Standing, Unit};
+use serde_json::{Value, json};
+
+use super::super::{SYSTEM, reader};
+use super::{NOW, SECOND_NS, TIME, consumer, done, stream};
+
+pub(super) fn read(of_stream: &Value, of_consumer: &Value) -> Reader {
+    let stream = serde_json::from_value(stream(of_stream)).unwrap();
+    let consumer = serde_json::from_value(consumer(of_consumer)).unwrap();
+    let unread = reader::oldest_if_unread(&stream, &consumer);
+    reader::reader(&Address::parse("nats://h").unwrap(), &stream, &consumer, unread, NOW)
+}
+
+fn findings(of_stream: &Value, of_consumer: &Value) -> Vec<(&'static str, Severity)> {
+    let reader = read(of_stream, of_consumer);
+    let listings = [Listing::new("nats", &reader.address.clone(), vec![reader])];
+    let found = SYSTEM.rules.iter().flat_map(|rule| rule.find(&listings[0], &Survey::new(NOW, &listings)));
+    found.map(|one| (one.rule, one.severity)).collect()
+}
+
+#[test]
+fn the_position_is_the_floor_and_the_lag_counts_open_messages() {
+    let reader = read(&json!({}), &json!({}));
+    let lane = &reader.lanes[0];
+    assert_eq!(
+        (reader.address.to_string(), lane.position.to_string()),
+        ("nats://h/A/c".into(), "after 3".into())
+    );
+    assert_eq!((&lane.holes, &lane.lag[..]), (&Holes::Open(2), &[Measure::exact(12, Unit::Messages)][..]));
+    assert_eq!(reader.native.json()["done_above_floor_max"], 5);
+    assert_eq!(findings(&json!({}), &json!({})), []);
+}
+
+#[test]
+fn the_floor_0_of_an_old_server_is_no_position_and_no_loss() {
+    let trimmed = json!({ "state": { "first_seq": 5, "messages": 16 } });
+    let floor = json!({ "consumer_seq": 0, "stream_seq": 0 });
+    let open = json!({ "config": { "opt_start_seq": 8 }, "ack_floor": floor, "delivered": { "consumer_seq": 2, "stream_seq": 9 } });
+    for consumer in [done(7, &json!({ "ack_floor": floor })), open] {
+        let lane = &read(&trimmed, &consumer).lanes[0];
+        assert_eq!((lane.position.to_string(), &lane.standing), ("after 7".into(), &Standing::Within));
+    }
+}
+
+#[test]
+fn a_loss_is_certain_unless_a_filter_leaves_messages_out() {
+    let limited = json!({ "config": { "max_msgs": 100 }, "state": { "first_seq": 11, "messages": 10 } });
+    let with =
+        |filter: &str| findings(&limited, &done(2, &json!({ "config": { "filter_subject": filter } })));
+    for filter in ["", ">", "A.*", "A.>", "*.*"] {
+        assert_eq!(with(filter), [("below-log-start", Severity::Critical)], "{filter}");
+    }
+    for filter in ["A.x", "*", "A.*.>"] {
+        assert_eq!(with(filter), [("below-log-start", Severity::Warning)], "{filter}");
+    }
+    let lost = Standing::BelowStart(Some(Measure::exact(8, Unit::Messages)));
+    assert_eq!(read(&limited, &done(2, &json!({}))).lanes[0].standing, lost);
+    let waiting = json!({ "config": { "filter_subject": "A.x" }, "num_waiting": 1, "num_pending": 0 });
+    assert_eq!(findings(&limited, &done(2, &waiting)), []);
+    let interest =
+        json!({ "config": { "retention": "interest" }, "state": { "first_seq": 11, "messages": 10 } });
+    assert_eq!(findings(&interest, &done(2, &json!({ "config": { "filter_subject": "A.x" } }))), []);
+}
+
+#[test]
+fn only_a_configured_start_may_be_beyond_the_end() {
+    assert_eq!(findings(&json!({}), &done(99, &json!({}))), [("beyond-log-end", Severity::Critical)]);
+    assert_eq!(findings(&json!({}), &done(99, &json!({ "config": { "opt_start_seq": 100 } }))), []);
+    let empty = json!({ "state": { "messages": 0, "first_seq": 0, "last_seq": 0, "first_ts": "0001-01-01T00:00:00Z" } });
+    assert_eq!(findings(&empty, &done(0, &json!({ "num_pending": 0 }))), []);
+}
+
+#[test]
+fn each_limit_has_its_margin() {
+    let left = |config: Value, last| -> Vec<String> {
+        let reader = read(&json!({ "config": config }), &done(last, &json!({})));
+        reader.lanes[0].margins.iter().map(|margin| margin.left.to_string()).collect()
+    };
+    assert_eq!(left(json!({ "max_age": 70 * SECOND_NS }), 0), ["10.0 s"]);
+    assert_eq!(left(json!({ "max_msgs": 20 }), 3), ["3 messages"]);
+    assert_eq!(left(json!({ "max_bytes": 700 }), 0), ["20 bytes"]);
+    assert_eq!(left(json!({ "max_bytes": 700 }), 3), ["3 messages"]);
+    assert!(left(json!({ "max_bytes": 7000 }), 3).is_empty());
+    assert!(left(json!({ "max_msgs": 20 }), 20).is_empty());
+    assert!(left(json!({ "max_msgs": 20, "discard": "new" }), 3).is_empty());
+}
+
+#[test]
+fn only_an_unread_durable_consumer_nears_its_expiry() {
+    let with = |seconds: i64, name: &str, waiting: u64| {
+        let config = json!({ "inactive_threshold": seconds * SECOND_NS, "durable_name": name });
+        findings(&json!({}), &json!({ "config": config, "num_waiting": waiting }))
+    };
+    assert_eq!(with(70, "c", 0), [("near-expiry", Severity::Warning)]);
+    assert!(
+        [with(700, "c", 0), with(50, "c", 0), with(70, "", 0), with(70, "c", 1)].iter().all(Vec::is_empty)
+    );
+}
+
+#[test]
+fn clients_leave_three_signs() {
+    let activity = |changes: Value| read(&json!({}), &changes).activity.name();
+    let push = json!({ "deliver_subject": "x" });
+    assert_eq!(activity(json!({})), "seems-idle");
+    assert_eq!(activity(json!({ "config": push })), "idle");
+    assert_eq!(activity(json!({ "config": push, "push_bound": true })), "active");
+    assert_eq!(activity(json!({ "num_waiting": 1 })), "active");
+    assert_eq!(activity(json!({ "ts": TIME })), "active");
+}
+
+#[test]
+fn limits_of_delivery_are_warnings_only_when_they_bite() {
+    let with = |changes: Value| findings(&json!({}), &changes);
+    let gives_up = |count: u64| with(json!({ "config": { "max_deliver": 2 }, "num_redelivered": count }));
+    assert_eq!(gives_up(2), [("gives-up-on-records", Severity::Notice)]);
+    assert_eq!(gives_up(3), [("gives-up-on-records", Severity::Warning)]);
+    assert_eq!(with(json!({ "config": { "max_deliver": 1, "ack_policy": "none" } })), []);
+    let full = |wait: i64| with(json!({ "config": { "max_ack_pending": 2, "ack_wait": wait * SECOND_NS } }));
+    assert_eq!(full(30), [("too-many-open", Severity::Warning)]);
+    assert_eq!(full(90), [("too-many-open", Severity::Notice)]);
+}
