@@ -203,8 +203,12 @@ impl Step {
         // A step that keeps the position only brings back the ranges that were done.
         let is_in_place = matches!(self.effect, Effect::Replays(_)) && self.from.is_same(&self.to);
         let has_failed = |lane: &Lane| {
-            matches!(lane.standing, Standing::Invalid(_))
-                || (is_in_place && matches!(&lane.holes, Holes::Done(ranges) if !ranges.is_empty()))
+            let has_holes = match &lane.holes {
+                Holes::Impossible => false,
+                Holes::Open(count) => *count > 0,
+                Holes::Done(ranges) => !ranges.is_empty(),
+            };
+            matches!(lane.standing, Standing::Invalid(_)) || (is_in_place && has_holes)
         };
         (found, !reader.lane(&self.lane).is_some_and(has_failed) && found.is_same(&self.to))
     }
@@ -287,8 +291,10 @@ mod tests {
     fn a_step_that_only_replays_ranges_has_not_landed_while_they_are_done() {
         let (step, mut later) = (Step { effect: Effect::Replays(None), ..to(5).steps.remove(0) }, reader());
         assert!(step.read_back(&later).1);
-        later.lanes[0].holes = Holes::Done(vec!["7".to_owned()]);
-        assert!(!step.read_back(&later).1);
+        for holes in [Holes::Done(vec!["7".to_owned()]), Holes::Open(1)] {
+            later.lanes[0].holes = holes;
+            assert!(!step.read_back(&later).1);
+        }
     }
 
     #[test]
