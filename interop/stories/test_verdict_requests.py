@@ -115,7 +115,8 @@ def test_offsets_and_records_expire_after_seven_days(days, offset, tested, conne
     commit(connection, 4, "g", *member)
     tested.fault("advance-clock", ms=days * DAY_MS)
     assert committed(tested) == offset
-    assert tested.found() == ({"unfinished": [[4, 9]]} if offset else {"deleted_unread": [[4, 9]], "offset_lost": []})
+    expected = {"unfinished": [[4, 9]]} if offset else {"deleted_unread": [[4, 9]], "offset_lost": []}
+    assert tested.found() == {**expected, "member_away": []}
 
 
 def test_a_skipped_record_still_fails_the_verdict_after_its_retention(tested, connection):
@@ -136,6 +137,46 @@ def test_a_group_that_expires_and_begins_at_the_end_skips_records(tested, connec
     fetch(connection, 15)
     assert tested.found()["never_delivered"] == [[10, 14]]
     assert not tested.verdict()["passed"] and tested.verdict(allow=["never_delivered"])["passed"]
+
+
+def test_a_waiting_fetch_of_a_closed_client_delivers_nothing_even_with_a_request_behind_it(tested, connection):
+    with tested.connect() as closing:
+        fetch(closing, 0)
+        commit(closing, 10)
+        at_end = wire.array([wire.text("t") + wire.array([wire.i32(0) + wire.i64(10) + wire.i32(1000)])])
+        closing.send(wire.FETCH, 4, b"".join(map(wire.i32, (-1, PATIENCE_SECONDS * 1000, 1, 1000))) + wire.i8(0) + at_end)
+        closing.send(wire.FIND_COORDINATOR, 0, wire.text("g"))
+    tested.fault("expire-group", group="g")
+    tested.produce(2)
+    fetch(connection, 12)
+    assert tested.found()["never_delivered"] == [[10, 11]]
+
+
+def test_a_member_that_is_told_that_it_is_unknown_is_removed(tested, connection):
+    member = wire.joined_member(connection, "g", OUTLASTS_THE_STORY_MS)
+    tested.fault("refuse-commits", error="UNKNOWN_MEMBER_ID")
+    assert commit(connection, 1, "g", *member) == wire.UNKNOWN_MEMBER_ID
+    with pytest.raises(Refusal, match="no members"):
+        tested.fault("rebalance", group="g")
+
+
+def test_a_removed_member_keeps_the_verdict_open_until_it_closes(tested, connection):
+    fetch(connection, 0)
+    with tested.connect() as own:
+        commit(own, 10, "g", *wire.joined_member(own, "g", OUTLASTS_THE_STORY_MS))
+        assert tested.verdict()["finished"]
+        tested.fault("remove-member", group="g")
+        assert tested.found() == {"member_away": []}
+    assert tested.verdict(wait_ms=PATIENCE_SECONDS * 1000)["finished"] and tested.found() == {}
+
+
+def test_a_delayed_report_counts_when_it_is_answered(tested, connection):
+    fetch(connection, 0)
+    tested.fault("delay-reports", ms=300)
+    begun = time.monotonic()
+    tested.processed(0)
+    assert time.monotonic() - begun >= 0.3
+    assert tested.verdict()["groups"][0]["processed"] == 1
 
 
 def test_a_session_delivers_from_its_position_inside_a_batch(tested, connection):

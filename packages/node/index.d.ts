@@ -11,6 +11,7 @@ export interface Faults {
   'remove-member': { group: string, member?: string }
   'refuse-commits': { group?: string, count?: number, error?: string }
   'delay-commits': { group?: string, count?: number, ms: number }
+  'delay-reports': { group?: string, count?: number, ms: number }
   'move-coordinator': Record<string, never>
   'lose-answer': { group?: string, count?: number, request?: Write }
   'expire-group': { group: string }
@@ -38,6 +39,8 @@ export interface Finding {
   count: number
   offsets: [first: number, last: number][]
   text: string
+  /** Its cause, if the evidence shows one, such as `one_too_low`. */
+  mistake: string | null
 }
 
 export interface Verdict {
@@ -70,6 +73,35 @@ export interface Server {
 
 /** Starts a server with temporary data and a free port. It ends with this process, even if that is killed. */
 export function start(options?: Options): Promise<Server>
+
+export interface SweepOptions extends Options {
+  /** A shell command that runs the consumer, so that the sweep can kill it. The test then only writes the records. */
+  consumer?: string
+  /** Run only these scenarios, such as `slow-record`. */
+  scenario?: string[]
+  /** Disturb and judge only this group. */
+  group?: string
+  /** Kinds of findings that do not fail a run. */
+  allow?: string[]
+  /** Kinds of findings that also fail it. */
+  forbid?: string[]
+  /** The shell command that starts this test, for the lines that repeat a failure. */
+  repeatWith?: string
+}
+
+export interface Report {
+  passed: boolean
+  /** The table of the mistakes, and the failures. */
+  text: string
+  mistakes: { mistake: string, status: 'found' | 'not_found' | 'not_judged', detail: string }[]
+  runs: { scenario: string, passed: boolean, error: string | null, obstacle: string | null, verdict: Verdict, repeat: string }[]
+}
+
+/**
+ * Calls the test once under each scenario, with a new server each time: `assert(report.passed, report.text)`. The test writes some
+ * dozens of records, and runs its consumer until the verdict is finished. An exception fails its run.
+ */
+export function eachFault(test: (server: Server) => unknown, options?: SweepOptions): Promise<Report>
 
 /** The path of the program `milepost`. */
 export function program(): string

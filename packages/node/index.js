@@ -16,19 +16,50 @@ function program() {
   }
 }
 
+function spawnServer(settings, ...flags) {
+  const sets = Object.entries(settings).map(([name, value]) => `--set=${name}=${value}`)
+  // In a group of its own, Ctrl-C ends the tests first, which may still need the server.
+  return spawn(program(), ['test', '--until-eof', ...sets, ...flags], { stdio: ['pipe', 'pipe', 'inherit'], detached: true })
+}
+
 /** Runs a server with temporary data and a free port. */
 async function start({ settings = {} } = {}) {
-  const flags = Object.entries(settings).map(([name, value]) => `--set=${name}=${value}`)
-  // In a group of its own, Ctrl-C ends the tests first, which may still need the server.
-  const child = spawn(program(), ['test', '--until-eof', ...flags], { stdio: ['pipe', 'pipe', 'inherit'], detached: true })
+  const child = spawnServer(settings)
   const closed = once(child, 'close')
   const [ready] = await Promise.race([once(createInterface(child.stdout), 'line'), closed])
   if (typeof ready !== 'string') {
     throw new Error('the server did not start; standard error has the reason')
   }
-  const { listen, control } = Object.fromEntries(ready.split(' ').map(word => word.split('=')))
   // A test that forgets to stop the server does not wait for it.
   for (const one of [child, child.stdin, child.stdout]) one.unref()
+  return serverOf(ready, async () => {
+    for (const one of [child, child.stdout]) one.ref()
+    child.stdin.destroy()
+    await closed
+  })
+}
+
+/** Calls the test once under each scenario, with a new server each time, and returns the report. */
+async function eachFault(test, { settings = {}, repeatWith = `node ${process.argv[1]}`, ...options } = {}) {
+  const flags = Object.entries(options).map(([name, value]) => `--${name}=${value}`)
+  const child = spawnServer(settings, '--each-fault', `--repeat-with=${repeatWith}`, ...flags)
+  // If the sweep has ended, its output ends too.
+  child.stdin.on('error', () => {})
+  for await (const line of createInterface(child.stdout)) {
+    if (!line.startsWith('milepost ready')) return JSON.parse(line)
+    let failure = null
+    try {
+      await test(serverOf(line, async () => {}))
+    } catch (error) {
+      failure = String(error?.stack ?? error)
+    }
+    child.stdin.write(`${JSON.stringify(failure)}\n`)
+  }
+  throw new Error('the sweep did not run; standard error has the reason')
+}
+
+function serverOf(ready, stop) {
+  const { listen, control } = Object.fromEntries(ready.split(' ').map(word => word.split('=')))
   return {
     bootstrapServers: listen,
     controlUrl: control,
@@ -45,11 +76,7 @@ async function start({ settings = {} } = {}) {
     async reset() {
       await post(`${control}/reset`, {})
     },
-    async stop() {
-      for (const one of [child, child.stdout]) one.ref()
-      child.stdin.destroy()
-      await closed
-    }
+    stop
   }
 }
 
@@ -62,4 +89,4 @@ async function post(url, body) {
   return answer
 }
 
-module.exports = { program, start }
+module.exports = { eachFault, program, start }

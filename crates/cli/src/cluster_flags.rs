@@ -17,14 +17,24 @@ use crate::settings::{self, ClientSettings, Properties};
 const BOOTSTRAP_VARIABLE: &str = "MILEPOST_BOOTSTRAP";
 /// The address for faults and the verdict, which `milepost test` sets.
 pub(crate) const CONTROL_VARIABLE: &str = "MILEPOST_CONTROL";
+/// The scenarios of a sweep, and the addresses of its server, which the sweep sets.
+const SCENARIO_VARIABLE: &str = "MILEPOST_SCENARIO";
+pub(crate) const SWEEP_SERVER_VARIABLE: &str = "MILEPOST_SWEEP_SERVER";
 const PROFILE_VARIABLE: &str = "MILEPOST_PROFILE";
 /// The folder of snapshots, see the flag of that name.
 pub(crate) const SNAPSHOTS_VARIABLE: &str = "MILEPOST_SNAPSHOTS";
 /// The history, see the flag `--recorded`.
 pub(crate) const RECORDED_VARIABLE: &str = "MILEPOST_RECORDED";
 /// The environment variables of the client commands. `serve` must not take them for settings.
-pub(crate) const CLIENT_VARIABLES: [&str; 5] =
-    [BOOTSTRAP_VARIABLE, CONTROL_VARIABLE, PROFILE_VARIABLE, RECORDED_VARIABLE, SNAPSHOTS_VARIABLE];
+pub(crate) const CLIENT_VARIABLES: [&str; 7] = [
+    BOOTSTRAP_VARIABLE,
+    CONTROL_VARIABLE,
+    PROFILE_VARIABLE,
+    RECORDED_VARIABLE,
+    SCENARIO_VARIABLE,
+    SNAPSHOTS_VARIABLE,
+    SWEEP_SERVER_VARIABLE,
+];
 pub(crate) const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:9092";
 /// Above these flags in the help.
 const HEADING: &str = "Connection options";

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use crate::{Error, Fault, Question, Verdict};
+use crate::sweep::{Outcome, Progress};
+use crate::{Error, Fault, Question, Scenario, Verdict};
 
 /// The longest time in a command: ten years. The clocks have room for that in each fault of a test.
 const MS_MAX: u64 = 3650 * 86_400_000;
@@ -19,18 +20,36 @@ pub(crate) struct Processed {
     pub(crate) offset: i64,
 }
 
+/// The fault `delay-reports`. It is not a [`Fault`], because that enum cannot grow.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct DelayReports {
+    pub(crate) group: Option<String>,
+    #[serde(default = "crate::faults::once")]
+    pub(crate) count: u32,
+    pub(crate) ms: u64,
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Command {
     Inject(Fault),
+    DelayReports(DelayReports),
     Processed(Vec<Processed>),
     Verdict(Question),
     Reset,
+    /// These four come only from a sweep.
+    Play(Scenario, Question),
+    Progress,
+    ConsumerEnded,
+    Outcome,
 }
 
 pub(crate) enum Reply {
     Done,
     Text(String),
     Verdict(Verdict),
+    Progress(Progress),
+    Outcome(Outcome),
 }
 
 pub(crate) fn duration(ms: u64) -> Result<Duration, Error> {

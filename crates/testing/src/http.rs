@@ -143,6 +143,7 @@ fn command(path: &str, body: &[u8]) -> Result<Command, Refusal> {
         fields.retain(|_, value| !value.is_null());
     }
     let command = match (path, path.strip_prefix("/faults/")) {
+        (_, Some("delay-reports")) => from_value(body).map(Command::DelayReports),
         (_, Some(name)) => from_value(json!({ name: body })).map(Command::Inject),
         ("/processed", _) => {
             from_value(if body.is_array() { body } else { Value::Array(vec![body]) }).map(Command::Processed)
@@ -164,7 +165,7 @@ fn command(path: &str, body: &[u8]) -> Result<Command, Refusal> {
 
 pub(crate) fn response(result: Result<Reply, Refusal>, afterwards: Afterwards) -> String {
     let (status, body) = match result {
-        Ok(Reply::Done) => ("200 OK", json!({})),
+        Ok(Reply::Done | Reply::Progress(_) | Reply::Outcome(_)) => ("200 OK", json!({})),
         Ok(Reply::Text(text)) => ("200 OK", json!({ "text": text })),
         Ok(Reply::Verdict(verdict)) => ("200 OK", json!(verdict)),
         Err(Refusal(status, why)) => (status, json!({ "error": why })),

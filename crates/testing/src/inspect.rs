@@ -5,6 +5,7 @@ use milepost_model::{Offset, ProducerId, TopicId, TopicPartition};
 use milepost_wire::messages::consumer_group_describe::{
     ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse,
 };
+use milepost_wire::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
 use milepost_wire::messages::delete_groups::{DeleteGroupsRequest, DeleteGroupsResponse};
 use milepost_wire::messages::describe_groups::{DescribeGroupsRequest, DescribeGroupsResponse};
 use milepost_wire::messages::fetch::{
@@ -26,7 +27,7 @@ use crate::ranges::Ranges;
 const READ_BYTES: i32 = 1 << 20;
 /// The timestamps with which ListOffsets asks for the ends of a log.
 const EARLIEST: i64 = -2;
-const LATEST: i64 = -1;
+pub(crate) const LATEST: i64 = -1;
 /// The `member_type` of a member with the classic protocol.
 const CLASSIC_MEMBER: i8 = 0;
 
@@ -70,6 +71,22 @@ pub(crate) struct Topic {
 pub(crate) struct Subscription {
     pub(crate) topics: Vec<String>,
     pub(crate) regex: String,
+}
+
+impl Subscription {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.topics.is_empty() && self.regex.is_empty()
+    }
+
+    /// Takes what a heartbeat changes.
+    pub(crate) fn update(&mut self, request: &ConsumerGroupHeartbeatRequest<'_>) {
+        if let Some(topics) = &request.subscribed_topic_names {
+            self.topics = topics.iter().copied().map(str::to_owned).collect();
+        }
+        if let Some(regex) = request.subscribed_topic_regex {
+            self.regex = regex.to_owned();
+        }
+    }
 }
 
 pub(crate) struct Member {

@@ -12,6 +12,8 @@
 //! # Ok::<(), milepost_testing::Error>(())
 //! ```
 //!
+//! A [`Sweep`] runs one test under each fault that exposes a classic [`Mistake`], and names the mistakes that it finds.
+//!
 //! The crate drives the node of the real server, and stands between it and the clients: it sees every request and response, and may
 //! change, delay or drop them. The node knows nothing of that, so `milepost serve` has no way to the faults. `milepost test` runs this
 //! crate for tests in other languages.
@@ -27,6 +29,7 @@ mod options;
 mod ranges;
 mod server;
 mod stage;
+mod sweep;
 mod verdict;
 mod watch;
 
@@ -34,4 +37,5 @@ pub use error::Error;
 pub use faults::{Fault, Write};
 pub use options::Options;
 pub use server::Server;
-pub use verdict::{Finding, GroupSummary, Injected, Kind, Question, Verdict};
+pub use sweep::{Judgement, Report, Run, Scenario, Status, Sweep};
+pub use verdict::{Finding, GroupSummary, Injected, Kind, Mistake, Question, Verdict};

@@ -65,6 +65,15 @@ impl Ranges {
         self.0.range(..=offset).next_back().map_or(offset, |(_, end)| offset.max(*end))
     }
 
+    pub(crate) fn contains(&self, offset: i64) -> bool {
+        self.next_absent(offset) > offset
+    }
+
+    /// The offset after the highest one.
+    pub(crate) fn end(&self) -> Option<i64> {
+        self.0.values().next_back().copied()
+    }
+
     pub(crate) fn first(&self) -> Option<i64> {
         self.0.keys().next().copied()
     }

@@ -3,17 +3,28 @@
 use std::sync::mpsc::sync_channel;
 use std::sync::{Arc, OnceLock};
 use std::thread::{self, JoinHandle};
+use std::time::Duration;
 
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
-use crate::command::{Command, Processed, Reply};
+use crate::command::{Command, DelayReports, Processed, Reply};
 use crate::net::{self, Addresses, Call};
 use crate::{Error, Fault, Options, Question, Verdict};
+
+/// The variables that libraries, frameworks and people's own tests read the brokers from.
+const BOOTSTRAP_VARIABLES: [&str; 6] = [
+    "KAFKA_BOOTSTRAP_SERVERS",
+    "BOOTSTRAP_SERVERS",
+    "KAFKA_BROKERS",
+    "KAFKA_BROKER",
+    "SPRING_KAFKA_BOOTSTRAP_SERVERS",
+    "MILEPOST_BOOTSTRAP",
+];
 
 /// A server on a thread of its own. Dropping it closes its ports and frees its data.
 ///
 /// Any thread or async task may call the methods. They block until the server has done its part, and only a [verdict that
-/// waits](Question::wait) depends on the consumers.
+/// waits](Question::wait) depends on the consumers. A [delayed report](Server::delay_reports) blocks for its delay.
 #[derive(Debug)]
 pub struct Server {
     // The thread ends when this is dropped, so it must be the field before.
@@ -86,6 +97,14 @@ impl Server {
         format!("http://{}", self.addresses.control)
     }
 
+    /// The environment in which another process finds this server: `KAFKA_BOOTSTRAP_SERVERS`, its other usual names, and
+    /// `MILEPOST_CONTROL`.
+    #[must_use]
+    pub fn variables(&self) -> Vec<(&'static str, String)> {
+        let bootstrap = BOOTSTRAP_VARIABLES.map(|name| (name, self.bootstrap_servers()));
+        bootstrap.into_iter().chain([("MILEPOST_CONTROL", self.control_url())]).collect()
+    }
+
     /// Causes a fault. It does not wait until consumers notice it.
     ///
     /// # Errors
@@ -102,7 +121,17 @@ impl Server {
         self.inject(Fault::Rebalance { group: group.to_owned() })
     }
 
-    /// Reports that a consumer has processed a record. Call it when the work has taken effect.
+    /// Makes records slow: the next `count` reports of a group count as processed, and get their answers, only after this time.
+    ///
+    /// # Errors
+    /// The count is 0, or the time is longer than ten years.
+    pub fn delay_reports(&self, group: &str, count: u32, time: Duration) -> Result<(), Error> {
+        let ms = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+        self.call(Command::DelayReports(DelayReports { group: Some(group.to_owned()), count, ms })).map(drop)
+    }
+
+    /// Reports that a consumer has processed a record. Call it when the work has taken effect. The record counts as finished
+    /// when the call returns, which a [sweep](crate::Sweep) delays by some seconds.
     ///
     /// # Errors
     /// There has never been such a record.
@@ -118,7 +147,7 @@ impl Server {
     pub fn verdict(&self, question: Question) -> Result<Verdict, Error> {
         match self.call(Command::Verdict(question))? {
             Reply::Verdict(verdict) => Ok(verdict),
-            Reply::Done | Reply::Text(_) => unreachable!("a question gets a verdict"),
+            _ => unreachable!("a question gets a verdict"),
         }
     }
 
@@ -130,7 +159,7 @@ impl Server {
         self.call(Command::Reset).map(drop)
     }
 
-    fn call(&self, command: Command) -> Result<Reply, Error> {
+    pub(crate) fn call(&self, command: Command) -> Result<Reply, Error> {
         let (reply, replied) = sync_channel(1);
         self.calls.send((command, reply)).map_err(|_| self.thread.failure())?;
         replied.recv().map_err(|_| self.thread.failure())?

@@ -5,3 +5,4 @@
 #[allow(clippy::all, clippy::pedantic, reason = "the program is frozen")]
 mod api_of_34f7b88d;
 mod server;
+mod sweep;

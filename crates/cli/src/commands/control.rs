@@ -66,6 +66,18 @@ enum Action {
         #[command(flatten)]
         requests: Requests,
     },
+    /// Make records slow: answer their next reports late
+    DelayReports {
+        /// Delay, such as 500ms or 10s
+        #[arg(value_parser = milliseconds)]
+        duration: u64,
+        /// Only reports of this group
+        #[arg(long)]
+        group: Option<String>,
+        /// Number of reports
+        #[arg(long, default_value_t = 1)]
+        count: u32,
+    },
     /// Move the coordinator of all groups to another address
     MoveCoordinator,
     /// Store the next write, and lose its answer
@@ -151,6 +163,9 @@ impl Action {
             }
             Self::DelayCommits { duration, requests: Requests { group, count } } => {
                 ("faults/delay-commits", json!({ "group": group, "count": count, "ms": duration }))
+            }
+            Self::DelayReports { duration, group, count } => {
+                ("faults/delay-reports", json!({ "group": group, "count": count, "ms": duration }))
             }
             Self::MoveCoordinator => ("faults/move-coordinator", json!({})),
             Self::LoseAnswer { request, requests: Requests { group, count } } => {

@@ -43,6 +43,7 @@ fn environment_variables_stay() {
         "crates/cli/src",
         "crates/http/src",
         "crates/remote/src",
+        "crates/testing/src",
         "crates/aws/src",
         "crates/aws/tests/keys.rs",
     ];

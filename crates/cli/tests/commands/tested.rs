@@ -106,6 +106,7 @@ fn each_command_reaches_the_server_and_a_failed_verdict_has_its_exit_code() {
         expect 2 refuse-commits --error oops
         control refuse-commits --count 2
         control delay-commits 1s --group g
+        control delay-reports 1s --group g --count 2
         control move-coordinator
         control lose-answer end-transaction
         control expire-group g
@@ -134,4 +135,49 @@ fn a_server_that_is_not_for_tests_takes_no_faults() {
     }
     assert!(server.run(&["topic", "list"]).ok().contains("kept"));
     assert_eq!(run_alone(&["serve", "--control-port", "0"], server.folder.path()).code, 2);
+}
+
+const CONSUME: &str = "\"$PROGRAM\" topic create t && seq 3 | \"$PROGRAM\" produce t && \
+                       \"$PROGRAM\" consume t --group g --from earliest --count 3";
+
+#[test]
+fn a_sweep_says_what_it_could_not_judge_and_survives_a_reset() {
+    let temporary = tempfile::tempdir().unwrap();
+    let script = format!("\"$PROGRAM\" control reset && {CONSUME} && \"$PROGRAM\" control reset");
+    let flags = ["--each-fault", "--scenario=no-fault,slow-record", "--", "sh", "-c", &script];
+    let ran = Ran::of(&test(temporary.path(), &flags).output().unwrap());
+    let text = ran.ok();
+    let rows: Vec<_> = text.lines().filter_map(|line| line.get(43..)).collect();
+    let (no_reports, left_out) =
+        ("not judged: the test reports no processed records", "not judged: refused-commit was not selected");
+    assert_eq!(rows[..4], ["not found", no_reports, no_reports, left_out], "{text}");
+    assert!(is_empty(temporary.path()));
+}
+
+#[test]
+fn a_server_of_a_package_is_that_of_the_sweep_around_it() {
+    let temporary = tempfile::tempdir().unwrap();
+    let script =
+        "\"$PROGRAM\" test --until-eof | grep -F \"$KAFKA_BOOTSTRAP_SERVERS control=$MILEPOST_CONTROL\"";
+    let flags = ["--each-fault", "--format=json", "--", "sh", "-c", script];
+    let ran = Ran::of(&test(temporary.path(), &flags).output().unwrap());
+    let report: serde_json::Value = serde_json::from_str(&ran.stdout).unwrap();
+    assert!(ran.code == 5 && report["runs"][0]["error"].is_null(), "{ran:?}");
+}
+
+#[test]
+fn sigterm_ends_a_sweep_with_its_test_and_its_consumer() {
+    let temporary = tempfile::tempdir().unwrap();
+    let script =
+        |name: &str| format!("trap 'rm {name}; exit' TERM; touch {name}; while :; do sleep 0.1; done");
+    let (consumer, command) =
+        (script("consumer"), format!("\"$PROGRAM\" topic create t; {}", script("test")));
+    let flags = ["--each-fault", "--consumer", &consumer, "--", "sh", "-c", &command];
+    let child = test(temporary.path(), &flags).current_dir(temporary.path()).spawn().unwrap();
+    eventually("both are running", || {
+        ["consumer", "test"].iter().all(|name| temporary.path().join(name).exists())
+    });
+    assert!(Command::new("kill").args(["-s", "TERM", &child.id().to_string()]).status().unwrap().success());
+    assert_eq!(Ran::of(&child.wait_with_output().unwrap()).code, 130);
+    assert!(is_empty(temporary.path()));
 }

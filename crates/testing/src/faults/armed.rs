@@ -14,6 +14,8 @@ pub(crate) enum Moment {
     Before(Write),
     /// The request is stored without an error.
     After(Write),
+    /// A report of processed records has arrived.
+    Report,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,8 +40,9 @@ pub(crate) struct Armed(Vec<Trap>);
 
 impl Armed {
     pub(crate) fn add(&mut self, trap: Trap) -> Result<(), Error> {
-        let (Moment::Before(write) | Moment::After(write)) = trap.moment;
-        if trap.group.is_some() && write != Write::Commit {
+        if trap.group.is_some()
+            && matches!(trap.moment, Moment::Before(write) | Moment::After(write) if write != Write::Commit)
+        {
             return Err(Error::invalid("only commits have a group; leave the group out"));
         }
         if trap.count == 0 {

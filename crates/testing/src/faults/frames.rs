@@ -1,6 +1,8 @@
 //! Frames that test mode writes instead of the node or a client. No frame here has a length.
 
-use milepost_wire::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatResponse;
+use milepost_wire::messages::consumer_group_heartbeat::{
+    ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse,
+};
 use milepost_wire::messages::end_txn::EndTxnResponse;
 use milepost_wire::messages::find_coordinator::FindCoordinatorResponse;
 use milepost_wire::messages::heartbeat::HeartbeatResponse;
@@ -25,7 +27,7 @@ use milepost_wire::{
 
 use crate::Error;
 use crate::broker::LENGTH_BYTES;
-use crate::inspect::Answer;
+use crate::inspect::{Answer, Subscription};
 
 pub(crate) fn encode<'a>(header: &RequestHeader<'_>, response: &impl Response<'a>) -> Result<Vec<u8>, Error> {
     let mut frame = Vec::new();
@@ -39,6 +41,20 @@ pub(crate) fn request<'a>(header: &RequestHeader<'_>, request: &impl Request<'a>
     encode_request(&mut frame, request, header.api_version, header.correlation_id, header.client_id)
         .map_err(Error::failed)?;
     Ok(frame.split_off(LENGTH_BYTES))
+}
+
+/// A heartbeat with another subscription.
+pub(crate) fn with_subscription(
+    header: &RequestHeader<'_>,
+    heartbeat: &ConsumerGroupHeartbeatRequest<'_>,
+    shown: &Subscription,
+) -> Result<Vec<u8>, Error> {
+    let changed = ConsumerGroupHeartbeatRequest {
+        subscribed_topic_names: Some(shown.topics.iter().map(String::as_str).collect()),
+        subscribed_topic_regex: (header.api_version > 0).then_some(&shown.regex),
+        ..heartbeat.clone()
+    };
+    request(header, &changed)
 }
 
 /// Refuses a request that a consumer sends to its coordinator. `None` for other requests.

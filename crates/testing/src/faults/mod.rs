@@ -3,6 +3,7 @@
 pub(crate) mod armed;
 pub(crate) mod frames;
 pub(crate) mod rebalance;
+pub(crate) mod withhold;
 
 use std::fmt;
 
@@ -44,7 +45,8 @@ pub enum Fault {
         /// The number of requests.
         #[serde(default = "once")]
         count: u32,
-        /// Kafka's name of the error. `None`: `COORDINATOR_NOT_AVAILABLE`.
+        /// Kafka's name of the error. `None`: `COORDINATOR_NOT_AVAILABLE`. With `UNKNOWN_MEMBER_ID` or `FENCED_INSTANCE_ID`,
+        /// the coordinator also removes the member.
         error: Option<String>,
     },
     /// Lets the next commits reach the coordinator late.
@@ -94,7 +96,7 @@ pub enum Fault {
     },
 }
 
-fn once() -> u32 {
+pub(crate) fn once() -> u32 {
     1
 }
 

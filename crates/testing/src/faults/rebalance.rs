@@ -84,23 +84,13 @@ impl Rebalances {
         let Some(Progress { step, subscription: Some(real), .. }) = waiting.get_mut(request.member_id) else {
             return Ok(None);
         };
-        if let Some(topics) = &request.subscribed_topic_names {
-            real.topics = topics.iter().copied().map(str::to_owned).collect();
-        }
-        if let Some(regex) = request.subscribed_topic_regex {
-            real.regex = regex.to_owned();
-        }
+        real.update(request);
         let owned = request.topic_partitions.as_ref();
         if owned.is_some_and(|owned| owned.iter().all(|topic| topic.partitions.is_empty())) {
             *step = Step::Revoked;
         }
         let shown = if *step == Step::Revoked { &*real } else { &Subscription::default() };
-        let changed = ConsumerGroupHeartbeatRequest {
-            subscribed_topic_names: Some(shown.topics.iter().map(String::as_str).collect()),
-            subscribed_topic_regex: (header.api_version > 0).then_some(&shown.regex),
-            ..request.clone()
-        };
-        frames::request(header, &changed).map(Some)
+        frames::with_subscription(header, request, shown).map(Some)
     }
 
     /// Follows the answer to a heartbeat that [`Rebalances::change_request`] has changed. Returns the faults that the member has completed.

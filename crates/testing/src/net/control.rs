@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use super::{Shared, gone};
+use super::Shared;
 use crate::http::{self, Afterwards, Received, Refusal};
 
 /// How much is asked of the socket at once.
@@ -54,5 +54,12 @@ async fn converse(shared: &Shared, stream: &mut TcpStream) -> io::Result<()> {
             while tokio::time::timeout(CLOSE_TIME, stream.read(&mut buffer)).await?? > 0 {}
             return Ok(());
         }
+    }
+}
+
+/// Resolves when a client that sends nothing more has disconnected.
+async fn gone(stream: &TcpStream) {
+    if stream.peek(&mut [0]).await.is_ok_and(|count| count > 0) {
+        std::future::pending::<()>().await;
     }
 }

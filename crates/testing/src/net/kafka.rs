@@ -1,17 +1,21 @@
 //! A connection of a Kafka client. As in a Kafka broker, a request begins when the one before has its answer.
 
+use std::cell::RefCell;
 use std::io;
 use std::rc::Rc;
 
 use milepost_broker::node::{Admission, ConnectionId, Node, Session};
-use milepost_wire::{RequestBody, decode_request};
+use milepost_wire::{ApiKey, RequestBody, decode_request};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use super::{Shared, gone};
+use super::Shared;
 use crate::broker::LENGTH_BYTES;
 use crate::stage::Port;
 use crate::stage::traffic::Route;
+
+/// The most bytes that are read while an earlier request waits. A client that has sent more is taken to be there.
+const AHEAD_BYTES_MAX: usize = 1 << 20;
 
 pub(super) async fn serve(shared: Rc<Shared>, stream: TcpStream, port: Port) {
     if shared.stage.borrow().is_down() {
@@ -20,12 +24,14 @@ pub(super) async fn serve(shared: Rc<Shared>, stream: TcpStream, port: Port) {
     let mut node_ended = shared.stage.borrow().node_ended.subscribe();
     let session = Session { host: "/127.0.0.1".to_owned(), ..Session::default() };
     let id = shared.stage.borrow_mut().broker.node.connect(session);
-    let mut connection = Connection { shared: &shared, stream, port, id };
+    let number = shared.stage.borrow_mut().new_id();
+    let mut connection = Connection { shared: &shared, stream, ahead: RefCell::default(), port, id, number };
     let ended = tokio::select! {
         biased;
-        _ = node_ended.changed() => return,
+        _ = node_ended.changed() => Ok(()),
         ended = connection.converse() => ended,
     };
+    shared.stage.borrow_mut().note_closed(number);
     // Errors of other kinds come from the socket: the client has gone.
     if let Some(error) = ended.err().filter(|error| error.kind() == io::ErrorKind::Other) {
         tracing::warn!("closing the connection of a client: {error}");
@@ -38,8 +44,12 @@ pub(super) async fn serve(shared: Rc<Shared>, stream: TcpStream, port: Port) {
 struct Connection<'a> {
     shared: &'a Shared,
     stream: TcpStream,
+    /// The bytes that have been read after the present request.
+    ahead: RefCell<Vec<u8>>,
     port: Port,
     id: ConnectionId,
+    /// Unlike the id, it is not used again after a crash.
+    number: u64,
 }
 
 /// `None`: the connection ends. An empty frame: the request has no answer.
@@ -58,7 +68,9 @@ impl Connection<'_> {
     }
 
     async fn receive(&mut self) -> io::Result<Vec<u8>> {
-        let length = self.stream.read_u32().await? as usize;
+        let ahead = self.ahead.take();
+        let mut source = ahead.as_slice().chain(&mut self.stream);
+        let length = source.read_u32().await? as usize;
         let max = self.shared.stage.borrow().broker.node.settings().request_max_bytes;
         if length > max {
             return Err(io::Error::other(format!(
@@ -66,10 +78,27 @@ impl Connection<'_> {
             )));
         }
         let mut frame = Vec::new();
-        if (&mut self.stream).take(length as u64).read_to_end(&mut frame).await? < length {
+        if (&mut source).take(length as u64).read_to_end(&mut frame).await? < length {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
+        self.ahead.replace(source.into_inner().0.to_vec());
         Ok(frame)
+    }
+
+    /// Reads on until the bytes after the present request are enough, or the client has disconnected. The end of a connection can lie
+    /// behind further requests, so a look at the next byte would not find it.
+    async fn read_ahead(&self, is_enough: fn(&[u8]) -> bool) {
+        let mut chunk = [0; 4096];
+        while !is_enough(&self.ahead.borrow()) {
+            if self.ahead.borrow().len() >= AHEAD_BYTES_MAX {
+                std::future::pending::<()>().await;
+            }
+            match self.stream.readable().await.and_then(|()| self.stream.try_read(&mut chunk)) {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+                Ok(0) | Err(_) => return,
+                Ok(count) => self.ahead.borrow_mut().extend_from_slice(&chunk[..count]),
+            }
+        }
     }
 
     /// The answer with its length, after all faults.
@@ -80,27 +109,40 @@ impl Connection<'_> {
             // The node knows what to do with logins, unknown versions and invalid requests.
             return self.ask_node(frame).await;
         };
-        let route = stage.borrow_mut().route(self.port, &header, &request).map_err(io::Error::other)?;
+        let visit = stage.borrow_mut().visit(self.number);
+        let route =
+            stage.borrow_mut().route((self.port, visit), &header, &request).map_err(io::Error::other)?;
         let answered = match &route {
             Route::Disconnect => return Ok(None),
-            Route::Answer(answer) => return with_length(answer).map(Some),
+            Route::Answer(answer) => with_length(answer).map(Some),
+            Route::AnswerLate(answer, limit) => {
+                tokio::select! {
+                    () = self.read_ahead(has_commit) => {}
+                    () = tokio::time::sleep(*limit) => {}
+                }
+                with_length(answer).map(Some)
+            }
             Route::Replace(other) => self.ask_node(other).await,
             Route::Delay(time) => {
                 tokio::time::sleep(*time).await;
+                stage.borrow_mut().pass(&route, visit, &request);
                 self.ask_node(frame).await
             }
             // Records for a client that has gone are not delivered.
             Route::Pass if matches!(request, RequestBody::Fetch(_)) => tokio::select! {
                 biased;
-                () = gone(&self.stream) => return Ok(None),
+                () = self.read_ahead(|_| false) => return Ok(None),
                 answered = self.ask_node(frame) => answered,
             },
-            Route::Pass => self.ask_node(frame).await,
+            Route::Pass => {
+                stage.borrow_mut().pass(&route, visit, &request);
+                self.ask_node(frame).await
+            }
         };
         match answered? {
             Some(mut answer) if !answer.is_empty() => {
                 answer.drain(..LENGTH_BYTES);
-                let answer = stage.borrow_mut().answer(&route, &header, &request, answer);
+                let answer = stage.borrow_mut().answer((&route, visit), &header, &request, answer);
                 answer.map_err(io::Error::other)?.as_deref().map(with_length).transpose()
             }
             nothing => Ok(nothing),
@@ -143,6 +185,17 @@ impl Connection<'_> {
             self.shared.stepped.notified().await;
         }
     }
+}
+
+/// Whether one of these frames, each with its length, is an OffsetCommit.
+fn has_commit(mut frames: &[u8]) -> bool {
+    while let Some((length, rest)) = frames.split_first_chunk() {
+        if rest.starts_with(&(ApiKey::OffsetCommit as i16).to_be_bytes()) {
+            return true;
+        }
+        frames = rest.get(u32::from_be_bytes(*length) as usize..).unwrap_or_default();
+    }
+    false
 }
 
 fn with_length(frame: &[u8]) -> io::Result<Vec<u8>> {

@@ -15,8 +15,9 @@ use tokio::sync::{Notify, mpsc};
 use tokio::task::{JoinSet, LocalSet};
 
 use crate::broker::Broker;
-use crate::command::{Command, Reply, duration};
+use crate::command::{Command, Processed, Reply, duration};
 use crate::stage::{Port, Stage};
+use crate::verdict::judge::Time;
 use crate::{Error, Options, Question, Verdict};
 
 /// The most connections and calls at the same time. Further connections are closed.
@@ -134,31 +135,40 @@ impl Shared {
     async fn execute(&self, command: Command) -> Result<Reply, Error> {
         match command {
             Command::Inject(fault) => self.stage.borrow_mut().inject(fault).map(Reply::Text),
-            Command::Processed(reports) => {
-                self.stage.borrow_mut().note_processed(&reports).map(|()| Reply::Done)
+            Command::DelayReports(fault) => self.stage.borrow_mut().delay_reports(fault).map(Reply::Text),
+            Command::Processed(reports) => self.report(reports).await.map(|()| Reply::Done),
+            Command::Play(scenario, question) => {
+                self.stage.borrow_mut().play(scenario, question);
+                Ok(Reply::Done)
             }
+            Command::Progress => self.stage.borrow_mut().progress().map(Reply::Progress),
+            Command::ConsumerEnded => self.stage.borrow_mut().note_consumer_ended().map(|()| Reply::Done),
+            Command::Outcome => self.stage.borrow_mut().outcome().map(Reply::Outcome),
             Command::Reset => self.stage.borrow_mut().reset().map(|()| Reply::Done),
             Command::Verdict(question) => self.verdict(&question).await.map(Reply::Verdict),
         }
+    }
+
+    async fn report(&self, reports: Vec<Processed>) -> Result<(), Error> {
+        let Some(id) = self.stage.borrow_mut().report(reports)? else { return Ok(()) };
+        self.work.notify_one();
+        while self.stage.borrow().holds(id) {
+            self.stepped.notified().await;
+        }
+        Ok(())
     }
 
     async fn verdict(&self, question: &Question) -> Result<Verdict, Error> {
         let deadline = Instant::now() + duration(question.wait_ms)?;
         loop {
             let begun = Instant::now();
-            let verdict = self.stage.borrow_mut().verdict(question)?;
+            let time = if question.wait_ms > 0 && deadline <= begun { Time::Up } else { Time::Running };
+            let verdict = self.stage.borrow_mut().verdict(question, time)?;
             if verdict.finished || deadline <= begun {
                 return Ok(verdict);
             }
             // A verdict reads the records that wait. Most of the time must remain for the consumers.
             tokio::time::sleep((begun.elapsed() * 9).max(VERDICT_PAUSE).min(deadline - begun)).await;
         }
-    }
-}
-
-/// Resolves when a client that sends nothing more has disconnected.
-async fn gone(stream: &TcpStream) {
-    if stream.peek(&mut [0]).await.is_ok_and(|count| count > 0) {
-        std::future::pending::<()>().await;
     }
 }

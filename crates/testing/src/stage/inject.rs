@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{Port, Stage};
-use crate::command::duration;
+use crate::command::{DelayReports, duration};
 use crate::faults::FaultId;
 use crate::faults::armed::{Action, Moment, Trap, error_named};
 use crate::inspect::Member;
@@ -16,7 +16,29 @@ const NAME_BYTES_MAX: usize = 1024;
 impl Stage {
     /// Returns in words what has happened or will happen.
     pub(crate) fn inject(&mut self, fault: Fault) -> Result<String, Error> {
-        let (id, name) = (FaultId(self.test.injected.len()), fault.to_string());
+        let later = match fault {
+            Fault::Rebalance { .. } => "begins with the next heartbeat of each member",
+            _ => "waits for the next such request",
+        };
+        self.add_fault(fault.to_string(), later, |stage, id| stage.carry_out(id, fault))
+    }
+
+    pub(crate) fn delay_reports(&mut self, fault: DelayReports) -> Result<String, Error> {
+        let DelayReports { group, count, ms } = fault;
+        let of_group = group.as_ref().map(|group| format!(" {}", group.escape_debug())).unwrap_or_default();
+        self.add_fault(format!("delay-reports{of_group}"), "waits for the next report", |stage, id| {
+            let action = Action::Delay(duration(ms)?);
+            stage.test.armed.add(Trap { id, moment: Moment::Report, group, count, action }).map(|()| 0)
+        })
+    }
+
+    fn add_fault(
+        &mut self,
+        name: String,
+        later: &str,
+        carry_out: impl FnOnce(&mut Self, FaultId) -> Result<usize, Error>,
+    ) -> Result<String, Error> {
+        let id = FaultId(self.test.injected.len());
         if id.0 == FAULTS_MAX {
             return Err(Error::Refused(format!("the test has had {FAULTS_MAX} faults; reset the server")));
         }
@@ -25,13 +47,10 @@ impl Stage {
                 "the fault with its group id exceeds {NAME_BYTES_MAX} bytes; use a shorter id"
             )));
         }
-        let later = match fault {
-            Fault::Rebalance { .. } => "begins with the next heartbeat of each member",
-            _ => "waits for the next such request",
-        };
-        let hits = self.carry_out(id, fault)?;
+        let hits = carry_out(self, id)?;
         let text = format!("{name}: {}", if hits == 0 { later } else { "done" });
         self.test.injected.push(Injected { fault: name, hits });
+        self.test.watch.ledger().note_progress();
         Ok(text)
     }
 
@@ -69,22 +88,34 @@ impl Stage {
             }
             Fault::RemoveMember { group, member } => {
                 let members = self.members(&group, member.as_deref())?;
-                self.broker.remove_members(&group, &members).map(|()| members.len())
+                self.remove_members(&group, &members).map(|()| members.len())
             }
-            Fault::ExpireGroup { group } => {
-                let members = self.broker.group(&group)?.members;
-                self.broker.remove_members(&group, &members)?;
-                self.test.has_skipped_time = true;
-                self.broker.delete_group(&group).map(|()| 1)
-            }
+            Fault::ExpireGroup { group } => self.expire(&group).map(|()| 1),
             Fault::MoveCoordinator {} => {
                 let is_second = self.test.coordinator == Some(Port::Second);
                 self.test.coordinator = Some(if is_second { Port::First } else { Port::Second });
                 self.announce_brokers();
+                self.test.watch.ledger().note_disturbance("a move of the coordinator");
                 Ok(1)
             }
             Fault::AdvanceClock { ms } => self.advance_clock(duration(ms)?).map(|()| 1),
         }
+    }
+
+    pub(super) fn remove_members(&mut self, group: &str, members: &[Member]) -> Result<(), Error> {
+        self.test.watch.ledger().excuse_members();
+        self.broker.remove_members(group, members)
+    }
+
+    pub(super) fn empty(&mut self, group: &str) -> Result<(), Error> {
+        let members = self.broker.group(group)?.members;
+        self.remove_members(group, &members)
+    }
+
+    pub(super) fn expire(&mut self, group: &str) -> Result<(), Error> {
+        self.empty(group)?;
+        self.test.has_skipped_time = true;
+        self.broker.delete_group(group)
     }
 
     fn advance_clock(&mut self, time: Duration) -> Result<(), Error> {
@@ -93,6 +124,7 @@ impl Stage {
         }
         self.test.has_skipped_time = true;
         let watch = &mut self.test.watch;
+        watch.ledger().excuse_members();
         watch.catch_up(&mut self.broker);
         self.broker.advance_clock(time, &mut |broker| watch.catch_up(broker));
         Ok(())

@@ -1,6 +1,8 @@
 //! Everything of one server but its sockets: the node, the faults and the observations.
 
 mod inject;
+mod play;
+mod reports;
 pub(crate) mod traffic;
 
 use std::time::{Duration, Instant};
@@ -10,15 +12,19 @@ use milepost_broker::node::OtherBroker;
 use tokio::sync::watch;
 
 use crate::broker::Broker;
-use crate::command::Processed;
 use crate::faults::armed::Armed;
 use crate::faults::rebalance::Rebalances;
-use crate::verdict::judge::Faults;
+use crate::faults::withhold::Withheld;
+use crate::verdict::judge::{Circumstances, Time};
 use crate::watch::Watch;
 use crate::{Error, Injected, Question, Verdict};
+use play::{Act, Play};
+use reports::Held;
 
 /// How often commits are read and the size of the data is checked, if no command does it.
 const UPKEEP_INTERVAL: Duration = Duration::from_secs(1);
+/// How often a delayed report or a running scenario is looked after, and the lag of the server is measured while a group has members.
+const TICK: Duration = Duration::from_millis(40);
 
 /// The port of a connection. Clients take the two for different brokers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,6 +40,9 @@ struct Test {
     injected: Vec<Injected>,
     armed: Armed,
     rebalances: Rebalances,
+    withheld: Option<Withheld>,
+    held: Vec<Held>,
+    act: Act,
     /// `None` until the coordinator has moved. Clients know only the first port then.
     coordinator: Option<Port>,
     /// A group may have expired while its members were running.
@@ -47,13 +56,37 @@ pub(crate) struct Stage {
     pub(crate) node_ended: watch::Sender<()>,
     second_port: u16,
     next_upkeep: Instant,
+    next_tick: Option<Instant>,
+    /// The number of connections and delayed reports so far. It gives each an id.
+    ids: u64,
+    /// A reset begins the scenario again.
+    play: Option<Play>,
     test: Test,
 }
 
 impl Stage {
     pub(crate) fn new(broker: Broker, second_port: u16) -> Self {
         let next_upkeep = Instant::now() + UPKEEP_INTERVAL;
-        Self { broker, node_ended: watch::Sender::new(()), second_port, next_upkeep, test: Test::default() }
+        let node_ended = watch::Sender::new(());
+        Self {
+            broker,
+            node_ended,
+            second_port,
+            next_upkeep,
+            next_tick: None,
+            ids: 0,
+            play: None,
+            test: Test::default(),
+        }
+    }
+
+    pub(crate) fn new_id(&mut self) -> u64 {
+        self.ids += 1;
+        self.ids
+    }
+
+    pub(crate) fn note_closed(&mut self, connection: u64) {
+        self.test.watch.note_closed(connection);
     }
 
     pub(crate) fn is_down(&self) -> bool {
@@ -63,8 +96,13 @@ impl Stage {
     /// Takes a step, and returns the time until the next one.
     pub(crate) fn step(&mut self) -> Result<Duration, Error> {
         let now = Instant::now();
+        self.release_reports(now);
+        let pause = self.tick(now);
         match self.test.down_until {
-            Some(until) if now < until => return Ok(until - now),
+            Some(until) if now < until => {
+                self.test.watch.ledger().note_progress();
+                return Ok(pause.min(until - now).min(UPKEEP_INTERVAL));
+            }
             Some(_) => self.crash(Duration::ZERO)?,
             None => {}
         }
@@ -73,35 +111,51 @@ impl Stage {
             self.broker.limit_memory();
             self.test.watch.catch_up(&mut self.broker);
         }
+        self.act(now);
         if self.broker.step() {
             return Ok(Duration::ZERO);
         }
-        Ok(self.broker.idle_time().unwrap_or(Duration::MAX).min(self.next_upkeep - now))
+        Ok(self.broker.idle_time().unwrap_or(Duration::MAX).min(pause).min(self.next_upkeep - now))
+    }
+
+    /// Returns the time until the next tick.
+    fn tick(&mut self, now: Instant) -> Duration {
+        if let Some(due) = self.next_tick.take_if(|due| *due <= now) {
+            self.test.watch.ledger().note_lag(u64::try_from((now - due).as_millis()).unwrap_or(0));
+        }
+        if self.next_tick.is_none() && (self.is_playing() || self.test.watch.ledger().has_members()) {
+            self.next_tick = Some(now + TICK);
+        }
+        self.next_tick.map_or(Duration::MAX, |due| due - now)
     }
 
     pub(crate) fn reset(&mut self) -> Result<(), Error> {
+        self.keep_outcome()?;
         self.node_ended.send_replace(());
         self.test = Test::default();
         self.broker.reset()
     }
 
-    pub(crate) fn note_processed(&mut self, reports: &[Processed]) -> Result<(), Error> {
-        self.test.watch.note_processed(&mut self.broker, reports)
+    /// A report waits for its answer, or a scenario has begun and is not over.
+    fn is_playing(&self) -> bool {
+        !self.test.held.is_empty() || self.test.act.is_running()
     }
 
-    pub(crate) fn verdict(&mut self, question: &Question) -> Result<Verdict, Error> {
+    fn judge(&mut self, question: &Question, time: Time) -> Result<Verdict, Error> {
+        let mut is_playing = self.is_playing();
         let Test { watch, injected, rebalances, .. } = &mut self.test;
-        let mut rebalancing = 0;
         for name in rebalances.groups().iter().filter(|name| question.includes(name)) {
-            rebalancing += usize::from(!rebalances.end_if_over(name, &self.broker.group(name)?));
+            is_playing |= !rebalances.end_if_over(name, &self.broker.group(name)?);
         }
-        watch.verdict(&mut self.broker, Faults { injected, rebalancing }, question)
+        watch.verdict(&mut self.broker, Circumstances { injected, is_playing, time }, question)
     }
 
     /// While the server is down, a node with a stopped clock answers test mode itself. Another one replaces it afterwards.
     fn crash(&mut self, down: Duration) -> Result<(), Error> {
         self.node_ended.send_replace(());
         self.test.down_until = None;
+        self.test.watch.ledger().excuse_members();
+        self.test.watch.ledger().note_disturbance("a crash of the server");
         self.broker.restart()?;
         self.announce_brokers();
         if !down.is_zero() {

@@ -10,6 +10,7 @@ use crate::Error;
 use crate::faults::armed::{Action, Moment, write_of};
 use crate::faults::{FaultId, frames};
 use crate::inspect::Answer;
+use crate::verdict::members::Visit;
 
 /// The `key_type` of FindCoordinator for groups.
 const GROUP_KEY: i8 = 0;
@@ -24,22 +25,32 @@ pub(crate) enum Route {
     Replace(Vec<u8>),
     /// The client gets this frame, and the node nothing.
     Answer(Vec<u8>),
+    /// The same, when the client has sent its next commit, or after this time.
+    AnswerLate(Vec<u8>, Duration),
     Disconnect,
 }
 
 impl Stage {
+    pub(crate) fn visit(&mut self, connection: u64) -> Visit {
+        self.test.watch.visit(connection)
+    }
+
     pub(crate) fn route(
         &mut self,
-        port: Port,
+        (port, visit): (Port, Visit),
         header: &RequestHeader<'_>,
         request: &RequestBody<'_>,
     ) -> Result<Route, Error> {
-        self.test.watch.note_request(&mut self.broker, header.client_id.unwrap_or_default(), request);
         if port != self.test.coordinator.unwrap_or(Port::First)
             && let Some(refusal) = frames::refusal(header, request, ErrorCode::NotCoordinator)?
         {
             return Ok(Route::Answer(refusal));
         }
+        self.test.watch.note_request(
+            &mut self.broker,
+            (header.client_id.unwrap_or_default(), visit),
+            request,
+        );
         // KIP-1242: clients check that they have reached the broker that they expect.
         if let (Port::Second, RequestBody::ApiVersions(versions)) = (port, request)
             && versions.node_id == self.second_broker_id()
@@ -49,37 +60,66 @@ impl Stage {
                 .map(Route::Replace);
         }
         if let RequestBody::ConsumerGroupHeartbeat(heartbeat) = request {
-            return Ok(self
-                .test
-                .rebalances
-                .change_request(header, heartbeat)?
-                .map_or(Route::Pass, Route::Replace));
+            let withheld = self.test.withheld.as_mut().map(|it| it.change_request(header, heartbeat));
+            let changed = match withheld.transpose()?.flatten() {
+                Some(frame) => Some(frame),
+                None => self.test.rebalances.change_request(header, heartbeat)?,
+            };
+            return Ok(changed.map_or(Route::Pass, Route::Replace));
         }
         let Some((write, group)) = write_of(request) else { return Ok(Route::Pass) };
+        if let Some(route) = self.cue_commit(header, request)? {
+            return Ok(route);
+        }
         Ok(match self.spring(Moment::Before(write), group)? {
             None => Route::Pass,
             Some(Action::Refuse(code)) => {
+                self.remove_if_told(request, code)?;
                 frames::refusal(header, request, code)?.map_or(Route::Pass, Route::Answer)
             }
-            Some(Action::Delay(time)) => Route::Delay(time),
+            Some(Action::Delay(time)) => {
+                self.test.watch.ledger().excuse_members();
+                Route::Delay(time)
+            }
             Some(Action::Disconnect | Action::Crash { .. }) => Route::Disconnect,
         })
     }
 
-    /// The frame that the client gets for the node's answer. `None`: its connection ends instead.
+    /// A client that gets one of these errors gives up its member id. The group would wait for that member until its session ends.
+    fn remove_if_told(&mut self, request: &RequestBody<'_>, error: ErrorCode) -> Result<(), Error> {
+        let (group, id) = match request {
+            _ if !matches!(error, ErrorCode::UnknownMemberId | ErrorCode::FencedInstanceId) => return Ok(()),
+            RequestBody::OffsetCommit(commit) => (commit.group_id, commit.member_id),
+            RequestBody::TxnOffsetCommit(commit) => (commit.group_id, commit.member_id),
+            _ => return Ok(()),
+        };
+        let mut members = self.broker.group(group)?.members;
+        members.retain(|member| member.id == id);
+        self.remove_members(group, &members)
+    }
+
+    /// The node is about to get a request unchanged.
+    pub(crate) fn pass(&mut self, route: &Route, visit: Visit, request: &RequestBody<'_>) {
+        if matches!(route, Route::Delay(_)) {
+            self.test.watch.ledger().note_disturbance("a delayed commit");
+        }
+        self.test.watch.note_passed(&mut self.broker, visit, request);
+    }
+
+    /// The frame that the client gets for an answer. `None`: its connection ends instead.
     pub(crate) fn answer(
         &mut self,
-        route: &Route,
+        (route, visit): (&Route, Visit),
         header: &RequestHeader<'_>,
         request: &RequestBody<'_>,
         frame: Vec<u8>,
     ) -> Result<Option<Vec<u8>>, Error> {
         let mut answer = Answer { frame, version: header.api_version };
-        self.test.watch.note_answer(&mut self.broker, header.client_id.unwrap_or_default(), request, &answer);
         if let Some((write, group)) = write_of(request)
             && frames::is_stored(header.api_key, &answer)
             && self.spring(Moment::After(write), group)?.is_some()
         {
+            self.test.watch.ledger().note_disturbance("a lost answer");
             return Ok(None);
         }
         if self.test.has_skipped_time && matches!(request, RequestBody::ConsumerGroupHeartbeat(_)) {
@@ -97,11 +137,16 @@ impl Stage {
             _ => self.test.rebalances.change_answer(header, request, &mut answer)?,
         };
         completed.into_iter().for_each(|id| self.note_hit(id));
+        if let Some(withheld) = &mut self.test.withheld {
+            withheld.change_answer(header, request, &mut answer)?;
+        }
+        let client = (header.client_id.unwrap_or_default(), visit);
+        self.test.watch.note_answer(&mut self.broker, client, request, &answer);
         Ok(Some(answer.frame))
     }
 
     /// Uses the fault that waits for this moment, if there is one. A crash happens here.
-    fn spring(&mut self, moment: Moment, group: Option<&str>) -> Result<Option<Action>, Error> {
+    pub(super) fn spring(&mut self, moment: Moment, group: Option<&str>) -> Result<Option<Action>, Error> {
         let Some((id, action)) = self.test.armed.take(moment, group) else { return Ok(None) };
         self.note_hit(id);
         if let Action::Crash { down } = action {

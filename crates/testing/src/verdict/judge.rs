@@ -3,59 +3,88 @@
 
 use milepost_model::{PartitionIndex, TopicId, TopicPartition};
 
-use super::ledger::{Account, Blamed, Group, Ledger, NAMED_MAX, Reads, Way};
-use super::{Finding, GroupSummary, Injected, Kind, Question, Verdict, words};
+use super::account::{Account, Blamed, NAMED_MAX};
+use super::case::{Case, Found};
+use super::ledger::{Group, Ledger, Reads};
+use super::members::name_of;
+use super::{Finding, GroupSummary, Injected, Kind, Mistake, Question, Verdict, words};
 use crate::Error;
 use crate::ranges::Ranges;
 
 /// The most findings and faults in a verdict.
 const LISTED_MAX: usize = 200;
 const VERSION: u32 = 1;
+/// A group that has come no further for this long has had its time to commit. Automatic commits come every five seconds by default.
+const COMMIT_DUE_MS: u64 = 7_000;
+/// How long a verdict waits for a member that is out of its group, if nothing else happens.
+const AWAY_MS: u64 = 30_000;
+/// How often members may time out. A busy machine can cause that once or twice.
+const TIMEOUTS_MAX: u64 = 2;
+/// The same, with the timeouts while the machine was overloaded.
+const OVERLOADED_TIMEOUTS_MAX: u64 = 9;
 
-/// The topics as they are now.
+/// The topics and groups as they are now.
 pub(crate) trait Logs {
     /// The name of a topic and its number of partitions, also if it was deleted.
     fn topic(&self, id: TopicId) -> Option<(&str, usize)>;
 
     /// The start of a log, and its records outside `except`. `None`: the topic was deleted.
     fn records(&mut self, at: TopicPartition, except: &Ranges) -> Result<Option<(i64, Ranges)>, Error>;
+
+    /// The ids of the members that the coordinator has.
+    fn members(&mut self, group: &str) -> Result<Vec<String>, Error>;
 }
 
-/// The faults of a test.
+/// What the verdict needs to know of the test.
 #[derive(Clone, Copy)]
-pub(crate) struct Faults<'a> {
+pub(crate) struct Circumstances<'a> {
     pub(crate) injected: &'a [Injected],
-    /// The number of groups whose requested rebalance is not over.
-    pub(crate) rebalancing: usize,
+    /// A requested rebalance, a delayed report or a scenario is not over.
+    pub(crate) is_playing: bool,
+    pub(crate) time: Time,
+}
+
+/// Whether the consumers get more time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Time {
+    Running,
+    /// The test has waited for them as long as it wants to.
+    Up,
 }
 
 pub(crate) fn judge(
     ledger: &Ledger,
     logs: &mut dyn Logs,
-    faults: Faults<'_>,
+    test: Circumstances<'_>,
     question: &Question,
 ) -> Result<Verdict, Error> {
     let mut judge = Judge {
         ledger,
         question,
+        is_commit_due: test.time == Time::Up || (!test.is_playing && ledger.idle_ms() >= COMMIT_DUE_MS),
         failing: Vec::new(),
         notes: Vec::new(),
         count: 0,
-        is_finished: faults.rebalancing == 0,
+        is_finished: !test.is_playing,
     };
     let mut groups = Vec::new();
     if let Some(why) = &ledger.given_up {
-        judge.add(general(Kind::Incomplete, None, why));
+        judge.add(Place::default(), Found::general(Kind::Incomplete, why));
     } else {
-        for (name, group) in ledger.groups.iter().filter(|(name, _)| question.includes(name)) {
-            groups.push(judge.judge_group(logs, name, group)?);
+        let asked = || ledger.groups.iter().filter(|(name, _)| question.includes(name));
+        for (name, group) in asked() {
+            groups.push(judge.judge_partitions(logs, name, group)?);
+            judge.judge_members(logs, name, group)?;
         }
         if groups.iter().all(|group| group.delivered == 0) {
-            judge.add(general(Kind::NothingConsumed, question.group.as_deref(), ""));
+            let mut claims = asked().flat_map(|(_, group)| group.members.claims.values());
+            let mistake = claims.any(|claim| claim.began_at_end.is_some()).then_some(Mistake::StartAtLatest);
+            let place = Place { group: question.group.as_deref(), partition: None };
+            judge.add(place, Found { mistake, ..Found::general(Kind::NothingConsumed, "") });
         }
     }
-    for missed in faults.injected.iter().filter(|fault| fault.hits == 0) {
-        judge.add(general(Kind::FaultMissed, None, &missed.fault));
+    for missed in test.injected.iter().filter(|fault| fault.hits == 0) {
+        judge.add(Place::default(), Found::general(Kind::FaultMissed, &missed.fault));
     }
     let passed = judge.failing.is_empty();
     let findings: Vec<_> = judge.failing.into_iter().chain(judge.notes).take(LISTED_MAX).collect();
@@ -65,7 +94,7 @@ pub(crate) fn judge(
         finished: judge.is_finished,
         text: String::new(),
         groups,
-        faults: faults.injected[faults.injected.len().saturating_sub(LISTED_MAX)..].to_vec(),
+        faults: test.injected[test.injected.len().saturating_sub(LISTED_MAX)..].to_vec(),
         omitted_findings: judge.count - findings.len(),
         findings,
     };
@@ -73,24 +102,18 @@ pub(crate) fn judge(
     Ok(verdict)
 }
 
-/// A finding that is not about a partition. [`Judge::add`] completes it.
-fn general(kind: Kind, group: Option<&str>, detail: &str) -> Finding {
-    Finding {
-        kind,
-        fails: false,
-        group: group.map(str::to_owned),
-        topic: None,
-        partition: None,
-        count: 0,
-        offsets: Vec::new(),
-        commits: Vec::new(),
-        text: detail.to_owned(),
-    }
+/// What a finding is about.
+#[derive(Clone, Copy, Default)]
+struct Place<'a> {
+    group: Option<&'a str>,
+    partition: Option<(&'a str, i32)>,
 }
 
 struct Judge<'a> {
     ledger: &'a Ledger,
     question: &'a Question,
+    /// All groups have had their time to commit.
+    is_commit_due: bool,
     failing: Vec<Finding>,
     notes: Vec<Finding>,
     count: usize,
@@ -98,23 +121,45 @@ struct Judge<'a> {
 }
 
 impl<'a> Judge<'a> {
-    fn add(&mut self, mut finding: Finding) {
-        finding.fails = self.question.fails(finding.kind);
-        finding.text = words::of_finding(&finding);
+    fn add(&mut self, place: Place<'_>, found: Found) {
+        let Found { kind, mistake, is_failure, is_pending, blamed } = found;
+        let fails = self.question.fails(kind, is_failure);
         // Time may still remove these.
-        self.is_finished &= match finding.kind {
-            Kind::Unfinished | Kind::NothingConsumed | Kind::NoReports | Kind::FaultMissed => !finding.fails,
-            Kind::Uncommitted => !finding.fails && self.question.allow.contains(&Kind::Uncommitted),
+        self.is_finished &= match kind {
+            Kind::Unfinished | Kind::NothingConsumed | Kind::NoReports | Kind::FaultMissed => !fails,
+            Kind::Uncommitted | Kind::MemberAway => {
+                !fails && (!is_pending || self.question.allow.contains(&kind))
+            }
             _ => true,
         };
         self.count += 1;
-        let list = if finding.fails { &mut self.failing } else { &mut self.notes };
-        if list.len() < LISTED_MAX {
-            list.push(finding);
+        let list = if fails { &mut self.failing } else { &mut self.notes };
+        if list.len() == LISTED_MAX {
+            return;
         }
+        let Blamed { offsets, commits, .. } = &blamed;
+        let mut finding = Finding {
+            kind,
+            fails,
+            group: place.group.map(str::to_owned),
+            topic: place.partition.map(|(topic, _)| topic.to_owned()),
+            partition: place.partition.map(|(_, partition)| partition),
+            count: offsets.count(),
+            offsets: offsets.iter().take(NAMED_MAX).map(|range| (range.start, range.end - 1)).collect(),
+            commits: commits.clone(),
+            text: String::new(),
+            mistake,
+        };
+        finding.text = words::of_finding(&finding, &blamed);
+        list.push(finding);
     }
 
-    fn judge_group(&mut self, logs: &mut dyn Logs, name: &str, group: &Group) -> Result<GroupSummary, Error> {
+    fn judge_partitions(
+        &mut self,
+        logs: &mut dyn Logs,
+        name: &str,
+        group: &Group,
+    ) -> Result<GroupSummary, Error> {
         let processed: u64 = group.accounts.values().map(|account| account.processed.count()).sum();
         let mut summary = GroupSummary {
             group: name.to_owned(),
@@ -136,30 +181,49 @@ impl<'a> Judge<'a> {
             shared_id = shared_id.or(shared);
             summary.delivered += reads.delivered.count();
             let consumed = if processed > 0 { &account.processed } else { &reads.delivered };
-            let log = logs.records(at, &consumed.below(account.committed().unwrap_or(0)))?;
-            let case = Case { account, reads: &reads, consumed, is_shared: shared.is_some() };
-            for (kind, Blamed { offsets, commits }) in case.findings(log) {
-                self.add(Finding {
-                    topic: logs.topic(at.topic).map(|(name, _)| name.to_owned()),
-                    partition: Some(at.partition.0),
-                    count: offsets.count(),
-                    offsets: offsets
-                        .iter()
-                        .take(NAMED_MAX)
-                        .map(|range| (range.start, range.end - 1))
-                        .collect(),
-                    commits,
-                    ..general(kind, Some(name), "")
-                });
+            let log = logs.records(at, &consumed.below(account.settled().unwrap_or(0)))?;
+            let case = Case {
+                account,
+                reads: &reads,
+                consumed,
+                began_at_end: group.members.claims.get(&at).and_then(|claim| claim.began_at_end),
+                is_shared: shared.is_some(),
+                is_commit_due: self.is_commit_due || group.members.have_gone(),
+            };
+            let partition = logs.topic(at.topic).map(|(topic, _)| (topic, at.partition.0));
+            for found in case.findings(log) {
+                self.add(Place { group: Some(name), partition }, found);
             }
         }
+        let place = Place { group: Some(name), partition: None };
         if let Some(client_id) = shared_id {
-            self.add(general(Kind::SharedClientId, Some(name), client_id));
+            self.add(place, Found::general(Kind::SharedClientId, client_id));
         }
         if processed == 0 && summary.delivered > 0 {
-            self.add(general(Kind::NoReports, Some(name), ""));
+            self.add(place, Found::general(Kind::NoReports, ""));
         }
         Ok(summary)
+    }
+
+    fn judge_members(&mut self, logs: &mut dyn Logs, name: &str, group: &Group) -> Result<(), Error> {
+        let (members, place) = (&group.members, Place { group: Some(name), partition: None });
+        if let Some(terms) = members.terms.filter(|_| members.timeouts > 0) {
+            let is_failure =
+                members.clear_timeouts > TIMEOUTS_MAX || members.timeouts > OVERLOADED_TIMEOUTS_MAX;
+            let found = Found::general(Kind::LeftGroup, &words::of_timeouts(members.timeouts, terms));
+            self.add(place, Found { is_failure, mistake: is_failure.then_some(Mistake::SlowPoll), ..found });
+        }
+        if members.connected().next().is_none() {
+            return Ok(());
+        }
+        let present: Vec<_> = logs.members(name)?.iter().map(|id| name_of(id)).collect();
+        let is_pending = self.ledger.idle_ms() < AWAY_MS;
+        if let Some(away) = members.connected().find(|member| !present.iter().any(|id| id == member)) {
+            self.add(place, Found { is_pending, ..Found::general(Kind::MemberAway, away) });
+        }
+        let has_credit = |at| group.accounts.get(&at).is_some_and(|account| account.credit.is_some());
+        self.is_finished &= !(is_pending && members.are_returning(self.ledger.now.ms, &has_credit));
+        Ok(())
     }
 
     /// The fetches of a group, and a client id among them that another group uses for this partition too.
@@ -181,68 +245,5 @@ impl<'a> Judge<'a> {
             readers().filter(|(id, _)| !is_of_another(id)).for_each(|(_, reads)| all.add(reads));
         }
         (all, shared)
-    }
-}
-
-/// A group in one partition.
-struct Case<'a> {
-    account: &'a Account,
-    reads: &'a Reads,
-    /// The reported records, or the delivered ones if the group reports nothing.
-    consumed: &'a Ranges,
-    /// Some of the reads may be those of another group.
-    is_shared: bool,
-}
-
-impl Case<'_> {
-    /// `log` has its start, and the records that are not both consumed and committed.
-    fn findings(&self, log: Option<(i64, Ranges)>) -> Vec<(Kind, Blamed)> {
-        let Self { account, reads, consumed, is_shared } = *self;
-        let (first_fetch, last_fetch) = reads.positions.filter(|_| !is_shared).unzip();
-        let (lowest_commit, highest_commit) = account.bounds.unzip();
-        let start = [first_fetch, lowest_commit, account.processed.first()].into_iter().flatten().min();
-        let start = start.or(reads.positions.map(|(lowest, _)| lowest)).unwrap_or(0);
-        let reached = last_fetch.max(highest_commit).unwrap_or(0);
-        let (log_start, open) = log.unwrap_or((reached, Ranges::default()));
-
-        let missing = open.without(consumed);
-        let before_start = missing.below(start);
-        let missing = missing.without(&before_start);
-        let never_delivered = missing.without(&reads.delivered).below(reached);
-        let mut never_processed = missing.and(&reads.delivered).below(self.reports_due_below());
-        let unfinished = missing.without(&never_delivered).without(&never_processed);
-        let no_records = reads.covered.without(&reads.delivered);
-        let deleted = Ranges::of(start..log_start).without(consumed).without(&no_records);
-        // A record that the group received and skipped stays skipped when retention deletes it.
-        let skipped = deleted.and(&reads.delivered).below(self.reports_due_below());
-        let deleted = deleted.without(&skipped);
-        never_processed.add(&skipped);
-
-        let plain = |offsets| Blamed { offsets, commits: Vec::new() };
-        let mut all = vec![
-            (Kind::NeverDelivered, plain(never_delivered)),
-            (Kind::NeverProcessed, plain(never_processed)),
-            (Kind::CommittedEarly, account.early.clone()),
-            (Kind::WentBack, account.back.clone()),
-            (Kind::Unfinished, plain(unfinished)),
-            (Kind::DeliveredAgain, plain(if is_shared { Ranges::default() } else { reads.again.clone() })),
-            (Kind::ProcessedTwice, plain(account.twice.clone())),
-            (Kind::Uncommitted, plain(open.and(consumed))),
-            (Kind::BeforeStart, plain(before_start)),
-            (Kind::DeletedUnread, plain(deleted)),
-            (Kind::OffsetLost, account.lost.clone()),
-        ];
-        all.retain(|(_, found)| found.offsets.count() > 0 || !found.commits.is_empty());
-        all
-    }
-
-    /// The records below this offset must have been reported. The reports of the last transaction may still be on their way.
-    fn reports_due_below(&self) -> i64 {
-        let mut newest = self.account.commits.iter().rev();
-        match newest.next() {
-            Some(last) if last.way == Way::InTransaction => newest.next().map_or(0, |commit| commit.offset),
-            Some(last) => last.offset,
-            None => self.account.bounds.map_or(0, |(_, highest)| highest),
-        }
     }
 }

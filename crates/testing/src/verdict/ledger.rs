@@ -2,11 +2,14 @@
 //!
 //! A Fetch names no group. So the ledger keeps fetches by client id, and the client ids of each group.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use milepost_model::{TopicId, TopicPartition};
 
+use super::Kind;
+use super::account::{Account, Commit, Way, widen};
+use super::members::{BeganAtEnd, Claim, Members, Moment, Start, Terms, Visit};
 use crate::ranges::Ranges;
 
 /// About the most memory of a ledger. A full one takes nothing more, and its verdict fails.
@@ -15,10 +18,8 @@ const BYTES_MAX: usize = 64 << 20;
 const RANGE_BYTES: usize = 48;
 /// The memory of a group, an account or a reader with its first nodes, without its name.
 const ENTRY_BYTES: usize = 3 << 10;
-/// How many commits of a partition are kept to name the one that came early.
-const RECENT_COMMITS_MAX: usize = 64;
-/// How many commits or ranges a finding names.
-pub(super) const NAMED_MAX: usize = 10;
+/// The memory of the claim to a partition, with the id of its owner.
+const CLAIM_BYTES: usize = 384;
 
 /// What the clients with one id have fetched from a partition.
 #[derive(Default)]
@@ -48,108 +49,13 @@ impl Reads {
     }
 }
 
-fn widen(bounds: &mut Option<(i64, i64)>, offset: i64) {
-    let (lowest, highest) = bounds.unwrap_or((offset, offset));
-    *bounds = Some((lowest.min(offset), highest.max(offset)));
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Way {
-    Plain,
-    /// The work and the commit take effect together, so the report may come afterwards.
-    InTransaction,
-}
-
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Commit {
-    pub(crate) offset: i64,
-    pub(crate) way: Way,
-}
-
-/// Offsets, and the first commits that are to blame for them.
-#[derive(Clone, Default)]
-pub(super) struct Blamed {
-    pub(super) offsets: Ranges,
-    pub(super) commits: Vec<i64>,
-}
-
-impl Blamed {
-    fn add(&mut self, offsets: Range<i64>, commit: i64) {
-        self.offsets.insert(offsets);
-        if self.commits.len() < NAMED_MAX && !self.commits.contains(&commit) {
-            self.commits.push(commit);
-        }
-    }
-}
-
-/// A group in one partition.
-#[derive(Default)]
-pub(super) struct Account {
-    /// In ascending order. The last one is in force.
-    pub(super) commits: VecDeque<Commit>,
-    /// The offset of that commit's record in `__consumer_offsets`.
-    written_at: i64,
-    /// The lowest and the highest offset that was ever committed.
-    pub(super) bounds: Option<(i64, i64)>,
-    pub(super) processed: Ranges,
-    pub(super) twice: Ranges,
-    pub(super) early: Blamed,
-    pub(super) back: Blamed,
-    pub(super) lost: Blamed,
-}
-
-impl Account {
-    pub(super) fn committed(&self) -> Option<i64> {
-        self.commits.back().map(|commit| commit.offset)
-    }
-
-    fn commit(&mut self, commit: Option<Commit>, written_at: i64) {
-        // The marker of a transaction does not replace what was committed after the transaction's own record.
-        if written_at < self.written_at {
-            return;
-        }
-        self.written_at = written_at;
-        let before = self.committed();
-        let Some(commit) = commit.filter(|commit| commit.offset >= 0) else {
-            before.into_iter().for_each(|before| self.lost.add(0..0, before));
-            return self.commits.clear();
-        };
-        if let Some(before) = before.filter(|before| *before > commit.offset) {
-            self.back.add(commit.offset..before, commit.offset);
-            self.commits.retain(|earlier| earlier.offset <= commit.offset);
-        }
-        widen(&mut self.bounds, commit.offset);
-        if self.committed() != Some(commit.offset) {
-            if self.commits.len() == RECENT_COMMITS_MAX {
-                self.commits.pop_front();
-            }
-            self.commits.push_back(commit);
-        }
-    }
-
-    fn process(&mut self, offset: i64) {
-        if self.processed.next_absent(offset) > offset {
-            return self.twice.insert(offset..offset + 1);
-        }
-        self.processed.insert(offset..offset + 1);
-        let passing = self.commits.iter().find(|commit| commit.offset > offset);
-        if let Some(commit) = passing.filter(|commit| commit.way == Way::Plain) {
-            self.early.add(offset..offset + 1, commit.offset);
-        }
-    }
-
-    fn bytes(&self) -> usize {
-        let all = [&self.processed, &self.twice, &self.early.offsets, &self.back.offsets];
-        RANGE_BYTES * all.into_iter().map(Ranges::range_count).sum::<usize>()
-    }
-}
-
 #[derive(Default)]
 pub(super) struct Group {
     pub(super) client_ids: BTreeSet<String>,
     /// The topics in the assignments of its members.
     pub(super) topics: BTreeSet<TopicId>,
     pub(super) accounts: BTreeMap<TopicPartition, Account>,
+    pub(super) members: Members,
 }
 
 #[derive(Default)]
@@ -159,6 +65,17 @@ pub(crate) struct Ledger {
     /// Why the ledger takes no more.
     pub(super) given_up: Option<String>,
     bytes: usize,
+    /// The time of the observations that follow.
+    pub(super) now: Moment,
+    /// When a group last came further, or test mode last held it up.
+    progress_ms: Option<u64>,
+    /// The last event after which client libraries repeat commits.
+    pub(super) disturbance: Option<(u64, &'static str)>,
+}
+
+fn bytes_of(account: &Account) -> usize {
+    let (ranges, text_bytes) = account.size();
+    RANGE_BYTES * ranges + text_bytes
 }
 
 /// The value of a name. A new one counts towards `bytes`.
@@ -170,6 +87,28 @@ fn named<'a, T: Default>(map: &'a mut BTreeMap<String, T>, name: &str, bytes: &m
 }
 
 impl Ledger {
+    pub(crate) fn set_time(&mut self, now_ms: u64) {
+        self.now.ms = now_ms;
+    }
+
+    /// A timer of the server was late by this much.
+    pub(crate) fn note_lag(&mut self, lag_ms: u64) {
+        self.now.lag_ms += lag_ms;
+    }
+
+    pub(crate) fn has_members(&self) -> bool {
+        self.groups.values().any(|group| group.members.connected().next().is_some())
+    }
+
+    pub(crate) fn note_progress(&mut self) {
+        self.progress_ms = Some(self.now.ms);
+    }
+
+    /// For how long nothing has come further. 0 before the first consumer.
+    pub(crate) fn idle_ms(&self) -> u64 {
+        self.progress_ms.filter(|_| !self.groups.is_empty()).map_or(0, |then_ms| self.now.ms - then_ms)
+    }
+
     pub(crate) fn give_up(&mut self, why: String) {
         self.given_up.get_or_insert(why);
     }
@@ -196,13 +135,135 @@ impl Ledger {
             && named(&mut self.groups, group, &mut self.bytes).client_ids.insert(client_id.to_owned())
         {
             self.bytes += 2 * RANGE_BYTES + client_id.len();
+            self.note_progress();
         }
     }
 
-    pub(crate) fn note_assigned(&mut self, group: &str, topic: TopicId) {
-        if self.is_open() && named(&mut self.groups, group, &mut self.bytes).topics.insert(topic) {
-            self.bytes += RANGE_BYTES;
+    fn members(&mut self, group: &str) -> Option<&mut Members> {
+        self.groups.get_mut(group).map(|group| &mut group.members)
+    }
+
+    /// A client without a membership asks for one.
+    pub(crate) fn note_join(&mut self, group: &str, visit: Visit, terms: Terms) {
+        let now = self.now;
+        if let Some(members) = self.members(group) {
+            members.note_join(visit.connection, terms, now);
         }
+    }
+
+    /// The coordinator has accepted a request of a member, or of a client without a member id.
+    pub(crate) fn note_member(&mut self, group: &str, visit: Visit, member: &str) {
+        self.note_connection(group, visit, member);
+        let now = self.now;
+        match self.members(group) {
+            Some(members) if member.is_empty() => members.note_outsider(visit.connection),
+            Some(members) => members.note_member(visit.connection, member, now),
+            None => {}
+        }
+    }
+
+    pub(crate) fn note_leave(&mut self, group: &str, visit: Visit) {
+        let now = self.now;
+        if let Some(members) = self.members(group) {
+            members.note_leave(visit, now.ms);
+        }
+    }
+
+    pub(crate) fn note_closed(&mut self, connection: u64) {
+        let mut was_member = false;
+        for group in self.groups.values_mut() {
+            was_member |= group.members.note_closed(connection);
+        }
+        if was_member {
+            self.note_disturbance("the end of a member's connection");
+        }
+    }
+
+    /// Test mode removes or delays members, so the end of the present memberships is not their fault.
+    pub(crate) fn excuse_members(&mut self) {
+        self.groups.values_mut().for_each(|group| group.members.excuse());
+        self.note_progress();
+    }
+
+    /// A consumer was killed, perhaps between its last transaction and the reports of it.
+    pub(crate) fn excuse_reports(&mut self) {
+        for (at, account) in self.groups.values_mut().flat_map(|group| &mut group.accounts) {
+            let last = account.commits.back().map(|stored| stored.commit);
+            let Some(Commit { offset, way: Way::InTransaction }) = last else { continue };
+            let Some(reported_end) = account.processed.end() else { continue };
+            self.bytes -= bytes_of(account);
+            for reads in self.reads.get(at).into_iter().flat_map(BTreeMap::values) {
+                account.processed.add(&Ranges::of(reported_end..offset).and(&reads.delivered));
+            }
+            self.bytes += bytes_of(account);
+        }
+    }
+
+    /// A member gets a partition after the request with the number `since` has arrived.
+    pub(crate) fn note_assigned(&mut self, group: &str, at: TopicPartition, member: &str, since: u64) {
+        if self.is_open() {
+            let group = named(&mut self.groups, group, &mut self.bytes);
+            group.topics.insert(at.topic);
+            if !group.members.claims.contains_key(&at) {
+                self.bytes += CLAIM_BYTES;
+            }
+            group.members.assign(at, member, since);
+        }
+    }
+
+    /// Gives all partitions of a group to one member.
+    pub(crate) fn note_taken(&mut self, group: &str, member: &str, since: u64) {
+        if let Some(members) = self.members(group) {
+            let partitions: Vec<_> = members.claims.keys().copied().collect();
+            partitions.into_iter().for_each(|at| members.assign(at, member, since));
+        }
+    }
+
+    /// The claims of a client's groups to a partition, each with its account.
+    fn claims_of<'a>(
+        &'a mut self,
+        client_id: &'a str,
+        at: TopicPartition,
+    ) -> impl Iterator<Item = (&'a mut Claim, Option<&'a Account>)> {
+        let groups = self.groups.values_mut().filter(move |group| group.client_ids.contains(client_id));
+        groups.filter_map(move |group| Some((group.members.claims.get_mut(&at)?, group.accounts.get(&at))))
+    }
+
+    /// A client has asked for an offset of a log. `end` is the answer if it asked for the end.
+    pub(crate) fn note_listed(&mut self, client_id: &str, at: TopicPartition, end: Option<i64>) {
+        for (claim, account) in self.claims_of(client_id, at) {
+            claim.start = match (claim.start, end) {
+                (Start::Unknown, Some(end)) if account.and_then(Account::committed).is_none() => {
+                    Start::AskedForEnd(end)
+                }
+                (Start::Unknown | Start::AskedForEnd(_), None) => Start::AskedForOther,
+                (start, _) => start,
+            };
+        }
+    }
+
+    /// A client has fetched from an offset. This comes before [`Ledger::note_fetch`], and also for a partition without news.
+    pub(crate) fn note_position(&mut self, client_id: &str, at: TopicPartition, offset: i64, visit: Visit) {
+        let readers = self.reads.get(&at).into_iter().flat_map(BTreeMap::values);
+        let is_repeated = readers.filter_map(|reads| reads.delivered.end()).any(|end| offset < end);
+        for (claim, account) in self.claims_of(client_id, at) {
+            if claim.start.has_fetched() || visit.number <= claim.since {
+                continue;
+            }
+            if claim.start == Start::AskedForEnd(offset) && offset > 0 {
+                let is_after_loss =
+                    account.is_some_and(|one| one.blames.contains_key(&(Kind::OffsetLost, None)));
+                if claim.began_at_end.is_none_or(|earlier| !earlier.is_after_loss) {
+                    claim.began_at_end = Some(BeganAtEnd { offset, is_after_loss });
+                }
+            }
+            claim.start = if is_repeated { Start::Repeated(offset) } else { Start::Continued };
+        }
+    }
+
+    /// Whether the owner of a partition has left its group while this fetch waited.
+    pub(crate) fn is_abandoned(&mut self, client_id: &str, at: TopicPartition, visit: Visit) -> bool {
+        self.claims_of(client_id, at).any(|(claim, _)| claim.owner.is_none() && visit.number < claim.since)
     }
 
     /// `covered` reaches from the position of the fetch to the next one.
@@ -213,17 +274,23 @@ impl Ledger {
         covered: Range<i64>,
         delivered: Ranges,
     ) {
-        if self.is_open() {
-            let reads = named(self.reads.entry(at).or_default(), client_id, &mut self.bytes);
-            self.bytes -= reads.bytes();
-            let positions = Some((covered.start, covered.start));
-            reads.add(&Reads {
-                positions,
-                covered: Ranges::of(covered),
-                delivered,
-                again: Ranges::default(),
-            });
-            self.bytes += reads.bytes();
+        if !self.is_open() {
+            return;
+        }
+        if let Some(first) = delivered.first() {
+            let groups = self.groups.values_mut().filter(|group| group.client_ids.contains(client_id));
+            for account in groups.filter_map(|group| group.accounts.get_mut(&at)) {
+                account.credit.take_if(|credit| first < *credit);
+            }
+        }
+        let reads = named(self.reads.entry(at).or_default(), client_id, &mut self.bytes);
+        let is_progress = delivered.end() > reads.delivered.end();
+        self.bytes -= reads.bytes();
+        let positions = Some((covered.start, covered.start));
+        reads.add(&Reads { positions, covered: Ranges::of(covered), delivered, again: Ranges::default() });
+        self.bytes += reads.bytes();
+        if is_progress {
+            self.note_progress();
         }
     }
 
@@ -235,25 +302,55 @@ impl Ledger {
         commit: Option<Commit>,
         written_at: i64,
     ) {
-        self.change(group, at, &|account| account.commit(commit, written_at));
-    }
-
-    /// The offset is that of a record, so it is less than `i64::MAX`.
-    pub(crate) fn note_processed(&mut self, group: &str, at: TopicPartition, offset: i64) {
-        self.change(group, at, &|account| account.process(offset));
-    }
-
-    fn change(&mut self, group: &str, at: TopicPartition, change: &dyn Fn(&mut Account)) {
-        if self.is_open() {
-            let account =
-                named(&mut self.groups, group, &mut self.bytes).accounts.entry(at).or_insert_with(|| {
-                    self.bytes += ENTRY_BYTES;
-                    Account::default()
-                });
-            self.bytes -= account.bytes();
-            change(account);
-            self.bytes += account.bytes();
+        let account = self.groups.get(group).and_then(|group| group.accounts.get(&at));
+        if account.and_then(Account::committed) != commit.map(|commit| commit.offset) {
+            self.note_progress();
         }
+        self.change(group, at, &|account, _| account.commit(commit, written_at));
+    }
+
+    /// The offset is that of a record.
+    pub(crate) fn note_processed(&mut self, group: &str, at: TopicPartition, offset: i64) {
+        self.note_progress();
+        self.change(group, at, &|account, _| account.process(offset));
+    }
+
+    pub(super) fn change(
+        &mut self,
+        group: &str,
+        at: TopicPartition,
+        change: &dyn Fn(&mut Account, Option<&mut Claim>),
+    ) {
+        if self.is_open() {
+            let group = named(&mut self.groups, group, &mut self.bytes);
+            let account = group.accounts.entry(at).or_insert_with(|| {
+                self.bytes += ENTRY_BYTES;
+                Account::default()
+            });
+            self.bytes -= bytes_of(account);
+            change(account, group.members.claims.get_mut(&at));
+            self.bytes += bytes_of(account);
+        }
+    }
+
+    /// What the members of a group have joined with.
+    pub(crate) fn terms(&self, group: &str) -> Option<Terms> {
+        self.groups.get(group)?.members.terms
+    }
+
+    /// Whether a group has a committed offset now.
+    pub(crate) fn has_offsets(&self, group: &str) -> bool {
+        let mut accounts = self.groups.get(group).into_iter().flat_map(|group| group.accounts.values());
+        accounts.any(|account| account.committed().is_some_and(|offset| offset > 0))
+    }
+
+    /// Whether a client has got records of this partition.
+    pub(crate) fn is_read(&self, at: TopicPartition) -> bool {
+        self.reads
+            .get(&at)
+            .into_iter()
+            .flat_map(BTreeMap::values)
+            .any(|reads| reads.delivered.end().is_some())
     }
 
     /// Whether the ledger has anything about a topic.

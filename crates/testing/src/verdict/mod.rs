@@ -1,18 +1,25 @@
 //! The verdict: `ledger` keeps what happened, `judge` compares that with the logs, and `words` explains the result. None of them does
 //! I/O.
 
+pub(crate) mod account;
+pub(crate) mod attempts;
+mod case;
 pub(crate) mod judge;
 pub(crate) mod ledger;
+pub(crate) mod members;
+mod mistake;
 #[cfg(test)]
 mod tests;
-mod words;
+pub(crate) mod words;
 
 use std::fmt;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// The kinds of findings. Those up to [`Kind::Incomplete`] fail a verdict by default; a correct consumer can have the others.
+pub use mistake::Mistake;
+
+/// The kinds of findings. Those up to [`Kind::Incomplete`] fail a verdict by default. The others are notes, unless they say otherwise.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
@@ -23,7 +30,7 @@ pub enum Kind {
     NeverProcessed,
     /// The group reported records after it had committed past them.
     CommittedEarly,
-    /// A commit was lower than the one before.
+    /// A commit was lower than the one before, for another reason than those of [`Kind::Rewound`].
     WentBack,
     /// Records still wait for the group.
     Unfinished,
@@ -35,7 +42,7 @@ pub enum Kind {
     DeliveredAgain,
     /// The group reported records more than once.
     ProcessedTwice,
-    /// The group consumed records and has not committed them.
+    /// The group consumed records and has not committed them. It fails once the group has had its time to commit.
     Uncommitted,
     /// Records are before the offset at which the group began.
     BeforeStart,
@@ -49,6 +56,17 @@ pub enum Kind {
     SharedClientId,
     /// The group has not reported any record as processed.
     NoReports,
+    /// A member committed for a partition that another member owns. It fails.
+    NotOwner,
+    /// Members lost their membership because they did not poll in time. It fails from the third time on, or the tenth if the
+    /// machine is overloaded.
+    LeftGroup,
+    /// The group began at the end of a log after it had lost its offset. It fails in a [sweep](crate::Sweep).
+    BeganAtEnd,
+    /// A commit was lower than the one before, because a client library repeated it or the group read the records again.
+    Rewound,
+    /// A member is out of its group and still connected, so it may yet commit.
+    MemberAway,
 }
 
 /// What a test asks of a verdict.
@@ -96,8 +114,8 @@ impl Question {
         self.group.as_deref().is_none_or(|asked| asked == group)
     }
 
-    fn fails(&self, kind: Kind) -> bool {
-        self.forbid.contains(&kind) || (kind <= Kind::Incomplete && !self.allow.contains(&kind))
+    fn fails(&self, kind: Kind, by_default: bool) -> bool {
+        self.forbid.contains(&kind) || (by_default && !self.allow.contains(&kind))
     }
 }
 
@@ -109,7 +127,8 @@ pub struct Verdict {
     pub version: u32,
     /// No finding fails.
     pub passed: bool,
-    /// No record waits to be consumed or committed, and the requested rebalances are over.
+    /// No record waits to be consumed or committed, the requested rebalances are over, and removed members are back. In a
+    /// [sweep](crate::Sweep), the scenario is over too, or the server has given up waiting.
     pub finished: bool,
     /// Everything in words. `Display` prints it too.
     pub text: String,
@@ -173,4 +192,6 @@ pub struct Finding {
     pub commits: Vec<i64>,
     /// The finding in words.
     pub text: String,
+    /// Its cause, if the evidence shows one.
+    pub mistake: Option<Mistake>,
 }

@@ -1,8 +1,12 @@
 use milepost_model::{PartitionIndex, TopicId, TopicPartition};
+use milepost_wire::ErrorCode;
 
-use super::judge::{Faults, Logs, judge};
-use super::ledger::{Commit, Ledger, Way};
-use super::{Kind, Question};
+use super::account::{Commit, Way};
+use super::attempts::Attempt;
+use super::judge::{Circumstances, Logs, Time, judge};
+use super::ledger::Ledger;
+use super::members::{Protocol, Terms, Visit};
+use super::{Kind, Mistake, Question, Verdict};
 use crate::Error;
 use crate::ranges::Ranges;
 
@@ -19,6 +23,10 @@ impl Logs for Log {
     fn records(&mut self, _: TopicPartition, except: &Ranges) -> Result<Option<(i64, Ranges)>, Error> {
         Ok(Some((0, Ranges::of(0..self.0).without(except))))
     }
+
+    fn members(&mut self, _: &str) -> Result<Vec<String>, Error> {
+        Ok(vec!["a".to_owned()])
+    }
 }
 
 fn delivered(count: i64) -> Ledger {
@@ -32,7 +40,7 @@ fn commit(ledger: &mut Ledger, offset: i64, way: Way, written_at: i64) {
 }
 
 fn failures(ledger: &Ledger, count: i64) -> Vec<(Kind, u64)> {
-    let faults = Faults { injected: &[], rebalancing: 0 };
+    let faults = Circumstances { injected: &[], is_playing: false, time: Time::Running };
     let findings = judge(ledger, &mut Log(count), faults, &Question::default()).unwrap().findings;
     findings.iter().filter(|one| one.fails).map(|one| (one.kind, one.count)).collect()
 }
@@ -80,4 +88,235 @@ fn the_highest_offset_overflows_nothing() {
     commit(&mut ledger, i64::MAX, Way::Plain, 0);
     commit(&mut ledger, 0, Way::Plain, 1);
     assert_eq!(failures(&ledger, 1), [(Kind::WentBack, i64::MAX.unsigned_abs())]);
+}
+
+const TERMS: Terms = Terms { protocol: Protocol::Classic, poll_interval_ms: 1000, timeout_ms: 1000 };
+
+/// The group `g` with ten records in one partition. The coordinator has only the member `a`.
+#[derive(Default)]
+struct Story {
+    ledger: Ledger,
+    requests: u64,
+}
+
+impl Story {
+    /// `a` has joined and fetched all records.
+    fn new() -> Self {
+        let mut story = Self::default();
+        story.ledger.note_client("g", "c");
+        story.join("a");
+        story.assign("a", 0);
+        story
+    }
+
+    /// Each member has its own connection.
+    fn visit(&mut self, member: &str) -> Visit {
+        self.requests += 1;
+        Visit { connection: member.bytes().map(u64::from).sum(), number: self.requests }
+    }
+
+    fn join(&mut self, member: &str) {
+        let visit = self.visit(member);
+        self.ledger.note_join("g", visit, TERMS);
+        self.ledger.note_member("g", visit, member);
+    }
+
+    fn assign(&mut self, member: &str, from: i64) {
+        self.ledger.note_assigned("g", AT, member, self.requests);
+        let visit = self.visit(member);
+        self.ledger.note_position("c", AT, from, visit);
+        self.ledger.note_fetch("c", AT, from..10, Ranges::of(from..10));
+    }
+
+    fn process(&mut self, offsets: std::ops::Range<i64>) {
+        offsets.for_each(|offset| self.ledger.note_processed("g", AT, offset));
+    }
+
+    fn send(&mut self, member: &str, offset: i64, error: ErrorCode) {
+        let (attempt, visit) =
+            (Attempt { group: "g", member, at: AT, offset, way: Way::Plain }, self.visit(member));
+        self.ledger.note_sent(&attempt, visit);
+        self.ledger.note_result(&attempt, visit, error);
+        if !error.is_error() {
+            commit(&mut self.ledger, offset, Way::Plain, self.requests.cast_signed());
+        }
+    }
+
+    fn commit(&mut self, offset: i64) {
+        self.send("a", offset, ErrorCode::None);
+    }
+
+    fn expire(&mut self) {
+        self.ledger.note_commit("g", AT, None, self.requests.cast_signed());
+    }
+
+    fn verdict(&self, time: Time) -> Verdict {
+        let test = Circumstances { injected: &[], is_playing: false, time };
+        judge(&self.ledger, &mut Log(10), test, &Question::default()).unwrap()
+    }
+
+    fn failures(&self) -> Vec<(Kind, Option<Mistake>)> {
+        let findings = self.verdict(Time::Up).findings;
+        findings.iter().filter(|one| one.fails).map(|one| (one.kind, one.mistake)).collect()
+    }
+
+    fn says(&self, text: &str) -> bool {
+        self.verdict(Time::Up).text.contains(text)
+    }
+}
+
+#[test]
+fn a_missing_commit_fails_when_the_group_has_had_its_time() {
+    let close: fn(&mut Story) = |story| {
+        let connection = story.visit("a").connection;
+        story.ledger.note_closed(connection);
+    };
+    for wait in [close, |story| story.ledger.set_time(7000)] {
+        let mut story = Story::new();
+        let early = story.verdict(Time::Running);
+        assert!(early.passed && !early.finished, "{early}");
+        wait(&mut story);
+        let late = story.verdict(Time::Running);
+        assert!(!late.passed && late.text.contains("it has never committed"), "{late}");
+    }
+}
+
+#[test]
+fn a_commit_is_one_too_low_only_if_it_came_after_its_record() {
+    for (before, mistake) in [(10, Some(Mistake::OneTooLow)), (9, None)] {
+        let mut story = Story::new();
+        story.process(0..before);
+        story.commit(9);
+        story.process(before..10);
+        assert_eq!(story.failures(), [(Kind::Uncommitted, mistake)]);
+    }
+}
+
+#[test]
+fn a_last_commit_that_a_fault_refuses_is_not_the_fault_of_the_consumer() {
+    for (error, passed) in
+        [(ErrorCode::RebalanceInProgress, true), (ErrorCode::GroupAuthorizationFailed, false)]
+    {
+        let mut story = Story::new();
+        story.send("a", 10, error);
+        assert!(!story.verdict(Time::Running).finished, "the client may repeat it");
+        assert_eq!((story.verdict(Time::Up).passed, story.says(error.name())), (passed, true));
+    }
+}
+
+#[test]
+fn an_early_commit_is_told_from_one_that_overtakes_a_record() {
+    for (finished, mistake) in [(1..1, Mistake::CommitBeforeWork), (1..10, Mistake::HighestFinished)] {
+        let mut story = Story::new();
+        story.process(finished);
+        story.commit(10);
+        story.process(0..10);
+        assert_eq!(story.failures(), [(Kind::CommittedEarly, Some(mistake))]);
+    }
+}
+
+#[test]
+fn a_repeated_commit_fails_only_after_an_error_that_libraries_pass_on() {
+    for (error, mistake) in [
+        (ErrorCode::NotCoordinator, None),
+        (ErrorCode::StaleMemberEpoch, None),
+        (ErrorCode::RebalanceInProgress, Some(Mistake::StaleRetry)),
+        (ErrorCode::UnknownMemberId, Some(Mistake::CommitAfterLoss)),
+    ] {
+        let mut story = Story::new();
+        story.send("a", 4, error);
+        story.commit(10);
+        story.commit(4);
+        assert_eq!(story.failures(), Vec::from_iter(mistake.map(|_| (Kind::WentBack, mistake))));
+        assert!(story.says(&format!("member a repeated a commit that had failed with {}", error.name())));
+        assert!(story.verdict(Time::Running).finished, "no commit is owed for what was committed once");
+    }
+}
+
+#[test]
+fn a_lower_commit_without_a_reason_fails_but_not_soon_after_a_lost_connection() {
+    for (now_ms, passed) in [(59_000, true), (60_000, false)] {
+        let mut story = Story::new();
+        story.ledger.note_disturbance("a lost answer");
+        story.ledger.set_time(now_ms);
+        story.commit(10);
+        story.commit(4);
+        assert_eq!((story.verdict(Time::Up).passed, story.says("member a sent it")), (passed, true));
+    }
+}
+
+#[test]
+fn a_group_that_reads_again_may_go_back_once_and_owes_its_commits_again() {
+    let mut story = Story::new();
+    story.commit(10);
+    story.expire();
+    assert!(!story.says("uncommitted"));
+    story.assign("a", 0);
+    story.commit(10);
+    story.commit(1);
+    assert!(story.failures().is_empty() && story.says("read these records again"));
+    story.commit(5);
+    story.commit(2);
+    story.assign("a", 2);
+    assert_eq!(story.failures(), [(Kind::WentBack, None), (Kind::Uncommitted, None)]);
+}
+
+#[test]
+fn a_commit_for_the_partition_of_another_member_names_both() {
+    let mut story = Story::new();
+    story.send("z", 10, ErrorCode::None);
+    assert_eq!(story.failures(), [(Kind::NotOwner, Some(Mistake::CommitAfterLoss))]);
+    assert!(story.says("member z committed for a partition that member a owns"));
+}
+
+#[test]
+fn timeouts_fail_from_the_third_on_unless_the_machine_or_a_fault_caused_them() {
+    let excuse: fn(&mut Ledger) = Ledger::excuse_members;
+    for (cause, first_failure) in
+        [(None, Some(3)), (Some(excuse), None), (Some(|it| it.note_lag(500)), Some(10))]
+    {
+        let mut story = Story::new();
+        story.commit(10);
+        let found = (1..=12).find(|count| {
+            story.ledger.set_time(count * 1000);
+            cause.inspect(|cause| cause(&mut story.ledger));
+            let visit = story.visit("a");
+            story.ledger.note_leave("g", visit);
+            story.join("a");
+            story.failures() == [(Kind::LeftGroup, Some(Mistake::SlowPoll))]
+        });
+        assert_eq!(found, first_failure);
+        assert!(found.is_none_or(|count| story.says(&format!("left its group {count} times"))));
+    }
+}
+
+#[test]
+fn the_verdict_waits_for_a_removed_member_and_a_moment_after_its_return() {
+    let mut story = Story::new();
+    story.commit(10);
+    story.join("z");
+    assert!(!story.verdict(Time::Running).finished && story.says("member z is out of the group"));
+    let visit = story.visit("z");
+    story.ledger.note_closed(visit.connection);
+    assert!(story.verdict(Time::Running).finished);
+    story.join("a");
+    assert!(!story.verdict(Time::Running).finished);
+    story.ledger.set_time(1000);
+    assert!(story.verdict(Time::Running).finished);
+}
+
+#[test]
+fn a_start_at_the_end_is_a_mistake_only_if_the_client_asked_for_nothing_else() {
+    for (asked, mistake) in [(vec![Some(10)], Some(Mistake::StartAtLatest)), (vec![None, Some(10)], None)] {
+        let mut story = Story::new();
+        story.process(0..4);
+        story.commit(4);
+        story.expire();
+        story.ledger.note_assigned("g", AT, "a", story.requests);
+        asked.into_iter().for_each(|end| story.ledger.note_listed("c", AT, end));
+        let visit = story.visit("a");
+        story.ledger.note_position("c", AT, 10, visit);
+        assert_eq!(story.failures(), [(Kind::Unfinished, mistake)]);
+        assert_eq!(story.says("began_at_end"), mistake.is_some());
+    }
 }

@@ -12,7 +12,8 @@ use super::topics::Topics;
 use crate::Error;
 use crate::broker::Broker;
 use crate::inspect::{Isolation, batches, fetched};
-use crate::verdict::ledger::{Commit, Ledger, Way};
+use crate::verdict::account::{Commit, Way};
+use crate::verdict::ledger::Ledger;
 
 struct Written {
     group: String,
@@ -42,7 +43,7 @@ impl Commits {
         }
         loop {
             let answer = broker.fetch(OFFSETS_TOPIC, &self.positions, Isolation::Uncommitted)?;
-            let mut has_read = false;
+            let (mut has_read, mut has_more) = (false, false);
             for data in fetched(&answer)? {
                 let partition = data.partition_index;
                 for batch in batches(&data) {
@@ -53,8 +54,9 @@ impl Commits {
                     self.positions[partition.unsigned_abs() as usize].1 = batch.next_offset().0;
                     has_read = true;
                 }
+                has_more |= self.positions[partition.unsigned_abs() as usize].1 < data.high_watermark;
             }
-            if !has_read {
+            if !(has_read && has_more) {
                 return Ok(());
             }
         }

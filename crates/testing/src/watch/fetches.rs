@@ -2,6 +2,7 @@
 //! session names only the positions that have changed.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use milepost_model::{PartitionIndex, TopicId, TopicPartition};
 use milepost_wire::ErrorCode;
@@ -9,7 +10,9 @@ use milepost_wire::messages::fetch::{FetchRequest, FetchResponse};
 
 use crate::Error;
 use crate::inspect::records;
+use crate::ranges::Ranges;
 use crate::verdict::ledger::Ledger;
+use crate::verdict::members::Visit;
 
 /// A topic by name or by id, as the version of the request has it, and a partition.
 type Positions = BTreeMap<(String, TopicId, i32), i64>;
@@ -22,12 +25,19 @@ pub(super) struct Fetches {
     /// By session id, each with the number of its last fetch.
     sessions: BTreeMap<i32, (u64, Positions)>,
     count: u64,
+    /// By connection: the answers that came after their consumer had left its group. A client drops those, unless it gets the
+    /// partition back at the same position; its next fetch tells.
+    doubtful: BTreeMap<(u64, TopicPartition), (Range<i64>, Ranges)>,
 }
 
 impl Fetches {
+    pub(super) fn note_closed(&mut self, connection: u64) {
+        self.doubtful.retain(|(other, _), _| *other != connection);
+    }
+
     pub(super) fn note(
         &mut self,
-        client_id: &str,
+        (client_id, visit): (&str, Visit),
         request: &FetchRequest<'_>,
         response: &FetchResponse<'_>,
         id_of: &mut dyn FnMut(&str) -> Result<Option<TopicId>, Error>,
@@ -48,6 +58,15 @@ impl Fetches {
                 positions.remove(&(topic.topic.to_owned(), topic.topic_id, *partition));
             }
         }
+        for ((name, id, index), from) in &positions {
+            let Some(topic) = (if name.is_empty() { Some(*id) } else { id_of(name)? }) else { continue };
+            let at = TopicPartition { topic, partition: PartitionIndex(*index) };
+            let earlier = self.doubtful.remove(&(visit.connection, at));
+            if let Some((covered, delivered)) = earlier.filter(|(covered, _)| covered.end == *from) {
+                ledger.note_fetch(client_id, at, covered, delivered);
+            }
+            ledger.note_position(client_id, at, *from, visit);
+        }
         for topic in &response.responses {
             for data in topic.partitions.iter().filter(|data| data.error_code == ErrorCode::None) {
                 let id = if topic.topic.is_empty() { Some(topic.topic_id) } else { id_of(topic.topic)? };
@@ -58,7 +77,11 @@ impl Fetches {
                 })?;
                 let (delivered, next) = records(data, from)?;
                 let at = TopicPartition { topic: id, partition: PartitionIndex(data.partition_index) };
-                ledger.note_fetch(client_id, at, from..next, delivered);
+                if ledger.is_abandoned(client_id, at, visit) {
+                    self.doubtful.insert((visit.connection, at), (from..next, delivered));
+                } else {
+                    ledger.note_fetch(client_id, at, from..next, delivered);
+                }
             }
         }
         if response.session_id != 0 {

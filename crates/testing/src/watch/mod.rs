@@ -3,23 +3,27 @@
 
 mod commits;
 mod fetches;
+mod requests;
 mod topics;
 
+use std::time::Instant;
+
 use milepost_model::{PartitionIndex, TopicPartition};
-use milepost_records::consumer_protocol::Assignment;
 use milepost_wire::RequestBody;
-use milepost_wire::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatResponse;
-use milepost_wire::messages::sync_group::SyncGroupResponse;
 
 use crate::broker::Broker;
 use crate::command::Processed;
 use crate::inspect::Answer;
-use crate::verdict::judge::{Faults, judge};
+use crate::verdict::judge::{Circumstances, judge};
 use crate::verdict::ledger::Ledger;
+use crate::verdict::members::Visit;
 use crate::{Error, Question, Verdict};
 use commits::Commits;
 use fetches::Fetches;
 use topics::{LiveLogs, Topics};
+
+/// Reports of records that exist.
+pub(crate) type Checked = Vec<(Processed, TopicPartition)>;
 
 #[derive(Default)]
 pub(crate) struct Watch {
@@ -27,11 +31,22 @@ pub(crate) struct Watch {
     topics: Topics,
     commits: Commits,
     fetches: Fetches,
+    /// The number of requests so far.
+    requests: u64,
+    /// The time of the first observation.
+    begun: Option<Instant>,
 }
 
 impl Watch {
+    /// The ledger, at the present time.
+    pub(crate) fn ledger(&mut self) -> &mut Ledger {
+        let elapsed = self.begun.get_or_insert_with(Instant::now).elapsed();
+        self.ledger.set_time(u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX));
+        &mut self.ledger
+    }
+
     fn observe(&mut self, observe: impl FnOnce(&mut Self) -> Result<(), Error>) {
-        if self.ledger.is_open()
+        if self.ledger().is_open()
             && let Err(error) = observe(self)
         {
             self.ledger.give_up(error.to_string());
@@ -43,13 +58,36 @@ impl Watch {
         self.observe(|watch| watch.commits.catch_up(broker, &mut watch.topics, &mut watch.ledger));
     }
 
-    pub(crate) fn note_request(&mut self, broker: &mut Broker, client_id: &str, request: &RequestBody<'_>) {
+    /// A request has arrived on a connection.
+    pub(crate) fn visit(&mut self, connection: u64) -> Visit {
+        self.requests += 1;
+        Visit { connection, number: self.requests }
+    }
+
+    pub(crate) fn note_request(
+        &mut self,
+        broker: &mut Broker,
+        (client_id, visit): (&str, Visit),
+        request: &RequestBody<'_>,
+    ) {
+        let ledger = self.ledger();
         match request {
-            RequestBody::JoinGroup(request) => self.ledger.note_client(request.group_id, client_id),
-            RequestBody::ConsumerGroupHeartbeat(request) => {
-                self.ledger.note_client(request.group_id, client_id);
+            RequestBody::JoinGroup(request) => {
+                ledger.note_client(request.group_id, client_id);
+                if request.member_id.is_empty() {
+                    ledger.note_join(request.group_id, visit, requests::terms_of_classic(request));
+                }
             }
-            RequestBody::OffsetCommit(request) => self.ledger.note_client(request.group_id, client_id),
+            RequestBody::ConsumerGroupHeartbeat(request) => {
+                ledger.note_client(request.group_id, client_id);
+                match request.member_epoch {
+                    0 => ledger.note_join(request.group_id, visit, requests::terms_of_consumer(request)),
+                    ..0 => ledger.note_leave(request.group_id, visit),
+                    _ => {}
+                }
+            }
+            RequestBody::LeaveGroup(request) => ledger.note_leave(request.group_id, visit),
+            RequestBody::OffsetCommit(request) => ledger.note_client(request.group_id, client_id),
             RequestBody::DeleteTopics(_) => {
                 self.observe(|watch| watch.topics.refresh(broker));
                 self.catch_up(broker);
@@ -58,57 +96,46 @@ impl Watch {
         }
     }
 
+    /// Notes an answer as the client gets it, after all faults.
     pub(crate) fn note_answer(
         &mut self,
         broker: &mut Broker,
-        client_id: &str,
+        (client_id, visit): (&str, Visit),
         request: &RequestBody<'_>,
         answer: &Answer,
     ) {
-        self.observe(|Self { ledger, topics, fetches, commits }| {
+        self.observe(|watch| {
+            let Self { ledger, topics, fetches, commits, .. } = watch;
             match request {
                 RequestBody::Fetch(request) => {
-                    fetches.note(
-                        client_id,
-                        request,
-                        &answer.decode()?,
-                        &mut |name| topics.id(broker, name),
-                        ledger,
-                    )?;
+                    let id_of = &mut |name: &str| topics.id(broker, name);
+                    fetches.note((client_id, visit), request, &answer.decode()?, id_of, ledger)
                 }
-                RequestBody::SyncGroup(request)
-                    if request.protocol_type.is_none_or(|name| name == "consumer") =>
-                {
-                    // Old versions do not name their protocol, and other protocols have other assignments.
-                    let assignment = Assignment::decode(answer.decode::<SyncGroupResponse<'_>>()?.assignment);
-                    for assigned in assignment.unwrap_or_default().partitions {
-                        if let Some(topic) = topics.id(broker, assigned.topic)? {
-                            ledger.note_assigned(request.group_id, topic);
-                        }
-                    }
-                }
-                RequestBody::ConsumerGroupHeartbeat(request) => {
-                    let assignment = answer.decode::<ConsumerGroupHeartbeatResponse<'_>>()?.assignment;
-                    for assigned in assignment.unwrap_or_default().topic_partitions {
-                        ledger.note_assigned(request.group_id, assigned.topic_id);
-                    }
-                }
+                RequestBody::ListOffsets(request) => watch.note_listed(broker, client_id, request, answer),
                 RequestBody::DeleteTopics(_) => {
                     topics.refresh(broker)?;
                     topics.forget_deleted(&|topic| ledger.mentions(topic));
-                    commits.catch_up(broker, topics, ledger)?;
+                    commits.catch_up(broker, topics, ledger)
                 }
-                _ => {}
+                _ => watch.note_group_answer(broker, visit, request, answer),
             }
-            Ok(())
         });
     }
 
-    /// Takes all reports or none.
-    pub(crate) fn note_processed(&mut self, broker: &mut Broker, reports: &[Processed]) -> Result<(), Error> {
-        self.catch_up(broker);
+    pub(crate) fn note_closed(&mut self, connection: u64) {
+        self.ledger().note_closed(connection);
+        self.fetches.note_closed(connection);
+    }
+
+    /// From now on, a member of test mode owns the partitions of a group.
+    pub(crate) fn note_taken(&mut self, group: &str, member: &str) {
+        self.ledger.note_taken(group, member, self.requests - 1);
+    }
+
+    /// Accepts all reports or none.
+    pub(crate) fn check(&mut self, broker: &mut Broker, reports: Vec<Processed>) -> Result<Checked, Error> {
         let mut places = Vec::new();
-        for Processed { topic: name, partition, offset, .. } in reports {
+        for Processed { topic: name, partition, offset, .. } in &reports {
             let refused = |why: &str| {
                 Error::Refused(format!(
                     "{name:?} has no record at offset {offset} of partition {partition}: {why}"
@@ -123,20 +150,24 @@ impl Watch {
             }
             places.push(TopicPartition { topic, partition: PartitionIndex(*partition) });
         }
-        for (report, at) in reports.iter().zip(places) {
-            self.ledger.note_processed(&report.group, at, report.offset);
+        Ok(reports.into_iter().zip(places).collect())
+    }
+
+    pub(crate) fn note_processed(&mut self, broker: &mut Broker, reports: &Checked) {
+        self.catch_up(broker);
+        for (report, at) in reports {
+            self.ledger.note_processed(&report.group, *at, report.offset);
         }
-        Ok(())
     }
 
     pub(crate) fn verdict(
         &mut self,
         broker: &mut Broker,
-        faults: Faults<'_>,
+        test: Circumstances<'_>,
         question: &Question,
     ) -> Result<Verdict, Error> {
         self.catch_up(broker);
         self.topics.refresh(broker)?;
-        judge(&self.ledger, &mut LiveLogs(&self.topics, broker), faults, question)
+        judge(&self.ledger, &mut LiveLogs(&self.topics, broker), test, question)
     }
 }

@@ -53,4 +53,8 @@ impl Logs for LiveLogs<'_> {
             topics.known.get(&at.topic).filter(|topic| topics.ids.get(&topic.name) == Some(&topic.id));
         topic.map(|topic| broker.log_records(&topic.name, at, except)).transpose()
     }
+
+    fn members(&mut self, group: &str) -> Result<Vec<String>, Error> {
+        Ok(self.1.group(group)?.members.into_iter().map(|member| member.id).collect())
+    }
 }

@@ -3,19 +3,22 @@
     with milepost.Server() as server:
         producer = Producer({"bootstrap.servers": server.bootstrap_servers})
 
-``milepost.pytest_plugin`` has the fixture for pytest.
+``milepost.pytest_plugin`` has the fixtures for pytest.
 """
 
 import http.client
 import json
+import shlex
 import shutil
 import subprocess
+import sys
+import traceback
 from contextlib import closing
 from dataclasses import dataclass, field, fields
 from importlib import metadata
 from pathlib import Path
 
-__all__ = ["Refused", "Server", "Verdict", "program"]
+__all__ = ["Refused", "Report", "Server", "Verdict", "each_fault", "program"]
 
 
 def program():
@@ -52,6 +55,20 @@ class Verdict:
         return self.passed
 
 
+@dataclass(frozen=True)
+class Report:
+    """The result of ``each_fault``. It is true if all runs have passed: ``assert report, report.text``."""
+
+    passed: bool
+    #: The table of the mistakes, and the failures.
+    text: str = field(repr=False)
+    mistakes: list = field(repr=False)
+    runs: list = field(repr=False)
+
+    def __bool__(self):
+        return self.passed
+
+
 class Server:
     """A running server with temporary data and a free port.
 
@@ -60,16 +77,12 @@ class Server:
     """
 
     def __init__(self, settings=None):
-        flags = [f"--set={name}={_text(value)}" for name, value in (settings or {}).items()]
-        self._process = subprocess.Popen(
-            [program(), "test", "--until-eof", *flags],
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            text=True,
-            # Ctrl-C ends the tests first, and they may still need the server.
-            start_new_session=True,
-        )
-        ready = dict(word.split("=", 1) for word in self._process.stdout.readline().split() if "=" in word)
+        process = _start(settings)
+        self._read_ready(process, process.stdout.readline())
+
+    def _read_ready(self, process, line):
+        self._process = process
+        ready = dict(word.split("=", 1) for word in line.split() if "=" in word)
         if not ready:
             self.stop()
             raise RuntimeError("the server did not start; standard error has the reason")
@@ -122,5 +135,52 @@ class Server:
         self.stop()
 
 
+class _ServerOfRun(Server):
+    """The server of one run. The sweep ends it."""
+
+    def __init__(self, process, line):
+        self._read_ready(process, line)
+
+    def stop(self):
+        pass
+
+
+def each_fault(test, settings=None, **options):
+    """Calls ``test(server)`` once under each scenario, with a new ``Server`` each time, and returns a ``Report``.
+
+    The test writes some dozens of records, and runs its consumer until ``server.verdict().finished``. An exception fails its run. The
+    options are the flags of ``milepost test --each-fault``: ``consumer``, ``scenario``, ``group``, ``allow`` and ``forbid``.
+    """
+    options.setdefault("repeat_with", shlex.join([sys.executable, *sys.argv]))
+    flags = [f"--{name.replace('_', '-')}={_text(value)}" for name, value in options.items()]
+    # The end of the block closes the input, which ends the sweep.
+    with _start(settings, "--each-fault", *flags) as process:
+        while (line := process.stdout.readline()).startswith("milepost ready"):
+            failure = None
+            try:
+                test(_ServerOfRun(process, line))
+            except Exception:
+                failure = traceback.format_exc()
+            print(json.dumps(failure), file=process.stdin, flush=True)
+    if not line:
+        raise RuntimeError("the sweep did not run; standard error has the reason")
+    answer = json.loads(line)
+    return Report(**{one.name: answer[one.name] for one in fields(Report)})
+
+
+def _start(settings, *flags):
+    sets = [f"--set={name}={_text(value)}" for name, value in (settings or {}).items()]
+    return subprocess.Popen(
+        [program(), "test", "--until-eof", *sets, *flags],
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        text=True,
+        # Ctrl-C ends the tests first, and they may still need the server.
+        start_new_session=True,
+    )
+
+
 def _text(value):
+    if isinstance(value, (list, tuple)):
+        return ",".join(map(_text, value))
     return str(value).lower() if isinstance(value, bool) else str(value)

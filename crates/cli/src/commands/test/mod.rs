@@ -1,11 +1,15 @@
 //! `milepost test`: runs a command with a server of its own. The server runs in this process and has its data in memory, so nothing
 //! remains however the process ends.
 
+mod each_fault;
+
 use std::ffi::OsString;
 use std::io::{self, Write as _};
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode, ExitStatus};
 use std::thread;
+use std::time::Duration;
 
 use clap::Args;
 use milepost_testing::{Options, Question, Server};
@@ -13,19 +17,10 @@ use rustix::process::{Pid, Signal, kill_process};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 
-use crate::cluster_flags::CONTROL_VARIABLE;
+use crate::cluster_flags::SWEEP_SERVER_VARIABLE;
 use crate::failure::{self, Failure};
 use crate::{exit_code, output};
 
-/// The variables that libraries, frameworks and people's own tests read the brokers from.
-const VARIABLES: [&str; 6] = [
-    "KAFKA_BOOTSTRAP_SERVERS",
-    "BOOTSTRAP_SERVERS",
-    "KAFKA_BROKERS",
-    "KAFKA_BROKER",
-    "SPRING_KAFKA_BOOTSTRAP_SERVERS",
-    "MILEPOST_BOOTSTRAP",
-];
 /// As in shells: the code of a command that cannot be run, and the base for one that a signal ended.
 const CANNOT_RUN: u8 = 127;
 const SIGNAL_BASE: i32 = 128;
@@ -50,6 +45,12 @@ pub(crate) struct Test {
     /// Judge the consumers at the end; exit with 5 if they fail
     #[arg(long)]
     verdict: bool,
+    /// Run the command once under each scenario, and name the mistakes of its consumer
+    ///
+    /// Each run has a new server, which causes the fault by itself. The command must write some dozens of records, and run the
+    /// consumer until the verdict is finished. milepost prints a table of the seven classic mistakes, and exits with 5 if a run fails.
+    #[arg(long, conflicts_with_all = ["keep", "verdict"])]
+    each_fault: bool,
     /// Serve until standard input ends, without a command
     #[arg(long, conflicts_with = "command")]
     until_eof: bool,
@@ -63,6 +64,19 @@ pub(crate) struct Test {
     /// serves until Ctrl-C or SIGTERM.
     #[arg(trailing_var_arg = true, allow_hyphen_values = true, value_name = "COMMAND")]
     command: Vec<OsString>,
+    #[command(flatten)]
+    sweep: each_fault::Flags,
+}
+
+impl Test {
+    fn options(&self) -> Options {
+        Options {
+            settings: self.settings.clone(),
+            port: self.port,
+            control_port: self.control_port,
+            folder: None,
+        }
+    }
 }
 
 /// Runs the command, and returns its exit code.
@@ -70,10 +84,33 @@ pub(crate) fn run(test: &Test) -> ExitCode {
     if let Some(parent) = test.child_of {
         return become_command(parent, &test.command);
     }
-    match run_with_server(test) {
-        Ok(code) => code,
-        Err(error) => failure::exit(Err(error)),
+    // The warnings of a sweep's servers would be about its own faults.
+    if !test.each_fault {
+        super::serve::log_warnings();
     }
+    let result = match std::env::var(SWEEP_SERVER_VARIABLE) {
+        _ if test.each_fault => own_program().and_then(|program| each_fault::run(test, &program)),
+        Ok(addresses) if test.until_eof => pass_on(test, &addresses),
+        _ => run_with_server(test),
+    };
+    result.unwrap_or_else(|error| failure::exit(Err(error)))
+}
+
+fn own_program() -> Result<PathBuf, Failure> {
+    std::env::current_exe().map_err(|error| Failure::Failed(format!("cannot find this program: {error}")))
+}
+
+/// A test that starts its server through a package gets that of the sweep in which it runs.
+fn pass_on(test: &Test, addresses: &str) -> Result<ExitCode, Failure> {
+    for setting in &test.settings {
+        failure::say(&format!(
+            "this test uses the server of the sweep; give --set {setting} to the sweep too"
+        ));
+    }
+    output::print(&format!("milepost ready {addresses}\n"))?;
+    // An error ends the input too.
+    let _ = io::copy(&mut io::stdin(), &mut io::sink());
+    Ok(exit_code::SUCCESS)
 }
 
 impl From<milepost_testing::Error> for Failure {
@@ -89,15 +126,12 @@ fn run_with_server(test: &Test) -> Result<ExitCode, Failure> {
     // The command may still need the server after a signal.
     let signals = Signals::new([SIGINT, SIGTERM, SIGHUP])
         .map_err(|error| Failure::Failed(format!("cannot handle signals: {error}")))?;
-    super::serve::log_warnings();
     let folder = test.keep.then(|| tempfile::Builder::new().prefix("milepost-test-").tempdir()).transpose();
     let folder =
         folder.map_err(|error| Failure::Failed(format!("cannot create a temporary folder: {error}")))?;
     let server = Server::start_with(Options {
-        settings: test.settings.clone(),
-        port: test.port,
-        control_port: test.control_port,
         folder: folder.as_ref().map(|folder| folder.path().join("data")),
+        ..test.options()
     })?;
     if let Some(folder) = folder {
         failure::say(&format!("the folder is {}", folder.keep().display()));
@@ -106,26 +140,31 @@ fn run_with_server(test: &Test) -> Result<ExitCode, Failure> {
         serve(test, &server, signals)?;
         exit_code::SUCCESS
     } else {
-        let child = spawn(&test.command, &server);
+        let child = as_child(&own_program()?, &test.command).envs(server.variables()).spawn();
         let child = child.map_err(|error| Failure::Failed(format!("cannot start a process: {error}")))?;
         code_of(wait(child, signals)?)
     };
     if !test.verdict {
         return Ok(code);
     }
-    let verdict = server.verdict(Question::default())?;
+    // A question that has waited gives the consumers no more time to commit.
+    let verdict = server.verdict(Question::default().wait(Duration::from_millis(1)))?;
     // Standard output belongs to the command. An error means that nobody reads standard error.
     let _ = writeln!(io::stderr(), "{}", crate::visible::visible_lines(&verdict.to_string()));
     Ok(if code == exit_code::SUCCESS && !verdict.passed { exit_code::verdict_failed() } else { code })
 }
 
-/// Announces the server, and waits for the end.
-fn serve(test: &Test, server: &Server, mut signals: Signals) -> Result<(), Failure> {
+fn announce(server: &Server) -> Result<(), Failure> {
     output::print(&format!(
         "milepost ready listen={} control={}\n",
         server.bootstrap_servers(),
         server.control_url()
-    ))?;
+    ))
+}
+
+/// Announces the server, and waits for the end.
+fn serve(test: &Test, server: &Server, mut signals: Signals) -> Result<(), Failure> {
+    announce(server)?;
     if test.until_eof {
         let handle = signals.handle();
         thread::spawn(move || {
@@ -139,13 +178,10 @@ fn serve(test: &Test, server: &Server, mut signals: Signals) -> Result<(), Failu
 }
 
 /// Only a process itself can ask to end with its parent, so the child begins as this program.
-fn spawn(command: &[OsString], server: &Server) -> io::Result<Child> {
-    Command::new(std::env::current_exe()?)
-        .args(["test", "--child-of", &std::process::id().to_string(), "--"])
-        .args(command)
-        .envs(VARIABLES.map(|name| (name, server.bootstrap_servers())))
-        .env(CONTROL_VARIABLE, server.control_url())
-        .spawn()
+fn as_child(program: &Path, command: &[OsString]) -> Command {
+    let mut child = Command::new(program);
+    child.args(["test", "--child-of", &std::process::id().to_string(), "--"]).args(command);
+    child
 }
 
 /// Returns only if the command cannot run. On Linux, it gets SIGTERM if the parent is killed.

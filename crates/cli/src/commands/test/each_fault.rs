@@ -1,0 +1,125 @@
+//! `milepost test --each-fault`: the sweep of `milepost-testing` for a command, or for a test of the packages.
+//!
+//! The packages add `--until-eof`. For each run they get the usual ready line, and answer with a line of JSON: null, or the text of the
+//! test's failure. The last line is the report. So the scenarios, their order and the table exist only once.
+
+use std::ffi::OsString;
+use std::io;
+use std::os::unix::process::CommandExt as _;
+use std::path::Path;
+use std::process::{Command, ExitCode};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use clap::Args;
+use milepost_testing::{Kind, Question, Report, Scenario, Server, Sweep};
+use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
+
+use super::{Test, announce, as_child};
+use crate::cluster_flags::Format;
+use crate::failure::Failure;
+use crate::{exit_code, output, quote};
+
+const HEADING: &str = "Options of --each-fault";
+
+#[derive(Debug, Args)]
+#[command(next_help_heading = HEADING)]
+pub(super) struct Flags {
+    /// Run the consumer with this shell command, and also kill it
+    ///
+    /// COMMAND then only has to write the records. The consumer starts when a topic exists, starts again if it ends, and gets SIGTERM
+    /// when the verdict is finished.
+    #[arg(long, value_name = "SHELL_COMMAND", requires = "each_fault")]
+    consumer: Option<String>,
+    /// Run only these scenarios, such as slow-record
+    ///
+    /// The variable MILEPOST_SCENARIO overrides this flag. With one scenario, the output of the commands goes to standard error.
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', requires = "each_fault")]
+    scenario: Vec<Scenario>,
+    /// Number of runs at the same time [default: 1]
+    #[arg(long, value_name = "COUNT", requires = "each_fault", conflicts_with = "until_eof")]
+    jobs: Option<std::num::NonZeroUsize>,
+    /// Disturb and judge only this group
+    #[arg(long, requires = "each_fault")]
+    group: Option<String>,
+    /// Pass despite these findings, such as began_at_end
+    #[arg(long, value_name = "KINDS", value_delimiter = ',', value_parser = kind, requires = "each_fault")]
+    allow: Vec<Kind>,
+    /// Fail for these findings too, such as processed_twice
+    #[arg(long, value_name = "KINDS", value_delimiter = ',', value_parser = kind, requires = "each_fault")]
+    forbid: Vec<Kind>,
+    /// Output format [default: text]
+    #[arg(long, value_enum, requires = "each_fault", conflicts_with = "until_eof")]
+    format: Option<Format>,
+    /// The shell command that starts the test of a package.
+    #[arg(long, hide = true, requires = "each_fault")]
+    repeat_with: Option<String>,
+}
+
+fn kind(name: &str) -> Result<Kind, serde_json::Error> {
+    serde_json::from_value(name.into())
+}
+
+/// A signal to the process group also reaches what the command has started.
+fn in_own_group(program: &Path, command: &[OsString]) -> Command {
+    let mut command = as_child(program, command);
+    command.process_group(0);
+    command
+}
+
+pub(super) fn run(test: &Test, program: &Path) -> Result<ExitCode, Failure> {
+    if test.command.is_empty() && !test.until_eof {
+        return Err(Failure::Usage("--each-fault has no test to run; add it after --".to_owned()));
+    }
+    let stop = Arc::new(AtomicBool::new(false));
+    for signal in [SIGINT, SIGTERM, SIGHUP] {
+        signal_hook::flag::register(signal, Arc::clone(&stop))
+            .map_err(|error| Failure::Failed(format!("cannot handle signals: {error}")))?;
+    }
+    let flags = &test.sweep;
+    let typed = || {
+        let words = std::env::args_os().map(|word| quote::quoted(&word.to_string_lossy()));
+        words.collect::<Vec<_>>().join(" ")
+    };
+    let (allow, forbid) = (flags.allow.clone(), flags.forbid.clone());
+    let mut sweep = Sweep::new()
+        .options(test.options())
+        .question(Question { group: flags.group.clone(), wait_ms: 0, allow, forbid })
+        .scenarios(flags.scenario.iter().copied())
+        .jobs(flags.jobs.map_or(1, Into::into))
+        .repeat_with(&flags.repeat_with.clone().unwrap_or_else(typed))
+        .stop_at(Arc::clone(&stop));
+    if let Some(line) = &flags.consumer {
+        let (program, shell) = (program.to_owned(), ["sh", "-c", line].map(OsString::from));
+        sweep = sweep.consumer(move || in_own_group(&program, &shell));
+    }
+    let result = if test.until_eof {
+        sweep.run(|server| run_in_package(server, &stop))
+    } else {
+        sweep.run_command(|| in_own_group(program, &test.command))
+    };
+    if stop.load(Ordering::Relaxed) {
+        return Ok(exit_code::stopped());
+    }
+    print(&result?, test)
+}
+
+fn run_in_package(server: &Server, stop: &AtomicBool) -> Result<(), Box<dyn std::error::Error>> {
+    let mut line = String::new();
+    if announce(server).is_err() || !io::stdin().read_line(&mut line).is_ok_and(|count| count > 0) {
+        stop.store(true, Ordering::Relaxed);
+        return Err("the process of the test has ended".into());
+    }
+    serde_json::from_str::<Option<String>>(&line)?.map_or(Ok(()), |failure| Err(failure.into()))
+}
+
+fn print(report: &Report, test: &Test) -> Result<ExitCode, Failure> {
+    match test.sweep.format {
+        _ if test.until_eof => output::print_line(report),
+        Some(Format::Json) => output::print_json(report),
+        Some(Format::Text) | None => {
+            output::print(&format!("{}\n", crate::visible::visible_lines(&report.text)))
+        }
+    }?;
+    Ok(if report.passed { exit_code::SUCCESS } else { exit_code::verdict_failed() })
+}

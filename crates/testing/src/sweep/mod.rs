@@ -1,0 +1,253 @@
+//! Runs a test once under each scenario. The server plays a scenario (`stage/play.rs`); this module starts the servers, the test and the
+//! consumer, and `report` makes the table.
+
+mod process;
+mod report;
+mod scenario;
+mod supervise;
+
+use std::any::Any;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::process::Command;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Instant;
+use std::{env, fmt, thread};
+
+use crate::command::{self, Reply};
+use crate::{Error, Options, Question, Server};
+use process::Output;
+use report::{FAILS_ANYWAY, Results};
+pub use report::{Judgement, Report, Run, Status};
+pub use scenario::Scenario;
+pub(crate) use scenario::{Facts, Outcome, Progress};
+use supervise::{Failure, Supervisor};
+
+/// The scenarios to run instead of all, with commas between them.
+const SCENARIO_VARIABLE: &str = "MILEPOST_SCENARIO";
+/// Tells `milepost test --until-eof` in a process of the sweep to pass on the server of the sweep.
+const SERVER_VARIABLE: &str = "MILEPOST_SWEEP_SERVER";
+
+type Test<'a> = &'a (dyn Fn(&Supervisor<'_>) -> Result<Failure, Error> + Sync);
+
+/// Runs a test once under each [`Scenario`], each time with a new server, and names the [mistakes](crate::Mistake) of its consumer.
+///
+/// The test causes no faults. It writes some dozens of records, runs its consumer until the [verdict](Server::verdict) is finished,
+/// and [reports](Server::processed) each record.
+///
+/// ```
+/// use milepost_testing::{Status, Sweep};
+///
+/// let report = Sweep::new().run(|server| {
+///     println!("produce to {}, and consume", server.bootstrap_servers());
+///     Ok(())
+/// })?;
+/// assert!(!report.passed, "nobody has consumed anything: {report}");
+/// assert!(report.mistakes.iter().all(|row| row.status == Status::NotJudged));
+/// # Ok::<(), milepost_testing::Error>(())
+/// ```
+#[derive(Default)]
+#[must_use]
+pub struct Sweep {
+    options: Options,
+    question: Question,
+    scenarios: Vec<Scenario>,
+    jobs: usize,
+    consumer: Option<Box<dyn Fn() -> Command + Send + Sync>>,
+    repeat: Option<String>,
+    stop: Arc<AtomicBool>,
+}
+
+impl fmt::Debug for Sweep {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut fields = f.debug_struct("Sweep");
+        fields.field("options", &self.options).field("question", &self.question);
+        fields.field("scenarios", &self.scenarios).field("jobs", &self.jobs).finish_non_exhaustive()
+    }
+}
+
+impl Sweep {
+    /// All scenarios, one after the other, with default servers.
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// The options of each server. They must have no folder.
+    pub fn options(self, options: Options) -> Self {
+        Self { options, ..self }
+    }
+
+    /// The group to disturb and judge, and the findings to allow or forbid. By default, the scenario hits the first group that commits
+    /// or reports, and the verdict covers all.
+    pub fn question(self, question: Question) -> Self {
+        Self { question, ..self }
+    }
+
+    /// Runs only these scenarios. The environment variable `MILEPOST_SCENARIO` overrides them.
+    pub fn scenarios(self, scenarios: impl IntoIterator<Item = Scenario>) -> Self {
+        Self { scenarios: scenarios.into_iter().collect(), ..self }
+    }
+
+    /// Lets this many runs go at the same time, after the one without a fault. They must share no files, ports or tables.
+    pub fn jobs(self, jobs: usize) -> Self {
+        Self { jobs, ..self }
+    }
+
+    /// Runs the consumer as a process, so that [`Scenario::Kill`] can kill it. The test then only has to write the records.
+    ///
+    /// The process starts when a topic exists, with the [variables](Server::variables) of the server. It starts again if it ends, and
+    /// gets SIGTERM when the verdict is finished. If it leads a process group, signals go to the group.
+    pub fn consumer(self, command: impl Fn() -> Command + Send + Sync + 'static) -> Self {
+        Self { consumer: Some(Box::new(command)), ..self }
+    }
+
+    /// The shell command that starts this sweep, for the lines that repeat a failure. The default is `cargo test` with the name of
+    /// the thread.
+    pub fn repeat_with(self, command: &str) -> Self {
+        Self { repeat: Some(command.to_owned()), ..self }
+    }
+
+    /// Ends the processes of the sweep, and starts no more runs, when this flag is set.
+    pub fn stop_at(self, stop: Arc<AtomicBool>) -> Self {
+        Self { stop, ..self }
+    }
+
+    /// Runs the test. An error or a panic of the test fails its run. A report that does not pass is not an error.
+    ///
+    /// # Errors
+    /// An option or `MILEPOST_SCENARIO` is invalid, a server or the consumer cannot start, or the sweep was [stopped](Sweep::stop_at).
+    pub fn run(
+        &self,
+        test: impl Fn(&Server) -> Result<(), Box<dyn std::error::Error>> + Sync,
+    ) -> Result<Report, Error> {
+        self.sweep(&|supervisor| {
+            Ok(match catch_unwind(AssertUnwindSafe(|| test(supervisor.server))) {
+                Ok(result) => result.err().map(|error| format!("the test failed: {error}")),
+                Err(panic) => Some(format!("the test panicked: {}", message_of(&*panic))),
+            })
+        })
+    }
+
+    /// Runs a process as the test, with the [variables](Server::variables) of the server. It fails unless it exits with 0.
+    ///
+    /// The report has the last output of a process that fails. With a single scenario, all output goes to standard error instead.
+    ///
+    /// # Errors
+    /// As for [`Sweep::run`], or the process cannot start.
+    pub fn run_command(&self, command: impl Fn() -> Command + Sync) -> Result<Report, Error> {
+        self.sweep(&|supervisor| supervisor.run_test(command()))
+    }
+
+    fn selected(&self) -> Result<Vec<Scenario>, Error> {
+        let mut named = match env::var(SCENARIO_VARIABLE) {
+            Ok(names) if !names.is_empty() => names.split(',').map(str::parse).collect::<Result<_, _>>()?,
+            _ => self.scenarios.clone(),
+        };
+        if named.contains(&Scenario::Kill) && self.consumer.is_none() {
+            return Err(Error::invalid(
+                "the scenario kill needs a process to kill; name the command of the consumer",
+            ));
+        }
+        if self.options.folder.is_some() {
+            return Err(Error::invalid("each run of a sweep has its own data; leave the folder out"));
+        }
+        if self.jobs > 1 && (self.options.port, self.options.control_port) != (0, 0) {
+            return Err(Error::Invalid(format!(
+                "{} jobs cannot share a port; use one job or free ports",
+                self.jobs
+            )));
+        }
+        if named.is_empty() {
+            named.extend(
+                Scenario::ALL.into_iter().filter(|one| *one != Scenario::Kill || self.consumer.is_some()),
+            );
+        }
+        named.sort_unstable();
+        named.dedup();
+        Ok(named)
+    }
+
+    fn sweep(&self, test: Test<'_>) -> Result<Report, Error> {
+        let mut scenarios = self.selected()?;
+        let output = if scenarios.len() == 1 { Output::Shown } else { Output::Kept };
+        let own_name = || {
+            format!(
+                "cargo test {}",
+                thread::current().name().filter(|name| *name != "main").unwrap_or_default()
+            )
+        };
+        let repeat = self.repeat.clone().unwrap_or_else(own_name);
+        let run = |scenario| self.run_one(scenario, test, output, repeat.trim_end());
+        let mut results = Results::default();
+        if scenarios.first() == Some(&Scenario::NoFault) {
+            let (first, facts) = run(scenarios.remove(0))?;
+            // The other runs would wait as long, and show nothing more.
+            let is_useless = !first.is_complete();
+            scenarios.retain(|&scenario| {
+                let why = is_useless.then(|| FAILS_ANYWAY.to_owned());
+                let why = why.or_else(|| facts.obstacle(scenario));
+                why.map(|why| results.skipped.push((scenario, why))).is_none()
+            });
+            (results.runs, results.facts) = (vec![first], Some(facts));
+        }
+        let next = AtomicUsize::new(0);
+        let work = || -> Result<Vec<Run>, Error> {
+            let mine = std::iter::from_fn(|| scenarios.get(next.fetch_add(1, Ordering::Relaxed)));
+            mine.map(|scenario| Ok(run(*scenario)?.0)).collect()
+        };
+        let done = thread::scope(|scope| {
+            let others: Vec<_> = (1..self.jobs.min(scenarios.len())).map(|_| scope.spawn(work)).collect();
+            let joined =
+                others.into_iter().map(|other| other.join().expect("a run catches the panics of its test"));
+            [work()].into_iter().chain(joined).collect::<Result<Vec<_>, _>>()
+        });
+        results.runs.extend(done?.into_iter().flatten());
+        Ok(results.report())
+    }
+
+    fn run_one(
+        &self,
+        scenario: Scenario,
+        test: Test<'_>,
+        output: Output,
+        repeat: &str,
+    ) -> Result<(Run, Facts), Error> {
+        let go_on = || {
+            if self.stop.load(Ordering::Relaxed) {
+                Err(Error::failed("the sweep was stopped"))
+            } else {
+                Ok(())
+            }
+        };
+        go_on()?;
+        let begun = Instant::now();
+        let server = Server::start_with(self.options.clone())?;
+        server.call(command::Command::Play(scenario, self.question.clone()))?;
+        let supervisor = Supervisor { server: &server, output, stop: &self.stop };
+        let has_passed = OnceLock::new();
+        let error = thread::scope(|scope| {
+            let (supervisor, has_passed) = (&supervisor, &has_passed);
+            let consumer = self.consumer.as_ref().map(|command| {
+                scope.spawn(move || supervisor.run_consumer(command, &|| has_passed.get().copied()))
+            });
+            let tested = test(supervisor);
+            has_passed.get_or_init(|| tested == Ok(None));
+            let consumed =
+                consumer.map(|thread| thread.join().map_err(|panic| Error::failed(message_of(&*panic)))?);
+            Ok::<_, Error>(consumed.transpose()?.flatten().or(tested?))
+        })?;
+        go_on()?;
+        let Reply::Outcome(mut outcome) = server.call(command::Command::Outcome)? else {
+            unreachable!("the server answers with the outcome")
+        };
+        outcome.is_asked |= self.consumer.is_some();
+        let (facts, repeat) = (outcome.facts, format!("{SCENARIO_VARIABLE}={scenario} {repeat}"));
+        let duration_ms = u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX);
+        Ok((Run { repeat, duration_ms, ..Run::of(scenario, outcome, error) }, facts))
+    }
+}
+
+fn message_of(panic: &(dyn Any + Send)) -> &str {
+    let owned = panic.downcast_ref::<String>().map(String::as_str);
+    owned.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or_default()
+}

@@ -1,0 +1,76 @@
+//! The seven mistakes by which consumers lose or repeat records.
+
+use serde::Serialize;
+
+/// A well-known mistake in the code of a consumer. `docs/mistakes.md` shows each with its repair.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Mistake {
+    /// It commits the last processed offset instead of the next one.
+    OneTooLow = 1,
+    /// It commits a record before it has processed it.
+    CommitBeforeWork,
+    /// It commits the highest finished offset while earlier records are still in work.
+    HighestFinished,
+    /// It retries an older commit after a newer one.
+    StaleRetry,
+    /// It commits, or retries a commit, after it has lost the partition.
+    CommitAfterLoss,
+    /// It works longer than `max.poll.interval.ms` between two polls.
+    SlowPoll,
+    /// It begins at the latest offset if its group has none.
+    StartAtLatest,
+}
+
+impl Mistake {
+    pub(crate) const ALL: [Self; 7] = [
+        Self::OneTooLow,
+        Self::CommitBeforeWork,
+        Self::HighestFinished,
+        Self::StaleRetry,
+        Self::CommitAfterLoss,
+        Self::SlowPoll,
+        Self::StartAtLatest,
+    ];
+
+    /// Its number in the documentation, from 1.
+    #[must_use]
+    pub fn number(self) -> u8 {
+        self as u8
+    }
+
+    /// What the consumer does, in a few words.
+    #[must_use]
+    pub fn title(self) -> &'static str {
+        match self {
+            Self::OneTooLow => "commits one too low",
+            Self::CommitBeforeWork => "commits before the work",
+            Self::HighestFinished => "commits the highest finished offset",
+            Self::StaleRetry => "retries an older commit",
+            Self::CommitAfterLoss => "commits after losing the partition",
+            Self::SlowPoll => "works longer than max.poll.interval.ms",
+            Self::StartAtLatest => "starts at the latest offset",
+        }
+    }
+
+    /// What to change.
+    #[must_use]
+    pub fn remedy(self) -> &'static str {
+        match self {
+            Self::OneTooLow => "commit the offset of the last processed record plus one",
+            Self::CommitBeforeWork => "commit after the work, or a crash loses records",
+            Self::HighestFinished => "commit only up to the first unfinished record, or a crash loses it",
+            Self::StaleRetry => "retry a commit only if no newer one was sent",
+            Self::CommitAfterLoss => {
+                "drop the offsets, retries and unfinished work of a partition when it is revoked or lost"
+            }
+            Self::SlowPoll => {
+                "take fewer records from each poll, or pause the partitions and poll during the work"
+            }
+            Self::StartAtLatest => {
+                "set auto.offset.reset=earliest, or an expiry of the offsets loses records"
+            }
+        }
+    }
+}

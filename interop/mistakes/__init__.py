@@ -1,0 +1,1 @@
+"""Faulty and correct consumers, and the one test that tells them apart."""

@@ -1,0 +1,231 @@
+"""Consumers of the topic `orders`: each of the seven mistakes with its repair, and correct ones in six styles.
+
+`billing.py` is the one test for all of them, and `docs/mistakes.md` quotes this file.
+"""
+
+from collections import defaultdict, deque
+from collections.abc import Callable, Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import closing, contextmanager, suppress
+from dataclasses import dataclass
+from typing import Any
+
+from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
+
+Work = deque[tuple[Message, Future[None]]]
+
+
+@dataclass
+class Test:
+    """What a consumer gets from the test."""
+
+    settings: dict[str, Any]
+    #: Does the work for the record with this partition and offset.
+    work: Callable[[int, int], None]
+    should_stop: Callable[[], bool]
+
+    def bill(self, order: Message) -> None:
+        self.work(order.partition(), order.offset())
+
+
+@contextmanager
+def subscribed(test: Test, own: dict[str, Any] | None = None, forget: dict[int, Any] | None = None) -> Iterator[Consumer]:
+    """`forget` has the state of each partition, which ends with its assignment."""
+
+    def on_revoke(_: Consumer, partitions: list[TopicPartition]) -> None:
+        for one in partitions:
+            (forget or {}).pop(one.partition, None)
+
+    usual = {"group.id": "billing", "auto.offset.reset": "earliest", "enable.auto.commit": False}
+    settings = {**usual, **test.settings, **(own or {})}
+    with closing(Consumer({name: value for name, value in settings.items() if value is not None})) as consumer:
+        consumer.subscribe(["orders"], on_revoke=on_revoke)
+        yield consumer
+
+
+def polls(test: Test, consumer: Consumer, count: int = 1) -> Iterator[list[Message]]:
+    while not test.should_stop():
+        yield [order for order in consumer.consume(count, 0.1) if not order.error()]
+
+
+def orders(test: Test, consumer: Consumer) -> Iterator[Message]:
+    for batch in polls(test, consumer):
+        yield from batch
+
+
+def commit(consumer: Consumer, partition: int, offset: int) -> bool:
+    """If a commit fails, a later one covers its records, or the next owner reads them again."""
+    try:
+        results = consumer.commit(offsets=[TopicPartition("orders", partition, offset)], asynchronous=False)
+    except KafkaException:
+        return False
+    return not results[0].error
+
+
+def one_too_low(test: Test) -> None:
+    with subscribed(test) as consumer:
+        for order in orders(test, consumer):
+            test.bill(order)
+            commit(consumer, order.partition(), order.offset())
+
+
+def synchronous(test: Test, own: dict[str, Any] | None = None) -> None:
+    with subscribed(test, own) as consumer:
+        for order in orders(test, consumer):
+            test.bill(order)
+            commit(consumer, order.partition(), order.offset() + 1)
+
+
+def commit_before_work(test: Test) -> None:
+    with subscribed(test) as consumer:
+        for order in orders(test, consumer):
+            commit(consumer, order.partition(), order.offset() + 1)
+            test.bill(order)
+
+
+def in_parallel(test: Test, position_of: Callable[[Work], int | None]) -> None:
+    work: dict[int, Work] = defaultdict(deque)
+    committed: dict[int, int] = defaultdict(int)
+    with ThreadPoolExecutor(4) as workers, subscribed(test, forget=work) as consumer:
+        for batch in polls(test, consumer, count=100):
+            for order in batch:
+                if not work[order.partition()]:
+                    committed[order.partition()] = order.offset()
+                work[order.partition()].append((order, workers.submit(test.bill, order)))
+            for partition, waiting in work.items():
+                position = position_of(waiting)
+                if position is not None and position > committed[partition]:
+                    committed[partition] = position
+                    commit(consumer, partition, position)
+
+
+def after_highest_finished(waiting: Work) -> int | None:
+    finished = [order.offset() for order, result in waiting if result.done()]
+    return max(finished) + 1 if finished else None
+
+
+def at_first_unfinished(waiting: Work) -> int | None:
+    position = None
+    while waiting and waiting[0][1].done():
+        order, result = waiting.popleft()
+        result.result()
+        position = order.offset() + 1
+    return position
+
+
+def with_retries(test: Test, may_retry: Callable[[TopicPartition, dict[int, int]], bool]) -> None:
+    sent: dict[int, int] = {}
+
+    def on_commit(error: KafkaError | None, offsets: list[TopicPartition]) -> None:
+        for failed in offsets:
+            if (error or failed.error) and may_retry(failed, sent):
+                consumer.commit(offsets=[TopicPartition("orders", failed.partition, failed.offset)], asynchronous=True)
+
+    with subscribed(test, {"on_commit": on_commit}, forget=sent) as consumer:
+        for order in orders(test, consumer):
+            test.bill(order)
+            sent[order.partition()] = order.offset() + 1
+            consumer.commit(order, asynchronous=True)
+        sent.clear()
+
+
+def while_assigned(failed: TopicPartition, sent: dict[int, int]) -> bool:
+    return failed.partition in sent
+
+
+def while_newest(failed: TopicPartition, sent: dict[int, int]) -> bool:
+    return bool(sent.get(failed.partition) == failed.offset)
+
+
+def commit_until_stored(test: Test, consumer: Consumer, pending: dict[int, int]) -> None:
+    for batch in polls(test, consumer):
+        for order in batch:
+            test.bill(order)
+            pending[order.partition()] = order.offset() + 1
+        for partition, offset in list(pending.items()):
+            if commit(consumer, partition, offset):
+                del pending[partition]
+
+
+def commit_after_loss(test: Test) -> None:
+    pending: dict[int, int] = {}
+    with subscribed(test) as consumer:
+        commit_until_stored(test, consumer, pending)
+
+
+def forget_after_loss(test: Test) -> None:
+    pending: dict[int, int] = {}
+    with subscribed(test, forget=pending) as consumer:
+        commit_until_stored(test, consumer, pending)
+
+
+def in_batches(test: Test, count: int) -> None:
+    with subscribed(test) as consumer:
+        for batch in polls(test, consumer, count):
+            for order in batch:
+                test.bill(order)
+            for partition, last in {order.partition(): order.offset() for order in batch}.items():
+                commit(consumer, partition, last + 1)
+
+
+def never_commits(test: Test) -> None:
+    with subscribed(test) as consumer:
+        for order in orders(test, consumer):
+            test.bill(order)
+
+
+def asynchronous(test: Test) -> None:
+    with subscribed(test) as consumer:
+        for order in orders(test, consumer):
+            test.bill(order)
+            consumer.commit(order, asynchronous=True)
+
+
+def stored_offsets(test: Test) -> None:
+    own = {"enable.auto.commit": True, "enable.auto.offset.store": False, "auto.commit.interval.ms": 100}
+    with subscribed(test, own) as consumer:
+        for order in orders(test, consumer):
+            test.bill(order)
+            # It fails if the partition has been lost.
+            with suppress(KafkaException):
+                consumer.store_offsets(order)
+
+
+def automatic(test: Test) -> None:
+    """With kafka-python, which commits only within a poll. librdkafka would commit during the work: mistake 2."""
+    from kafka import KafkaConsumer
+
+    settings = {name.replace(".", "_"): value for name, value in test.settings.items() if name != "fetch.wait.max.ms"}
+    own = {"group_id": "billing", "auto_offset_reset": "earliest", "auto_commit_interval_ms": 100, "max_poll_records": 5}
+    with closing(KafkaConsumer("orders", **own, **settings)) as consumer:
+        while not test.should_stop():
+            for batch in consumer.poll(100).values():
+                for order in batch:
+                    test.work(order.partition, order.offset)
+
+
+CONSUMERS: dict[str, Callable[[Test], None]] = {
+    "faulty-1": one_too_low,
+    "repaired-1": synchronous,
+    "faulty-2": commit_before_work,
+    "repaired-2": synchronous,
+    "faulty-3": lambda test: in_parallel(test, after_highest_finished),
+    "repaired-3": lambda test: in_parallel(test, at_first_unfinished),
+    "faulty-4": lambda test: with_retries(test, while_assigned),
+    "repaired-4": lambda test: with_retries(test, while_newest),
+    "faulty-5": commit_after_loss,
+    "repaired-5": forget_after_loss,
+    "faulty-6": lambda test: in_batches(test, count=500),
+    "repaired-6": lambda test: in_batches(test, count=5),
+    "faulty-7": lambda test: synchronous(test, {"auto.offset.reset": "latest"}),
+    "repaired-7": lambda test: synchronous(test, {"auto.offset.reset": "earliest"}),
+    "never-commits": never_commits,
+    "synchronous": synchronous,
+    "asynchronous": asynchronous,
+    "automatic": automatic,
+    "stored-offsets": stored_offsets,
+    "cooperative": lambda test: synchronous(test, {"partition.assignment.strategy": "cooperative-sticky"}),
+    "consumer-protocol": lambda test: synchronous(
+        test, {"group.protocol": "consumer", "session.timeout.ms": None, "heartbeat.interval.ms": None}
+    ),
+}
