@@ -3,6 +3,8 @@
 //!
 //! Both answer the four requests of [`milepost_store`], and keep its contract as far as the service does. [`milepost_store::check`] finds
 //! out whether it does. Nothing is repeated here, because only the caller knows what an unanswered request means to him.
+//!
+//! [`PostgresAccess`] offers the same settings, logins and search for the primary to code that sends its own SQL.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -24,6 +26,7 @@ use address::Address;
 use connection::{Connection, Service, Worker};
 
 pub use address::OpenError;
+pub use postgres::{PostgresAccess, PostgresConnection, PostgresRefusal};
 
 /// A service that keeps objects, and the thread that talks to it. Both last until the last connection is dropped.
 #[derive(Clone)]

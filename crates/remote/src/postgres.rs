@@ -19,6 +19,7 @@ use crate::connection::{Answer, Service};
 use crate::limits::Limits;
 use crate::reasons::failed;
 
+mod access;
 mod encryption;
 mod host;
 mod login;
@@ -29,7 +30,9 @@ mod session;
 mod settings;
 mod table;
 
+pub use access::{PostgresAccess, PostgresConnection};
 use login::Login;
+pub use login::PostgresRefusal;
 use search::{Primary, Search};
 use session::Session;
 use table::Known;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use milepost_store::Failure;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use tokio_postgres::config::SslMode;
+use tokio_postgres::error::SqlState;
 use tokio_postgres::tls::MakeTlsConnect;
 use tokio_postgres::{Client, Config, Connection, Error, Socket};
 use tokio_postgres_rustls::MakeRustlsConnect;
@@ -20,6 +21,21 @@ const SEPARATORS: &AsciiSet = &CONTROLS.add(b' ').add(b'%').add(b',').add(b'/').
 /// The side of a connection that moves its bytes.
 pub(super) type Driver = Connection<Socket, <MakeRustlsConnect as MakeTlsConnect<Socket>>::Stream>;
 
+/// Why there is no connection.
+#[derive(Debug)]
+pub struct PostgresRefusal {
+    /// The reason of each attempt. It never contains a password.
+    pub reason: String,
+    /// The code of the last error that a server sent.
+    pub code: Option<SqlState>,
+}
+
+impl From<Failure> for PostgresRefusal {
+    fn from(failure: Failure) -> Self {
+        Self { reason: failure.reason, code: None }
+    }
+}
+
 /// Everything that a connection needs.
 pub(super) struct Login {
     pub(super) hosts: Vec<Host>,
@@ -32,11 +48,13 @@ pub(super) struct Login {
     pub(super) password_file: Option<PathBuf>,
     /// `connect_timeout`.
     pub(super) timeout: Option<Duration>,
+    /// Whether a server with `fsync=off` is refused.
+    pub(super) needs_fsync: bool,
 }
 
 impl Login {
-    pub(super) async fn connect(&self, host: &Host) -> Result<(Client, Driver), Failure> {
-        let (mut config, mut reasons) = (self.config.clone(), Vec::new());
+    pub(super) async fn connect(&self, host: &Host) -> Result<(Client, Driver), PostgresRefusal> {
+        let (mut config, mut reasons, mut code) = (self.config.clone(), Vec::new(), None);
         config.host(&host.name).port(host.port);
         if let Some(address) = host.address {
             config.hostaddr(address);
@@ -51,12 +69,18 @@ impl Login {
         for mode in if host.is_socket() { &[SslMode::Disable] } else { self.modes } {
             match config.ssl_mode(*mode).connect(self.tls.clone()).await {
                 Ok(connected) => return Ok(connected),
-                Err(error) => reasons.push(failure(&error).reason),
+                Err(error) => {
+                    let reason = failure(&error).reason;
+                    // The library has no code for a server that asks for a password in vain.
+                    let missing = reason.ends_with("password missing").then_some(SqlState::INVALID_PASSWORD);
+                    code = error.code().cloned().or(missing).or(code);
+                    reasons.push(reason);
+                }
             }
         }
         reasons.dedup();
         reasons.extend(password.and_then(Result::err));
-        Err(failed(reasons.join(", and ")))
+        Err(PostgresRefusal { reason: reasons.join(", and "), code })
     }
 
     fn user_and_database(&self) -> (&str, &str) {

@@ -67,7 +67,8 @@ impl Session {
         let (client, connection) = match login.timeout {
             Some(limit) => timeout(limit, login.connect(host)).await.map_err(|_| late(limit))?,
             None => limits.within(0, login.connect(host)).await?,
-        }?;
+        }
+        .map_err(|refusal| failed(refusal.reason))?;
         let warning = Arc::default();
         let mut session = Self {
             host: host.clone(),
@@ -82,8 +83,8 @@ impl Session {
         };
         let settings = session.within(0, session.client.query_one(SET_UP, &[])).await?;
         session.started = settings.try_get("started").map_err(|error| failure(&error))?;
-        let is_durable = settings.try_get("is_durable").map_err(|error| failure(&error))?;
-        if is_durable { Ok(session) } else { Err(failed(NOT_DURABLE)) }
+        let is_durable: bool = settings.try_get("is_durable").map_err(|error| failure(&error))?;
+        if is_durable || !login.needs_fsync { Ok(session) } else { Err(failed(NOT_DURABLE)) }
     }
 
     /// The timeline of the server; `None` if it refuses to tell, as some services with a storage of their own do.
@@ -244,7 +245,7 @@ impl Drop for Session {
 }
 
 /// Ends a late request. Otherwise it would go on for as long as a standby is away, and keep a connection of the server.
-async fn cancel(client: &Client, tls: &MakeRustlsConnect) {
+pub(super) async fn cancel(client: &Client, tls: &MakeRustlsConnect) {
     // If this fails too, the server is away, and ends the request when it finds the connection closed.
     let _ = timeout(CANCEL_TIME_MAX, client.cancel_token().cancel_query(tls.clone())).await;
 }

@@ -42,7 +42,15 @@ pub(super) fn read(address: &str, variables: &BTreeMap<String, String>) -> Resul
     config.application_name(name.as_deref().unwrap_or("milepost"));
     config.target_session_attrs(TargetSessionAttrs::ReadWrite);
     let password_file = file.filter(|_| config.get_password().is_none());
-    Ok(Login { hosts, config, modes, tls: MakeRustlsConnect::new(tls), password_file, timeout })
+    Ok(Login {
+        hosts,
+        config,
+        modes,
+        tls: MakeRustlsConnect::new(tls),
+        password_file,
+        timeout,
+        needs_fsync: true,
+    })
 }
 
 fn hosts(parameters: &mut Parameters) -> Result<Vec<Host>, OpenError> {
