@@ -70,7 +70,13 @@ impl Address {
         for option in query.split('&').filter(|option| !option.is_empty()) {
             let (name, value) =
                 option.split_once('=').ok_or_else(|| invalid("write each option as NAME=VALUE"))?;
-            options.insert(decoded(name)?, decoded(value)?);
+            let value = decoded(value)?;
+            if value.rsplit_once('@').is_some_and(|(login, _)| login.contains(':')) {
+                return Err(invalid(
+                    "an option has a password; use a profile, or the system's usual variable",
+                ));
+            }
+            options.insert(decoded(name)?, value);
         }
         Ok(Self {
             scheme: scheme.to_ascii_lowercase(),
@@ -233,6 +239,7 @@ mod tests {
             "postgres://a:hunter2/x@db",
             "nats://a:hunter2?@h",
             "nats://h?hunter2",
+            "connect+http://h?postgres=a:hunter2@db",
         ] {
             let words = Address::parse(text).unwrap_err().words;
             assert!(!words.contains("hunter2"), "{words}");
