@@ -1,16 +1,111 @@
-//! To be replaced.
+//! The logical replication slots of PostgreSQL. A slot is a reader with one lane, the WAL.
 
-use milepost_positions::Problem;
+mod lsn;
+mod plan;
+mod requests;
+mod rules;
+mod slots;
+#[cfg(test)]
+pub(crate) mod tests;
 
-use crate::System;
+use milepost_positions::{Adapter, Address, Effort, Listing, Plan, Problem, Reader, Target};
+
+pub(crate) use lsn::Lsn;
+use plan::Way;
+use requests::Database;
+pub(crate) use slots::{ServerFacts, Slot};
+
+use crate::{Context, Opened, System};
+
+/// The first ones are libpq's. None of them is secret.
+const OPTIONS: &[&str] = &[
+    "sslmode",
+    "sslrootcert",
+    "sslcert",
+    "sslkey",
+    "sslnegotiation",
+    "channel_binding",
+    "gssencmode",
+    "passfile",
+    "service",
+    "host",
+    "hostaddr",
+    "port",
+    "connect_timeout",
+    "application_name",
+    "options",
+    ALIAS,
+];
+/// The option with the names by which other programs reach the same server.
+pub(crate) const ALIAS: &str = "alias";
 
 pub(crate) const SYSTEM: System = System {
     name: "postgres",
-    schemes: &["postgres"],
-    path: &[],
-    has_user: false,
-    options: &[],
-    settings: &[],
-    rules: &[],
-    open: |_, _| Err(Problem::other("not built yet")),
+    schemes: &["postgres", "postgresql"],
+    path: &["DATABASE", "SLOT"],
+    has_user: true,
+    options: OPTIONS,
+    settings: &["user", "password", "passfile", "sslmode", "sslrootcert", "sslcert", "sslkey"],
+    rules: rules::ALL,
+    open,
 };
+
+fn open(address: &Address, context: &Context) -> Opened {
+    Ok(Box::new(Postgres { address: address.clone(), database: Database::new(address, context)?, way: None }))
+}
+
+struct Postgres {
+    address: Address,
+    database: Database,
+    /// How the last plan gets to its target.
+    way: Option<Way>,
+}
+
+impl Adapter for Postgres {
+    fn read(&mut self, _: Effort) -> Result<Listing, Problem> {
+        slots::listing(&self.address, &self.database.look()?)
+    }
+
+    fn plan(&mut self, reader: &Reader, target: &Target) -> Result<Plan, Problem> {
+        let (plan, way) = plan::plan(&self.database.look()?, reader, target)?;
+        self.way = Some(way);
+        Ok(plan)
+    }
+
+    fn keep(&mut self, reader: &Reader, name: &str) -> Result<(), Problem> {
+        let copied = self.database.copy(reader.address.name(), name)?;
+        if Lsn::of_reader(reader) == Some(copied) {
+            return Ok(());
+        }
+        self.database.drop_slot(name)?;
+        Err(Problem::other(format!("a program has just moved the slot to {copied}; stop it, and try again")))
+    }
+
+    fn apply(&mut self, reader: &Reader, target: &Target, _: &Plan) -> Result<(), Problem> {
+        let slot = reader.address.name();
+        match self.way.take().ok_or_else(|| Problem::other("there is no plan"))? {
+            Way::Stay => Ok(()),
+            Way::Advance(to) => self.database.advance(slot, to),
+            Way::FromKeeper(keeper) => {
+                // Nothing brings a dropped slot back, and the keeper may have become invalid during the question.
+                let look = self.database.look()?;
+                plan::plan(&look, reader, target)?;
+                if look.slot(&reader.address).is_some() {
+                    self.database.drop_slot(slot)?;
+                }
+                self.database.copy(&keeper, slot).map(drop).map_err(|problem| {
+                    let words = format!(
+                        "the slot is dropped, but {keeper} still has its position; run this command again: {problem}"
+                    );
+                    Problem { words, ..problem }
+                })
+            }
+        }
+    }
+
+    fn release(&mut self) -> Result<(), Problem> {
+        // PostgreSQL would also drop a slot of another database.
+        self.read(Effort::Routine)?;
+        self.database.drop_slot(self.address.name())
+    }
+}

@@ -1,0 +1,155 @@
+//! The rules about connectors and their offsets topic.
+
+use milepost_positions::Listing;
+use milepost_positions::rules::{Alarm, Hit, Rule, Severity, each_lane, each_reader};
+
+use super::connectors::{Facts, Failure, json, url};
+use super::topic::TopicFacts;
+
+pub(super) const ALL: &[Rule] = &[
+    super::slots::SLOT_AHEAD_OF_READER,
+    super::slots::SLOT_MISSING,
+    TASK_FAILED,
+    ORPHANED_OFFSETS,
+    PARTITION_RENAMED,
+    NOT_COMPACTED,
+    BELOW_MIN_IN_SYNC,
+    UNDER_REPLICATED,
+    ONE_REPLICA,
+];
+
+const TASK_FAILED: Rule = Rule {
+    id: "task-failed",
+    is_loss: false,
+    why: "Connect does not restart a failed task, and its connector still says RUNNING",
+    check: |listing, _| {
+        each_reader(listing, |reader| {
+            let failures = reader.native.get::<Facts>()?.failures;
+            let Failure { task, exception } = failures.first()?;
+            let who = task.map_or_else(|| "the connector".to_owned(), |task| format!("task {task}"));
+            let what = exception.as_ref().map_or_else(String::new, |exception| format!(" with {exception}"));
+            let more = if failures.len() > 1 {
+                format!(" (one of {} failures)", failures.len())
+            } else {
+                String::new()
+            };
+            let url = url(&reader.address);
+            let fix = format!(
+                "read the trace at {url}/status, then POST {url}/restart?includeTasks=true&onlyFailed=true"
+            );
+            Some(Alarm::by_hand(Severity::Warning, format!("{who} failed{what}{more}"), fix))
+        })
+    },
+};
+
+const ORPHANED_OFFSETS: Rule = Rule {
+    id: "orphaned-offsets",
+    is_loss: false,
+    why: "a new connector with this name inherits the offsets, and skips everything before them",
+    check: |listing, _| {
+        each_reader(listing, |reader| {
+            reader.native.get::<Facts>().filter(|facts| facts.is_orphan)?;
+            let fix = format!(
+                r#"to remove them, create the connector with "initial_state": "STOPPED", then DELETE {}/offsets"#,
+                url(&reader.address)
+            );
+            Some(Alarm::by_hand(
+                Severity::Notice,
+                "the connector is deleted, but its offsets are still stored",
+                fix,
+            ))
+        })
+    },
+};
+
+const PARTITION_RENAMED: Rule = Rule {
+    id: "partition-renamed",
+    is_loss: false,
+    why: "Debezium finds its offset by topic.prefix; without one it starts afresh, and repeats or skips changes",
+    check: |listing, _| {
+        each_lane(listing, |reader, lane| {
+            let (debezium, partition) = (reader.native.get::<Facts>()?.debezium?, json(&lane.name)?);
+            let (old, new) = (debezium.other_prefix(&partition)?, debezium.topic_prefix.as_ref()?);
+            let has_started =
+                reader.lanes.iter().filter_map(|lane| json(&lane.name)).any(|other| other["server"] == **new);
+            let says = format!("the offset belongs to the prefix {old}, but topic.prefix is {new}");
+            Some(if has_started {
+                Alarm::by_hand(Severity::Notice, says, "delete it with a file that has null as its offset")
+            } else {
+                Alarm::by_hand(
+                    Severity::Warning,
+                    says,
+                    "set topic.prefix back, or write the offset for the new prefix with a file",
+                )
+            })
+        })
+    },
+};
+
+const NOT_COMPACTED: Rule = Rule {
+    id: "offsets-topic-not-compacted",
+    is_loss: false,
+    why: "with cleanup.policy=delete, the offsets of a quiet connector are deleted by age, and it starts afresh",
+    check: |listing, _| {
+        of_topic(listing, |TopicFacts { topic, cleanup_policy, .. }| {
+            let policy = cleanup_policy.as_ref().filter(|policy| *policy != "compact")?;
+            let (says, fix) = (
+                format!("{topic} has cleanup.policy={policy}"),
+                format!("set cleanup.policy=compact for {topic}"),
+            );
+            Some(Alarm::by_hand(Severity::Critical, says, fix))
+        })
+    },
+};
+
+const BELOW_MIN_IN_SYNC: Rule = Rule {
+    id: "offsets-topic-below-min-in-sync",
+    is_loss: false,
+    why: "the workers cannot store offsets there, so a restarted connector repeats its records",
+    check: |listing, _| {
+        of_topic(listing, |facts| {
+            let min = facts.min_in_sync?;
+            let says = partitions(
+                facts,
+                |_, in_sync| in_sync < min,
+                "have fewer in-sync replicas than min.insync.replicas",
+            )?;
+            Some(Alarm::by_hand(Severity::Critical, says, "start the missing brokers"))
+        })
+    },
+};
+
+const UNDER_REPLICATED: Rule = Rule {
+    id: "offsets-topic-under-replicated",
+    is_loss: false,
+    why: "until the replicas catch up, losing another broker may lose the offsets of connectors",
+    check: |listing, _| {
+        of_topic(listing, |facts| {
+            let says = partitions(facts, |all, in_sync| in_sync < all, "are under-replicated")?;
+            Some(Alarm::by_hand(Severity::Warning, says, "start the missing brokers"))
+        })
+    },
+};
+
+const ONE_REPLICA: Rule = Rule {
+    id: "offsets-topic-one-replica",
+    is_loss: false,
+    why: "with a single replica, losing one disk loses the offsets of connectors",
+    check: |listing, _| {
+        of_topic(listing, |facts| {
+            let says = partitions(facts, |all, _| all == 1 && facts.brokers > 1, "have only one replica")?;
+            Some(Alarm::by_hand(Severity::Warning, says, "add replicas with kafka-reassign-partitions"))
+        })
+    },
+};
+
+fn of_topic(listing: &Listing, check: impl Fn(&TopicFacts) -> Option<Alarm>) -> Vec<Hit> {
+    let alarm = listing.native.get::<TopicFacts>().and_then(|facts| check(&facts));
+    Vec::from_iter(alarm.map(|alarm| Hit { address: listing.address.clone(), lane: None, alarm }))
+}
+
+/// A sentence about the partitions whose numbers of replicas and of in-sync replicas are bad, if there are any.
+fn partitions(facts: &TopicFacts, is_bad: impl Fn(usize, usize) -> bool, what: &str) -> Option<String> {
+    let count = facts.replicas.iter().filter(|(all, in_sync)| is_bad(*all, *in_sync)).count();
+    (count > 0).then(|| format!("{count} of {} partitions of {} {what}", facts.replicas.len(), facts.topic))
+}

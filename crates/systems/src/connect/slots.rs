@@ -1,0 +1,209 @@
+//! The rules that compare Debezium's offsets with the slots of PostgreSQL in the same command.
+//!
+//! A worker may know a database by another name than the user does, and two servers may have slots and databases of the same names.
+//! So only equal hosts give a critical finding.
+
+use std::net::IpAddr;
+
+use milepost_positions::rules::{Alarm, Hit, Rule, Severity, Survey, each_lane, each_reader};
+use milepost_positions::{Activity, Address, Lane, Listing, Reader};
+
+use super::SYSTEM;
+use super::connectors::{Facts, json};
+use super::debezium::{Lsns, Source};
+use crate::postgres::{self, Lsn, ServerFacts, Slot};
+
+pub(super) const SLOT_AHEAD_OF_READER: Rule = Rule {
+    id: "slot-ahead-of-reader",
+    is_loss: true,
+    why: "PostgreSQL starts at the slot's position, whatever Debezium asks for; the changes in between never reach Kafka, even while the task says RUNNING",
+    check: |listing, survey| each_lane(listing, |reader, lane| ahead(reader, lane, survey)),
+};
+
+pub(super) const SLOT_MISSING: Rule = Rule {
+    id: "slot-missing",
+    is_loss: true,
+    why: "a new slot starts at the end of the WAL, so the changes since the connector's offset never reach Kafka",
+    check: |listing, survey| each_lane(listing, |reader, lane| missing(reader, lane, survey)),
+};
+
+/// It examines a listing of slots.
+pub(crate) const UNUSED_SLOT: Rule = Rule {
+    id: "unused-slot",
+    is_loss: false,
+    why: "deleting or changing a connector leaves its slot behind, which holds all WAL from then on",
+    check: unused,
+};
+
+const RESNAPSHOT: &str = "take a new snapshot of the connector's tables";
+
+/// A listing of slots that may have the connector's.
+struct Candidate<'a> {
+    listing: &'a Listing,
+    /// The address that the slot would have.
+    slot: Address,
+    is_certain: bool,
+}
+
+/// The source and the LSNs of the lane that a Debezium connector for PostgreSQL reads.
+fn streaming(reader: &Reader, lane: &Lane) -> Option<(Source, Lsns)> {
+    let debezium = reader.native.get::<Facts>()?.debezium?;
+    // With a hidden prefix, any of several partitions may be a leftover.
+    let is_read = debezium.other_prefix(&json(&lane.name)?).is_none()
+        && (debezium.topic_prefix.is_some() || reader.lanes.len() == 1);
+    debezium.postgres.zip(Lsns::of(&lane.position)).filter(|_| is_read)
+}
+
+/// The listings of the connector's server if there are any, and otherwise all that could show its slot.
+fn candidates<'a>(connector: &Address, source: &Source, survey: &Survey<'a>) -> Vec<Candidate<'a>> {
+    let Some(slot) = &source.slot else { return Vec::new() };
+    let candidate = |listing: &'a Listing| {
+        let database = source.database.as_deref().or_else(|| {
+            let found = listing.readers.iter().find(|reader| reader.address.name() == slot);
+            found?.address.part(0)
+        })?;
+        let slot = listing.address.with_path([database, slot]);
+        Some(Candidate { listing, slot, is_certain: is_same_server(connector, source, listing) })
+    };
+    let mut all: Vec<Candidate<'a>> = survey.of(postgres::SYSTEM.name).filter_map(candidate).collect();
+    let has_certain = all.iter().any(|one| one.is_certain);
+    all.retain(|one| one.is_certain == has_certain && one.slot.is_within(&one.listing.address));
+    all
+}
+
+fn is_same_server(connector: &Address, source: &Source, slots: &Listing) -> bool {
+    let (Some(host), Some(port)) = (source.host.as_deref().map(normal), source.port) else { return false };
+    let aliases = Address {
+        hosts: slots.address.option(postgres::ALIAS).unwrap_or_default().to_owned(),
+        ..connector.clone()
+    };
+    if names(&aliases).contains(&(host.clone(), port)) {
+        return true;
+    }
+    // The worker's localhost is the machine that the user knows by the worker's name.
+    let host = match &names(connector)[..] {
+        [(worker, _)] if host == LOCALHOST => worker.clone(),
+        _ if host == LOCALHOST => return false,
+        _ => host,
+    };
+    slots
+        .native
+        .get::<ServerFacts>()
+        .is_some_and(|server| (normal(&server.host), server.port) == (host, port))
+}
+
+const LOCALHOST: &str = "localhost";
+
+fn normal(host: &str) -> String {
+    let host = host.trim_matches(['[', ']']).trim_end_matches('.').to_ascii_lowercase();
+    match host.parse::<IpAddr>() {
+        Ok(address) if address.is_loopback() => LOCALHOST.to_owned(),
+        Ok(address) => address.to_string(),
+        Err(_) => host,
+    }
+}
+
+/// The hosts of an address, with PostgreSQL's port where they have none.
+fn names(address: &Address) -> Vec<(String, u16)> {
+    let split = |host: &String| {
+        host.rsplit_once(':').and_then(|(name, port)| Some((normal(name), port.parse().ok()?)))
+    };
+    address.hosts_with(5432).iter().filter_map(split).collect()
+}
+
+/// The condition of a finding from an uncertain match.
+fn doubt(source: &Source, candidate: &Candidate<'_>) -> String {
+    let server = candidate.listing.address.server();
+    match source.host.as_ref().zip(source.port) {
+        _ if candidate.is_certain => String::new(),
+        Some((host, port)) => {
+            format!(
+                "if the connector's {host}:{port} is {server} (say so with ?{}={host}:{port}): ",
+                postgres::ALIAS
+            )
+        }
+        None => format!("if the connector reads from {server}: "),
+    }
+}
+
+fn ahead(reader: &Reader, lane: &Lane, survey: &Survey<'_>) -> Option<Alarm> {
+    let (source, lsns) = streaming(reader, lane)?;
+    let (offset, is_stopped) = (Lsn(lsns.highest), reader.activity == Activity::Idle);
+    let candidates = candidates(&reader.address, &source, survey);
+    let slots =
+        candidates.iter().filter_map(|one| Some((one, Lsn::of_reader(one.listing.reader(&one.slot)?)?)));
+    // If one of several slots fits the offset, it is probably the connector's.
+    let (candidate, confirmed) =
+        slots.min_by_key(|(_, confirmed)| *confirmed).filter(|(_, confirmed)| *confirmed > offset)?;
+    // A running connector may have confirmed between the looks at the two systems, but not between two rounds of looks.
+    let earlier = survey.earlier(&candidate.slot).and_then(Lsn::of_reader);
+    if !is_stopped && earlier.is_some_and(|earlier| earlier <= offset) {
+        return None;
+    }
+    let harmless = match (source.driver_confirms, is_stopped) {
+        (true, _) => {
+            "; with lsn.flush.mode=connector_and_driver, that is harmless unless something else moved the slot"
+        }
+        (false, false) => "; the connector is not stopped, so its offset may only be late",
+        (false, true) => "",
+    };
+    let severity =
+        if candidate.is_certain && harmless.is_empty() { Severity::Critical } else { Severity::Warning };
+    let says = format!(
+        "{}the slot {} is at {confirmed}, {} ahead of the connector's offset ({offset}){harmless}",
+        doubt(&source, candidate),
+        candidate.slot.name(),
+        confirmed.distance(offset),
+    );
+    Some(Alarm::by_hand(
+        severity,
+        says,
+        format!("if milepost moved the slot, undo that; otherwise {RESNAPSHOT}"),
+    ))
+}
+
+fn missing(reader: &Reader, lane: &Lane, survey: &Survey<'_>) -> Option<Alarm> {
+    let (source, lsns) = streaming(reader, lane)?;
+    let candidates = candidates(&reader.address, &source, survey);
+    if candidates.iter().any(|one| one.listing.reader(&one.slot).is_some() || !one.listing.missing.is_empty())
+    {
+        return None;
+    }
+    // Another server's name is worth a word only if that server has the database.
+    let has_database = |one: &&Candidate<'_>| {
+        let mut addresses =
+            one.listing.readers.iter().map(|slot| &slot.address).chain([&one.listing.address]);
+        addresses.any(|address| address.part(0) == one.slot.part(0))
+    };
+    let candidate = candidates.iter().find(|one| one.is_certain || has_database(one))?;
+    let says = format!(
+        "{}the connector's offset is {}, but the database {} has no slot {}",
+        doubt(&source, candidate),
+        Lsn(lsns.highest),
+        candidate.slot.part(0)?,
+        candidate.slot.name()
+    );
+    let severity = if candidate.is_certain { Severity::Critical } else { Severity::Notice };
+    Some(Alarm::by_hand(severity, says, format!("delete the connector's offset, and {RESNAPSHOT}")))
+}
+
+/// Any connector that could mean a slot counts as its user, whatever its host.
+fn unused(slots: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
+    let clusters = || survey.of(SYSTEM.name);
+    let is_whole =
+        clusters().any(|one| one.address.path.is_empty()) && clusters().all(|one| one.missing.is_empty());
+    let Some(server) = slots.native.get::<ServerFacts>().filter(|_| is_whole) else { return Vec::new() };
+    let source = |connector: &Reader| connector.native.get::<Facts>()?.debezium?.postgres;
+    let sources: Vec<Source> = clusters().flat_map(|one| &one.readers).filter_map(source).collect();
+    each_reader(slots, |slot| {
+        let may_be =
+            |named: &Option<String>, index| named.is_none() || named.as_deref() == slot.address.part(index);
+        let is_used = slot.activity != Activity::Idle
+            || slot.native.get::<Slot>()?.is_synced(&server)
+            || sources.iter().any(|source| may_be(&source.database, 0) && may_be(&source.slot, 1));
+        let fix = "if no other program needs it, drop it with pg_drop_replication_slot";
+        (!is_used).then(|| {
+            Alarm::by_hand(Severity::Notice, "nothing reads it now, and no Debezium connector names it", fix)
+        })
+    })
+}

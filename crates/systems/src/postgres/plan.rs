@@ -1,0 +1,125 @@
+//! Moves. A slot only advances; it goes back by being replaced with its keeper, a copy from before the move.
+
+use milepost_positions::{Effect, Plan, Position, Problem, Reader, Saved, Step, Target, Undo};
+
+use super::Lsn;
+use super::slots::{LANE, Look, Slot};
+
+const ADVANCES_FROM_VERSION: u32 = 110_000;
+const COPIES_FROM_VERSION: u32 = 120_000;
+
+/// How a plan gets to its target.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Way {
+    Stay,
+    Advance(Lsn),
+    /// The slot is dropped, if it exists, and this keeper is copied to its name.
+    FromKeeper(String),
+}
+
+pub(super) fn plan(look: &Look, reader: &Reader, target: &Target) -> Result<(Plan, Way), Problem> {
+    let (to, slot) = (destination(look, target)?, look.slot(&reader.address));
+    let from = reader.lane(LANE).map_or(&Position::Never, |lane| &lane.position);
+    let step = Step::new(LANE, from, Position::At(to.place()), Lsn::of(from).map(|from| from.distance(to)));
+    if slot.is_some_and(|slot| slot.is_synced(&look.facts())) {
+        return Err(Problem::other("this standby only has a copy of the slot; move it on the primary"));
+    }
+    let obstacle = match (slot, slot.and_then(Slot::invalidity), step.effect) {
+        (None, ..) => "the slot does not exist, and a new one would start at the end".to_owned(),
+        (_, Some(why), _) => why,
+        (_, _, Effect::Nothing) => return Ok((Plan::new(vec![step], Undo::Exact), Way::Stay)),
+        (_, _, Effect::Replays(_)) => {
+            format!("the slot is at {from}, and PostgreSQL cannot move it back to {to}")
+        }
+        (Some(slot), _, Effect::Skips(_) | Effect::Changes) => {
+            return Ok((forward(look, slot, step)?, Way::Advance(to)));
+        }
+    };
+    let keeper = match target {
+        Target::Saved(saved) => keeper(look, reader, saved, to),
+        _ => Err("only the undo of a move can bring it back".to_owned()),
+    };
+    let keeper = keeper.map_err(|why| Problem::other(format!("{obstacle}; {why}")))?;
+    Ok((from_keeper(slot, keeper, step), Way::FromKeeper(keeper.slot_name.clone())))
+}
+
+fn destination(look: &Look, target: &Target) -> Result<Lsn, Problem> {
+    let invalid = |why: &str| Problem::invalid(format!("{why}; use latest, or an LSN such as 0/1BDE280"));
+    match target {
+        Target::Latest => look.server.end.ok_or_else(|| Problem::other("the end of the WAL is unknown")),
+        Target::Place(text) => Lsn::parse(text).ok_or_else(|| invalid(&format!("invalid target {text:?}"))),
+        Target::Earliest => Err(invalid("a slot has nothing before its position")),
+        Target::Shift(_) => Err(invalid("PostgreSQL does not count the changes in a slot")),
+        Target::Since(_) => Err(invalid("PostgreSQL cannot find the LSN of a time")),
+        Target::File(_) => Err(invalid("a slot takes no file")),
+        Target::Saved(saved) => saved.lane(LANE).and_then(|lane| Lsn::of(&lane.position)).ok_or_else(|| {
+            Problem::other(
+                "the slot did not exist then; milepost does not drop it, but pg_drop_replication_slot does",
+            )
+        }),
+    }
+}
+
+fn forward(look: &Look, slot: &Slot, step: Step) -> Result<Plan, Problem> {
+    let (version, settings) = (look.server.version, &look.server.settings);
+    if version < ADVANCES_FROM_VERSION {
+        return Err(Problem::other("PostgreSQL 10 cannot move a slot; that needs 11 or later"));
+    }
+    let deletes = if let Effect::Skips(amount) = step.effect { amount } else { None };
+    let mut plan = Plan::new(vec![Step { deletes, ..step }], Undo::Exact);
+    plan.notes.push("a crash before the server's next checkpoint can take the slot back".to_owned());
+    if version < COPIES_FROM_VERSION {
+        plan.undo = Undo::Impossible("PostgreSQL 11 cannot copy a slot".to_owned());
+    } else if look.slots.len() >= settings.max_replication_slots {
+        let count = settings.max_replication_slots;
+        plan.undo = Undo::Impossible(format!("max_replication_slots ({count}) leaves no slot for a keeper"));
+    } else {
+        let start = slot.restart_lsn.map_or_else(String::new, |start| format!(" from {start} on"));
+        plan.keeper = Some(format!("it takes a slot, and holds all WAL{start} and old rows of the catalogs"));
+        plan.undo = lost_in_copy(slot).map_or(Undo::Exact, Undo::Partial);
+        let limits = [
+            settings.kept_bytes_max().map(|_| "max_slot_wal_keep_size"),
+            settings.idle_ms_max().map(|_| "idle_replication_slot_timeout"),
+        ];
+        let note =
+            |limit| format!("{limit} also applies to the keeper, and ends the undo when it is reached");
+        plan.notes.extend(limits.into_iter().flatten().map(note));
+    }
+    Ok(plan)
+}
+
+fn lost_in_copy(slot: &Slot) -> Option<String> {
+    let set = [("two_phase", slot.two_phase), ("failover", slot.failover)];
+    let lost: Vec<&str> =
+        set.iter().filter(|(_, is_set)| *is_set == Some(true)).map(|(name, _)| *name).collect();
+    (!lost.is_empty())
+        .then(|| format!("the slot comes back without {}, which a copy lacks", lost.join(" and ")))
+}
+
+/// The keeper of a snapshot, or why it is of no use.
+fn keeper<'a>(look: &'a Look, reader: &Reader, saved: &Saved, at: Lsn) -> Result<&'a Slot, String> {
+    let name = saved.keeper.as_ref().ok_or("no keeper has held the WAL since then")?;
+    let keeper =
+        look.slot(&reader.address.sibling(name)).ok_or_else(|| format!("its keeper {name} is gone"))?;
+    match keeper.invalidity() {
+        Some(why) => Err(why),
+        None if keeper.confirmed_flush_lsn != Some(at) => {
+            Err(format!("something has moved its keeper {name}"))
+        }
+        None => Ok(keeper),
+    }
+}
+
+fn from_keeper(slot: Option<&Slot>, keeper: &Slot, mut step: Step) -> Plan {
+    if step.effect == Effect::Nothing {
+        step.effect = Effect::Changes;
+    }
+    let (undo, verb) = match slot {
+        Some(_) => (Undo::Exact, "drops the slot, and creates it again"),
+        None => (Undo::Partial("the new slot stays".to_owned()), "creates the slot"),
+    };
+    let mut plan = Plan::new(vec![step], undo);
+    plan.notes.push(format!("milepost {verb} as a copy of {}", keeper.slot_name));
+    plan.notes.extend(slot.and_then(lost_in_copy));
+    plan
+}

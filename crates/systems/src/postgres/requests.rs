@@ -1,0 +1,162 @@
+//! The SQL. Each statement is a single round trip and leaves no state in the session, so a pooler may be in between.
+
+use milepost_positions::{Address, Cause, Problem};
+use milepost_remote::{OpenError, PostgresAccess, PostgresConnection, PostgresRefusal};
+use serde::de::DeserializeOwned;
+use tokio::runtime::{Builder, Runtime};
+use tokio_postgres::error::SqlState;
+use tokio_postgres::types::{ToSql, Type};
+
+use super::slots::{Look, Server};
+use super::{ALIAS, Lsn};
+use crate::Context;
+
+/// The first version with today's names for the functions about the WAL.
+const VERSION_MIN: u32 = 100_000;
+
+const VERSION: &str = "select current_setting('server_version_num')";
+
+/// As JSON, a row has exactly the columns of the server's version. The server limits the rows by `max_replication_slots`.
+const SLOTS: &str = "select coalesce(jsonb_agg(to_jsonb(s) || jsonb_build_object(
+    'application_name', nullif(a.application_name, ''),
+    'client_addr', a.client_addr,
+    'catalog_xmin_age', case when s.catalog_xmin is not null then age(s.catalog_xmin) end,
+    'inactive_ms', (1000 * extract(epoch from now() - (to_jsonb(s) ->> 'inactive_since')::timestamptz))::bigint
+  ) order by s.database, s.slot_name), '[]')::text
+  from pg_replication_slots s left join pg_stat_activity a on a.pid = s.active_pid";
+
+/// A sender of the WAL without a database serves a standby, a backup or an archive.
+const SERVER: &str = "select jsonb_build_object(
+  'version', current_setting('server_version_num')::int,
+  'is_standby', pg_is_in_recovery(),
+  'end', case when pg_is_in_recovery() then pg_last_wal_replay_lsn() else pg_current_wal_flush_lsn() end,
+  'standbys', (select count(*) from pg_stat_replication r join pg_stat_activity a using (pid)
+    where a.datid is null and r.application_name not in ('pg_basebackup', 'pg_receivewal')),
+  'settings', (select jsonb_object_agg(name, setting::bigint) from pg_settings
+    where name in ('max_replication_slots', 'max_slot_wal_keep_size', 'idle_replication_slot_timeout')))::text";
+
+const IDENTIFIER: &str = "select system_identifier::text from pg_control_system()";
+const ADVANCE: &str = "select end_lsn::text from pg_replication_slot_advance($1::name, $2::pg_lsn)";
+const COPY: &str =
+    "select to_json(lsn)::text from pg_copy_logical_replication_slot($1::name, $2::name, false)";
+const DROP: &str = "select pg_drop_replication_slot($1::name)::text";
+
+/// The database of an address. A copy of a slot belongs to the database of the connection, so that must be the slot's own.
+pub(super) struct Database {
+    access: PostgresAccess,
+    runtime: Runtime,
+    connection: Option<PostgresConnection>,
+}
+
+impl Database {
+    pub(super) fn new(address: &Address, context: &Context) -> Result<Self, Problem> {
+        let mut whole = address.with_path(address.part(0));
+        whole.options.remove(ALIAS);
+        for (name, value) in
+            context.settings.iter().filter(|(name, _)| *name != "user" || address.user.is_none())
+        {
+            whole.options.entry(name.clone()).or_insert_with(|| value.clone());
+        }
+        let access = PostgresAccess::new(&whole.to_string(), &context.variables, context.timeout);
+        let access = access.map_err(|error| match error {
+            OpenError::Setting { name, why } => Problem::invalid(format!("invalid setting {name}: {why}")),
+            OpenError::Address(why) => Problem::invalid(format!("invalid address: {why}")),
+            other => Problem::invalid(other.to_string()),
+        })?;
+        let runtime = Builder::new_current_thread().enable_all().build();
+        let runtime = runtime.map_err(|error| Problem::other(format!("cannot start a runtime: {error}")))?;
+        Ok(Self { access, runtime, connection: None })
+    }
+
+    pub(super) fn look(&mut self) -> Result<Look, Problem> {
+        // Between two looks, the server may have ended the connection.
+        let was_connected = self.connection.is_some();
+        let version = match self.json::<u32>(VERSION, &[]) {
+            Err(_) if was_connected && self.connection.is_none() => self.json(VERSION, &[]),
+            version => version,
+        }?;
+        if version < VERSION_MIN {
+            let (major, minor) = (version / 10_000, version / 100 % 100);
+            return Err(Problem::other(format!(
+                "the server is PostgreSQL {major}.{minor}; milepost needs 10 or later"
+            )));
+        }
+        // The end is read after the slots, so that no reader seems to be beyond it.
+        let slots = self.json(SLOTS, &[])?;
+        let server: Server = self.json(SERVER, &[])?;
+        let host = self.connection.as_ref().map(|connection| connection.host.clone()).unwrap_or_default();
+        let identifier = match self.text(IDENTIFIER, &[]) {
+            Err(problem) if problem.cause == Cause::Unreachable => return Err(problem),
+            identifier => identifier,
+        };
+        Ok(Look { host, server, slots, identifier })
+    }
+
+    pub(super) fn advance(&mut self, slot: &str, to: Lsn) -> Result<(), Problem> {
+        self.text(ADVANCE, &[slot, &to.to_string()]).map(drop).map_err(with_right)
+    }
+
+    /// Returns the position of the copy.
+    pub(super) fn copy(&mut self, slot: &str, name: &str) -> Result<Lsn, Problem> {
+        self.json(COPY, &[slot, name]).map_err(with_right)
+    }
+
+    pub(super) fn drop_slot(&mut self, slot: &str) -> Result<(), Problem> {
+        self.text(DROP, &[slot]).map(drop).map_err(with_right)
+    }
+
+    fn json<T: DeserializeOwned>(&mut self, sql: &str, values: &[&str]) -> Result<T, Problem> {
+        serde_json::from_str(&self.text(sql, values)?).map_err(|error| {
+            Problem::other(format!("the server's answer is not that of PostgreSQL: {error}"))
+        })
+    }
+
+    /// The only value of the only row.
+    fn text(&mut self, sql: &str, values: &[&str]) -> Result<String, Problem> {
+        let connection = match self.connection.take() {
+            Some(connection) => connection,
+            None => self.runtime.block_on(self.access.connect()).map_err(problem)?,
+        };
+        let values: Vec<_> = values.iter().map(|value| (value as &(dyn ToSql + Sync), Type::TEXT)).collect();
+        let request = async { connection.client.query_typed_one(sql, &values).await?.try_get(0) };
+        let answer = self.runtime.block_on(connection.answer(request)).map_err(problem);
+        if answer.as_ref().is_err_and(|problem| problem.cause == Cause::Unreachable) {
+            self.runtime.block_on(connection.close());
+        } else {
+            self.connection = Some(connection);
+        }
+        answer
+    }
+}
+
+impl Drop for Database {
+    fn drop(&mut self) {
+        if let Some(connection) = self.connection.take() {
+            self.runtime.block_on(connection.close());
+        }
+    }
+}
+
+fn problem(PostgresRefusal { reason, code }: PostgresRefusal) -> Problem {
+    let Some(code) = code else { return Problem::unreachable(reason) };
+    match code {
+        SqlState::INVALID_PASSWORD => Problem::denied(format!(
+            "{reason}; check the user, and the password in PGPASSWORD, ~/.pgpass or the profile"
+        )),
+        SqlState::INVALID_AUTHORIZATION_SPECIFICATION | SqlState::INSUFFICIENT_PRIVILEGE => {
+            Problem::denied(reason)
+        }
+        SqlState::INVALID_CATALOG_NAME | SqlState::UNDEFINED_OBJECT => Problem::not_found(reason),
+        SqlState::OBJECT_IN_USE => Problem::other(format!("{reason}; stop it first")),
+        // The classes of broken connections, and of servers that start, stop or end the session.
+        _ if code.code().starts_with("08") || code.code().starts_with("57P") => Problem::unreachable(reason),
+        _ => Problem::other(reason),
+    }
+}
+
+fn with_right(problem: Problem) -> Problem {
+    match problem.cause {
+        Cause::Denied => Problem::denied(format!("{problem}; use a role with the attribute REPLICATION")),
+        _ => problem,
+    }
+}

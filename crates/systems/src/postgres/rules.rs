@@ -1,0 +1,87 @@
+//! The rules about slots. Those that compare a slot with Debezium's offset are in `connect`.
+
+use milepost_positions::rules::{Alarm, Hit, Rule, Severity, Survey, each_lane, each_reader, shared};
+use milepost_positions::{Activity, Listing, Loss, Standing, Unit};
+
+use super::{ServerFacts, Slot};
+
+/// A slot that is read is worth a warning from this lag on.
+const LAG_BYTES_WARNING: u64 = 1 << 30;
+/// The default of `autovacuum_freeze_max_age`, at which PostgreSQL begins to fight the wraparound of transaction ids.
+const XMIN_AGE_WARNING: i64 = 200_000_000;
+
+/// `unmoved-between-looks` is not among them: the lag of a healthy slot grows with the writes to other tables and databases.
+pub(super) const ALL: &[Rule] = &[
+    shared::POSITION_INVALID,
+    shared::BEYOND_LOG_END,
+    shared::SHRINKING_MARGIN,
+    shared::NEAR_EXPIRY,
+    Rule { check: holds_storage, ..shared::HOLDS_STORAGE },
+    shared::FORGOTTEN_KEEPER,
+    BLOCKS_VACUUM,
+    LOST_AT_FAILOVER,
+    #[cfg(feature = "connect")]
+    crate::connect::slots::UNUSED_SLOT,
+];
+
+/// A reader that is connected but confirms nothing fills the disk too.
+fn holds_storage(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
+    let mut hits = (shared::HOLDS_STORAGE.check)(listing, survey);
+    hits.extend(each_lane(listing, |reader, lane| {
+        let lag = lane.lag_in(Unit::Bytes).filter(|lag| lag.amount >= LAG_BYTES_WARNING)?;
+        let is_limited = lane.margins.iter().any(|margin| margin.loses == Loss::Records);
+        let earlier = survey.earlier(&reader.address).and_then(|earlier| earlier.lane(&lane.name));
+        let has_moved = earlier.is_some_and(|earlier| !earlier.position.is_same(&lane.position));
+        (matches!(reader.activity, Activity::Active(_)) && !is_limited && !has_moved).then(|| {
+            Alarm::by_hand(
+                Severity::Warning,
+                format!("its reader is connected, but has not confirmed the last {lag} of the WAL"),
+                "look at the reader's log; if its tables rarely change, turn its heartbeats on",
+            )
+        })
+    }));
+    hits
+}
+
+const BLOCKS_VACUUM: Rule = Rule {
+    id: "blocks-vacuum",
+    is_loss: false,
+    why: "VACUUM cannot clean or freeze the catalogs past a slot; near 2 billion transactions, the server refuses writes",
+    check: |listing, _| {
+        each_lane(listing, |reader, lane| {
+            let age = reader.native.get::<Slot>()?.catalog_xmin_age.filter(|age| *age >= XMIN_AGE_WARNING)?;
+            let says = format!("its catalog_xmin is {age} transactions old");
+            let fix = "let its reader catch up, or drop the slot if nobody needs it";
+            (!matches!(lane.standing, Standing::Invalid(_)))
+                .then(|| Alarm::by_hand(Severity::Warning, says, fix))
+        })
+    },
+};
+
+const LOST_AT_FAILOVER: Rule = Rule {
+    id: "lost-at-failover",
+    is_loss: false,
+    why: "after a failover, the reader creates a new slot at the end, and misses the changes in between",
+    check: |listing, _| {
+        let server = listing.native.get::<ServerFacts>().map(|facts| facts.server);
+        if server.is_none_or(|server| server.is_standby || server.standbys == 0) {
+            return Vec::new();
+        }
+        each_reader(listing, |reader| {
+            match reader.native.get::<Slot>().filter(|slot| !slot.temporary)?.failover {
+                Some(true) => None,
+                Some(false) => Some(Alarm::by_hand(
+                    Severity::Warning,
+                    "the server has a standby, but the slot has failover = false",
+                    "let the reader create the slot with failover, and set sync_replication_slots on the standby",
+                )),
+                // Tools outside the server may copy the slot, and there is no other way.
+                None => Some(Alarm::by_hand(
+                    Severity::Notice,
+                    "the server has a standby, and before version 17 PostgreSQL copies no logical slot there",
+                    "check that a tool such as Patroni or pg_failover_slots copies the slot",
+                )),
+            }
+        })
+    },
+};

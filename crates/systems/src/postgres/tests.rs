@@ -1,0 +1,220 @@
+//! The pure parts with the answers of PostgreSQL 15, and the requests with servers that fail.
+
+use std::net::TcpListener;
+use std::time::Duration;
+
+use milepost_model::Timestamp;
+use milepost_positions::rules::{Severity, Survey};
+use milepost_positions::{Cause, Effect, Measure, Saved, Standing, Undo, Unit};
+use serde_json::{Value, json};
+
+use super::slots::Look;
+use super::*;
+
+const KEEPER: &str = "milepost_undo_1_0";
+const BILLING: &str = r#"{"xmin": null, "active": false, "datoid": "16384", "plugin": "test_decoding", "database": "shop",
+  "slot_name": "billing", "slot_type": "logical", "temporary": false, "two_phase": false, "active_pid": null,
+  "wal_status": "reserved", "client_addr": null, "inactive_ms": null, "restart_lsn": "0/19208B0", "catalog_xmin": "726",
+  "safe_wal_size": null, "application_name": null, "catalog_xmin_age": 1, "confirmed_flush_lsn": "0/19208E8"}"#;
+const SERVER: &str = r#"{"end": "0/1921E88", "version": 150018,
+  "settings": {"max_replication_slots": 10, "max_slot_wal_keep_size": -1}, "standbys": 0, "is_standby": false}"#;
+
+fn changed<T: serde::de::DeserializeOwned>(answer: &str, changes: &Value) -> T {
+    let mut answer: Value = serde_json::from_str(answer).unwrap();
+    answer.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
+    serde_json::from_value(answer).unwrap()
+}
+
+/// A server and its slots, as changes to the real answers.
+fn look(server: &Value, slots: &[Value]) -> Look {
+    Look {
+        host: ("db".to_owned(), 5432),
+        server: changed(SERVER, server),
+        slots: slots.iter().map(|slot| changed(BILLING, slot)).collect(),
+        identifier: Ok("7723756961299351217".to_owned()),
+    }
+}
+
+fn read(address: &str, look: &Look) -> Result<Listing, Problem> {
+    slots::listing(&Address::parse(address).unwrap(), look)
+}
+
+/// These slots on the host of the address.
+pub(crate) fn listing(address: &str, slots: &[Value]) -> Listing {
+    let host = Address::parse(address).unwrap().hosts;
+    read(address, &Look { host: (host, 5432), ..look(&json!({}), slots) }).unwrap()
+}
+
+fn billing(look: &Look) -> Reader {
+    let address = Address::parse("postgres://db/shop/billing").unwrap();
+    slots::listing(&address, look).map_or_else(|_| Reader::absent(&address), |mut one| one.readers.remove(0))
+}
+
+fn planned(look: &Look, target: &Target) -> Result<(Plan, Way), Problem> {
+    plan::plan(look, &billing(look), target)
+}
+
+fn undo() -> Target {
+    let then = billing(&look(&json!({}), &[json!({})]));
+    Target::Saved(Saved { keeper: Some(KEEPER.to_owned()), ..Saved::of(&then) })
+}
+
+fn found(server: &Value, slot: Value) -> Vec<(&'static str, Severity)> {
+    let listings = [read("postgres://db", &look(server, &[slot])).unwrap()];
+    let survey = Survey::new(Timestamp(0), &listings);
+    SYSTEM
+        .rules
+        .iter()
+        .flat_map(|rule| rule.find(&listings[0], &survey))
+        .map(|one| (one.rule, one.severity))
+        .collect()
+}
+
+#[test]
+fn an_lsn_has_two_halves_of_32_bits() {
+    assert_eq!(Lsn::parse("ffffffff/0000000a").unwrap().to_string(), "FFFFFFFF/A");
+    assert_eq!(Lsn::parse("1/0"), Some(Lsn(1 << 32)));
+    for text in ["1", "1/", "+1/1", "1/100000000", "1/1/1", "g/1"] {
+        assert_eq!(Lsn::parse(text), None, "{text}");
+    }
+}
+
+#[test]
+fn a_slot_has_a_lag_and_keeps_wal() {
+    let lane = billing(&look(&json!({}), &[json!({})])).lanes.remove(0);
+    assert_eq!((lane.position.to_string(), lane.standing), ("0/19208E8".to_owned(), Standing::Within));
+    assert_eq!((lane.lag, lane.kept_bytes), (vec![Measure::exact(5536, Unit::Bytes)], Some(5592)));
+    assert_eq!(found(&json!({}), json!({})), []);
+}
+
+#[test]
+fn the_path_selects_logical_slots_and_an_error_names_the_right_database() {
+    let slots = [
+        json!({}),
+        json!({"slot_name": "b", "database": "other"}),
+        json!({"slot_name": "p", "database": null}),
+    ];
+    let look = look(&json!({}), &slots);
+    let count = |address| read(address, &look).unwrap().readers.len();
+    assert_eq!(
+        (count("postgres://db"), count("postgresql://db/shop"), count("postgres://db/empty")),
+        (2, 1, 0)
+    );
+    assert!(
+        read("postgres://u@db/shop/b", &look).unwrap_err().words.ends_with("use postgres://u@db/other/b")
+    );
+    assert!(read("postgres://db/shop/p", &look).unwrap_err().words.contains("physical"));
+    assert_eq!(read("postgres://db/shop/x", &look).unwrap_err().cause, Cause::NotFound);
+}
+
+#[test]
+fn a_refused_identifier_hides_no_slot() {
+    let look = Look { identifier: Err(Problem::denied("no")), ..look(&json!({}), &[json!({})]) };
+    let listing = read("postgres://db", &look).unwrap();
+    assert_eq!((listing.readers[0].lanes[0].source.clone(), listing.unseen.len()), (None, 1));
+}
+
+#[test]
+fn slots_that_lose_changes_are_found() {
+    let invalid = [("position-invalid", Severity::Critical)];
+    for slot in [
+        json!({"wal_status": "lost", "restart_lsn": null}),
+        json!({"conflicting": true}),
+        json!({"invalidation_reason": "rows_removed"}),
+    ] {
+        assert_eq!(found(&json!({}), slot), invalid);
+    }
+    let beyond = json!({"confirmed_flush_lsn": "1/0"});
+    assert_eq!(found(&json!({}), beyond.clone()), [("beyond-log-end", Severity::Critical)]);
+    assert_eq!(found(&json!({"is_standby": true}), beyond), []);
+}
+
+#[test]
+fn limits_are_margins() {
+    let limited = json!({"settings": {
+        "max_replication_slots": 10, "max_slot_wal_keep_size": 100, "idle_replication_slot_timeout": 100}});
+    assert_eq!(found(&limited, json!({"safe_wal_size": 26 << 20, "inactive_ms": 74_000})), []);
+    assert_eq!(found(&limited, json!({"safe_wal_size": -5})), [("shrinking-margin", Severity::Warning)]);
+    assert_eq!(found(&limited, json!({"inactive_ms": 76_000})), [("near-expiry", Severity::Warning)]);
+}
+
+#[test]
+fn slots_that_harm_the_server_are_found() {
+    for slot in [json!({}), json!({"active_pid": 7})] {
+        assert_eq!(found(&json!({"end": "1/0"}), slot), [("holds-storage", Severity::Warning)]);
+    }
+    assert_eq!(
+        found(&json!({}), json!({"catalog_xmin_age": 200_000_000})),
+        [("blocks-vacuum", Severity::Warning)]
+    );
+}
+
+#[test]
+fn a_slot_that_no_standby_has_is_found() {
+    let with = |failover: Value| found(&json!({"standbys": 1}), json!({"failover": failover}));
+    assert_eq!(with(json!(true)), []);
+    assert_eq!(with(json!(false)), [("lost-at-failover", Severity::Warning)]);
+    assert_eq!(with(Value::Null), [("lost-at-failover", Severity::Notice)]);
+}
+
+#[test]
+fn the_undo_of_a_move_depends_on_the_version_the_free_slots_and_the_slot() {
+    let to_end = |server, slot| planned(&look(&server, &[slot]), &Target::Latest);
+    let (plan, way) = to_end(json!({}), json!({})).unwrap();
+    assert_eq!((plan.undo, plan.keeper.is_some(), way), (Undo::Exact, true, Way::Advance(Lsn(0x192_1E88))));
+    assert!(matches!(to_end(json!({}), json!({"failover": true})).unwrap().0.undo, Undo::Partial(_)));
+    for server in [json!({"version": 110_022}), json!({"settings": {"max_replication_slots": 1}})] {
+        let (plan, _) = to_end(server, json!({})).unwrap();
+        assert!(matches!((plan.undo, plan.keeper), (Undo::Impossible(_), None)));
+    }
+    assert!(to_end(json!({"version": 100_023}), json!({})).unwrap_err().words.contains("11 or later"));
+    assert!(to_end(json!({}), json!({"wal_status": "lost"})).unwrap_err().words.contains("invalidated"));
+    assert!(
+        to_end(json!({"is_standby": true}), json!({"synced": true})).unwrap_err().words.contains("primary")
+    );
+}
+
+#[test]
+fn only_a_usable_keeper_takes_a_slot_back() {
+    let moved = json!({"confirmed_flush_lsn": "0/1921E88"});
+    let with = |keeper: Value| planned(&look(&json!({}), &[moved.clone(), keeper]), &undo());
+    let (plan, way) = with(json!({"slot_name": KEEPER})).unwrap();
+    assert_eq!(plan.steps[0].effect, Effect::Replays(Some(Measure::exact(5536, Unit::Bytes))));
+    assert_eq!((plan.keeper, way), (None, Way::FromKeeper(KEEPER.to_owned())));
+    for (keeper, why) in [
+        (json!({"slot_name": "other"}), "is gone"),
+        (json!({"slot_name": KEEPER, "database": "other"}), "is gone"),
+        (json!({"slot_name": KEEPER, "wal_status": "lost"}), "invalidated"),
+        (json!({"slot_name": KEEPER, "confirmed_flush_lsn": "0/1921000"}), "has moved"),
+    ] {
+        assert!(with(keeper).unwrap_err().words.contains(why), "{why}");
+    }
+    let typed = planned(&look(&json!({}), &[moved]), &Target::Place("0/19208E8".to_owned()));
+    assert!(typed.unwrap_err().words.contains("cannot move it back"));
+}
+
+#[test]
+fn a_dropped_or_invalid_slot_comes_back_from_its_keeper() {
+    let keeper = json!({"slot_name": KEEPER});
+    for slots in [vec![keeper.clone()], vec![json!({"wal_status": "lost"}), keeper]] {
+        let (plan, way) = planned(&look(&json!({}), &slots), &undo()).unwrap();
+        assert_eq!((plan.is_void(), way), (false, Way::FromKeeper(KEEPER.to_owned())));
+    }
+    assert!(planned(&look(&json!({}), &[]), &undo()).unwrap_err().words.contains("does not exist"));
+}
+
+#[test]
+fn a_silent_server_is_unreachable_and_no_error_has_the_password() {
+    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = Address::parse(&format!("postgres://app@{}/shop", silent.local_addr().unwrap())).unwrap();
+    let settings = [("password".to_owned(), "hunter2@/&".to_owned())].into();
+    let context = Context { settings, timeout: Duration::from_millis(50), ..Context::default() };
+    let problem = open(&address, &context).unwrap().read(Effort::Routine).unwrap_err();
+    assert_eq!(problem, Problem::unreachable("no answer within 50ms"));
+    let wrong = Address { options: [("sslmode".to_owned(), "x".to_owned())].into(), ..address };
+    let problem = open(&wrong, &context).err().unwrap();
+    assert!(
+        problem.words.starts_with("invalid setting sslmode") && !problem.words.contains("hunter2"),
+        "{problem}"
+    );
+}

@@ -1,0 +1,172 @@
+"""The source offsets of a real Kafka Connect, and Debezium's beside its slot. One test has all checks, because the worker starts slowly."""
+
+import json
+import pathlib
+import shlex
+from typing import Any
+
+import pytest
+
+from harness.cli import Cli
+from harness.database import programs
+from harness.patience import wait_until
+from harness.secured import AUTHORITY
+from harness.server import Milepost
+from harness.systems.conformance import conform
+from harness.systems.connect import DATABASE_PASSWORD, PASSWORD, USER, Debezium, FileRig, Worker
+from harness.systems.postgres import postgres
+
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.own_binary,
+    pytest.mark.skipif(programs() is None, reason="no PostgreSQL on this machine"),
+]
+
+
+def findings(cli: Cli, *addresses: str) -> dict[str, dict[str, Any]]:
+    ran = cli.run("doctor", *addresses, "--format", "json")
+    assert DATABASE_PASSWORD not in ran.out + ran.err
+    return {one["rule"]: one for one in json.loads(ran.out)["findings"]}
+
+
+def move(cli: Cli, address: str, target: str) -> list[str]:
+    """Returns the arguments of the undo."""
+    return shlex.split(cli.run("group", "reset", address, target, "--yes", "--format", "json").json()["undo"])[1:]
+
+
+def logins(cli: Cli, worker: Worker) -> None:
+    assert "check the login" in cli.run("group", "list", worker.address).err
+    cli.environment.update(CONNECT_USER=USER, CONNECT_PASSWORD=PASSWORD)
+    secured = f"connect+https://localhost:{worker.tls_port}"
+    assert "certificate" in cli.run("group", "list", secured).err
+    assert cli.run("group", "list", f"{secured}?ca={AUTHORITY}", "--format", "json").json()["readers"] == []
+
+
+def files_and_restores(cli: Cli, rig: FileRig) -> None:
+    connector, before = rig.connector, rig.connector.offsets()
+    ran = cli.run("group", "reset", rig.address, connector.file(rig.partition, {"position": "banana"}), "--yes")
+    assert ran.code == 2 and "position is a text" in ran.err, ran
+    cli.run("group", "snapshot", "create", rig.address, "--name", "one-file").ok()
+    younger = {"partition": {"filename": "other"}, "offset": {"position": 2**63 - 1}}
+    move(cli, rig.address, connector.file(**younger))
+    assert younger in connector.offsets() and str(2**63 - 1) in cli.run("group", "describe", rig.address).ok()
+    cli.run("group", "snapshot", "restore", "one-file", "--yes").ok()
+    assert connector.offsets() == before
+
+
+def orphans(cli: Cli, worker: Worker, rig: FileRig) -> None:
+    [before] = cli.run("group", "describe", rig.address, "--format", "json").json()["readers"]
+    worker.call("DELETE", rig.connector.path)
+    del cli.environment["MILEPOST_BOOTSTRAP"]
+    assert cli.run("group", "describe", rig.address).code == 1
+    options = f"?bootstrap={worker.bootstrap}&topic=connect-offsets"
+    assert findings(cli, worker.address + options)["orphaned-offsets"]["group"] == rig.address + options
+    [orphan] = cli.run("group", "describe", rig.address + options, "--format", "json").json()["readers"]
+    assert orphan["lanes"] == before["lanes"]
+    assert "initial_state" in cli.run("group", "reset", rig.address + options, rig.target(1), "--yes").err
+    assert "offset.storage.topic" in repr(cli.run("doctor", worker.address + options + "-absent"))
+
+
+def going_back(cli: Cli, debezium: Debezium) -> None:
+    """A move forward skips rows. Its undo works until the connector has run, and milepost knows that from the slot."""
+    debezium.resume()
+    assert debezium.rows(1) == [1]
+    debezium.insert(2)
+    assert debezium.rows(1) == [2]
+    [old] = debezium.offsets()
+    debezium.insert(3, 4)
+    assert debezium.rows(2) == [3, 4]
+    ran = cli.run("group", "reset", debezium.address, debezium.file(old["partition"], None), "--yes")
+    assert ran.code == 1 and f"{debezium.path}/stop" in ran.err, ran
+    has_confirmed = f"confirmed_flush_lsn - '0/0' > {old['offset']['lsn']}"
+    wait_until(lambda: debezium.database.slot(debezium.name, has_confirmed) == "t", "Debezium did not advance its slot")
+    debezium.stop()
+    assert findings(cli, debezium.database.server, debezium.worker.address) == {}
+
+    checked = f"{debezium.address}?postgres=milepost@127.0.0.1:{debezium.database.port}"
+    for address, words in ((debezium.address, "?postgres="), (checked, "its slot is at")):
+        ran = cli.run("group", "reset", address, debezium.file(**old), "--yes")
+        assert ran.code == 1 and "cannot go back" in ran.err and words in ran.err, ran
+    [now] = debezium.offsets()
+
+    def at(lsn: int) -> str:
+        return debezium.file(now["partition"], now["offset"] | {"lsn": lsn, "lsn_proc": lsn, "lsn_commit": lsn})
+
+    def after_all() -> str:
+        # An offset names an event that is done, and the next row may begin exactly at the end.
+        return at(int(debezium.database.sql("select pg_current_wal_flush_lsn() - '0/0'")) - 1)
+
+    assert "beyond the end" in cli.run("group", "reset", checked, at(2**62), "--yes").err
+    # Debezium notices a slot that is ahead only once its restart_lsn has passed the offset. An open transaction holds that back.
+    debezium.database.sql("begin; create table other (number int); prepare transaction 'open'", database=debezium.name)
+    debezium.insert(5)
+    cli.run(*move(cli, checked, after_all())).ok()
+    debezium.resume()
+    assert debezium.rows(1) == [5]
+    debezium.stop()
+    debezium.insert(6)
+    move(cli, checked, after_all())
+    debezium.insert(7)
+    debezium.resume()
+    assert debezium.rows(1) == [7]
+    debezium.stop()
+
+
+def silent_loss(cli: Cli, debezium: Debezium) -> None:
+    """Something advances the slot of a stopped connector. Its task then runs, and two rows never arrive."""
+    database = debezium.database
+    pipeline = (f"{database.server}/{debezium.name}", debezium.worker.address)
+    debezium.insert(8, 9)
+    undo = move(cli, debezium.slot, "latest")
+    assert findings(cli, *pipeline)["slot-ahead-of-reader"]["severity"] == "critical"
+    cli.run(*undo).ok()
+    assert findings(cli, *pipeline) == {}
+
+    database.sql(f"select pg_replication_slot_advance('{debezium.name}', pg_current_wal_lsn())", database=debezium.name)
+    finding = findings(cli, *pipeline)["slot-ahead-of-reader"]
+    assert (finding["severity"], finding["group"]) == ("critical", debezium.address)
+    other_name = f"postgres://milepost@elsewhere:{database.port}?hostaddr=127.0.0.1"
+    assert findings(cli, other_name, pipeline[1])["slot-ahead-of-reader"]["severity"] == "warning"
+    assert findings(cli, f"{other_name}&alias=localhost:{database.port}", pipeline[1])["slot-ahead-of-reader"]["severity"] == "critical"
+    recorder = cli.start("record", *pipeline, "--poll-interval", "1", "--sample-interval", "1")
+    history = ("group", "history", debezium.address, "--format", "json")
+    wait_until(lambda: "slot-ahead-of-reader" in cli.run(*history).out, "no loss was recorded", 0.5)
+    assert recorder.stop().code == 0
+
+    debezium.resume()
+    assert findings(cli, *pipeline)["slot-ahead-of-reader"]["severity"] == "warning"
+    debezium.insert(10)
+    assert debezium.rows(1) == [10]
+    debezium.stop()
+    database.sql("rollback prepared 'open'", database=debezium.name)
+    assert "ahead of the connector's offset" in cli.run("doctor", *pipeline).out
+
+
+def missing_slot(cli: Cli, debezium: Debezium) -> None:
+    database, name = debezium.database, debezium.name
+    database.sql(
+        f"select pg_copy_logical_replication_slot('{name}', 'leftover')", f"select pg_drop_replication_slot('{name}')", database=name
+    )
+    found = findings(cli, database.server, debezium.worker.address)
+    assert (found["slot-missing"]["severity"], found["unused-slot"]["group"]) == ("critical", f"{database.server}/{name}/leftover")
+    debezium.resume(task="FAILED")
+    assert "task-failed" in findings(cli, debezium.address)
+    debezium.stop()
+    debezium.worker.call("PUT", f"{debezium.path}/config", debezium.config | {"topic.prefix": "renamed"})
+    assert findings(cli, debezium.address)["partition-renamed"]["severity"] == "warning"
+
+
+def test_connect_and_debezium(cli: Cli, own_server: Milepost, tmp_path: pathlib.Path) -> None:
+    cli.environment["MILEPOST_BOOTSTRAP"] = own_server.bootstrap
+    with postgres() as database, Worker(tmp_path, own_server.bootstrap).running() as worker:
+        logins(cli, worker)
+        rig = FileRig(worker, "lines")
+        conform(cli, rig)
+        files_and_restores(cli, rig)
+        orphans(cli, worker, rig)
+        debezium = Debezium(worker, database.start(), "shop")
+        going_back(cli, debezium)
+        silent_loss(cli, debezium)
+        missing_slot(cli, debezium)
+    stored = [file.read_bytes() for file in pathlib.Path(cli.folder.name).rglob("*") if file.is_file()]
+    assert stored and not [one for one in stored if PASSWORD.encode() in one or DATABASE_PASSWORD.encode() in one]

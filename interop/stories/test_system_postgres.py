@@ -1,0 +1,163 @@
+"""The logical slots of a real PostgreSQL, read by `pg_recvlogical`."""
+
+import json
+import pathlib
+import shlex
+import shutil
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+
+from harness.cli import Cli
+from harness.database import programs
+from harness.patience import wait_until
+from harness.secured import AUTHORITY, FIXTURES
+from harness.systems.conformance import conform
+from harness.systems.postgres import Postgres, SlotRig, postgres, standby_of
+
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(programs() is None, reason="no PostgreSQL on this machine")]
+
+PASSWORD = "a secret/with@signs"
+
+
+@pytest.fixture
+def database() -> Iterator[Postgres]:
+    with postgres() as one:
+        yield one
+
+
+def findings(cli: Cli, address: str) -> dict[str, dict[str, Any]]:
+    return {one["rule"]: one for one in json.loads(cli.run("doctor", address, "--format", "json").out)["findings"]}
+
+
+def skip_all(cli: Cli, rig: SlotRig) -> list[str]:
+    """Moves the slot to the end, and returns the arguments of the undo."""
+    return shlex.split(cli.run("group", "reset", rig.address, "latest", "--yes", "--format", "json").json()["undo"])[1:]
+
+
+def keepers(database: Postgres) -> list[str]:
+    return database.sql("select database || '/' || slot_name from pg_replication_slots where slot_name like 'milepost%'").split()
+
+
+def test_a_slot_conforms(cli: Cli, database: Postgres) -> None:
+    conform(cli, SlotRig(database.start(), "billing"))
+
+
+def test_an_undo_needs_its_keeper_and_survives_an_interruption(cli: Cli, database: Postgres) -> None:
+    rig = SlotRig(database.start(), "billing")
+    rig.produce(3)
+    undo = skip_all(cli, rig)
+    ran = cli.run("group", "reset", rig.address, rig.target(1), "--yes")
+    assert ran.code == 1 and "cannot move it back" in ran.err, ran
+
+    # This is all that an undo has done if it ends between its two statements.
+    database.sql("select pg_drop_replication_slot('billing')")
+    cli.run(*undo).ok()
+    assert (database.slot("billing", "database"), keepers(database)) == ("billing", [])
+    assert rig.consume(2) == [1, 2]
+
+    # The application was quicker, and has created its slot again.
+    undo = skip_all(cli, rig)
+    again = "select pg_create_logical_replication_slot('billing', 'test_decoding')"
+    database.sql("select pg_drop_replication_slot('billing')", again, database="billing")
+    with rig.reading():
+        assert "stop it first" in cli.run(*undo).err
+    cli.run(*undo).ok()
+    assert rig.consume(1) == [3]
+
+    rig.produce(1)
+    undo = skip_all(cli, rig)
+    [keeper] = keepers(database)
+    assert cli.run("group", "delete", rig.address, "--yes").code != 0
+    cli.run("group", "delete", f"{database.server}/{keeper}", "--yes").ok()
+    ran = cli.run(*undo)
+    assert ran.code == 1 and "cannot move it back" in ran.err and database.slot("billing", "database") == "billing", ran
+
+    ran = cli.run("group", "reset", f"{database.server}/postgres/billing", "latest", "--yes")
+    assert ran.code == 1 and f"use {rig.address}" in ran.err, ran
+    rig.produce(1)
+    database.sql("select pg_create_physical_replication_slot('standby' || n) from generate_series(1, 19) n")
+    ran = cli.run("group", "reset", rig.address, "latest", "--yes")
+    assert ran.code == 1 and "max_replication_slots" in ran.err and "--irreversible" in ran.err, ran
+
+
+def test_a_lost_slot_is_named_also_after_it_was_created_again(cli: Cli, database: Postgres) -> None:
+    rig = SlotRig(database.start(), "billing")
+    rig.produce(1)
+    assert findings(cli, database.server) == {}
+    database.set("max_slot_wal_keep_size", "1MB")
+    for _ in range(4):
+        rig.produce(1)
+        database.sql("select pg_switch_wal()")
+    database.sql("checkpoint")
+    assert findings(cli, database.server)["position-invalid"]["severity"] == "critical"
+    assert "invalidated" in cli.run("group", "reset", rig.address, "latest", "--yes").err
+
+    recorder = cli.start("record", database.server, "--poll-interval", "1", "--sample-interval", "1")
+    wait_until(lambda: "position-invalid" in cli.run("group", "history", rig.address, "--format", "json").out, "no loss was recorded", 0.5)
+    assert recorder.stop().code == 0
+    again = "select pg_create_logical_replication_slot('billing', 'test_decoding')"
+    database.sql("select pg_drop_replication_slot('billing')", again, database="billing")
+    assert "invalidated" in cli.run("doctor", database.server).out
+
+
+def test_logins_and_rights(cli: Cli, database: Postgres, tmp_path: pathlib.Path) -> None:
+    for file in ("server.pem", "server-key.pem", "client-ca.pem"):
+        database.install(file, (FIXTURES / file).read_bytes())
+    database.append(
+        "postgresql.conf", "ssl=on", "ssl_cert_file='server.pem'", "ssl_key_file='server-key.pem'", "ssl_ca_file='client-ca.pem'"
+    )
+    database.install("pg_hba.conf", b"host all milepost all trust\nhostssl all client all cert\nhostssl all app all scram-sha-256\n")
+    rig = SlotRig(database.start(), "billing")
+    rig.produce(2)
+    database.sql(f"create role app login password '{PASSWORD}'", "create role client login")
+    place = f"localhost:{database.port}/billing/billing?sslmode=verify-full&sslrootcert={AUTHORITY}"
+    app = f"postgresql://app@{place}"
+    cli.environment["HOME"] = str(tmp_path)
+
+    assert "PGPASSWORD" in cli.run("group", "describe", app).err
+    cli.environment["PGPASSWORD"] = "wrong"
+    assert "password authentication failed" in cli.run("group", "describe", app).err
+    cli.environment["PGPASSWORD"] = PASSWORD
+    assert "certificate" in cli.run("group", "describe", app.replace(AUTHORITY, str(FIXTURES / "client-ca.pem"))).err
+    said = [cli.run("group", "describe", app, "--format", "json").ok()]
+    del cli.environment["PGPASSWORD"]
+    (tmp_path / ".pgpass").write_text(f"localhost:*:*:app:{PASSWORD}\n")
+    (tmp_path / ".pgpass").chmod(0o600)
+    ran = cli.run("group", "reset", app, "latest", "--yes")
+    assert ran.code != 0 and "REPLICATION" in ran.err and database.slot("billing", "confirmed_flush_lsn") == rig.target(1), ran
+    database.sql("alter role app replication", "revoke execute on function pg_control_system from public", database="billing")
+    ran = cli.run("group", "reset", app, "latest", "--yes")
+    said += [ran.ok(), ran.err, *(file.read_text(errors="replace") for file in pathlib.Path(cli.folder.name).rglob("*") if file.is_file())]
+    assert len(said) > 3 and not [text for text in said if "secret" in text]
+
+    key = shutil.copy(FIXTURES / "client-key.pem", tmp_path)
+    assert "billing" in cli.run("group", "list", f"postgres://client@{place}&sslcert={FIXTURES / 'client.pem'}&sslkey={key}").ok()
+
+
+def test_the_primary_is_found_and_its_slots_are_not_on_the_standby(cli: Cli, database: Postgres) -> None:
+    rig = SlotRig(database.start(), "billing")
+    with standby_of(database) as standby:
+        both = f"postgres://milepost@127.0.0.1:{standby.port},127.0.0.1:{database.port}"
+        assert cli.run("group", "list", standby.server, "--format", "json").json()["readers"] == []
+        finding = wait_until(lambda: findings(cli, both).get("lost-at-failover"), "doctor did not see the standby")
+        assert finding["group"] == f"{both}/{rig.name}/{rig.name}"
+        assert finding["severity"] == ("warning" if database.version() >= 17 else "notice")
+
+
+def test_what_a_copy_lacks_and_what_later_versions_add(cli: Cli, database: Postgres) -> None:
+    rig = SlotRig(database.start(), "billing")
+    has_more = database.version() >= 18
+    flags = "false, true, true" if has_more else "false, true"
+    database.sql(f"select pg_create_logical_replication_slot('both', 'test_decoding', {flags})", database="billing")
+    rig.produce(1)
+    moved = cli.run("group", "reset", f"{rig.parent}/both", "latest", "--yes", "--format", "json").json()
+    assert moved["readers"][0]["undo"] == "partial" and ("two_phase and failover" if has_more else "two_phase,") in json.dumps(moved)
+    cli.run(*shlex.split(moved["undo"])[1:]).ok()
+    assert database.slot("both", "two_phase or failover" if has_more else "two_phase") == "f"
+    if has_more:
+        database.set("idle_replication_slot_timeout", "1s")
+        wait_until(lambda: "near-expiry" in findings(cli, rig.address), "the slot did not get near its timeout")
+        wait_until(lambda: database.sql("checkpoint") or database.slot("billing", "invalidation_reason"), "the slot stayed valid")
+        assert "idle_replication_slot_timeout" in json.dumps(findings(cli, rig.address)["position-invalid"])
