@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use milepost_client::groups::{self, GroupDescription, GroupKind, Pending, Retention};
+use milepost_client::groups::{
+    self, GroupDescription, GroupKind, Pending, Retention, SuspectCommits, Suspicion,
+};
 use milepost_client::topics::{self, Settings};
 use milepost_client::{ClientError, Cluster, Metadata, TopicPartition, servers};
 use milepost_doctor as doctor;
@@ -217,6 +219,27 @@ impl Checkup {
         Ok(())
     }
 
+    /// Adds the commits of members that the coordinators have found suspect.
+    ///
+    /// # Errors
+    /// If the cluster does not answer.
+    pub fn look_at_suspect_commits(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
+        // The reason why a group has no state is reported already.
+        let described = self.facts.groups.iter().filter(|group| group.state.is_some());
+        let names: Vec<&str> = described.map(|group| group.group.as_str()).collect();
+        let mut found = groups::suspect_commits(cluster, &names)?;
+        for index in 0..self.facts.groups.len() {
+            match found.remove_entry(&self.facts.groups[index].group) {
+                Some((_, Ok(found))) => {
+                    self.facts.groups[index].suspects = found.into_iter().map(suspect).collect()
+                }
+                Some((name, Err(error))) => self.miss(&name, Reason::from(error)),
+                None => {}
+            }
+        }
+        Ok(())
+    }
+
     /// The partitions of `__consumer_offsets` with the records of the collected groups, and of those that do not exist.
     #[must_use]
     pub fn homes(&self) -> BTreeSet<PartitionIndex> {
@@ -330,6 +353,23 @@ fn of_group(group: &GroupFacts, partitions: Vec<doctor::PartitionFacts>) -> doct
         members_behind: known.map(members_behind).unwrap_or_default(),
         partitions,
         ..doctor::GroupFacts::default()
+    }
+}
+
+fn suspect(commits: SuspectCommits) -> doctor::SuspectFacts {
+    doctor::SuspectFacts {
+        suspicion: match commits.suspicion {
+            Suspicion::ForeignStored => doctor::Suspicion::ForeignStored,
+            Suspicion::ForeignRefused => doctor::Suspicion::ForeignRefused,
+            Suspicion::Rewind => doctor::Suspicion::Rewind,
+        },
+        count: commits.count,
+        time: commits.time,
+        member_id: commits.member_id,
+        topic: commits.partition.topic.to_string(),
+        partition: commits.partition.partition,
+        offset: commits.offset,
+        before: commits.before,
     }
 }
 

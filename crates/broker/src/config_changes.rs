@@ -5,12 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use milepost_metadata::{GROUP_RETENTION_FROM_LEVEL, Topic};
+use milepost_metadata::Topic;
 use milepost_model::Offset;
 use milepost_wire::ErrorCode;
 
 use crate::config::{
-    BROKER_SETTINGS, Kind, OFFSETS_RETENTION, TOPIC_SETTINGS, TopicSetting, TopicSettings,
+    BROKER_SETTINGS, GROUP_SETTINGS_FROM_LEVEL, Kind, TOPIC_SETTINGS, TopicSetting, TopicSettings,
     check_broker_configs, check_group_configs, check_topic_configs,
 };
 use crate::errors::Refusal;
@@ -315,8 +315,10 @@ fn alter_group(
         return Err(invalid_request("Default group resources are not allowed."));
     }
     check_group_configs(&changed, &node.settings().values).map_err(invalid_config)?;
-    if changed.get(OFFSETS_RETENTION).is_some_and(|value| own.get(OFFSETS_RETENTION) != Some(value)) {
-        check_level_of_retention(node)?;
+    for (name, needed) in GROUP_SETTINGS_FROM_LEVEL {
+        if changed.get(name).is_some_and(|value| own.get(name) != Some(value)) {
+            check_level(node, name, needed)?;
+        }
     }
     let is_new = own.is_empty() && !changed.is_empty();
     if is_new && node.groups_with_configs_count(&group) >= GROUPS_WITH_CONFIGS_MAX {
@@ -334,14 +336,14 @@ fn alter_group(
     Ok(())
 }
 
-/// An older server could take over, ignore the retention of a group, and delete its offsets.
-fn check_level_of_retention(node: &Node) -> Result<(), Refusal> {
+/// An older server could take over and ignore the setting of a group: it would delete its offsets, or store foreign ones.
+fn check_level(node: &Node, name: &str, needed: i16) -> Result<(), Refusal> {
     let level = node.format_level();
-    if node.placement().me().is_none() || level >= GROUP_RETENTION_FROM_LEVEL {
+    if node.placement().me().is_none() || level >= needed {
         return Ok(());
     }
     Err(invalid_config(format!(
-        "{OFFSETS_RETENTION} of a group needs format level {GROUP_RETENTION_FROM_LEVEL}, and the cluster has level {level}; \
+        "{name} of a group needs format level {needed}, and the cluster has level {level}; \
          update all servers, then run `milepost cluster upgrade`"
     )))
 }

@@ -85,6 +85,16 @@ const FENCED: Metric = Metric::counter(
     &[],
     "Commits that were refused because the consumer had lost its place in the group.",
 );
+const FOREIGN: Metric = Metric::counter(
+    "milepost_foreign_commits_total",
+    &["outcome"],
+    "Offsets that a member committed for a partition that another member owned: stored, or refused by the commit guard.",
+);
+const REWINDS: Metric = Metric::counter(
+    "milepost_member_rewinds_total",
+    &[],
+    "Offsets with which a member moved its own partition back.",
+);
 const EXPIRED: Metric = Metric::counter(
     "milepost_expired_offsets_total",
     &[],
@@ -221,6 +231,8 @@ const SERVER_METRICS: &[Metric] = &[
     MEMORY_FULL,
     COMMITS,
     FENCED,
+    FOREIGN,
+    REWINDS,
     EXPIRED,
     DELETED,
     SKIPPED,
@@ -392,6 +404,9 @@ fn write_groups(page: &mut Page<'_>, counters: &Counters) -> fmt::Result {
     let counts = &counters.group_counts;
     page.write_one(&COMMITS, counts.offset_commits)?;
     page.write_one(&FENCED, counts.fenced_commits)?;
+    let foreign = [("stored", counts.foreign_commits_stored), ("refused", counts.foreign_commits_refused)];
+    write_each(page, &FOREIGN, foreign)?;
+    page.write_one(&REWINDS, counts.member_rewinds)?;
     page.write_one(&EXPIRED, counts.offset_expirations)?;
     page.write_one(&DELETED, counts.offset_deletions)?;
     let rebalances = [

@@ -6,6 +6,7 @@ use std::ops::Range;
 use milepost_model::{LeaderEpoch, Offset, PartitionIndex, Timestamp};
 
 use crate::elsewhere::Elsewhere;
+use crate::time::moment;
 
 /// The facts for all rules.
 #[derive(Clone, Debug, Default)]
@@ -216,6 +217,50 @@ pub struct GroupFacts {
     pub partitions: Vec<PartitionFacts>,
     /// What its history shows that it has skipped, by partition and time.
     pub skips: Vec<SkipFacts>,
+    /// The commits of its members that the server has found suspect. Only milepost's server looks for them.
+    pub suspects: Vec<SuspectFacts>,
+}
+
+/// Why a commit of a member is suspect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Suspicion {
+    /// Another member owned the partition, and the offset was stored.
+    ForeignStored,
+    /// Another member owned the partition, and the server refused the offset.
+    ForeignRefused,
+    /// No other member owned the partition, and the offset was below the committed one.
+    Rewind,
+}
+
+/// The commits of a group that are suspect for one reason: their number, and the last one.
+#[derive(Clone, Debug)]
+pub struct SuspectFacts {
+    /// The reason.
+    pub suspicion: Suspicion,
+    /// The number of such offsets.
+    pub count: i64,
+    /// When the last one came.
+    pub time: Timestamp,
+    /// The member that sent it.
+    pub member_id: String,
+    /// Its topic.
+    pub topic: String,
+    /// Its partition.
+    pub partition: PartitionIndex,
+    /// The offset.
+    pub offset: Offset,
+    /// The committed offset at that time.
+    pub before: Option<Offset>,
+}
+
+impl SuspectFacts {
+    /// The number and the time in words.
+    pub(crate) fn how_often(&self) -> String {
+        match self.count {
+            1 => format!("at {}", moment(self.time)),
+            count => format!("{count} times in this group, last at {}", moment(self.time)),
+        }
+    }
 }
 
 /// Offsets that a group has not read, or may not have read, without a person's confirmation.

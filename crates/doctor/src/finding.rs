@@ -103,8 +103,18 @@ impl Fix {
 
     /// Changes a setting of a topic with Kafka's tool.
     pub(crate) fn topic_setting(topic: &str, setting: &str) -> Self {
-        let topic = format!("--entity-name={topic}");
-        let words = ["kafka-configs", "--alter", "--entity-type", "topics", &topic, "--add-config", setting];
+        Self::setting("topics", topic, setting)
+    }
+
+    /// Changes a setting of a group with Kafka's tool.
+    pub(crate) fn group_setting(group: &str, setting: &str) -> Self {
+        Self::setting("groups", group, setting)
+    }
+
+    fn setting(entity_type: &str, name: &str, setting: &str) -> Self {
+        let name = format!("--entity-name={name}");
+        let words =
+            ["kafka-configs", "--alter", "--entity-type", entity_type, &name, "--add-config", setting];
         Self::Kafka(words.iter().map(|word| (*word).to_owned()).collect())
     }
 }

@@ -18,7 +18,7 @@ pub use elsewhere::Elsewhere;
 pub use expiry::expires;
 pub use facts::{
     ClusterFacts, CommitFacts, Earlier, Facts, GroupFacts, GroupKind, Log, LogFacts, PartitionFacts,
-    Position, Replicas, Retention, SkipFacts, TopicFacts,
+    Position, Replicas, Retention, SkipFacts, SuspectFacts, Suspicion, TopicFacts,
 };
 pub use finding::{Command, Finding, Fix, Severity, Subject};
 pub use rules::{RULES, Rule, examine};

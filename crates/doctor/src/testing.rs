@@ -6,7 +6,7 @@ use milepost_model::{LeaderEpoch, Offset, PartitionIndex, Timestamp};
 
 use crate::facts::{
     ClusterFacts, CommitFacts, Facts, GroupFacts, GroupKind, Log, LogFacts, PartitionFacts, Position,
-    Replicas, TopicFacts,
+    Replicas, SuspectFacts, Suspicion, TopicFacts,
 };
 use crate::rules::Rule;
 
@@ -69,6 +69,20 @@ pub(crate) fn partition(index: i32, offset: i64) -> PartitionFacts {
             most_a_minute: 1,
             ..CommitFacts::first(Offset(offset), NOW)
         }),
+    }
+}
+
+/// The member `z` has just committed 1 for `t:0`, which was at 10.
+pub(crate) fn suspect(suspicion: Suspicion) -> SuspectFacts {
+    SuspectFacts {
+        suspicion,
+        count: 1,
+        time: NOW,
+        member_id: "z".to_owned(),
+        topic: "t".to_owned(),
+        partition: PartitionIndex(0),
+        offset: Offset(1),
+        before: Some(Offset(10)),
     }
 }
 

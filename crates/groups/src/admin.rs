@@ -1,4 +1,4 @@
-//! Requests of administrators: ListGroups, DescribeGroups, DeleteGroups.
+//! Requests of administrators: ListGroups, DescribeGroups, DescribeSuspectCommits, DeleteGroups.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -87,6 +87,17 @@ fn describe_member(member: &Member, is_stable: bool) -> DescribedMember {
         metadata: is_stable.then(|| Arc::clone(&member.subscription)),
         assignment: Arc::clone(&member.assignment),
     }
+}
+
+/// Handles DescribeSuspectCommits for one group. A group that does not exist has none.
+pub(crate) fn describe_suspect_commits(
+    decision: &mut Decision<'_>,
+    ticket: Ticket,
+    request: &DescribeGroup<'_>,
+) {
+    let hard = decision.hard.group(request.group_id);
+    let found = hard.map(|group| decision.soft.suspects.of_group(group.id_hash())).unwrap_or_default();
+    decision.answer(hard, ticket, Reply::DescribeSuspectCommits(found));
 }
 
 /// Handles DeleteGroups: removes groups without members with all their offsets. An open transaction does not protect a group.

@@ -55,7 +55,7 @@ pub(crate) use heartbeat::{
 };
 pub(crate) use leave::{fence, go_away, leaving_member};
 pub(crate) use member_deadlines::{on_loaded, overdue_members};
-pub(crate) use offsets::{check_commit, check_fetch, check_transactional_commit};
+pub(crate) use offsets::{CommitScope, check_commit, check_fetch, check_transactional_commit};
 pub(crate) use reconcile::{SubscriptionChange, reconcile, waits_for_memory};
 pub(crate) use resolution::{finish_job, resolve};
 pub(crate) use soft::ConsumerSoft;

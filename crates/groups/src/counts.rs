@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use milepost_model::Counts;
 
 use crate::consumer::ConsumerChange;
-use crate::{GroupError, GroupState, GroupType, Record};
+use crate::{GroupError, GroupState, GroupType, Record, Suspicion};
 
 /// Numbers of events. A write counts once it is durable, and one that failed does not count (KAFKA-12660).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -22,6 +22,12 @@ pub struct GroupCounts {
     pub consumer_group_rebalances: u64,
     /// Commits that were refused because their sender had lost its place in the group. Kafka has no such metric.
     pub fenced_commits: u64,
+    /// Offsets that a member committed for a partition of another member, and that were stored. Kafka has no such metric.
+    pub foreign_commits_stored: u64,
+    /// Those that the guard refused.
+    pub foreign_commits_refused: u64,
+    /// Offsets with which a member moved a partition back that no other member owned. Kafka has no such metric.
+    pub member_rewinds: u64,
     /// Searches for expired offsets that were skipped because the wall clock had jumped. Kafka has no such metric.
     pub skipped_sweeps: u64,
 }
@@ -38,6 +44,9 @@ impl Counts for GroupCounts {
         self.group_completed_rebalances += more.group_completed_rebalances;
         self.consumer_group_rebalances += more.consumer_group_rebalances;
         self.fenced_commits += more.fenced_commits;
+        self.foreign_commits_stored += more.foreign_commits_stored;
+        self.foreign_commits_refused += more.foreign_commits_refused;
+        self.member_rewinds += more.member_rewinds;
         self.skipped_sweeps += more.skipped_sweeps;
     }
 }
@@ -53,6 +62,15 @@ impl GroupCounts {
             }
             Record::Group(_) => {}
         }
+    }
+
+    /// Counts suspect offsets.
+    pub(crate) fn note_suspects(&mut self, suspicion: Suspicion, count: u64) {
+        *match suspicion {
+            Suspicion::ForeignStored => &mut self.foreign_commits_stored,
+            Suspicion::ForeignRefused => &mut self.foreign_commits_refused,
+            Suspicion::Rewind => &mut self.member_rewinds,
+        } += count;
     }
 
     /// Counts a refused commit, if its sender has lost its place in the group.

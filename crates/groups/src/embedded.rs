@@ -15,7 +15,7 @@ use crate::decision::Decision;
 use crate::hard::HardGroup;
 use crate::offsets::{check_offset, offset_record};
 use crate::tombstones::{group_tombstones, offset_tombstones};
-use crate::{EmbeddedRefusal, EmbeddedRequest, GroupState, OffsetRefused, OffsetToCommit, Reply};
+use crate::{EmbeddedRefusal, EmbeddedRequest, GroupState, OffsetToCommit, Reply};
 
 /// Handles a request of the embedded library.
 pub(crate) fn embedded(decision: &mut Decision<'_>, ticket: Ticket, request: &EmbeddedRequest<'_>) {
@@ -98,8 +98,7 @@ fn commit(
     offsets: &[OffsetToCommit<'_>],
 ) -> Result<(), EmbeddedRefusal> {
     for (index, offset) in offsets.iter().enumerate() {
-        check_offset(decision, offset)
-            .map_err(|error| EmbeddedRefusal::Offset(OffsetRefused { index, error }))?;
+        check_offset(decision, offset).map_err(|error| EmbeddedRefusal::Offset { index, error })?;
     }
     let group = hard.map_or_else(|| group_id.into(), |hard| Arc::clone(hard.id()));
     for offset in offsets {

@@ -88,7 +88,16 @@ pub struct OffsetRefused {
     /// Its index in the request's list.
     pub index: usize,
     /// The reason.
-    pub error: GroupError,
+    pub error: OffsetError,
+}
+
+/// A reason to refuse one offset of a commit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OffsetError {
+    /// It cannot be stored.
+    Invalid(GroupError),
+    /// Another member owns its partition. The embedded library exports [`GroupError`], which therefore gets no new variant.
+    Foreign,
 }
 
 /// The reasons to refuse a request of the embedded library. Nothing was written.
@@ -113,6 +122,11 @@ pub enum EmbeddedRefusal {
     #[error("the group has members")]
     NonEmptyGroup,
     /// One of the offsets is invalid.
-    #[error("invalid offset {} of the commit: {}", .0.index, .0.error)]
-    Offset(OffsetRefused),
+    #[error("invalid offset {index} of the commit: {error}")]
+    Offset {
+        /// Its index in the request's list.
+        index: usize,
+        /// The reason.
+        error: GroupError,
+    },
 }

@@ -9,6 +9,7 @@
 mod digest;
 mod names;
 mod offsets;
+mod owners;
 mod pending;
 mod table;
 #[cfg(test)]
@@ -24,13 +25,15 @@ use milepost_model::{
 
 use crate::consumer::{ConsumerGroup, ConsumerRecord};
 use crate::{
-    ClassicGroup, CommittedOffset, GroupCensus, GroupRecord, GroupState, GroupType, OffsetRecord, Record,
-    sizes,
+    ClassicGroup, CommittedOffset, GroupCensus, GroupRecord, GroupState, GroupType, Members, OffsetRecord,
+    Record, sizes,
 };
 use names::TopicNames;
 pub(crate) use names::is_same;
 use offsets::GroupOffsets;
 pub(crate) use offsets::{OffsetKey, TopicOffsets};
+use owners::Owners;
+pub(crate) use owners::TopicOwners;
 use pending::Pending;
 use table::GroupTable;
 
@@ -59,6 +62,8 @@ pub(crate) struct HardGroup {
     /// A table that grows moves all its groups in one step. Hashing their ids again would take most of that time.
     id_hash: u64,
     classic: Option<Arc<ClassicGroup>>,
+    /// What the assignments in `classic` say.
+    owners: Option<Box<Owners>>,
     consumer: Option<Box<ConsumerGroup>>,
     offsets: GroupOffsets,
     /// The number of pending offsets: one for each producer and partition.
@@ -227,6 +232,7 @@ impl Hard {
             let group = group_entry(groups, ids, census, size_bytes, &record.group, position);
             let before = group.recorded_kind();
             *size_bytes -= group.members_bytes();
+            group.owners = record.classic.as_deref().and_then(Owners::of);
             group.classic = record.classic;
             *size_bytes += group.members_bytes();
             group.members_written = position;
@@ -367,6 +373,7 @@ impl HardGroup {
             id,
             id_hash,
             classic: None,
+            owners: None,
             consumer: None,
             offsets: GroupOffsets::default(),
             pending_count: 0,
@@ -378,6 +385,7 @@ impl HardGroup {
     /// About how much memory its state as a classic or a consumer group takes.
     pub(crate) fn members_bytes(&self) -> usize {
         self.classic.as_deref().map_or(0, sizes::classic_group)
+            + self.owners.as_deref().map_or(0, Owners::size_bytes)
             + self.consumer().map_or(0, ConsumerGroup::size_bytes)
     }
 
@@ -392,6 +400,11 @@ impl HardGroup {
         &self.id
     }
 
+    /// The keyed hash of its id.
+    pub(crate) fn id_hash(&self) -> u64 {
+        self.id_hash
+    }
+
     /// Its protocol and state, according to the records. They do not say that a classic group is rebalancing.
     pub(crate) fn recorded_kind(&self) -> (GroupType, GroupState) {
         if let Some(consumer) = &self.consumer {
@@ -404,6 +417,13 @@ impl HardGroup {
     /// Its classic state; `None` for a simple group.
     pub(crate) fn classic(&self) -> Option<&Arc<ClassicGroup>> {
         self.classic.as_ref()
+    }
+
+    /// The owners of partitions in the recorded generation of a classic group, and its members. `None` if they are unknown, or the group has
+    /// only one member.
+    #[inline]
+    pub(crate) fn owners(&self) -> Option<(&Owners, &Members)> {
+        Some((self.owners.as_deref()?, &self.classic.as_ref()?.members))
     }
 
     /// Its state as a consumer group, if it is one.

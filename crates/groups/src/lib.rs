@@ -11,6 +11,7 @@
 //! - `classic`: JoinGroup, SyncGroup, Heartbeat, LeaveGroup. `consumer`: the protocol of KIP-848. Neither knows the other.
 //! - `migration`: groups change their protocol, and consumer groups have members that use the classic one.
 //! - `offsets`: OffsetCommit, OffsetFetch, OffsetDelete. `admin`: ListGroups, DescribeGroups, DeleteGroups.
+//! - `suspects`: the last commits that the guard in `offsets` has found suspect.
 //! - `collect`: groups and offsets for metrics.
 //! - `embedded`: requests of the embedded library, whose groups have generations but no members.
 //! - `expiry`: removes unused offsets and groups.
@@ -42,6 +43,7 @@ mod shard;
 mod shared_map;
 mod sizes;
 mod soft;
+mod suspects;
 mod tombstones;
 mod view;
 mod visits;
@@ -53,7 +55,7 @@ pub use consumer::{
     OwnedPartitions, ResolvedRegex, ScanJob, TargetEpoch, VisibleTopics,
 };
 pub use counts::{GroupCensus, GroupCounts};
-pub use error::{EmbeddedRefusal, GroupError, OffsetRefused};
+pub use error::{EmbeddedRefusal, GroupError, OffsetError, OffsetRefused};
 pub use group_state::GroupState;
 pub use migration::MigrationPolicy;
 pub use milepost_model::partition_for;
@@ -75,3 +77,4 @@ pub use request::{
 };
 pub use settings::GroupSettings;
 pub use shard::{Groups, MemberClient};
+pub use suspects::{SuspectCommits, Suspicion};

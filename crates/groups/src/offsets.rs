@@ -4,10 +4,13 @@ mod commit;
 mod delete;
 mod deleted_topics;
 mod fetch;
+mod guard;
+mod limits;
 mod transactional;
 
-pub(crate) use commit::{check_offset, offset_commit, offset_record};
+pub(crate) use commit::{offset_commit, offset_record};
 pub(crate) use delete::offset_delete;
 pub(crate) use deleted_topics::remove_offsets_of_topics;
 pub(crate) use fetch::offset_fetch;
+pub(crate) use limits::check_offset;
 pub(crate) use transactional::txn_offset_commit;

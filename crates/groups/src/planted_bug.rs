@@ -7,6 +7,8 @@ pub enum PlantedBug {
     AssignmentsForgotten,
     /// The epochs of a classic group that becomes a consumer group begin at 1, not after its last generation.
     EpochsRepeated,
+    /// The guard of commits finds foreign offsets, and stores them.
+    ForeignCommitsStored,
     /// The generations of a consumer group that becomes a classic group begin again at 1.
     GenerationsRepeated,
     /// The coordinator does not wait until a member of a consumer group has given up its partitions.

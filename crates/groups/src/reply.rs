@@ -5,7 +5,9 @@ use std::sync::Arc;
 use milepost_model::{Generation, Offset, PartitionIndex, TopicId};
 
 use crate::consumer::{Assignment, Assignor, ConsumerMember, Epoch};
-use crate::{CommittedOffset, EmbeddedRefusal, GroupError, GroupState, GroupType, OffsetRefused};
+use crate::{
+    CommittedOffset, EmbeddedRefusal, GroupError, GroupState, GroupType, OffsetRefused, SuspectCommits,
+};
 
 /// A reply. Each request has its own variant.
 #[derive(Clone, Debug, PartialEq)]
@@ -38,6 +40,8 @@ pub enum Reply {
     CollectGroups(CollectedGroups),
     /// To DescribeGroups.
     DescribeGroup(Result<DescribedGroup, GroupError>),
+    /// To DescribeSuspectCommits: at most one entry for each reason, the oldest first.
+    DescribeSuspectCommits(Vec<SuspectCommits>),
     /// To DeleteGroups: the results for the first groups of the request, in its order. There may be none. Ask again for the others,
     /// which exceeded the budget of a step.
     DeleteGroups(Vec<Result<(), GroupError>>),

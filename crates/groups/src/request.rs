@@ -37,6 +37,8 @@ pub enum Request<'a> {
     CollectGroups(CollectGroups),
     /// Describes one group.
     DescribeGroup(DescribeGroup<'a>),
+    /// Describes the suspect commits of one group.
+    DescribeSuspectCommits(DescribeGroup<'a>),
     /// Deletes groups without members, with their offsets.
     DeleteGroups(DeleteGroups<'a>),
     /// Deletes committed offsets.

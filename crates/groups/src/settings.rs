@@ -36,6 +36,8 @@ pub struct GroupSettings {
     pub offsets_retention_ms: i64,
     /// `offsets.retention.check.interval.ms`: how often the server searches for expired offsets.
     pub offsets_retention_check_interval_ms: u64,
+    /// `milepost.commit.guard.enable`: whether to refuse an offset that a member commits for a partition of another member.
+    pub guards_commits: bool,
     /// The bug that a test has planted.
     pub planted: Planted,
 }
@@ -57,6 +59,7 @@ impl Default for GroupSettings {
             offset_metadata_max_units: 4_096,
             offsets_retention_ms: 10_080 * 60_000,
             offsets_retention_check_interval_ms: 600_000,
+            guards_commits: false,
             planted: Planted::default(),
         }
     }

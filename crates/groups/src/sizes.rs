@@ -10,7 +10,7 @@ use crate::settings::SHORT_METADATA_BYTES;
 use crate::{ClassicGroup, CommittedOffset, Member};
 
 /// A group beside its id.
-pub(crate) const GROUP_BYTES: usize = 200;
+pub(crate) const GROUP_BYTES: usize = 208;
 /// The list of a group's offsets in one topic.
 pub(crate) const OFFSET_LIST_BYTES: usize = 72;
 /// An entry in that list, which grows by an eighth.
@@ -19,6 +19,10 @@ pub(crate) const OFFSET_BYTES: usize = 43;
 const DETAIL_BYTES: usize = 64;
 /// The table of the pending offsets of one producer.
 pub(crate) const PENDING_PRODUCER_BYTES: usize = 1_000;
+/// The owners of the partitions of a classic group, beside their topics.
+pub(crate) const OWNERS_BYTES: usize = 48;
+/// One of these topics, beside its name and its partitions.
+pub(crate) const TOPIC_OWNERS_BYTES: usize = 64;
 /// The soft state of a classic group without its members.
 pub(crate) const CLASSIC_SOFT_BYTES: usize = 1_900;
 /// A session beside its protocols.

@@ -14,6 +14,7 @@ use crate::consumer::{ConsumerSoft, MatcherSlot, ScanJobs};
 use crate::hard::HardGroup;
 use crate::margin::Margins;
 use crate::schedule::Schedule;
+use crate::suspects::RecentSuspects;
 use crate::walk::{SweptGroup, Walk};
 use crate::{ListGroups, ListedGroup};
 
@@ -44,6 +45,8 @@ pub(crate) struct Soft {
     pub(crate) matcher_slot: MatcherSlot,
     /// For regular expressions that may be costly.
     pub(crate) scan_jobs: ScanJobs,
+    /// The last suspect commits.
+    pub(crate) suspects: RecentSuspects,
 }
 
 /// A request that waits, in a classic group.
@@ -69,6 +72,7 @@ impl Soft {
             margins: Margins::default(),
             matcher_slot: MatcherSlot::default(),
             scan_jobs: ScanJobs::default(),
+            suspects: RecentSuspects::default(),
         }
     }
 

@@ -37,6 +37,7 @@ fn settings(text: &str) -> GroupSettings {
                 let policy = MigrationPolicy::ALL.into_iter().find(|policy| policy.name() == value);
                 settings.consumer_migration_policy = policy.expect("a policy");
             }
+            "milepost.commit.guard.enable" => settings.guards_commits = value == "true",
             "group.max.size" => settings.max_size = usize::try_from(number()).unwrap(),
             "offsets.retention.minutes" => settings.offsets_retention_ms = number() * 60_000,
             "offset.metadata.max.bytes" => {

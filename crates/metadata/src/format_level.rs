@@ -5,7 +5,7 @@
 //! | 1 | all formats of the first version; data without a level has this one |
 //! | 2 | the metadata records FormatLevel and Takeovers |
 //! | 3 | version 2 of rounds and manifests in the store of a cluster (`milepost-volumes`) |
-//! | 4 | the setting `offsets.retention.minutes` of groups; the logs of the history of positions |
+//! | 4 | the settings `offsets.retention.minutes` and `milepost.commit.guard.enable` of groups; the logs of the history of positions |
 
 /// The level of data without a record of its level.
 pub const FORMAT_LEVEL_MIN: i16 = 1;
@@ -13,6 +13,8 @@ pub const FORMAT_LEVEL_MIN: i16 = 1;
 pub const TAKEOVERS_FROM_LEVEL: i16 = 2;
 /// The first level at which every server of a cluster knows that a group can have its own retention of offsets.
 pub const GROUP_RETENTION_FROM_LEVEL: i16 = 4;
+/// The first level at which every server of a cluster knows that a group can have its own guard of commits.
+pub const COMMIT_GUARD_FROM_LEVEL: i16 = 4;
 /// The first level at which a cluster records the history of positions.
 pub const HISTORY_FROM_LEVEL: i16 = 4;
 /// The newest level that this version understands.

@@ -99,7 +99,7 @@ impl From<EmbeddedRefusal> for Error {
             EmbeddedRefusal::StaleGeneration { current } => Self::StaleGeneration { current },
             EmbeddedRefusal::UnknownGeneration { current } => Self::UnknownGeneration { current },
             EmbeddedRefusal::NonEmptyGroup => Self::HasMembers,
-            EmbeddedRefusal::Offset(refused) => Self::Offset { index: refused.index, reason: refused.error },
+            EmbeddedRefusal::Offset { index, error } => Self::Offset { index, reason: error },
         }
     }
 }

@@ -6,7 +6,7 @@ use milepost_broker::node::ConnectionId;
 
 use crate::check::{Checked, promise};
 use crate::oracle::{BatchId, Ends, EntryId, OffsetKey, OffsetsFloor, PartitionKey, SettingsChange};
-use crate::world::{Beat, LogEnd, Position, Sent};
+use crate::world::{Beat, Claim, LogEnd, Position, Sent};
 
 /// The most requests that a simulated client has in flight.
 pub(crate) const IN_FLIGHT: usize = 5;
@@ -51,6 +51,8 @@ pub(crate) enum Asked {
     DescribeSettings,
     Commit {
         entries: Vec<EntryId>,
+        /// One for each entry.
+        claims: Vec<Claim>,
         by: Committer,
     },
     OffsetFetch {

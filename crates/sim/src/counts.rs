@@ -9,6 +9,10 @@ pub struct Counts {
     pub member_commits: u64,
     /// Commits under a former generation that were refused.
     pub fenced_commits: u64,
+    /// Commits for a partition of another consumer that a server without the guard stored.
+    pub foreign_commits_stored: u64,
+    /// Commits that the guard refused.
+    pub foreign_commits_refused: u64,
     /// Members of a stable group that were found alive after a start.
     pub members_found: u64,
     /// Topics deleted.
@@ -64,11 +68,13 @@ pub struct Counts {
 }
 
 impl Counts {
-    fn all(&mut self) -> [&mut u64; 29] {
+    fn all(&mut self) -> [&mut u64; 31] {
         [
             &mut self.batches_repeated,
             &mut self.member_commits,
             &mut self.fenced_commits,
+            &mut self.foreign_commits_stored,
+            &mut self.foreign_commits_refused,
             &mut self.members_found,
             &mut self.topics_deleted,
             &mut self.batches_restored,

@@ -10,7 +10,7 @@ use milepost_storage::Engine;
 use crate::bugs::PlantedBug;
 use crate::check::{Checked, Violation};
 use crate::rng::{NodeRandom, Rng};
-use crate::world::CONSUMER_TIMEOUT_MS;
+use crate::world::{CONSUMER_TIMEOUT_MS, guards_commits};
 
 /// An interval that never ends within a run.
 pub(crate) const NEVER_MS: u64 = 1_000_000_000;
@@ -27,6 +27,7 @@ impl Servers {
     pub(crate) fn choose(seed: u64, dice: &mut Rng, expiry_interval_ms: u64) -> Checked<Self> {
         let mut settings = broker_settings(dice, expiry_interval_ms)?;
         settings.history.sample_interval_ms = Rng::new(seed, "history").pick(&[100, 1_000, 60_000]);
+        settings.groups.guards_commits = guards_commits(seed);
         let logs = LogSettings {
             checkpoint_journal_bytes: dice.pick(&[2000, 8000, 30_000]),
             max_round_bytes: dice.pick(&[1500, 20_000, 4 << 20]),

@@ -204,6 +204,11 @@ fn partitions_that_an_upgrade_takes_from_their_consumers_are_noticed() {
 }
 
 #[test]
+fn a_foreign_commit_that_the_guard_stores_is_noticed() {
+    assert_noticed(PlantedBug::Groups(GroupBug::ForeignCommitsStored), "a foreign commit by");
+}
+
+#[test]
 fn epochs_that_return_after_an_upgrade_are_noticed() {
     assert_noticed(PlantedBug::Groups(GroupBug::EpochsRepeated), "joins with epoch");
 }

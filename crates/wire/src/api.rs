@@ -18,6 +18,7 @@ use crate::messages::{
     describe_configs::DescribeConfigsRequest, describe_groups::DescribeGroupsRequest,
     describe_log_dirs::DescribeLogDirsRequest, describe_producers::DescribeProducersRequest,
     describe_quorum::DescribeQuorumRequest, describe_servers::DescribeServersRequest,
+    describe_suspect_commits::DescribeSuspectCommitsRequest,
     describe_topic_partitions::DescribeTopicPartitionsRequest,
     describe_transactions::DescribeTransactionsRequest,
     describe_user_scram_credentials::DescribeUserScramCredentialsRequest, elect_leaders::ElectLeadersRequest,
@@ -211,6 +212,7 @@ apis! {
     DescribeServers      = 32000, advertised 0, served 0 - 0, flexible Some(0), DescribeServersRequest;
     AlterCluster         = 32001, advertised 0, served 0 - 0, flexible Some(0), AlterClusterRequest<'a>;
     ReadHistory          = 32002, advertised 0, served 0 - 0, flexible Some(0), ReadHistoryRequest<'a>;
+    DescribeSuspectCommits = 32003, advertised 0, served 0 - 0, flexible Some(0), DescribeSuspectCommitsRequest<'a>;
 
     @known
     ShareGroupDescribe   = 77, known 1 - 1, flexible Some(0);

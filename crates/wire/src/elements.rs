@@ -6,6 +6,7 @@ use crate::frame::encode_response;
 use crate::messages::consumer_group_describe::ConsumerGroupDescribeResponse;
 use crate::messages::delete_groups::DeleteGroupsResponse;
 use crate::messages::describe_groups::DescribeGroupsResponse;
+use crate::messages::describe_suspect_commits::DescribeSuspectCommitsResponse;
 use crate::messages::list_groups::ListGroupsResponse;
 use crate::messages::offset_fetch::OffsetFetchResponse;
 use crate::schema::Response;
@@ -35,6 +36,7 @@ ends_with_array!(
     ConsumerGroupDescribeResponse.groups,
     DeleteGroupsResponse.results,
     DescribeGroupsResponse.groups,
+    DescribeSuspectCommitsResponse.groups,
     ListGroupsResponse.groups,
     OffsetFetchResponse.groups
 );

@@ -107,9 +107,10 @@ impl Needs {
                 Self { group: READ, ..NONE }
             }
             ApiKey::OffsetCommit => Self { group: READ, topic: READ, ..NONE },
-            ApiKey::OffsetFetch | ApiKey::ConsumerGroupDescribe | ApiKey::ReadHistory => {
-                Self { group: DESCRIBE, topic: DESCRIBE, ..NONE }
-            }
+            ApiKey::OffsetFetch
+            | ApiKey::ConsumerGroupDescribe
+            | ApiKey::DescribeSuspectCommits
+            | ApiKey::ReadHistory => Self { group: DESCRIBE, topic: DESCRIBE, ..NONE },
             ApiKey::OffsetDelete => Self { group: DELETE, topic: READ, ..NONE },
             ApiKey::ListGroups => Self { group: &[Right::Cluster(Describe), Right::Named(Describe)], ..NONE },
             ApiKey::DescribeGroups => Self { group: DESCRIBE, ..NONE },

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use milepost_groups::{GroupConfig, OffsetsRetention};
+use milepost_metadata::{COMMIT_GUARD_FROM_LEVEL, GROUP_RETENTION_FROM_LEVEL};
 
 use super::kind::Kind;
 use super::lookup::broker_setting;
@@ -56,6 +57,13 @@ pub const GROUP_SETTINGS: &[GroupSetting] = &[
         documentation: "How long a member of the group can go without a heartbeat before it is removed.",
     },
     GroupSetting {
+        name: COMMIT_GUARD,
+        kind: Kind::Boolean,
+        synonym: COMMIT_GUARD,
+        bounds: None,
+        documentation: "Whether to refuse an offset that a member of the group commits for a partition that another member owns.",
+    },
+    GroupSetting {
         name: OFFSETS_RETENTION,
         kind: Kind::Int { min: FOREVER, max: INT_MAX },
         synonym: OFFSETS_RETENTION,
@@ -64,8 +72,12 @@ pub const GROUP_SETTINGS: &[GroupSetting] = &[
     },
 ];
 
-/// The one setting of groups that Kafka does not have.
-pub const OFFSETS_RETENTION: &str = "offsets.retention.minutes";
+/// The settings of groups that Kafka does not have, with the format level from which every server of a cluster knows them.
+pub const GROUP_SETTINGS_FROM_LEVEL: [(&str, i16); 2] =
+    [(COMMIT_GUARD, COMMIT_GUARD_FROM_LEVEL), (OFFSETS_RETENTION, GROUP_RETENTION_FROM_LEVEL)];
+
+const COMMIT_GUARD: &str = "milepost.commit.guard.enable";
+const OFFSETS_RETENTION: &str = "offsets.retention.minutes";
 const FOREVER: i64 = -1;
 const MINUTE_MS: i64 = 60_000;
 const SESSION_TIMEOUT: &str = "consumer.session.timeout.ms";
@@ -112,8 +124,9 @@ impl<'a> GroupSettings<'a> {
             session_ms: u64::try_from(number(SESSION_TIMEOUT)).ok(),
             heartbeat_interval_ms: i32::try_from(number(HEARTBEAT_INTERVAL)).ok(),
             assignment_interval_ms: u64::try_from(number("consumer.assignment.interval.ms")).ok(),
-            // A shard has the broker's value among its own settings.
+            // A shard has the broker's values of these among its own settings.
             offsets_retention: None,
+            guards_commits: None,
         }
     }
 
@@ -135,6 +148,7 @@ impl<'a> GroupSettings<'a> {
                 FOREVER => OffsetsRetention::Forever,
                 minutes => OffsetsRetention::Ms(minutes * MINUTE_MS),
             }),
+            guards_commits: self.own.get(COMMIT_GUARD).map(|value| value == "true"),
         }
     }
 }
@@ -177,7 +191,7 @@ fn check_group_config(name: &str, value: &str, broker: &Values) -> Result<(), St
         ));
     }
     let (min, max) = bounds(setting, broker);
-    if (min..=max).contains(&parse(value)) {
+    if setting.kind == Kind::Boolean || (min..=max).contains(&parse(value)) {
         Ok(())
     } else {
         Err(format!("{name} must be in the range {min} to {max} inclusive."))
@@ -227,6 +241,7 @@ mod tests {
             ("share.session.timeout.ms", "45000", "no share groups and no streams groups"),
             ("offsets.retention.minutes", "0", "at least 1, or -1"),
             ("offsets.retention.minutes", "-2", "Value must be at least -1"),
+            ("milepost.commit.guard.enable", "1", "either true or false"),
             ("consumer.speed", "1", "Unknown group config name: consumer.speed"),
         ];
         for (name, value, why) in cases {

@@ -41,7 +41,9 @@ pub use connections::ConnectionLimits;
 pub use dynamic::{check_broker_configs, is_dynamic, is_without_effect};
 pub use endpoint::Endpoint;
 pub use error::ConfigError;
-pub use group::{GROUP_SETTINGS, GroupSetting, GroupSettings, OFFSETS_RETENTION, check_group_configs};
+pub use group::{
+    GROUP_SETTINGS, GROUP_SETTINGS_FROM_LEVEL, GroupSetting, GroupSettings, check_group_configs,
+};
 pub use history::HistorySettings;
 pub use kind::Kind;
 pub use listener_settings::LISTENER_SETTINGS;

@@ -344,6 +344,12 @@ const FIRST: &[Setting] = &[
         "ID of the cluster that this server belongs to. The server refuses a store or data folder that is empty or has another cluster, so set this after the first start. This setting does not exist in Kafka.",
     ),
     setting(
+        "milepost.commit.guard.enable",
+        Kind::Boolean,
+        "false",
+        "Whether to refuse an offset that a member commits for a partition that another member owns. This setting does not exist in Kafka.",
+    ),
+    setting(
         "milepost.group.commits.per.second",
         COUNT,
         "2147483647",

@@ -1,4 +1,4 @@
-//! What DescribeGroups and ConsumerGroupDescribe share: they ask for permits and descriptions, and encode them, a part in each turn.
+//! What the APIs that describe groups share: they ask for permits and descriptions, and encode them, a part in each turn.
 
 use milepost_groups::{DescribeGroup, Request};
 use milepost_model::Now;

@@ -39,6 +39,7 @@ mod describe_log_dirs;
 mod describe_producers;
 mod describe_quorum;
 mod describe_servers;
+mod describe_suspect_commits;
 mod describe_topic_partitions;
 mod describe_transactions;
 mod describe_user_scram_credentials;
@@ -221,6 +222,7 @@ fn handle_body(node: &mut Node, context: Context<'_>, body: RequestBody<'_>) -> 
         Body::OffsetCommit(request) => offset_commit::handle(node, context, &request),
         Body::OffsetFetch(request) => offset_fetch::handle(node, context, request),
         Body::ListGroups(request) => list_groups::handle(node, context, &request),
+        Body::DescribeSuspectCommits(request) => describe_suspect_commits::handle(node, context, &request),
         Body::DescribeGroups(request) => describe_groups::handle(node, context, &request),
         Body::DeleteGroups(request) => delete_groups::handle(node, context, &request),
         Body::OffsetDelete(request) => offset_delete::handle(node, context, &request),

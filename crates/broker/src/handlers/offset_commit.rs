@@ -3,7 +3,7 @@
 //! The handler refuses partitions that do not exist. The others go to the group's coordinator in one request, and the response is
 //! sent when they are durable. Without any, the coordinator is not asked, as in Kafka.
 
-use milepost_groups::{MissingGroup, OffsetCommit, Reply, Request};
+use milepost_groups::{MissingGroup, OffsetCommit, OffsetError, Reply, Request};
 use milepost_model::Generation;
 use milepost_wire::ErrorCode;
 use milepost_wire::messages::offset_commit::{
@@ -20,6 +20,8 @@ use crate::node::{GroupResult, Node, RequestKey};
 const TOPIC_IDS_FROM: i16 = 10;
 /// The first version that knows GROUP_ID_NOT_FOUND.
 const GROUP_ID_NOT_FOUND_FROM: i16 = 9;
+/// The first version whose clients go on best after INVALID_COMMIT_OFFSET_SIZE.
+const FOREIGN_AS_INVALID_FROM: i16 = 7;
 
 pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &OffsetCommitRequest<'_>) -> Handled {
     let version = context.key.version;
@@ -73,13 +75,23 @@ fn finish(node: &mut Node, key: &RequestKey, asked: &Asked, result: GroupResult)
         Ok(Reply::OffsetCommit(Ok(refused))) => {
             let mut refused = refused.into_iter().peekable();
             respond(node, key, asked, |index| match refused.next_if(|refused| refused.index == index) {
-                Some(refused) => errors::of_group(refused.error),
+                Some(refused) => of_offset(key.version, refused.error),
                 None => ErrorCode::None,
             });
         }
         Ok(Reply::OffsetCommit(Err(error))) => respond(node, key, asked, |_| errors::of_group(error)),
         Ok(other) => panic!("a coordinator answered OffsetCommit with {other:?}"),
         Err(refusal) => respond(node, key, asked, |_| errors::of_runtime(refusal)),
+    }
+}
+
+/// Kafka has no code for a foreign offset, and no single one suits all clients (ADR 58). Of those with old versions, KafkaJS stops
+/// after any error but that of a rebalance. Of the others, one stops after that error, and Java starts a rebalance for each commit.
+fn of_offset(version: i16, error: OffsetError) -> ErrorCode {
+    match error {
+        OffsetError::Invalid(error) => errors::of_group(error),
+        OffsetError::Foreign if version < FOREIGN_AS_INVALID_FROM => ErrorCode::RebalanceInProgress,
+        OffsetError::Foreign => ErrorCode::InvalidCommitOffsetSize,
     }
 }
 

@@ -4,7 +4,7 @@
 //! it, from version 5 on it is added here (KIP-890).
 
 use milepost_coordinator::Refusal;
-use milepost_groups::{GroupError, Reply, Request, TxnOffsetCommit};
+use milepost_groups::{GroupError, OffsetError, OffsetRefused, Reply, Request, TxnOffsetCommit};
 use milepost_model::{Generation, ProducerEpoch, ProducerId, ProducerIdentity};
 use milepost_transactions::TransactionError;
 use milepost_wire::messages::txn_offset_commit::{
@@ -145,7 +145,10 @@ fn finish(node: &mut Node, key: &RequestKey, asked: &Asked, result: GroupResult)
         Ok(Reply::TxnOffsetCommit(Ok(refused))) => {
             let mut refused = refused.into_iter().peekable();
             respond(node, key, asked, |index| match refused.next_if(|refused| refused.index == index) {
-                Some(refused) => of_group(key.version, refused.error),
+                Some(OffsetRefused { error: OffsetError::Invalid(error), .. }) => {
+                    of_group(key.version, error)
+                }
+                Some(OffsetRefused { error: OffsetError::Foreign, .. }) => ErrorCode::IllegalGeneration,
                 None => ErrorCode::None,
             });
         }

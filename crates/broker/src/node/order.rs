@@ -62,6 +62,7 @@ impl Overlap {
             | ApiKey::ConsumerGroupHeartbeat
             | ApiKey::DeleteGroups
             | ApiKey::DescribeGroups
+            | ApiKey::DescribeSuspectCommits
             | ApiKey::DescribeShareGroupOffsets
             | ApiKey::DescribeTransactions
             | ApiKey::EndTxn

@@ -35,6 +35,7 @@ fn shows_journal(api: ApiKey) -> bool {
         | ApiKey::DescribeProducers
         | ApiKey::DescribeQuorum
         | ApiKey::DescribeShareGroupOffsets
+        | ApiKey::DescribeSuspectCommits
         | ApiKey::DescribeTransactions
         | ApiKey::DescribeUserScramCredentials
         | ApiKey::Fetch

@@ -101,6 +101,7 @@ fn every_version_of_every_api_answers_a_request_that_names_nothing() {
         offset_delete::OffsetDeleteRequest,
         describe_quorum::DescribeQuorumRequest,
         describe_servers::DescribeServersRequest,
+        describe_suspect_commits::DescribeSuspectCommitsRequest,
         read_history::ReadHistoryRequest,
         alter_cluster::AlterClusterRequest,
         describe_client_quotas::DescribeClientQuotasRequest,

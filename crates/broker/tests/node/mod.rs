@@ -8,6 +8,7 @@ mod auditing;
 mod broker_configs;
 mod clocks;
 mod cluster;
+mod commit_guard;
 mod committed_offsets;
 mod consumer_groups;
 mod coordinator_trouble;

@@ -41,6 +41,7 @@ use milepost_wire::messages::describe_quorum::{
     DescribeQuorumRequest, QuorumPartitionRequest, QuorumTopicRequest,
 };
 use milepost_wire::messages::describe_servers::DescribeServersRequest;
+use milepost_wire::messages::describe_suspect_commits::DescribeSuspectCommitsRequest;
 use milepost_wire::messages::describe_topic_partitions::{self, DescribeTopicPartitionsRequest};
 use milepost_wire::messages::describe_transactions::DescribeTransactionsRequest;
 use milepost_wire::messages::describe_user_scram_credentials::DescribeUserScramCredentialsRequest;
@@ -369,6 +370,7 @@ fn of_groups(scene: &Scene) -> Vec<(ApiKey, Ask)> {
             6,
             DescribeGroupsRequest { groups: vec!["g", "live"], include_authorized_operations: false },
         ),
+        one(ApiKey::DescribeSuspectCommits, 0, DescribeSuspectCommitsRequest { groups: vec!["g", "live"] }),
         // Versions before 4 take a new member in at once.
         one(ApiKey::JoinGroup, 3, join("g", "")),
         one(ApiKey::SyncGroup, 5, sync("live", member_id, 1)),

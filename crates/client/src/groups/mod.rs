@@ -13,6 +13,7 @@ mod each;
 mod list;
 mod retention;
 mod share_offsets;
+mod suspect_commits;
 
 pub use alter::alter;
 pub use commits::{Commits, Committed, Pending, committed};
@@ -26,6 +27,7 @@ pub use each::PerGroup;
 pub use list::{GroupListing, ListFilter, Listed, list};
 pub use retention::{GroupRetention, Retention, retention, set_retention, with_settings};
 pub use share_offsets::{ShareOffsets, ShareStart, share_offsets};
+pub use suspect_commits::{SuspectCommits, Suspicion, suspect_commits};
 
 use std::fmt;
 

@@ -10,8 +10,10 @@ mod constant_lag_of_one;
 mod ephemeral_groups;
 mod epoch_newer_than_log;
 mod explicit_expiry;
+mod foreign_commit;
 mod hot_offsets_partition;
 mod member_behind;
+mod member_rewind;
 mod metadata_near_limit;
 mod more_members_than_partitions;
 mod near_expiry;
@@ -41,8 +43,9 @@ mod undecodable_records;
 mod unmoved_between_looks;
 mod unread_topic;
 
-use crate::facts::{Facts, GroupFacts, PartitionFacts};
+use crate::facts::{Facts, GroupFacts, PartitionFacts, SuspectFacts};
 use crate::finding::{Command, Finding, Fix, Severity, Subject};
+use crate::time::DAY_MS;
 
 /// A rule.
 #[derive(Clone, Copy, Debug)]
@@ -86,6 +89,8 @@ pub const RULES: &[Rule] = &[
     member_behind::RULE,
     connector_not_running::RULE,
     rewinds::RULE,
+    foreign_commit::RULE,
+    member_rewind::RULE,
     commits_without_progress::RULE,
     rebalances_without_progress::RULE,
     rare_commits::RULE,
@@ -188,6 +193,23 @@ fn partitions(
         group.partitions.iter().filter_map(of_one)
     };
     facts.groups.iter().flat_map(of_group).collect()
+}
+
+/// Applies a function to the suspect commits of the last day. The server remembers older ones, whose cause may be repaired.
+fn suspects(facts: &Facts, hit: fn(&GroupFacts, &SuspectFacts) -> Option<(String, Fix)>) -> Vec<Hit> {
+    let all = facts.groups.iter().flat_map(|group| group.suspects.iter().map(move |one| (group, one)));
+    let recent = all.filter(|(_, one)| facts.now.is_none_or(|now| now < one.time.plus_ms(DAY_MS)));
+    let of_one = |(group, one): (&GroupFacts, &SuspectFacts)| {
+        let (says, fix) = hit(group, one)?;
+        let (topic, partition) = (Some(one.topic.clone()), Some(one.partition));
+        Some(Hit {
+            subject: Subject { group: Some(group.group.clone()), topic, partition },
+            says,
+            fix,
+            read: None,
+        })
+    };
+    recent.filter_map(of_one).collect()
 }
 
 #[cfg(test)]

@@ -43,6 +43,7 @@ pub(super) const OPERATIONS: &[Operation] = &[
     Operation { security: scram, run: describe_topics },
     operation(manage_cluster),
     operation(read_history),
+    operation(find_suspect_commits),
 ];
 
 pub(super) const TOPIC: &str = "orders";
@@ -107,6 +108,10 @@ fn read_history(cluster: &mut Cluster) -> Result<(), ClientError> {
     let (cursor, groups) = (history::Cursor::default(), Some(vec![GROUP]));
     history::page(cluster, &history::Asked { tier: 0, from: Timestamp(0), cursor, groups, topics: None })
         .map(drop)
+}
+
+fn find_suspect_commits(cluster: &mut Cluster) -> Result<(), ClientError> {
+    groups::suspect_commits(cluster, &[GROUP]).map(drop)
 }
 
 fn list_groups(cluster: &mut Cluster) -> Result<(), ClientError> {

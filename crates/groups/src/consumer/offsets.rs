@@ -9,26 +9,26 @@ use super::record::{ConsumerMember, CurrentAssignment, Epoch};
 use crate::GroupError;
 use crate::request::{MissingGroup, OffsetCommit, OffsetFetch, TxnOffsetCommit};
 
-/// The partitions for which a member may commit offsets.
+/// A member that may commit.
 #[derive(Debug)]
-pub(crate) enum CommitScope {
-    /// All partitions.
-    Anything,
-    /// The member names an older epoch. It may commit for the partitions that it has had since then (KIP-1251). Others get the error.
-    Older(Epoch, Arc<CurrentAssignment>, GroupError),
+pub(crate) struct CommitScope {
+    /// Its assignment.
+    pub(crate) current: Arc<CurrentAssignment>,
+    /// If it names an older epoch: that epoch. It may commit for the partitions that it has had since then (KIP-1251). Others get the error.
+    older: Option<(Epoch, GroupError)>,
 }
 
 impl CommitScope {
     /// Checks one partition.
     pub(crate) fn check(&self, topic: Option<TopicId>, partition: PartitionIndex) -> Result<(), GroupError> {
-        let Self::Older(epoch, current, stale) = self else { return Ok(()) };
+        let Some((epoch, stale)) = self.older else { return Ok(()) };
         let since = topic.and_then(|topic| {
-            let assigned = current.assigned.epoch(topic, partition);
-            assigned.or_else(|| current.pending_revocation.epoch(topic, partition))
+            let assigned = self.current.assigned.epoch(topic, partition);
+            assigned.or_else(|| self.current.pending_revocation.epoch(topic, partition))
         });
         match since {
-            Some(since) if *epoch >= since => Ok(()),
-            _ => Err(*stale),
+            Some(since) if epoch >= since => Ok(()),
+            _ => Err(stale),
         }
     }
 }
@@ -41,13 +41,13 @@ fn stale(member: &ConsumerMember) -> GroupError {
     }
 }
 
-/// Checks the sender of an OffsetCommit.
+/// Checks the sender of an OffsetCommit. `None`: it is no member, and the group is empty.
 pub(crate) fn check_commit(
     group: &ConsumerGroup,
     request: &OffsetCommit<'_>,
-) -> Result<CommitScope, GroupError> {
+) -> Result<Option<CommitScope>, GroupError> {
     if request.generation.is_none() && group.members().is_empty() {
-        return Ok(CommitScope::Anything);
+        return Ok(None);
     }
     let member_id = request.member_id.unwrap_or_default();
     let member = group.member(member_id).ok_or(GroupError::UnknownMemberId)?;
@@ -55,20 +55,20 @@ pub(crate) fn check_commit(
         // This version of the API does not have the errors that fence members of a consumer group.
         return Err(GroupError::UnsupportedVersion);
     }
-    check_epoch(group, (member_id, member), request.generation)
+    check_epoch(group, (member_id, member), request.generation).map(Some)
 }
 
 /// Checks the sender of a TxnOffsetCommit that names a member. As in Kafka, any version of the API will do.
 pub(crate) fn check_transactional_commit(
     group: &ConsumerGroup,
     request: &TxnOffsetCommit<'_>,
-) -> Result<CommitScope, GroupError> {
+) -> Result<Option<CommitScope>, GroupError> {
     if request.generation.is_none() && group.members().is_empty() {
-        return Ok(CommitScope::Anything);
+        return Ok(None);
     }
     let member_id = request.member_id.unwrap_or_default();
     let member = group.member(member_id).ok_or(GroupError::UnknownMemberId)?;
-    check_epoch(group, (member_id, member), request.generation)
+    check_epoch(group, (member_id, member), request.generation).map(Some)
 }
 
 fn check_epoch(
@@ -78,13 +78,11 @@ fn check_epoch(
 ) -> Result<CommitScope, GroupError> {
     let current = group.current(member_id);
     let epoch = generation.map_or(Epoch::GONE, |generation| Epoch(generation.0));
-    if epoch == current.epoch {
-        Ok(CommitScope::Anything)
-    } else if epoch > current.epoch {
-        Err(stale(member))
-    } else {
-        Ok(CommitScope::Older(epoch, current, stale(member)))
+    if epoch > current.epoch {
+        return Err(stale(member));
     }
+    let older = (epoch < current.epoch).then(|| (epoch, stale(member)));
+    Ok(CommitScope { current, older })
 }
 
 /// Checks the sender of an OffsetFetch. A request that names no member is always allowed.

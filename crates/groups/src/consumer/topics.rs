@@ -29,7 +29,7 @@ pub struct ClusterTopics {
     pub(crate) offsets_retention_ms: Option<i64>,
 }
 
-/// The settings of one consumer group, or of all. `None`: the setting with which the broker was started applies.
+/// The settings of one group, or of all. `None`: the setting with which the broker was started applies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct GroupConfig {
     /// `consumer.session.timeout.ms`: how long a member may send no heartbeat.
@@ -40,6 +40,8 @@ pub struct GroupConfig {
     pub assignment_interval_ms: Option<u64>,
     /// `offsets.retention.minutes`: how long an unused offset is kept.
     pub offsets_retention: Option<OffsetsRetention>,
+    /// `milepost.commit.guard.enable`: whether to refuse an offset that a member commits for a partition of another member.
+    pub guards_commits: Option<bool>,
 }
 
 /// How long the unused offsets of a group are kept.
@@ -125,6 +127,7 @@ impl ClusterTopics {
             heartbeat_interval_ms: own.heartbeat_interval_ms.or(default.heartbeat_interval_ms),
             assignment_interval_ms: own.assignment_interval_ms.or(default.assignment_interval_ms),
             offsets_retention: own.offsets_retention.or(default.offsets_retention),
+            guards_commits: own.guards_commits.or(default.guards_commits),
         }
     }
 

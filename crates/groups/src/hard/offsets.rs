@@ -237,6 +237,12 @@ impl TopicOffsets {
         Some(self.committed(&self.entries[self.find(partition).ok()?]))
     }
 
+    /// The same without its other fields.
+    #[inline]
+    pub(crate) fn offset(&self, partition: PartitionIndex) -> Option<Offset> {
+        Some(self.entries[self.find(partition).ok()?].offset)
+    }
+
     /// The committed offsets without their other fields, by partition.
     pub(crate) fn offsets(&self) -> impl Iterator<Item = (PartitionIndex, Offset)> {
         self.entries.iter().map(|entry| (entry.partition, entry.offset))

@@ -5,56 +5,64 @@ use std::sync::Arc;
 use milepost_model::{Room, Ticket, Timestamp};
 use milepost_records::MAX_STRING_BYTES;
 
+use super::guard::{self, Refuses, Sender};
+use super::limits::check_offset;
 use crate::classic::{self, ClassicView};
-use crate::consumer::{self, ConsumerGroup};
+use crate::consumer::{self, CommitScope, ConsumerGroup};
 use crate::decision::Decision;
 use crate::hard::{HardGroup, is_same};
 use crate::request::{MissingGroup, OffsetCommit, OffsetToCommit};
 use crate::settings::SHORT_METADATA_BYTES;
 use crate::view::GroupView;
 use crate::{
-    CommittedOffset, GroupError, GroupState, Member, OffsetRecord, OffsetRefused, Record, Reply, sizes,
+    CommittedOffset, GroupError, GroupState, OffsetError, OffsetRecord, OffsetRefused, Record, Reply, sizes,
 };
 
 /// Handles OffsetCommit.
 pub(crate) fn offset_commit(decision: &mut Decision<'_>, ticket: Ticket, request: &OffsetCommit<'_>) {
     let hard = decision.hard.group(request.group_id);
-    let committer = match hard.map(|group| decision.view(group)) {
+    let sender = match hard.map(|group| decision.view(group)) {
         _ if request.group_id.len() > MAX_STRING_BYTES => Err(GroupError::InvalidGroupId),
         None => check_missing(request),
-        Some(GroupView::Consumer(group)) => check_consumer(decision, group, request),
-        Some(GroupView::Classic(view)) => check_classic(&view, request),
+        Some(GroupView::Consumer(group)) => consumer::check_commit(group, request)
+            .and_then(|scope| check_scope(decision, group, scope, &request.offsets)),
+        Some(GroupView::Classic(view)) => check_classic(view, request),
     };
-    let session_ms = match committer {
-        Ok(Committer::Member(member)) => Some(member.session_ms()),
-        Ok(Committer::Outsider) => None,
-        Err(error) => {
+    let (session_ms, suspects) = match (sender, hard) {
+        (Ok(Some(sender)), Some(group)) => {
+            // Only the commits of a classic group keep a session.
+            let session_ms =
+                if let Sender::Classic(_, member) = sender { Some(member.session_ms()) } else { None };
+            (session_ms, guard::examine(decision, group, &sender, &request.offsets))
+        }
+        (Ok(_), _) => (None, None),
+        (Err(error), _) => {
             decision.outcome.counts.note_refused_commit(error);
             decision.answer(hard, ticket, Reply::OffsetCommit(Err(error)));
             return;
         }
     };
-    if let (Some(session_ms), Some(member_id)) = (session_ms, request.member_id) {
+    let member_id = request.member_id.unwrap_or_default();
+    if let Some(session_ms) = session_ms {
         classic::keep_session(decision, request.group_id, member_id, session_ms);
     }
+    // The other offsets are stored: some clients send a refused one again with each later commit.
+    let foreign = suspects.zip(hard).map_or_else(Vec::new, |(suspects, group)| {
+        suspects.judge(decision, group, member_id, &request.offsets, Refuses::ThatOffset)
+    });
     let group = hard.map_or_else(|| request.group_id.into(), |hard| Arc::clone(hard.id()));
     let expire_timestamp = request.retention_ms.map(|retention_ms| decision.now.wall.plus_ms(retention_ms));
-    let refused = record_offsets(decision, hard, &group, &request.offsets, expire_timestamp);
+    let refused = record_offsets(decision, hard, &group, &request.offsets, &foreign, expire_timestamp);
     decision.answer(hard, ticket, Reply::OffsetCommit(Ok(refused)));
 }
 
-/// The sender of a commit.
-enum Committer<'a> {
-    /// A member of the current generation. The commit keeps its session.
-    Member(&'a Member),
-    /// A client without a session here: an administrator, a consumer that assigns itself, or a member of a consumer group.
-    Outsider,
-}
+/// The member that sends a commit. `None`: an administrator, or a consumer that assigns itself.
+pub(super) type Checked<'a> = Result<Option<Sender<'a>>, GroupError>;
 
 /// A commit from outside group management creates a group. Its member id does not matter.
-fn check_missing<'a>(request: &OffsetCommit<'_>) -> Result<Committer<'a>, GroupError> {
+fn check_missing<'a>(request: &OffsetCommit<'_>) -> Checked<'a> {
     match (request.generation, request.missing_group) {
-        (None, _) => Ok(Committer::Outsider),
+        (None, _) => Ok(None),
         (Some(_), MissingGroup::GroupIdNotFound) => Err(GroupError::GroupIdNotFound),
         (Some(_), MissingGroup::IllegalGeneration) => Err(GroupError::IllegalGeneration),
     }
@@ -62,28 +70,26 @@ fn check_missing<'a>(request: &OffsetCommit<'_>) -> Result<Committer<'a>, GroupE
 
 /// As in Kafka, one partition that the member may not commit refuses the whole request. Offsets that are refused by themselves do not
 /// count.
-fn check_consumer<'a>(
+pub(super) fn check_scope<'a>(
     decision: &Decision<'_>,
-    group: &ConsumerGroup,
-    request: &OffsetCommit<'_>,
-) -> Result<Committer<'a>, GroupError> {
-    let scope = consumer::check_commit(group, request)?;
-    for offset in &request.offsets {
+    group: &'a ConsumerGroup,
+    scope: Option<CommitScope>,
+    offsets: &[OffsetToCommit<'_>],
+) -> Checked<'a> {
+    let Some(scope) = scope else { return Ok(None) };
+    for offset in offsets {
         if check_offset(decision, offset).is_ok() {
             scope.check(offset.topic_id, offset.partition)?;
         }
     }
-    Ok(Committer::Outsider)
+    Ok(Some(Sender::Consumer(group, scope.current)))
 }
 
-fn check_classic<'a>(
-    view: &ClassicView<'a>,
-    request: &OffsetCommit<'_>,
-) -> Result<Committer<'a>, GroupError> {
+fn check_classic<'a>(view: ClassicView<'a>, request: &OffsetCommit<'_>) -> Checked<'a> {
     let state = view.state();
     if request.generation.is_none() && state == GroupState::Empty {
         // Consumers that assign themselves may send their instance id (KAFKA-14201).
-        return Ok(Committer::Outsider);
+        return Ok(None);
     }
     // While the group has members, this also refuses commits from outside: no member has an empty id.
     let member_id = request.member_id.unwrap_or_default();
@@ -96,15 +102,16 @@ fn check_classic<'a>(
     if state == GroupState::CompletingRebalance || view.is_generation_unrecorded() {
         return Err(GroupError::RebalanceInProgress);
     }
-    Ok(Committer::Member(member))
+    Ok(Some(Sender::Classic(view, member)))
 }
 
-/// Records offsets. Returns those that are refused by themselves.
+/// Records offsets, except those at the places `foreign`. Returns those that are not recorded.
 pub(super) fn record_offsets(
     decision: &mut Decision<'_>,
     hard: Option<&HardGroup>,
     group: &Arc<str>,
     offsets: &[OffsetToCommit<'_>],
+    foreign: &[usize],
     expire_timestamp: Option<Timestamp>,
 ) -> Vec<OffsetRefused> {
     let now = decision.now.wall;
@@ -113,11 +120,15 @@ pub(super) fn record_offsets(
     decision.outcome.records.reserve(offsets.len());
     for (index, offset) in offsets.iter().enumerate() {
         if let Err(error) = check_offset(decision, offset) {
-            refused.push(OffsetRefused { index, error });
+            refused.push(OffsetRefused { index, error: OffsetError::Invalid(error) });
+            continue;
+        }
+        if !foreign.is_empty() && foreign.binary_search(&index).is_ok() {
+            refused.push(OffsetRefused { index, error: OffsetError::Foreign });
             continue;
         }
         if decision.room != Room::Plenty && !has_memory(decision, hard, offset, expire_timestamp) {
-            refused.push(OffsetRefused { index, error: GroupError::NoMemoryForOffset });
+            refused.push(OffsetRefused { index, error: OffsetError::Invalid(GroupError::NoMemoryForOffset) });
             continue;
         }
         let topic = match &topic {
@@ -149,23 +160,6 @@ fn has_memory(
         || bytes <= sizes::detail(before.detail())
         || (offset.metadata.len() <= SHORT_METADATA_BYTES
             && decision.soft.margins.fits_short_metadata(grown_bytes))
-}
-
-/// Checks whether a record can hold the offset.
-#[inline(always)]
-pub(crate) fn check_offset(decision: &Decision<'_>, offset: &OffsetToCommit<'_>) -> Result<(), GroupError> {
-    if offset.topic.len() > MAX_STRING_BYTES {
-        return Err(GroupError::InvalidRequest);
-    }
-    let max_units = decision.settings.offset_metadata_max_units;
-    // A string has at least as many bytes as UTF-16 units, so short ones need not be counted.
-    let metadata = offset.metadata;
-    if metadata.len() > MAX_STRING_BYTES
-        || (metadata.len() > max_units && metadata.encode_utf16().count() > max_units)
-    {
-        return Err(GroupError::OffsetMetadataTooLarge);
-    }
-    Ok(())
 }
 
 /// The record of a committed offset.

@@ -140,7 +140,10 @@ fn names_that_no_record_can_hold_are_refused() {
     let refused = |outcome: &GroupOutcome| match &outcome.replies[0].1 {
         Reply::JoinGroup(Err(refused)) => Some(refused.error),
         Reply::OffsetCommit(Err(error)) => Some(*error),
-        Reply::OffsetCommit(Ok(refused)) => refused.first().map(|refused| refused.error),
+        Reply::OffsetCommit(Ok(refused)) => match refused.first()?.error {
+            crate::OffsetError::Invalid(error) => Some(error),
+            crate::OffsetError::Foreign => None,
+        },
         _ => None,
     };
     let mut requests = vec![

@@ -122,6 +122,10 @@ pub(crate) fn run(machine: &mut Machine, line: &str, members: &mut u32) -> Step 
             let request = Request::DescribeConsumerGroup(DescribeGroup { group_id });
             machine.handle("describe", Some(group_id), request)
         }
+        "suspects" => {
+            let group_id = words.group();
+            machine.handle(verb, Some(group_id), Request::DescribeSuspectCommits(DescribeGroup { group_id }))
+        }
         "commit" => commit(machine, &words),
         "txn-commit" => txn_commit(machine, &words),
         "fetch" => fetch(machine, &words),
@@ -264,6 +268,7 @@ fn group_config(machine: &mut Machine, words: &Words<'_>) -> Step {
         session_ms: ms("session"),
         heartbeat_interval_ms: ms("heartbeat").map(|ms| i32::try_from(ms).unwrap()),
         assignment_interval_ms: ms("assignment-interval"),
+        guards_commits: words.get("guard").map(|value| value.parse().expect("true or false")),
         offsets_retention: match words.get("retention") {
             Some("never") => Some(milepost_groups::OffsetsRetention::Forever),
             _ => words.ms("retention").map(milepost_groups::OffsetsRetention::Ms),

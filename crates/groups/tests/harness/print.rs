@@ -3,7 +3,8 @@
 use milepost_groups::{
     Assignment, ClassicGroup, CommittedOffset, ConsumerChange, ConsumerMember, ConsumerRecord,
     CurrentAssignment, DescribedConsumerGroup, DescribedGroup, EmbeddedRefusal, Epoch, FetchedPartition,
-    GroupEpoch, GroupError, Joined, OwnedPartitions, Record, Reply, TargetEpoch,
+    GroupEpoch, GroupError, Joined, OffsetError, OffsetRefused, OwnedPartitions, Record, Reply,
+    SuspectCommits, TargetEpoch,
 };
 
 use milepost_model::Generation;
@@ -194,8 +195,7 @@ fn reply(label: &str, reply: &Reply) -> Vec<String> {
             one("ok".to_owned())
         }
         Reply::OffsetCommit(Ok(refused)) | Reply::TxnOffsetCommit(Ok(refused)) => {
-            let each = refused.iter().map(|refused| format!("offset {}: {:?}", refused.index, refused.error));
-            one(format!("ok but {}", each.collect::<Vec<_>>().join(", ")))
+            one(format!("ok but {}", refused.iter().map(refused_offset).collect::<Vec<_>>().join(", ")))
         }
         Reply::OffsetCommit(Err(error)) | Reply::TxnOffsetCommit(Err(error)) => one(format!("{error:?}")),
         Reply::OffsetFetch(results) => {
@@ -224,11 +224,25 @@ fn reply(label: &str, reply: &Reply) -> Vec<String> {
             });
             one(each.collect::<Vec<_>>().join(" | "))
         }
+        Reply::DescribeSuspectCommits(found) => found.iter().flat_map(|found| one(suspect(found))).collect(),
         Reply::CollectGroups(collected) => one(format!("{collected:?}")),
         Reply::DescribeGroup(Err(error)) => one(format!("{error:?}")),
         Reply::DescribeGroup(Ok(group)) => described(label, group),
         Reply::Embedded(result) => one(embedded(result)),
     }
+}
+
+fn refused_offset(OffsetRefused { index, error }: &OffsetRefused) -> String {
+    match error {
+        OffsetError::Invalid(error) => format!("offset {index}: {error:?}"),
+        OffsetError::Foreign => format!("offset {index}: Foreign"),
+    }
+}
+
+fn suspect(found: &SuspectCommits) -> String {
+    let SuspectCommits { suspicion, count, member_id, topic, partition, offset, .. } = found;
+    let before = found.before.map_or("none".to_owned(), |before| before.to_string());
+    format!("{count} {suspicion:?}, last {topic}:{partition} from {before} to {offset} by {member_id}")
 }
 
 fn result(result: Result<(), GroupError>) -> String {
@@ -269,7 +283,7 @@ fn embedded(result: &Result<Option<Generation>, EmbeddedRefusal>) -> String {
         Err(EmbeddedRefusal::UnknownGeneration { current: None }) => {
             "UnknownGeneration, there is none".to_owned()
         }
-        Err(EmbeddedRefusal::Offset(refused)) => format!("offset {}: {:?}", refused.index, refused.error),
+        Err(EmbeddedRefusal::Offset { index, error }) => format!("offset {index}: {error:?}"),
         Err(refusal) => format!("{refusal:?}"),
     }
 }

@@ -10,7 +10,7 @@ use milepost_wire::messages::offset_delete::{
     OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic, OffsetDeleteResponse,
 };
 
-use super::{COMMITTERS, FIRST_COMMITTER, FIRST_TRANSACTIONAL_GROUP, PLAIN_GROUPS, World, group_name};
+use super::{COMMITTERS, Claim, FIRST_COMMITTER, FIRST_TRANSACTIONAL_GROUP, PLAIN_GROUPS, World, group_name};
 use crate::check::{Checked, Violation, promise};
 use crate::client::{Asked, Committer, Deletion};
 use crate::oracle::{EntryId, Fate, OffsetKey};
@@ -52,6 +52,7 @@ impl World {
         if partitions.is_empty() {
             return Ok(());
         }
+        let claims = partitions.iter().map(|partition| self.claim(credentials.by, *partition)).collect();
         let mut entries = Vec::new();
         let mut parts = Vec::new();
         for partition in partitions {
@@ -81,12 +82,13 @@ impl World {
             topics: parts.iter().map(topic).collect(),
             ..OffsetCommitRequest::default()
         };
-        self.send(client, version, &request, Asked::Commit { entries, by: credentials.by })
+        self.send(client, version, &request, Asked::Commit { entries, claims, by: credentials.by })
     }
 
     pub(super) fn committed(
         &mut self,
         entries: &[EntryId],
+        claims: &[Claim],
         by: Committer,
         response: &OffsetCommitResponse<'_>,
     ) -> Checked {
@@ -98,8 +100,8 @@ impl World {
             .collect();
         self.note(|| format!("commit {entries:?} by {by:?}: {codes:?}"));
         promise!(codes.len() == entries.len(), "{} partitions were committed: {response:?}", entries.len());
-        for (entry, code) in entries.iter().zip(&codes) {
-            self.committed_one(*entry, by, *code)?;
+        for ((entry, claim), code) in entries.iter().zip(claims).zip(&codes) {
+            self.committed_one(*entry, *claim, by, *code)?;
         }
         if let Committer::Member { member, generation, .. } = by
             && !codes.contains(&ErrorCode::None)
@@ -114,7 +116,7 @@ impl World {
         }
     }
 
-    fn committed_one(&mut self, entry: EntryId, by: Committer, code: ErrorCode) -> Checked {
+    fn committed_one(&mut self, entry: EntryId, claim: Claim, by: Committer, code: ErrorCode) -> Checked {
         let key = entry.key;
         match code {
             ErrorCode::None => {
@@ -126,6 +128,7 @@ impl World {
                     self.oracle.generations.commit_accepted(key.group, generation);
                     self.counts.member_commits += 1;
                 }
+                self.claim_accepted(by, key.partition, claim)?;
                 return self.oracle.offsets.acknowledged_entry(entry);
             }
             // The commit may still become durable.
@@ -135,6 +138,7 @@ impl World {
                 let fate = self.oracle.topics.fate(key.partition.topic);
                 promise!(fate != Fate::Exists, "{key:?}: {code}, and the topic exists");
             }
+            ErrorCode::InvalidCommitOffsetSize => self.claim_refused(by, key.partition, claim)?,
             ErrorCode::UnknownMemberId => {
                 let may = by != Committer::Outsider || key.group >= PLAIN_GROUPS;
                 promise!(may, "{key:?}: {code} in a group without members");

@@ -33,7 +33,7 @@ use fetching_offsets::FetchedOffsets;
 use history::HistoryPages;
 use machines::Machines;
 
-pub(crate) use consumers::{Beat, CONSUMER_TIMEOUT_MS, Consumer};
+pub(crate) use consumers::{Beat, CONSUMER_TIMEOUT_MS, Claim, Consumer};
 pub(crate) use fetching_offsets::Question;
 pub(crate) use machines::Successor;
 pub(crate) use members::Member;
@@ -120,6 +120,8 @@ pub(crate) struct World {
     migrating_protocol: Protocol,
     /// Whether the consumers do most of what happens, so that their group can become stable between two changes of its protocol.
     pub(crate) favours_consumers: bool,
+    /// Whether the servers refuse foreign commits.
+    guards_commits: bool,
     events: VecDeque<String>,
 }
 
@@ -134,6 +136,11 @@ const FIRST_TRANSACTOR: usize = FIRST_COMMITTER + COMMITTERS;
 const FIRST_MEMBER: usize = FIRST_TRANSACTOR + TRANSACTIONAL_IDS.len();
 const FIRST_CONSUMER: usize = FIRST_MEMBER + MEMBER_GROUPS * MEMBERS_PER_GROUP;
 const CLIENTS: usize = FIRST_CONSUMER + CONSUMERS;
+
+/// Whether the servers of a run refuse foreign commits.
+pub(crate) fn guards_commits(seed: u64) -> bool {
+    Rng::new(seed, "guard").chance(2)
+}
 
 impl World {
     pub(crate) fn new(seed: u64, storage: Storage) -> Self {
@@ -177,6 +184,7 @@ impl World {
             consumers: (0..CONSUMERS).map(|at| Consumer::new(FIRST_CONSUMER + at)).collect(),
             migrating_protocol: Protocol::Classic,
             favours_consumers: false,
+            guards_commits: guards_commits(seed),
             events: VecDeque::new(),
         }
     }
@@ -418,7 +426,9 @@ impl World {
             }
             Asked::ChangeSettings(change) => self.settings_changed(change, &read(pending, frame)?),
             Asked::DescribeSettings => self.settings_described(&read(pending, frame)?),
-            Asked::Commit { entries, by } => self.committed(entries, *by, &read(pending, frame)?),
+            Asked::Commit { entries, claims, by } => {
+                self.committed(entries, claims, *by, &read(pending, frame)?)
+            }
             Asked::OffsetFetch { keys } => self.offsets_fetched(keys, &read(pending, frame)?),
             Asked::TransactionalOffsetFetch { group, keys, floor } => {
                 self.transactional_offsets_fetched(*group, keys, *floor, &read(pending, frame)?)

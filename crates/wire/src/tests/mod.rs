@@ -140,6 +140,7 @@ cases! {
     @without_reference
     alter_cluster: AlterClusterRequest, AlterClusterResponse;
     describe_servers: DescribeServersRequest, DescribeServersResponse;
+    describe_suspect_commits: DescribeSuspectCommitsRequest, DescribeSuspectCommitsResponse;
     read_history: ReadHistoryRequest, ReadHistoryResponse;
     streams_group_describe: StreamsGroupDescribeRequest, StreamsGroupDescribeResponse;
 }

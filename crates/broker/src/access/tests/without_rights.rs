@@ -37,6 +37,7 @@ const TOLD: &[(&[ErrorCode], &[ApiKey])] = &[
             ApiKey::ConsumerGroupHeartbeat,
             ApiKey::DeleteGroups,
             ApiKey::DescribeGroups,
+            ApiKey::DescribeSuspectCommits,
             ApiKey::Heartbeat,
             ApiKey::JoinGroup,
             ApiKey::LeaveGroup,

@@ -73,6 +73,7 @@ impl Node {
             | Body::ConsumerGroupDescribe(_)
             | Body::OffsetFetch(_)
             | Body::ListGroups(_)
+            | Body::DescribeSuspectCommits(_)
             | Body::DescribeGroups(_) => Vec::new(),
         }
     }

@@ -44,6 +44,7 @@ pub(super) fn examine_cluster(scope: &Scope<'_>) -> Result<Examined, Failure> {
         let before = std::mem::replace(&mut checkup, checkup::gather(&mut cluster, &names)?);
         checkup.note_earlier(before, ms);
     }
+    checkup.look_at_suspect_commits(&mut cluster)?;
     checkup.facts.now = Some(clock::now());
     checkup.note(&history.ledger, &history.whole);
     note_history(scope, &mut cluster, &recorded, &mut checkup)?;

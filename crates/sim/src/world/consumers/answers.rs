@@ -160,7 +160,8 @@ impl World {
         Ok(ErrorCode::None)
     }
 
-    /// A commit was refused. The consumer ignores that if it has another epoch now, or if the topic does not exist.
+    /// A commit was refused. The consumer ignores that if it has another epoch now, if the topic does not exist, or if the partition is
+    /// foreign.
     pub(in crate::world) fn consumer_commit_refused(
         &mut self,
         (index, life, epoch): (usize, u32, i32),
@@ -168,7 +169,14 @@ impl World {
     ) -> Checked {
         let consumer = &self.consumers[index];
         let is_present = consumer.life == life && consumer.epoch == epoch && consumer.stage == Stage::Stable;
-        if !is_present || matches!(code, ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId) {
+        if !is_present
+            || matches!(
+                code,
+                ErrorCode::UnknownTopicOrPartition
+                    | ErrorCode::UnknownTopicId
+                    | ErrorCode::InvalidCommitOffsetSize
+            )
+        {
             return Ok(());
         }
         self.consumer_refused(index, code)

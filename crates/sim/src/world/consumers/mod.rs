@@ -5,6 +5,7 @@
 //! it gave it up, or until the coordinator may have removed the consumer.
 
 mod answers;
+mod claims;
 mod requests;
 
 use std::collections::BTreeSet;
@@ -14,6 +15,8 @@ use super::{MIGRATING_GROUP, World};
 use crate::check::{Checked, promise};
 use crate::client::Committer;
 use crate::oracle::PartitionKey;
+
+pub(crate) use claims::Claim;
 
 /// Session timeout and rebalance timeout in both protocols. The coordinator removes no member earlier.
 pub(crate) const CONSUMER_TIMEOUT_MS: i32 = 4_000;

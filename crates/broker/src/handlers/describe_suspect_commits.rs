@@ -1,0 +1,74 @@
+//! DescribeSuspectCommits (32003), version 0: the foreign commits and rewinds of members, for `milepost doctor`.
+
+use milepost_groups::{DescribeGroup, Reply, Request, SuspectCommits, Suspicion};
+use milepost_wire::ErrorCode;
+use milepost_wire::messages::describe_suspect_commits::{
+    DescribeSuspectCommitsRequest, DescribeSuspectCommitsResponse, DescribedSuspectCommits, FOREIGN_REFUSED,
+    FOREIGN_STORED, GroupWithSuspectCommits, REWIND,
+};
+
+use super::descriptions::{Describe, describe};
+use super::{Context, Handled};
+use crate::errors;
+use crate::node::{Elements, GroupResults, Node, RequestKey};
+
+struct Asked;
+
+pub(crate) fn handle(
+    node: &mut Node,
+    context: Context<'_>,
+    request: &DescribeSuspectCommitsRequest<'_>,
+) -> Handled {
+    describe(node, context, Asked, &request.groups);
+    Ok(())
+}
+
+impl Describe for Asked {
+    fn request(group: DescribeGroup<'_>) -> Request<'_> {
+        Request::DescribeSuspectCommits(group)
+    }
+
+    fn add_denied(key: &RequestKey, denied: &[(String, ErrorCode)], to: &mut Elements) {
+        let groups = denied.iter().map(|(group_id, code)| refused(group_id, *code)).collect();
+        to.add(&DescribeSuspectCommitsResponse { groups, ..Default::default() }, key.version);
+    }
+
+    fn add(&self, _: &Node, key: &RequestKey, groups: &[String], results: GroupResults, to: &mut Elements) {
+        let described = groups.iter().zip(&results).map(|(group_id, result)| match result {
+            Ok(Reply::DescribeSuspectCommits(found)) => GroupWithSuspectCommits {
+                error_code: ErrorCode::None,
+                group_id,
+                commits: found.iter().map(to_wire).collect(),
+            },
+            Ok(other) => panic!("a coordinator answered DescribeSuspectCommits with {other:?}"),
+            Err(refusal) => refused(group_id, errors::of_runtime(*refusal)),
+        });
+        let groups = described.collect();
+        to.add(&DescribeSuspectCommitsResponse { groups, ..Default::default() }, key.version);
+    }
+
+    fn respond(node: &Node, key: &RequestKey, elements: Elements) {
+        node.respond_with_elements(key, &DescribeSuspectCommitsResponse::default(), elements);
+    }
+}
+
+fn refused(group_id: &str, error_code: ErrorCode) -> GroupWithSuspectCommits<'_> {
+    GroupWithSuspectCommits { error_code, group_id, commits: Vec::new() }
+}
+
+fn to_wire(commits: &SuspectCommits) -> DescribedSuspectCommits<'_> {
+    DescribedSuspectCommits {
+        kind: match commits.suspicion {
+            Suspicion::ForeignStored => FOREIGN_STORED,
+            Suspicion::ForeignRefused => FOREIGN_REFUSED,
+            Suspicion::Rewind => REWIND,
+        },
+        count: i64::try_from(commits.count).unwrap_or(i64::MAX),
+        timestamp: commits.time.0,
+        member_id: &commits.member_id,
+        topic: &commits.topic,
+        partition: commits.partition.0,
+        offset: commits.offset.0,
+        offset_before: commits.before.map_or(-1, |offset| offset.0),
+    }
+}

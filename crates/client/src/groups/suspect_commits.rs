@@ -1,0 +1,93 @@
+//! The commits of members that milepost's server has found suspect. Kafka does not look for them.
+
+use milepost_model::{Offset, PartitionIndex, Timestamp};
+use milepost_wire::ApiKey;
+use milepost_wire::messages::describe_suspect_commits::{
+    DescribeSuspectCommitsRequest, DescribeSuspectCommitsResponse, DescribedSuspectCommits, FOREIGN_REFUSED,
+    FOREIGN_STORED, REWIND,
+};
+
+use super::each::{PerGroup, each_group};
+use crate::cluster::Cluster;
+use crate::error::ClientError;
+use crate::topic_partition::TopicPartition;
+
+/// The number of groups in one request.
+const GROUPS_A_REQUEST: usize = 500;
+
+/// Why a commit of a member is suspect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Suspicion {
+    /// Another member owned the partition, and the offset was stored.
+    ForeignStored,
+    /// Another member owned the partition, and the server refused the offset.
+    ForeignRefused,
+    /// No other member owned the partition, and the offset was below the committed one.
+    Rewind,
+}
+
+/// The commits of one group that are suspect for one reason: their number, and the last one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SuspectCommits {
+    /// The reason.
+    pub suspicion: Suspicion,
+    /// The number of such offsets since the coordinator loaded the group.
+    pub count: i64,
+    /// When the last one came.
+    pub time: Timestamp,
+    /// The member that sent it.
+    pub member_id: String,
+    /// Its partition.
+    pub partition: TopicPartition,
+    /// The offset.
+    pub offset: Offset,
+    /// The committed offset at that time.
+    pub before: Option<Offset>,
+}
+
+/// Returns the suspect commits of these groups. There are none if the coordinator is Kafka or an older milepost.
+///
+/// # Errors
+/// If the cluster does not answer. Each group has its own error.
+pub fn suspect_commits(
+    cluster: &mut Cluster,
+    groups: &[&str],
+) -> Result<PerGroup<Vec<SuspectCommits>>, ClientError> {
+    each_group(cluster, groups, |connection, of_it, deadline, found| {
+        if !connection.has(ApiKey::DescribeSuspectCommits) {
+            found.extend(of_it.iter().map(|group| ((*group).to_owned(), Ok(Vec::new()))));
+            return Ok(());
+        }
+        let version = connection.version(ApiKey::DescribeSuspectCommits)?;
+        let requests = of_it
+            .chunks(GROUPS_A_REQUEST)
+            .map(|part| DescribeSuspectCommitsRequest { groups: part.to_vec() });
+        connection.pipeline(requests, version, deadline, |answer| {
+            let answer: DescribeSuspectCommitsResponse<'_> = answer.decode()?;
+            for one in &answer.groups {
+                let known = ClientError::of_code(one.group_id, one.error_code, None);
+                let commits = known.map(|()| one.commits.iter().filter_map(read).collect());
+                found.insert(one.group_id.to_owned(), commits);
+            }
+            Ok(())
+        })
+    })
+}
+
+/// `None` for a kind that only a later version knows.
+fn read(one: &DescribedSuspectCommits<'_>) -> Option<SuspectCommits> {
+    Some(SuspectCommits {
+        suspicion: match one.kind {
+            FOREIGN_STORED => Suspicion::ForeignStored,
+            FOREIGN_REFUSED => Suspicion::ForeignRefused,
+            REWIND => Suspicion::Rewind,
+            _ => return None,
+        },
+        count: one.count,
+        time: Timestamp(one.timestamp),
+        member_id: one.member_id.to_owned(),
+        partition: TopicPartition::new(one.topic, PartitionIndex(one.partition)),
+        offset: Offset(one.offset),
+        before: (one.offset_before >= 0).then_some(Offset(one.offset_before)),
+    })
+}
