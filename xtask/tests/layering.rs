@@ -67,7 +67,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     // Test mode reads requests, batches and committed offsets on their way. The broker must not know it.
     ("testing", &["model", "wire", "batch", "records", "storage", "broker"]),
     // The embedded library: the crates of the server without the server. Its package has no prefix.
-    ("milepost", &["model", "groups", "storage", "log", "metadata", "coordinator"]),
+    ("milepost", &["model", "groups", "storage", "log", "metadata", "coordinator", "consumer"]),
     // A group member encodes its subscription and decodes its assignment, so the client knows their format.
     // Both sides of a login share their calculations.
     ("client", &["model", "wire", "batch", "records", "login"]),
@@ -98,6 +98,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "aws",
             "positions",
             "systems",
+            "milepost",
+            "storage",
         ],
     ),
     // The library for consumers works with any Kafka, and builds in seconds.

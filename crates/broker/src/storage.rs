@@ -31,7 +31,8 @@ pub struct DataFolder {
 const VIEWED_JOURNAL_BYTES: u64 = 64 << 10;
 
 /// The settings for opening a folder that stays unchanged. As little as possible is written.
-pub(crate) fn settings_of_views(loss: LossPolicy) -> LocalSettings {
+#[must_use]
+pub fn settings_of_views(loss: LossPolicy) -> LocalSettings {
     LocalSettings {
         flush: FlushMode::Inline,
         loss,

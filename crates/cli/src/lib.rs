@@ -104,7 +104,7 @@ enum Command {
     /// Inspect consumer groups, and change their committed offsets
     #[command(subcommand, after_long_help = commands::group::ADDRESS_HELP)]
     Group(commands::group::Group),
-    /// Read the log of committed offsets
+    /// Read the log of committed offsets, or repair a folder of them
     ///
     /// Kafka brokers store committed offsets and group metadata in the topic __consumer_offsets. These commands read it
     /// from a cluster, or from the files of a broker.

@@ -14,7 +14,7 @@ use crate::classic;
 use crate::decision::Decision;
 use crate::hard::HardGroup;
 use crate::offsets::{check_offset, offset_record};
-use crate::tombstones::{group_tombstones, offset_tombstones};
+use crate::tombstones::{group_tombstones, offset_tombstone, offset_tombstones};
 use crate::{EmbeddedRefusal, EmbeddedRequest, GroupState, OffsetToCommit, Reply};
 
 /// Handles a request of the embedded library.
@@ -43,6 +43,19 @@ fn decide(
             check_generation(*generation, present)?;
             check_empty(decision, hard)?;
             commit(decision, group_id, hard, offsets)?;
+            Ok(present)
+        }
+        EmbeddedRequest::DeleteOffset { generation, topic, partition, .. } => {
+            check_generation(*generation, present)?;
+            check_empty(decision, hard)?;
+            let exists = |group: &&HardGroup| {
+                group.committed(topic, *partition).is_some()
+                    || decision.hard.has_pending(group, topic, *partition)
+            };
+            if let Some(group) = hard.filter(exists) {
+                let topic = decision.hard.shared_topic(topic);
+                decision.outcome.records.push(offset_tombstone(group, &topic, *partition));
+            }
             Ok(present)
         }
         EmbeddedRequest::DeleteOffsets { .. } => {

@@ -403,6 +403,17 @@ pub enum EmbeddedRequest<'a> {
         /// The group.
         group_id: &'a str,
     },
+    /// Removes one committed offset, if it exists.
+    DeleteOffset {
+        /// The group.
+        group_id: &'a str,
+        /// It must be the current one.
+        generation: Generation,
+        /// The topic's name.
+        topic: &'a str,
+        /// The partition.
+        partition: PartitionIndex,
+    },
     /// Removes all committed offsets of the group. Its generation stays.
     DeleteOffsets {
         /// The group.
@@ -423,6 +434,7 @@ impl<'a> EmbeddedRequest<'a> {
             Self::Rebalance { group_id }
             | Self::Commit { group_id, .. }
             | Self::Generation { group_id }
+            | Self::DeleteOffset { group_id, .. }
             | Self::DeleteOffsets { group_id }
             | Self::Forget { group_id } => group_id,
         }

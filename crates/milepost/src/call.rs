@@ -1,20 +1,22 @@
-//! One call from its submission to its answer: the request, the waiting thread or task, and the future.
+//! One call from its submission to its answer: the request, and the waiting thread or task.
 
-use std::future::Future;
-use std::pin::Pin;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
-use std::task::{Context, Poll, Waker};
+use std::task::Waker;
 
 use milepost_groups::{
-    CommittedOffset, EmbeddedRequest, OffsetFetch, PartitionToFetch, PartitionsToFetch, Request, Stability,
+    CollectGroups, CollectedGroups, CommittedOffset, EmbeddedRequest, OffsetFetch, PartitionToFetch,
+    PartitionsToFetch, Request, Stability, partition_for,
 };
 use milepost_model::{Generation, Instant, PartitionIndex};
 
-use crate::shared::{Shared, locked};
+use crate::shared::locked;
 use crate::{CommittedPartition, Compaction, Error, NextOffset};
 
 /// The error of calls that got no answer because the leader panicked.
 pub(crate) const LOST: &str = "another caller panicked during a flush";
+
+/// How many groups and offsets a shard collects for one part of a list.
+const LISTED_ENTRIES_MAX: usize = 1_000;
 
 /// The request of a call.
 #[derive(Debug)]
@@ -24,10 +26,34 @@ pub(crate) enum Operation {
     Commit { group: String, generation: Generation, offsets: Vec<NextOffset> },
     Committed { group: String, topic: String, partition: PartitionIndex },
     CommittedAll { group: String },
+    Groups(GroupListing),
+    DeleteOffset { group: String, generation: Generation, topic: String, partition: PartitionIndex },
     Delete { group: String },
     Forget { group: String },
     Compact,
     Close,
+}
+
+/// A list of all groups. It asks one shard after the other, each for a part at a time.
+#[derive(Debug, Default)]
+pub(crate) struct GroupListing {
+    shard: PartitionIndex,
+    /// The last group that this shard has named.
+    after: Option<Arc<str>>,
+    found: Vec<String>,
+}
+
+impl GroupListing {
+    /// Adds the answer of the shard. Returns the sorted groups if that was the last answer.
+    pub(crate) fn add(&mut self, part: &CollectedGroups, shards: i32) -> Option<Vec<String>> {
+        self.found.extend(part.groups.iter().map(|group| group.group_id.to_string()));
+        self.after = part.groups.last().filter(|_| !part.is_last).map(|group| Arc::clone(&group.group_id));
+        self.shard.0 += i32::from(part.is_last);
+        (self.shard.0 == shards).then(|| {
+            self.found.sort_unstable();
+            std::mem::take(&mut self.found)
+        })
+    }
 }
 
 /// The successful result of a call.
@@ -36,6 +62,7 @@ pub(crate) enum Outcome {
     Generation(Option<Generation>),
     Committed(Option<CommittedOffset>),
     All(Vec<CommittedPartition>),
+    Groups(Vec<String>),
     Compacted(Compaction),
     Closed,
 }
@@ -64,10 +91,9 @@ impl Drop for Call {
 }
 
 impl Operation {
-    /// The group and the request to its shard; `None` for a call that does not concern a shard.
-    pub(crate) fn to_request(&self) -> Option<(&str, Request<'_>)> {
-        let stability = Stability::CommittedNow;
-        Some(match self {
+    /// The shard that decides, and the request to it; `None` for a call that does not concern a shard.
+    pub(crate) fn to_request(&self, shards: i32) -> Option<(PartitionIndex, Request<'_>)> {
+        let (group, request) = match self {
             Self::Rebalance { group } => {
                 (group, Request::Embedded(EmbeddedRequest::Rebalance { group_id: group }))
             }
@@ -81,28 +107,22 @@ impl Operation {
             }
             Self::Committed { group, topic, partition } => {
                 let asked = PartitionToFetch { topic, topic_id: None, partition: *partition };
-                let partitions = PartitionsToFetch::Named(vec![asked]);
-                (
-                    group,
-                    Request::OffsetFetch(OffsetFetch {
-                        group_id: group,
-                        partitions,
-                        stability,
-                        member_id: None,
-                        member_epoch: None,
-                    }),
-                )
+                (group, fetch(group, PartitionsToFetch::Named(vec![asked])))
             }
-            Self::CommittedAll { group } => {
-                let partitions = PartitionsToFetch::All;
+            Self::CommittedAll { group } => (group, fetch(group, PartitionsToFetch::All)),
+            Self::Groups(GroupListing { shard, after, .. }) => {
+                let part = CollectGroups { after: after.clone(), entries_max: LISTED_ENTRIES_MAX };
+                return Some((*shard, Request::CollectGroups(part)));
+            }
+            Self::DeleteOffset { group, generation, topic, partition } => {
+                let (generation, partition) = (*generation, *partition);
                 (
                     group,
-                    Request::OffsetFetch(OffsetFetch {
+                    Request::Embedded(EmbeddedRequest::DeleteOffset {
                         group_id: group,
-                        partitions,
-                        stability,
-                        member_id: None,
-                        member_epoch: None,
+                        generation,
+                        topic,
+                        partition,
                     }),
                 )
             }
@@ -111,8 +131,14 @@ impl Operation {
             }
             Self::Forget { group } => (group, Request::Embedded(EmbeddedRequest::Forget { group_id: group })),
             Self::Compact | Self::Close => return None,
-        })
+        };
+        Some((partition_for(group, shards.unsigned_abs()), request))
     }
+}
+
+fn fetch<'a>(group_id: &'a str, partitions: PartitionsToFetch<'a>) -> Request<'a> {
+    let stability = Stability::CommittedNow;
+    Request::OffsetFetch(OffsetFetch { group_id, partitions, stability, member_id: None, member_epoch: None })
 }
 
 /// Receives the answer to a call, and wakes the thread or task that waits for it.
@@ -171,7 +197,7 @@ impl Slot {
     }
 
     /// Wakes the waiter.
-    pub(crate) fn wake(&self) {
+    fn wake(&self) {
         let waker = match &mut locked(&self.state).waiter {
             Waiter::Thread => None,
             Waiter::Task(waker) => waker.take(),
@@ -182,7 +208,7 @@ impl Slot {
         }
     }
 
-    /// Makes a waiting thread the next leader. A task is never chosen, because it may be dropped before it is polled.
+    /// Makes a waiting thread the next leader. A task is never chosen, because it must not block.
     pub(crate) fn make_leader(&self) -> bool {
         let mut state = locked(&self.state);
         if state.is_answered || !matches!(state.waiter, Waiter::Thread) {
@@ -209,69 +235,11 @@ impl Slot {
     }
 
     /// Returns the answer, or registers the waker if there is none yet.
-    fn answer_or_register(&self, waker: &Waker) -> Option<Result<Outcome, Error>> {
+    pub(crate) fn answer_or_register(&self, waker: &Waker) -> Option<Result<Outcome, Error>> {
         let mut state = locked(&self.state);
         if state.answer.is_none() {
             state.waiter = Waiter::Task(Some(waker.clone()));
         }
         state.answer.take()
-    }
-}
-
-/// A commit as a [`Future`]. It completes when the commit is durable.
-///
-/// Nothing happens before the first poll. The first poll only queues the commit, so that futures polled together share one
-/// flush. If a later poll finds no flush running, it performs one and blocks until the disk is done. If the future is dropped
-/// after its first poll, it is unknown whether the commit is stored.
-#[must_use = "a future does nothing unless polled"]
-pub struct CommitFuture {
-    shared: Arc<Shared>,
-    stage: Stage,
-}
-
-enum Stage {
-    New(Result<Operation, Error>),
-    Queued(Arc<Slot>),
-    Ended,
-}
-
-impl CommitFuture {
-    pub(crate) fn new(shared: Arc<Shared>, operation: Result<Operation, Error>) -> Self {
-        Self { shared, stage: Stage::New(operation) }
-    }
-}
-
-impl Future for CommitFuture {
-    type Output = Result<(), Error>;
-
-    /// # Panics
-    /// If it is polled after it has completed.
-    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        let this = self.get_mut();
-        let slot = match std::mem::replace(&mut this.stage, Stage::Ended) {
-            Stage::New(Err(error)) => return Poll::Ready(Err(error)),
-            Stage::New(Ok(operation)) => {
-                let slot = Slot::of_task();
-                if let Err(error) = this.shared.enqueue(Call::new(operation, Arc::clone(&slot))) {
-                    return Poll::Ready(Err(error));
-                }
-                this.stage = Stage::Queued(slot);
-                context.waker().wake_by_ref();
-                return Poll::Pending;
-            }
-            Stage::Queued(slot) => slot,
-            Stage::Ended => panic!("a commit was polled after it had completed"),
-        };
-        let mut answer = slot.answer_or_register(context.waker());
-        if answer.is_none() && this.shared.try_to_lead(&slot) {
-            answer = slot.answer_or_register(context.waker());
-        }
-        match answer {
-            Some(answer) => Poll::Ready(answer.map(|_| ())),
-            None => {
-                this.stage = Stage::Queued(slot);
-                Poll::Pending
-            }
-        }
     }
 }

@@ -9,7 +9,7 @@ use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
 use milepost_coordinator::{Answer, Coordinators, ShardRuntime, ShardStatus};
-use milepost_groups::{FetchedPartition, FetchedTopic, Groups, Reply, partition_for};
+use milepost_groups::{FetchedPartition, FetchedTopic, Groups, Reply};
 use milepost_log::{LogSet, Space};
 use milepost_metadata::MetadataLog;
 use milepost_model::{Budget, Now, Ticket};
@@ -17,6 +17,7 @@ use milepost_model::{Budget, Now, Ticket};
 use crate::call::{Call, Operation, Outcome, Slot};
 use crate::compaction::{CLEAN_STEP_BYTES, Compacting};
 use crate::shared::locked;
+use crate::upkeep::Upkeep;
 use crate::{CommittedPartition, Error};
 
 /// How long the leader sleeps at most before it checks the disk again, because a full disk does not report free space.
@@ -64,15 +65,12 @@ pub(crate) struct Engine {
     /// The cleaner can continue at once.
     pub(crate) cleans_on: bool,
     pub(crate) closing: Option<Call>,
-    pub(crate) is_stopped: bool,
+    /// The call that has closed the store, and its answer. It gets that when the folder is released.
+    pub(crate) stopped: Option<(Call, Result<Outcome, Error>)>,
+    pub(crate) upkeep: Upkeep,
 }
 
 impl Engine {
-    /// Whether the store was closed.
-    pub(crate) fn is_stopped(&self) -> bool {
-        self.is_stopped
-    }
-
     /// The waiters of the calls that the engine has accepted.
     pub(crate) fn open_slots(&self) -> impl Iterator<Item = &Arc<Slot>> {
         let compacting = self.compacting.iter().map(|compacting| &compacting.call);
@@ -99,8 +97,9 @@ impl Engine {
         }
         self.coordinators.flush(&mut self.logs, now);
         drop(self.coordinators.drain_discarded());
-        self.give_answers();
+        self.give_answers(now);
         if self.logs.begin_round(now) {
+            self.upkeep.note_round(&mut self.logs, now);
             // An engine that works inline has the round durable by now.
             self.complete((self.clock)());
         }
@@ -132,28 +131,29 @@ impl Engine {
             compacting.call.slot.complete(Err(error.clone()));
         }
         if let Some(closing) = self.closing.take() {
-            self.is_stopped = true;
-            closing.slot.complete(Err(error.clone()));
+            self.stopped = Some((closing, Err(error.clone())));
         }
     }
 
     fn take_in(&mut self, now: Now, mut call: Call) {
         if let Some(reason) = self.logs.ended() {
             let error = Error::Poisoned(reason.to_string());
-            self.is_stopped |= matches!(call.operation, Operation::Close);
-            return call.slot.complete(Err(error));
+            match call.operation {
+                Operation::Close => self.stopped = Some((call, Err(error))),
+                _ => call.slot.complete(Err(error)),
+            }
+            return;
         }
         let ticket = Ticket(self.next_ticket);
-        let Some((group, request)) = call.operation.to_request() else {
+        let Some((shard, request)) = call.operation.to_request(self.coordinators.partition_count()) else {
             match call.operation {
                 Operation::Compact => self.begin_compacting(call, now),
                 _ => self.closing = Some(call),
             }
             return;
         };
-        let count = self.coordinators.partition_count().unsigned_abs();
         self.next_ticket += 1;
-        self.coordinators.submit(&mut self.logs, now, partition_for(group, count), ticket, request);
+        self.coordinators.submit(&mut self.logs, now, shard, ticket, request);
         call.since = now.monotonic;
         self.open.insert(ticket, call);
     }
@@ -195,27 +195,43 @@ impl Engine {
             let _changes = self.metadata.on_durable(&self.logs);
             self.coordinators.on_durable(&self.logs, &progress.advanced);
         }
-        self.give_answers();
+        self.give_answers(now);
     }
 
-    fn give_answers(&mut self) {
-        let answers: Vec<_> = self.coordinators.drain_answers().collect();
-        for (ticket, answer) in answers {
-            let Some(call) = self.open.remove(&ticket) else { continue };
-            let answer = match answer {
-                Answer::Reply(reply) => outcome(reply),
-                Answer::Refused(refusal) => Err(self.damage(&call).unwrap_or_else(|| refusal.into())),
-            };
-            call.slot.complete(answer);
-            self.answered.push(call);
+    fn give_answers(&mut self, now: Now) {
+        loop {
+            // A list of groups asks again, and a shard may answer that at once.
+            let answers: Vec<_> = self.coordinators.drain_answers().collect();
+            if answers.is_empty() {
+                return;
+            }
+            for (ticket, answer) in answers {
+                if let Some(call) = self.open.remove(&ticket) {
+                    self.give_answer(now, call, answer);
+                }
+            }
         }
     }
 
-    /// The error if the shard of the call's group has failed.
+    fn give_answer(&mut self, now: Now, mut call: Call, answer: Answer<Reply>) {
+        let answer = match (answer, &mut call.operation) {
+            (Answer::Reply(Reply::CollectGroups(part)), Operation::Groups(listing)) => {
+                match listing.add(&part, self.coordinators.partition_count()) {
+                    Some(groups) => Ok(Outcome::Groups(groups)),
+                    None => return self.take_in(now, call),
+                }
+            }
+            (Answer::Reply(reply), _) => outcome(reply),
+            (Answer::Refused(refusal), _) => Err(self.damage(&call).unwrap_or_else(|| refusal.into())),
+        };
+        call.slot.complete(answer);
+        self.answered.push(call);
+    }
+
+    /// The error if the shard of the call has failed.
     fn damage(&self, call: &Call) -> Option<Error> {
-        let (group, _) = call.operation.to_request()?;
-        let count = self.coordinators.partition_count().unsigned_abs();
-        match self.coordinators.status(partition_for(group, count))? {
+        let (shard, _) = call.operation.to_request(self.coordinators.partition_count())?;
+        match self.coordinators.status(shard)? {
             ShardStatus::Failed(failure) => Some(Error::Damaged(failure.to_string())),
             _ => None,
         }
@@ -245,8 +261,7 @@ impl Engine {
         }
         let Some(closing) = self.closing.take() else { return };
         let result = self.stop();
-        self.is_stopped = true;
-        closing.slot.complete(result.map(|()| Outcome::Closed));
+        self.stopped = Some((closing, result.map(|()| Outcome::Closed)));
     }
 
     fn stop(&mut self) -> Result<(), Error> {

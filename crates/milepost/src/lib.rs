@@ -46,8 +46,13 @@
 //! disk write: a caller that finds no flush running performs one for all waiting calls, and calls that arrive in the meantime
 //! wait for the next flush. No thread is needed for this. (On a real disk the storage engine has one thread for housekeeping.)
 //!
-//! [`OffsetStore::commit_async`] returns a [`CommitFuture`] for any executor. If no flush is running, the future performs
-//! one inside `poll`, which blocks until the disk is done. Where that is not acceptable, poll it on a thread that may block.
+//! Each call also exists as a future for any executor, such as [`OffsetStore::commit_async`]. No poll waits for the disk: the first
+//! future starts a thread that flushes for all of them. Only [`OffsetStore::open`] has no future.
+//!
+//! # Work in parallel
+//!
+//! A [`Tracker`] gives each record a [`Token`], and knows the offset that is safe to commit while tokens finish in any order.
+//! [`NextOffset::from`] converts its positions. The example `worker` shows a whole program.
 //!
 //! # Expiry
 //!
@@ -56,6 +61,7 @@
 //!
 //! # Disk space
 //!
+//! A folder with a few offsets takes about a megabyte. Journal files grow with the size of the flushes, up to 16 MiB each.
 //! Each commit appends a record. The library compacts a log that has grown far beyond its live records, a little with each
 //! call, so that it stays below twice its live bytes or 16 MiB. [`OffsetStore::compact`] compacts everything at once.
 
@@ -63,21 +69,27 @@ mod call;
 mod compaction;
 mod engine;
 mod error;
+mod future;
+mod handle;
 mod next_offset;
 mod open;
 mod options;
 mod recovery;
 mod shared;
 mod store;
+mod upkeep;
 
-pub use call::CommitFuture;
 pub use compaction::Compaction;
 pub use error::{Error, OpenError};
+pub use future::{CommitFuture, StoreFuture};
 pub use next_offset::{CommittedPartition, NextOffset};
 pub use options::{DEFAULT_TIMEOUT_MS, Options, Surroundings};
 pub use recovery::{FormerNames, RecoveryReport};
 pub use store::OffsetStore;
 
+pub use milepost_consumer::{
+    Commit, Partition, PartitionStatus, Position, Refused, Token, Tracker, Unfinished,
+};
 pub use milepost_groups::{CommittedOffset, GroupError};
 pub use milepost_model::{Generation, LeaderEpoch, Offset, PartitionIndex};
 pub use milepost_storage::{AcquireError, Durability, Place, TornTail};

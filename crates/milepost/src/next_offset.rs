@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use milepost_consumer::Position;
 use milepost_groups::{CommittedOffset, OffsetToCommit};
 use milepost_model::{LeaderEpoch, Offset, PartitionIndex};
 
@@ -49,6 +50,16 @@ impl NextOffset {
             leader_epoch: self.leader_epoch,
             metadata: &self.metadata,
         }
+    }
+}
+
+/// The position that a [`Tracker`](crate::Tracker) has found safe to commit.
+impl From<&Position> for NextOffset {
+    fn from(position: &Position) -> Self {
+        let partition = position.partition();
+        let next =
+            Self::new(partition.topic(), PartitionIndex(partition.index()), Offset(position.next_offset()));
+        Self { leader_epoch: position.leader_epoch().map(LeaderEpoch), ..next }
     }
 }
 

@@ -13,6 +13,7 @@ use milepost_metadata::{
 
 use crate::engine::{Engine, Signal};
 use crate::options::group_settings;
+use crate::upkeep::Upkeep;
 use crate::{Error, OpenError, Options, Surroundings};
 
 /// Recovers the content of a storage engine. Returns when the first records of a new folder are durable and all shards are loaded.
@@ -20,6 +21,7 @@ pub(crate) fn open(
     storage: milepost_storage::Engine,
     options: &Options,
     surroundings: Surroundings,
+    period_rounds: u64,
 ) -> Result<(Engine, RecoveryReport), OpenError> {
     let Surroundings { now: clock, mut random } = surroundings;
     let now = clock();
@@ -61,7 +63,8 @@ pub(crate) fn open(
         compacting: Vec::new(),
         cleans_on: false,
         closing: None,
-        is_stopped: false,
+        stopped: None,
+        upkeep: Upkeep::new(period_rounds, offsets.partitions().map(|(id, _)| id)),
     };
     settle(&mut engine, &offsets)?;
     Ok((engine, report))

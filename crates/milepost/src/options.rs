@@ -20,7 +20,7 @@ pub struct Options {
     pub accept_loss: bool,
     /// How long a call waits for the disk, in milliseconds, before it returns [`crate::Error::TimedOut`].
     pub timeout_ms: u64,
-    /// Bytes of journal between two checkpoints. A smaller value makes recovery faster.
+    /// The most bytes of journal between two checkpoints. A smaller value makes recovery faster.
     pub checkpoint_journal_bytes: u64,
 }
 

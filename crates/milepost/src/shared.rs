@@ -2,12 +2,12 @@
 //!
 //! Calls are queued. A caller that finds no leader becomes the leader: it passes all queued calls to the engine,
 //! which flushes once for all of them, and continues until its own call has its answer. Meanwhile others queue their calls.
-//! Then one of the callers whose call is still open becomes the leader. No separate thread is needed.
+//! Then one of the threads whose call is still open becomes the leader. If only tasks wait, the flusher leads for them.
 //!
 //! Invariant while no lock is held: if a call is open, there is a leader, or a waiting thread was chosen as the next
-//! leader, or every open call belongs to a task that was woken and not polled yet.
+//! leader, or the flusher was woken.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 
 use crate::Error;
 use crate::call::{Call, LOST, Operation, Outcome, Slot, Woken};
@@ -23,6 +23,8 @@ const IDLE_YIELDS_MAX: u32 = 4;
 /// The state that all clones of a store share. Locks are taken in this order: engine, queue, slot.
 pub(crate) struct Shared {
     queue: Mutex<Queue>,
+    /// Wakes the flusher.
+    queue_changed: Condvar,
     /// `None` when the store is closed. Only the leader locks it.
     engine: Mutex<Option<Engine>>,
 }
@@ -32,6 +34,10 @@ struct Queue {
     /// How many calls got their answers from the last flush. Their threads usually call again soon.
     returning: usize,
     is_led: bool,
+    /// The call of a task may be open.
+    has_tasks: bool,
+    /// The store was dropped, so the flusher ends.
+    is_dropped: bool,
     /// Why no further calls are accepted.
     ended: Option<Error>,
 }
@@ -41,60 +47,95 @@ pub(crate) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+impl Queue {
+    /// Queues a call. No call is accepted after a [`Operation::Close`].
+    fn push(&mut self, call: Call) -> Result<(), Error> {
+        if let Some(error) = &self.ended {
+            return Err(error.clone());
+        }
+        if matches!(call.operation, Operation::Close) {
+            self.ended = Some(Error::Closed);
+        } else if self.calls.len() >= QUEUED_CALLS_MAX {
+            return Err(Error::Busy);
+        }
+        self.calls.push(call);
+        Ok(())
+    }
+}
+
 impl Shared {
     pub(crate) fn new(engine: Engine) -> Self {
-        let queue = Queue { calls: Vec::new(), returning: 0, is_led: false, ended: None };
-        Self { queue: Mutex::new(queue), engine: Mutex::new(Some(engine)) }
+        let queue = Queue {
+            calls: Vec::new(),
+            returning: 0,
+            is_led: false,
+            has_tasks: false,
+            is_dropped: false,
+            ended: None,
+        };
+        Self { queue: Mutex::new(queue), queue_changed: Condvar::new(), engine: Mutex::new(Some(engine)) }
     }
 
     /// Sends a request, and blocks until it has the answer.
     pub(crate) fn call(&self, operation: Operation) -> Result<Outcome, Error> {
         let slot = Slot::of_thread();
-        self.enqueue(Call::new(operation, Arc::clone(&slot)))?;
-        self.try_to_lead(&slot);
+        locked(&self.queue).push(Call::new(operation, Arc::clone(&slot)))?;
+        let lead = || self.lead(|_| slot.is_answered());
+        let is_led = std::mem::replace(&mut locked(&self.queue).is_led, true);
+        if !is_led {
+            lead();
+        }
         loop {
             match slot.wait() {
                 Woken::Answered(answer) => return answer,
-                Woken::Leads => self.lead(&slot),
+                Woken::Leads => lead(),
             }
         }
     }
 
-    /// Queues a call. No call is accepted after a [`Operation::Close`].
-    pub(crate) fn enqueue(&self, call: Call) -> Result<(), Error> {
+    /// Queues the call of a task, and wakes the flusher unless somebody leads.
+    pub(crate) fn enqueue_for_task(&self, call: Call) -> Result<(), Error> {
         let mut queue = locked(&self.queue);
-        if let Some(error) = &queue.ended {
-            return Err(error.clone());
+        queue.push(call)?;
+        if !std::mem::replace(&mut queue.has_tasks, true) && !queue.is_led {
+            self.queue_changed.notify_one();
         }
-        if matches!(call.operation, Operation::Close) {
-            queue.ended = Some(Error::Closed);
-        } else if queue.calls.len() >= QUEUED_CALLS_MAX {
-            return Err(Error::Busy);
-        }
-        queue.calls.push(call);
         Ok(())
     }
 
-    /// Leads until `own` has its answer, unless there is a leader. Returns whether it led.
-    pub(crate) fn try_to_lead(&self, own: &Slot) -> bool {
-        let is_led = std::mem::replace(&mut locked(&self.queue).is_led, true);
-        if !is_led {
-            self.lead(own);
+    /// The life of the flusher: it leads whenever only tasks wait, until the store is dropped.
+    pub(crate) fn lead_for_tasks(&self) {
+        let is_idle = |queue: &mut Queue| !queue.is_dropped && (queue.is_led || !queue.has_tasks);
+        loop {
+            let waited = self.queue_changed.wait_while(locked(&self.queue), is_idle);
+            let mut queue = waited.unwrap_or_else(PoisonError::into_inner);
+            if queue.is_dropped {
+                return;
+            }
+            (queue.is_led, queue.has_tasks) = (true, false);
+            drop(queue);
+            self.lead(|engine| engine.open_slots().next().is_none() || locked(&self.queue).is_dropped);
         }
-        !is_led
     }
 
-    /// Leads until `own` has its answer. The caller was already made the leader.
-    fn lead(&self, own: &Slot) {
+    /// Lets the flusher end after its current flush.
+    pub(crate) fn end_flusher(&self) {
+        locked(&self.queue).is_dropped = true;
+        self.queue_changed.notify_one();
+    }
+
+    /// Leads until `is_done` says so after a run. The caller was already made the leader.
+    fn lead(&self, is_done: impl Fn(&Engine) -> bool) {
         let panicked = FailAll(self);
-        let mut answered = Vec::new();
+        let (mut answered, mut stopped) = (Vec::new(), None);
         let mut guard = locked(&self.engine);
         if let Some(engine) = guard.as_mut() {
             loop {
                 engine.run(self.gather());
                 answered = std::mem::take(&mut engine.answered);
                 locked(&self.queue).returning = answered.len();
-                if own.is_answered() {
+                stopped = engine.stopped.take();
+                if stopped.is_some() || is_done(engine) {
                     break;
                 }
                 answered.clear();
@@ -105,8 +146,11 @@ impl Shared {
             // The store was closed meanwhile. All calls that were queued then have their answers.
             locked(&self.queue).is_led = false;
         }
-        if guard.as_ref().is_some_and(Engine::is_stopped) {
+        if let Some((closing, answer)) = stopped {
+            // The caller may open the folder again as soon as it has the answer.
             *guard = None;
+            closing.slot.complete(answer);
+            answered.push(closing);
         }
         drop(guard);
         std::mem::forget(panicked);
@@ -130,17 +174,18 @@ impl Shared {
         std::mem::take(&mut queue.calls)
     }
 
-    /// Passes the lead to a caller with an open call: to a thread if there is one, otherwise to the first task that is polled.
+    /// Passes the lead to a caller with an open call: to a thread if there is one, otherwise to the flusher.
     fn hand_over(&self, engine: &Engine) {
         let mut queue = locked(&self.queue);
         let open = || engine.open_slots().chain(queue.calls.iter().map(|call| &call.slot));
         if open().any(|slot| slot.make_leader()) {
             return;
         }
-        let tasks: Vec<_> = open().map(Arc::clone).collect();
-        queue.is_led = false;
-        drop(queue);
-        tasks.iter().for_each(|slot| slot.wake());
+        let has_tasks = open().next().is_some();
+        (queue.is_led, queue.has_tasks) = (false, has_tasks);
+        if has_tasks {
+            self.queue_changed.notify_one();
+        }
     }
 
     fn fail_all(&self) {

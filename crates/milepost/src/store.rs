@@ -1,15 +1,18 @@
 //! [`OffsetStore`], the entry point of the library.
 
+mod futures;
+
 use std::path::Path;
 use std::sync::Arc;
 
 use milepost_groups::CommittedOffset;
 use milepost_log::read_covered;
 use milepost_model::{Generation, PartitionIndex};
-use milepost_storage::{FlushMode, LocalEngine, LocalSettings, LossPolicy};
+use milepost_storage::{Durability, FlushMode, LocalEngine, LocalSettings, LossPolicy};
 
-use crate::call::{CommitFuture, Operation, Outcome};
+use crate::handle::Handle;
 use crate::shared::Shared;
+use crate::upkeep::{SMALL_FILE_BYTES, rounds_per_period};
 use crate::{
     CommittedPartition, Compaction, Error, NextOffset, OpenError, Options, RecoveryReport, Surroundings, open,
 };
@@ -20,7 +23,7 @@ use crate::{
 /// or is killed, loses nothing: the next start replays the journal.
 #[derive(Clone)]
 pub struct OffsetStore {
-    shared: Arc<Shared>,
+    handle: Arc<Handle>,
     recovery: Arc<RecoveryReport>,
 }
 
@@ -42,7 +45,10 @@ impl OffsetStore {
         let loss = if options.accept_loss { LossPolicy::Accept } else { LossPolicy::Refuse };
         // The caller that leads flushes itself.
         let flush = FlushMode::Inline;
+        let period_rounds = rounds_per_period(options.durability);
         let settings = LocalSettings {
+            first_file_bytes: SMALL_FILE_BYTES,
+            rounds_per_file: Some(period_rounds),
             durability: options.durability,
             flush,
             loss,
@@ -50,7 +56,7 @@ impl OffsetStore {
             ..LocalSettings::default()
         };
         let engine = LocalEngine::open_folder(folder.as_ref(), settings)?;
-        Self::open_engine(engine, options, Surroundings::system())
+        Self::start(engine, options, Surroundings::system(), period_rounds)
     }
 
     /// Opens a store on any storage engine, for example in memory or on a simulated disk. The engine determines the
@@ -63,8 +69,20 @@ impl OffsetStore {
         options: &Options,
         surroundings: Surroundings,
     ) -> Result<Self, OpenError> {
-        let (engine, recovery) = open::open(engine, options, surroundings)?;
-        Ok(Self { shared: Arc::new(Shared::new(engine)), recovery: Arc::new(RecoveryReport::of(recovery)) })
+        Self::start(engine, options, surroundings, rounds_per_period(Durability::Sync))
+    }
+
+    fn start(
+        engine: milepost_storage::Engine,
+        options: &Options,
+        surroundings: Surroundings,
+        period_rounds: u64,
+    ) -> Result<Self, OpenError> {
+        let (engine, recovery) = open::open(engine, options, surroundings, period_rounds)?;
+        Ok(Self {
+            handle: Arc::new(Handle::new(Shared::new(engine))),
+            recovery: Arc::new(RecoveryReport::of(recovery)),
+        })
     }
 
     /// What recovery did when the folder was opened, including a truncated end of the journal.
@@ -80,10 +98,7 @@ impl OffsetStore {
     /// [`Error`]. After [`Error::TimedOut`] and [`Error::Undecided`] the generation may have been increased anyway: call this
     /// again.
     pub fn rebalance(&self, group: &str) -> Result<Generation, Error> {
-        match self.shared.call(Operation::Rebalance { group: group.to_owned() })? {
-            Outcome::Generation(Some(generation)) => Ok(generation),
-            _ => Err(Error::Undecided),
-        }
+        self.rebalance_async(group).wait()
     }
 
     /// Returns the current generation of the group; `None` if nobody has taken it over, or after
@@ -92,10 +107,7 @@ impl OffsetStore {
     /// # Errors
     /// [`Error`].
     pub fn generation(&self, group: &str) -> Result<Option<Generation>, Error> {
-        match self.shared.call(Operation::Generation { group: group.to_owned() })? {
-            Outcome::Generation(generation) => Ok(generation),
-            _ => Err(Error::Undecided),
-        }
+        self.generation_async(group).wait()
     }
 
     /// Commits offsets atomically. They are durable when this returns.
@@ -111,20 +123,7 @@ impl OffsetStore {
         generation: Generation,
         offsets: impl IntoIterator<Item = NextOffset>,
     ) -> Result<(), Error> {
-        self.shared.call(commit(group, generation, offsets)?).map(|_| ())
-    }
-
-    /// Like [`OffsetStore::commit`], as a future for any executor. See [`CommitFuture`] for when it blocks.
-    ///
-    /// # Errors
-    /// The future returns the errors of [`OffsetStore::commit`].
-    pub fn commit_async(
-        &self,
-        group: &str,
-        generation: Generation,
-        offsets: impl IntoIterator<Item = NextOffset>,
-    ) -> CommitFuture {
-        CommitFuture::new(Arc::clone(&self.shared), commit(group, generation, offsets))
+        self.commit_async(group, generation, offsets).0.wait()
     }
 
     /// Returns the committed offset of a partition; `None` if there is none.
@@ -137,11 +136,7 @@ impl OffsetStore {
         topic: &str,
         partition: PartitionIndex,
     ) -> Result<Option<CommittedOffset>, Error> {
-        let operation = Operation::Committed { group: group.to_owned(), topic: topic.to_owned(), partition };
-        match self.shared.call(operation)? {
-            Outcome::Committed(committed) => Ok(committed),
-            _ => Err(Error::Undecided),
-        }
+        self.committed_async(group, topic, partition).wait()
     }
 
     /// Returns all committed offsets of the group, sorted by topic and partition.
@@ -149,10 +144,31 @@ impl OffsetStore {
     /// # Errors
     /// [`Error`].
     pub fn committed_all(&self, group: &str) -> Result<Vec<CommittedPartition>, Error> {
-        match self.shared.call(Operation::CommittedAll { group: group.to_owned() })? {
-            Outcome::All(all) => Ok(all),
-            _ => Err(Error::Undecided),
-        }
+        self.committed_all_async(group).wait()
+    }
+
+    /// Returns the ids of all groups, sorted. A group exists from its first [`OffsetStore::rebalance`] until
+    /// [`OffsetStore::forget_group`], also without offsets.
+    ///
+    /// # Errors
+    /// [`Error`].
+    pub fn groups(&self) -> Result<Vec<String>, Error> {
+        self.groups_async().wait()
+    }
+
+    /// Deletes the committed offset of one partition, for example that of a file which is gone. Succeeds if there is none.
+    ///
+    /// # Errors
+    /// [`Error::StaleGeneration`] or [`Error::UnknownGeneration`] if `generation` is not the current one of the group, and
+    /// the other variants of [`Error`].
+    pub fn delete_offset(
+        &self,
+        group: &str,
+        generation: Generation,
+        topic: &str,
+        partition: PartitionIndex,
+    ) -> Result<(), Error> {
+        self.delete_offset_async(group, generation, topic, partition).wait()
     }
 
     /// Deletes all committed offsets of the group. The group keeps its generation, so fenced workers remain fenced.
@@ -160,7 +176,7 @@ impl OffsetStore {
     /// # Errors
     /// [`Error`].
     pub fn delete(&self, group: &str) -> Result<(), Error> {
-        self.shared.call(Operation::Delete { group: group.to_owned() }).map(|_| ())
+        self.delete_async(group).wait()
     }
 
     /// Deletes the group with its committed offsets and its generation. **This resets the fence**: the next
@@ -170,7 +186,7 @@ impl OffsetStore {
     /// # Errors
     /// [`Error`].
     pub fn forget_group(&self, group: &str) -> Result<(), Error> {
-        self.shared.call(Operation::Forget { group: group.to_owned() }).map(|_| ())
+        self.forget_group_async(group).wait()
     }
 
     /// Compacts the logs of committed offsets. Compaction keeps the last commit of each group and partition, and the
@@ -182,10 +198,7 @@ impl OffsetStore {
     /// full, because the new files need space before the old ones are removed. The other variants of [`Error`]. A failed
     /// compaction loses no data.
     pub fn compact(&self) -> Result<Compaction, Error> {
-        match self.shared.call(Operation::Compact)? {
-            Outcome::Compacted(compaction) => Ok(compaction),
-            _ => Err(Error::Undecided),
-        }
+        self.compact_async().wait()
     }
 
     /// Completes pending calls, writes a checkpoint so that the next start has nothing to replay, and releases the folder.
@@ -194,18 +207,6 @@ impl OffsetStore {
     /// # Errors
     /// [`Error::Poisoned`] if the disk has failed, [`Error::Closed`] if the store is already closed.
     pub fn close(&self) -> Result<(), Error> {
-        self.shared.call(Operation::Close).map(|_| ())
-    }
-}
-
-fn commit(
-    group: &str,
-    generation: Generation,
-    offsets: impl IntoIterator<Item = NextOffset>,
-) -> Result<Operation, Error> {
-    let offsets: Vec<_> = offsets.into_iter().collect();
-    match offsets.iter().position(NextOffset::is_negative) {
-        Some(index) => Err(Error::Negative { index }),
-        None => Ok(Operation::Commit { group: group.to_owned(), generation, offsets }),
+        self.close_async().wait()
     }
 }

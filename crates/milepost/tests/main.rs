@@ -4,3 +4,4 @@
 mod day_of_commits;
 mod released;
 mod store;
+mod worker;

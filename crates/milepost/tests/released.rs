@@ -5,8 +5,11 @@
 mod api_of_34f7b88d;
 
 use std::process::Command;
+use std::time::{Duration, Instant};
 
 use milepost::{Error, Generation, LeaderEpoch, NextOffset, Offset, OffsetStore, PartitionIndex};
+
+use crate::store::support::folder_bytes;
 
 fn open_released() -> (OffsetStore, tempfile::TempDir) {
     let folder = tempfile::tempdir().unwrap();
@@ -30,6 +33,22 @@ fn a_folder_of_the_library_of_34f7b88d_opens_whole() {
     assert_eq!(late, Err(Error::StaleGeneration { current: Generation(2) }));
     assert_eq!(store.generation("emptied"), Ok(Some(Generation(1))));
     assert_eq!(store.committed_all("emptied"), Ok(Vec::new()));
+}
+
+#[test]
+fn a_folder_of_34f7b88d_becomes_small() {
+    let (store, folder) = open_released();
+    store.rebalance("billing").unwrap();
+    store.close().unwrap();
+    let store = OffsetStore::open(folder.path()).unwrap();
+    assert_eq!(store.groups().unwrap(), ["billing", "emptied"]);
+    // Another thread removes the old files, and a close does not wait for it.
+    let deadline = Instant::now() + Duration::from_secs(120);
+    drop(store);
+    while folder_bytes(folder.path()) > 2 << 20 {
+        assert!(Instant::now() < deadline, "{} bytes", folder_bytes(folder.path()));
+        OffsetStore::open(folder.path()).unwrap().close().unwrap();
+    }
 }
 
 #[test]

@@ -208,7 +208,7 @@ fn rewrite_unsynced_frames(system: &dyn FileSystem, recovered: &Recovered) -> Re
 
 /// Passes the findings to the shared state, and removes spare files of another size.
 fn adopt(core: &Core, recovered: &mut Recovered) -> Result<(), AcquireError> {
-    let size = core.settings.journal_file_bytes;
+    let size = core.file_bytes();
     let (fitting, others): (Vec<_>, Vec<_>) =
         std::mem::take(&mut recovered.spares).into_iter().partition(|spare| spare.size_bytes == size);
     for spare in others {

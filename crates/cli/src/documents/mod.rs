@@ -23,6 +23,7 @@ pub(crate) mod group_watch;
 pub(crate) mod import;
 pub(crate) mod offset_change;
 pub(crate) mod offsets_dump;
+pub(crate) mod offsets_folder;
 pub(crate) mod offsets_history;
 #[cfg(test)]
 mod page;

@@ -79,6 +79,11 @@ fn all() -> Vec<Described> {
         described::<group_export::GroupExport>(&["group export"], Form::Lines),
         described::<offsets_history::OffsetsHistory>(&["offsets history"], Form::Document),
         described::<offsets_dump::Entry>(&["offsets dump"], Form::Lines),
+        described::<super::offsets_folder::FolderList>(&["offsets folder list"], Form::Document),
+        described::<super::offsets_folder::FolderChange>(
+            &["offsets folder set", "offsets folder delete"],
+            Form::Document,
+        ),
         described::<record::RecordedEvent>(&["record"], Form::Lines),
         described::<positions::Readers>(
             &["group list ADDRESS", "group describe ADDRESS", "group watch ADDRESS"],

@@ -31,7 +31,7 @@ fn check(folder: &TempDir, flags: &[&str]) -> Ran {
 }
 
 /// Every file with its content.
-fn content(folder: &Path) -> Vec<(PathBuf, Vec<u8>)> {
+pub(crate) fn content(folder: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder).unwrap() {
         let path = entry.unwrap().path();

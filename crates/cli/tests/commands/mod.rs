@@ -11,6 +11,7 @@ mod doctored;
 mod doctored_history;
 mod exporting;
 mod files_of_others;
+mod folders;
 mod forecasts;
 mod grouped;
 mod groups;

@@ -180,8 +180,10 @@ fn a_full_disk_refuses_commits_answers_reads_and_recovers() {
     let store = open(&system);
     let generation = store.rebalance("g").unwrap();
     commit(&store, "g", generation, 1).unwrap();
-    let used: usize = system.files().values().map(Vec::len).sum();
-    system.set_capacity(Some(used as u64 + 1_000));
+    let fill = || {
+        system.set_capacity(Some(system.files().values().map(|file| file.len() as u64).sum::<u64>() + 1_000))
+    };
+    fill();
     let mut acknowledged = 1;
     let refused = (2..5_000).find_map(|offset| match commit(&store, "g", generation, offset) {
         Ok(()) => {
@@ -192,6 +194,8 @@ fn a_full_disk_refuses_commits_answers_reads_and_recovers() {
     });
     assert_eq!(refused, Some(Error::NoSpace));
     assert_eq!(committed(&store, "g", 0), Some(acknowledged));
+    // The store has deleted its reserve for a checkpoint, and another program takes that space too.
+    fill();
     assert_eq!(store.rebalance("g"), Err(Error::NoSpace));
     system.set_capacity(None);
     let heals = (0..200).any(|_| commit(&store, "g", generation, 10_000) == Ok(()));

@@ -8,12 +8,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
-use milepost::{CommitFuture, Error, OffsetStore};
+use milepost::OffsetStore;
 use milepost_storage::{
     Concurrency, File, FileHandle, FileSystem, Listed, LockGuard, OpenMode, Operation, SimulatedFileSystem,
 };
 
-use crate::store::support::{at, commit, committed, open, try_open};
+use crate::store::support::{at, committed, try_open};
 
 #[derive(Default)]
 pub(crate) struct Woken(AtomicUsize);
@@ -24,49 +24,15 @@ impl Wake for Woken {
     }
 }
 
-pub(crate) fn poll(future: &mut CommitFuture, woken: &Arc<Woken>) -> Poll<Result<(), Error>> {
+impl Woken {
+    pub(crate) fn count(&self) -> usize {
+        self.0.load(Ordering::SeqCst)
+    }
+}
+
+pub(crate) fn poll<F: Future + Unpin>(future: &mut F, woken: &Arc<Woken>) -> Poll<F::Output> {
     let waker = Waker::from(Arc::clone(woken));
     Pin::new(future).poll(&mut Context::from_waker(&waker))
-}
-
-#[test]
-fn futures_polled_together_share_one_flush() {
-    let system = SimulatedFileSystem::new(1);
-    let store = open(&system);
-    let generation = store.rebalance("g").unwrap();
-    let before = system.count(Operation::Sync);
-    let woken = Arc::new(Woken::default());
-    let mut futures: Vec<_> =
-        (0..64).map(|number| store.commit_async("g", generation, [at(number, 7)])).collect();
-    assert_eq!(system.count(Operation::Sync), before, "nothing happens before the first poll");
-    assert!(futures.iter_mut().all(|future| poll(future, &woken).is_pending()));
-    assert_eq!(woken.0.load(Ordering::SeqCst), 64, "every task was woken");
-    assert_eq!(poll(&mut futures[40], &woken), Poll::Ready(Ok(())));
-    assert_eq!(system.count(Operation::Sync), before + 1);
-    for (number, future) in futures.iter_mut().enumerate().filter(|(number, _)| *number != 40) {
-        assert_eq!(poll(future, &woken), Poll::Ready(Ok(())), "{number}");
-    }
-    assert_eq!(system.count(Operation::Sync), before + 1);
-    assert_eq!(store.committed_all("g").unwrap().len(), 64);
-}
-
-#[test]
-fn a_future_returns_the_errors_of_a_call_and_may_be_dropped() {
-    let store = open(&SimulatedFileSystem::new(2));
-    let zombie = store.rebalance("g").unwrap();
-    let current = store.rebalance("g").unwrap();
-    let woken = Arc::new(Woken::default());
-    let mut future = store.commit_async("g", zombie, [at(0, 1)]);
-    assert!(poll(&mut future, &woken).is_pending());
-    assert_eq!(poll(&mut future, &woken), Poll::Ready(Err(Error::StaleGeneration { current })));
-    let mut negative = store.commit_async("g", current, [at(0, -1)]);
-    assert_eq!(poll(&mut negative, &woken), Poll::Ready(Err(Error::Negative { index: 0 })));
-    let mut dropped = store.commit_async("g", current, [at(0, 1)]);
-    assert!(poll(&mut dropped, &woken).is_pending());
-    drop(dropped);
-    // The dropped future does not block the next leader.
-    commit(&store, "g", current, 2).unwrap();
-    assert_eq!(committed(&store, "g", 0), Some(2));
 }
 
 /// A disk whose syncs take time, as on a real one, so that calls overlap.
@@ -231,11 +197,12 @@ impl Wake for Unpark {
 }
 
 /// An executor for one future. It polls only after a wake-up.
-fn block_on(mut future: CommitFuture) -> Result<(), Error> {
+pub(crate) fn block_on<F: Future>(future: F) -> F::Output {
+    let mut future = std::pin::pin!(future);
     let waker = Waker::from(Arc::new(Unpark(std::thread::current())));
     let mut context = Context::from_waker(&waker);
     loop {
-        match Pin::new(&mut future).poll(&mut context) {
+        match future.as_mut().poll(&mut context) {
             Poll::Ready(result) => return result,
             Poll::Pending => std::thread::park(),
         }

@@ -1,5 +1,6 @@
 //! Stores on a simulated disk, and helper functions of the tests.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use milepost::{
@@ -37,4 +38,13 @@ pub(crate) fn committed(store: &OffsetStore, group: &str, partition: i32) -> Opt
     let committed =
         store.committed(group, "orders", PartitionIndex(partition)).expect("the offset can be read");
     committed.as_ref().map(CommittedOffset::offset).map(|offset| offset.0)
+}
+
+/// The size of all files in a real folder.
+pub(crate) fn folder_bytes(path: &Path) -> u64 {
+    let size = |entry: std::io::Result<std::fs::DirEntry>| {
+        let path = entry.unwrap().path();
+        if path.is_dir() { folder_bytes(&path) } else { path.metadata().unwrap().len() }
+    };
+    std::fs::read_dir(path).unwrap().map(size).sum()
 }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use milepost::{DEFAULT_TIMEOUT_MS, Error, OffsetStore, Options, Surroundings};
 use milepost_storage::{MemoryDisk, MemoryEngine, Pace};
 
-use crate::store::sharing::{Woken, poll};
+use crate::store::sharing::{Woken, block_on, poll};
 use crate::store::support::{at, commit, committed};
 
 const TIMEOUT_MS: u64 = 300;
@@ -84,14 +84,18 @@ fn callers_do_not_wait_for_a_leader_that_panicked() {
     let woken = Arc::new(Woken::default());
     let mut taken_in = store.commit_async("g", generation, [at(0, 1)]);
     let mut in_line = store.commit_async("g", generation, [at(1, 1)]);
-    assert!(poll(&mut taken_in, &woken).is_pending());
     std::thread::scope(|scope| {
         let before = asked.load(Ordering::SeqCst);
-        // This thread leads, passes the commit of the first future to the engine with its own, and waits for the disk.
+        let wait_for_turns = |before: usize| {
+            while asked.load(Ordering::SeqCst) < before + 4 {
+                std::thread::sleep(Duration::from_millis(1));
+            }
+        };
+        // This thread leads and waits for the disk. In a later turn it passes the commit of the first future to the engine.
         let leader = scope.spawn(|| commit(&store, "g", generation, 2));
-        while asked.load(Ordering::SeqCst) == before {
-            std::thread::sleep(Duration::from_millis(1));
-        }
+        wait_for_turns(before);
+        assert!(poll(&mut taken_in, &woken).is_pending());
+        wait_for_turns(asked.load(Ordering::SeqCst));
         assert!(poll(&mut in_line, &woken).is_pending());
         panics.store(true, Ordering::SeqCst);
         assert!(leader.join().is_err(), "the leader panics");
@@ -104,4 +108,23 @@ fn callers_do_not_wait_for_a_leader_that_panicked() {
     disk.set_pace(Pace::AtOnce);
     let again = open(&disk, DEFAULT_TIMEOUT_MS, Surroundings::system());
     assert_eq!(again.generation("g"), Ok(Some(generation)));
+}
+
+#[test]
+fn a_future_does_not_wait_for_a_flusher_that_panicked() {
+    let (panics, system) = (Arc::new(AtomicBool::new(false)), Surroundings::system());
+    let armed = Arc::clone(&panics);
+    let now = move || {
+        assert!(!armed.load(Ordering::SeqCst), "the clock panics, as the test requires");
+        (system.now)()
+    };
+    let store = open(
+        &MemoryDisk::new(),
+        DEFAULT_TIMEOUT_MS,
+        Surroundings { now: Box::new(now), random: system.random },
+    );
+    panics.store(true, Ordering::SeqCst);
+    for _ in 0..2 {
+        assert!(matches!(block_on(store.rebalance_async("g")), Err(Error::Poisoned(_))));
+    }
 }

@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::settings::LocalSettings;
@@ -82,6 +83,8 @@ impl Progress {
 pub(super) struct Core {
     pub(super) system: Arc<dyn FileSystem>,
     pub(super) settings: LocalSettings,
+    /// The size of the next journal files.
+    pub(super) file_bytes: AtomicU64,
     pub(super) progress: Mutex<Progress>,
     pub(super) spares: Mutex<Spares>,
     pub(super) reserve: Mutex<Reserve>,
@@ -99,9 +102,12 @@ pub(super) struct Core {
 
 impl Core {
     pub(super) fn new(system: Arc<dyn FileSystem>, settings: LocalSettings, lock: LockGuard) -> Self {
+        let file_bytes =
+            settings.rounds_per_file.map_or(settings.journal_file_bytes, |_| settings.first_file_bytes);
         Self {
             system,
             settings,
+            file_bytes: AtomicU64::new(file_bytes),
             progress: Mutex::default(),
             spares: Mutex::default(),
             reserve: Mutex::default(),

@@ -65,6 +65,9 @@ pub struct LocalSettings {
     pub first_file_bytes: u64,
     /// The size of the reserve file.
     pub reserve_bytes: u64,
+    /// For a folder that should stay small: journal files hold about this many rounds, and have between `first_file_bytes` and
+    /// `journal_file_bytes`. The reserve file has at most `first_file_bytes`, and `reserve_bytes` must still be free.
+    pub rounds_per_file: Option<u64>,
     /// The size of the queue from which another thread writes segment files. With 0, the caller writes them. It should not exceed the
     /// reserve, so that a full device has room for the queue.
     pub write_queue_bytes: u64,
@@ -87,6 +90,7 @@ impl Default for LocalSettings {
             journal_file_bytes: 16 << 20,
             first_file_bytes: 1 << 20,
             reserve_bytes: 8 << 20,
+            rounds_per_file: None,
             write_queue_bytes: 0,
             open_files: None,
             least_epoch: 0,
@@ -101,6 +105,11 @@ impl LocalSettings {
     pub(super) fn open_files_within(&self, open_files_max: Option<u64>) -> usize {
         let half = open_files_max.map_or(usize::MAX, |max| usize::try_from(max / 2).unwrap_or(usize::MAX));
         self.open_files.unwrap_or(half.clamp(1, MAX_OPEN_FILES))
+    }
+
+    /// The size of the reserve file.
+    pub(super) fn reserve_file_bytes(&self) -> u64 {
+        self.rounds_per_file.map_or(self.reserve_bytes, |_| self.reserve_bytes.min(self.first_file_bytes))
     }
 
     /// These settings with the largest queue of writes that the reserve covers.

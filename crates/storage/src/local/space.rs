@@ -4,10 +4,12 @@
 //! final name. Files are retired oldest first, each durably before the next, so that the remaining ones have no gap.
 
 use std::io;
+use std::sync::atomic::Ordering;
 
 use super::core::{Core, LiveFile, locked};
 use super::frame::{FRAME_ALIGNMENT_BYTES, Filled, HEADER_BLOCK_BYTES};
 use super::names::{JOURNAL, JournalName, RESERVE};
+use super::settings::LocalSettings;
 use crate::Space;
 use crate::file_system::{FileHandle, OpenMode, fill_with_zeros, is_full};
 
@@ -19,6 +21,8 @@ const MAX_SPARES_IF_SCARCE: usize = 2;
 const PLENTY_FILES: u64 = 256;
 /// If the device has space but creating a file failed, the engine tries again after this many calls.
 const CALLS_BETWEEN_TRIES: u32 = 64;
+/// By how much the next journal file is larger at most, so that one large round does not make all files large.
+const GROWTH_MAX: u64 = 4;
 
 /// Spare files.
 #[derive(Default)]
@@ -58,6 +62,23 @@ pub(super) enum SpaceAhead {
 }
 
 impl Core {
+    /// The size of the next journal files.
+    pub(super) fn file_bytes(&self) -> u64 {
+        self.file_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Adapts that size, if the settings say so, to a file that has become full with this many rounds and bytes.
+    pub(super) fn fit_file_bytes(&self, rounds: u64, bytes: u64) {
+        let LocalSettings { rounds_per_file, first_file_bytes, journal_file_bytes, .. } = self.settings;
+        let Some((wanted_rounds, round_bytes)) = rounds_per_file.zip(bytes.checked_div(rounds)) else {
+            return;
+        };
+        let fitting = round_bytes.saturating_mul(wanted_rounds).min(GROWTH_MAX * self.file_bytes());
+        // With few different sizes, most files can be used again.
+        let size_bytes = (1_u64 << fitting.max(1).ilog2()).max(first_file_bytes).min(journal_file_bytes);
+        self.file_bytes.store(size_bytes, Ordering::Relaxed);
+    }
+
     /// Whether a spare file exists or is being created, and the segment files also have space for a round. They receive the
     /// same bytes as the journal, so the free space must be at least the size of the reserve. On a full device this requests
     /// another attempt only if there seems to be space. If the attempt fails nevertheless, the next one follows after
@@ -78,8 +99,7 @@ impl Core {
             return SpaceAhead::Known(answer);
         }
         // Beside the spare file, there must still be space for the segments.
-        let needed =
-            self.settings.journal_file_bytes + HEADER_BLOCK_BYTES as u64 + self.settings.reserve_bytes;
+        let needed = self.file_bytes() + HEADER_BLOCK_BYTES as u64 + self.settings.reserve_bytes;
         let enough = free_bytes >= needed;
         let mut spares = locked(&self.spares);
         spares.failed |= !enough;
@@ -96,8 +116,7 @@ impl Core {
     /// full device.
     pub(super) fn prepare_spare(&self) {
         let wanted = locked(&self.spares).ready.is_empty();
-        let made =
-            if wanted { self.make_spare(self.settings.journal_file_bytes).map(Some) } else { Ok(None) };
+        let made = if wanted { self.make_spare(self.file_bytes()).map(Some) } else { Ok(None) };
         let mut spares = locked(&self.spares);
         spares.preparing = false;
         spares.failed = made.is_err();
@@ -177,7 +196,7 @@ impl Core {
         let has_plenty = self.system.free_bytes().is_ok_and(|free| free / PLENTY_FILES >= file.size_bytes);
         let max_spares = if has_plenty { MAX_SPARES } else { MAX_SPARES_IF_SCARCE };
         // A backup holds a lock on the files that it still reads. After a removal it can read on; new rounds would destroy the content.
-        let keep = file.size_bytes == self.settings.journal_file_bytes
+        let keep = file.size_bytes == self.file_bytes()
             && locked(&self.spares).ready.len() < max_spares
             && !self.system.is_locked(&path)?;
         let spare_path = JournalName::Spare(self.next_spare_number()).path();
@@ -208,7 +227,7 @@ impl Core {
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
             Err(error) => return Err(error),
         };
-        locked(&self.reserve).present = length == Some(self.settings.reserve_bytes);
+        locked(&self.reserve).present = length == Some(self.settings.reserve_file_bytes());
         Ok(())
     }
 
@@ -234,7 +253,7 @@ impl Core {
                 return false;
             }
         }
-        let needed = 2 * self.settings.reserve_bytes + self.settings.journal_file_bytes;
+        let needed = 2 * self.settings.reserve_bytes + self.file_bytes();
         let enough = self.system.free_bytes().is_ok_and(|free| free >= needed);
         locked(&self.reserve).making = enough;
         enough
@@ -245,7 +264,7 @@ impl Core {
         let made = self
             .system
             .open(RESERVE, OpenMode::Emptied)
-            .and_then(|file| fill_with_zeros(&*file, self.settings.reserve_bytes));
+            .and_then(|file| fill_with_zeros(&*file, self.settings.reserve_file_bytes()));
         let present = made.is_ok();
         let result = match made {
             Err(error) if is_full(&error) => self.release_reserve(),

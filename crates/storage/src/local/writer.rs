@@ -24,6 +24,8 @@ pub(super) struct Writer {
     identity: FileIdentity,
     at: u64,
     size_bytes: u64,
+    /// The number of rounds in the file.
+    rounds: u64,
     last_round: u64,
     chain: u32,
     buffer: Vec<u8>,
@@ -51,6 +53,7 @@ impl Writer {
             identity,
             at: HEADER_BLOCK_BYTES as u64,
             size_bytes: spare.size_bytes,
+            rounds: 0,
             last_round: recovered.last_round,
             chain: recovered.chain,
             buffer: Vec::new(),
@@ -84,6 +87,7 @@ impl Writer {
         }
         self.at += self.buffer.len() as u64;
         self.last_round = round;
+        self.rounds += 1;
         self.chain = chain;
         let mut progress = locked(&self.core.progress);
         progress.note(round, self.buffer.len() as u64);
@@ -113,8 +117,9 @@ impl Writer {
             *locked(&self.core.unsynced) = None;
             locked(&self.core.progress).durable = self.last_round;
         }
+        self.core.fit_file_bytes(std::mem::take(&mut self.rounds), self.at - HEADER_BLOCK_BYTES as u64);
         let least_bytes = HEADER_BLOCK_BYTES as u64 + frame_bytes;
-        let spare = self.core.take_spare(least_bytes, self.core.settings.journal_file_bytes)?;
+        let spare = self.core.take_spare(least_bytes, self.core.file_bytes())?;
         let header = FileHeader {
             number: self.identity.number + 1,
             epoch: self.identity.epoch,

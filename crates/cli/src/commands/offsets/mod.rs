@@ -1,6 +1,7 @@
 //! `milepost offsets`: one file or folder per command.
 
 mod dump;
+mod folder;
 mod history;
 pub(super) mod ledger;
 mod log;
@@ -19,6 +20,11 @@ pub(crate) enum Offsets {
     Dump(dump::Dump),
     /// Show the committed offsets of a group over time
     History(history::OffsetsHistory),
+    /// Show and repair the offsets in a data folder, without a server
+    ///
+    /// These commands are for the folders of programs that embed the crate milepost. They accept any name as a topic.
+    #[command(subcommand)]
+    Folder(folder::Folder),
 }
 
 /// Runs the command.
@@ -26,5 +32,6 @@ pub(crate) fn run(offsets: &Offsets) -> Result<(), Failure> {
     match offsets {
         Offsets::Dump(dump) => dump::run(dump),
         Offsets::History(history) => history::run(history),
+        Offsets::Folder(command) => folder::run(command),
     }
 }

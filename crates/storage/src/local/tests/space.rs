@@ -410,3 +410,29 @@ fn a_read_only_folder_is_refused_with_its_name() {
         assert!(open(&system).is_ok(), "an incomplete file prevents the next start");
     }
 }
+
+#[test]
+fn files_that_fit_their_rounds_grow_and_shrink_again_and_lose_nothing() {
+    let system = SimulatedFileSystem::new(1);
+    let settings = LocalSettings {
+        first_file_bytes: 16 << 10,
+        journal_file_bytes: 256 << 10,
+        reserve_bytes: 64 << 10,
+        rounds_per_file: Some(32),
+        ..LocalSettings::small()
+    };
+    let mut engine = open_with(&system, settings).unwrap();
+    assert_eq!(system.files()[".reserve"].len(), 16 << 10);
+    let mut newest_after = |rounds: usize, bytes: usize| {
+        for _ in 0..rounds {
+            assert_eq!(engine.journal.space(), Space::Ready);
+            commit(&mut *engine.journal, vec![entry(1, 1, &vec![1; bytes])]);
+        }
+        system.files().iter().rfind(|(path, _)| path.ends_with(".journal")).unwrap().1.len()
+    };
+    assert_eq!(newest_after(100, 100), 16 << 10);
+    assert_eq!(newest_after(100, 10_000), 256 << 10);
+    assert_eq!(newest_after(1_500, 100), 16 << 10);
+    drop(engine);
+    assert_eq!(open(&system).unwrap().replay.rounds.len(), 1_700);
+}

@@ -1,0 +1,79 @@
+//! Opens a data folder that exists: to read it without a trace, or to change it.
+
+use std::fmt::Display;
+use std::path::Path;
+use std::sync::Arc;
+
+use milepost::{AcquireError, OffsetStore, OpenError, Options, Surroundings};
+use milepost_broker::backup::{Source, backup};
+use milepost_broker::server::SystemClock;
+use milepost_broker::storage::settings_of_views;
+use milepost_storage::{LocalEngine, LossPolicy, RealFileSystem, UnchangedFolder};
+use tempfile::TempDir;
+
+use crate::commands::backup::scratch;
+use crate::failure::Failure;
+
+fn failed(path: &Path, error: &dyn Display) -> Failure {
+    Failure::Failed(format!("cannot open {}: {error}", path.display()))
+}
+
+/// The library would make a data folder of any other path.
+fn check_exists(path: &Path) -> Result<(), Failure> {
+    if LocalEngine::exists(&RealFileSystem::new(path)).map_err(|error| failed(path, &error))? {
+        return Ok(());
+    }
+    Err(Failure::Failed(format!(
+        "{} is not a milepost data folder; name the folder that the program opens",
+        path.display()
+    )))
+}
+
+/// Lets `read` see what a start would find, and changes nothing.
+pub(super) fn reading<T>(
+    path: &Path,
+    read: impl FnOnce(&OffsetStore) -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    check_exists(path)?;
+    let folder = Arc::new(UnchangedFolder::new(path, scratch()?));
+    let engine = match LocalEngine::open(folder, settings_of_views(LossPolicy::Refuse)) {
+        Err(AcquireError::InUse { .. }) => return reading_a_copy(path, read),
+        opened => opened.map_err(|error| failed(path, &error))?,
+    };
+    let store = OffsetStore::open_engine(engine, &Options::default(), Surroundings::system());
+    read(&store.map_err(|error| failed(path, &error))?)
+}
+
+/// A backup has all that the program has acknowledged, while the files of the folder keep changing.
+fn reading_a_copy<T>(
+    path: &Path,
+    read: impl FnOnce(&OffsetStore) -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    let temporary = TempDir::with_prefix("milepost-folder-").map_err(|error| failed(path, &error))?;
+    let copy = temporary.path().join("copy");
+    backup(Source::Folder(path), &copy, &scratch()?, SystemClock::default().now(), &mut |_| {})
+        .map_err(|error| failed(path, &error))?;
+    let store = OffsetStore::open(&copy).map_err(|error| failed(path, &error))?;
+    read(&store)
+}
+
+/// Locks the folder for a change.
+pub(super) fn for_change(path: &Path) -> Result<OffsetStore, Failure> {
+    check_exists(path)?;
+    OffsetStore::open(path).map_err(|error| match error {
+        OpenError::Acquire(AcquireError::InUse { .. }) => {
+            Failure::Failed(format!("another program uses {}; stop it first", path.display()))
+        }
+        error => failed(path, &error),
+    })
+}
+
+/// Refuses a group that the folder does not have.
+pub(super) fn check_group(groups: &[String], group: &str) -> Result<(), Failure> {
+    if groups.iter().any(|known| known == group) {
+        return Ok(());
+    }
+    Err(Failure::Failed(format!(
+        "the folder has no group {group:?}; `milepost offsets folder list` shows its groups"
+    )))
+}
