@@ -47,7 +47,10 @@ impl<T: Clone> Renewed<T> {
     }
 
     /// The current credential, or a new one if a fifth of its time or less is left. Only one thread fetches it.
-    pub(crate) fn get(&self, timeout: Duration) -> Result<T, String> {
+    ///
+    /// # Errors
+    /// Why it cannot be fetched.
+    pub fn get(&self, timeout: Duration) -> Result<T, String> {
         let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(Current { value, renew }) = &*current
             && renew.is_none_or(|renew| Instant::now() < renew)
@@ -62,8 +65,8 @@ impl<T: Clone> Renewed<T> {
         Ok(value)
     }
 
-    /// The broker has refused the credential. The next connection needs another one.
-    pub(crate) fn forget(&self) {
+    /// The server has refused the credential. The next connection needs another one.
+    pub fn forget(&self) {
         *self.current.lock().unwrap_or_else(PoisonError::into_inner) = None;
     }
 }

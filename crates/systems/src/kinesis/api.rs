@@ -1,0 +1,273 @@
+//! Signed JSON calls to Kinesis and DynamoDB, within their limits.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, OnceLock, PoisonError};
+use std::time::{Duration, Instant, SystemTime};
+
+use milepost_aws::{Keys, Scope, Search};
+use milepost_client::{Lease, Renewed};
+use milepost_http::{Client, Response};
+use milepost_positions::{Address, Cause, Problem};
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use crate::Context;
+
+/// GetRecords returns up to 10 MiB, in Base64.
+const ANSWER_BYTES_MAX: u64 = 16 << 20;
+const ATTEMPTS_MAX: u32 = 5;
+/// It doubles with each attempt.
+const BACK_OFF: Duration = Duration::from_millis(200);
+/// All readers of a shard share five reads a second. This process takes at most two.
+pub(super) const READ_INTERVAL: Duration = Duration::from_millis(500);
+const CALLS_AT_ONCE: usize = 16;
+/// How much of a server's explanation an error repeats.
+const REASON_CHARS_MAX: usize = 400;
+const THROTTLED: [&str; 5] = [
+    "ProvisionedThroughputExceededException",
+    "ThrottlingException",
+    "LimitExceededException",
+    "RequestLimitExceeded",
+    "KMSThrottlingException",
+];
+const WRONG_KEYS: [&str; 3] =
+    ["ExpiredTokenException", "UnrecognizedClientException", "InvalidSignatureException"];
+
+/// When each shard may next be read. Several addresses of a command can name one stream.
+static NEXT_READS: Mutex<BTreeMap<String, Instant>> = Mutex::new(BTreeMap::new());
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Call<'a> {
+    DynamoDb(&'a str),
+    Kinesis(&'a str),
+    /// GetRecords, for the shard with this unique name.
+    Read(&'a str),
+}
+
+impl<'a> Call<'a> {
+    pub(super) const fn action(self) -> &'a str {
+        match self {
+            Self::DynamoDb(action) | Self::Kinesis(action) => action,
+            Self::Read(_) => "GetRecords",
+        }
+    }
+}
+
+/// A problem, with AWS's name for it if it has one.
+#[derive(Clone, Debug)]
+pub(super) struct Failure {
+    pub(super) kind: String,
+    pub(super) problem: Problem,
+}
+
+impl From<Problem> for Failure {
+    fn from(problem: Problem) -> Self {
+        Self { kind: String::new(), problem }
+    }
+}
+
+impl From<Failure> for Problem {
+    fn from(failure: Failure) -> Self {
+        failure.problem
+    }
+}
+
+/// Kinesis and DynamoDB in one region.
+pub(super) trait Service: Send + Sync {
+    fn send(&self, call: Call<'_>, request: &Value) -> Result<Vec<u8>, Failure>;
+}
+
+pub(super) fn ask<T: DeserializeOwned>(
+    service: &dyn Service,
+    call: Call<'_>,
+    request: &Value,
+) -> Result<T, Failure> {
+    // The parser's message could quote a record.
+    serde_json::from_slice(&service.send(call, request)?).map_err(|_| {
+        Problem::other(format!(
+            "the answer to {} is not the expected JSON; check the endpoint",
+            call.action()
+        ))
+        .into()
+    })
+}
+
+/// Does some work for each item, several at once. Once the service is unreachable, the rest fails without waiting for it.
+pub(super) fn for_each<T: Sync, R: Send>(
+    items: &[T],
+    work: impl Fn(&T) -> Result<R, Problem> + Sync,
+) -> Vec<Result<R, Problem>> {
+    let unreachable = OnceLock::<Problem>::new();
+    let one = |item| match unreachable.get() {
+        Some(problem) => Err(problem.clone()),
+        None => work(item).inspect_err(|problem| {
+            if problem.cause == Cause::Unreachable {
+                unreachable.get_or_init(|| problem.clone());
+            }
+        }),
+    };
+    std::thread::scope(|scope| {
+        let parts = items.chunks(items.len().div_ceil(CALLS_AT_ONCE).max(1));
+        let threads: Vec<_> =
+            parts.map(|part| scope.spawn(|| part.iter().map(&one).collect::<Vec<_>>())).collect();
+        threads.into_iter().flat_map(|thread| thread.join().expect("the work does not panic")).collect()
+    })
+}
+
+pub(super) struct Aws {
+    client: Client,
+    region: String,
+    kinesis: String,
+    dynamo_db: String,
+    keys: Renewed<Keys>,
+    timeout: Duration,
+}
+
+impl Aws {
+    pub(super) fn new(address: &Address, context: &Context) -> Result<Self, Problem> {
+        let region = address.hosts.to_ascii_lowercase();
+        let is_region =
+            region.contains('-') && region.bytes().all(|one| one.is_ascii_alphanumeric() || one == b'-');
+        if !is_region {
+            return Err(Problem::invalid(format!(
+                "{region:?} is not a region; write kcl://eu-west-1/TABLE?stream=NAME, and name another server with &endpoint=URL"
+            )));
+        }
+        let tls = context.tls(address, [Some("AWS_CA_BUNDLE"), None, None])?;
+        let value = |name| context.value(address, name, None);
+        let own = match (value("access-key-id"), value("secret-access-key")) {
+            (Some(id), Some(secret)) => Some(Keys::new(id, secret, value("session-token"))),
+            (None, None) => None,
+            _ => {
+                return Err(Problem::invalid(
+                    "set both kinesis.access-key-id and kinesis.secret-access-key, or neither",
+                ));
+            }
+        };
+        let search = Search {
+            profile: value("profile").map(str::to_owned),
+            region: Some(region.clone()),
+            tls: tls.clone(),
+        };
+        Ok(Self {
+            client: Client::new(tls, context.timeout, ANSWER_BYTES_MAX),
+            kinesis: endpoint(address, context, "kinesis", "AWS_ENDPOINT_URL_KINESIS")?,
+            dynamo_db: endpoint(address, context, "dynamodb", "AWS_ENDPOINT_URL_DYNAMODB")?,
+            region,
+            keys: Renewed::new(move |timeout| {
+                let value = own.clone().map_or_else(|| search.keys(timeout), Ok)?;
+                Ok(Lease { lasts: value.lasts(), value })
+            }),
+            timeout: context.timeout,
+        })
+    }
+
+    fn send_once(&self, call: Call<'_>, body: &[u8]) -> Result<Response, Problem> {
+        let (service, url, version, prefix) = match call {
+            Call::DynamoDb(_) => ("dynamodb", &self.dynamo_db, "1.0", "DynamoDB_20120810"),
+            Call::Kinesis(_) | Call::Read(_) => ("kinesis", &self.kinesis, "1.1", "Kinesis_20131202"),
+        };
+        let keys = self.keys.get(self.timeout).map_err(Problem::denied)?;
+        if let Call::Read(shard) = call {
+            wait_for_turn(format!("{url} {shard}"));
+        }
+        let (content, target) =
+            (format!("application/x-amz-json-{version}"), format!("{prefix}.{}", call.action()));
+        let mut headers = vec![("content-type", content.as_str()), ("x-amz-target", target.as_str())];
+        let scope = Scope { service, region: &self.region, time: SystemTime::now() };
+        let signature = keys.sign_post(scope, url, &headers, body).map_err(Problem::invalid)?;
+        headers.extend(signature.iter().map(|(name, value)| (name.as_str(), value.as_str())));
+        self.client
+            .send("POST", url, &headers, Some(body))
+            .map_err(|error| Problem::unreachable(error.to_string()))
+    }
+}
+
+impl Service for Aws {
+    /// A repeated change does no harm, because each has a condition that only holds once.
+    fn send(&self, call: Call<'_>, request: &Value) -> Result<Vec<u8>, Failure> {
+        let body = request.to_string();
+        let mut attempts = 0;
+        loop {
+            let response = self.send_once(call, body.as_bytes())?;
+            if response.status == 200 {
+                return Ok(response.body);
+            }
+            let failure = failure(call.action(), &response);
+            if WRONG_KEYS.contains(&failure.kind.as_str()) {
+                self.keys.forget();
+            }
+            let passes = THROTTLED.contains(&failure.kind.as_str())
+                || response.status == 429
+                || response.status >= 500;
+            attempts += 1;
+            if !passes || attempts == ATTEMPTS_MAX {
+                return Err(failure);
+            }
+            std::thread::sleep(BACK_OFF * (1 << (attempts - 1)));
+        }
+    }
+}
+
+fn wait_for_turn(shard: String) {
+    let now = Instant::now();
+    let mut next_reads = NEXT_READS.lock().unwrap_or_else(PoisonError::into_inner);
+    next_reads.retain(|_, next| *next > now);
+    let next = next_reads.entry(shard).or_insert(now);
+    let turn = std::mem::replace(next, *next + READ_INTERVAL);
+    drop(next_reads);
+    std::thread::sleep(turn - now);
+}
+
+pub(super) fn endpoint(
+    address: &Address,
+    context: &Context,
+    service: &str,
+    variable: &str,
+) -> Result<String, Problem> {
+    let ignores = context
+        .variable("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS")
+        .is_some_and(|value| value.eq_ignore_ascii_case("true"));
+    let configured =
+        || context.variable(variable).or_else(|| context.variable("AWS_ENDPOINT_URL")).filter(|_| !ignores);
+    let Some(url) = context.value(address, "endpoint", None).or_else(configured) else {
+        let region = address.hosts.to_ascii_lowercase();
+        let country = if region.starts_with("cn-") { ".cn" } else { "" };
+        return Ok(format!("https://{service}.{region}.amazonaws.com{country}/"));
+    };
+    match url.split_once("://") {
+        Some(("http" | "https", rest)) if !rest.is_empty() && !rest.contains(['@', '?', '#', ' ']) => {
+            Ok(if rest.contains('/') { url.to_owned() } else { format!("{url}/") })
+        }
+        _ => Err(Problem::invalid(format!(
+            "the endpoint of {service} is invalid; expected http://HOST:PORT or https://HOST, without a login"
+        ))),
+    }
+}
+
+pub(super) fn failure(action: &str, response: &Response) -> Failure {
+    let answer: Value = serde_json::from_slice(&response.body).unwrap_or_default();
+    let kind = answer["__type"].as_str().and_then(|kind| kind.rsplit('#').next()).unwrap_or_default();
+    // Further lines can repeat the request with its session token.
+    let reason =
+        ["message", "Message"].iter().find_map(|field| answer[field].as_str()?.trim().lines().next());
+    let said = match (kind, reason) {
+        ("", _) => format!("the status {}", response.status),
+        (kind, None) => kind.to_owned(),
+        (kind, Some(reason)) => format!("{kind}: {}", reason.trim_end_matches('.')),
+    };
+    let words = format!("{action} got {}", said.chars().take(REASON_CHARS_MAX).collect::<String>());
+    let problem = if kind.contains("AccessDenied")
+        || WRONG_KEYS.contains(&kind)
+        || matches!(response.status, 401 | 403)
+    {
+        Problem::denied(format!("{words}; check the keys and their rights"))
+    } else if THROTTLED.contains(&kind) {
+        Problem::other(format!("{words}; try again when the application leaves more capacity"))
+    } else if kind == "ResourceNotFoundException" {
+        Problem::not_found(words)
+    } else {
+        Problem::other(words)
+    };
+    Failure { kind: kind.to_owned(), problem }
+}

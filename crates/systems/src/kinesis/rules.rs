@@ -1,0 +1,116 @@
+//! The rules for KCL.
+
+use milepost_positions::rules::{Alarm, Rule, Severity, each_lane, each_reader, shared};
+use milepost_positions::{Lane, Measure, Position, Reader, Standing};
+
+use super::TableFacts;
+use super::lanes::Facts;
+
+/// A running application finishes a closed shard within seconds.
+const CHILD_LAG_MS_MAX: u64 = 60_000;
+/// An application that lets a record wait this long may also have let others expire.
+const EXPIRED_LAG_MS_MAX: u64 = 3_600_000;
+
+pub(super) const RULES: &[Rule] = &[
+    shared::BELOW_LOG_START,
+    shared::SHRINKING_MARGIN,
+    shared::NEVER_COMMITTED,
+    SOURCE_REPLACED,
+    CHECKPOINT_EXPIRED,
+    PARENT_UNFINISHED,
+    STORE_UNPROTECTED,
+];
+
+const SOURCE_REPLACED: Rule = Rule {
+    id: "source-replaced",
+    is_loss: true,
+    why: "the stream was created again, or two applications share the table; KCL then fails or skips records",
+    check: |listing, _| {
+        each_lane(listing, |_, lane| {
+            let (says, fix) = match &lane.standing {
+                Standing::Invalid(why) => (
+                    format!(
+                        "the checkpoint of {} ({}) is not from this stream: {why}",
+                        lane.name, lane.position
+                    ),
+                    "check the stream in the address; if it is the right one, reset the application to earliest",
+                ),
+                Standing::Gone => (
+                    format!("there is a lease for {}, but no such shard", lane.name),
+                    "check the stream in the address; if it is the right one, delete the row of this lease",
+                ),
+                _ => return None,
+            };
+            Some(Alarm::by_hand(Severity::Critical, says, fix))
+        })
+    },
+};
+
+const CHECKPOINT_EXPIRED: Rule = Rule {
+    id: "checkpoint-expired",
+    is_loss: false,
+    why: "that is normal in a quiet shard; otherwise unread records have expired too, and Kinesis keeps no trace of them",
+    check: |listing, _| {
+        each_lane(listing, |_, lane| {
+            lane.native.get::<Facts>().filter(|facts| facts.is_checkpoint_expired)?;
+            let says =
+                format!("the record at the checkpoint of {} ({}) has expired", lane.name, lane.position);
+            let severity =
+                if waits_longer(lane, EXPIRED_LAG_MS_MAX) { Severity::Warning } else { Severity::Notice };
+            Some(Alarm::by_hand(
+                severity,
+                says,
+                "check whether producers wrote while the application did not read",
+            ))
+        })
+    },
+};
+
+const PARENT_UNFINISHED: Rule = Rule {
+    id: "parent-unfinished",
+    is_loss: false,
+    why: "KCL reads the children of a shard only after its checkpoint is SHARD_END",
+    check: |listing, _| each_lane(listing, parent_unfinished),
+};
+
+fn parent_unfinished(reader: &Reader, lane: &Lane) -> Option<Alarm> {
+    let is_read =
+        lane.lag.first()?.amount == 0 && !matches!(lane.position, Position::Finished | Position::Never);
+    lane.native.get::<Facts>().filter(|facts| is_read && facts.is_closed)?;
+    let is_child =
+        |other: &&Lane| other.native.get::<Facts>().is_some_and(|facts| facts.parents.contains(&lane.name));
+    let child = reader.lanes.iter().filter(|other| waits_longer(other, CHILD_LAG_MS_MAX)).find(is_child)?;
+    let says = format!(
+        "{} is closed and read to its end, but not finished, and the records of {} have waited for {}",
+        lane.name,
+        child.name,
+        child.lag.first()?
+    );
+    Some(Alarm::by_hand(
+        Severity::Warning,
+        says,
+        "run the application, and let it call checkpoint() in shardEnded()",
+    ))
+}
+
+/// Only a record that was seen has a margin.
+fn waits_longer(lane: &Lane, limit_ms: u64) -> bool {
+    !lane.margins.is_empty() && lane.lag.iter().any(|Measure { amount, .. }| *amount > limit_ms)
+}
+
+const STORE_UNPROTECTED: Rule = Rule {
+    id: "store-unprotected",
+    is_loss: false,
+    why: "without its table, KCL creates a new one and by default starts at the end of the stream",
+    check: |listing, _| {
+        each_reader(listing, |reader| {
+            reader.native.get::<TableFacts>().filter(|facts| facts.is_protected == Some(false))?;
+            let table = reader.address.name();
+            Some(Alarm::by_hand(
+                Severity::Notice,
+                format!("the table {table} has neither deletion protection nor point-in-time recovery"),
+                format!("aws dynamodb update-table --table-name {table} --deletion-protection-enabled"),
+            ))
+        })
+    },
+};

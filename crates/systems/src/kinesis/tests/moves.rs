@@ -1,0 +1,180 @@
+use milepost_model::Timestamp;
+use milepost_positions::{Cause, Effect, Measure, Plan, Problem, Saved, Target, Undo, Unit};
+use serde_json::json;
+
+use super::*;
+
+fn planned(fake: &Fake, target: &Target) -> Result<(Kcl, Reader, Plan), Problem> {
+    let mut kcl = open(fake, APP);
+    let reader = kcl.read(Effort::BeforeMove)?.readers.remove(0);
+    let plan = kcl.plan(&reader, target)?;
+    Ok((kcl, reader, plan))
+}
+
+/// Moves, and checks that a new look finds what the plan said.
+fn moved(fake: &Fake, target: &Target) -> Plan {
+    let (mut kcl, before, plan) = planned(fake, target).unwrap();
+    kcl.apply(&before, target, &plan).unwrap();
+    let after = reader(fake);
+    assert!(plan.changes().all(|step| step.read_back(&after).1), "{plan:?}");
+    plan
+}
+
+fn goes_to(fake: &Fake, target: &Target) -> String {
+    moved(fake, target).steps[0].to.to_string().replace(&sequence(0)[..49], "").replace("00000", "")
+}
+
+fn refusal(fake: &Fake, target: &Target) -> Problem {
+    planned(fake, target).err().unwrap()
+}
+
+fn ago(fake: &Fake, ms: i64) -> Target {
+    Target::Since(Timestamp(fake.state().now - ms))
+}
+
+#[test]
+fn each_target_leads_to_its_record() {
+    let at = |target: &dyn Fn(&Fake) -> Target| {
+        let fake = ten_records();
+        fake.change(0, |one| (one.records[5].1, one.records[9].1, one.quiet_reads) = (3, 2, 2));
+        goes_to(&fake, &target(&fake))
+    };
+    for (target, place) in [
+        (Target::Earliest, "TRIM_HORIZON"),
+        (Target::Latest, "after 10:1"),
+        (Target::Place(sequence(8)), "08"),
+        (Target::Place(format!("{}:2", sequence(6))), "after 06:1"),
+        (Target::Place(sequence(5)), "after 04"),
+        (Target::Shift(3), "after 06:1"),
+        (Target::Shift(99), "after 10:1"),
+        (Target::Shift(0), "after 04"),
+        (Target::Shift(-2), "03"),
+        (Target::Shift(i64::MIN), "01"),
+    ] {
+        assert_eq!(at(&|_| target.clone()), place, "{target:?}");
+    }
+    for (age_ms, place) in [
+        (3 * HOUR, "08"),
+        (3 * HOUR - 1, "09"),
+        (99 * HOUR, "01"),
+        (1, "after 10:1"),
+        (-9 * HOUR, "after 10:1"),
+    ] {
+        assert_eq!(at(&|fake| ago(fake, age_ms)), place, "{age_ms}");
+    }
+}
+
+#[test]
+fn a_plan_says_how_far_it_moves() {
+    let effect = |target| moved(&ten_records(), &target).steps[0].effect;
+    assert_eq!(
+        effect(Target::Place(sequence(8))),
+        Effect::Skips(Some(Measure::exact(3 * 3_600_000, Unit::Milliseconds)))
+    );
+    assert_eq!(effect(Target::Shift(-9)), Effect::Replays(Some(Measure::exact(4, Unit::Messages))));
+    assert!(moved(&ten_records(), &Target::Shift(9)).notes[0].contains("only 6 of 9"));
+}
+
+#[test]
+fn the_end_of_a_long_backlog_is_found_with_few_reads() {
+    for silence_ms in [0, 5 * HOUR] {
+        let fake = ten_records();
+        fake.shard(0, None, (0..200_000).rev().map(|index| silence_ms + index * 10));
+        let (.., plan) = planned(&fake, &Target::Latest).unwrap();
+        assert_eq!(plan.steps[0].to.to_string(), format!("after {}", sequence(200_000)));
+        assert!(fake.count("GetRecords") < 25, "{}", fake.count("GetRecords"));
+    }
+}
+
+#[test]
+fn latest_is_never_written_and_a_search_is_bounded() {
+    let fake = Fake::new();
+    fake.shard(0, None, []);
+    fake.lease(&shard(0), "LATEST");
+    assert!(refusal(&fake, &Target::Shift(1)).words.contains("cannot count from LATEST"));
+    assert_eq!(goes_to(&fake, &Target::Latest), "TRIM_HORIZON");
+    fake.change(0, |one| one.quiet_reads = 1000);
+    assert!(refusal(&fake, &Target::Latest).words.contains("too many reads"));
+}
+
+#[test]
+fn a_typed_place_must_be_a_message_of_one_shard() {
+    let fake = ten_records();
+    fake.change(0, |one| one.expired = 2);
+    for (text, words) in [
+        (sequence(11), "beyond the end"),
+        (sequence(1), "the next one is"),
+        (format!("{}:1", sequence(8)), "there is no message"),
+        ("123".to_owned(), "InvalidArgumentException"),
+    ] {
+        let problem = refusal(&fake, &Target::Place(text));
+        assert!(problem.words.contains(words), "{problem}");
+    }
+    assert_eq!(refusal(&fake, &Target::Place("nonsense".to_owned())).cause, Cause::Invalid);
+    fake.shard(1, None, []);
+    fake.lease(&shard(1), "TRIM_HORIZON");
+    assert!(refusal(&fake, &Target::Place(sequence(8))).words.contains("--lane"));
+}
+
+#[test]
+fn a_restore_is_exact_or_says_what_is_not() {
+    let fake = ten_records();
+    fake.set(&shard(0), "checkpointSubSequenceNumber", json!({"N": "7"}));
+    let saved = Target::Saved(Saved::of(&reader(&fake)));
+    assert_eq!(moved(&fake, &Target::Latest).undo, Undo::Exact);
+    assert!(moved(&fake, &saved).notes.is_empty());
+    assert_eq!(fake.state().rows[&shard(0)]["checkpointSubSequenceNumber"], json!({"N": "7"}));
+    fake.set(&shard(0), "pendingCheckpoint", json!({"S": sequence(5)}));
+    assert!(matches!(moved(&fake, &Target::Latest).undo, Undo::Partial(_)));
+    fake.change(0, |one| one.expired = 6);
+    assert!(moved(&fake, &saved).notes[0].contains("the saved record is gone"));
+    fake.state().created += 1000;
+    assert!(saved.check(&reader(&fake)).is_err());
+    fake.state().rows.clear();
+    assert!(refusal(&fake, &saved).words.contains("has no lease"));
+}
+
+#[test]
+fn a_checkpoint_of_another_stream_can_be_replaced() {
+    let fake = ten_records();
+    fake.lease(&shard(0), "123");
+    fake.lease(&shard(7), "123");
+    let plan = moved(&fake, &Target::Latest);
+    assert_eq!((plan.steps.len(), plan.steps[0].effect), (1, Effect::Changes));
+    assert!(plan.notes[0].contains("its shard does not exist") && plan.notes[1].contains("another stream"));
+}
+
+#[test]
+fn no_move_goes_back_across_a_reshard() {
+    let fake = ten_records();
+    let saved = Target::Saved(Saved::of(&reader(&fake)));
+    fake.shard(1, Some(0), [2000, 1000]);
+    let plan = moved(&fake, &Target::Latest);
+    assert!(matches!(plan.undo, Undo::Partial(_)) && plan.notes[0].contains("no lease yet"), "{plan:?}");
+    assert_eq!(goes_to(&fake, &saved), "after 04");
+    fake.lease(&shard(0), "SHARD_END");
+    for _ in ["finished", "deleted"] {
+        fake.lease(&shard(1), &sequence(2));
+        for target in [&saved, &ago(&fake, 2 * HOUR)] {
+            assert!(refusal(&fake, target).words.contains("across a reshard"));
+        }
+        assert_eq!(goes_to(&fake, &ago(&fake, 1500)), "02");
+        let plan = moved(&fake, &Target::Earliest);
+        assert!(plan.steps.len() == 1 && plan.notes[0].contains("do not come again"), "{plan:?}");
+        fake.state().rows.remove(&shard(0));
+    }
+}
+
+#[test]
+fn a_move_stops_at_a_changed_lease_or_a_signal_and_can_be_finished() {
+    let fake = ten_records();
+    fake.shard(1, None, [HOUR]);
+    fake.lease(&shard(1), &sequence(1));
+    let (mut kcl, before, plan) = planned(&fake, &Target::Earliest).unwrap();
+    fake.set(&shard(1), "leaseCounter", json!({"N": "5"}));
+    let problem = kcl.apply(&before, &Target::Earliest, &plan).unwrap_err();
+    assert!(problem.words.starts_with(&format!("{}: its lease has changed", shard(1))), "{problem}");
+    kcl.context.stop.set();
+    assert!(kcl.apply(&before, &Target::Earliest, &plan).unwrap_err().words.starts_with("interrupted"));
+    assert_eq!(moved(&fake, &Target::Earliest).changes().count(), 1);
+}

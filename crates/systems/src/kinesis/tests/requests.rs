@@ -1,0 +1,147 @@
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::net::TcpListener;
+use std::time::{Duration, Instant};
+
+use milepost_positions::{Adapter, Cause, Problem};
+use serde_json::json;
+
+use super::*;
+use crate::kinesis::api::{READ_INTERVAL, endpoint};
+
+/// A server that gives each request, with its action, to `answer`. Returns an address and a context with keys.
+fn serve(mut answer: impl FnMut(&str, &str) -> (u16, String) + Send + 'static) -> (Address, Context) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address =
+        Address::parse(&format!("{APP}&endpoint=http://{}", listener.local_addr().unwrap())).unwrap();
+    std::thread::spawn(move || {
+        for stream in listener.incoming() {
+            let (mut stream, mut request) = (BufReader::new(stream.unwrap()), String::new());
+            while stream.read_line(&mut request).unwrap() > 2 {}
+            let header = |name| request.lines().find_map(|line| line.strip_prefix(name)).unwrap().to_owned();
+            let (length, target) = (header("content-length: ").parse().unwrap(), header("x-amz-target: "));
+            stream.by_ref().take(length).read_to_string(&mut request).unwrap();
+            let (status, body) = answer(target.split_once('.').unwrap().1, &request);
+            let head =
+                format!("HTTP/1.1 {status} X\r\ncontent-length: {}\r\nconnection: close\r\n\r\n", body.len());
+            // The client hangs up on an answer that is too large or too late.
+            drop(stream.get_mut().write_all((head + &body).as_bytes()));
+        }
+    });
+    let keys = [("access-key-id", "A"), ("secret-access-key", "hidden"), ("session-token", "hidden-token")];
+    let settings = keys.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+    (address, Context { settings, timeout: Duration::from_secs(120), ..Context::default() })
+}
+
+fn of_fake(fake: &Fake, action: &str, request: &str) -> (u16, String) {
+    let body = serde_json::from_str(request.split_once("\r\n\r\n").unwrap().1).unwrap();
+    (200, fake.state().answer(action, &body).unwrap().to_string())
+}
+
+fn opened((address, context): &(Address, Context)) -> Box<dyn Adapter> {
+    (SYSTEM.open)(address, context).unwrap()
+}
+
+fn problem(status: u16, body: String) -> Problem {
+    opened(&serve(move |_, _| (status, body.clone()))).read(Effort::Routine).unwrap_err()
+}
+
+#[test]
+fn a_throttled_call_is_repeated_after_a_growing_pause() {
+    let (fake, mut refusals) =
+        (ten_records(), vec![(400, "ProvisionedThroughputExceededException"), (500, "InternalFailure")]);
+    let server = serve(move |action, request| {
+        assert!(request.contains("Credential=A/") && request.contains("x-amz-security-token: hidden-token"));
+        match refusals.pop() {
+            Some((status, kind)) => (status, json!({"__type": kind}).to_string()),
+            None => of_fake(&fake, action, request),
+        }
+    });
+    let begun = Instant::now();
+    assert!(opened(&server).read(Effort::Routine).unwrap().readers[0].lanes[0].has_lag());
+    assert!(begun.elapsed() >= Duration::from_millis(600));
+    assert!(
+        problem(400, json!({"__type": "ThrottlingException"}).to_string()).words.contains("more capacity")
+    );
+}
+
+#[test]
+fn many_looks_stay_within_the_limit_of_a_shard() {
+    let fake = ten_records();
+    let served = fake.clone();
+    let server = serve(move |action, request| of_fake(&served, action, request));
+    let (begun, mut watcher) = (Instant::now(), opened(&server));
+    for _ in 0..20 {
+        watcher.read(Effort::Routine).unwrap();
+    }
+    assert!(fake.count("Scan") as u64 <= 1 + begun.elapsed().as_secs() / 2);
+    for _ in 0..3 {
+        opened(&server).read(Effort::Routine).unwrap();
+    }
+    assert!(fake.count("GetRecords") >= 4 && begun.elapsed() >= READ_INTERVAL * 3);
+}
+
+#[test]
+fn a_wrong_answer_is_explained_without_secrets() {
+    let message = "The signature does not match.\n\nThe request was\nx-amz-security-token:hidden-token";
+    for (status, body, cause, words) in [
+        (
+            400,
+            json!({"__type": "x#InvalidSignatureException", "message": message}).to_string(),
+            Cause::Denied,
+            "does not match;",
+        ),
+        (403, "<hidden/>".to_owned(), Cause::Denied, "the status 403"),
+        (200, "hidden".to_owned(), Cause::Other, "not the expected JSON"),
+        (200, "{}".to_owned(), Cause::Other, "no Items"),
+        (200, " ".repeat(17 << 20), Cause::Unreachable, "more than 16777216 bytes"),
+    ] {
+        let problem = problem(status, body);
+        assert!(
+            problem.cause == cause && problem.words.contains(words) && !problem.words.contains("hidden"),
+            "{problem}"
+        );
+    }
+    let (_hold, held) = std::sync::mpsc::channel::<()>();
+    let mut silent = serve(move |_, _| (200, format!("{:?}", held.recv())));
+    silent.1.timeout = Duration::from_millis(100);
+    assert!(opened(&silent).read(Effort::Routine).unwrap_err().words.contains("no answer within"));
+}
+
+/// Nothing is sent.
+#[test]
+fn the_endpoint_comes_from_the_address_the_variables_or_the_region() {
+    let chosen = |address: &str, count: usize| {
+        let all = [
+            ("AWS_ENDPOINT_URL", "http://all"),
+            ("OWN", "https://own/"),
+            ("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "true"),
+        ];
+        let variables =
+            all[..count].iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+        endpoint(
+            &Address::parse(address).unwrap(),
+            &Context { variables, ..Context::default() },
+            "kinesis",
+            "OWN",
+        )
+        .unwrap()
+    };
+    let usual = "https://kinesis.eu-west-1.amazonaws.com/";
+    assert_eq!([0, 1, 2, 3].map(|count| chosen(APP, count)), [usual, "http://all/", "https://own/", usual]);
+    assert_eq!(chosen("kcl://cn-north-1", 0), "https://kinesis.cn-north-1.amazonaws.com.cn/");
+    assert_eq!(chosen("kcl://a-1?endpoint=http://mine:1", 2), "http://mine:1/");
+    let variables = [("OWN".to_owned(), "http://u:hidden@h".to_owned())].into();
+    let with_login = endpoint(
+        &Address::parse(APP).unwrap(),
+        &Context { variables, ..Context::default() },
+        "kinesis",
+        "OWN",
+    );
+    assert!(!with_login.unwrap_err().words.contains("hidden"));
+    for wrong in ["localhost:4566/t", "/t", "a-1/t?endpoint=mine", "a-1?stream=s", "a-1/t?failover=0"] {
+        let problem = (SYSTEM.open)(&Address::parse(&format!("kcl://{wrong}")).unwrap(), &Context::default())
+            .err()
+            .unwrap();
+        assert!(problem.cause == Cause::Invalid, "{problem}");
+    }
+}

@@ -1,0 +1,147 @@
+"""Applications of the Kinesis Client Library, with moto as Kinesis and DynamoDB."""
+
+import json
+import pathlib
+import shlex
+from typing import Any
+
+import pytest
+
+from harness.cli import Cli
+from harness.patience import wait_until
+from harness.systems.conformance import conform
+from harness.systems.kinesis import CERTIFICATES, REGION, Application, Moto, running_moto, shard
+
+pytestmark = [pytest.mark.slow, pytest.mark.own_binary]
+
+HOUR_MS = 3_600_000
+LAST_HASH_KEY = 2**128 - 2
+READ_RIGHTS = [
+    *(f"dynamodb:{action}" for action in ("Scan", "DescribeTable", "DescribeContinuousBackups")),
+    *(f"kinesis:{action}" for action in ("DescribeStreamSummary", "ListShards", "GetShardIterator", "GetRecords")),
+]
+
+
+def lanes(cli: Cli, address: str) -> list[dict[str, Any]]:
+    return list(cli.run("group", "describe", address, "--format", "json").json()["readers"][0]["lanes"])
+
+
+def findings(cli: Cli, address: str) -> dict[str, str]:
+    return {one["rule"]: one["severity"] for one in json.loads(cli.run("doctor", address, "--format", "json").out)["findings"]}
+
+
+def checkpoints(app: Application) -> list[tuple[str, str]]:
+    return [(row["checkpoint"]["S"], row["checkpointSubSequenceNumber"]["N"]) for _, row in sorted(app.rows().items())]
+
+
+def two_shards_move_and_come_back(cli: Cli, moto: Moto) -> None:
+    app = Application(moto, "two", shards=2).with_table()
+    for hours in (2, 1, 1):
+        app.put(b"a")
+        app.put(b"b", LAST_HASH_KEY)
+        moto.age(app.name, hours)
+    app.write(shard(0), "1", leaseOwner="stopped", checkpointOwner="other", pendingCheckpoint="2")
+    assert [lane["lag"][0]["amount"] // HOUR_MS for lane in lanes(cli, app.address)] == [2, 4]
+    table = cli.run("group", "describe", app.address, "--columns", "lane,position,lag,margin").lines()
+    assert table[1].split()[:3] == [shard(0), "after", "1"]
+    before = checkpoints(app)
+    reset = ("group", "reset", app.address, "--yes", "--format", "json")
+    moved = cli.run(*reset, "latest").json()
+    assert (moved["readers"][0]["undo"], checkpoints(app)) == ("partial", [("3", "0")] * 2)
+    assert not {"leaseOwner", "checkpointOwner", "pendingCheckpoint"} & set(app.rows()[shard(0)])
+    cli.run(*reset, "@-90m").ok()
+    assert checkpoints(app) == [("3", "-1")] * 2
+    assert cli.run(*reset, "2").code == 2
+    cli.run(*reset, "2", "--lane", shard(1)).ok()
+    assert checkpoints(app) == [("3", "-1"), ("2", "-1")]
+    cli.run(*shlex.split(moved["undo"])[1:]).ok()
+    assert checkpoints(app) == before
+
+    moto.call("dynamodb", "UpdateTable", TableName=app.name, DeletionProtectionEnabled=True)
+    assert findings(cli, app.address) == {"never-committed": "notice"}
+
+
+def a_region_lists_its_applications_and_keys_name_streams(cli: Cli, moto: Moto) -> None:
+    app = Application(moto, "many").with_table()
+    moto.call("dynamodb", "DeleteItem", TableName=app.name, Key={"leaseKey": {"S": shard(0)}})
+    app.write(f"123456789012:two:1:{shard(1)}", "2")
+    readers = cli.run("group", "list", f"kcl://{REGION}", "--format", "json").json()["readers"]
+    assert {f"kcl://{REGION}/many", f"kcl://{REGION}/two"} <= {reader["address"] for reader in readers}
+    assert [lane["lag"][0]["amount"] // HOUR_MS for lane in lanes(cli, f"kcl://{REGION}/many")] == [1]
+
+
+def a_parent_that_is_not_finished_holds_its_children_back(cli: Cli, moto: Moto) -> None:
+    app = Application(moto, "split").with_table()
+    moto.call("kinesis", "SplitShard", StreamName=app.name, ShardToSplit=shard(0), NewStartingHashKey="1000")
+    app.put(b"a", LAST_HASH_KEY)
+    moto.age(app.name, 1)
+    assert len(lanes(cli, app.address)) == 3 and findings(cli, app.address)["parent-unfinished"] == "warning"
+
+
+def a_loss_stays_visible(cli: Cli, moto: Moto) -> None:
+    app = Application(moto, "late").with_table()
+    moto.age(app.name, 100)
+    app.produce(2)
+    app.write(shard(0), "1")
+    moto.age(app.name, 20)
+    assert findings(cli, app.address) == {"shrinking-margin": "warning", "store-unprotected": "notice"}
+    app.produce(1)
+    recorder = cli.start("record", app.address, "--poll-interval", "1", "--sample-interval", "1")
+    history = ("group", "history", app.address, "--format", "json")
+    wait_until(lambda: '"progress"' in cli.run(*history).out, "the recorder stored no position", 0.5)
+    moto.age(app.name, 23.85)
+    assert findings(cli, app.address)["below-log-start"] == "critical"
+    wait_until(lambda: "below-log-start" in cli.run(*history).out, "the recorder missed the loss", 0.5)
+    app.write(shard(0), "3")
+    assert recorder.stop().code == 0
+    assert lanes(cli, app.address)[0]["status"] == "ok" and "below-log-start" in cli.run(*history).out
+
+
+def logins_are_checked(cli: Cli, moto: Moto) -> None:
+    app = Application(moto, "guarded").with_table()
+    app.produce(1)
+    users = {"viewer": moto.user("viewer", READ_RIGHTS), "mover": moto.user("mover", [*READ_RIGHTS, "dynamodb:UpdateItem"])}
+    moto.check_logins()
+    folder = pathlib.Path(cli.folder.name)
+    file = folder / "aws"
+    file.write_text("[mover]\naws_access_key_id={}\naws_secret_access_key={}\n".format(*users["mover"]))
+    cli.environment.update(AWS_SHARED_CREDENTIALS_FILE=str(file), AWS_ACCESS_KEY_ID=users["viewer"][0], AWS_SECRET_ACCESS_KEY="wrong")
+    address = f"{app.address}&endpoint={moto.tls_url}"
+    ran = [cli.run("group", "describe", address)]
+    assert ran[-1].code == 4 and "certificate" in ran[-1].err, ran
+    cli.environment["AWS_CA_BUNDLE"] = str(CERTIFICATES / "ca.pem")
+    ran.append(cli.run("group", "describe", address))
+    assert ran[-1].code != 0 and "check the keys" in ran[-1].err, ran
+    cli.environment["AWS_SECRET_ACCESS_KEY"] = users["viewer"][1]
+    assert lanes(cli, address)[0]["lag"][0]["amount"] > 0
+    ran.append(cli.run("group", "reset", address, "latest", "--yes"))
+    assert ran[-1].code != 0 and "UpdateItem" in ran[-1].out + ran[-1].err, ran
+    ran.append(cli.run("group", "reset", f"{address}&profile=mover", "latest", "--yes"))
+    assert ran[-1].code == 0 and lanes(cli, address)[0]["lag"][0]["amount"] == 0, ran
+    stored = b"".join(path.read_bytes() for path in folder.rglob("*") if path.is_file() and path != file)
+    assert not [name for name, (_, secret) in users.items() if secret in repr(ran) or secret.encode() in stored]
+
+
+def test_kcl_3_and_written_leases(cli: Cli) -> None:
+    with running_moto(cli) as moto:
+        conform(cli, Application(moto, "billing").with_table())
+        two_shards_move_and_come_back(cli, moto)
+        a_region_lists_its_applications_and_keys_name_streams(cli, moto)
+        a_parent_that_is_not_finished_holds_its_children_back(cli, moto)
+        a_loss_stays_visible(cli, moto)
+        logins_are_checked(cli, moto)
+
+
+@pytest.mark.full_tier_only
+@pytest.mark.parametrize("version", [2, 3])
+def test_kcl_with_a_table_of_its_own(cli: Cli, version: int) -> None:
+    with running_moto(cli) as moto:
+        app = Application(moto, "billing", version=version)
+        conform(cli, app)
+        cli.run("group", "reset", app.address, "--yes", "--", "-7").ok()
+        assert app.consume(2) == [4, 5]
+        cli.run("group", "reset", app.address, "latest", "--yes").ok()
+        app.produce(1)
+        assert app.consume(1) == [11]
+        cli.run("group", "reset", app.address, "earliest", "--yes").ok()
+        assert app.consume(1) == [1]
