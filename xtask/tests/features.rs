@@ -7,8 +7,13 @@ const ONLY_FOR_TESTS: &[&str] = &["simulated", "planted-bugs"];
 
 /// The features with which a package and its ordinary dependencies are built, one crate in a line.
 fn features(package: &str) -> String {
+    tree(package, "normal,build")
+}
+
+/// The same for these kinds of dependencies.
+pub(crate) fn tree(package: &str, edges: &str) -> String {
     let output = Command::new(env!("CARGO"))
-        .args(["tree", "--locked", "--package", package, "--edges", "normal,build"])
+        .args(["tree", "--locked", "--package", package, "--edges", edges])
         .args(["--prefix", "none", "--format", "{p} {f}"])
         .current_dir(env!("CARGO_MANIFEST_DIR"))
         .output()

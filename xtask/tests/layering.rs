@@ -174,7 +174,6 @@ const PURE: &[&str] = &[
     "positions",
 ];
 
-const CONSUMER: &str = "milepost-consumer";
 const ASYNC: &[&str] = &["tokio", "mio", "async-std", "smol", "futures", "futures-util", "futures-executor"];
 const IMPURE: &[&str] = &["rustix", "socket2", "rand", "getrandom", "chrono", "tempfile"];
 
@@ -196,35 +195,15 @@ impl Packages {
         let names: BTreeMap<&str, &str> = list(&metadata["packages"])
             .map(|package| (text(&package["id"]), text(&package["name"])))
             .collect();
-        let mut needs = list(&metadata["resolve"]["nodes"])
+        let needs = list(&metadata["resolve"]["nodes"])
             .map(|node| (names[text(&node["id"])].to_owned(), needed_by(node, &names)))
             .fold(BTreeMap::<String, BTreeSet<String>>::new(), |mut all, (name, needed)| {
                 // Two versions of one package count as one: neither is allowed.
                 all.entry(name).or_default().extend(needed);
                 all
             });
-        // Only the tests of `consumer` switch its adapters on; `features.rs` checks that.
-        let consumer = list(&metadata["packages"]).filter(|package| package["name"] == CONSUMER);
-        for dependency in consumer.flat_map(|package| list(&package["dependencies"])) {
-            if dependency["optional"] == true {
-                needs.entry(CONSUMER.to_owned()).or_default().remove(text(&dependency["name"]));
-            }
-        }
         let members = list(&metadata["workspace_members"]).map(|id| names[text(id)].to_owned()).collect();
         Self { needs, members }
-    }
-
-    fn reachable(&self, from: &str) -> BTreeSet<&str> {
-        let mut seen = BTreeSet::new();
-        let mut open = vec![from];
-        while let Some(name) = open.pop() {
-            for next in self.needs.get(name).into_iter().flatten() {
-                if seen.insert(next.as_str()) {
-                    open.push(next);
-                }
-            }
-        }
-        seen
     }
 }
 
@@ -300,20 +279,15 @@ fn names_from_clients_are_hashed_with_a_secret_key() {
     }
 }
 
+/// The lock file also has what other platforms and features need, so this asks cargo what it builds.
 fn assert_never_reached(crates: &[&str], forbidden: &[&str]) {
-    let packages = Packages::read();
     let mut wrong = Vec::new();
-    for name in crates {
-        let package = package_of(name);
-        assert!(
-            packages.members.contains(&package),
-            "{package} does not exist: remove it from the list of this test"
-        );
-        let reached = packages.reachable(&package);
+    for package in crates.iter().map(|name| package_of(name)) {
+        let built = crate::features::tree(&package, "normal");
+        let reached = built.lines().filter_map(|line| line.split(' ').next());
         wrong.extend(
-            forbidden
-                .iter()
-                .filter(|name| reached.contains(*name))
+            reached
+                .filter(|name| forbidden.contains(name))
                 .map(|name| format!("{package} depends on {name}")),
         );
     }
