@@ -29,11 +29,15 @@ FULL = pytest.mark.full_tier_only
 
 pytestmark = pytest.mark.slow
 
+# An argument is the pause in seconds after each ten records.
 PRODUCE = """
-import os, confluent_kafka
+import os, sys, time, confluent_kafka
 producer = confluent_kafka.Producer({"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"]})
 for number in range(60):
     producer.produce("orders", key=str(number % 7), value=str(number))
+    if number % 10 == 9 and sys.argv[1:]:
+        producer.flush(180)
+        time.sleep(float(sys.argv[1]))
 assert producer.flush(180) == 0
 """
 
@@ -88,7 +92,7 @@ def postgres() -> Iterator[Postgres]:
 
 @pytest.mark.parametrize(
     "example",
-    ["threads", "sqlite", *(pytest.param(name, marks=FULL) for name in ("tasks", "postgres", "tokio_postgres"))],
+    ["threads", *(pytest.param(name, marks=FULL) for name in ("tasks", "sqlite", "postgres", "tokio_postgres"))],
 )
 def test_the_sweep_finds_no_mistake_in_an_example(
     example: str, examples: pathlib.Path, cli: Cli, tmp_path: pathlib.Path, request: pytest.FixtureRequest
@@ -101,8 +105,9 @@ def test_the_sweep_finds_no_mistake_in_an_example(
         create = f'{server.psql} -Xq {server.address}/postgres -c "CREATE DATABASE {name}" 2>/dev/null'
         prepare = f"{create}; export DATABASE={server.address}/{name}"
     script = f"{prepare}; exec {shlex.join([str(examples / f'consumer_{example}'), *SETTINGS])}"
-    flags = ("--each-fault", "--jobs", "7", "--forbid", "no-reports", "--consumer", shlex.join(["sh", "-c", script]))
-    said = cli.run("test", *flags, "--", sys.executable, "-c", PRODUCE)
+    flags = ("--each-fault", "--jobs", "7", "--forbid", "no_reports", "--consumer", shlex.join(["sh", "-c", script]))
+    # With pauses there are several commits, which the sweep needs to judge their order.
+    said = cli.run("test", *flags, "--", sys.executable, "-c", PRODUCE, "0.8")
     print(said)
     said.ok()
 
