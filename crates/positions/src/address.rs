@@ -10,6 +10,8 @@ use crate::Problem;
 
 /// The longest address.
 const BYTES_MAX: usize = 8192;
+/// The options that choose other readers under the same path. All others only say how to reach or to check them.
+const CHOOSING_OPTIONS: [&str; 2] = ["chroot", "source"];
 const IN_NAME: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 const IN_VALUE: &AsciiSet = &IN_NAME.remove(b'/').remove(b':').remove(b',');
 
@@ -135,19 +137,27 @@ impl Address {
         format!("{system}://{}", self.hosts.to_ascii_lowercase())
     }
 
-    /// What it names, without the user and the options: `pulsar://broker:8080/shop/`.
+    /// The server, and the part of it that the options choose.
+    fn scope(&self) -> String {
+        let chosen =
+            CHOOSING_OPTIONS.iter().filter_map(|name| Some((name, self.option(name)?.trim_matches('/'))));
+        let chosen = chosen.filter(|(_, value)| !value.is_empty());
+        chosen.fold(self.server(), |scope, (name, value)| format!("{scope};{name}={}", Self::encoded(value)))
+    }
+
+    /// What it names, without the way to reach it: `pulsar://broker:8080/shop/`.
     #[must_use]
     pub fn key(&self) -> String {
-        self.path.iter().fold(self.server() + "/", |key, name| key + &Self::encoded(name) + "/")
+        self.path.iter().fold(self.scope() + "/", |key, name| key + &Self::encoded(name) + "/")
     }
 
-    /// Whether it names the same as `other`, or something below that. Users and options do not count.
+    /// Whether it names the same as `other`, or something below that. The way to reach it does not count.
     #[must_use]
     pub fn is_within(&self, other: &Self) -> bool {
-        self.path.starts_with(&other.path) && self.server() == other.server()
+        self.path.starts_with(&other.path) && self.scope() == other.scope()
     }
 
-    /// Whether both name the same. Users and options do not count.
+    /// Whether both name the same. The way to reach it does not count.
     #[must_use]
     pub fn is_same(&self, other: &Self) -> bool {
         self.path.len() == other.path.len() && self.is_within(other)
@@ -253,5 +263,16 @@ mod tests {
         assert!(at("nats://h/s/c").is_within(&at("nats://h/s")));
         assert!(!at("nats://h/ss/c").is_within(&at("nats://h/s")));
         assert!(!at("nats://h:1/s").is_within(&at("nats://h:2")));
+    }
+
+    #[test]
+    fn an_option_that_chooses_readers_changes_what_is_named() {
+        let at = |text| Address::parse(text).unwrap();
+        let (one, other) = (at("flink:///job?source=a"), at("flink:///job?source=b"));
+        assert!(!one.is_same(&other) && one.key() != other.key());
+        assert!(
+            at("zookeeper://h/g?chroot=/kafka/").is_within(&at("zookeeper://h?chroot=kafka&bootstrap=b"))
+        );
+        assert!(!at("zookeeper://h/g?chroot=/kafka").is_within(&at("zookeeper://h")));
     }
 }
