@@ -23,6 +23,8 @@ const OFFSETS_TOPIC: &str = "__consumer_offsets";
 const UNSTABLE: &str = "UNSTABLE_OFFSET_COMMIT";
 /// The error of brokers for a topic that the user may not describe.
 const FORBIDDEN_TOPIC: &str = "TOPIC_AUTHORIZATION_FAILED";
+/// Redpanda begins the id of each cluster like this.
+const REDPANDA_PREFIX: &str = "redpanda.";
 const MINUTE_MS: i64 = 60_000;
 /// How many of the groups and topics are named that a broker gave no answer about.
 const NAMES_SHOWN: usize = 5;
@@ -129,6 +131,14 @@ impl Checkup {
         {
             self.miss(OFFSETS_TOPIC, error);
         }
+        self.note_brokers(metadata.cluster_id.as_deref(), &settings);
+        self.facts.cluster.offsets_topic =
+            self.topics(cluster, &[OFFSETS_TOPIC], &metadata)?.remove(OFFSETS_TOPIC);
+        Ok(())
+    }
+
+    /// A setting that the brokers do not report stays unknown.
+    fn note_brokers(&mut self, cluster_id: Option<&str>, settings: &Settings) {
         self.is_milepost = settings.keys().any(|name| name.starts_with("milepost."));
         let facts = &mut self.facts.cluster;
         let number = |name: &str| settings.get(name).and_then(|value| value.parse::<i64>().ok());
@@ -137,9 +147,11 @@ impl Checkup {
         facts.metadata_max_bytes = number("offset.metadata.max.bytes");
         facts.offsets_partitions =
             number("offsets.topic.num.partitions").and_then(|count| usize::try_from(count).ok());
-        self.facts.cluster.offsets_topic =
-            self.topics(cluster, &[OFFSETS_TOPIC], &metadata)?.remove(OFFSETS_TOPIC);
-        Ok(())
+        facts.is_redpanda = !self.is_milepost && cluster_id.is_some_and(|id| id.starts_with(REDPANDA_PREFIX));
+        if facts.is_redpanda {
+            let words = "the log and the replicas of __consumer_offsets, and the expiry of offsets: Redpanda's differ from Kafka's";
+            self.miss(OFFSETS_TOPIC, Reason::other(words));
+        }
     }
 
     fn look_at_store(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
@@ -248,9 +260,11 @@ impl Checkup {
         groups.filter_map(|group| Some((home.as_ref()?)(group))).collect()
     }
 
-    /// Returns a function that finds the partition of `__consumer_offsets` for a group; `None` if the topic is not known.
+    /// Returns a function that finds the partition of `__consumer_offsets` for a group; `None` if the topic is not known, or is
+    /// not Kafka's.
     fn home(&self) -> Option<impl Fn(&str) -> PartitionIndex + use<>> {
-        let partitions = self.facts.cluster.offsets_topic.as_ref()?.partitions.len();
+        let cluster = &self.facts.cluster;
+        let partitions = cluster.offsets_topic.as_ref().filter(|_| !cluster.is_redpanda)?.partitions.len();
         let count = u32::try_from(partitions).ok().filter(|count| *count > 0)?;
         Some(move |group: &str| partition_for(group, count))
     }
@@ -425,5 +439,40 @@ fn partition(one: &PartitionFacts, is_pending: bool) -> doctor::PartitionFacts {
         log,
         has_reader: one.member.is_some(),
         commits: None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_log_of_redpanda_is_not_read_and_its_missing_settings_are_unknown() {
+        let checkup = |cluster_id| {
+            let mut checkup = Checkup::default();
+            let settings = Settings::from([("log.retention.ms".to_owned(), "604800000".to_owned())]);
+            checkup.note_brokers(Some(cluster_id), &settings);
+            let replicas = |index| doctor::Replicas {
+                partition: PartitionIndex(index),
+                all: 3,
+                in_sync: 3,
+                has_leader: true,
+            };
+            checkup.facts.cluster.offsets_topic = Some(doctor::TopicFacts {
+                partitions: (0..16).map(replicas).collect(),
+                ..doctor::TopicFacts::default()
+            });
+            checkup.absent.insert("billing".to_owned());
+            checkup
+        };
+        let kafka = checkup("MkU3OEVBNTcwNTJENDM2Qk");
+        assert_eq!(
+            (kafka.facts.cluster.is_redpanda, kafka.homes().len(), kafka.unseen().len()),
+            (false, 1, 0)
+        );
+        let redpanda = checkup("redpanda.0b5c1f0e-7d2a-4c1e-9a55-3f6d8e2b7c10");
+        let facts = &redpanda.facts.cluster;
+        assert_eq!((facts.is_redpanda, redpanda.homes().len(), redpanda.unseen().len()), (true, 0, 1));
+        assert_eq!((facts.offsets_retention_ms, facts.offsets_partitions), (None, None));
     }
 }

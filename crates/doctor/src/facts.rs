@@ -30,6 +30,8 @@ pub struct Facts {
 pub struct ClusterFacts {
     /// The address of one of its brokers.
     pub address: String,
+    /// Whether the brokers are Redpanda's.
+    pub is_redpanda: bool,
     /// The number of brokers.
     pub brokers: usize,
     /// `offsets.retention.minutes`, in milliseconds.

@@ -28,6 +28,7 @@ pub(crate) fn well() -> Facts {
     Facts {
         cluster: ClusterFacts {
             address: "broker:9092".to_owned(),
+            is_redpanda: false,
             brokers: 3,
             offsets_retention_ms: Some(7 * DAY_MS),
             metadata_max_bytes: Some(4096),

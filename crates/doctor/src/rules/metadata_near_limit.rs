@@ -15,7 +15,8 @@ pub(super) const RULE: Rule = Rule {
 };
 
 fn check(facts: &Facts) -> Vec<Hit> {
-    let max = facts.cluster.metadata_max_bytes.unwrap_or(KAFKAS_DEFAULT_BYTES);
+    let default = (!facts.cluster.is_redpanda).then_some(KAFKAS_DEFAULT_BYTES);
+    let Some(max) = facts.cluster.metadata_max_bytes.or(default) else { return Vec::new() };
     super::partitions(facts, |_, one| {
         let Position::Committed { metadata, .. } = &one.position else { return None };
         // Kafka counts UTF-16 code units, although the setting has `bytes` in its name.

@@ -105,10 +105,23 @@ pub const RULES: &[Rule] = &[
     ephemeral_groups::RULE,
 ];
 
+/// Redpanda replicates `__consumer_offsets` with Raft, compacts it in its own way, and adds records of its own.
+const NOT_FOR_REDPANDA: [&str; 8] = [
+    offsets_topic_one_replica::RULE.id,
+    offsets_topic_below_min_in_sync::RULE.id,
+    offsets_topic_under_replicated::RULE.id,
+    offsets_topic_not_compacted::RULE.id,
+    offsets_topic_partitions_changed::RULE.id,
+    offsets_topic_not_cleaned::RULE.id,
+    undecodable_records::RULE.id,
+    hot_offsets_partition::RULE.id,
+];
+
 /// Applies all rules. The most severe findings come first, then the order is that of the rules.
 #[must_use]
 pub fn examine(facts: &Facts) -> Vec<Finding> {
-    let mut found: Vec<Finding> = RULES.iter().flat_map(|rule| rule.find(facts)).collect();
+    let applies = |rule: &&Rule| !(facts.cluster.is_redpanda && NOT_FOR_REDPANDA.contains(&rule.id));
+    let mut found: Vec<Finding> = RULES.iter().filter(applies).flat_map(|rule| rule.find(facts)).collect();
     found.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
     found
 }
@@ -246,6 +259,23 @@ mod tests {
         assert_eq!(rules, ["below-log-start", "topic-gone", "never-committed"]);
         assert_eq!(found[0].subject.group.as_deref(), Some("g"));
         assert_eq!(found[0].fix, Fix::from(Command::new("group reset", &["g", "earliest"]).of_topic("t:2")));
+    }
+
+    #[test]
+    fn redpanda_is_not_judged_by_kafkas_offsets_topic_and_defaults() {
+        let mut facts = well();
+        let topic = facts.cluster.offsets_topic.as_mut().unwrap();
+        (topic.partitions[0].all, topic.partitions[0].in_sync, topic.partitions[1].in_sync) = (1, 1, 1);
+        topic.cleanup_policy = Some("delete".to_owned());
+        (facts.logs[0].unreadable, facts.logs[0].last_unreadable) = (2, Some(Offset(7)));
+        (facts.logs[0].bytes, facts.logs[0].records) = (500 << 20, 3_000_000);
+        facts.cluster.metadata_max_bytes = None;
+        facts.groups[0].partitions[0].position =
+            Position::Committed { offset: Offset(1), leader_epoch: None, metadata: "x".repeat(4000) };
+        let rules = |facts: &Facts| examine(facts).iter().map(|finding| finding.rule).collect::<Vec<_>>();
+        assert_eq!(rules(&facts).len(), 8, "{:?}", rules(&facts));
+        facts.cluster.is_redpanda = true;
+        assert_eq!(rules(&facts), ["below-log-start"]);
     }
 
     #[test]
