@@ -40,8 +40,8 @@ class Rig(abc.ABC):
         """A real client reads this many records, stores its position, and ends."""
 
     @abc.abstractmethod
-    def unreachable(self, port: int) -> str:
-        """The address, but with a server on this port of 127.0.0.1, where nothing listens."""
+    def unreachable(self, port: int) -> str | None:
+        """The address, but with a server on this port of 127.0.0.1, where nothing listens. None if the system has no server."""
 
     def lag(self) -> tuple[int, str] | None:
         """The amount and the unit of the first lag when six records wait, if the system can count them."""
@@ -114,6 +114,8 @@ class Suite:
         """An absent reader and an unreachable server are errors with their own codes, and hide nothing else."""
         assert self.cli.run("group", "describe", self.rig.absent).code == 1
         down = self.rig.unreachable(free_port())
+        if down is None:
+            return
         ran = self.cli.run("group", "list", down, self.rig.address, "--format", "json", "--timeout", "20")
         document = json.loads(ran.out)
         assert (ran.code, len(document["readers"]), len(document["errors"])) == (4, 1, 1), ran

@@ -1,16 +1,70 @@
-//! To be replaced.
+//! The Kafka sources in Flink's checkpoints and savepoints. They are only read: to write them is the job of Flink's State Processor API.
 
-use milepost_positions::Problem;
+mod folder;
+pub mod format;
+mod reader;
+mod rules;
+#[cfg(test)]
+mod tests;
 
-use crate::System;
+use std::path::PathBuf;
+
+use milepost_client::Cluster;
+use milepost_positions::rules::shared;
+use milepost_positions::{Adapter, Address, Effort, Listing, Native, Problem};
+
+use crate::kafka::{commits, logs};
+use crate::{Context, Opened, System};
 
 pub(crate) const SYSTEM: System = System {
     name: "flink",
     schemes: &["flink"],
     path: &[],
     has_user: false,
-    options: &[],
+    options: &["bootstrap", "group", "source"],
     settings: &[],
-    rules: &[],
-    open: |_, _| Err(Problem::other("not built yet")),
+    rules: &[
+        rules::BELOW_LOG_START,
+        shared::BEYOND_LOG_END,
+        shared::TOPIC_GONE,
+        shared::SHRINKING_MARGIN,
+        rules::MARKER_IN_SAVEPOINT,
+        rules::TWO_STORES_DIFFER,
+        rules::GROUP_IS_COPY,
+    ],
+    open,
 };
+
+fn open(address: &Address, context: &Context) -> Opened {
+    let mut path = match address.hosts.as_str() {
+        "" if !address.path.is_empty() => PathBuf::from("/"),
+        "." | ".." => PathBuf::from(&address.hosts),
+        _ => {
+            return Err(Problem::invalid(
+                "invalid flink:// address: write flink:///PATH, or flink://./PATH for a relative path; copy a checkpoint from another machine first",
+            ));
+        }
+    };
+    path.extend(&address.path);
+    Ok(Box::new(Flink { address: address.clone(), path, context: context.clone(), cluster: None }))
+}
+
+struct Flink {
+    address: Address,
+    path: PathBuf,
+    context: Context,
+    cluster: Option<Cluster>,
+}
+
+impl Adapter for Flink {
+    fn read(&mut self, effort: Effort) -> Result<Listing, Problem> {
+        let checkpoint = folder::read(&self.path)?;
+        let (mut listing, mut facts) = reader::listing(&self.address, &checkpoint, self.context.now())?;
+        logs::add_logs(&mut listing, &mut self.cluster, &self.context, effort);
+        if let (Some(group), Some(cluster)) = (self.address.option("group"), &mut self.cluster) {
+            facts.group = commits::read(cluster, &[group], &mut listing.unseen).remove(group);
+        }
+        listing.readers[0].native = Native::of(&facts);
+        Ok(listing)
+    }
+}

@@ -1,5 +1,6 @@
 //! Kafka's groups in the model. The work is that of `admin`, so an address moves a group exactly as its name does.
 
+pub mod commits;
 pub mod logs;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,7 +9,7 @@ use milepost_admin::collect::{self, Detail, GROUPS_AT_ONCE};
 use milepost_admin::plan::reset::{self, Destination, Metadata};
 use milepost_admin::plan::{OffsetPlan, Presence};
 use milepost_admin::{GroupFacts, PartitionFacts, Reason, counted, execute, gather};
-use milepost_client::groups::{self, Committed, ListFilter};
+use milepost_client::groups::{self, Committed, GroupDescription, ListFilter};
 use milepost_client::{Cluster, TopicPartition};
 use milepost_model::{LeaderEpoch, Offset};
 use milepost_positions::rules::shared;
@@ -61,6 +62,24 @@ pub fn problem(reason: impl Into<Reason>) -> Problem {
 struct Commit {
     leader_epoch: Option<i32>,
     metadata: String,
+}
+
+/// A group's own fields.
+#[derive(Serialize, Deserialize)]
+struct Group {
+    never_had_members: bool,
+}
+
+/// Whether a reader of this system has only commits, as after `assign()`.
+#[must_use]
+pub fn never_had_members(group: &Reader) -> bool {
+    group.native.get::<Group>().is_some_and(|group| group.never_had_members)
+}
+
+/// Whether a lane of this system has a commit without a leader epoch. Those of milepost and of most consumers have one.
+#[must_use]
+pub fn is_committed_without_epoch(lane: &Lane) -> bool {
+    lane.native.get::<Commit>().is_some_and(|commit| commit.leader_epoch.is_none())
 }
 
 struct Kafka {
@@ -204,7 +223,9 @@ fn reader(address: &Address, group: &GroupFacts, metadata: &milepost_client::Met
         lane
     };
     let lanes = group.partitions.iter().map(lane).collect();
-    Reader { address: address.with_path([&group.group]), activity, lanes, native: Native::default() }
+    let own = |known: &GroupDescription| Native::of(&Group { never_had_members: known.never_had_members() });
+    let native = group.known().map(own).unwrap_or_default();
+    Reader { address: address.with_path([&group.group]), activity, lanes, native }
 }
 
 fn at(offset: Option<Offset>) -> Position {

@@ -1,16 +1,132 @@
-//! To be replaced.
+//! The offsets that Kafka's consumers before 2.0 kept in ZooKeeper. They are only read, so that they can be copied into a group.
 
-use milepost_positions::Problem;
+mod nodes;
+mod reader;
+mod rules;
 
-use crate::System;
+use milepost_client::Cluster;
+use milepost_positions::rules::shared;
+use milepost_positions::{Adapter, Address, Effort, Listing, Native, Problem};
+
+use self::nodes::{Ensemble, Login};
+use self::reader::Facts;
+use crate::kafka::{commits, logs};
+use crate::{Context, Opened, System};
+
+const DEFAULT_PORT: u16 = 2181;
+const PASSWORD_VARIABLE: &str = "ZOOKEEPER_PASSWORD";
 
 pub(crate) const SYSTEM: System = System {
     name: "zookeeper",
     schemes: &["zookeeper"],
-    path: &[],
-    has_user: false,
-    options: &[],
-    settings: &[],
-    rules: &[],
-    open: |_, _| Err(Problem::other("not built yet")),
+    path: &["GROUP"],
+    has_user: true,
+    options: &["bootstrap", "chroot", "login"],
+    settings: &["user", "password", "login"],
+    rules: &[
+        shared::BELOW_LOG_START,
+        shared::BEYOND_LOG_END,
+        shared::TOPIC_GONE,
+        shared::SHRINKING_MARGIN,
+        shared::UNMOVED_BETWEEN_LOOKS,
+        rules::NOT_MIGRATED,
+        rules::TWO_STORES_DIFFER,
+    ],
+    open,
 };
+
+fn open(address: &Address, context: &Context) -> Opened {
+    if address.hosts.is_empty() {
+        return Err(Problem::invalid("the address has no server; write zookeeper://HOST:PORT/GROUP"));
+    }
+    if address.name().contains('/') {
+        return Err(Problem::invalid(
+            "the name of a group in ZooKeeper has no slash; give a parent path as ?chroot=/PATH",
+        ));
+    }
+    let chroot = address.option("chroot").unwrap_or_default().split('/').filter(|name| !name.is_empty());
+    let ensemble = Ensemble {
+        hosts: address.hosts_with(DEFAULT_PORT).join(","),
+        root: chroot.chain(["consumers"]).flat_map(|name| ["/", name]).collect(),
+        login: login(address, context)?,
+        timeout: context.timeout,
+    };
+    Ok(Box::new(ZooKeeper { address: address.clone(), context: context.clone(), ensemble, cluster: None }))
+}
+
+fn login(address: &Address, context: &Context) -> Result<Login, Problem> {
+    let Some(user) = address.user.as_deref().or_else(|| context.value(address, "user", None)) else {
+        return Ok(Login::None);
+    };
+    let password = context.value(address, "password", Some(PASSWORD_VARIABLE)).ok_or_else(|| {
+        Problem::invalid(format!(
+            "the user has no password; set {PASSWORD_VARIABLE}, or zookeeper.password in a profile"
+        ))
+    })?;
+    match context.value(address, "login", None) {
+        None | Some("sasl") => Ok(Login::Sasl(user.to_owned(), password.to_owned())),
+        Some("digest") => Ok(Login::Digest(format!("{user}:{password}"))),
+        Some(_) => Err(Problem::invalid("unknown value of login; use sasl or digest")),
+    }
+}
+
+struct ZooKeeper {
+    address: Address,
+    context: Context,
+    ensemble: Ensemble,
+    cluster: Option<Cluster>,
+}
+
+impl Adapter for ZooKeeper {
+    fn read(&mut self, effort: Effort) -> Result<Listing, Problem> {
+        let groups = self.ensemble.groups(self.address.part(0))?;
+        let mut listing = reader::listing(&self.address, groups)?;
+        logs::add_logs(&mut listing, &mut self.cluster, &self.context, effort);
+        if let Some(cluster) = &mut self.cluster {
+            let names: Vec<&str> = listing.readers.iter().map(|reader| reader.address.name()).collect();
+            let mut found = commits::read(cluster, &names, &mut listing.unseen);
+            for reader in &mut listing.readers {
+                reader.native = Native::of(&Facts { kafka_group: found.remove(reader.address.name()) });
+            }
+        }
+        Ok(listing)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpListener;
+    use std::time::Duration;
+
+    use milepost_positions::Cause;
+
+    use super::*;
+
+    fn problem(address: &str) -> Problem {
+        let context = Context { timeout: Duration::from_millis(300), ..Context::default() };
+        open(&Address::parse(address).unwrap(), &context)
+            .and_then(|mut one| one.read(Effort::Routine))
+            .unwrap_err()
+    }
+
+    #[test]
+    fn a_server_that_does_not_answer_is_unreachable() {
+        let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+        let host = silent.local_addr().unwrap();
+        let problem = problem(&format!("zookeeper://{host}/billing"));
+        assert_eq!(problem.cause, Cause::Unreachable, "{problem}");
+        assert!(problem.words.contains(&host.to_string()), "{problem}");
+    }
+
+    #[test]
+    fn a_wrong_address_is_refused_before_any_request() {
+        for (address, words) in [
+            ("zookeeper:///billing", "no server"),
+            ("zookeeper://127.0.0.1:1/a%2Fb", "no slash"),
+            ("zookeeper://ops@127.0.0.1:1/billing", "set ZOOKEEPER_PASSWORD"),
+        ] {
+            let problem = problem(address);
+            assert!(problem.cause == Cause::Invalid && problem.words.contains(words), "{problem}");
+        }
+    }
+}

@@ -109,6 +109,15 @@ impl GroupDescription {
         self.state != DEAD
     }
 
+    /// Whether the group has only committed offsets. It gets a protocol type from its first member, and keeps it.
+    #[must_use]
+    pub fn never_had_members(&self) -> bool {
+        self.exists()
+            && self.kind == GroupKind::Classic
+            && self.protocol_type.is_empty()
+            && self.members.is_empty()
+    }
+
     /// Whether the members are workers of Kafka Connect.
     #[must_use]
     pub fn is_connect(&self) -> bool {

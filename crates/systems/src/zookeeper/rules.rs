@@ -1,0 +1,119 @@
+//! The rules that compare a group in ZooKeeper with the Kafka group of the same name.
+
+use milepost_admin::counted;
+use milepost_positions::rules::{Alarm, Rule, Severity, each_reader};
+use milepost_positions::{Activity, Reader, Standing};
+
+use super::reader::Facts;
+use crate::kafka::commits::Commits;
+
+pub(super) const NOT_MIGRATED: Rule = Rule {
+    id: "not-migrated",
+    is_loss: false,
+    why: "a newer client does not read ZooKeeper; by default it starts at the end, and skips all records that wait",
+    check: |listing, _| {
+        each_reader(listing, |reader| {
+            let group = reader.native.get::<Facts>()?.kafka_group?;
+            let placed = reader
+                .lanes
+                .iter()
+                .filter(|lane| lane.position.place().is_some() && lane.standing != Standing::Gone);
+            let alone: Vec<_> = placed.filter(|lane| !group.offsets.contains_key(&lane.name)).collect();
+            let says = format!(
+                "only ZooKeeper has the offset in {}, such as {}",
+                counted(alone.len(), "partition"),
+                alone.first()?.name
+            );
+            Some(copy(reader, &group, says))
+        })
+    },
+};
+
+pub(super) const TWO_STORES_DIFFER: Rule = Rule {
+    id: "two-stores-differ",
+    is_loss: false,
+    why: "old consumers go on at ZooKeeper's offset and newer ones at Kafka's, so a change between them repeats or skips records",
+    check: |listing, _| {
+        each_reader(listing, |reader| {
+            let group = reader.native.get::<Facts>()?.kafka_group?;
+            let differing = reader.lanes.iter().filter_map(|lane| Some((&lane.name, group.differing(lane)?)));
+            let differing: Vec<_> = differing.collect();
+            let (lane, (own, committed)) =
+                differing.iter().max_by_key(|(_, (own, committed))| own.saturating_sub(*committed))?;
+            let says = format!(
+                "the stores differ in {}: in {lane}, ZooKeeper has {own} and Kafka has {committed}",
+                counted(differing.len(), "partition")
+            );
+            // Kafka is ahead after each migration, and a copy would move the group back.
+            if differing.iter().all(|(_, (own, committed))| own < committed) {
+                let fix = "check that the newer consumers began at ZooKeeper's offsets and not at the end; then delete the group in ZooKeeper";
+                return Some(Alarm::by_hand(Severity::Notice, says, fix));
+            }
+            Some(copy(reader, &group, says))
+        })
+    },
+};
+
+/// While old consumers run, nothing is wrong yet, and a copy would be outdated at once.
+fn copy(reader: &Reader, group: &Commits, says: String) -> Alarm {
+    if matches!(reader.activity, Activity::Active(_)) {
+        let fix = "before you change the client, stop the old consumers and copy the offsets with `milepost group copy`";
+        return Alarm::by_hand(Severity::Notice, says, fix);
+    }
+    Alarm::command(
+        Severity::Warning,
+        says,
+        "group copy",
+        &[&reader.address.to_string(), &group.address.to_string()],
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use milepost_model::Timestamp;
+    use milepost_positions::rules::{Fix, Survey};
+    use milepost_positions::{Address, Native};
+
+    use super::super::reader::{listing, tests::group};
+    use super::*;
+
+    /// The findings for ZooKeeper's offsets 5 and 5, each with whether its fix is a copy.
+    fn found(in_kafka: Option<&[i64]>, activity: Activity) -> Vec<(&'static str, Severity, bool)> {
+        let address = |text| Address::parse(text).unwrap();
+        let mut listing = listing(&address("zookeeper://h"), vec![group(&[("0", "5"), ("1", "5")])]).unwrap();
+        let kafka_group = in_kafka.map(|offsets| Commits {
+            address: address("kafka://b/billing"),
+            offsets: offsets
+                .iter()
+                .enumerate()
+                .map(|(index, offset)| (format!("orders:{index}"), *offset))
+                .collect(),
+        });
+        (listing.readers[0].activity, listing.readers[0].native) =
+            (activity, Native::of(&Facts { kafka_group }));
+        let found = [NOT_MIGRATED, TWO_STORES_DIFFER]
+            .map(|rule| rule.find(&listing, &Survey::new(Timestamp(0), &[])));
+        found
+            .concat()
+            .iter()
+            .map(|one| (one.rule, one.severity, matches!(one.fix, Fix::Milepost(_))))
+            .collect()
+    }
+
+    #[test]
+    fn a_partition_without_a_commit_in_kafka_is_not_migrated() {
+        assert_eq!(found(Some(&[5]), Activity::Idle), [("not-migrated", Severity::Warning, true)]);
+        assert_eq!(
+            found(Some(&[]), Activity::Active(String::new())),
+            [("not-migrated", Severity::Notice, false)]
+        );
+        assert_eq!(found(Some(&[5, 5]), Activity::Idle), []);
+        assert_eq!(found(None, Activity::Idle), []);
+    }
+
+    #[test]
+    fn a_copy_is_advised_only_if_kafka_is_behind() {
+        assert_eq!(found(Some(&[5, 4]), Activity::Idle), [("two-stores-differ", Severity::Warning, true)]);
+        assert_eq!(found(Some(&[5, 9]), Activity::Idle), [("two-stores-differ", Severity::Notice, false)]);
+    }
+}
