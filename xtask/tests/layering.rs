@@ -123,7 +123,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         "fuzzing",
         &[
             "model", "wire", "batch", "records", "login", "groups", "metrics", "storage", "log", "broker",
-            "client", "admin", "volumes", "cluster", "testing", "settings",
+            "client", "admin", "volumes", "cluster", "testing", "settings", "systems",
         ],
     ),
     ("xtask", &[]),

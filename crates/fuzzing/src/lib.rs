@@ -7,6 +7,7 @@
 mod broker_settings;
 mod control_request;
 mod example;
+mod flink_metadata;
 mod http_request;
 #[path = "../../cli/src/json_input.rs"]
 mod json_input;
@@ -51,7 +52,7 @@ pub struct Memory {
 }
 
 /// All targets.
-pub const TARGETS: [Target; 18] = [
+pub const TARGETS: [Target; 19] = [
     record_batches::TARGET,
     records::TARGET,
     log::CHECKPOINT,
@@ -70,6 +71,7 @@ pub const TARGETS: [Target; 18] = [
     broker_settings::TARGET,
     shared_store::TARGET,
     link_messages::TARGET,
+    flink_metadata::TARGET,
 ];
 
 /// Parses an input with the target of this name.

@@ -134,6 +134,11 @@ fn broker_settings() {
 }
 
 #[test]
+fn flink_metadata() {
+    play_corpus("flink_metadata");
+}
+
+#[test]
 fn link_messages() {
     play_corpus("link_messages");
 }
