@@ -166,3 +166,20 @@ fn an_ambiguous_time_is_refused_with_the_corrected_command() {
     server.run(&["group", "reset", "g", "@now", "--all", "--yes"]).ok();
     assert_eq!(committed(&server, "g")[0].1, 10);
 }
+
+#[test]
+fn a_reset_warns_about_a_group_that_only_flink_may_commit_to() {
+    let server = server();
+    let warns = |group: &str| {
+        let ran = server.run(&["group", "reset", group, "earliest", "--all-topics", "--dry-run"]);
+        assert_eq!(ran.code, 0, "{ran:?}");
+        ran.stderr.contains("its commits look like Flink's")
+    };
+    for _ in 0..3 {
+        commit(&server, "job", &[(0, 5, None, "")]);
+        commit(&server, "assigned", &[(0, 5, Some(0), "")]);
+    }
+    commit(&server, "tool", &[(0, 5, None, "")]);
+    server.run(&["group", "create", "ours", "5", "--topic", "t", "--yes"]).ok();
+    assert_eq!(["job", "assigned", "tool", "ours"].map(warns), [true, false, false, false]);
+}

@@ -6,6 +6,7 @@ mod copy;
 mod delete;
 mod delete_offsets;
 mod describe;
+mod flink_copy;
 mod forecast;
 mod history;
 mod list;

@@ -16,7 +16,7 @@ use super::change::{Change, ChangeFlags, check_new_name};
 use super::readers::{self, MoveFlags};
 use super::select::Chosen;
 use super::target_offsets::Source;
-use super::{plan_view, similar};
+use super::{flink_copy, plan_view, similar};
 use crate::cluster_flags::ClusterFlags;
 use crate::failure::{Failure, say, say_few};
 use crate::pipeline::{Pipeline, is_address, is_kafka};
@@ -174,6 +174,9 @@ fn move_groups(reset: &Reset) -> Result<(), Failure> {
                     }
                     planned.late.extend(late);
                     planned.uncommitted.extend(scope.uncommitted(&group));
+                    if !plan.is_void() && flink_copy::is_possible(&group) {
+                        planned.like_flinks.push(group.group.clone());
+                    }
                     planned.plans.push(plan);
                 }
                 // An error for a named group ends the command. Groups that filters select may be unsuitable, and are
@@ -189,6 +192,7 @@ fn move_groups(reset: &Reset) -> Result<(), Failure> {
         planned.check_used(&reset.topics)?;
     }
     planned.say();
+    flink_copy::warn(&mut cluster, &planned.like_flinks)?;
     if planned.plans.is_empty() {
         Failure::of_some(refused)?;
         return Err(Failure::Failed("no group to move".to_owned()));
@@ -227,6 +231,7 @@ impl Reset {
         for address in &pipeline.addresses {
             wanted.push((address.clone(), readers::targets::of(text, address, &self.change, &self.cluster)?));
         }
+        flink_copy::warn_about_addresses(pipeline)?;
         let (flags, moves, topics, report) = (&self.change, &self.moves, &self.topics[..], &self.report);
         readers::change::Change { verb: "reset", pipeline, flags, moves, topics, report }.carry_out(wanted)
     }
@@ -255,6 +260,8 @@ struct Planned {
     late: Vec<String>,
     /// Messages about partitions that `--all-topics` does not move.
     uncommitted: Vec<String>,
+    /// Groups that may be copies of the positions of Flink jobs.
+    like_flinks: Vec<String>,
 }
 
 impl Planned {
