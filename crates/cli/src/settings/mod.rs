@@ -13,14 +13,12 @@ use std::collections::BTreeMap;
 pub(crate) use client::{ClientSettings, brokers, home_folder, resolved};
 pub(crate) use login::in_utf8;
 pub(crate) use profile::{config_path, profile, profiles};
+pub(crate) use profile_text::ADDRESSES;
 
 use crate::failure::Failure;
 
 /// The settings in a file, by name.
 pub(crate) type Properties = BTreeMap<String, String>;
-
-/// The setting of a profile with its addresses, separated by blanks.
-pub(crate) const ADDRESSES: &str = "addresses";
 
 /// Reads a properties file.
 ///

@@ -1,6 +1,9 @@
 //! Parses the text of a file with profiles.
 
-use super::{ADDRESSES, Properties};
+use super::Properties;
+
+/// The setting of a profile with its addresses, separated by blanks.
+pub(crate) const ADDRESSES: &str = "addresses";
 
 /// The settings of one profile.
 pub(super) fn parse(text: &str, name: &str) -> Result<Properties, String> {
