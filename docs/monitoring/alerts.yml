@@ -60,6 +60,11 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value | humanize }} logins per second fail on {{ $labels.instance }}"
+      - alert: MilepostCertificateExpires
+        expr: milepost_certificate_remaining_seconds < 7 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "The certificate of the listener {{ $labels.listener }} on {{ $labels.instance }} has {{ $value | humanizeDuration }} left"
       - alert: MilepostAuditEventsDropped
         expr: increase(milepost_audit_dropped_events_total[15m]) > 0
         labels: { severity: critical }

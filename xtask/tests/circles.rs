@@ -15,6 +15,7 @@ const CRATES: &[&str] = &[
     "doctor",
     "groups",
     "http",
+    "keys",
     "log",
     "login",
     "metadata",

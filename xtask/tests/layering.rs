@@ -15,10 +15,12 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("batch", &["model"]),
     ("records", &["model"]),
     ("login", &["model"]),
+    // Every user of TLS reads keys and verifies certificates in the same way.
+    ("keys", &["login"]),
     // The server and the command line read properties files and placeholders in the same way.
     ("settings", &[]),
     // It reads certificates as every other side of a connection does.
-    ("http", &["login"]),
+    ("http", &["login", "keys"]),
     // The crates of AWS send their requests through our HTTP client. They need tokio, so `client` gets a signer from its caller.
     ("aws", &["http"]),
     ("groups", &["model", "records"]),
@@ -31,7 +33,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     // Requests to a shared store. The journal of a cluster uses them, adapters answer them.
     ("store", &[]),
     // Adapters for services. They know nothing of Kafka, and wait for the network on a thread of their own. They read certificates as the client does.
-    ("remote", &["login", "store"]),
+    ("remote", &["keys", "store"]),
     ("volumes", &["storage", "store"]),
     // It decides when a server tries to take the journal over. The server tells it where clients connect.
     ("cluster", &["storage", "store", "volumes"]),
@@ -50,6 +52,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "batch",
             "records",
             "login",
+            "keys",
             "http",
             "settings",
             "groups",
@@ -70,7 +73,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("milepost", &["model", "groups", "storage", "log", "metadata", "coordinator", "consumer"]),
     // A group member encodes its subscription and decodes its assignment, so the client knows their format.
     // Both sides of a login share their calculations.
-    ("client", &["model", "wire", "batch", "records", "login"]),
+    ("client", &["model", "wire", "batch", "records", "login", "keys"]),
     // It reads the history of a group from `__consumer_offsets`, so it knows batches and records.
     ("admin", &["model", "batch", "records", "client", "doctor", "history", "metrics", "positions"]),
     // Its rules give the findings of `doctor`, and its notes are entries of a history.
@@ -83,6 +86,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "model",
             "broker",
             "client",
+            "keys",
             "http",
             "admin",
             "doctor",

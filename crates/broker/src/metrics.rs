@@ -32,6 +32,11 @@ const LOGINS: Metric = Metric::counter(
     &["result"],
     "Logins: successful, renewed (by a client that was logged in) or failed.",
 );
+const CERTIFICATE_REMAINING: Metric = Metric::gauge(
+    "milepost_certificate_remaining_seconds",
+    &["listener"],
+    "Time until the certificate of a listener expires. It is negative afterwards.",
+);
 const AUDIT_DROPPED: Metric = Metric::counter(
     "milepost_audit_dropped_events_total",
     &[],
@@ -218,6 +223,7 @@ const SERVER_METRICS: &[Metric] = &[
     REQUESTS,
     ERRORS,
     LOGINS,
+    CERTIFICATE_REMAINING,
     AUDIT_DROPPED,
     THROTTLE_TIME,
     COORDINATORS,
@@ -293,6 +299,15 @@ pub(crate) fn write(page: &mut Page<'_>, metrics: Option<&Metrics>, started: Sys
     page.write_one(&LEADERS, partitions.all - partitions.offline)?;
     page.write_one(&UNDER_REPLICATED, partitions.under_replicated)?;
     write_kafka(page, &metrics.collected)
+}
+
+/// Writes the seconds that the certificate of each listener has left.
+///
+/// # Errors
+/// As [`Page::write`].
+pub(crate) fn write_certificates(page: &mut Page<'_>, listeners: &[(String, i64)]) -> fmt::Result {
+    let series = listeners.iter().map(|(name, seconds)| ([name.as_str().into()], Value::Whole(*seconds)));
+    page.write(&CERTIFICATE_REMAINING, series)
 }
 
 /// Series with one label, whose values are known.

@@ -51,7 +51,6 @@ pub use group::{CommitOutcome, GroupEvent, GroupMember, GroupOptions, ResetPolic
 pub use isolation::Isolation;
 pub use leaders::PerPartition;
 pub use metadata::{Broker, Metadata, PartitionMetadata, TopicMetadata};
-pub use milepost_login::pem::is_pem;
 pub use network::{Network, Stream};
 pub use options::Options;
 pub use producer::{Delivery, OutgoingRecord, Partitioning, Producer, ProducerOptions};

@@ -5,13 +5,13 @@
 use std::fmt;
 use std::sync::Arc;
 
+use milepost_keys::{KeyError, Verification, certified_key, client_config};
 use milepost_login::pem;
 pub use milepost_login::scram::Hash;
 use rustls::{ClientConfig, Error as TlsError, RootCertStore};
 
 use crate::error::ClientError;
 use crate::renewed::Renewed;
-use crate::verifier::Verifier;
 
 /// The protection of every connection to a cluster. By default there is none.
 #[derive(Clone, Debug, Default)]
@@ -119,21 +119,16 @@ impl Tls {
     /// # Errors
     /// [`ClientError::Tls`] if they are invalid, or if there is no trusted authority.
     pub fn new(options: &TlsOptions) -> Result<Self, ClientError> {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
         let roots = roots(&options.roots)?;
-        let verifier = Verifier::new(roots, &provider, options.name_check);
-        let builder = ClientConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .map_err(|error| failed(&error))?
-            .dangerous()
-            .with_custom_certificate_verifier(Arc::new(verifier));
-        let config = match &options.identity {
-            None => builder.with_no_client_auth(),
-            Some((certificates, key)) => builder
-                .with_client_auth_cert(pem::certificates(certificates)?, pem::private_key(key)?)
-                .map_err(|error| failed(&error))?,
+        let verification = match options.name_check {
+            NameCheck::Required => Verification::Full(roots),
+            NameCheck::Skipped => Verification::Authority(roots),
         };
-        Ok(Self(Arc::new(config)))
+        let identity = options.identity.as_ref().map(|(certificates, key)| {
+            certified_key(pem::certificates(certificates)?, &pem::private_key(key)?)
+        });
+        let identity = identity.transpose().map_err(|error: KeyError| ClientError::Tls(error.to_string()))?;
+        Ok(Self(Arc::new(client_config(verification, identity))))
     }
 
     pub(crate) fn config(&self) -> Arc<ClientConfig> {

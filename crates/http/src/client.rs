@@ -4,9 +4,11 @@ use std::fmt;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use milepost_keys::{Verification, certified_key};
 use milepost_login::pem::{self, PemError};
 use rustls::crypto::ring::default_provider;
 use rustls::pki_types::CertificateDer;
+use rustls::sign::CertifiedKey;
 use rustls::{ClientConfig, RootCertStore};
 use ureq::tls::{Certificate, ClientCert, PrivateKey, RootCerts, TlsConfig};
 use ureq::{Agent, AsSendBody, Error, http};
@@ -152,6 +154,10 @@ fn run(
     agent.run(agent.configure_request(request?).proxy(proxy).build())
 }
 
+fn misfit(error: &dyn std::error::Error) -> PemError {
+    PemError::Certificate(format!("they do not fit the key: {error}"))
+}
+
 impl Tls {
     /// The same settings for a connection that is not HTTP.
     ///
@@ -160,16 +166,11 @@ impl Tls {
     pub fn client_config(&self) -> Result<ClientConfig, PemError> {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(self.trusted()?);
-        let builder = ClientConfig::builder_with_provider(Arc::new(default_provider()))
-            .with_safe_default_protocol_versions()
-            .expect("ring has ciphers for the default versions")
-            .with_root_certificates(roots);
-        match &self.identity {
-            Some(Identity { certificates, key }) => builder
-                .with_client_auth_cert(pem::certificates(certificates)?, pem::private_key(key)?)
-                .map_err(|error| PemError::Certificate(format!("they do not fit the key: {error}"))),
-            None => Ok(builder.with_no_client_auth()),
-        }
+        let identity = self.identity.as_ref().map(|Identity { certificates, key }| {
+            certified_key(pem::certificates(certificates)?, &pem::private_key(key)?)
+                .map_err(|error| misfit(&error))
+        });
+        Ok(milepost_keys::client_config(Verification::Full(roots), identity.transpose()?))
     }
 
     fn trusted(&self) -> Result<Vec<CertificateDer<'static>>, PemError> {
@@ -185,8 +186,13 @@ impl Tls {
         };
         let mut identity = None;
         if let Some(Identity { certificates, key }) = &self.identity {
-            // ureq would panic if they did not belong together.
-            self.client_config()?;
+            // ureq would panic if they did not belong together, or if rustls could not read the certificate.
+            CertifiedKey::from_der(
+                pem::certificates(certificates)?,
+                pem::private_key(key)?,
+                &default_provider(),
+            )
+            .map_err(|error| misfit(&error))?;
             let key = PrivateKey::from_pem(key).map_err(|error| PemError::Key(error.to_string()))?;
             identity = Some(ClientCert::new_with_certs(&owned(pem::certificates(certificates)?), key));
         }

@@ -16,7 +16,7 @@ pub enum PemError {
     #[error("cannot read the certificates: {0}")]
     Certificate(String),
     /// The private key cannot be read.
-    #[error("cannot read the private key (encrypted keys are not supported): {0}")]
+    #[error("cannot read the private key: {0}")]
     Key(String),
 }
 
@@ -42,27 +42,56 @@ pub fn certificates(text: &[u8]) -> Result<Vec<CertificateDer<'static>>, PemErro
 /// # Errors
 /// [`PemError`].
 pub fn private_key(text: &[u8]) -> Result<PrivateKeyDer<'static>, PemError> {
-    PrivateKeyDer::from_pem_slice(&blocks(text)?).map_err(|error| PemError::Key(error.to_string()))
+    PrivateKeyDer::from_pem_slice(&blocks(text)?).map_err(|error| {
+        let is_encrypted = sections(text).is_ok_and(|all| all.iter().any(Section::is_encrypted));
+        let why =
+            if is_encrypted { "it is encrypted; decrypt it with `openssl pkey`" } else { &error.to_string() };
+        PemError::Key(why.to_owned())
+    })
 }
 
-/// Returns the PEM blocks of a text, with normal line ends. Text between them is ignored.
-fn blocks(text: &[u8]) -> Result<Vec<u8>, PemError> {
-    // Some users write a line end as a backslash and an n.
-    let text = String::from_utf8_lossy(text).replace("\\n", "\n");
-    let (mut blocks, mut rest) = (String::new(), text.as_str());
+/// One block of PEM.
+pub struct Section {
+    /// What the block contains, such as `CERTIFICATE`.
+    pub label: String,
+    /// The text between the first and the last line.
+    pub body: String,
+}
+
+impl Section {
+    /// Whether it is an encrypted key, of PKCS8 or in OpenSSL's older form.
+    #[must_use]
+    pub fn is_encrypted(&self) -> bool {
+        self.label.starts_with("ENCRYPTED") || self.body.contains("DEK-Info:")
+    }
+}
+
+/// The blocks of a text. Text between them is ignored.
+///
+/// # Errors
+/// [`PemError::Unfinished`].
+pub fn sections(text: &[u8]) -> Result<Vec<Section>, PemError> {
+    // Some users write a line end as a backslash and an n. The zeros are those of UTF-16, which PowerShell writes.
+    let text = String::from_utf8_lossy(text).replace('\0', "").replace("\\n", "\n");
+    let (mut sections, mut rest) = (Vec::new(), text.as_str());
     while let Some((_, block)) = rest.split_once(BEGIN) {
         let parts = block.split_once(DASHES).and_then(|(label, after)| {
             let (body, after) = after.split_once(END)?;
             Some((label, body, after.split_once(DASHES)?.1))
         });
-        let Some((label, body, after)) = parts else {
-            return Err(PemError::Unfinished);
-        };
-        // Lines with a colon are headers of encrypted keys and must stay lines.
-        let body =
-            if body.contains(':') { body.trim().to_owned() } else { body.split_whitespace().collect() };
-        blocks += &format!("{BEGIN}{label}{DASHES}\n{body}\n{END}{label}{DASHES}\n");
+        let (label, body, after) = parts.ok_or(PemError::Unfinished)?;
+        sections.push(Section { label: label.to_owned(), body: body.to_owned() });
         rest = after;
+    }
+    Ok(sections)
+}
+
+/// The blocks that are not encrypted, with normal line ends.
+fn blocks(text: &[u8]) -> Result<Vec<u8>, PemError> {
+    let mut blocks = String::new();
+    for Section { label, body } in sections(text)?.into_iter().filter(|section| !section.is_encrypted()) {
+        let body: String = body.split_whitespace().collect();
+        blocks += &format!("{BEGIN}{label}{DASHES}\n{body}\n{END}{label}{DASHES}\n");
     }
     Ok(blocks.into_bytes())
 }

@@ -33,14 +33,18 @@ pub(super) const KEYS_URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
 pub(super) const USER_CLAIM: &str = "sasl.oauthbearer.sub.claim.name";
 const CALLBACK_HANDLER: &str = "sasl.server.callback.handler.class";
 pub(super) const MAX_RECEIVE_SIZE: &str = "sasl.server.max.receive.size";
+pub(super) const CIPHER_SUITES: &str = "ssl.cipher.suites";
 pub(super) const CLIENT_AUTH: &str = "ssl.client.auth";
 pub(super) const TLS_VERSIONS: &str = "ssl.enabled.protocols";
+pub(super) const KEY_PASSWORD: &str = "ssl.key.password";
 pub(super) const CERTIFICATE_CHAIN: &str = "ssl.keystore.certificate.chain";
 pub(super) const KEY: &str = "ssl.keystore.key";
 pub(super) const KEYSTORE: &str = "ssl.keystore.location";
+pub(super) const KEYSTORE_PASSWORD: &str = "ssl.keystore.password";
 pub(super) const PRINCIPAL_RULES: &str = "ssl.principal.mapping.rules";
 pub(super) const TRUSTED_CERTIFICATES: &str = "ssl.truststore.certificates";
 pub(super) const TRUSTSTORE: &str = "ssl.truststore.location";
+pub(super) const TRUSTSTORE_PASSWORD: &str = "ssl.truststore.password";
 
 /// All of them, sorted by name.
 pub const LISTENER_SETTINGS: &[Setting] = &[
@@ -143,6 +147,12 @@ pub const LISTENER_SETTINGS: &[Setting] = &[
         "Maximum size of a request before the login.",
     ),
     setting(
+        CIPHER_SUITES,
+        Kind::Text,
+        "",
+        "Cipher suites that clients can use, by their names in Java. Without it, all that the server has. Those that it lacks are ignored.",
+    ),
+    setting(
         CLIENT_AUTH,
         Kind::OneOf(&["none", "requested", "required"]),
         "none",
@@ -155,6 +165,12 @@ pub const LISTENER_SETTINGS: &[Setting] = &[
         "Versions of TLS that clients can use.",
     ),
     setting(
+        KEY_PASSWORD,
+        Kind::Password,
+        "",
+        "Password of an encrypted private key. Without it, the password of the key store counts.",
+    ),
+    setting(
         CERTIFICATE_CHAIN,
         Kind::Password,
         "",
@@ -164,14 +180,20 @@ pub const LISTENER_SETTINGS: &[Setting] = &[
         KEY,
         Kind::Password,
         "",
-        "Private key of the server: PEM text or, unlike in Kafka, the path of a PEM file. Encrypted keys are not supported.",
+        "Private key of the server: PEM text or, unlike in Kafka, the path of a PEM file.",
     ),
-    setting(KEYSTORE, Kind::Text, "", "Path of a PEM file with both the private key and the certificates."),
+    setting(
+        KEYSTORE,
+        Kind::Text,
+        "",
+        "Path of a JKS, PKCS12 or PEM file with both the private key and the certificates.",
+    ),
+    setting(KEYSTORE_PASSWORD, Kind::Password, "", "Password of a JKS or PKCS12 key store."),
     setting(
         "ssl.keystore.type",
-        Kind::OneOf(&["PEM"]),
+        Kind::Text,
         "PEM",
-        "Only PEM is supported. `openssl pkcs12 -nodes -in server.p12 -out server.pem` converts a PKCS12 key store.",
+        "JKS, PKCS12 or PEM. The server tells the format by the content of the file.",
     ),
     setting(
         PRINCIPAL_RULES,
@@ -189,9 +211,15 @@ pub const LISTENER_SETTINGS: &[Setting] = &[
         TRUSTSTORE,
         Kind::Text,
         "",
-        "Path of a PEM file with the certificates of the authorities that sign client certificates.",
+        "Path of a JKS, PKCS12 or PEM file, or of a folder, with the certificates of the authorities that sign client certificates.",
     ),
-    setting("ssl.truststore.type", Kind::OneOf(&["PEM"]), "PEM", "Only PEM is supported."),
+    setting(TRUSTSTORE_PASSWORD, Kind::Password, "", "Password of a JKS or PKCS12 trust store."),
+    setting(
+        "ssl.truststore.type",
+        Kind::Text,
+        "PEM",
+        "JKS, PKCS12 or PEM. The server tells the format by the content of the file.",
+    ),
 ];
 
 /// A setting of the table, by name.

@@ -469,7 +469,7 @@ mod tests {
             ["ignoring variables that name no setting: KAFKA_CLUSTERS_0_NAME, KAFKA_HEAP_OPTS"]
         );
         assert!(load(&[("KAFKA_NUM_PARTITIONS", "many")]).is_err());
-        assert!(load(&[("KAFKA_SSL_KEYSTORE_PASSWORD", "secret")]).is_err());
+        assert!(load(&[("KAFKA_SSL_ENGINE_FACTORY_CLASS", "a.B")]).is_err());
         assert_eq!(kafka_name("LISTENER_NAME_A___B__C_SSL"), "listener.name.a-b_c.ssl");
     }
 

@@ -9,7 +9,7 @@ use milepost_model::Secret;
 pub enum Pem {
     /// In the setting.
     Text(Secret),
-    /// In a file. The server reads it again when it has changed.
+    /// In a file, which may also be a JKS or PKCS12 store. The server reads it again when it has changed.
     File(PathBuf),
 }
 

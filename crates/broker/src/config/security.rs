@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use milepost_login::{LifetimeMs, Mechanism, Offer, Passwords, Policy, PrincipalRules};
+use milepost_model::Secret;
 
 use super::error::ConfigError;
 use super::listener_settings::{
-    CERTIFICATE_CHAIN, CLIENT_AUTH, FAILURE_DELAY_MS, KEY, KEYSTORE, MAX_REAUTH_MS, MAX_RECEIVE_SIZE,
-    MECHANISMS, PRINCIPAL_RULES, TLS_VERSIONS, TRUSTED_CERTIFICATES, TRUSTSTORE, listener_setting,
+    CERTIFICATE_CHAIN, CIPHER_SUITES, CLIENT_AUTH, FAILURE_DELAY_MS, KEY, KEY_PASSWORD, KEYSTORE,
+    KEYSTORE_PASSWORD, MAX_REAUTH_MS, MAX_RECEIVE_SIZE, MECHANISMS, PRINCIPAL_RULES, TLS_VERSIONS,
+    TRUSTED_CERTIFICATES, TRUSTSTORE, TRUSTSTORE_PASSWORD, listener_setting,
 };
 use super::listener_values::{Settings, number, words};
 use super::pem::Pem;
@@ -63,6 +65,14 @@ pub struct TlsSettings {
     pub key: Pem,
     /// The server's certificate, then those that signed it.
     pub certificates: Pem,
+    /// Decrypts the key. Like the other passwords, it is empty if it is not set.
+    pub key_password: Secret,
+    /// Opens the store with the key.
+    pub keystore_password: Secret,
+    /// Opens the store with the authorities.
+    pub truststore_password: Secret,
+    /// The cipher suites that clients can use, by their names in Java. If it is empty, they can use all.
+    pub cipher_suites: Vec<String>,
     /// Whether clients show a certificate.
     pub client_auth: ClientAuth,
     /// The versions that clients can use.
@@ -141,7 +151,7 @@ impl Settings<'_> {
         let (key, certificates) = match (self.text(KEYSTORE), self.text(KEY), self.text(CERTIFICATE_CHAIN)) {
             ("", "", "") => {
                 let why = format!(
-                    "it needs a key and a certificate: set {KEYSTORE} to a PEM file with both, or {KEY} and \
+                    "it needs a key and a certificate: set {KEYSTORE} to a JKS, PKCS12 or PEM file with both, or {KEY} and \
                      {CERTIFICATE_CHAIN} to one file each"
                 );
                 return Err(self.error(KEYSTORE, "", why));
@@ -181,6 +191,10 @@ impl Settings<'_> {
         Ok(TlsSettings {
             key,
             certificates,
+            key_password: Secret::new(self.text(KEY_PASSWORD)),
+            keystore_password: Secret::new(self.text(KEYSTORE_PASSWORD)),
+            truststore_password: Secret::new(self.text(TRUSTSTORE_PASSWORD)),
+            cipher_suites: words(self.text(CIPHER_SUITES)).map(str::to_owned).collect(),
             client_auth,
             versions: [("TLSv1.2", TlsVersion::V1_2), ("TLSv1.3", TlsVersion::V1_3)]
                 .into_iter()

@@ -4,6 +4,7 @@
 use std::path::PathBuf;
 
 use milepost_login::{Audience, Mechanism, TokenRules};
+use milepost_model::Secret;
 
 use super::error::ConfigError;
 use super::listener_settings::{
@@ -31,6 +32,8 @@ pub struct TokenSettings {
     pub keys: KeySource,
     /// The authorities that may sign the certificate of the address. `None`: those of the system.
     pub authorities: Option<Pem>,
+    /// Opens the store with these authorities. It is empty if it is not set.
+    pub truststore_password: Secret,
     /// How often the keys are fetched from an address.
     pub refresh_ms: u64,
     /// The time after the first failure to fetch them. It doubles with each further one.
@@ -68,6 +71,7 @@ impl Settings<'_> {
             rules,
             keys,
             authorities: authorities.map(Pem::new),
+            truststore_password: Secret::new(option("ssl.truststore.password").unwrap_or_default()),
             refresh_ms: number(text(KEYS_REFRESH_MS)),
             retry_ms: number(text(KEYS_RETRY_MS)),
             retry_max_ms: number(text(KEYS_RETRY_MAX_MS)),

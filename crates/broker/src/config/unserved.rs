@@ -88,17 +88,13 @@ pub const UNSERVED_SETTINGS: &[UnservedSetting] = &[
     without_effect("socket.listen.backlog.size", SYSTEM_DECIDES),
     without_effect("socket.receive.buffer.bytes", SYSTEM_DECIDES),
     without_effect("socket.send.buffer.bytes", SYSTEM_DECIDES),
-    refused("ssl.cipher.suites", "the server has only suites with forward secrecy, and uses all of them"),
     without_effect("ssl.endpoint.identification.algorithm", BETWEEN_BROKERS),
     refused("ssl.engine.factory.class", "the server does not load Java classes"),
-    refused("ssl.key.password", "encrypted keys are not supported; decrypt the key with `openssl pkey`"),
     without_effect("ssl.keymanager.algorithm", "it applies to Java"),
-    refused("ssl.keystore.password", "PEM files have no password; only PEM is supported"),
     without_effect("ssl.protocol", "it applies to Java; ssl.enabled.protocols sets the versions"),
     without_effect("ssl.provider", "it applies to Java"),
     without_effect("ssl.secure.random.implementation", "it applies to Java"),
     without_effect("ssl.trustmanager.algorithm", "it applies to Java"),
-    refused("ssl.truststore.password", "PEM files have no password; only PEM is supported"),
 ];
 
 /// The entry for a name.

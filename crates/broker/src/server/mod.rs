@@ -384,12 +384,12 @@ impl Bound {
                 tokio::task::spawn_local(forward::receive(
                     Rc::clone(&shared),
                     Rc::clone(&cluster),
-                    entrances,
+                    entrances.clone(),
                 ));
                 tokio::task::spawn_local(hand_over::run(Rc::clone(&shared), cluster));
             }
             if let Some(monitored) = self.monitored {
-                tokio::task::spawn_local(monitoring::answer(Rc::clone(&shared), monitored));
+                tokio::task::spawn_local(monitoring::answer(Rc::clone(&shared), monitored, entrances));
             }
             if let Some(signals) = self.signals {
                 tokio::task::spawn_local(stop_on_signal(Rc::clone(&shared), signals));

@@ -16,6 +16,7 @@ use std::time::{Duration, Instant, SystemTime};
 use milepost_metrics::{Health, LastPage, Source, render};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
+use super::listen::Entrance;
 use super::{PanicGuard, Shared};
 use crate::metrics;
 use crate::node::Metrics;
@@ -34,6 +35,8 @@ const DEAD_AFTER_MS: u64 = 60_000;
 enum Question {
     Ready(SyncSender<Result<(), String>>),
     Metrics(SyncSender<Metrics>),
+    /// The seconds that the certificate of each listener has left.
+    Certificates(SyncSender<Vec<(String, i64)>>),
 }
 
 /// The side of the port's threads.
@@ -73,7 +76,7 @@ pub(super) fn open(listener: TcpListener) -> io::Result<Monitored> {
 }
 
 /// Answers the questions of the port, as long as the server runs.
-pub(super) async fn answer(shared: Rc<Shared>, monitored: Monitored) {
+pub(super) async fn answer(shared: Rc<Shared>, monitored: Monitored, entrances: Vec<Rc<Entrance>>) {
     let _guard = PanicGuard(Rc::clone(&shared));
     let Monitored { monitor, mut questions, .. } = monitored;
     let mut beats = tokio::time::interval(BEAT);
@@ -83,6 +86,10 @@ pub(super) async fn answer(shared: Rc<Shared>, monitored: Monitored) {
             Some(question) = questions.recv() => match question {
                 Question::Ready(answer) => {
                     let _gave_up = answer.try_send(shared.node.borrow().check_ready());
+                }
+                Question::Certificates(answer) => {
+                    let remaining = |one: &Rc<Entrance>| Some((one.name.clone(), one.tls.as_ref()?.remaining_seconds()));
+                    let _gave_up = answer.try_send(entrances.iter().filter_map(remaining).collect());
                 }
                 Question::Metrics(answer) => {
                     shared.metrics_wanted.0.replace(Some(answer));
@@ -139,12 +146,19 @@ impl Monitor {
 impl Source for Monitor {
     fn metrics(&self) -> Result<Arc<str>, String> {
         self.last_page.get(|| {
-            let metrics = match self.last_beat_ms() {
-                Some(_) => Some(self.ask(Question::Metrics, METRICS_TIME)?),
-                None => None,
+            let (metrics, certificates) = match self.last_beat_ms() {
+                Some(_) => (
+                    Some(self.ask(Question::Metrics, METRICS_TIME)?),
+                    self.ask(Question::Certificates, METRICS_TIME)?,
+                ),
+                None => (None, Vec::new()),
             };
             let started_at = self.started_at;
-            Ok(render(move |page| metrics::write(page, metrics.as_ref(), started_at)).into())
+            let page = render(move |page| {
+                metrics::write(page, metrics.as_ref(), started_at)?;
+                metrics::write_certificates(page, &certificates)
+            });
+            Ok(page.into())
         })
     }
 

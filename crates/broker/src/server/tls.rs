@@ -7,14 +7,19 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
-use milepost_login::{certificate_public_key, certificate_subject, pem};
-use rustls::crypto::{CryptoProvider, ring};
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use milepost_keys::{ClientVerifier, Expiry, KeyError, Passwords};
+use milepost_login::certificate_subject;
+use milepost_model::Secret;
+use rustls::crypto::ring;
+use rustls::pki_types::CertificateDer;
+use rustls::server::NoServerSessionStorage;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::{RootCertStore, ServerConfig, ServerConnection, version};
+use rustls::{
+    ConfigBuilder, RootCertStore, ServerConfig, ServerConnection, SupportedCipherSuite, WantsVerifier,
+    version,
+};
 
 use crate::access::Principal;
 use crate::config::{ClientAuth, Pem, TlsSettings, TlsVersion};
@@ -29,6 +34,7 @@ type Stamp = Option<(u64, u64, i64, i64)>;
 pub(super) struct Tls {
     settings: Arc<TlsSettings>,
     config: RefCell<Arc<ServerConfig>>,
+    expiry: Cell<Expiry>,
     stamps: Cell<[Stamp; 3]>,
 }
 
@@ -39,12 +45,18 @@ impl Tls {
     /// What is wrong with them, for people.
     pub(super) fn new(settings: &TlsSettings) -> Result<Self, String> {
         let stamps = stamps(settings);
-        let config = configure(settings)?;
+        let (config, expiry) = configure(settings)?;
         Ok(Self {
             settings: Arc::new(settings.clone()),
             config: RefCell::new(Arc::new(config)),
+            expiry: Cell::new(expiry),
             stamps: Cell::new(stamps),
         })
+    }
+
+    /// The time until the server's certificate expires. It is negative afterwards.
+    pub(super) fn remaining_seconds(&self) -> i64 {
+        self.expiry.get().remaining_seconds(SystemTime::now())
     }
 
     /// The server's side of a new connection.
@@ -70,7 +82,14 @@ impl Tls {
 
     /// Takes renewed files for new connections, again and again. If they cannot be used, the old ones stay.
     pub(super) async fn follow_files(self: Rc<Self>, listener: String) {
+        let mut reported = None;
         loop {
+            let expiry = self.expiry.get();
+            if self.remaining_seconds() < 0 && reported.replace(expiry) != Some(expiry) {
+                tracing::warn!(
+                    "the certificate of the listener {listener} expired at {expiry}, and clients refuse it; replace it"
+                );
+            }
             tokio::time::sleep(CHECK_INTERVAL).await;
             let (settings, known) = (Arc::clone(&self.settings), self.stamps.get());
             match tokio::task::spawn_blocking(move || renewed(&settings, known)).await {
@@ -86,7 +105,15 @@ impl Tls {
         let Some((stamps, config)) = renewed else { return };
         self.stamps.set(stamps);
         match config {
-            Ok(config) => {
+            Ok((_, expiry))
+                if expiry.remaining_seconds(SystemTime::now()) < 0 && self.remaining_seconds() >= 0 =>
+            {
+                tracing::error!(
+                    "the listener {listener} keeps its old certificates: the new one expired at {expiry}"
+                );
+            }
+            Ok((config, expiry)) => {
+                self.expiry.set(expiry);
                 self.config.replace(Arc::new(config));
                 tracing::info!("the listener {listener} uses renewed certificates for new connections");
             }
@@ -96,7 +123,7 @@ impl Tls {
 }
 
 /// Files that have changed, and the configuration with them.
-type Renewed = ([Stamp; 3], Result<ServerConfig, String>);
+type Renewed = ([Stamp; 3], Result<(ServerConfig, Expiry), String>);
 
 /// The configuration with the present files, if one of them has changed.
 fn renewed(settings: &TlsSettings, known: [Stamp; 3]) -> Option<Renewed> {
@@ -120,83 +147,100 @@ fn stamps(settings: &TlsSettings) -> [Stamp; 3] {
     })
 }
 
-/// Follows links, which Kubernetes replaces instead of the files.
+/// Follows links, which Kubernetes replaces instead of the files. Of a folder and its files, the one that changed last counts.
 fn stamp(path: &Path) -> Stamp {
-    let file = std::fs::metadata(path).ok()?;
+    let within = std::fs::read_dir(path).into_iter().flatten().flatten().map(|entry| entry.path());
+    let files = within.chain([path.to_owned()]).filter_map(|path| std::fs::metadata(path).ok());
+    let file = files.max_by_key(|file| (file.mtime(), file.mtime_nsec()))?;
     Some((file.ino(), file.size(), file.mtime(), file.mtime_nsec()))
 }
 
-fn configure(settings: &TlsSettings) -> Result<ServerConfig, String> {
-    let provider = Arc::new(ring::default_provider());
-    let versions: Vec<_> = settings
-        .versions
-        .iter()
-        .map(|version| match version {
-            TlsVersion::V1_2 => &version::TLS12,
-            TlsVersion::V1_3 => &version::TLS13,
-        })
-        .collect();
-    let certificates = read(&settings.certificates, pem::certificates)?;
-    let key = read(&settings.key, pem::private_key)?;
-    let identity = identity(&provider, certificates, key)?;
-    let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
-        .with_protocol_versions(&versions)
-        .map_err(|error| error.to_string())?;
+/// The configuration, and when its certificate expires.
+fn configure(settings: &TlsSettings) -> Result<(ServerConfig, Expiry), String> {
+    let builder = builder(settings)?;
+    let identity = identity(settings)?;
+    let expiry = identity.cert.first().and_then(|own| Expiry::of(own));
+    let expiry = expiry.ok_or("cannot read when the certificate expires; create it again")?;
+    let identity = Arc::new(SingleCertAndKey::from(identity));
     let Some(trusted) = trusted(settings) else {
         let mut config = builder.with_no_client_auth().with_cert_resolver(identity);
         // Clients that come back need no new signature. The server keeps nothing for them.
         config.ticketer = ring::Ticketer::new().map_err(|error| error.to_string())?;
-        return Ok(config);
+        return Ok((config, expiry));
     };
-    let mut authorities = RootCertStore::empty();
-    for certificate in read(trusted, pem::certificates)? {
-        authorities.add(certificate).map_err(|error| format!("cannot use a trusted certificate: {error}"))?;
+    let mut roots = RootCertStore::empty();
+    for certificate in authorities(trusted, &settings.truststore_password)? {
+        roots.add(certificate).map_err(|error| format!("cannot use a trusted certificate: {error}"))?;
     }
-    let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(authorities), provider);
     let verifier = match &settings.client_auth {
-        ClientAuth::Requested(_) => verifier.allow_unauthenticated(),
-        ClientAuth::None | ClientAuth::Required(_) => verifier,
+        ClientAuth::Requested(_) => ClientVerifier::requested(roots),
+        ClientAuth::None | ClientAuth::Required(_) => ClientVerifier::required(roots),
     };
-    let verifier = verifier.build().map_err(|error| error.to_string())?;
+    let verifier = Arc::new(verifier.map_err(|error| error.to_string())?);
     let mut config = builder.with_client_cert_verifier(verifier).with_cert_resolver(identity);
     // Every connection shows its certificate again, so one that has expired or is no longer trusted ends there.
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
-    Ok(config)
+    Ok((config, expiry))
 }
 
-/// The certificate with its key. The server does not judge its own certificate, because clients accept more than rustls does.
-fn identity(
-    provider: &CryptoProvider,
-    certificates: Vec<CertificateDer<'static>>,
-    key: PrivateKeyDer<'static>,
-) -> Result<Arc<SingleCertAndKey>, String> {
-    let key = provider
-        .key_provider
-        .load_private_key(key)
-        .map_err(|error| format!("cannot use the private key: {error}"))?;
-    let certified = certificates.first().and_then(|certificate| certificate_public_key(certificate));
-    if key.public_key().is_some_and(|own| certified != Some(own.as_ref())) {
-        return Err("the private key does not belong to the first certificate".to_owned());
+/// Chooses the versions and the cipher suites.
+fn builder(settings: &TlsSettings) -> Result<ConfigBuilder<ServerConfig, WantsVerifier>, String> {
+    let name = |suite: &SupportedCipherSuite| format!("{:?}", suite.suite()).replace("TLS13_", "TLS_");
+    let mut provider = ring::default_provider();
+    let wanted = &settings.cipher_suites;
+    provider.cipher_suites.retain(|suite| wanted.is_empty() || wanted.contains(&name(suite)));
+    let versions = settings.versions.iter().map(|version| match version {
+        TlsVersion::V1_2 => &version::TLS12,
+        TlsVersion::V1_3 => &version::TLS13,
+    });
+    let versions: Vec<_> = versions
+        .filter(|version| provider.cipher_suites.iter().any(|suite| suite.version() == *version))
+        .collect();
+    if versions.is_empty() && !wanted.is_empty() {
+        let known: Vec<String> = ring::DEFAULT_CIPHER_SUITES.iter().map(name).collect();
+        return Err(format!(
+            "ssl.cipher.suites={} has no suite of the server for ssl.enabled.protocols; choose from {}",
+            wanted.join(","),
+            known.join(", ")
+        ));
     }
-    Ok(Arc::new(SingleCertAndKey::from(CertifiedKey::new(certificates, key))))
+    ServerConfig::builder_with_provider(Arc::new(provider))
+        .with_protocol_versions(&versions)
+        .map_err(|error| error.to_string())
 }
 
-fn read<T>(pem: &Pem, parse: fn(&[u8]) -> Result<T, pem::PemError>) -> Result<T, String> {
+fn identity(settings: &TlsSettings) -> Result<CertifiedKey, String> {
+    let store = String::from_utf8_lossy(settings.keystore_password.expose());
+    let key = String::from_utf8_lossy(settings.key_password.expose());
+    let chain = read(&settings.certificates, |bytes| milepost_keys::chain(bytes, &store))?;
+    let passwords = Passwords { store: &store, key: &key };
+    let key = read(&settings.key, |bytes| milepost_keys::private_key(bytes, passwords))?;
+    milepost_keys::certified_key(chain, &key).map_err(|error| error.to_string())
+}
+
+/// The trusted certificates in a setting, a file or a folder.
+pub(super) fn authorities(trusted: &Pem, password: &Secret) -> Result<Vec<CertificateDer<'static>>, String> {
+    let password = String::from_utf8_lossy(password.expose());
+    match trusted {
+        Pem::Text(text) => milepost_keys::authorities(text.expose(), "").map_err(|error| error.to_string()),
+        Pem::File(path) => milepost_keys::authorities_at(path, &password, "ssl.truststore.password", file),
+    }
+}
+
+fn read<T>(pem: &Pem, parse: impl Fn(&[u8]) -> Result<T, KeyError>) -> Result<T, String> {
+    let parse = |bytes: &[u8]| parse(bytes).map_err(|error| error.with_setting("ssl.keystore.password"));
     match pem {
-        Pem::Text(text) => parse(text.expose()).map_err(|error| error.to_string()),
+        Pem::Text(text) => parse(text.expose()),
         Pem::File(path) => {
-            let text = crate::input::read(path, crate::input::FILE_BYTES_MAX)
-                .map_err(|error| format!("cannot read {}: {error}", path.display()))?;
-            if !pem::is_pem(&text) {
-                return Err(format!(
-                    "{} is not a PEM file; to convert a PKCS12 key store: openssl pkcs12 -nodes -in STORE -out NEW.pem",
-                    path.display()
-                ));
-            }
-            parse(&text).map_err(|error| format!("{}: {error}", path.display()))
+            let bytes = file(path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+            parse(&bytes).map_err(|why| format!("{}: {why}", path.display()))
         }
     }
+}
+
+fn file(path: &Path) -> std::io::Result<Vec<u8>> {
+    crate::input::read(path, crate::input::FILE_BYTES_MAX)
 }
 
 #[cfg(test)]

@@ -20,7 +20,7 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 use super::{PanicGuard, Shared};
-use crate::config::{KeySource, Pem, TokenSettings};
+use crate::config::{KeySource, TokenSettings};
 use crate::node::TokenCheck;
 
 /// How often the server reads a file with keys.
@@ -136,8 +136,10 @@ fn load(settings: &TokenSettings) -> Result<KeySet, String> {
         KeySource::Address(url) => {
             let authorities = match &settings.authorities {
                 None => Authorities::System,
-                Some(Pem::Text(text)) => Authorities::Pem(text.expose().to_vec()),
-                Some(Pem::File(path)) => Authorities::Pem(read(path)?),
+                Some(trusted) => {
+                    let found = super::tls::authorities(trusted, &settings.truststore_password)?;
+                    Authorities::Pem(milepost_keys::certificates_as_pem(&found))
+                }
             };
             let request = Request { url, method: Method::Get, headers: &[("accept", "application/json")] };
             milepost_http::send(request, &authorities, ANSWER_TIME).map_err(|error| error.to_string())?

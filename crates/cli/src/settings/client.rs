@@ -1,18 +1,26 @@
 //! Interprets the settings of Java's clients and of librdkafka: brokers, TLS and SASL.
 
+use std::io;
 use std::path::{Path, PathBuf};
 
-use milepost_client::{NameCheck, Roots, Security, Tls, TlsOptions, is_pem};
+use milepost_client::{NameCheck, Roots, Security, Tls, TlsOptions};
+use milepost_keys::{KeyError, Passwords};
 use milepost_settings::Providers;
 
 use super::login::{TOKEN_COMMAND, login};
 use super::profile::CLIENT_CONFIG;
 use super::{Properties, properties};
 use crate::failure::Failure;
-use crate::quote;
 
 /// The names of the setting with the brokers; the first one counts.
 const BROKERS: [&str; 2] = ["bootstrap.servers", "metadata.broker.list"];
+
+const KEYSTORE: &str = "ssl.keystore.location";
+const KEYSTORE_PASSWORD: &str = "ssl.keystore.password";
+pub(super) const TRUSTSTORE: &str = "ssl.truststore.location";
+const TRUSTSTORE_PASSWORD: &str = "ssl.truststore.password";
+/// In place of a path, librdkafka takes this word for the authorities of the system.
+const PROBE: &str = "probe";
 
 /// The settings of a connection.
 #[derive(Debug, Default)]
@@ -114,27 +122,10 @@ fn tls(settings: &Properties) -> Result<Tls, String> {
                 .to_owned(),
         );
     }
-    if settings.get("ssl.key.password").is_some_and(|password| !password.is_empty()) {
-        return Err(
-            "an encrypted private key is not supported (ssl.key.password); decrypt it into a file that only you can read"
-                .to_owned(),
-        );
-    }
-    let roots = match pem(settings, &["ssl.ca.pem", "ssl.truststore.certificates"], "ssl.ca.location")? {
-        Some(pem) => Roots::Pem(pem),
-        None => store(settings, "truststore")?.map_or(Roots::System, Roots::Pem),
-    };
-    let certificates = pem(
-        settings,
-        &["ssl.certificate.pem", "ssl.keystore.certificate.chain"],
-        "ssl.certificate.location",
-    )?;
-    let key = pem(settings, &["ssl.key.pem", "ssl.keystore.key"], "ssl.key.location")?;
-    let identity = match (certificates, key) {
-        (Some(certificates), Some(key)) => Some((certificates, key)),
-        (None, None) => store(settings, "keystore")?.map(|both| (both.clone(), both)),
-        _ => return Err("the client's certificate or its private key is not set; set both".to_owned()),
-    };
+    let inline = ["ssl.ca.pem", "ssl.truststore.certificates"];
+    let trusted = authorities(settings, &inline, &["ssl.ca.location", TRUSTSTORE])?;
+    let roots = trusted.map_or(Roots::System, Roots::Pem);
+    let identity = identity(settings)?;
     let name_check = match settings.get("ssl.endpoint.identification.algorithm").map(String::as_str) {
         None | Some("https" | "HTTPS") => NameCheck::Required,
         Some("" | "none") => NameCheck::Skipped,
@@ -147,34 +138,81 @@ fn tls(settings: &Properties) -> Result<Tls, String> {
     Tls::new(&TlsOptions { roots, identity, name_check }).map_err(|error| error.to_string())
 }
 
-/// PEM in the settings, or in a file that they name.
-pub(super) fn pem(settings: &Properties, inline: &[&str], location: &str) -> Result<Option<Vec<u8>>, String> {
+/// The trusted certificates as PEM: from the first setting that has their text, or that names their file or folder. `None` stands for
+/// those of the system.
+pub(super) fn authorities(
+    settings: &Properties,
+    inline: &[&str],
+    locations: &[&str],
+) -> Result<Option<Vec<u8>>, String> {
     if let Some(text) = inline.iter().find_map(|name| settings.get(*name)) {
         return Ok(Some(text.clone().into_bytes()));
     }
-    settings.get(location).map(|path| file(path)).transpose()
-}
-
-/// A key store or trust store of Java, if it is a PEM file, whatever type the settings specify.
-fn store(settings: &Properties, which: &str) -> Result<Option<Vec<u8>>, String> {
-    let Some(path) = settings.get(&format!("ssl.{which}.location")) else { return Ok(None) };
-    let bytes = file(path)?;
-    if is_pem(&bytes) {
-        return Ok(Some(bytes));
-    }
-    let quoted = quote::quoted(path);
-    let export = match which {
-        "truststore" => format!("keytool -list -rfc -keystore {quoted} > ca.pem"),
-        _ => format!("openssl pkcs12 -nodes -in {quoted} -out client.pem"),
+    let location = locations.iter().find_map(|name| settings.get(*name)).map(|location| path(location));
+    let Some(path) = location.filter(|path| path != Path::new(PROBE) || path.exists()) else {
+        return Ok(None);
     };
-    Err(format!("{path}: only PEM files are supported; export the store, then set the new file: {export}"))
+    let password = password(settings, TRUSTSTORE_PASSWORD);
+    let found = milepost_keys::authorities_at(&path, &password, TRUSTSTORE_PASSWORD, read)?;
+    Ok(Some(milepost_keys::certificates_as_pem(&found)))
 }
 
-pub(super) fn file(path: &str) -> Result<Vec<u8>, String> {
+/// The client's certificates and its key, as PEM without encryption.
+fn identity(settings: &Properties) -> Result<Option<(Vec<u8>, Vec<u8>)>, String> {
+    let inline = ["ssl.certificate.pem", "ssl.keystore.certificate.chain"];
+    let certificates = input(settings, &inline, "ssl.certificate.location")?;
+    let key = input(settings, &["ssl.key.pem", "ssl.keystore.key"], "ssl.key.location")?;
+    let (certificates, key) = match (certificates, key) {
+        (Some(certificates), Some(key)) => (certificates, key),
+        (None, None) => match input(settings, &[], KEYSTORE)? {
+            Some(both) => (both.clone(), both),
+            None => return Ok(None),
+        },
+        _ => return Err("the client's certificate or its private key is not set; set both".to_owned()),
+    };
+    let (store, of_key) = (password(settings, KEYSTORE_PASSWORD), password(settings, "ssl.key.password"));
+    let chain =
+        milepost_keys::chain(&certificates.bytes, &store).map_err(|error| certificates.refuse(&error))?;
+    let passwords = Passwords { store: &store, key: &of_key };
+    let key = milepost_keys::private_key(&key.bytes, passwords).map_err(|error| key.refuse(&error))?;
+    Ok(Some((milepost_keys::certificates_as_pem(&chain), milepost_keys::key_as_pem(&key))))
+}
+
+fn password(settings: &Properties, name: &str) -> String {
+    settings.get(name).map(|password| properties::utf8(password)).unwrap_or_default()
+}
+
+/// The content of a setting or a file.
+#[derive(Clone)]
+struct Input {
+    /// The name of the setting, or the path.
+    origin: String,
+    bytes: Vec<u8>,
+}
+
+impl Input {
+    fn refuse(&self, error: &KeyError) -> String {
+        format!("{}: {}", self.origin, error.with_setting(KEYSTORE_PASSWORD))
+    }
+}
+
+fn input(settings: &Properties, inline: &[&str], location: &str) -> Result<Option<Input>, String> {
+    if let Some((name, text)) = inline.iter().find_map(|name| settings.get_key_value(*name)) {
+        return Ok(Some(Input { origin: name.clone(), bytes: text.clone().into_bytes() }));
+    }
+    let Some(path) = settings.get(location).map(|location| path(location)) else { return Ok(None) };
+    let origin = path.display().to_string();
+    let bytes = read(&path).map_err(|error| format!("{origin}: {error}"))?;
+    Ok(Some(Input { origin, bytes }))
+}
+
+fn path(location: &str) -> PathBuf {
     // A properties file is read as Latin-1, but most editors save it as UTF-8.
-    let path = if Path::new(path).exists() { path.to_owned() } else { properties::utf8(path) };
-    milepost_broker::input::read(path.as_ref(), milepost_broker::input::FILE_BYTES_MAX)
-        .map_err(|error| format!("{path}: {error}"))
+    if Path::new(location).exists() { location.into() } else { properties::utf8(location).into() }
+}
+
+fn read(path: &Path) -> io::Result<Vec<u8>> {
+    milepost_broker::input::read(path, milepost_broker::input::FILE_BYTES_MAX)
 }
 
 #[cfg(test)]

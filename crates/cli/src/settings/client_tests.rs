@@ -55,8 +55,7 @@ fn unsupported_settings_are_refused_and_not_ignored() {
             &[("security.protocol", "SSL"), ("enable.ssl.certificate.verification", "false")],
             "set ssl.ca.location",
         ),
-        (&[("security.protocol", "SSL"), ("ssl.truststore.location", "Cargo.toml")], "keytool -list -rfc"),
-        (&[("security.protocol", "SSL"), ("ssl.key.password", "p")], "encrypted private key"),
+        (&[("security.protocol", "SSL"), ("ssl.truststore.location", "Cargo.toml")], "not PEM, DER, JKS"),
     ];
     for (pairs, words) in bad {
         let error = understand(&settings(pairs)).unwrap_err();
@@ -84,6 +83,46 @@ fn certificates_may_be_on_one_line_or_in_pem_key_stores() {
             assert!(understood.is_ok_and(|settings| settings.security.tls.is_some()), "{}", pair.0);
         }
     }
+}
+
+/// The TLS of these settings. A value that begins with a slash is a fixture.
+fn tls_of(pairs: &[(&str, &str)]) -> Result<Tls, String> {
+    let fixtures = concat!(env!("CARGO_MANIFEST_DIR"), "/../keys/tests/fixtures");
+    let placed =
+        |value: &str| if value.starts_with('/') { format!("{fixtures}{value}") } else { value.to_owned() };
+    tls(&pairs.iter().map(|(name, value)| ((*name).to_owned(), placed(value))).collect())
+}
+
+#[test]
+fn the_stores_and_keys_of_other_clients_are_read() {
+    let trust = [(TRUSTSTORE, "/keytool-trust.p12"), (TRUSTSTORE_PASSWORD, "store-secret")];
+    let certificate = ("ssl.certificate.location", "/version-1.pem");
+    let (store, key) = ((KEYSTORE_PASSWORD, "store-secret"), ("ssl.key.password", "key-secret"));
+    for identity in [
+        [(KEYSTORE, "/keytool.jks"), store, key],
+        [(KEYSTORE, "/keytool-ec.p12"), store, key],
+        [certificate, ("ssl.key.location", "/key-aes.pem"), key],
+        [certificate, ("ssl.key.location", "/key.pem"), key],
+    ] {
+        tls_of(&[trust.as_slice(), &identity].concat()).unwrap();
+    }
+    for (pairs, words) in [
+        ([trust[0], store], "check ssl.truststore.password"),
+        ([(KEYSTORE, "/openssl.p12"), ("ssl.ca.location", "/ca.pem")], "check ssl.keystore.password"),
+        ([(KEYSTORE, "/keytool.jks"), store], "check ssl.key.password"),
+    ] {
+        let error = tls_of(&pairs).unwrap_err();
+        assert!(error.contains(words) && !error.contains("-secret"), "{error}");
+    }
+}
+
+#[test]
+fn the_authorities_may_be_in_a_folder_or_those_of_the_system() {
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::write(folder.path().join("ca.crt"), CA).unwrap();
+    let of = |location| authorities(&settings(&[("ssl.ca.location", location)]), &[], &["ssl.ca.location"]);
+    assert!(of(folder.path().to_str().unwrap()).unwrap().is_some());
+    assert_eq!(of("probe"), Ok(None));
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use milepost_client::{Hash, Login, User};
 use milepost_http::Authorities;
 
-use super::client::{file, pem};
+use super::client::{TRUSTSTORE, authorities};
 use super::properties::utf8;
 use super::{Properties, jaas};
 use crate::credentials::{Endpoint, TokenOrigin, aws_login};
@@ -108,12 +108,11 @@ impl Settings<'_> {
         };
         let id = ["sasl.oauthbearer.client.credentials.client.id", "sasl.oauthbearer.client.id"];
         let secret = ["sasl.oauthbearer.client.credentials.client.secret", "sasl.oauthbearer.client.secret"];
-        let authorities = match pem(self.all, &["https.ca.pem"], "https.ca.location")? {
+        let authorities = match authorities(self.all, &["https.ca.pem"], &["https.ca.location"])? {
             Some(pem) => Authorities::Pem(pem),
-            None => match self.jaas.get("ssl.truststore.location") {
-                Some(path) => Authorities::Pem(file(path)?),
-                None => Authorities::System,
-            },
+            None => {
+                authorities(&self.jaas, &[], &[TRUSTSTORE])?.map_or(Authorities::System, Authorities::Pem)
+            }
         };
         Ok(Endpoint {
             url: url.to_owned(),

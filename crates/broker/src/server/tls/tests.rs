@@ -1,8 +1,7 @@
 use std::fs;
 use std::io::{Read, Write};
 
-use milepost_login::PrincipalRules;
-use milepost_model::Secret;
+use milepost_login::{PrincipalRules, pem};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, RootCertStore};
 use tempfile::TempDir;
@@ -30,6 +29,10 @@ fn settings() -> TlsSettings {
     TlsSettings {
         key: text(KEY),
         certificates: text(CERTIFICATE),
+        key_password: Secret::new(""),
+        keystore_password: Secret::new(""),
+        truststore_password: Secret::new(""),
+        cipher_suites: Vec::new(),
         client_auth: ClientAuth::None,
         versions: vec![TlsVersion::V1_2, TlsVersion::V1_3],
         principal_rules: PrincipalRules::default(),
@@ -52,8 +55,10 @@ fn connect(
     let config = match identity {
         None => builder.with_no_client_auth(),
         Some((certificate, key)) => {
-            let certificate = pem::certificates(certificate.as_bytes()).unwrap();
-            builder.with_client_auth_cert(certificate, pem::private_key(key.as_bytes()).unwrap()).unwrap()
+            let chain = pem::certificates(certificate.as_bytes()).unwrap();
+            let key =
+                milepost_keys::certified_key(chain, &pem::private_key(key.as_bytes()).unwrap()).unwrap();
+            builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(key)))
         }
     };
     let name = ServerName::try_from("localhost").unwrap();
@@ -154,7 +159,11 @@ fn certificates_that_cannot_be_used_are_refused_with_the_reason() {
     fs::write(&store, [0x30, 0x82]).unwrap();
     let missing = folder.path().join("missing.pem");
     for (settings, words) in [
-        (TlsSettings { key: Pem::File(store), ..settings() }, "openssl pkcs12 -nodes"),
+        (TlsSettings { key: Pem::File(store), ..settings() }, "not PEM, DER, JKS or PKCS12"),
+        (
+            TlsSettings { cipher_suites: vec!["TLS_RSA_WITH_NULL_MD5".into()], ..settings() },
+            "choose from TLS_AES",
+        ),
         (TlsSettings { certificates: Pem::File(missing), ..settings() }, "missing.pem"),
         (TlsSettings { key: text(CLIENT.1), ..settings() }, "does not belong to the first certificate"),
         (TlsSettings { key: text(CERTIFICATE), ..settings() }, "cannot read the private key"),
@@ -162,5 +171,59 @@ fn certificates_that_cannot_be_used_are_refused_with_the_reason() {
     ] {
         let Err(why) = Tls::new(&settings) else { panic!("{words}") };
         assert!(why.contains(words), "{why}");
+    }
+}
+
+fn key_file(name: &str) -> std::path::PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../keys/tests/fixtures").join(name)
+}
+
+#[test]
+fn a_client_certificate_of_version_1_is_accepted_with_a_trust_store_of_java() {
+    let client_auth = ClientAuth::Required(Pem::File(key_file("keytool-trust.p12")));
+    let truststore_password = Secret::new("store-secret");
+    let tls = Tls::new(&TlsSettings { client_auth, truststore_password, ..settings() }).unwrap();
+    let [valid, expired, key] =
+        ["version-1.pem", "expired.pem", "key.pem"].map(|name| fs::read_to_string(key_file(name)).unwrap());
+    let (_, server) = connect(&tls, Some((&valid, &key))).unwrap();
+    assert_eq!(tls.principal(&server).unwrap().to_string(), "User:CN=localhost");
+    assert!(connect(&tls, Some((&expired, &key))).is_err());
+    assert!(connect(&tls, Some((RENEWED, KEY))).is_err(), "version 1, of another authority");
+}
+
+#[test]
+fn an_expired_certificate_does_not_replace_a_valid_one() {
+    let folder = TempDir::new().unwrap();
+    let path = folder.path().join("tls.crt");
+    let place = |name| {
+        fs::copy(key_file(name), folder.path().join("new")).unwrap();
+        fs::rename(folder.path().join("new"), &path).unwrap();
+    };
+    place("expired.pem");
+    let (key, key_password) = (Pem::File(key_file("key-aes.pem")), Secret::new("key-secret"));
+    let settings = TlsSettings { key, key_password, certificates: Pem::File(path.clone()), ..settings() };
+    let tls = Tls::new(&settings).unwrap();
+    assert!(tls.remaining_seconds() < 0, "the server starts with it");
+    for name in ["version-1.pem", "expired.pem"] {
+        place(name);
+        tls.take_renewed("L", Some(renewed(&settings, tls.stamps.get()).unwrap()));
+        assert!(tls.remaining_seconds() > 0, "after {name}");
+    }
+}
+
+#[test]
+fn clients_get_only_the_listed_cipher_suites() {
+    for (listed, expected) in [
+        ("TLS_AES_128_GCM_SHA256", "TLS13_AES_128_GCM_SHA256"),
+        (
+            "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,OTHER",
+            "WITH_AES_128_GCM",
+        ),
+    ] {
+        let cipher_suites = listed.split(',').map(str::to_owned).collect();
+        let tls = Tls::new(&TlsSettings { cipher_suites, ..settings() }).unwrap();
+        let suite =
+            format!("{:?}", connect(&tls, None).unwrap().0.negotiated_cipher_suite().unwrap().suite());
+        assert!(suite.contains(expected), "{suite}");
     }
 }

@@ -1,0 +1,37 @@
+//! Elements of DER.
+
+use der::asn1::{AnyRef, ObjectIdentifier};
+use der::{Decode as _, Encode as _, Tag};
+use milepost_login::parts;
+
+/// The tag of the version, which only some certificates have.
+const VERSION: u8 = 0xa0;
+
+/// A field of a certificate, with its position after the version.
+#[derive(Clone, Copy)]
+pub(crate) enum Field {
+    Issuer = 2,
+    Validity = 3,
+    Subject = 4,
+}
+
+pub(crate) fn field(certificate: &[u8], field: Field) -> Option<&[u8]> {
+    let fields = parts(parts(certificate)?.first()?)?;
+    fields.into_iter().skip_while(|part| part.first() == Some(&VERSION)).nth(field as usize)
+}
+
+/// The elements within an element, if there are exactly `N`.
+pub(crate) fn exactly<const N: usize>(element: &[u8]) -> Option<[&[u8]; N]> {
+    parts(element)?.try_into().ok()
+}
+
+/// An object identifier in dotted form.
+pub(crate) fn identifier(element: &[u8]) -> Option<String> {
+    <ObjectIdentifier>::from_der(element).ok().map(|identifier| identifier.to_string())
+}
+
+pub(crate) fn tagged(tag: u8, content: &[u8]) -> Option<Vec<u8>> {
+    let mut element = AnyRef::new(Tag::Sequence, content).ok()?.to_der().ok()?;
+    *element.first_mut()? = tag;
+    Some(element)
+}

@@ -1,0 +1,24 @@
+//! Keys and certificates, for every user of TLS.
+//!
+//! [`authorities`], [`chain`] and [`private_key`] read PEM, DER, JKS and PKCS12, and tell the format by the content.
+//! [`client_config`] and [`ClientVerifier`] verify the certificates of the other side.
+//!
+//! Only [`authorities_at`] touches files.
+
+mod cipher;
+mod element;
+mod encrypted_pem;
+mod error;
+mod folder;
+mod identity;
+mod jks;
+mod load;
+mod pkcs12;
+mod store;
+mod verify;
+
+pub use error::KeyError;
+pub use folder::authorities_at;
+pub use identity::{Expiry, certified_key};
+pub use load::{Passwords, authorities, certificates_as_pem, chain, key_as_pem, private_key};
+pub use verify::{ClientVerifier, Verification, client_config};

@@ -1,0 +1,116 @@
+//! Reads certificates and keys in any format.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use milepost_login::pem::{self, PemError, Section};
+use milepost_login::{certificate_subject, parts};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+
+use crate::error::KeyError;
+use crate::store::Store;
+use crate::{encrypted_pem, jks, pkcs12};
+
+const JCEKS_MAGIC: [u8; 4] = [0xce; 4];
+
+/// The passwords of a key. One that is not set is empty, and one that is not needed is ignored.
+#[derive(Clone, Copy, Default)]
+pub struct Passwords<'a> {
+    /// Opens a JKS or PKCS12 store.
+    pub store: &'a str,
+    /// Decrypts the key. Without it, the password of the store does.
+    pub key: &'a str,
+}
+
+enum Content {
+    Store(Store),
+    Der,
+    Pem(Vec<Section>),
+}
+
+fn open(bytes: &[u8], password: &str) -> Result<Content, KeyError> {
+    if bytes.starts_with(&jks::MAGIC) {
+        jks::open(bytes, password).map(Content::Store)
+    } else if bytes.starts_with(&JCEKS_MAGIC) {
+        Err(KeyError::Unsupported("the format JCEKS".to_owned()))
+    } else if pkcs12::is_store(bytes) {
+        pkcs12::open(bytes, password).map(Content::Store)
+    } else if parts(bytes).is_some() {
+        Ok(Content::Der)
+    } else {
+        let sections = pem::sections(bytes)?;
+        if sections.is_empty() { Err(KeyError::Format) } else { Ok(Content::Pem(sections)) }
+    }
+}
+
+fn certificates(
+    bytes: &[u8],
+    password: &str,
+    of_store: fn(Store) -> Result<Vec<Vec<u8>>, KeyError>,
+) -> Result<Vec<CertificateDer<'static>>, KeyError> {
+    match open(bytes, password)? {
+        Content::Store(store) => Ok(of_store(store)?.into_iter().map(Into::into).collect()),
+        Content::Der if certificate_subject(bytes).is_some() => Ok(vec![bytes.to_vec().into()]),
+        Content::Der => Err(PemError::NoCertificate.into()),
+        Content::Pem(_) => Ok(pem::certificates(bytes)?),
+    }
+}
+
+/// The trusted certificates in a file, at least one.
+///
+/// # Errors
+/// [`KeyError`].
+pub fn authorities(bytes: &[u8], password: &str) -> Result<Vec<CertificateDer<'static>>, KeyError> {
+    certificates(bytes, password, Store::authorities)
+}
+
+/// The certificate of a key, then those that signed it.
+///
+/// # Errors
+/// [`KeyError`].
+pub fn chain(bytes: &[u8], password: &str) -> Result<Vec<CertificateDer<'static>>, KeyError> {
+    certificates(bytes, password, |store| Ok(store.identity()?.chain))
+}
+
+/// The first private key in a file.
+///
+/// # Errors
+/// [`KeyError`].
+pub fn private_key(bytes: &[u8], passwords: Passwords<'_>) -> Result<PrivateKeyDer<'static>, KeyError> {
+    let password = if passwords.key.is_empty() { passwords.store } else { passwords.key };
+    let key = match open(bytes, passwords.store)? {
+        Content::Store(store) => {
+            let entry = store.identity()?;
+            // keytool ignores -keypass for PKCS12, and librdkafka ignores ssl.key.password for it.
+            (entry.decrypt)(&entry.key, password).or_else(|_| (entry.decrypt)(&entry.key, passwords.store))?
+        }
+        Content::Der => bytes.to_vec(),
+        Content::Pem(sections) => {
+            match sections.iter().find(|section| section.label.ends_with("PRIVATE KEY")) {
+                Some(section) if section.is_encrypted() => encrypted_pem::decrypt(section, password)?,
+                _ => return Ok(pem::private_key(bytes)?),
+            }
+        }
+    };
+    PrivateKeyDer::try_from(key).map_err(|why| PemError::Key(why.to_owned()).into())
+}
+
+/// Certificates as PEM, for the interfaces that take this form.
+#[must_use]
+pub fn certificates_as_pem(certificates: &[CertificateDer<'_>]) -> Vec<u8> {
+    certificates.iter().flat_map(|certificate| block("CERTIFICATE", certificate)).collect()
+}
+
+/// A key as PEM without encryption, for the interfaces that take this form.
+#[must_use]
+pub fn key_as_pem(key: &PrivateKeyDer<'_>) -> Vec<u8> {
+    let label = match key {
+        PrivateKeyDer::Pkcs1(_) => "RSA PRIVATE KEY",
+        PrivateKeyDer::Sec1(_) => "EC PRIVATE KEY",
+        _ => "PRIVATE KEY",
+    };
+    block(label, key.secret_der())
+}
+
+fn block(label: &str, der: &[u8]) -> Vec<u8> {
+    format!("-----BEGIN {label}-----\n{}\n-----END {label}-----\n", STANDARD.encode(der)).into_bytes()
+}
