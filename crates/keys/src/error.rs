@@ -9,7 +9,7 @@ pub enum KeyError {
     #[error(transparent)]
     Pem(#[from] PemError),
     /// The content has no known format.
-    #[error("the content is not PEM, DER, JKS or PKCS12, or it is cut short")]
+    #[error("the content is empty, cut short, or not PEM, DER, JKS or PKCS12")]
     Format,
     /// A store of this format is damaged.
     #[error("the {0} store is damaged; export it again")]
