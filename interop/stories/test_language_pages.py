@@ -27,7 +27,7 @@ PAGES = {
 
 
 @pytest.mark.parametrize("language", PAGES)
-def test_the_page_leads_to_a_test_that_finds_a_lost_record(language, packages, pytestconfig, tmp_path):
+def test_the_page_leads_to_a_test_that_finds_a_lost_record(language, packages, pytestconfig, full_tier, tmp_path):
     tool, consumer, line, bug = PAGES[language]
     if not shutil.which(tool):
         pytest.skip(f"no {tool} on this machine")
@@ -37,6 +37,7 @@ def test_the_page_leads_to_a_test_that_finds_a_lost_record(language, packages, p
         # A new release of a client must not break a story.
         "PIP_CONSTRAINT": str(pytestconfig.rootpath / "requirements.txt"),
         "GOTOOLCHAIN": "local",
+        "MILEPOST_SCENARIO": "" if full_tier else "lost-partition",
     }
     for kind, block in BLOCK.findall((DOCS / "testing" / f"{language}.md").read_text()):
         if kind == "sh":
@@ -47,5 +48,7 @@ def test_the_page_leads_to_a_test_that_finds_a_lost_record(language, packages, p
             (tmp_path / name[1]).write_text(block)
 
     (tmp_path / consumer).write_text((tmp_path / consumer).read_text().replace(line, bug))
+    environment["MILEPOST_SCENARIO"] = "no-fault"
     failed = subprocess.run(command, cwd=tmp_path, env=environment, stdout=subprocess.PIPE, text=True)
     assert failed.returncode != 0 and re.search(r"never_processed.*\b77\b", failed.stdout), failed.stdout
+    assert "repeat: MILEPOST_SCENARIO=no-fault " in failed.stdout, failed.stdout

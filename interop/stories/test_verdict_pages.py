@@ -39,7 +39,15 @@ def test_the_page_about_faults_has_the_real_output_and_all_names(tested, pytestc
     assert [field for field in [*verdict, *verdict["findings"][0]] if f"`{field}" not in page] == []
 
 
-def test_the_page_for_rust_needs_no_c_compiler_for_the_server(tmp_path):
+def test_the_page_about_mistakes_quotes_the_tested_consumers():
+    page = (DOCS / "mistakes.md").read_text()
+    sources = (DOCS.parent / "interop/mistakes").glob("[Cc]onsumers.*")
+    lines = {line.strip() for source in sources for line in source.read_text().splitlines()}
+    quoted = [line[1:].strip() for block in re.findall(r"^```diff\n(.*?)^```$", page, re.DOTALL | re.MULTILINE) for line in block.splitlines()]
+    assert len(quoted) > 28 and [line for line in quoted if line not in lines] == []
+
+
+def test_the_page_for_rust_needs_no_c_compiler_for_the_server(full_tier, tmp_path):
     """The client is linked with the librdkafka of the Python package. That saves minutes, and leaves no C to compile."""
     library = next(pathlib.Path(confluent_kafka.__file__).parents[1].glob("confluent_kafka.libs/librdkafka*"), None)
     if library is None:
@@ -58,6 +66,7 @@ def test_the_page_for_rust_needs_no_c_compiler_for_the_server(tmp_path):
         **os.environ,
         "MILEPOST": str(DOCS.parent),
         "CC": "false",
+        "MILEPOST_SCENARIO": "" if full_tier else "lost-partition",
         "CARGO_TARGET_DIR": str(DOCS.parent / "target/rust-page"),
         "LD_LIBRARY_PATH": str(library.parent),
     }
@@ -65,7 +74,7 @@ def test_the_page_for_rust_needs_no_c_compiler_for_the_server(tmp_path):
     prepare, test = COMMANDS.findall(page)
     run("bash", "-ec", prepare, cwd=tmp_path, env=environment)
     write_files(page, tmp_path)
-    assert "billing_survives_a_rebalance ... ok" in run("bash", "-ec", test, cwd=tmp_path, env=environment)
+    assert "billing_survives_each_fault ... ok" in run("bash", "-ec", test, cwd=tmp_path, env=environment)
 
     # A consumer that skips a record, and batches that only the decoder in Rust can open here.
     for line, other in [
@@ -76,5 +85,6 @@ def test_the_page_for_rust_needs_no_c_compiler_for_the_server(tmp_path):
         assert line in page
         page = page.replace(line, other)
     write_files(page, tmp_path)
+    environment["MILEPOST_SCENARIO"] = "no-fault"
     failed = subprocess.run(["bash", "-ec", test], cwd=tmp_path, env=environment, stdout=subprocess.PIPE, text=True)
     assert failed.returncode != 0 and "never processed 1 record (offset 77)" in failed.stdout, failed.stdout
