@@ -38,6 +38,13 @@ class ExtensionTest {
     }
 
     @Test
+    void aSweepReportsTheFailureOfATest() {
+        var report = kafka.eachFault(server -> fail("no orders at " + server.getBootstrapServers()));
+        assertTrue(!report.passed() && report.text().contains("no orders at 127.0.0.1:"), report.text());
+        assertTrue(report.text().contains("ExtensionTest#aSweepReportsTheFailureOfATest"), report.text());
+    }
+
+    @Test
     void jsonKeepsEveryCharacter() {
         var value = Map.of("a \"\\\n\u00e9}", Arrays.asList(-1L, true, null, Map.of(), ", "));
         assertEquals(value, Json.read(Json.write(value)));

@@ -33,6 +33,18 @@ def test_a_failed_verdict_is_false():
         assert not server.verdict()
 
 
+def test_a_sweep_has_the_settings_and_reports_the_exception_of_a_test(milepost_each_fault):
+    def fail(server):
+        command(server, "topic", "create", "t")
+        raise ValueError(command(server, "topic", "list", "--no-headers"))
+
+    report = milepost_each_fault(fail)
+    assert not report and "ValueError: t  3" in report.text
+    assert report.runs[0]["repeat"].startswith("MILEPOST_SCENARIO=no-fault pytest test_fixture.py::test_a_sweep")
+    with pytest.raises(RuntimeError, match="did not run"):
+        milepost_each_fault(fail, scenario=["none"])
+
+
 def test_a_forked_child_does_not_keep_the_server():
     with milepost.Server():
         child = multiprocessing.get_context("fork").Process(target=signal.pause, daemon=True)

@@ -3,7 +3,7 @@
 import assert from 'node:assert'
 import { execFileSync } from 'node:child_process'
 import { test } from 'node:test'
-import { program, start } from 'milepost'
+import { eachFault, program, start } from 'milepost'
 
 test('a reset removes the data and keeps the settings', async () => {
   const server = await start({ settings: { 'num.partitions': 3 } })
@@ -21,4 +21,10 @@ test('a refusal has its reason, and a forgotten server does not keep the process
   const server = await start()
   await assert.rejects(server.fault('rebalance', { group: 'absent' }), /absent/)
   await assert.rejects(start({ settings: { 'num.partitions': 'many' } }), /did not start/)
+})
+
+test('a sweep reports the exception of a test, and refuses an unknown scenario', async () => {
+  const report = await eachFault(() => { throw new Error('no orders') })
+  assert(!report.passed && report.text.includes('no orders'), report.text)
+  await assert.rejects(eachFault(() => {}, { scenario: ['none'] }), /did not run/)
 })

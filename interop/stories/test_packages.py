@@ -42,7 +42,7 @@ def test_the_wheel_brings_a_server_for_pytest(packages, tmp_path):
     (tmp_path / "test_orders.py").write_text(made.example("python/README.md", "python"))
     shutil.copy(CHECKS / "fixture_checks.py", tmp_path / "test_fixture.py")
     (tmp_path / "pytest.ini").write_text("[pytest]\nmilepost_settings =\n    num.partitions=3\n")
-    assert "6 passed" in run(python, "-m", "pytest", "-p", "no:cacheprovider", tmp_path, cwd=tmp_path)
+    assert "7 passed" in run(python, "-m", "pytest", "-p", "no:cacheprovider", tmp_path, cwd=tmp_path)
     assert run(environment / "bin/milepost", "--version").startswith("milepost ")
 
 
@@ -67,7 +67,7 @@ def test_the_jar_brings_a_server_for_junit(packages, pytestconfig, tmp_path):
     class_path = f"{one(packages, '*.jar')}:{clients}:{tmp_path}"
     run("javac", "-proc:none", "-cp", class_path, "-d", tmp_path, tmp_path / "OrdersTest.java", CHECKS / "ExtensionTest.java")
     launcher = ["org.junit.platform.console.ConsoleLauncher", "execute", "--scan-class-path", tmp_path]
-    assert "4 tests successful" in run("java", "-cp", class_path, *launcher)
+    assert "5 tests successful" in run("java", "-cp", class_path, *launcher)
 
 
 def test_the_packages_for_languages_have_the_licences(packages):

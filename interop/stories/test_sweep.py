@@ -77,18 +77,23 @@ def test_the_sweep_names_the_mistake(language: str, mistake: int, request: pytes
     assert re.search(EVIDENCE[mistake], ran.stdout)
 
 
-@pytest.mark.parametrize("language, mistake", cases(list(EVIDENCE), {"python": [3, 4], "java": []}))
+@pytest.mark.parametrize("language, mistake", cases(list(EVIDENCE), {"python": [], "java": [3]}))
 def test_the_repair_passes(language: str, mistake: int, request: pytest.FixtureRequest) -> None:
     ran = request.getfixturevalue(language)(f"repaired-{mistake}")
     assert ran.returncode == 0 and mistake in numbers(ran, "not found")
 
 
 @pytest.mark.parametrize("number", [1, *(pytest.param(number, marks=FULL) for number in range(2, 6))])
-@pytest.mark.parametrize("language, style", cases(STYLES, {"python": STYLES, "java": []}))
+@pytest.mark.parametrize("language, style", cases(STYLES, {"python": STYLES, "java": ["consumer-protocol"]}))
 def test_a_correct_consumer_passes(language: str, style: str, number: int, request: pytest.FixtureRequest) -> None:
     ran = request.getfixturevalue(language)(style, partitions=1 if number % 2 else 3)
     # Whether a newer commit follows the refused one depends on the speed of the machine.
     assert ran.returncode == 0 and numbers(ran, "not found") >= {1, 2, 3, 5, 6, 7}
+
+
+def test_a_consumer_that_never_commits_fails(python: Sweep) -> None:
+    ran = python("never-commits")
+    assert ran.returncode == 5 and "it has never committed" in ran.stdout
 
 
 def test_a_consumer_of_its_own_is_killed_and_the_printed_command_repeats_a_failure(command: Sweep) -> None:

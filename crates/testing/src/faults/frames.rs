@@ -159,12 +159,27 @@ pub(crate) fn with_coordinator(
     encode(header, &response)
 }
 
-/// Tells a member of KIP-848 whose group has expired that it was removed. In real time it would have learnt that days earlier, and
-/// clients give up if their group does not exist.
-pub(crate) fn hide_expiry(header: &RequestHeader<'_>, answer: &mut Answer) -> Result<(), Error> {
-    if answer.decode::<ConsumerGroupHeartbeatResponse<'_>>()?.error_code == ErrorCode::GroupIdNotFound {
-        let error_code = ErrorCode::UnknownMemberId;
-        answer.frame = encode(header, &ConsumerGroupHeartbeatResponse { error_code, ..Default::default() })?;
+/// Tells a member whose group has expired that it was removed. In real time it would have learnt that days earlier, and clients give up
+/// if their group does not exist.
+pub(crate) fn hide_expiry(
+    header: &RequestHeader<'_>,
+    request: &RequestBody<'_>,
+    answer: &mut Answer,
+) -> Result<(), Error> {
+    let mut is_missing = false;
+    let look = &mut |code| is_missing |= code == ErrorCode::GroupIdNotFound;
+    match request {
+        RequestBody::ConsumerGroupHeartbeat(_) => {
+            answer.decode::<ConsumerGroupHeartbeatResponse<'_>>()?.for_each_error(look)
+        }
+        RequestBody::OffsetCommit(_) => answer.decode::<OffsetCommitResponse<'_>>()?.for_each_error(look),
+        RequestBody::TxnOffsetCommit(_) => {
+            answer.decode::<TxnOffsetCommitResponse<'_>>()?.for_each_error(look)
+        }
+        _ => {}
+    }
+    if is_missing && let Some(frame) = refusal(header, request, ErrorCode::UnknownMemberId)? {
+        answer.frame = frame;
     }
     Ok(())
 }

@@ -41,6 +41,12 @@ impl Withheld {
         self.members.is_empty()
     }
 
+    /// Some clients commit without a generation after their removal. Only an empty group takes that, and this one has the other consumer.
+    pub(crate) fn refuses(&self, request: &RequestBody<'_>) -> bool {
+        matches!(request, RequestBody::OffsetCommit(commit)
+            if commit.group_id == self.group && commit.generation_id_or_member_epoch < 0)
+    }
+
     /// The frame that the node gets instead of this heartbeat.
     pub(crate) fn change_request(
         &mut self,

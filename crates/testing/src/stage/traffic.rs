@@ -68,6 +68,10 @@ impl Stage {
             return Ok(changed.map_or(Route::Pass, Route::Replace));
         }
         let Some((write, group)) = write_of(request) else { return Ok(Route::Pass) };
+        if self.test.withheld.as_ref().is_some_and(|withheld| withheld.refuses(request)) {
+            return Ok(frames::refusal(header, request, ErrorCode::UnknownMemberId)?
+                .map_or(Route::Pass, Route::Answer));
+        }
         if let Some(route) = self.cue_commit(header, request)? {
             return Ok(route);
         }
@@ -122,8 +126,8 @@ impl Stage {
             self.test.watch.ledger().note_disturbance("a lost answer");
             return Ok(None);
         }
-        if self.test.has_skipped_time && matches!(request, RequestBody::ConsumerGroupHeartbeat(_)) {
-            frames::hide_expiry(header, &mut answer)?;
+        if self.test.has_skipped_time {
+            frames::hide_expiry(header, request, &mut answer)?;
         }
         let has_moved = self.test.coordinator == Some(Port::Second);
         let completed = match (request, route) {
