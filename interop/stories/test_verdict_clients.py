@@ -132,6 +132,27 @@ def test_a_rebalance_takes_all_partitions_from_all_members(protocols, tested, st
     run_until(is_shared, *members)
 
 
+class CommitsAsynchronously(Application):
+    def handle(self, partition, offset):
+        self.server.processed(offset)
+        self.consumer.commit(offsets=[TopicPartition("t", partition, offset + 1)], asynchronous=True)
+
+
+def test_the_retry_of_a_client_library_is_only_a_note(tested, start):
+    tested.create_topic()
+    application = start(CommitsAsynchronously, CLASSIC)
+
+    def has_gone_back():
+        """Whether the retry comes after a newer commit depends on the speed of the machine."""
+        tested.fault("refuse-commits", error="COORDINATOR_LOAD_IN_PROGRESS")
+        tested.produce(20)
+        finish(tested, application)
+        return {"rewound", "went_back"} & set(tested.found())
+
+    assert wait_until(has_gone_back) == {"rewound"}
+    assert finish(tested, application)["passed"]
+
+
 class CommitsFirst(Application):
     def handle(self, partition, offset):
         self.uncommitted[partition] = offset + 1

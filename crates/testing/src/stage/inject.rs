@@ -95,7 +95,7 @@ impl Stage {
                 let is_second = self.test.coordinator == Some(Port::Second);
                 self.test.coordinator = Some(if is_second { Port::First } else { Port::Second });
                 self.announce_brokers();
-                self.test.watch.ledger().note_disturbance("a move of the coordinator");
+                self.test.watch.ledger().note_new_coordinator("a move of the coordinator");
                 Ok(1)
             }
             Fault::AdvanceClock { ms } => self.advance_clock(duration(ms)?).map(|()| 1),

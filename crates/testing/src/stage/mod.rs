@@ -154,8 +154,7 @@ impl Stage {
     fn crash(&mut self, down: Duration) -> Result<(), Error> {
         self.node_ended.send_replace(());
         self.test.down_until = None;
-        self.test.watch.ledger().excuse_members();
-        self.test.watch.ledger().note_disturbance("a crash of the server");
+        self.test.watch.ledger().note_new_coordinator("a crash of the server");
         self.broker.restart()?;
         self.announce_brokers();
         if !down.is_zero() {

@@ -43,7 +43,7 @@ pub struct Judgement {
     pub mistake: Mistake,
     /// Whether the consumer makes it.
     pub status: Status,
-    /// The scenarios that found it, or why it was not judged.
+    /// The scenarios that found it, why it was not judged, or a note that is not enough to find it.
     pub detail: String,
 }
 
@@ -197,7 +197,14 @@ impl Results {
             Mistake::StartAtLatest => self.obstacle(Scenario::ExpiredOffsets),
         };
         let status = if obstacle.is_some() { Status::NotJudged } else { Status::NotFound };
-        Judgement { mistake, status, detail: obstacle.unwrap_or_default() }
+        let first =
+            self.runs.iter().filter(|run| run.scenario == Scenario::NoFault && mistake == Mistake::SlowPoll);
+        let doubt = first.flat_map(|run| &run.verdict.findings).find(|one| one.kind == Kind::LeftGroup);
+        Judgement {
+            mistake,
+            status,
+            detail: obstacle.or_else(|| Some(doubt?.text.clone())).unwrap_or_default(),
+        }
     }
 
     pub(super) fn report(mut self) -> Report {
@@ -211,10 +218,15 @@ impl Results {
         for Judgement { mistake, status, detail } in &mistakes {
             let status = match status {
                 Status::Found => format!("FOUND {detail}"),
-                Status::NotFound => "not found".to_owned(),
+                Status::NotFound if detail.is_empty() => "not found".to_owned(),
+                Status::NotFound => format!("not found, but note {detail}"),
                 Status::NotJudged => format!("not judged: {detail}"),
             };
             lines.push(format!("{}  {:width$}  {status}", mistake.number(), mistake.title()));
+        }
+        // These two have no row of their own.
+        for run in self.runs.iter().filter(|run| matches!(run.scenario, Scenario::Stall | Scenario::Kill)) {
+            lines.extend(run.obstacle.iter().map(|why| format!("{} showed nothing: {why}", run.scenario)));
         }
         for (index, run) in self.runs.iter().enumerate().filter(|(_, run)| !run.passed) {
             lines.push(format!("\n{} failed:", run.scenario));

@@ -14,6 +14,8 @@ use crate::{Error, Server};
 const RESTARTS_MAX: usize = 3;
 /// How long a test may go on after the server has given up, and how long a consumer may take to reach its group.
 const GRACE: Duration = Duration::from_secs(60);
+/// How often the server is asked whether it has given up. Each question costs a verdict.
+const HOPE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Why the test has failed, in words.
 pub(super) type Failure = Option<String>;
@@ -40,16 +42,19 @@ impl Supervisor<'_> {
 
     pub(super) fn run_test(&self, command: Command) -> Result<Failure, Error> {
         let mut test = Process::start(command, self.server, self.output)?;
-        let mut hopeful = Instant::now();
+        let (mut hopeful, mut asked) = (Instant::now(), Instant::now());
         loop {
             if let Some(status) = test.status()? {
                 return Ok(
                     (!status.success()).then(|| test.explain(&format!("the test ended with {status}")))
                 );
             }
-            let Progress { is_hopeless, is_finished, .. } = self.progress()?;
-            if is_finished || !is_hopeless {
-                hopeful = Instant::now();
+            if asked.elapsed() < HOPE_INTERVAL {
+                thread::sleep(PAUSE);
+            } else {
+                let Progress { is_hopeless, is_finished, .. } = self.progress()?;
+                asked = Instant::now();
+                hopeful = if is_finished || !is_hopeless { asked } else { hopeful };
             }
             if self.is_stopped() || hopeful.elapsed() > GRACE {
                 test.stop()?;

@@ -96,6 +96,8 @@ pub(super) struct Account {
     pub(super) refused: BTreeMap<Failure, (Ranges, ErrorCode)>,
     pub(super) suspicion: Option<Suspicion>,
     pub(super) processed: Ranges,
+    /// Offsets whose reports a kill may have cut off.
+    excused: Ranges,
     pub(super) twice: Ranges,
     pub(super) blames: BTreeMap<Charge, Blamed>,
 }
@@ -199,11 +201,25 @@ impl Account {
         self.blame((Kind::CommittedEarly, Some(mistake)), only(offset), commit.offset, String::new());
     }
 
+    pub(super) fn excuse_last_transaction(&mut self) {
+        let mut newest = self.commits.iter().rev().map(|stored| stored.commit);
+        if let Some(Commit { offset, way: Way::InTransaction }) = newest.next() {
+            self.excused.insert(newest.next().map_or(0, |before| before.offset)..offset);
+        }
+    }
+
+    /// The offsets for which no report is missing.
+    pub(super) fn reported(&self) -> Ranges {
+        let mut reported = self.processed.clone();
+        reported.add(&self.excused);
+        reported
+    }
+
     /// The number of ranges, and of bytes of text.
     pub(super) fn size(&self) -> (usize, usize) {
         let refused = self.refused.values().map(|(offsets, _)| offsets);
         let blamed = self.blames.values().map(|blamed| &blamed.offsets);
-        let ranges = [&self.processed, &self.twice].into_iter().chain(refused).chain(blamed);
+        let ranges = [&self.processed, &self.excused, &self.twice].into_iter().chain(refused).chain(blamed);
         (ranges.map(Ranges::range_count).sum(), self.blames.values().map(|one| one.evidence.len()).sum())
     }
 }

@@ -20,7 +20,7 @@ const COMMIT_DUE_MS: u64 = 7_000;
 const AWAY_MS: u64 = 30_000;
 /// How often members may time out. A busy machine can cause that once or twice.
 const TIMEOUTS_MAX: u64 = 2;
-/// The same, with the timeouts while the machine was overloaded.
+/// How often they may on an overloaded machine, without a commit in between.
 const OVERLOADED_TIMEOUTS_MAX: u64 = 9;
 
 /// The topics and groups as they are now.
@@ -180,7 +180,8 @@ impl<'a> Judge<'a> {
             let (reads, shared) = self.reads_of(name, group, at);
             shared_id = shared_id.or(shared);
             summary.delivered += reads.delivered.count();
-            let consumed = if processed > 0 { &account.processed } else { &reads.delivered };
+            let reported = account.reported();
+            let consumed = if processed > 0 { &reported } else { &reads.delivered };
             let log = logs.records(at, &consumed.below(account.settled().unwrap_or(0)))?;
             let case = Case {
                 account,
@@ -209,7 +210,7 @@ impl<'a> Judge<'a> {
         let (members, place) = (&group.members, Place { group: Some(name), partition: None });
         if let Some(terms) = members.terms.filter(|_| members.timeouts > 0) {
             let is_failure =
-                members.clear_timeouts > TIMEOUTS_MAX || members.timeouts > OVERLOADED_TIMEOUTS_MAX;
+                members.clear_timeouts > TIMEOUTS_MAX || members.timeouts_in_a_row > OVERLOADED_TIMEOUTS_MAX;
             let found = Found::general(Kind::LeftGroup, &words::of_timeouts(members.timeouts, terms));
             self.add(place, Found { is_failure, mistake: is_failure.then_some(Mistake::SlowPoll), ..found });
         }

@@ -8,7 +8,7 @@ use std::ops::Range;
 use milepost_model::{TopicId, TopicPartition};
 
 use super::Kind;
-use super::account::{Account, Commit, Way, widen};
+use super::account::{Account, Commit, widen};
 use super::members::{BeganAtEnd, Claim, Members, Moment, Start, Terms, Visit};
 use crate::ranges::Ranges;
 
@@ -179,6 +179,13 @@ impl Ledger {
         }
     }
 
+    /// All members must find their coordinator again. Their old connections may stay open, and say nothing more about them.
+    pub(crate) fn note_new_coordinator(&mut self, cause: &'static str) {
+        self.groups.values_mut().for_each(|group| group.members.forget_connections());
+        self.note_disturbance(cause);
+        self.note_progress();
+    }
+
     /// Test mode removes or delays members, so the end of the present memberships is not their fault.
     pub(crate) fn excuse_members(&mut self) {
         self.groups.values_mut().for_each(|group| group.members.excuse());
@@ -187,14 +194,9 @@ impl Ledger {
 
     /// A consumer was killed, perhaps between its last transaction and the reports of it.
     pub(crate) fn excuse_reports(&mut self) {
-        for (at, account) in self.groups.values_mut().flat_map(|group| &mut group.accounts) {
-            let last = account.commits.back().map(|stored| stored.commit);
-            let Some(Commit { offset, way: Way::InTransaction }) = last else { continue };
-            let Some(reported_end) = account.processed.end() else { continue };
+        for account in self.groups.values_mut().flat_map(|group| group.accounts.values_mut()) {
             self.bytes -= bytes_of(account);
-            for reads in self.reads.get(at).into_iter().flat_map(BTreeMap::values) {
-                account.processed.add(&Ranges::of(reported_end..offset).and(&reads.delivered));
-            }
+            account.excuse_last_transaction();
             self.bytes += bytes_of(account);
         }
     }
@@ -305,6 +307,7 @@ impl Ledger {
         let account = self.groups.get(group).and_then(|group| group.accounts.get(&at));
         if account.and_then(Account::committed) != commit.map(|commit| commit.offset) {
             self.note_progress();
+            self.members(group).into_iter().for_each(|members| members.timeouts_in_a_row = 0);
         }
         self.change(group, at, &|account, _| account.commit(commit, written_at));
     }

@@ -114,6 +114,8 @@ pub(super) struct Members {
     pub(super) timeouts: u64,
     /// Those of them during which the machine was not overloaded.
     pub(super) clear_timeouts: u64,
+    /// Those since a committed offset last changed.
+    pub(super) timeouts_in_a_row: u64,
 }
 
 pub(super) fn name_of(member: &str) -> String {
@@ -141,6 +143,7 @@ impl Members {
         seat.is_rejoining = true;
         if !std::mem::take(&mut seat.is_excused) && has_timed_out {
             self.timeouts += 1;
+            self.timeouts_in_a_row += 1;
             self.clear_timeouts += u64::from((now.lag_ms - since.lag_ms) * LAG_SHARE < now.ms - since.ms);
         }
     }
@@ -178,6 +181,11 @@ impl Members {
     /// Returns whether it was the connection of a member.
     pub(super) fn note_closed(&mut self, connection: u64) -> bool {
         self.seats.remove(&connection).is_some_and(|seat| seat.since.is_some() && !seat.has_left)
+    }
+
+    pub(super) fn forget_connections(&mut self) {
+        self.seats.clear();
+        self.has_had_seats = false;
     }
 
     pub(super) fn excuse(&mut self) {

@@ -58,8 +58,8 @@ pub enum Kind {
     NoReports,
     /// A member committed for a partition that another member owns. It fails.
     NotOwner,
-    /// Members lost their membership because they did not poll in time. It fails from the third time on, or the tenth if the
-    /// machine is overloaded.
+    /// Members lost their membership because they did not poll in time. It fails from the third time on, or on an overloaded
+    /// machine the tenth time without a commit in between.
     LeftGroup,
     /// The group began at the end of a log after it had lost its offset. It fails in a [sweep](crate::Sweep).
     BeganAtEnd,

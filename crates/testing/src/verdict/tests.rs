@@ -73,6 +73,16 @@ fn reports_may_follow_their_transaction_but_not_stay_away() {
 }
 
 #[test]
+fn a_kill_may_cut_off_the_reports_of_one_transaction() {
+    let mut ledger = delivered(4);
+    commit(&mut ledger, 2, Way::InTransaction, 0);
+    ledger.excuse_reports();
+    commit(&mut ledger, 4, Way::InTransaction, 1);
+    (2..4).for_each(|offset| ledger.note_processed("g", AT, offset));
+    assert_eq!(failures(&ledger, 4), []);
+}
+
+#[test]
 fn a_transaction_goes_back_only_if_its_record_is_the_newer_one() {
     let mut ledger = delivered(4);
     commit(&mut ledger, 4, Way::Plain, 8);
@@ -303,6 +313,9 @@ fn the_verdict_waits_for_a_removed_member_and_a_moment_after_its_return() {
     assert!(!story.verdict(Time::Running).finished);
     story.ledger.set_time(1000);
     assert!(story.verdict(Time::Running).finished);
+    story.join("y");
+    story.ledger.note_new_coordinator("a move");
+    assert!(story.verdict(Time::Running).finished, "a pool keeps its connection to the old coordinator");
 }
 
 #[test]
