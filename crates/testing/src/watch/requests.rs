@@ -41,7 +41,7 @@ pub(super) fn terms_of_consumer(request: &ConsumerGroupHeartbeatRequest<'_>) -> 
 }
 
 /// The error of each partition in the answer to a commit.
-fn results<'a>(way: Way, answer: &'a Answer) -> Result<Vec<(Named<'a>, ErrorCode)>, Error> {
+fn results(way: Way, answer: &Answer) -> Result<Vec<(Named<'_>, ErrorCode)>, Error> {
     let mut results = Vec::new();
     if way == Way::Plain {
         for topic in answer.decode::<OffsetCommitResponse<'_>>()?.topics {
