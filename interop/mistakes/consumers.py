@@ -193,7 +193,7 @@ def stored_offsets(test: Test) -> None:
 
 def automatic(test: Test) -> None:
     """With kafka-python, which commits only within a poll. librdkafka would commit during the work: mistake 2."""
-    from kafka import KafkaConsumer
+    from kafka.consumer.group import KafkaConsumer
 
     settings = {name.replace(".", "_"): value for name, value in test.settings.items() if name != "fetch.wait.max.ms"}
     own = {"group_id": "billing", "auto_offset_reset": "earliest", "auto_commit_interval_ms": 100, "max_poll_records": 5}
