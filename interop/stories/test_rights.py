@@ -63,6 +63,7 @@ def succeeds(ran):
 COMMANDS = {
     "group list": ("group list --match ^{user}$ --format json", lambda ran: "group" in group_of(ran)),
     "group list --lag": ("group list --match ^{user}$ --lag --format json", has_lag),
+    "group list --topic": (f"group list --match ^{{user}}$ --topic {ORDERS} --format json", lambda ran: "group" in group_of(ran)),
     "group describe": ("group describe {user} --format json", has_lag),
     "group describe --time-lag": ("group describe {user} --time-lag --format json", field_is_known("time_lag_ms")),
     "group describe --commit-times": ("group describe {user} --commit-times --format json", field_is_known("committed_at_ms")),
@@ -96,6 +97,15 @@ COMMANDS = {
     "produce": (f"produce {PREFIX}{{user}}", succeeds),
     "consume": (f"consume {ORDERS} --count 1", succeeds),
     "consume --group": (f"consume {ORDERS} --group {{user}}-new --count 1", succeeds),
+    "group config": ("group config {user}", succeeds),
+    "group config --set": ("group config {user} --set consumer.session.timeout.ms=50000 --yes", succeeds),
+    "topic config": (f"topic config {ORDERS}", succeeds),
+    "topic config --set": (f"topic config {AUDIT} --set retention.ms=-1 --yes", succeeds),
+    "user list": ("user list", succeeds),
+    "user create": ("user create {user}-new --yes", succeeds),
+    "acl list": ("acl list", succeeds),
+    "acl create": ("acl create --allow {user}-new --operation Read --topic unused --yes", succeeds),
+    "cluster brokers": ("cluster brokers", names("localhost")),
 }
 
 

@@ -56,6 +56,7 @@ const BASIC: &[Prerequisite] = &[
     PYTHON,
     JAVA,
     Prerequisite::given("bash", "bash --version"),
+    Prerequisite::given("the program openssl", "openssl version"),
     Prerequisite::given("the program kill (procps)", "env kill -l"),
 ];
 

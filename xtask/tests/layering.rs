@@ -73,7 +73,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("milepost", &["model", "groups", "storage", "log", "metadata", "coordinator", "consumer"]),
     // A group member encodes its subscription and decodes its assignment, so the client knows their format.
     // Both sides of a login share their calculations.
-    ("client", &["model", "wire", "batch", "records", "login", "keys"]),
+    // It lists and changes ACLs as the values of `access`.
+    ("client", &["model", "wire", "batch", "records", "login", "keys", "access"]),
     // It reads the history of a group from `__consumer_offsets`, so it knows batches and records.
     ("admin", &["model", "batch", "records", "client", "doctor", "history", "metrics", "positions"]),
     // Its rules give the findings of `doctor`, and its notes are entries of a history.

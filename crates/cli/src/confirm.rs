@@ -21,23 +21,32 @@ pub(crate) fn ask(question: &str, otherwise: &str, stop: &Stop) -> Result<(), Fa
     if !stdin.is_terminal() {
         return Err(Failure::Usage(format!("{question} There is no terminal to confirm on; use --yes")));
     }
-    let unasked = |error: io::Error| Failure::Failed(format!("cannot read from the terminal: {error}"));
+    let unasked = |error: io::Error| unreadable(&error);
     let mut stderr = io::stderr();
     write!(stderr, "{} Type yes to confirm: ", visible(question)).map_err(unasked)?;
     stderr.flush().map_err(unasked)?;
-    // A caught signal does not interrupt a read, so wait until there is something to read.
-    while !is_ready(&stdin).map_err(|error| unasked(error.into()))? {
-        if stop.is_set() {
-            writeln!(stderr).map_err(unasked)?;
-            return Err(Failure::Stopped);
-        }
-    }
+    wait_for_input(stop)?;
     let mut answer = String::new();
     stdin.lock().read_line(&mut answer).map_err(unasked)?;
     match answer.trim() {
         "yes" => Ok(()),
         _ => Err(Failure::Failed(otherwise.to_owned())),
     }
+}
+
+/// Waits until standard input has something to read, because a caught signal does not interrupt a read.
+pub(crate) fn wait_for_input(stop: &Stop) -> Result<(), Failure> {
+    while !is_ready(&io::stdin()).map_err(|error| unreadable(&error.into()))? {
+        if stop.is_set() {
+            writeln!(io::stderr()).map_err(|error| unreadable(&error))?;
+            return Err(Failure::Stopped);
+        }
+    }
+    Ok(())
+}
+
+fn unreadable(error: &io::Error) -> Failure {
+    Failure::Failed(format!("cannot read from the terminal: {error}"))
 }
 
 /// Whether a line or the end of the input can be read.

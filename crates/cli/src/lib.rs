@@ -3,6 +3,7 @@
 //! It is a library with a tiny `main.rs`, because Cargo begins to build a library as soon as the interfaces of its dependencies are known,
 //! and a program only when they are complete.
 
+mod alteration;
 mod bugs;
 mod clock;
 mod cluster_flags;
@@ -49,10 +50,10 @@ use clap::{CommandFactory, Parser, Subcommand};
 /// repairs consumer groups on any Kafka cluster.
 #[derive(Debug, Parser)]
 #[command(name = "milepost", version, propagate_version = true, after_long_help = exit_code::HELP)]
-// Without a section for --help and --version, the commands fit on a screen.
+// Without a heading, and without a section for --help and --version, the commands fit on a screen.
 #[command(
     override_usage = "milepost <COMMAND> | --help | --version",
-    help_template = "{about-with-newline}\n{usage-heading} {usage}\n\nCommands:\n{subcommands}{after-help}"
+    help_template = "{about}\n{usage-heading} {usage}\n\n{subcommands}{after-help}"
 )]
 struct Arguments {
     #[command(subcommand)]
@@ -95,9 +96,15 @@ enum Command {
     /// The check reads all files and changes none. It finds what the next start of the server would find, and damage that a
     /// start does not notice. It refuses a folder that a server uses; check a backup of it instead.
     Check(commands::check::Check),
-    /// Show, hand over and upgrade a cluster of milepost servers
+    /// List brokers; show, hand over and upgrade a milepost cluster
     #[command(subcommand)]
     Cluster(commands::cluster::Command),
+    /// Manage the users that log in with SCRAM
+    #[command(subcommand)]
+    User(commands::user::User),
+    /// Manage permissions: who may do what
+    #[command(subcommand)]
+    Acl(commands::acl::Command),
     /// Create, list, describe, alter and delete topics
     #[command(subcommand)]
     Topic(commands::topic::Topic),
@@ -158,6 +165,8 @@ pub fn main() -> ExitCode {
         Command::Backup(backup) => failure::exit(commands::backup::run(&backup)),
         Command::Check(check) => failure::exit(commands::check::run(&check)),
         Command::Cluster(command) => failure::exit(commands::cluster::run(&command)),
+        Command::User(user) => failure::exit(commands::user::run(&user)),
+        Command::Acl(acl) => failure::exit(commands::acl::run(&acl)),
         Command::Topic(topic) => failure::exit(commands::topic::run(&topic)),
         Command::Group(mut group) => failure::exit(commands::group::run(&mut group)),
         Command::Offsets(offsets) => failure::exit(commands::offsets::run(&offsets)),

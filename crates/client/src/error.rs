@@ -253,6 +253,7 @@ pub fn explain(code: ErrorCode, message: Option<&str>) -> String {
         ErrorCode::TopicAuthorizationFailed => "not authorized to access the topic",
         ErrorCode::GroupAuthorizationFailed => "not authorized to access the group",
         ErrorCode::ClusterAuthorizationFailed => "not authorized for this operation on the cluster",
+        ErrorCode::SecurityDisabled => "the cluster checks no permissions; set authorizer.class.name",
         ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge => {
             "larger than the topic allows (max.message.bytes)"
         }
@@ -305,6 +306,7 @@ fn is_complete(code: ErrorCode) -> bool {
             | ErrorCode::TopicAuthorizationFailed
             | ErrorCode::GroupAuthorizationFailed
             | ErrorCode::ClusterAuthorizationFailed
+            | ErrorCode::SecurityDisabled
     )
 }
 

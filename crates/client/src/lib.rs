@@ -2,11 +2,12 @@
 //!
 //! It connects, agrees on versions, finds leaders and coordinators, repeats requests after temporary errors, and limits the memory
 //! for everything that it stores. [`Connection`] is one socket, [`Cluster`] has all of them. [`topics`], [`offsets`], [`groups`], [`epochs`],
-//! [`stamps`], [`Producer`], [`Reader`] and [`GroupMember`] are the operations on a cluster. ADR 13 explains why there is no async runtime.
+//! [`stamps`], [`settings`], [`users`], [`acls`], [`Producer`], [`Reader`] and [`GroupMember`] are the operations on a cluster. ADR 13 explains why there is no async runtime.
 //!
 //! The crate does not know the broker, prints nothing, and reads neither flags nor the environment. It never guesses: what the cluster
 //! did not report is an error or an `Option`. The command line and `bench` call it.
 
+pub mod acls;
 mod address;
 mod at_once;
 mod backoff;
@@ -27,11 +28,13 @@ mod offset_fetch;
 pub mod offsets;
 mod options;
 mod producer;
+mod read_back;
 mod reader;
 mod renewed;
 mod sasl;
 mod security;
 pub mod servers;
+pub mod settings;
 mod silent_brokers;
 pub mod stamps;
 pub mod start;
@@ -39,6 +42,7 @@ mod stop;
 mod topic_partition;
 pub mod topics;
 mod transport;
+pub mod users;
 mod verifier;
 mod versions;
 
@@ -54,6 +58,7 @@ pub use metadata::{Broker, Metadata, PartitionMetadata, TopicMetadata};
 pub use network::{Network, Stream};
 pub use options::Options;
 pub use producer::{Delivery, OutgoingRecord, Partitioning, Producer, ProducerOptions};
+pub use read_back::read_back;
 pub use reader::{Fetched, Moved, Polled, Reader, Record};
 pub use renewed::{Fetch, Lease, Renewed};
 pub use security::{AwsSigner, Hash, Login, NameCheck, Roots, Security, Tls, TlsOptions, User};

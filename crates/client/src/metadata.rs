@@ -24,6 +24,8 @@ pub struct Broker {
     pub id: i32,
     /// Its advertised address.
     pub address: Address,
+    /// Its rack or zone.
+    pub rack: Option<String>,
 }
 
 /// The metadata in one answer.
@@ -176,7 +178,13 @@ fn read(answer: &MetadataResponse<'_>) -> Metadata {
     let mut brokers: Vec<Broker> = answer
         .brokers
         .iter()
-        .filter_map(|one| Some(Broker { id: one.node_id, address: Address::advertised(one.host, one.port)? }))
+        .filter_map(|one| {
+            Some(Broker {
+                id: one.node_id,
+                address: Address::advertised(one.host, one.port)?,
+                rack: one.rack.map(str::to_owned),
+            })
+        })
         .collect();
     brokers.sort_by_key(|broker| broker.id);
     let mut topics: Vec<TopicMetadata> = answer.topics.iter().filter_map(topic).collect();

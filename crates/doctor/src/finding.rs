@@ -101,21 +101,14 @@ impl Fix {
         Command::new("group reset", &[group, "+0"]).flag("--keep-metadata")
     }
 
-    /// Changes a setting of a topic with Kafka's tool.
+    /// Changes a setting of a topic.
     pub(crate) fn topic_setting(topic: &str, setting: &str) -> Self {
-        Self::setting("topics", topic, setting)
+        Command::new("topic config", &[topic]).with("--set", setting).into()
     }
 
-    /// Changes a setting of a group with Kafka's tool.
+    /// Changes a setting of a group.
     pub(crate) fn group_setting(group: &str, setting: &str) -> Self {
-        Self::setting("groups", group, setting)
-    }
-
-    fn setting(entity_type: &str, name: &str, setting: &str) -> Self {
-        let name = format!("--entity-name={name}");
-        let words =
-            ["kafka-configs", "--alter", "--entity-type", entity_type, &name, "--add-config", setting];
-        Self::Kafka(words.iter().map(|word| (*word).to_owned()).collect())
+        Command::new("group config", &[group]).with("--set", setting).into()
     }
 }
 

@@ -1,5 +1,6 @@
 //! Plans of changes. A pure function makes a plan from facts, so it can be printed and compared before anything is written.
 
+pub mod acls;
 pub mod add_partitions;
 pub mod copy;
 pub mod create;
@@ -8,6 +9,7 @@ pub mod delete_offsets;
 mod offsets;
 pub mod reset;
 pub mod restore;
+pub mod settings;
 
 pub use offsets::{
     Clamped, Deletion, EpochSource, LeftOut, Move, OffsetPlan, Presence, Shift, Span, SpanEnd, Unchanged,

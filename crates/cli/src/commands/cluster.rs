@@ -6,6 +6,7 @@ use milepost_client::{ClientError, Cluster, servers};
 use milepost_model::Timestamp;
 
 use super::accept_loss::{self, AcceptLoss};
+use super::brokers;
 use crate::cluster_flags::{ClusterFlags, Format};
 use crate::documents::VERSION;
 use crate::documents::cluster::{
@@ -21,6 +22,8 @@ use crate::{confirm, output, table};
 /// The commands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
+    /// List the brokers of any Kafka cluster
+    Brokers(brokers::Brokers),
     /// Show the servers, the owner of the journal and the last takeovers
     ///
     /// A warm server can take over at once, and a cold one after it has read from the store. An absent one has no link to the owner.
@@ -129,6 +132,7 @@ const NO_STANDBY: &str = "warning: the database has no synchronous standby, so a
 /// Runs the command.
 pub(crate) fn run(command: &Command) -> Result<(), Failure> {
     match command {
+        Command::Brokers(flags) => brokers::run(flags),
         Command::Status(flags) => status(flags),
         Command::HandOver(flags) => hand_over(flags),
         Command::Upgrade(flags) => upgrade(flags),

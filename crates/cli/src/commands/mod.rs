@@ -1,10 +1,13 @@
 //! One file or folder per command.
 
 pub(crate) mod accept_loss;
+pub(crate) mod acl;
 pub(crate) mod backup;
+mod brokers;
 pub(crate) mod check;
 pub(crate) mod cluster;
 pub(crate) mod completion;
+mod config;
 pub(crate) mod consume;
 pub(crate) mod control;
 pub(crate) mod demo;
@@ -20,3 +23,4 @@ pub(crate) mod record;
 pub(crate) mod serve;
 pub(crate) mod test;
 pub(crate) mod topic;
+pub(crate) mod user;

@@ -3,6 +3,7 @@
 //! These types are the only place where a field is named. `docs/json.md` is generated from them and their doc comments, and a test
 //! compares them with the fields of the releases (`page.rs`): fields are only ever added.
 
+pub(crate) mod administration;
 pub(crate) mod backup;
 pub(crate) mod check;
 pub(crate) mod cluster;

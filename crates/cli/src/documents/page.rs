@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 
+use super::administration::{self, Altered};
 use super::schema::{self, Field};
 use super::{
     backup, check, cluster, doctor, group_delete, group_describe, group_export, group_history, group_list,
@@ -36,6 +37,10 @@ const OFFSET_CHANGES: &[&str] = &[
     "group import",
     "group snapshot restore",
 ];
+
+const SETTING_CHANGES: &[&str] =
+    &["topic config --set", "topic config --unset", "group config --set", "group config --unset"];
+const USER_CHANGES: &[&str] = &["user create", "user alter", "user delete"];
 
 /// How many documents a command prints.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -104,6 +109,13 @@ fn all() -> Vec<Described> {
         described::<topics::TopicCreate>(&["topic create"], Form::Document),
         described::<topics::TopicAlter>(&["topic alter"], Form::Document),
         described::<topics::TopicDelete>(&["topic delete"], Form::Document),
+        described::<administration::SettingList>(&["topic config", "group config"], Form::Document),
+        described::<Altered<administration::SettingChange>>(SETTING_CHANGES, Form::Document),
+        described::<administration::UserList>(&["user list"], Form::Document),
+        described::<Altered<administration::Credential>>(USER_CHANGES, Form::Document),
+        described::<administration::AclList>(&["acl list"], Form::Document),
+        described::<Altered<administration::Rule>>(&["acl create", "acl delete"], Form::Document),
+        described::<administration::BrokerList>(&["cluster brokers"], Form::Document),
         described::<records::Record>(&["consume"], Form::Lines),
         described::<records::Produce>(&["produce"], Form::Document),
         described::<import::Import>(&["import"], Form::Document),

@@ -3,7 +3,8 @@
 use clap::{Arg, Command};
 
 use super::table::{
-    Becomes, COMMANDS, ELSEWHERE, FLAG_ALIASES, FlagAlias, LIKE_KAFKA, ONLY_OF_GROUPS, READING,
+    Becomes, COMMANDS, ELSEWHERE, FIRST_WORDS, FLAG_ALIASES, FlagAlias, LIKE_KAFKA, ONLY_OF_GROUPS, READING,
+    WRITING,
 };
 use crate::quote;
 
@@ -90,11 +91,12 @@ pub(super) fn rewrite(mut root: Command, typed: &[String]) -> Option<Rewritten> 
     meant.name_partitions();
     meant.name_all_topics();
     let is_whole = meant.end(leaf);
+    let is_writing = meant.flags.iter().any(|(name, _)| WRITING.contains(&name.as_str()));
     let trust = match meant.difference {
         Difference::None => return None,
         Difference::Spelling => Trust::Same,
         Difference::Meaning if !is_whole => Trust::Incomplete,
-        Difference::Meaning if READING.contains(&path.as_str()) => Trust::Reads,
+        Difference::Meaning if READING.contains(&path.as_str()) && !is_writing => Trust::Reads,
         Difference::Meaning => Trust::Changes,
     };
     Some(Rewritten { path, operands: meant.operands, flags: meant.flags, trust })
@@ -197,7 +199,7 @@ fn command(root: &Command, words: Vec<Word>) -> Option<Named> {
 
 /// Finds the command by its names in other tools: the first words, and flags such as `--describe`.
 fn translated(words: Vec<Word>) -> Option<Named> {
-    let (mut nouns, mut verbs, mut rest) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut nouns, mut verbs, mut rest) = (Vec::<&str>::new(), Vec::new(), Vec::new());
     let mut is_beginning = true;
     for word in words {
         let name = match &word {
@@ -205,9 +207,13 @@ fn translated(words: Vec<Word>) -> Option<Named> {
             Word::Flag { name, value: None } => Some(name.as_str()),
             _ => None,
         };
-        match name.and_then(ours) {
+        // rpk also has its users below `acl`.
+        let first_words = if matches!(nouns[..], [] | ["acl"]) { FIRST_WORDS } else { &[] };
+        match name.and_then(|name| ours(COMMANDS, name).or_else(|| ours(first_words, name))) {
             Some("") => {}
-            Some(noun @ ("group" | "topic" | "topic list" | "consume" | "produce")) => nouns.push(noun),
+            Some(noun) if ["group", "topic", "user", "acl"].contains(&noun) || is_whole(noun) => {
+                nouns.push(noun)
+            }
             Some(verb) => verbs.push(verb),
             None => {
                 is_beginning &= !matches!(word, Word::Plain(_));
@@ -219,17 +225,19 @@ fn translated(words: Vec<Word>) -> Option<Named> {
     let verb = verbs.iter().find(|verb| **verb != "describe").or(verbs.first());
     let is_of_groups = verb.is_some_and(|verb| ONLY_OF_GROUPS.contains(verb));
     let noun = nouns.pop().or(is_of_groups.then_some("group")).or_else(|| subject(&rest))?;
-    let path = match (noun, verb) {
-        ("consume" | "produce" | "topic list", _) => noun.to_owned(),
-        (noun, verb) => format!("{noun} {}", verb?),
-    };
+    let path = if is_whole(noun) { noun.to_owned() } else { format!("{noun} {}", verb?) };
     Some(Named { path, rest, how: Difference::Meaning })
 }
 
+/// Whether these words of ours are a whole command, which needs no verb.
+fn is_whole(ours: &str) -> bool {
+    ours.contains(' ') || ["consume", "produce"].contains(&ours)
+}
+
 /// Our word for a part of a command's name.
-fn ours(typed: &str) -> Option<&'static str> {
+fn ours(table: &[(&'static str, &[&str])], typed: &str) -> Option<&'static str> {
     let is_it = |(ours, theirs): &&(&'static str, &[&str])| *ours == typed || theirs.contains(&typed);
-    COMMANDS.iter().find(is_it).map(|(ours, _)| *ours)
+    table.iter().find(is_it).map(|(ours, _)| *ours)
 }
 
 /// What a command is about, by its flags.
@@ -237,12 +245,15 @@ fn subject(words: &[Word]) -> Option<&'static str> {
     let has = |flags: &[&str]| {
         words.iter().any(|word| matches!(word, Word::Flag { name, .. } if flags.contains(&name.as_str())))
     };
+    let is_about = |kind: &str| {
+        words.iter().any(|word| matches!(word, Word::Flag { name, value: Some(value) } if name == "--entity-type" && value == kind))
+    };
     if has(&["-G"]) {
         Some("consume")
-    } else if has(&["--group", "--all-groups"]) {
+    } else if has(&["--group", "--all-groups"]) || is_about("groups") {
         Some("group")
     } else {
-        has(&["--topic"]).then_some("topic")
+        (has(&["--topic"]) || is_about("topics")).then_some("topic")
     }
 }
 
@@ -285,6 +296,7 @@ impl Meant {
             Becomes::Value(read) => {
                 read(&value?)?.into_iter().for_each(|(name, value)| add(name, Some(value)));
             }
+            Becomes::Switches(read) => read(&value?)?.iter().for_each(|name| add(name, None)),
             Becomes::Subject => self.subjects.push(value?),
             Becomes::Target(read) => self.target = Some(read(&value?)?),
             Becomes::Seek(read) => {

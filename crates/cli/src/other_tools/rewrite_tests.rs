@@ -123,6 +123,40 @@ fn missing_operands_are_shown_in_capitals() {
 }
 
 #[test]
+fn commands_for_settings_users_and_acls_are_translated() {
+    for (typed, trust, ours) in [
+        (
+            "kafka-configs --describe --entity-type groups --entity-name g --all",
+            Trust::Reads,
+            "group config g --all",
+        ),
+        (
+            "kafka-configs.sh --alter --entity-type topics --entity-name t --add-config a=[x,y],b=1 --delete-config c",
+            Trust::Changes,
+            "topic config t --set a=x,y --set b=1 --unset c",
+        ),
+        ("rpk topic alter-config t --set a=1", Trust::Changes, "topic config t --set a=1"),
+        ("kafka-acls --list --principal User:a", Trust::Reads, "acl list --user User:a"),
+        (
+            "kafka-acls --add --allow-principal User:a --producer --topic t --resource-pattern-type prefixed",
+            Trust::Changes,
+            "acl create --allow User:a --producer --topic t --prefixed",
+        ),
+        (
+            "kafka-acls --remove --force --deny-principal User:a --operation Read --group g",
+            Trust::Changes,
+            "acl delete --yes --deny User:a --operation Read --group g",
+        ),
+        ("rpk security user list", Trust::Reads, "user list"),
+        ("rpk acl user delete a", Trust::Changes, "user delete a"),
+        ("kafkactl get brokers", Trust::Reads, "cluster brokers"),
+        ("rpk topic delete users", Trust::Changes, "topic delete users"),
+    ] {
+        assert_read(typed, trust, ours);
+    }
+}
+
+#[test]
 fn invalid_commands_are_left_to_clap() {
     for typed in
         ["", "frobnicate", "list", "group", "group reset g", "group describe g --nonsense", "topic create"]
@@ -139,9 +173,10 @@ fn invalid_commands_are_left_to_clap() {
 fn commands_without_an_equivalent_are_answered_with_an_alternative() {
     for (typed, advice) in [
         (
-            "kafka-configs --alter --entity-type topics --entity-name t --add-config a=b",
-            "use kafka-configs --alter",
+            "kafka-configs --alter --entity-type users --entity-name u --add-config SCRAM-SHA-256=[password=x]",
+            "milepost user",
         ),
+        ("rpk security user create u --password x", "no password on the command line"),
         ("rpk topic add-partitions t --num 3", "use milepost topic alter TOPIC --partitions N"),
     ] {
         let words: Vec<String> = typed.split(' ').map(str::to_owned).collect();

@@ -22,6 +22,7 @@ pub(super) const COMMANDS: &[(&str, &[&str])] = &[
     ),
     ("topic", &["topics", "kafka-topics", "kafka-topics.sh"]),
     ("topic list", &["-L", "info", "metadata", "kafka-broker-api-versions", "kafka-broker-api-versions.sh"]),
+    ("topic config", &["alter-config"]),
     ("consume", &["-C", "kafka-console-consumer", "kafka-console-consumer.sh"]),
     ("produce", &["-P", "kafka-console-producer", "kafka-console-producer.sh"]),
     ("list", &["ls", "get", "--list"]),
@@ -30,9 +31,18 @@ pub(super) const COMMANDS: &[(&str, &[&str])] = &[
     ("state", &["--state"]),
     ("reset", &["seek", "reset-offsets", "--reset-offsets"]),
     ("delete-offsets", &["offset-delete", "--delete-offsets"]),
-    ("delete", &["rm", "remove", "--delete"]),
-    ("create", &["--create"]),
+    ("delete", &["rm", "remove", "--delete", "--remove"]),
+    ("create", &["--create", "--add"]),
     ("alter", &["--alter"]),
+];
+
+/// As [`COMMANDS`], for words that are also common names of topics and groups. They count only before any other subject.
+pub(super) const FIRST_WORDS: &[(&str, &[&str])] = &[
+    ("", &["security"]),
+    ("user", &["users"]),
+    ("acl", &["acls", "kafka-acls", "kafka-acls.sh"]),
+    ("cluster brokers", &["brokers"]),
+    ("config", &["kafka-configs", "kafka-configs.sh"]),
 ];
 
 /// Our commands that exist only for groups, so that the other tool need not name them.
@@ -40,18 +50,23 @@ pub(super) const ONLY_OF_GROUPS: &[&str] = &["reset", "delete-offsets", "members
 
 /// Words of other tools for which milepost has no command, and what to do instead.
 pub(super) const ELSEWHERE: &[(&str, &str)] = &[
+    ("--entity-type", SETTINGS),
     ("--add-config", SETTINGS),
     ("--delete-config", SETTINGS),
-    ("alter-config", SETTINGS),
+    (
+        "--password",
+        "milepost takes no password on the command line; log in with --profile or --client-config, and give a user a password with \
+         --password-file or on standard input",
+    ),
     (
         "add-partitions",
         "use milepost topic alter TOPIC --partitions N, where N is the new total number of partitions",
     ),
 ];
 
-const SETTINGS: &str = "milepost cannot change the settings of topics; use kafka-configs --alter";
+const SETTINGS: &str = "use milepost topic config, milepost group config or milepost user; for brokers and limits of clients, use kafka-configs";
 
-/// The commands that only read. A translated command runs at once if it is one of these.
+/// The commands that only read. A translated command runs at once if it is one of these, and has no flag of [`WRITING`].
 pub(super) const READING: &[&str] = &[
     "group list",
     "group describe",
@@ -59,8 +74,16 @@ pub(super) const READING: &[&str] = &[
     "group state",
     "topic list",
     "topic describe",
+    "topic config",
+    "group config",
+    "user list",
+    "acl list",
+    "cluster brokers",
     "consume",
 ];
+
+/// The flags with which a command that otherwise reads changes something.
+pub(super) const WRITING: &[&str] = &["set", "unset"];
 
 /// If the program is called by the name of one of Kafka's tools, the flags that make a command behave like the tool: it prints names
 /// without a table, and asks nothing.
@@ -69,6 +92,9 @@ pub(super) const LIKE_KAFKA: &[(&str, &[Given])] = &[
     ("group list", &[("no-headers", None), ("columns", Some("group"))]),
     ("topic alter", &[("yes", None)]),
     ("topic delete", &[("yes", None)]),
+    ("topic config", &[("yes", None)]),
+    ("group config", &[("yes", None)]),
+    ("acl create", &[("yes", None)]),
     ("group delete", &[("yes", None)]),
     ("group delete-offsets", &[("yes", None)]),
     // With --execute, it has --yes instead.
@@ -87,6 +113,8 @@ pub(super) enum Becomes {
     Flags(&'static [Given]),
     /// Flags that depend on its value.
     Value(fn(&str) -> values::Flags),
+    /// Flags without a value that depend on its value.
+    Switches(fn(&str) -> Option<&'static [&'static str]>),
     /// What the command is about: its value is the first operand.
     Subject,
     /// The target of a reset, which is the last operand and depends on the value.
@@ -119,6 +147,8 @@ const fn alias(names: &'static [&'static str], of: &'static [&'static str], beco
     FlagAlias { names, of, becomes }
 }
 
+const CONFIGS: &[&str] = &["topic config", "group config"];
+
 /// All flags of other tools. The first match counts.
 pub(super) const FLAG_ALIASES: &[FlagAlias] = &[
     // Every command.
@@ -147,6 +177,24 @@ pub(super) const FLAG_ALIASES: &[FlagAlias] = &[
     alias(&["-K", "--separator"], &["produce"], Becomes::Flag("key-separator")),
     alias(&["-t", "--topic"], &["consume", "produce", "topic"], Becomes::Subject),
     alias(&["--replication-factor", "-r"], &["topic create"], Becomes::Flag("replicas")),
+    // Settings.
+    alias(&["--entity-type"], CONFIGS, Becomes::Switches(values::entity_type)),
+    alias(&["--entity-name"], CONFIGS, Becomes::Subject),
+    alias(&["--add-config"], CONFIGS, Becomes::Value(values::settings)),
+    alias(&["--delete-config"], CONFIGS, Becomes::Value(values::names_of_settings)),
+    // Users and ACLs. A command with a password is not translated, so that nothing prints it.
+    alias(&["--password", "--new-password", "-p"], &["user"], Becomes::Value(|_| None)),
+    alias(&["--allow-principal"], &["acl"], Becomes::Flag("allow")),
+    alias(&["--deny-principal"], &["acl"], Becomes::Flag("deny")),
+    alias(&["--allow-host", "--deny-host"], &["acl"], Becomes::Flag("host")),
+    alias(&["--principal"], &["acl list"], Becomes::Flag("user")),
+    alias(
+        &["--resource-pattern-type"],
+        &["acl create", "acl delete"],
+        Becomes::Switches(values::pattern_type),
+    ),
+    alias(&["--resource-pattern-type"], &["acl list"], Becomes::Switches(values::listed_pattern_type)),
+    alias(&["--force", "--no-confirm"], &["acl"], Becomes::Flags(&[("yes", None)])),
     // Groups.
     alias(&["--group", "-g"], &["group"], Becomes::Subject),
     alias(&["--all-groups"], &["group"], Becomes::Flags(&[("all", None)])),

@@ -42,6 +42,38 @@ pub(super) fn topics(text: &str) -> Flags {
     Some(text.split(',').map(|topic| ("topic", topic.to_owned())).collect())
 }
 
+/// `a=1,b=[x,y]` of kafka-configs.
+pub(super) fn settings(text: &str) -> Flags {
+    let mut is_in_list = false;
+    let settings = text.split(|letter| {
+        is_in_list = letter == '[' || (is_in_list && letter != ']');
+        letter == ',' && !is_in_list
+    });
+    Some(settings.map(|setting| ("set", setting.replace(['[', ']'], ""))).collect())
+}
+
+pub(super) fn names_of_settings(text: &str) -> Flags {
+    Some(text.split(',').map(|name| ("unset", name.trim().to_owned())).collect())
+}
+
+/// The name of the command already has the type.
+pub(super) fn entity_type(text: &str) -> Option<&'static [&'static str]> {
+    ["topics", "groups"].contains(&text).then_some(&[])
+}
+
+pub(super) fn pattern_type(text: &str) -> Option<&'static [&'static str]> {
+    match text.to_ascii_lowercase().as_str() {
+        "literal" => Some(&[]),
+        "prefixed" => Some(&["prefixed"]),
+        _ => None,
+    }
+}
+
+/// `acl list` always shows the rules that apply, which include those of every other type.
+pub(super) fn listed_pattern_type(text: &str) -> Option<&'static [&'static str]> {
+    ["literal", "prefixed", "match", "any"].contains(&text.to_ascii_lowercase().as_str()).then_some(&[])
+}
+
 fn place(text: &str) -> Option<String> {
     match text {
         "beginning" | "start" | "oldest" | "earliest" => Some("earliest".to_owned()),

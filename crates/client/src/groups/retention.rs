@@ -7,9 +7,6 @@ use milepost_wire::ErrorCode;
 use milepost_wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse, DescribeConfigsResult,
 };
-use milepost_wire::messages::incremental_alter_configs::{
-    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
-};
 use milepost_wire::messages::list_config_resources::{
     ListConfigResourcesRequest, ListConfigResourcesResponse,
 };
@@ -17,14 +14,12 @@ use milepost_wire::messages::list_config_resources::{
 use super::PerGroup;
 use crate::cluster::{Cluster, Target};
 use crate::error::ClientError;
+use crate::settings::{self, Kind, Mode};
 
 const SETTING: &str = "offsets.retention.minutes";
 /// The resource type of groups, and the config source of a value that was set for the group itself.
 const GROUP: i8 = 32;
 const SET_ON_THE_GROUP: i8 = 8;
-/// The operations of IncrementalAlterConfigs.
-const SET: i8 = 0;
-const DELETE: i8 = 1;
 /// The most groups in one request.
 const GROUPS_A_REQUEST: usize = 500;
 
@@ -134,22 +129,7 @@ pub fn set_retention(cluster: &mut Cluster, group: &str, own: Option<Retention>)
         Retention::Minutes(minutes) => minutes.to_string(),
         Retention::Forever => "-1".to_owned(),
     });
-    let config_operation = if own.is_some() { SET } else { DELETE };
-    let configs = vec![AlterableConfig { name: SETTING, config_operation, value: value.as_deref() }];
-    let resources = vec![AlterConfigsResource { resource_type: GROUP, resource_name: group, configs }];
-    let (deadline, request) =
-        (cluster.deadline(), IncrementalAlterConfigsRequest { resources, validate_only: false });
-    cluster.with(Target::Any, deadline, |connection| {
-        let version = connection.version(ApiKey::IncrementalAlterConfigs)?;
-        let answer: IncrementalAlterConfigsResponse<'_> =
-            connection.call(&request, version, deadline)?.decode()?;
-        let result = answer.responses.first().ok_or_else(|| lacking("IncrementalAlterConfigs", group))?;
-        ClientError::of_code(
-            format!("cannot change the retention of {group}"),
-            result.error_code,
-            result.error_message,
-        )
-    })
+    settings::alter(cluster, (Kind::Group, group), &[(SETTING, value.as_deref())], Mode::Write)
 }
 
 fn lacking(what: &str, lacks: &str) -> ClientError {

@@ -103,7 +103,7 @@ pub(crate) fn set_on(
 }
 
 /// Requests the settings of resources of one type. The results have the order of `names`.
-fn ask<T>(
+pub(crate) fn ask<T>(
     connection: &mut Connection,
     kind: i8,
     names: &[&str],

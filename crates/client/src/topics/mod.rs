@@ -8,6 +8,7 @@ mod delete_records;
 mod describe;
 
 pub use add_partitions::{add_partitions, check_partitions};
+pub(crate) use configs::ask as describe_configs;
 pub use configs::{Settings, TopicConfig, settings_of_a_broker, settings_of_topics};
 pub use create::{NewTopic, create};
 pub use delete::{delete, missing};

@@ -57,7 +57,7 @@ pub(crate) fn answer(program: fn() -> Command) {
     CompleteEnv::with_factory(|| with_names(program())).var(VARIABLE).shells(SHELLS).complete();
 }
 
-/// Adds a completer to each argument that names an existing group, topic, snapshot or profile. The name of its value
+/// Adds a completer to each argument that names an existing group, topic, user, snapshot or profile. The name of its value
 /// tells which.
 fn with_names(command: Command) -> Command {
     command.mut_args(with_completer).mut_subcommands(with_names)
@@ -71,6 +71,7 @@ fn with_completer(argument: Arg) -> Arg {
         "TARGET" => ArgValueCompleter::new(names::targets),
         GROUPS_AND_TARGET => ArgValueCompleter::new(names::groups_and_targets),
         "SNAPSHOT" | "OLD" | "NEW" => ArgValueCompleter::new(names::snapshots),
+        "USER" => ArgValueCompleter::new(names::users),
         "PROFILE" => ArgValueCompleter::new(names::profiles),
         _ => return argument,
     };

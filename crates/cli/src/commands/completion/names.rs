@@ -27,6 +27,12 @@ pub(super) fn topics(current: &OsStr) -> Vec<CompletionCandidate> {
     offered(current, names)
 }
 
+/// Users of SCRAM.
+pub(super) fn users(current: &OsStr) -> Vec<CompletionCandidate> {
+    let listed = connect().and_then(|mut cluster| milepost_client::users::list(&mut cluster).ok());
+    offered(current, listed.unwrap_or_default().into_keys())
+}
+
 /// Saved snapshots.
 pub(super) fn snapshots(current: &OsStr) -> Vec<CompletionCandidate> {
     offered(current, snapshot_names())

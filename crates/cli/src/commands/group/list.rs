@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use clap::{Args, ValueEnum};
 use milepost_admin::collect::{self, Detail, GROUPS_AT_ONCE};
-use milepost_admin::{Reason, RecordTimes, Totals};
+use milepost_admin::{Reason, RecordTimes, Totals, few};
 use milepost_client::Cluster;
 use milepost_client::groups::GroupListing;
 use milepost_positions::Effort;
@@ -50,6 +50,11 @@ pub(crate) struct List {
     filter: Filter,
     #[command(flatten)]
     unused: Unused,
+    /// Only groups that read this topic; repeatable
+    ///
+    /// A group reads a topic if it has a committed offset there, or a member that subscribes to it. The lag then counts only these topics.
+    #[arg(long = "topic", short, value_name = "TOPIC")]
+    topics: Vec<String>,
     /// Show the lag of each group
     #[arg(long, short)]
     lag: bool,
@@ -107,6 +112,7 @@ pub(super) fn run(list: &List) -> Result<(), Failure> {
     if let Some(pipeline) = list.filter.pipeline(&list.cluster, &list.addresses)? {
         readers::refuse(&[
             ("--unused-for", list.unused.is_given()),
+            ("--topic", !list.topics.is_empty()),
             ("--sort", matches!(list.sort, Sort::State | Sort::Type)),
         ])?;
         let shown =
@@ -125,9 +131,10 @@ pub(super) fn run(list: &List) -> Result<(), Failure> {
     let mut listed = list.filter.list(&mut cluster)?;
     list.unused.keep(&mut cluster, &mut listed)?;
     let mut errors: Vec<Reason> = listed.refused.iter().map(Reason::from).collect();
+    keep_readers(&mut cluster, &mut listed.groups, &list.topics, &mut errors)?;
     let mut times = RecordTimes::new(list.time_lag);
     let mut totals = if with_lag {
-        totals(&mut cluster, &listed.groups, &mut times, &mut errors)?
+        totals(&mut cluster, &listed.groups, &list.topics, &mut times, &mut errors)?
     } else {
         BTreeMap::new()
     };
@@ -140,6 +147,7 @@ pub(super) fn run(list: &List) -> Result<(), Failure> {
         .map(|listing| Line { totals: totals.remove(&listing.group), listing })
         .collect();
     let if_empty = match lines.is_empty() {
+        true if !list.topics.is_empty() => "no selected group reads these topics",
         true => why_empty(&list.filter, &list.unused),
         false => "no group has lag",
     };
@@ -159,11 +167,48 @@ pub(super) fn run(list: &List) -> Result<(), Failure> {
     Failure::of_reasons(errors)
 }
 
+/// Keeps the groups that read one of these topics, if there are any. A group that cannot be read is an error, because it may be one.
+fn keep_readers(
+    cluster: &mut Cluster,
+    groups: &mut BTreeMap<String, GroupListing>,
+    topics: &[String],
+    errors: &mut Vec<Reason>,
+) -> Result<(), Failure> {
+    if topics.is_empty() {
+        return Ok(());
+    }
+    // A mistyped or hidden topic must not look like one that nobody reads.
+    let topics: Vec<&str> = topics.iter().map(String::as_str).collect();
+    let metadata = cluster.metadata(Some(&topics))?;
+    topics.iter().try_for_each(|topic| metadata.existing_topic(topic).map(drop))?;
+    let names: Vec<String> = groups.keys().cloned().collect();
+    let progress = Progress::new("groups", names.len());
+    let mut unknown = Vec::new();
+    for part in names.chunks(GROUPS_AT_ONCE) {
+        let part: Vec<&str> = part.iter().map(String::as_str).collect();
+        for group in collect::groups(cluster, &part, Detail::Members)? {
+            if !group.topics().iter().any(|topic| topics.contains(topic)) {
+                groups.remove(&group.group);
+                let reason = group.unknown.or(group.description.and_then(Result::err));
+                unknown.extend(reason.map(|reason| (group.group, reason)));
+            }
+        }
+        progress.advance(part.len());
+    }
+    if let Some((_, reason)) = unknown.first() {
+        let names = few(unknown.iter().map(|(group, _)| group.as_str()));
+        let words = format!("cannot tell the topics of {names}: {}", reason.words);
+        errors.push(Reason { words, ..reason.clone() });
+    }
+    Ok(())
+}
+
 /// Reads the groups some hundred at a time and keeps only their sums. It reads members too, because their assigned partitions count
 /// before they commit anything.
 fn totals(
     cluster: &mut Cluster,
     groups: &BTreeMap<String, GroupListing>,
+    topics: &[String],
     times: &mut RecordTimes,
     errors: &mut Vec<Reason>,
 ) -> Result<BTreeMap<String, Result<Totals, Reason>>, Failure> {
@@ -173,6 +218,9 @@ fn totals(
     let mut silent = Silent::default();
     for part in names.chunks(GROUPS_AT_ONCE) {
         let mut groups = collect::groups(cluster, part, Detail::Members)?;
+        for group in groups.iter_mut().filter(|_| !topics.is_empty()) {
+            group.partitions.retain(|one| topics.iter().any(|topic| *topic == *one.partition.topic));
+        }
         times.add_to(cluster, &mut groups, clock::now())?;
         for group in groups {
             silent.note_whole(&group);

@@ -43,12 +43,13 @@ pub(super) use reset::GROUPS_AND_TARGET;
 pub(super) use select::{Filter, why_empty};
 pub(super) use unused::Unused;
 
+use super::config;
 use crate::failure::Failure;
 
 /// The commands.
-// They fill a screen, so the help leaves out its only option, `--help`.
+// They fill a screen, so the help leaves out their heading and its only option, `--help`.
 #[derive(Debug, Subcommand)]
-#[command(help_template = "{about}\n{usage-heading} {usage}\n\nCommands:\n{subcommands}")]
+#[command(help_template = "{about}\n{usage-heading} {usage}\n\n{subcommands}")]
 pub(crate) enum Group {
     /// List groups
     List(list::List),
@@ -84,6 +85,8 @@ pub(crate) enum Group {
     Undelete(undelete::Undelete),
     /// Show or set how long the offsets of a group are kept
     Retention(retention::GroupRetention),
+    /// Show or change the settings of a group
+    Config(config::GroupConfig),
     /// Save, compare and restore committed offsets
     #[command(subcommand)]
     Snapshot(snapshot::SnapshotVerb),
@@ -112,6 +115,7 @@ pub(crate) fn run(group: &mut Group) -> Result<(), Failure> {
         Group::Undo(undo) => undo::run(undo),
         Group::Undelete(undelete) => undelete::run(undelete),
         Group::Retention(retention) => retention::run(retention),
+        Group::Config(command) => config::of_group(command),
         Group::Snapshot(verb) => snapshot::run(verb),
         Group::Export(export) => transfer::run_export(export),
         Group::Import(import) => transfer::run_import(import),

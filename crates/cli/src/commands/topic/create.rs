@@ -4,6 +4,7 @@ use clap::Args;
 use milepost_client::topics::{self, NewTopic};
 
 use crate::cluster_flags::{ClusterFlags, Format};
+use crate::commands::config::parse_setting;
 use crate::documents::topics::TopicCreate;
 use crate::failure::Failure;
 use crate::output;
@@ -20,7 +21,7 @@ pub(crate) struct Create {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i16).range(1..))]
     replicas: Option<i16>,
     /// Set a topic setting, such as retention.ms=3600000; repeatable
-    #[arg(long = "config", short, value_name = "NAME=VALUE", value_parser = parse_config)]
+    #[arg(long = "config", short, value_name = "NAME=VALUE", value_parser = parse_setting)]
     configs: Vec<(String, String)>,
     /// Succeed if the topic exists, and do not change it
     #[arg(long)]
@@ -30,11 +31,6 @@ pub(crate) struct Create {
     format: Format,
     #[command(flatten)]
     cluster: ClusterFlags,
-}
-
-fn parse_config(text: &str) -> Result<(String, String), String> {
-    let (key, value) = text.split_once('=').ok_or("expected NAME=VALUE")?;
-    Ok((key.trim().to_owned(), value.to_owned()))
 }
 
 pub(super) fn run(create: &Create) -> Result<(), Failure> {

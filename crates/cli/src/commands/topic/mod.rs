@@ -8,6 +8,7 @@ mod list;
 
 use clap::Subcommand;
 
+use super::config;
 use crate::failure::Failure;
 
 /// The commands.
@@ -21,6 +22,8 @@ pub(crate) enum Topic {
     List(list::List),
     /// Show the partitions, offsets and settings of topics
     Describe(describe::Describe),
+    /// Show or change the settings of a topic
+    Config(config::TopicConfig),
     /// Add partitions to a topic
     ///
     /// Partitions cannot be removed again. Producers choose the partition of a record from its key and the number of
@@ -40,6 +43,7 @@ pub(crate) fn run(topic: &Topic) -> Result<(), Failure> {
         Topic::Create(create) => create::run(create),
         Topic::List(list) => list::run(list),
         Topic::Describe(describe) => describe::run(describe),
+        Topic::Config(command) => config::of_topic(command),
         Topic::Alter(alter) => alter::run(alter),
         Topic::Delete(delete) => delete::run(delete),
     }

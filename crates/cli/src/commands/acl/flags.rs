@@ -1,0 +1,190 @@
+//! The flags that name ACLs, and the way back from ACLs to a command line.
+
+use std::net::IpAddr;
+
+use clap::Args;
+use milepost_admin::plan::acls::{Role, Rules};
+use milepost_client::acls::{
+    Acl, AclOperation, CLUSTER_NAME, PatternType, Permission, ResourceType, WILDCARD,
+};
+
+use crate::documents::administration::resource_word;
+use crate::failure::Failure;
+use crate::quote;
+
+/// Above the rarer flags in the help.
+const HEADING: &str = "Rule options";
+
+/// The resources of rules.
+#[derive(Debug, Args)]
+pub(super) struct ResourceFlags {
+    /// Topic; '*' is every topic
+    #[arg(long, value_name = "TOPIC")]
+    topic: Vec<String>,
+    /// Group; '*' is every group
+    #[arg(long, value_name = "GROUP")]
+    group: Vec<String>,
+    /// Transactional id; '*' is every id
+    #[arg(long, value_name = "ID", help_heading = HEADING, hide_short_help = true)]
+    transactional_id: Vec<String>,
+    /// The cluster itself, with its users and ACLs
+    #[arg(long, help_heading = HEADING, hide_short_help = true)]
+    cluster: bool,
+}
+
+impl ResourceFlags {
+    pub(super) fn named(&self) -> Vec<(ResourceType, String)> {
+        let lists = [
+            (ResourceType::Topic, &self.topic),
+            (ResourceType::Group, &self.group),
+            (ResourceType::TransactionalId, &self.transactional_id),
+        ];
+        let named =
+            lists.into_iter().flat_map(|(kind, names)| names.iter().map(move |name| (kind, name.clone())));
+        named.chain(self.cluster.then(|| (ResourceType::Cluster, CLUSTER_NAME.to_owned()))).collect()
+    }
+}
+
+/// Rules. Every flag with a value can be repeated.
+#[derive(Debug, Args)]
+pub(super) struct RuleFlags {
+    /// User that the rules allow; '*' is everybody
+    #[arg(long, value_name = "USER", value_parser = parse_principal)]
+    allow: Vec<String>,
+    /// User that the rules deny
+    #[arg(long, value_name = "USER", value_parser = parse_principal, conflicts_with_all = ["allow", "producer", "consumer"])]
+    deny: Vec<String>,
+    /// The rights of a producer; needs --topic
+    ///
+    /// These are Write, Create and Describe on the topics, and Write and Describe on the transactional ids.
+    #[arg(long)]
+    producer: bool,
+    /// The rights of a consumer; needs --topic and --group
+    ///
+    /// These are Read and Describe on the topics, and Read on the groups.
+    #[arg(long)]
+    consumer: bool,
+    /// Operations, such as Read,Write or All
+    #[arg(long, value_name = "OP", value_delimiter = ',', value_parser = parse_operation)]
+    operation: Vec<AclOperation>,
+    #[command(flatten)]
+    resources: ResourceFlags,
+    /// Take the names as prefixes
+    #[arg(long, conflicts_with = "cluster")]
+    prefixed: bool,
+    /// Address or range that the client connects from [default: *]
+    #[arg(long, value_name = "ADDRESS", help_heading = HEADING, hide_short_help = true)]
+    host: Vec<String>,
+}
+
+/// A name without a type is that of a user.
+pub(super) fn parse_principal(text: &str) -> Result<String, &'static str> {
+    match text.split_once(':') {
+        _ if text.is_empty() => Err("the name is empty; '*' is everybody"),
+        None => Ok(format!("User:{text}")),
+        Some((_, "")) => Err("the name after the colon is empty"),
+        Some((kind, _)) if kind != "User" && kind.eq_ignore_ascii_case("user") => {
+            Err("such a rule applies to nobody; write User: with a capital letter")
+        }
+        Some(_) => Ok(text.to_owned()),
+    }
+}
+
+fn parse_operation(text: &str) -> Result<AclOperation, String> {
+    AclOperation::from_name(&text.trim().replace(['-', '_'], "")).ok_or_else(|| {
+        let names: Vec<String> = AclOperation::all().map(|operation| operation.to_string()).collect();
+        format!("expected {}", names.join(", "))
+    })
+}
+
+impl RuleFlags {
+    /// The rules, which may lack resources and operations.
+    pub(super) fn rules(&self) -> Result<Rules, Failure> {
+        let (permission, principals) = match (&self.allow[..], &self.deny[..]) {
+            ([], []) => return Err(usage("no user is named; use --allow USER or --deny USER")),
+            ([], denied) => (Permission::Deny, denied),
+            (allowed, _) => (Permission::Allow, allowed),
+        };
+        let resources = self.resources.named();
+        if self.prefixed && resources.is_empty() {
+            return Err(usage(
+                "--prefixed has no name to apply to; use --topic, --group or --transactional-id",
+            ));
+        }
+        let roles = [(Role::Producer, self.producer), (Role::Consumer, self.consumer)];
+        Ok(Rules {
+            permission,
+            principals: principals.to_vec(),
+            hosts: self.host.clone(),
+            resources,
+            pattern_type: if self.prefixed { PatternType::Prefixed } else { PatternType::Literal },
+            operations: self.operation.clone(),
+            roles: roles.into_iter().filter_map(|(role, is_given)| is_given.then_some(role)).collect(),
+        })
+    }
+
+    /// The single rules. Refuses flags that would have no effect.
+    pub(super) fn each(&self) -> Result<Vec<Acl>, Failure> {
+        let rules = self.rules()?;
+        if !rules.roles.is_empty() && self.resources.topic.is_empty() {
+            return Err(usage("a producer or a consumer needs a topic; use --topic"));
+        }
+        if self.consumer && self.resources.group.is_empty() {
+            return Err(usage("a consumer needs a group; use --group"));
+        }
+        if rules.resources.is_empty() {
+            return Err(usage("no resource is named; use --topic, --group, --transactional-id or --cluster"));
+        }
+        let is_unused = |kind| rules.roles.iter().all(|role| role.needs(kind).is_empty());
+        let unused = rules.resources.iter().find(|(kind, _)| rules.operations.is_empty() && is_unused(*kind));
+        if let Some((kind, _)) = unused {
+            let flag = resource_word(*kind);
+            return Err(usage(&format!(
+                "no operation applies to --{flag}; use --operation, --producer or --consumer"
+            )));
+        }
+        Ok(rules.each().into_iter().collect())
+    }
+}
+
+/// Refuses a new rule that is invalid, or that the cluster would store and never apply.
+pub(super) fn check_new(rule: &Acl) -> Result<(), Failure> {
+    rule.check().map_err(|invalid| usage(&invalid.to_string()))?;
+    if rule.host != WILDCARD && !rule.host.contains('/') && rule.host.parse::<IpAddr>().is_err() {
+        return Err(usage(&format!("--host {} matches no client; use an IP address", rule.host)));
+    }
+    let is_literal_wildcard = rule.name == WILDCARD && rule.pattern_type == PatternType::Literal;
+    if rule.resource_type == ResourceType::Topic && rule.name.contains('*') && !is_literal_wildcard {
+        let name = &rule.name;
+        return Err(usage(&format!(
+            "{name} matches no topic; use '*' alone, or --prefixed without the star"
+        )));
+    }
+    Ok(())
+}
+
+fn usage(words: &str) -> Failure {
+    Failure::Usage(words.to_owned())
+}
+
+/// A command line that creates or deletes exactly these rules. `None` if no flag or no shell can name one of them.
+pub(super) fn command_line(command: &str, rules: &[Acl], cluster_flags: &str) -> Option<String> {
+    let is_nameable = |rule: &Acl| {
+        !matches!(rule.resource_type, ResourceType::DelegationToken | ResourceType::User)
+            && [&rule.name, &rule.principal, &rule.host].into_iter().all(|word| quote::can_be_passed(word))
+    };
+    let line = |set: &Rules| {
+        let who = if set.permission == Permission::Allow { "--allow" } else { "--deny" };
+        let mut flags: String = set.principals.iter().map(|one| quote::flag(who, one)).collect();
+        let operations: Vec<String> = set.operations.iter().map(ToString::to_string).collect();
+        flags += &quote::flag("--operation", &operations.join(","));
+        flags.extend(set.resources.iter().map(|(kind, name)| match kind {
+            ResourceType::Cluster => " --cluster".to_owned(),
+            kind => quote::flag(&format!("--{}", resource_word(*kind)), name),
+        }));
+        flags.extend((set.pattern_type == PatternType::Prefixed).then_some(" --prefixed"));
+        flags.extend(set.hosts.iter().map(|host| quote::flag("--host", host)));
+        format!("milepost {command}{flags}{cluster_flags}")
+    };
+    rules.iter().all(is_nameable).then(|| Rules::of(rules).iter().map(line).collect::<Vec<_>>().join(" && "))
+}

@@ -1,0 +1,184 @@
+//! `milepost acl`: who may do what.
+
+mod flags;
+
+use clap::{Args, Subcommand};
+use milepost_admin::counted;
+use milepost_client::acls::{self, Acl, AclFilter, PatternFilter, ResourceType};
+use milepost_client::{ClientError, Cluster};
+
+use crate::alteration::{Alteration, AlterationFlags};
+use crate::cluster_flags::ClusterFlags;
+use crate::documents::VERSION;
+use crate::documents::administration::{AclList, Rule};
+use crate::failure::{Failure, say};
+use crate::report::{IfEmpty, ReportFlags};
+use crate::table::{Cell, Column};
+use flags::{ResourceFlags, RuleFlags};
+
+/// The principal that stands for all users.
+const EVERYBODY: &str = "User:*";
+
+/// The commands.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// List rules
+    ///
+    /// With a user or a resource, the list has the rules that apply to it, also those with a prefix or a wildcard.
+    List(List),
+    /// Allow or deny operations to users
+    ///
+    /// The command creates a rule for each combination of user, operation, resource and host. You can repeat each of these flags.
+    Create(Create),
+    /// Delete rules
+    ///
+    /// The command deletes exactly the rules that `acl create` creates with the same flags.
+    Delete(Delete),
+}
+
+/// The flags of `acl list`.
+#[derive(Debug, Args)]
+pub(crate) struct List {
+    /// Only rules that apply to this user
+    #[arg(long, value_name = "USER", value_parser = flags::parse_principal)]
+    user: Vec<String>,
+    #[command(flatten)]
+    resources: ResourceFlags,
+    #[command(flatten)]
+    report: ReportFlags,
+    #[command(flatten)]
+    cluster: ClusterFlags,
+}
+
+/// The flags of `acl create`.
+#[derive(Debug, Args)]
+#[command(after_help = "Example: milepost acl create --allow billing --producer --topic invoices")]
+pub(crate) struct Create {
+    #[command(flatten)]
+    rules: RuleFlags,
+    #[command(flatten)]
+    alteration: AlterationFlags,
+}
+
+/// The flags of `acl delete`.
+#[derive(Debug, Args)]
+#[command(after_help = "Example: milepost acl delete --allow billing --all")]
+pub(crate) struct Delete {
+    #[command(flatten)]
+    rules: RuleFlags,
+    /// The user's rules with any operation
+    ///
+    /// Without a resource or --host, this includes the rules for any resource or host.
+    #[arg(long, conflicts_with_all = ["operation", "producer", "consumer"])]
+    all: bool,
+    #[command(flatten)]
+    alteration: AlterationFlags,
+}
+
+const COLUMNS: &[Column<Rule>] = &[
+    Column::new("PRINCIPAL", |row| Cell::name(&row.principal)),
+    Column::new("PERMISSION", |row| row.permission.into()),
+    Column::new("OPERATION", |row| row.operation.as_str().into()),
+    Column::new("RESOURCE", |row| row.resource_type.into()),
+    Column::new("NAME", |row| Cell::name(&row.name)),
+    Column::new("PATTERN", |row| row.pattern_type.into()),
+    Column::new("HOST", |row| row.host.as_str().into()),
+];
+
+/// Runs the command.
+pub(crate) fn run(command: &Command) -> Result<(), Failure> {
+    match command {
+        Command::List(command) => list(command),
+        Command::Create(command) => create(command),
+        Command::Delete(command) => delete(command),
+    }
+}
+
+fn list(command: &List) -> Result<(), Failure> {
+    let (_, rules) = connect(&command.cluster, &command.report)?;
+    let resources = command.resources.named();
+    let applies = |rule: &&Acl| {
+        let to_resource = |(kind, name): &(ResourceType, String)| {
+            let (resource_type, name) = (Some(*kind), Some(name.as_str()));
+            AclFilter { resource_type, name, pattern: PatternFilter::Match, ..AclFilter::default() }
+                .selects(rule)
+        };
+        (command.user.is_empty() || rule.principal == EVERYBODY || command.user.contains(&rule.principal))
+            && (resources.is_empty() || resources.iter().any(to_resource))
+    };
+    let document = AclList { version: VERSION, acls: rules.iter().filter(applies).map(Rule::from).collect() };
+    let if_empty = if rules.is_empty() { "the cluster has no ACLs" } else { "no ACL applies" };
+    command.report.show(&document, COLUMNS, &document.acls, IfEmpty::Say(if_empty))
+}
+
+fn create(command: &Create) -> Result<(), Failure> {
+    let mut rules = command.rules.each()?;
+    rules.iter().try_for_each(flags::check_new)?;
+    let flags = &command.alteration;
+    let (mut cluster, existing) = connect(&flags.cluster, &flags.report)?;
+    rules.retain(|rule| existing.binary_search(rule).is_err());
+    let count = counted(rules.len(), "ACL");
+    let alteration = Alteration {
+        columns: COLUMNS,
+        rows: rules.iter().map(Rule::from).collect(),
+        if_empty: "these ACLs already exist",
+        question: format!("Create {count}?"),
+        done: format!("created {count}"),
+        undo: flags::command_line("acl delete", &rules, &flags.cluster.words()),
+    };
+    flags.carry_out(
+        &mut cluster,
+        alteration,
+        |cluster| acls::create(cluster, &rules),
+        |cluster| Ok(present(cluster, &rules)? == rules.len()),
+    )
+}
+
+fn delete(command: &Delete) -> Result<(), Failure> {
+    let named = command.rules.rules()?;
+    let exact = if command.all { Vec::new() } else { command.rules.each()? };
+    let flags = &command.alteration;
+    let (mut cluster, mut rules) = connect(&flags.cluster, &flags.report)?;
+    rules.retain(|rule| if command.all { named.covers(rule) } else { exact.binary_search(rule).is_ok() });
+    // Somebody who takes a right away must not believe that it is gone.
+    if rules.is_empty() {
+        return Err(Failure::Failed(
+            "no ACL matches these flags; `milepost acl list` shows the ACLs".to_owned(),
+        ));
+    }
+    if rules.len() < exact.len() {
+        say(&format!("the cluster has only {} of the {} named ACLs", rules.len(), exact.len()));
+    }
+    let count = counted(rules.len(), "ACL");
+    let alteration = Alteration {
+        columns: COLUMNS,
+        rows: rules.iter().map(Rule::from).collect(),
+        if_empty: "",
+        question: format!("Delete {count}?"),
+        done: format!("deleted {count}"),
+        undo: flags::command_line("acl create", &rules, &flags.cluster.words()),
+    };
+    flags.carry_out(
+        &mut cluster,
+        alteration,
+        |cluster| acls::delete(cluster, &rules),
+        |cluster| Ok(present(cluster, &rules)? == 0),
+    )
+}
+
+/// Connects, and reads all rules, sorted.
+fn connect(flags: &ClusterFlags, report: &ReportFlags) -> Result<(Cluster, Vec<Acl>), Failure> {
+    report.check_columns(COLUMNS)?;
+    let mut cluster = flags.connect()?;
+    let listed = acls::list(&mut cluster)?;
+    if listed.unknown > 0 {
+        say(&format!("milepost omits {} of an unknown kind", counted(listed.unknown, "ACL")));
+    }
+    Ok((cluster, listed.rules))
+}
+
+/// How many of these rules the cluster has.
+fn present(cluster: &mut Cluster, rules: &[Acl]) -> Result<usize, ClientError> {
+    let existing = acls::list(cluster)?.rules;
+    Ok(rules.iter().filter(|rule| existing.binary_search(rule).is_ok()).count())
+}

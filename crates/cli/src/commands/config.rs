@@ -1,0 +1,161 @@
+//! `milepost topic config` and `milepost group config`.
+
+use clap::Args;
+use milepost_admin::counted;
+use milepost_admin::plan::settings::{Change, plan};
+use milepost_client::settings::{self, Kind, Mode};
+
+use crate::alteration::{Alteration, AlterationFlags};
+use crate::documents::VERSION;
+use crate::documents::administration::{Setting, SettingChange, SettingList};
+use crate::failure::{Failure, say};
+use crate::quote;
+use crate::report::IfEmpty;
+use crate::table::{Cell, Column};
+
+/// The setting that only `group retention` changes, because that command protects the offsets.
+const GROUP_RETENTION: &str = "offsets.retention.minutes";
+
+/// The flags of `topic config`.
+#[derive(Debug, Args)]
+#[command(after_help = "Example: milepost topic config orders --set retention.ms=86400000")]
+pub(crate) struct TopicConfig {
+    /// Name of the topic
+    #[arg(value_name = "TOPIC")]
+    topic: String,
+    #[command(flatten)]
+    flags: ConfigFlags,
+}
+
+/// The flags of `group config`.
+#[derive(Debug, Args)]
+#[command(after_help = "Example: milepost group config billing --set consumer.session.timeout.ms=60000")]
+pub(crate) struct GroupConfig {
+    /// Group; it need not exist
+    #[arg(value_name = "GROUP")]
+    group: String,
+    #[command(flatten)]
+    flags: ConfigFlags,
+}
+
+#[derive(Debug, Args)]
+struct ConfigFlags {
+    /// Set a setting; repeatable
+    #[arg(long, value_name = "NAME=VALUE", value_parser = parse_setting)]
+    set: Vec<(String, String)>,
+    /// Return a setting to its default; repeatable
+    #[arg(long, value_name = "NAME")]
+    unset: Vec<String>,
+    /// Also show the settings that have their default
+    #[arg(long, conflicts_with_all = ["set", "unset"])]
+    all: bool,
+    #[command(flatten)]
+    alteration: AlterationFlags,
+}
+
+/// Parses `NAME=VALUE`.
+pub(super) fn parse_setting(text: &str) -> Result<(String, String), String> {
+    let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE")?;
+    Ok((name.trim().to_owned(), value.to_owned()))
+}
+
+pub(super) fn of_topic(command: &TopicConfig) -> Result<(), Failure> {
+    command.flags.run(Kind::Topic, &command.topic)
+}
+
+pub(super) fn of_group(command: &mut GroupConfig) -> Result<(), Failure> {
+    let flags = &mut command.flags;
+    flags.alteration.cluster.localise(std::slice::from_mut(&mut command.group))?;
+    if flags.set.iter().map(|(name, _)| name).chain(&flags.unset).any(|name| name == GROUP_RETENTION) {
+        return Err(Failure::Usage(format!(
+            "{GROUP_RETENTION} can let offsets expire; change it with `milepost group retention`, which saves them first"
+        )));
+    }
+    flags.run(Kind::Group, &command.group)
+}
+
+const SETTINGS: &[Column<Setting>] = &[
+    Column::new("SETTING", |row| row.name.as_str().into()),
+    Column::new("VALUE", |row| Cell::or_dash(row.value.as_ref())),
+    Column::new("SOURCE", |row| if row.is_own { "own" } else { "default" }.into()),
+];
+
+const CHANGES: &[Column<SettingChange>] = &[
+    Column::new("SETTING", |row| row.name.as_str().into()),
+    Column::new("OLD", |row| {
+        let value = row.old_value.as_deref().unwrap_or("-");
+        if row.was_own { value.into() } else { format!("{value} (default)").into() }
+    }),
+    Column::new("NEW", |row| row.new_value.as_deref().unwrap_or("(default)").into()),
+];
+
+impl ConfigFlags {
+    fn run(&self, kind: Kind, name: &str) -> Result<(), Failure> {
+        if name.is_empty() {
+            return Err(Failure::Usage(format!("the name of the {} is empty; give a name", kind.word())));
+        }
+        if self.set.is_empty() && self.unset.is_empty() {
+            self.show(kind, name)
+        } else {
+            self.change(kind, name)
+        }
+    }
+
+    fn show(&self, kind: Kind, name: &str) -> Result<(), Failure> {
+        let report = &self.alteration.report;
+        report.check_columns(SETTINGS)?;
+        let found = settings::describe(&mut self.alteration.cluster.connect()?, kind, name)?;
+        let shown = found.into_iter().filter(|(_, one)| self.all || one.is_own);
+        let shown = shown.map(|(name, one)| Setting { name, value: one.value, is_own: one.is_own });
+        let document = SettingList { version: VERSION, settings: shown.collect() };
+        let if_empty = format!("{name} has no settings of its own; --all shows the defaults");
+        report.show(&document, SETTINGS, &document.settings, IfEmpty::Say(&if_empty))
+    }
+
+    fn change(&self, kind: Kind, name: &str) -> Result<(), Failure> {
+        self.alteration.report.check_columns(CHANGES)?;
+        let mut cluster = self.alteration.cluster.connect()?;
+        let changes = plan(&settings::describe(&mut cluster, kind, name)?, &self.set, &self.unset)?;
+        let pairs: Vec<_> = changes.iter().map(|one| (one.name.as_str(), one.new.as_deref())).collect();
+        if !pairs.is_empty() {
+            settings::alter(&mut cluster, (kind, name), &pairs, Mode::Check)?;
+        }
+        for change in changes.iter().filter(|change| change.may_delete_records()) {
+            say(&format!(
+                "the new {} may delete records of {name}, and no undo brings them back",
+                change.name
+            ));
+        }
+        let what = format!("{} of the {} {name}", counted(changes.len(), "setting"), kind.word());
+        let alteration = Alteration {
+            columns: CHANGES,
+            rows: changes.iter().map(SettingChange::from).collect(),
+            if_empty: "the settings already have these values",
+            question: format!("Change {what}?"),
+            done: format!("changed {what}"),
+            undo: self.undo(kind, name, &changes),
+        };
+        self.alteration.carry_out(
+            &mut cluster,
+            alteration,
+            |cluster| settings::alter(cluster, (kind, name), &pairs, Mode::Write),
+            |cluster| {
+                let now = settings::describe(cluster, kind, name)?;
+                Ok(changes.iter().all(|change| change.is_in(&now)))
+            },
+        )
+    }
+
+    /// `None` if the broker hides an old value.
+    fn undo(&self, kind: Kind, name: &str, changes: &[Change]) -> Option<String> {
+        let flag = |change: &Change| match change.old.as_ref().filter(|old| old.is_own) {
+            Some(old) => {
+                let value = old.value.as_ref().filter(|value| quote::can_be_passed(value))?;
+                Some(quote::flag("--set", &format!("{}={value}", change.name)))
+            }
+            None => Some(quote::flag("--unset", &change.name)),
+        };
+        let flags = changes.iter().map(flag).collect::<Option<String>>()? + &self.alteration.cluster.words();
+        Some(quote::command(&format!("{} config", kind.word()), [name], &flags))
+    }
+}

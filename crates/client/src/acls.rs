@@ -1,0 +1,139 @@
+//! The ACLs of a cluster: list, create and delete.
+
+pub use milepost_access::{
+    Acl, AclFilter, AclOperation, CLUSTER_NAME, Operation, PatternFilter, PatternType, Permission,
+    ResourceType, WILDCARD,
+};
+use milepost_wire::messages::create_acls::{AclCreation, CreateAclsRequest, CreateAclsResponse};
+use milepost_wire::messages::delete_acls::{DeleteAclsFilter, DeleteAclsRequest, DeleteAclsResponse};
+use milepost_wire::messages::describe_acls::{
+    AclDescription, DescribeAclsRequest, DescribeAclsResource, DescribeAclsResponse,
+};
+use milepost_wire::{ApiKey, ErrorCode};
+
+use crate::cluster::{Cluster, Target};
+use crate::error::ClientError;
+
+/// The number in a filter that matches every value.
+const ANY: i8 = 1;
+/// The most rules in one request. Kafka's controller refuses more than 10,000.
+const RULES_A_REQUEST: usize = 1000;
+
+/// The rules of a cluster.
+#[derive(Clone, Debug, Default)]
+pub struct Listed {
+    /// The rules, sorted.
+    pub rules: Vec<Acl>,
+    /// The number of further rules, whose resource type or operation this client does not know.
+    pub unknown: usize,
+}
+
+/// Lists all rules.
+///
+/// # Errors
+/// If the cluster refuses or does not answer.
+pub fn list(cluster: &mut Cluster) -> Result<Listed, ClientError> {
+    let request = DescribeAclsRequest {
+        resource_type_filter: ANY,
+        resource_name_filter: None,
+        pattern_type_filter: ANY,
+        principal_filter: None,
+        host_filter: None,
+        operation: ANY,
+        permission_type: ANY,
+    };
+    let deadline = cluster.deadline();
+    cluster.with(Target::Any, deadline, |connection| {
+        let version = connection.version(ApiKey::DescribeAcls)?;
+        let answer: DescribeAclsResponse<'_> = connection.call(&request, version, deadline)?.decode()?;
+        ClientError::of_code("cannot list the ACLs", answer.error_code, answer.error_message)?;
+        let mut listed = Listed::default();
+        for resource in &answer.resources {
+            for one in &resource.acls {
+                match rule(resource, one) {
+                    Some(rule) => listed.rules.push(rule),
+                    None => listed.unknown += 1,
+                }
+            }
+        }
+        listed.rules.sort();
+        Ok(listed)
+    })
+}
+
+fn rule(resource: &DescribeAclsResource<'_>, one: &AclDescription<'_>) -> Option<Acl> {
+    Some(Acl {
+        resource_type: ResourceType::from_code(resource.resource_type)?,
+        name: resource.resource_name.to_owned(),
+        pattern_type: PatternType::from_code(resource.pattern_type)?,
+        principal: one.principal.to_owned(),
+        host: one.host.to_owned(),
+        operation: AclOperation::from_code(one.operation)?,
+        permission: Permission::from_code(one.permission_type)?,
+    })
+}
+
+/// Creates rules. One that exists is no error.
+///
+/// # Errors
+/// If the cluster refuses a rule or does not answer.
+pub fn create(cluster: &mut Cluster, rules: &[Acl]) -> Result<(), ClientError> {
+    for part in rules.chunks(RULES_A_REQUEST) {
+        let creations = part.iter().map(|rule| AclCreation {
+            resource_type: rule.resource_type as i8,
+            resource_name: &rule.name,
+            resource_pattern_type: rule.pattern_type as i8,
+            principal: &rule.principal,
+            host: &rule.host,
+            operation: rule.operation.code(),
+            permission_type: rule.permission as i8,
+        });
+        let (deadline, request) = (cluster.deadline(), CreateAclsRequest { creations: creations.collect() });
+        cluster.with(Target::Any, deadline, |connection| {
+            let version = connection.version(ApiKey::CreateAcls)?;
+            let answer: CreateAclsResponse<'_> = connection.call(&request, version, deadline)?.decode()?;
+            check("create", rules.len(), answer.results.iter().map(|one| (one.error_code, one.error_message)))
+        })?;
+    }
+    Ok(())
+}
+
+/// Deletes exactly these rules. One that does not exist is no error.
+///
+/// # Errors
+/// If the cluster refuses a rule or does not answer.
+pub fn delete(cluster: &mut Cluster, rules: &[Acl]) -> Result<(), ClientError> {
+    for part in rules.chunks(RULES_A_REQUEST) {
+        let filters = part.iter().map(|rule| DeleteAclsFilter {
+            resource_type_filter: rule.resource_type as i8,
+            resource_name_filter: Some(&rule.name),
+            pattern_type_filter: rule.pattern_type as i8,
+            principal_filter: Some(&rule.principal),
+            host_filter: Some(&rule.host),
+            operation: rule.operation.code(),
+            permission_type: rule.permission as i8,
+        });
+        let (deadline, request) = (cluster.deadline(), DeleteAclsRequest { filters: filters.collect() });
+        cluster.with(Target::Any, deadline, |connection| {
+            let version = connection.version(ApiKey::DeleteAcls)?;
+            let answer: DeleteAclsResponse<'_> = connection.call(&request, version, deadline)?.decode()?;
+            let results = answer.filter_results.iter().flat_map(|filter| {
+                let of_rules = filter.matching_acls.iter().map(|one| (one.error_code, one.error_message));
+                of_rules.chain([(filter.error_code, filter.error_message)])
+            });
+            check("delete", rules.len(), results)
+        })?;
+    }
+    Ok(())
+}
+
+/// The first error. Kafka decides each rule by itself, so the message says how many failed.
+fn check<'a>(
+    verb: &str,
+    total: usize,
+    results: impl Iterator<Item = (ErrorCode, Option<&'a str>)>,
+) -> Result<(), ClientError> {
+    let refused: Vec<_> = results.filter(|(code, _)| *code != ErrorCode::None).collect();
+    let Some((code, message)) = refused.first() else { return Ok(()) };
+    Err(ClientError::refused(format!("cannot {verb} {} of {total} ACLs", refused.len()), *code, *message))
+}

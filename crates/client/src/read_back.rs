@@ -1,0 +1,23 @@
+//! Waits until a change is visible. Kafka's controller accepts it first, and the brokers learn of it a moment later.
+
+use milepost_wire::ErrorCode;
+
+use crate::backoff::Backoff;
+use crate::cluster::Cluster;
+use crate::error::ClientError;
+
+/// Asks again and again until `is_visible` is true.
+///
+/// # Errors
+/// Those of `is_visible`, and a timeout.
+pub fn read_back(
+    cluster: &mut Cluster,
+    mut is_visible: impl FnMut(&mut Cluster) -> Result<bool, ClientError>,
+) -> Result<(), ClientError> {
+    let (deadline, mut backoff) = (cluster.deadline(), Backoff::default());
+    while !is_visible(cluster)? {
+        let late = ClientError::refused("the change is not visible", ErrorCode::RequestTimedOut, None);
+        backoff.wait(deadline, &cluster.options().stop, late)?;
+    }
+    Ok(())
+}
