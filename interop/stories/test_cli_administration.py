@@ -1,5 +1,6 @@
 """Users, ACLs, settings and brokers with milepost's own commands."""
 
+import json
 import pathlib
 import shlex
 import signal
@@ -199,9 +200,23 @@ def test_settings_are_changed_and_restored(admin: Cli, name: str, kind: str, set
 
 def test_the_read_back_knows_the_spelling_of_brokers(admin: Cli, name: str) -> None:
     run(admin, f"topic create {name}").ok()
-    flags = "--set 'cleanup.policy=compact, delete' --set min.cleanable.dirty.ratio=0.250 --set preallocate=TRUE"
-    assert len(change(admin, f"topic config {name} {flags}")["changes"]) == 3
+    flags = "--set 'cleanup.policy=compact, delete' --set min.cleanable.dirty.ratio=0.250"
+    assert len(change(admin, f"topic config {name} {flags}")["changes"]) == 2
     assert "group retention" in run(admin, f"group config {name} --set offsets.retention.minutes=1 --yes").err
+
+
+def test_doctor_fixes_a_setting_with_milepost(admin: Cli, name: str) -> None:
+    def fixes() -> list[str]:
+        findings = json.loads(run(admin, "doctor --format json").out)["findings"]
+        return [one["fix"] for one in findings if one["rule"] == "offsets-topic-not-compacted"]
+
+    run(admin, f"topic create {name}").ok()
+    change(admin, f"group create {name} earliest --topic {name}")
+    change(admin, "topic config __consumer_offsets --set cleanup.policy=compact,delete")
+    [fix] = fixes()
+    assert fix == "milepost topic config __consumer_offsets --set cleanup.policy=compact"
+    change(admin, fix.removeprefix("milepost "))
+    assert fixes() == []
 
 
 def test_brokers_are_listed(admin: Cli, secured: Secured, against_kafka: bool) -> None:

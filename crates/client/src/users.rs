@@ -46,7 +46,9 @@ const fn code(hash: Hash) -> i8 {
 /// # Errors
 /// If the cluster refuses or does not answer.
 pub fn list(cluster: &mut Cluster) -> Result<Users, ClientError> {
-    let (deadline, request) = (cluster.deadline(), DescribeUserScramCredentialsRequest { users: None });
+    // Null also means all users, but Kafka never answers such a request if it has to refuse it.
+    let request = DescribeUserScramCredentialsRequest { users: Some(Vec::new()) };
+    let deadline = cluster.deadline();
     cluster.with(Target::Any, deadline, |connection| {
         let version = connection.version(ApiKey::DescribeUserScramCredentials)?;
         let answer: DescribeUserScramCredentialsResponse<'_> =
