@@ -205,7 +205,10 @@ def test_the_read_back_knows_the_spelling_of_brokers(admin: Cli, name: str) -> N
     assert "group retention" in run(admin, f"group config {name} --set offsets.retention.minutes=1 --yes").err
 
 
-def test_doctor_fixes_a_setting_with_milepost(admin: Cli, name: str) -> None:
+def test_doctor_fixes_a_setting_with_milepost(pytestconfig: pytest.Config, kafka_server: Callable[..., Any], name: str) -> None:
+    # Only Kafka accepts the wrong setting.
+    admin = Cli(pytestconfig.getoption("--cli"), kafka_server())
+
     def fixes() -> list[str]:
         findings = json.loads(run(admin, "doctor --format json").out)["findings"]
         return [one["fix"] for one in findings if one["rule"] == "offsets-topic-not-compacted"]
@@ -217,6 +220,7 @@ def test_doctor_fixes_a_setting_with_milepost(admin: Cli, name: str) -> None:
     assert fix == "milepost topic config __consumer_offsets --set cleanup.policy=compact"
     change(admin, fix.removeprefix("milepost "))
     assert fixes() == []
+    admin.end()
 
 
 def test_brokers_are_listed(admin: Cli, secured: Secured, against_kafka: bool) -> None:
