@@ -58,7 +58,7 @@ def test_a_client_goes_on_after_a_foreign_commit_is_refused(library, commits, cl
         assert wire.committed(connection, name, name, misled.FOREIGN) is None
 
 
-def test_doctor_names_a_member_that_commits_a_lost_partition_and_the_guard_of_its_group_refuses_it(server, cli, shell, name):
+def test_doctor_names_a_member_that_commits_a_lost_partition_and_the_guard_of_its_group_refuses_it(server, cli, name):
     def consumer(client_id):
         settings = {"group.id": name, "auto.offset.reset": "earliest", "enable.auto.commit": False, "heartbeat.interval.ms": 200}
         one = Consumer({"bootstrap.servers": server.bootstrap, **settings, "client.id": client_id})
@@ -84,8 +84,7 @@ def test_doctor_names_a_member_that_commits_a_lost_partition_and_the_guard_of_it
         found = finding()
         assert f"member {late.memberid()} committed 1 for {name}:0, which another member owned, and it replaced 10" in found["says"]
 
-        tool, *arguments = shlex.split(found["fix"])
-        assert shell.tools.run(tool, arguments, "").code == 0
+        cli.run(*shlex.split(found["fix"])[1:], "--yes").ok()
         owner.commit(offsets=[TopicPartition(name, 0, 10)], asynchronous=False)
         with pytest.raises(KafkaException) as refusal:
             late.commit(first, asynchronous=False)
