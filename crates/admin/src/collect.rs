@@ -168,13 +168,20 @@ pub fn partitions_of(
 
 fn without_logs(
     group: String,
-    description: Option<Result<GroupDescription, Reason>>,
+    mut description: Option<Result<GroupDescription, Reason>>,
     commits: Result<Commits, Reason>,
 ) -> GroupFacts {
     let (commits, unknown) = match commits {
         Ok(commits) => (commits, None),
         Err(reason) => (Commits::new(), Some(reason)),
     };
+    // Some clusters, such as Event Hubs, call every group without members Dead. One that has offsets exists.
+    if let Some(Ok(description)) = &mut description
+        && !description.exists()
+        && commits.values().any(|commit| matches!(commit, Ok(Some(_))))
+    {
+        "Empty".clone_into(&mut description.state);
+    }
     let mut members: BTreeMap<TopicPartition, Option<usize>> = BTreeMap::new();
     if let Some(Ok(description)) = &description {
         for (index, member) in description.members.iter().enumerate() {
@@ -204,4 +211,31 @@ fn without_logs(
     });
     let partitions = partitions.collect();
     GroupFacts { group, description, unknown, partitions }
+}
+
+#[cfg(test)]
+mod tests {
+    use milepost_client::groups::Committed;
+    use milepost_model::{Offset, PartitionIndex};
+
+    use super::*;
+
+    #[test]
+    fn a_dead_group_with_offsets_exists() {
+        let exists = |commits: Commits| {
+            let dead = GroupDescription {
+                kind: GroupKind::Classic,
+                state: "Dead".to_owned(),
+                protocol_type: String::new(),
+                assignor: String::new(),
+                epochs: None,
+                topology: None,
+                members: Vec::new(),
+            };
+            without_logs("g".to_owned(), Some(Ok(dead)), Ok(commits)).known().unwrap().exists()
+        };
+        let committed = Committed { offset: Offset(7), leader_epoch: None, metadata: String::new() };
+        assert!(exists(Commits::from([(TopicPartition::new("t", PartitionIndex(0)), Ok(Some(committed)))])));
+        assert!(!exists(Commits::new()));
+    }
 }
