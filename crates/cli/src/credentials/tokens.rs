@@ -38,7 +38,9 @@ pub(crate) enum TokenOrigin {
 #[derive(Deserialize)]
 struct Issued {
     access_token: String,
-    expires_in: Option<f64>,
+    /// A number, or text with one, as from the first endpoint of Entra ID.
+    #[serde(default)]
+    expires_in: serde_json::Value,
 }
 
 /// The answer of an identity provider that refuses.
@@ -89,7 +91,8 @@ impl Endpoint {
         // The error of the parser could repeat a part of the token.
         let issued: Issued =
             serde_json::from_slice(&answer).map_err(|_| format!("{} sent none", self.url))?;
-        let lasts = issued.expires_in.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
+        let seconds = issued.expires_in.as_f64().or_else(|| issued.expires_in.as_str()?.parse().ok());
+        let lasts = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
         let lasts = lasts.or_else(|| left_of(&issued.access_token)).unwrap_or(LASTS);
         Ok(Lease { value: issued.access_token, lasts: Some(lasts) })
     }
@@ -169,6 +172,13 @@ mod tests {
             assert!(asked.ends_with("\r\n\r\ngrant_type=client_credentials&scope=a%20b"), "{asked}");
             assert!(asked.contains(&format!("Basic {}\r\n", STANDARD.encode(credentials))), "{asked}");
         }
+    }
+
+    #[test]
+    fn the_lifetime_of_a_token_may_be_text() {
+        let (url, provider) = provider("200 OK", r#"{"access_token":"abc","expires_in":"3599"}"#);
+        assert_eq!(endpoint(url, false).fetch(TIMEOUT).unwrap().lasts, Some(Duration::from_secs(3599)));
+        provider.join().unwrap();
     }
 
     #[test]
