@@ -16,7 +16,7 @@
 use std::borrow::Borrow;
 
 use clap::{Args, ValueEnum};
-use milepost_admin::formats::formula;
+use milepost_admin::formats::{COMMENT, formula};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -289,7 +289,8 @@ fn json(document: &impl Serialize) -> Result<Value, Failure> {
 fn csv(headings: &[&str], shown: Headings, rows: &[Vec<Cell>]) -> Result<String, Failure> {
     let failed =
         |error: &dyn std::fmt::Display| Failure::Failed(format!("cannot write the answer as CSV: {error}"));
-    let mut writer = csv::Writer::from_writer(Vec::new());
+    // A name that begins like a comment gets quotes, so that an import reads its row.
+    let mut writer = csv::WriterBuilder::new().comment(Some(COMMENT)).from_writer(Vec::new());
     if shown == Headings::Shown {
         writer.write_record(headings).map_err(|error| failed(&error))?;
     }

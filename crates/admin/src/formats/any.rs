@@ -7,8 +7,8 @@ use std::path::Path;
 use milepost_client::TopicPartition;
 use milepost_model::Offset;
 
-use super::{Rows, first_line, kafka_csv, rpk, table, text};
-use crate::snapshot::{self, Snapshot};
+use super::{Rows, first_line, is_commented, json, kafka_csv, rpk, table, text};
+use crate::snapshot::Snapshot;
 use crate::words::shown_name;
 
 /// The content of a file.
@@ -26,6 +26,8 @@ const STANDARD_INPUT: &str = "-";
 const FILE_BYTES_MAX: usize = 256 << 20;
 /// The maximum length of a line in it. Names have at most 32 KiB.
 const LINE_BYTES_MAX: usize = 1 << 20;
+/// How many lines with content may pass before one shows the format.
+const DETECTION_LINES_MAX: usize = 20;
 /// The byte order mark of UTF-8.
 const MARK: &[u8] = "\u{feff}".as_bytes();
 
@@ -41,37 +43,88 @@ pub fn read(path: &Path) -> Result<OffsetFile, String> {
     parse(&mut std::io::BufReader::new(file)).map_err(|why| format!("{}: {why}", path.display()))
 }
 
-fn of_groups(snapshot: Snapshot) -> Result<OffsetFile, String> {
-    if snapshot.readers.is_empty() {
-        return Ok(OffsetFile::Snapshot(snapshot));
+fn parse(input: &mut dyn BufRead) -> Result<OffsetFile, String> {
+    match read_any(input)? {
+        OffsetFile::Rows(rows) => apart(rows),
+        OffsetFile::Snapshot(snapshot) if snapshot.readers.is_empty() => Ok(OffsetFile::Snapshot(snapshot)),
+        OffsetFile::Snapshot(_) => {
+            Err("this is a snapshot of addresses; use group snapshot restore".to_owned())
+        }
     }
-    Err("this is a snapshot of addresses; use group snapshot restore".to_owned())
 }
 
-/// Our own format has lines that begin with a brace. There may be many, so they are read one by one.
-fn parse(input: &mut dyn BufRead) -> Result<OffsetFile, String> {
+fn read_any(input: &mut dyn BufRead) -> Result<OffsetFile, String> {
     let begin = input.fill_buf().map_err(|error| error.to_string())?;
-    let mark = if begin.starts_with(MARK) { MARK.len() } else { 0 };
-    if begin[mark..].trim_ascii_start().starts_with(b"{") {
-        input.consume(mark);
-        return of_groups(snapshot::read(input)?);
+    match begin {
+        [b'P', b'K', 3, 4, ..] | [0xd0, 0xcf, 0x11, 0xe0, ..] => {
+            return Err("this is a workbook or an archive; save the sheet as CSV".to_owned());
+        }
+        [0x1f, 0x8b, ..] => return Err("the file is compressed with gzip; decompress it".to_owned()),
+        // An export may be large, so it is read row by row.
+        _ if json::begins(begin.strip_prefix(MARK).unwrap_or(begin)) => return json::read(input),
+        _ => {}
     }
     let text = text::decode(&read_bounded(input, FILE_BYTES_MAX)?)?;
-    let mut begin = text.as_str();
-    while !begin.is_empty() && (kafka_csv::is_comment(begin) || table::is_remark(first_line(begin))) {
-        begin = &begin[first_line(begin).len()..];
+    let rows = match detect(&text)? {
+        Format::Json => return json::read(&mut text.as_bytes()),
+        Format::Csv(separator) => kafka_csv::read(&text, separator),
+        Format::Table => table::read(&text),
+        Format::Rpk => rpk::read(&text),
+    };
+    rows.map(OffsetFile::Rows)
+}
+
+enum Format {
+    Json,
+    Csv(char),
+    Table,
+    Rpk,
+}
+
+/// The first valid line decides, so that a title or a wrong first row gets the error of the file's real format.
+fn detect(text: &str) -> Result<Format, String> {
+    if let Some(separator) = kafka_csv::declared_separator(text) {
+        return Ok(Format::Csv(separator));
     }
-    let first = first_line(begin);
-    if first.is_empty() {
-        return Err("the file is empty".to_owned());
+    let (mut rest, mut unclear) = (text, Vec::new());
+    while !rest.is_empty() && unclear.len() < DETECTION_LINES_MAX {
+        let line = first_line(rest);
+        if !is_commented(line) && !table::is_remark(line) {
+            if let Some(separator) = kafka_csv::proven_separator(rest) {
+                return Ok(Format::Csv(separator));
+            } else if json::begins(rest.as_bytes()) {
+                return Ok(Format::Json);
+            } else if table::is_headings(line) && !line.contains('|') {
+                return Ok(Format::Table);
+            } else if rpk::is_row(line) {
+                return Ok(Format::Rpk);
+            }
+            unclear.push(line.trim_end());
+        }
+        rest = &rest[line.len()..];
     }
-    if first.trim_start().starts_with('{') {
-        return of_groups(snapshot::read(&mut begin.as_bytes())?);
-    }
-    match kafka_csv::separator(begin) {
-        Some(separator) => apart(kafka_csv::read(&text, separator)?),
-        None if table::is_headings(first) => apart(table::read(&text)?),
-        None => apart(rpk::read(&text)?),
+    guess(&unclear)
+}
+
+/// The format that invalid lines resemble. Its reader then says what is wrong with them.
+fn guess(lines: &[&str]) -> Result<Format, String> {
+    let Some(first) = lines.first() else { return Err("the file is empty".to_owned()) };
+    if first.contains('\0') {
+        Err("the file has zero bytes, as in UTF-16 without a byte order mark; save it as UTF-8".to_owned())
+    } else if lines.iter().any(|line| matches!(*line, "groups:" | "rows:" | "events:")) {
+        Err("this is YAML; print the offsets with --format json or --format csv".to_owned())
+    } else if let Some(separator) = lines.iter().copied().find_map(kafka_csv::separator) {
+        Ok(Format::Csv(separator))
+    } else if first.contains('|') {
+        Err("the fields are separated by \"|\"; use commas, or begin the file with the line sep=|".to_owned())
+    } else if let Some(separator) = [',', ';'].into_iter().find(|separator| first.contains(*separator)) {
+        Ok(Format::Csv(separator))
+    } else if first.split_whitespace().count() == 3 {
+        Ok(Format::Rpk)
+    } else {
+        Err("unknown format; expected an export, JSON, CSV with GROUP,TOPIC,PARTITION,OFFSET, a table with these \
+             headings, or lines with TOPIC PARTITION OFFSET"
+            .to_owned())
     }
 }
 
@@ -136,7 +189,9 @@ mod tests {
             };
             assert_eq!(rows[0].offset.0, 5);
         }
-        for text in ["#pay,t,0,5\n", "# by hand\r\n#pay,t,0,5", "# by hand\rt 0 5\r", "# by hand\rt,0,5\r"] {
+        for text in
+            ["[pay],t,0,5\n", "# by hand\r\n\"#pay\",t,0,5", "# by hand\rt 0 5\r", "# by hand\rt,0,5\r"]
+        {
             let Ok(OffsetFile::Rows(Rows { rows, comments })) = parse(&mut text.as_bytes()) else {
                 panic!("{text:?}")
             };
@@ -165,6 +220,68 @@ mod tests {
             for marked in [format!("\u{feff}{text}").into_bytes(), units] {
                 assert_eq!(parse(&mut marked.as_slice()).as_ref(), Ok(&plain), "{text:?}");
             }
+        }
+    }
+
+    /// The rows as CSV, and the number of comments.
+    fn rows_of(text: &str) -> (String, usize) {
+        let read = parse(&mut text.as_bytes());
+        let Ok(OffsetFile::Rows(Rows { rows, comments })) = read else { panic!("{text:?}: {read:?}") };
+        let mut out = Vec::new();
+        kafka_csv::write(&mut out, &rows).unwrap();
+        (String::from_utf8(out).unwrap(), comments)
+    }
+
+    #[test]
+    fn a_commented_row_is_a_comment_in_every_format() {
+        for text in [
+            "#g,t,1,5\ng,t,0,5\n",
+            "#group,topic,offset,partition\n#g,t,5,1\ng,t,5,0\n",
+            "GROUP  TOPIC  PARTITION  COMMITTED\ng      t      0          5\n#g      t      1          5\n",
+            "#{\"group\":\"h\"}\n{\"group\":\"g\",\"topic\":\"t\",\"partition\":0,\"offset\":5}",
+        ] {
+            assert_eq!(rows_of(text), ("g,t,0,5\n".to_owned(), 1), "{text:?}");
+        }
+    }
+
+    #[test]
+    fn a_declared_separator_and_json_with_rows_are_read() {
+        for text in [
+            "sep=;\r\ng;t;0;5\r\n",
+            "\u{feff}\"sep=|\"\nGroup|Topic|Partition|Offset\ng|t|0|5\n",
+            "sep=\t\ng\tt\t0\t5\n",
+            r#"[{"groupId": "g", "topic": "t", "partition": 0, "offset": "5"}]"#,
+            r#"{"groups": [{"group": "g", "partitions": [
+                {"topic": "t", "partition": 0, "offset": 5}, {"topic": "t", "partition": 1, "offset": null}]}]}"#,
+        ] {
+            assert_eq!(rows_of(text), ("g,t,0,5\n".to_owned(), 0), "{text:?}");
+        }
+    }
+
+    #[test]
+    fn a_rejection_names_the_cause() {
+        for (text, words) in [
+            ("sep=;\ng;t;0;x\n", "line 2: invalid offset \"x\""),
+            ("Offsets of Monday\ng,t,0,5\n", "a title or a note, put # before it"),
+            ("Monday\nTOPIC  PARTITION  OFFSET\n", "line 1: expected the headings of the table"),
+            ("Where,,,\n", "put # before it"),
+            ("Who,Where,,What\ng,t,0,5\n", "put # before it"),
+            ("// from the console\n{\"groups\": []}", "line 1: invalid JSON"),
+            ("t,0\n", "line 1: found 2 fields"),
+            ("t 0 1,500\nt 1 5\n", "line 1: invalid offset \"1,500\""),
+            ("g|t|0|5\n", "separated by \"|\""),
+            ("version: 1\ngroups:\n- group: g\n", "this is YAML"),
+            ("PK\u{3}\u{4}", "save the sheet as CSV"),
+            ("g\0,\0t\0", "UTF-16 without a byte order mark"),
+            ("hello\n", "unknown format"),
+            (r#"{"groups": [{"group": "g"}]}"#, "line 1: .groups[0]: expected the fields topic, partition"),
+            (r#"{"gruppe": "g", "topic": "t", "partition": 0, "offset": 5}"#, "unknown column \"gruppe\""),
+            (r#"{"topic": "t", "partition": 0, "offset": 5.5}"#, "invalid offset \"5.5\""),
+            (r#"{"at_ms": null, "events": []}"#, "this is a history"),
+            (r#"[{"format": "milepost-offsets"}]"#, "outside of any array"),
+        ] {
+            let error = parse(&mut text.as_bytes()).unwrap_err();
+            assert!(error.contains(words), "{text:?}: {error}");
         }
     }
 

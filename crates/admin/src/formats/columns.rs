@@ -40,12 +40,14 @@ const KINDS: [Kind; 4] = [GROUP, TOPIC, PARTITION, OFFSET];
 const OTHERS: &[&str] = &[
     "CLIENTID",
     "COMMITTEDAT",
+    "COMMITTEDATMS",
     "CONSUMERID",
     "CONSUMERLAG",
     "END",
     "ENDOFFSET",
     "EPOCH",
     "EXPIRESAT",
+    "EXPIRESATMS",
     "GROUPSTATE",
     "GROUPTYPE",
     "HOST",
@@ -54,30 +56,37 @@ const OTHERS: &[&str] = &[
     "LEADEREPOCH",
     "LOGEND",
     "LOGENDOFFSET",
+    "LOGSTABLEEND",
     "LOGSTART",
     "LOGSTARTOFFSET",
     "MEMBER",
     "MEMBERID",
     "METADATA",
     "METADATADECODED",
+    "MOVED",
     "OFFSETLAG",
     "OFFSETMETADATA",
     "OLDOFFSET",
+    "RECORD",
     "RECORDTIME",
     "SHARESTART",
     "STABLEEND",
     "STABLELAG",
+    "STANDING",
     "START",
     "STARTOFFSET",
     "STATE",
     "STATUS",
+    "TIME",
     "TIMELAG",
+    "TIMELAGMETHOD",
+    "TIMELAGMS",
     "TIMESTAMP",
     "TOPICID",
     "WAITING",
 ];
 /// Marks a partition without a committed offset.
-const NOTHING: &str = "-";
+pub(super) const NOTHING: &str = "-";
 
 /// The indexes of the relevant columns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -113,11 +122,14 @@ impl Columns {
         let find = |kind: &Kind| column(fields, kind);
         let group = find(&GROUP)?;
         let missing = |kind: &Kind| format!("column {} is missing", kind.name);
+        let position = |heading: &str| fields.iter().position(|field| plain(field) == heading);
+        // Our plans call the offset NEW. In other tables that heading could mean anything.
+        let planned = || position("CHANGE").and_then(|_| position("NEW"));
         let found = Self {
             group,
             topic: find(&TOPIC)?.ok_or_else(|| missing(&TOPIC))?,
             partition: find(&PARTITION)?.ok_or_else(|| missing(&PARTITION))?,
-            offset: find(&OFFSET)?.ok_or_else(|| missing(&OFFSET))?,
+            offset: find(&OFFSET)?.or_else(planned).ok_or_else(|| missing(&OFFSET))?,
             count: fields.len(),
         };
         if group.is_none() {

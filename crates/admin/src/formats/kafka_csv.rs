@@ -8,13 +8,15 @@ use std::borrow::Cow;
 use std::io::Write;
 
 use super::columns::{self, Columns};
-use super::{COMMENT, OffsetRow, Rows, add, first_line, lines, row};
+use super::{OffsetRow, Rows, TITLE_HINT, add, first_line, is_commented, lines, row};
 use crate::words::counted;
 
 /// Kafka's tool puts all longer names into quotes. It counts in UTF-16.
 const PLAIN_UNITS_MAX: usize = 24;
+/// A row has a topic, a partition and an offset.
+const FIELDS_MIN: usize = 3;
 /// The possible separators, and the number of fields that proves one. Three fields with tabs are text of rpk.
-const SEPARATORS: [(char, usize); 3] = [(',', 3), (';', 3), ('\t', 4)];
+const SEPARATORS: [(char, usize); 3] = [(',', FIELDS_MIN), (';', FIELDS_MIN), ('\t', FIELDS_MIN + 1)];
 
 /// The separator of the first line, if it has the fields of a row.
 pub(super) fn separator(first: &str) -> Option<char> {
@@ -24,15 +26,24 @@ pub(super) fn separator(first: &str) -> Option<char> {
     SEPARATORS.into_iter().find(has_fields).map(|(separator, _)| separator)
 }
 
-/// Whether the first line is a comment: it begins like one, and is neither a row nor headings.
-pub(super) fn is_comment(text: &str) -> bool {
-    let can_be_row = |(separator, _): (char, usize)| {
-        record(text, separator).is_ok_and(|(fields, _)| {
+/// The separator that the first line declares for Excel: `sep=;`.
+pub(super) fn declared_separator(text: &str) -> Option<char> {
+    let line = first_line(text).trim_end_matches(['\n', '\r']).trim_matches('"');
+    let (key, value) = line.split_once('=')?;
+    let separator = value.chars().next()?;
+    let is_alone = value.chars().all(|letter| letter == separator || letter == ' ');
+    (key.eq_ignore_ascii_case("sep") && is_alone).then_some(separator)
+}
+
+/// The separator with which the first record is a valid row, or headings. Headings count in a comment too, because the order of the
+/// columns depends on them.
+pub(super) fn proven_separator(text: &str) -> Option<char> {
+    separator(text).filter(|separator| {
+        record(text, *separator).is_ok_and(|(fields, _)| {
             let fields: Vec<&str> = fields.iter().map(AsRef::as_ref).collect();
-            columns::are_headings(&fields) || by_order(&fields).is_ok()
+            columns::are_headings(&fields) || (!is_commented(text) && by_order(&fields).is_ok())
         })
-    };
-    text.starts_with(COMMENT) && !SEPARATORS.into_iter().any(can_be_row)
+    })
 }
 
 /// Reads rows with or without a group, or below headings.
@@ -44,34 +55,37 @@ pub fn read(text: &str, separator: char) -> Result<Rows, String> {
     let mut columns: Option<Columns> = None;
     while !rest.is_empty() {
         let at_line = |why: String| format!("line {line}: {why}");
-        let length = match record(rest, separator) {
-            Ok((fields, length)) => {
-                let mut fields: Vec<&str> = fields.iter().map(AsRef::as_ref).collect();
-                if columns.is_none() && !rest.starts_with('"') && is_padded(&fields[1..]) {
-                    fields[0] = fields[0].trim();
-                }
-                if let Some(found) = Columns::of_headings(&fields).map_err(at_line)? {
-                    columns = Some(found);
-                    length
-                } else if fields.iter().all(|field| field.trim().is_empty()) {
-                    length
-                } else {
-                    let row =
-                        columns.map_or_else(|| by_order(&fields).map(Some), |columns| columns.row(&fields));
-                    if row.is_err() && rest.starts_with(COMMENT) {
-                        read.comments += 1;
-                        first_line(rest).len()
-                    } else {
-                        add(&mut read.rows, line, row)?;
-                        length
-                    }
-                }
-            }
-            Err(_) if rest.starts_with(COMMENT) => {
+        let length = if line == 1 && declared_separator(rest).is_some() {
+            first_line(rest).len()
+        } else if is_commented(rest) {
+            let comment = first_line(rest);
+            let fields = record(comment, separator).map(|(fields, _)| fields).unwrap_or_default();
+            let fields: Vec<&str> = fields.iter().map(AsRef::as_ref).collect();
+            if columns.is_none() && fields.len() >= FIELDS_MIN && columns::are_headings(&fields) {
+                columns = Columns::of_headings(&fields).map_err(at_line)?;
+            } else {
                 read.comments += 1;
-                first_line(rest).len()
             }
-            Err(why) => return Err(at_line(why)),
+            comment.len()
+        } else {
+            let (fields, length) = record(rest, separator).map_err(at_line)?;
+            let mut fields: Vec<&str> = fields.iter().map(AsRef::as_ref).collect();
+            if columns.is_none() && !rest.starts_with('"') && is_padded(&fields[1..]) {
+                fields[0] = fields[0].trim();
+            }
+            let is_alone = fields[1..].iter().all(|field| field.trim().is_empty());
+            if let Some(found) = Columns::of_headings(&fields).map_err(at_line)? {
+                columns = Some(found);
+            } else if is_alone && is_commented(fields[0]) {
+                // A spreadsheet has put the comment into quotes.
+                read.comments += 1;
+            } else if !is_alone || !fields[0].trim().is_empty() {
+                let row = columns.map_or_else(|| by_order(&fields).map(Some), |columns| columns.row(&fields));
+                let is_title = || is_alone || !fields.iter().any(|field| field.contains(char::is_numeric));
+                let row = row.map_err(|why| if is_title() { format!("{why}; {TITLE_HINT}") } else { why });
+                add(&mut read.rows, line, row)?;
+            }
+            length
         };
         line += lines(&rest[..length]).count();
         rest = &rest[length..];
@@ -251,20 +265,20 @@ mod tests {
             ("# kept on monday\ng,t,0,5\n\n#t,1,5\n", ','),
             ("#group,topic,offset,partition\ng,t,5,0\n", ','),
         ] {
-            let first = text.lines().find(|line| !is_comment(line)).unwrap();
-            assert_eq!(super::separator(first), Some(separator), "{text:?}");
+            assert_eq!(text.lines().find_map(proven_separator), Some(separator), "{text:?}");
             let rows = read(text, separator).unwrap().rows;
             assert_eq!(rows, [row(Some("g"), "t", "0", "5").unwrap()], "{text:?}");
         }
-        assert_eq!(groups("GROUP,TOPIC,PARTITION,COMMITTED\n#x,t,0,5\n"), ["#x"]);
+        assert_eq!(groups("GROUP,TOPIC,PARTITION,COMMITTED\n\"#x\",t,0,5\n"), ["#x"]);
     }
 
     #[test]
-    fn a_line_that_could_be_a_row_is_not_a_comment() {
-        // Kafka's own reader reads the first one as the group "#pay".
+    fn a_commented_row_is_a_comment() {
         for (text, expected, comments) in [
-            ("#pay,orders,0,2\n", ["#pay"].as_slice(), 0),
-            ("pay,orders,0,2\n#pay,orders,0,3\n", &["pay", "#pay"], 0),
+            ("\"#pay\",orders,0,2\n", ["#pay"].as_slice(), 0),
+            ("pay,orders,0,2\n#pay,orders,1,3\n # pay,orders,2,3\n", &["pay"], 2),
+            ("group,topic,partition,offset\n#pay,orders,1,3\npay,orders,0,2\n", &["pay"], 1),
+            ("\"# one, two\",,,\npay,orders,0,2\n", &["pay"], 1),
             ("# by hand\rpay,orders,0,2\r#, \"open\rzed,orders,0,2", &["pay", "zed"], 2),
             ("#one\r\n#two, three\r\npay,orders,0,2\r\n", &["pay"], 2),
         ] {

@@ -3,6 +3,8 @@
 pub mod any;
 mod columns;
 pub mod formula;
+mod json;
+pub(crate) mod json_values;
 pub mod kafka_csv;
 pub mod rpk;
 mod table;
@@ -15,8 +17,10 @@ use milepost_model::{Offset, PartitionIndex};
 const ROWS_MAX: usize = 10_000_000;
 /// The maximum length of a topic name, as in Kafka.
 const TOPIC_BYTES_MAX: usize = 249;
-/// Begins a comment, unless the line can be a row: the name of a group may also begin with this character.
-const COMMENT: char = '#';
+/// Begins a comment. The name of a group that begins with it must be in quotes.
+pub const COMMENT: u8 = b'#';
+/// What to do about a line that is no row.
+const TITLE_HINT: &str = "if the line is a title or a note, put # before it";
 
 /// One row.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,6 +40,11 @@ pub struct Rows {
     pub rows: Vec<OffsetRow>,
     /// The number of lines that were skipped as comments.
     pub comments: usize,
+}
+
+/// Whether the first line of a text begins like a comment.
+fn is_commented(text: &str) -> bool {
+    text.trim_start_matches([' ', '\t']).as_bytes().first() == Some(&COMMENT)
 }
 
 /// The first line of a text with its line end: a line feed, a carriage return, or both.

@@ -2,8 +2,13 @@
 
 use std::io::Write;
 
-use super::{COMMENT, OffsetRow, Rows, add, lines, row};
+use super::{OffsetRow, Rows, TITLE_HINT, add, is_commented, lines, row};
 use crate::words::counted;
+
+/// Whether a line is a valid row.
+pub(super) fn is_row(line: &str) -> bool {
+    read(line).is_ok_and(|read| !read.rows.is_empty())
+}
 
 /// Reads rows, and skips empty lines and comments. No topic name can begin like a comment.
 ///
@@ -15,12 +20,15 @@ pub fn read(text: &str) -> Result<Rows, String> {
         let fields: Vec<&str> = line.split_whitespace().collect();
         let row = match fields.as_slice() {
             [] => continue,
-            [first, ..] if first.starts_with(COMMENT) => {
+            _ if is_commented(line) => {
                 read.comments += 1;
                 continue;
             }
             [topic, partition, offset] => row(None, topic, partition, offset).map(Some),
-            _ => Err(format!("found {}, expected TOPIC PARTITION OFFSET", counted(fields.len(), "word"))),
+            _ => Err(format!(
+                "found {}, expected TOPIC PARTITION OFFSET; {TITLE_HINT}",
+                counted(fields.len(), "word")
+            )),
         };
         add(&mut read.rows, index + 1, row)?;
     }

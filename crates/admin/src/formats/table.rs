@@ -2,7 +2,7 @@
 //! so the fields are found by the positions of the headings.
 
 use super::columns::{self, Columns};
-use super::{COMMENT, Rows, add, lines};
+use super::{Rows, TITLE_HINT, add, is_commented, lines};
 use crate::words::EMPTY_NAME;
 
 /// The messages of Kafka's tool above or below its tables.
@@ -26,6 +26,10 @@ pub(super) fn read(text: &str) -> Result<Rows, String> {
     let mut read = Rows::default();
     let mut columns: Option<(Columns, Vec<usize>)> = None;
     for (index, line) in lines(text).enumerate() {
+        if is_commented(line) {
+            read.comments += 1;
+            continue;
+        }
         let headings: Vec<&str> = line.split_whitespace().collect();
         let found = Columns::of_headings(&headings).map_err(|why| format!("line {}: {why}", index + 1))?;
         if let Some(found) = found {
@@ -38,8 +42,8 @@ pub(super) fn read(text: &str) -> Result<Rows, String> {
                 columns.row(&fields)
             });
             add(&mut read.rows, index + 1, row)?;
-        } else if line.starts_with(COMMENT) {
-            read.comments += 1;
+        } else if !is_remark(line) {
+            return Err(format!("line {}: expected the headings of the table; {TITLE_HINT}", index + 1));
         }
     }
     Ok(read)

@@ -10,6 +10,7 @@ use milepost_model::{LeaderEpoch, Offset, PartitionIndex, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::{Captured, Header, Place, Row, Snapshot};
+use crate::formats::json_values::Values;
 
 /// The name of the format, in the first line.
 pub const FORMAT: &str = "milepost-offsets";
@@ -125,66 +126,54 @@ fn line_of(row: &Row, cluster_id: Option<&String>) -> RowLine {
     }
 }
 
-/// Reads a snapshot.
+/// Reads a snapshot. Its values may be spread over several lines.
 ///
 /// # Errors
 /// A description of the problem, with the line number.
 pub fn read(input: &mut dyn BufRead) -> Result<Snapshot, String> {
-    let mut line = String::new();
-    if !next_line(input, &mut line, 1, LINE_BYTES_MAX)? {
+    let mut values = Values::new(input)?;
+    if !values.advance(LINE_BYTES_MAX)? {
         return Err("the file is empty".to_owned());
     }
-    let header: HeaderLine =
-        serde_json::from_str(&line).map_err(|error| format!("line 1: invalid snapshot header: {error}"))?;
+    read_from_header(&mut values)
+}
+
+/// Reads a snapshot whose header is the current value.
+pub(crate) fn read_from_header(values: &mut Values<'_>) -> Result<Snapshot, String> {
+    let header: HeaderLine = values.parse("invalid snapshot header: ")?;
     if header.format != FORMAT || ![VERSION, READERS_VERSION].contains(&header.version) {
-        let (format, version) = (header.format, header.version);
+        let (line, format, version) = (values.line(), header.format, header.version);
         return Err(format!(
-            "line 1: unsupported format {format} {version}; expected {FORMAT} {VERSION} or {READERS_VERSION}"
+            "line {line}: unsupported format {format} {version}; expected {FORMAT} {VERSION} or {READERS_VERSION}"
         ));
     }
     let has_readers = header.version == READERS_VERSION;
     let HeaderLine { name, label, created_ms, cluster_id, .. } = header;
     let header = Header { name, label, created: Timestamp(created_ms), cluster_id };
     let mut snapshot = Snapshot { header, ..Snapshot::default() };
-    let (mut number, mut size_bytes) = (2, 0);
-    while next_line(input, &mut line, number, if has_readers { READER_BYTES_MAX } else { LINE_BYTES_MAX })? {
-        size_bytes += line.len() as u64;
-        if size_bytes > FILE_BYTES_MAX {
+    let comments_above = values.comments;
+    while values.advance(if has_readers { READER_BYTES_MAX } else { LINE_BYTES_MAX })? {
+        if values.size_bytes > FILE_BYTES_MAX {
             return Err(format!("the file is too large; the limit is {FILE_BYTES_MAX} bytes"));
         }
-        if has_readers && !line.trim().is_empty() {
-            snapshot
-                .readers
-                .push(serde_json::from_str(&line).map_err(|error| format!("line {number}: {error}"))?);
-        } else if !line.trim().is_empty() {
-            let row: RowLine =
-                serde_json::from_str(&line).map_err(|error| format!("line {number}: {error}"))?;
-            snapshot.rows.push(row_of(row).map_err(|error| format!("line {number}: {error}"))?);
+        if has_readers {
+            snapshot.readers.push(values.parse("")?);
+        } else {
+            let row = row_of(values.parse("")?);
+            snapshot.rows.push(row.map_err(|error| format!("line {}: {error}", values.line()))?);
         }
         if snapshot.rows.len() + snapshot.readers.len() > ROWS_MAX {
             return Err(format!("the file has too many rows; the limit is {ROWS_MAX}"));
         }
-        number += 1;
+    }
+    if values.comments > comments_above {
+        // A commented row should leave its offset alone, but a restore of the whole group would delete it.
+        for row in snapshot.rows.iter_mut().filter(|row| row.place.is_some()) {
+            row.captured = Captured::Partitions;
+        }
     }
     check_apart(&snapshot)?;
     Ok(snapshot)
-}
-
-/// Reads the next line. Returns whether there was one.
-fn next_line(
-    input: &mut dyn BufRead,
-    line: &mut String,
-    number: usize,
-    bytes_max: u64,
-) -> Result<bool, String> {
-    line.clear();
-    let read = io::Read::take(&mut *input, bytes_max)
-        .read_line(line)
-        .map_err(|error| format!("line {number}: {error}"))?;
-    if read as u64 == bytes_max {
-        return Err(format!("line {number} is too long; the limit is {bytes_max} bytes"));
-    }
-    Ok(read > 0)
 }
 
 fn row_of(line: RowLine) -> Result<Row, String> {

@@ -57,6 +57,21 @@ fn a_snapshot_has_these_lines() {
 }
 
 #[test]
+fn a_snapshot_may_be_indented_and_have_comments() {
+    let mut out = Vec::new();
+    write(&mut out, &snapshot()).unwrap();
+    let text = String::from_utf8(out).unwrap();
+    let indent = |line| format!("{:#}\n", serde_json::from_str::<serde_json::Value>(line).unwrap());
+    let indented: String = text.lines().map(indent).collect();
+    assert_eq!(read(&mut format!("\u{feff}# monday\n{indented}").as_bytes()), Ok(snapshot()));
+
+    let lines: Vec<&str> = text.lines().collect();
+    let partial = read(&mut format!("{}\n#{}\n{}\n", lines[0], lines[1], lines[2]).as_bytes()).unwrap();
+    assert_eq!(partial.rows.len(), 1);
+    assert!(partial.whole_groups().is_empty(), "a restore leaves the commented partition alone");
+}
+
+#[test]
 fn unknown_and_missing_fields_are_accepted() {
     let text = "{\"format\":\"milepost-offsets\",\"version\":1,\"name\":\"n\",\"created_ms\":0,\"mood\":1}\n\
                 {\"group\":\"g\",\"topic\":\"t\",\"partition\":0,\"offset\":1,\"weather\":\"fine\"}\n";

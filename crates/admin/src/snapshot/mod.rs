@@ -9,6 +9,7 @@ mod store;
 pub use automatic::{automatic_name, automatic_time};
 pub use capture::{Capture, Scope, capture};
 pub use diff::{Difference, diff};
+pub(crate) use lines::read_from_header;
 pub use lines::{FORMAT, VERSION, read, write};
 pub use store::{Kept, NAME_MAX, Store, StoreError, is_name};
 

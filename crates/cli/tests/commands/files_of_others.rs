@@ -27,7 +27,9 @@ fn a_name_with_a_blank_at_its_end_is_another_group() {
     assert_eq!(offsets(&server, &["pay", "pay ", "zed"]), [9, 2, 1]);
     let path = server.folder.path().join("pay.csv");
     std::fs::write(&path, "\"pay \",t,0,7\npay,t,0,8\n").unwrap();
-    server.run(&["group", "reset", "pay ", &format!("file:{}", path.display()), "--yes"]).ok();
+    let ran = server.run(&["group", "reset", "pay ", &format!("file:{}", path.display()), "--yes"]);
+    assert!(ran.stderr.contains("skipped the rows of pay, because case and blanks"), "{ran:?}");
+    ran.ok();
     assert_eq!(offsets(&server, &["pay", "pay "]), [9, 7]);
 }
 
@@ -69,12 +71,29 @@ fn a_heading_that_may_mean_the_group_is_not_ignored() {
 }
 
 #[test]
-fn the_name_of_a_group_may_begin_like_a_comment() {
+fn a_commented_row_is_skipped_and_a_name_in_quotes_may_begin_like_one() {
     let server = server();
-    let ran = server.run_with(&["group", "import", "-", "--yes"], "# by hand\r#pay,t,0,2\rpay,t,0,3\r");
+    let ran = server.run_with(&["group", "import", "-", "--yes"], "#old,t,0,1\r\"#pay\",t,0,2\rpay,t,0,3\r");
     assert!(ran.stderr.contains("-: skipped 1 comment line"), "{ran:?}");
     ran.ok();
+    assert_eq!(server.run(&["group", "list", "--no-headers", "--columns", "group"]).lines(), ["#pay", "pay"]);
     assert_eq!(offsets(&server, &["#pay", "pay"]), [2, 3]);
+}
+
+#[test]
+fn our_own_csv_and_json_are_imported() {
+    let server = server();
+    for format in ["csv", "json"] {
+        commit(&server, "#g", &[(0, 4, None, "")]);
+        let described = server.run(&["group", "describe", "#g", "--format", format]).ok();
+        let plan = server
+            .run(&["group", "reset", "#g", "6", "--topic", "t:0", "--dry-run", "--format", format])
+            .ok();
+        for (file, offset) in [(plan, 6), (described, 4)] {
+            server.run_with(&["group", "import", "-", "--yes"], &file).ok();
+            assert_eq!(offsets(&server, &["#g"]), [offset], "{file}");
+        }
+    }
 }
 
 #[test]

@@ -72,7 +72,10 @@ impl Source {
             Target::Group(other) => Self::Group(of_group(cluster, other)?),
             Target::File(path) => match read(path)? {
                 OffsetFile::Snapshot(snapshot) => Self::Snapshot(snapshot, path.display().to_string()),
-                OffsetFile::Rows(read) => Self::Rows(read.rows, path.display().to_string()),
+                OffsetFile::Rows(read) => {
+                    warn_of_similar_names(&read.rows, groups, path);
+                    Self::Rows(read.rows, path.display().to_string())
+                }
             },
             Target::Snapshot(name) => {
                 let loaded = store.store()?.load(name);
@@ -161,6 +164,24 @@ pub(super) fn read(path: &Path) -> Result<OffsetFile, Failure> {
         say(&format!("{}: skipped {}", path.display(), counted(*comments, "comment line")));
     }
     Ok(file)
+}
+
+/// Rows of other groups are left out. If a name differs only in case or blanks, that is probably not meant.
+fn warn_of_similar_names(rows: &[OffsetRow], groups: &[String], path: &Path) {
+    let plain = |name: &str| name.trim().to_lowercase();
+    let wanted: BTreeSet<String> = groups.iter().map(|group| plain(group)).collect();
+    let mut others: BTreeSet<&str> = rows.iter().filter_map(|row| row.group.as_deref()).collect();
+    for group in groups {
+        others.remove(group.as_str());
+    }
+    others.retain(|other| wanted.contains(&plain(other)));
+    if !others.is_empty() {
+        say(&format!(
+            "{}: skipped the rows of {}, because case and blanks are part of a group's name",
+            path.display(),
+            few(others)
+        ));
+    }
 }
 
 fn of_group(cluster: &mut Cluster, other: &str) -> Result<Offsets, Failure> {

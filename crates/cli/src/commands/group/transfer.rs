@@ -58,10 +58,11 @@ pub(crate) struct Import {
     /// File to import, or - for standard input
     ///
     /// The command recognises the format of the file: an export of `milepost group export`, the CSV of
-    /// `kafka-consumer-groups --export`, the text of `rpk group seek`, the tables of `kafka-consumer-groups --describe` and of
-    /// `milepost group describe --format csv`, and the CSV of a spreadsheet.
+    /// `kafka-consumer-groups --export`, the text of `rpk group seek`, the table of `kafka-consumer-groups --describe`, the CSV
+    /// of a spreadsheet, and what `milepost group describe`, `milepost group snapshot show` and plans print as CSV or JSON.
     ///
     /// If a row is invalid, the command writes nothing. It skips comment lines, which start with #, and reports their number.
+    /// Put the name of a group that starts with # in double quotes.
     /// The tables of `kafka-consumer-groups --describe` do not show spaces at the end of a group's name.
     file: PathBuf,
     /// Group for a file that does not name one

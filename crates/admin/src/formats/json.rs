@@ -1,0 +1,101 @@
+//! Offsets in JSON: an export, what commands print with `--format json`, or objects whose fields are named like columns.
+
+use std::borrow::Cow;
+use std::io::BufRead;
+
+use serde_json::{Map, Value};
+
+use super::any::OffsetFile;
+use super::columns::{Columns, NOTHING};
+use super::json_values::Values;
+use super::{OffsetRow, Rows, add, formula};
+use crate::snapshot;
+
+/// The maximum size of a document, which is in memory as a whole, and of all documents of a file.
+const DOCUMENT_BYTES_MAX: u64 = 64 << 20;
+/// The fields of our documents that have rows, or lists of rows.
+const LISTS: [&str; 4] = ["groups", "partitions", "rows", "events"];
+
+/// Whether a text begins like JSON. The name of a group may begin with a square bracket too.
+pub(super) fn begins(text: &[u8]) -> bool {
+    match text.trim_ascii_start() {
+        [b'[', rest @ ..] => matches!(rest.trim_ascii_start(), [] | [b'{' | b']', ..]),
+        other => other.starts_with(b"{"),
+    }
+}
+
+/// Reads all values of the input.
+pub(super) fn read(input: &mut dyn BufRead) -> Result<OffsetFile, String> {
+    let (mut values, mut rows, mut is_first) = (Values::new(input)?, Vec::new(), true);
+    while values.advance(DOCUMENT_BYTES_MAX)? {
+        let value: Value = values.parse("")?;
+        if std::mem::take(&mut is_first) && value.get("format").is_some() {
+            return snapshot::read_from_header(&mut values).map(OffsetFile::Snapshot);
+        }
+        if values.size_bytes > DOCUMENT_BYTES_MAX {
+            return Err(format!(
+                "the file is too large; the limit is {DOCUMENT_BYTES_MAX} bytes, so split it"
+            ));
+        }
+        let mut found = Vec::new();
+        collect(&value, None, "", &mut found).map_err(|why| format!("line {}: {why}", values.line()))?;
+        for row in found {
+            add(&mut rows, values.line(), Ok(Some(row)))?;
+        }
+    }
+    Ok(OffsetFile::Rows(Rows { rows, comments: values.comments }))
+}
+
+/// Adds the rows in a value. `group` is that of the objects around it, and `path` leads to it in the notation of jq.
+fn collect(value: &Value, group: Option<&str>, path: &str, rows: &mut Vec<OffsetRow>) -> Result<(), String> {
+    let at_path = |why: String| if path.is_empty() { why } else { format!("{path}: {why}") };
+    let object = match value {
+        Value::Array(list) => {
+            let mut elements = list.iter().enumerate();
+            return elements
+                .try_for_each(|(index, one)| collect(one, group, &format!("{path}[{index}]"), rows));
+        }
+        Value::Object(object) => object,
+        _ => return Err(at_path(format!("found {value}, expected an object"))),
+    };
+    if object.contains_key("format") {
+        return Err(at_path(
+            "the header of an export must be the first value, outside of any array".to_owned(),
+        ));
+    }
+    if object.contains_key("events") && object.get("at_ms").is_none_or(Value::is_null) {
+        return Err("this is a history; for the offsets of one moment, use offsets history --at".to_owned());
+    }
+    let Some(list) = LISTS.into_iter().find(|list| object.get(*list).is_some_and(Value::is_array)) else {
+        rows.extend(row(object, group).map_err(at_path)?);
+        return Ok(());
+    };
+    let group = object.get("group").and_then(Value::as_str).or(group);
+    collect(&object[list], group, &format!("{path}.{list}"), rows)
+}
+
+/// Converts an object like a row below headings; `None` if it has no committed offset.
+fn row(object: &Map<String, Value>, group: Option<&str>) -> Result<Option<OffsetRow>, String> {
+    if ["topic", "partition"].into_iter().all(|name| object.get(name).is_some_and(Value::is_null)) {
+        return Ok(None);
+    }
+    let mut cells: Vec<(&str, Cow<'_, str>)> = Vec::new();
+    for (name, value) in object {
+        match value {
+            Value::String(text) => cells.push((name, formula::marked(text))),
+            Value::Null if name.to_ascii_lowercase().ends_with("offset") => {
+                cells.push((name, NOTHING.into()))
+            }
+            Value::Null => {}
+            other => cells.push((name, other.to_string().into())),
+        }
+    }
+    if !object.contains_key("group") {
+        cells.extend(group.map(|group| ("group", formula::marked(group))));
+    }
+    let (names, fields): (Vec<&str>, Vec<&str>) = cells.iter().map(|(name, text)| (*name, &**text)).unzip();
+    let columns = Columns::of_headings(&names)?.ok_or(
+        "expected the fields topic, partition and offset, as group export and group describe --format json print them",
+    )?;
+    columns.row(&fields)
+}
