@@ -21,7 +21,8 @@ from harness.page import BLOCK, DOCS
 
 pytestmark = pytest.mark.own_binary
 
-CHECKS = made.SOURCES.parent / "interop/packages"
+REPOSITORY = made.SOURCES.parent
+CHECKS = REPOSITORY / "interop/packages"
 LICENCES = {"LICENSE", "NOTICE", "THIRD-PARTY.txt"}
 
 
@@ -31,10 +32,43 @@ def one(packages, pattern):
 
 
 def test_the_wheel_brings_a_server_for_pytest(packages, tmp_path):
+    install_and_run_pytest(tmp_path, "--no-index", one(packages, "*.whl"))
+
+
+@pytest.mark.full_tier_only
+@pytest.mark.timeout(3600)
+@pytest.mark.parametrize("source", [str(REPOSITORY), f"git+{REPOSITORY.as_uri()}"], ids=["clone", "url"])
+def test_pip_builds_the_program_from_the_repository(source, tmp_path):
+    # A folder of its own, because other stories run the program in target/debug meanwhile.
+    variables = {"CARGO_TARGET_DIR": str(REPOSITORY / "target/pip"), **os.environ, "HATCH_CARGO_PROFILE": "dev"}
+    install_and_run_pytest(tmp_path, source, env=variables)
+
+
+@pytest.mark.full_tier_only
+def test_pip_says_that_it_needs_rust(tmp_path):
+    command = [sys.executable, "-m", "pip", "wheel", "--wheel-dir", tmp_path, REPOSITORY]
+    ran = subprocess.run(command, env={**os.environ, "CARGO": str(tmp_path / "cargo")}, capture_output=True, text=True)
+    assert ran.returncode != 0 and "install Rust" in ran.stderr and "Traceback" not in ran.stderr, ran.stderr
+
+
+@pytest.mark.full_tier_only
+def test_the_wheel_needs_no_tools_of_other_packages(pytestconfig, tmp_path):
+    for tool in ("npm", "mvn", "javac", "jar", "dpkg-deb", "apt-get"):
+        (tmp_path / tool).symlink_to(shutil.which("false"))
+    folder = tmp_path / "packages"
+    flags = ["--only", "wheel", "--program", pytestconfig.getoption("--cli"), "--folder", folder]
+    run(pytestconfig.getoption("--packager"), "package", *flags, env={**os.environ, "PATH": f"{tmp_path}:{os.environ['PATH']}"})
+    wheel = one(folder, "*.whl")
+    assert {path.name for path in folder.iterdir()} == {wheel.name, "SHA256SUMS"}
+    with zipfile.ZipFile(wheel) as package:
+        assert LICENCES | {"milepost", "pytest_plugin.py"} <= set(map(os.path.basename, package.namelist()))
+
+
+def install_and_run_pytest(tmp_path, *source, **options):
     environment = tmp_path / "venv"
     run(sys.executable, "-m", "venv", environment)
     python = environment / "bin/python"
-    run(python, "-m", "pip", "install", "--quiet", "--no-index", one(packages, "*.whl"))
+    run(python, "-m", "pip", "install", "--quiet", *source, **options)
     # The user has pytest and a client already: those of the stories.
     folder = run(python, "-c", "import site; print(site.getsitepackages()[0])").strip()
     with open(os.path.join(folder, "stories.pth"), "w") as path:

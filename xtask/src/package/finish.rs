@@ -33,8 +33,10 @@ pub(super) fn run(
     }
     let mut values =
         BTreeMap::from([("@URL@".to_owned(), url.to_owned()), ("@VERSION@".to_owned(), VERSION.to_owned())]);
+    let mut has_archive = false;
     for platform in platform::ALL {
         let archive = format!("milepost-{VERSION}-{}.tar.gz", platform.archive);
+        has_archive |= checksums.contains_key(&archive);
         let sum = checksums.get(&archive).cloned().unwrap_or_else(|| "missing".to_owned());
         values.insert(format!("@SHA256 {}@", platform.archive), sum);
     }
@@ -45,14 +47,17 @@ pub(super) fn run(
             values.iter().fold(template, |text, (name, value)| text.replace(name, value)).into_bytes(),
         )
     };
-    for (name, bytes) in [
-        ("install.sh", filled("install.sh")?),
-        ("milepost.rb", filled("milepost.rb")?),
-        ("milepost-flake.tar", flake_archive(&filled("flake.nix")?)?),
-    ] {
-        let path = folder.join(name);
-        fs::write(&path, &bytes).map_err(TaskError::file(&path))?;
-        checksums.insert(name.to_owned(), sha256(&bytes));
+    // These three install an archive.
+    if has_archive {
+        for (name, bytes) in [
+            ("install.sh", filled("install.sh")?),
+            ("milepost.rb", filled("milepost.rb")?),
+            ("milepost-flake.tar", flake_archive(&filled("flake.nix")?)?),
+        ] {
+            let path = folder.join(name);
+            fs::write(&path, &bytes).map_err(TaskError::file(&path))?;
+            checksums.insert(name.to_owned(), sha256(&bytes));
+        }
     }
     let lines: String = checksums.iter().map(|(name, sum)| format!("{sum}  {name}\n")).collect();
     let list = folder.join(CHECKSUMS);

@@ -20,7 +20,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 use flate2::Compression;
 
 use crate::process::{self, TaskError};
@@ -33,9 +33,43 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// Where the sources of the packages are.
 const SOURCES: &str = "packages";
 
+/// A kind of package. Each needs only its own tools.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Kind {
+    /// The archive, with the installer, the Homebrew formula and the Nix flake
+    Archive,
+    /// The Python wheel; needs Python
+    Wheel,
+    /// The npm packages; needs npm
+    Npm,
+    /// The jar for JUnit; needs a JDK and Maven
+    Jar,
+    /// The Debian package; needs dpkg-deb
+    Deb,
+    /// The container image; needs apt-get and dpkg-deb
+    Image,
+}
+
+impl Kind {
+    /// The kinds to make: those that were asked for, or else all that the system has.
+    fn chosen(asked: &[Self], is_linux: bool) -> Result<Vec<Self>, TaskError> {
+        let is_possible = |kind: &Self| is_linux || !matches!(kind, Self::Deb | Self::Image);
+        if !asked.iter().all(is_possible) {
+            return Err(TaskError::Unexpected(
+                "deb and image need Linux; remove them from --only".to_owned(),
+            ));
+        }
+        let possible = Self::value_variants().iter().copied().filter(is_possible);
+        Ok(possible.filter(|kind| asked.is_empty() || asked.contains(kind)).collect())
+    }
+}
+
 /// The flags of `cargo xtask package`.
 #[derive(Args)]
 pub(crate) struct Options {
+    /// Make only these kinds of packages [default: all]
+    #[arg(long, value_enum, value_name = "KIND,KIND", value_delimiter = ',', conflicts_with = "finish")]
+    only: Vec<Kind>,
     /// Package this program instead of building one, for tests
     #[arg(long, value_name = "FILE")]
     program: Option<PathBuf>,
@@ -69,7 +103,7 @@ struct Release<'a> {
     time_s: u64,
 }
 
-/// Makes all packages for this platform.
+/// Makes the packages for this platform.
 pub(crate) fn run(options: &Options) -> Result<(), TaskError> {
     let workspace = Workspace::find()?;
     let folder = options.folder.clone().unwrap_or_else(|| workspace.target.join("packages"));
@@ -80,6 +114,7 @@ pub(crate) fn run(options: &Options) -> Result<(), TaskError> {
     if !options.finish {
         let work = tempfile::tempdir().map_err(TaskError::file("a temporary folder"))?;
         let platform = Platform::of_this_machine()?;
+        let kinds = Kind::chosen(&options.only, platform.is_linux())?;
         let program = steps.run("program", || {
             if let Some(program) = &options.program {
                 return program::stripped(program, None, work.path());
@@ -99,7 +134,7 @@ pub(crate) fn run(options: &Options) -> Result<(), TaskError> {
             time_s: commit_time(&workspace)?,
         };
         licences::write(&release)?;
-        make(&release, &mut steps)?;
+        make(&release, &kinds, &mut steps)?;
     }
     steps.run("checksums, installer, formula, flake", || {
         finish::run(&workspace, &folder, &url, options.sign.as_deref())
@@ -109,16 +144,17 @@ pub(crate) fn run(options: &Options) -> Result<(), TaskError> {
     Ok(())
 }
 
-fn make(release: &Release<'_>, steps: &mut Steps) -> Result<(), TaskError> {
-    let mut made = vec![
-        steps.run("archive", || archive::write(release))?,
-        steps.run("Python wheel", || wheel::write(release))?,
-    ];
-    made.extend(steps.run("npm packages", || npm::write(release))?);
-    made.push(steps.run("jar for JUnit", || jar::write(release))?);
-    if release.platform.is_linux() {
-        made.push(steps.run("Debian package", || debian::write(release))?);
-        made.push(steps.run("container image", || image::write(release))?);
+fn make(release: &Release<'_>, kinds: &[Kind], steps: &mut Steps) -> Result<(), TaskError> {
+    let mut made = Vec::new();
+    for kind in kinds {
+        match kind {
+            Kind::Archive => made.push(steps.run("archive", || archive::write(release))?),
+            Kind::Wheel => made.push(steps.run("Python wheel", || wheel::write(release))?),
+            Kind::Npm => made.extend(steps.run("npm packages", || npm::write(release))?),
+            Kind::Jar => made.push(steps.run("jar for JUnit", || jar::write(release))?),
+            Kind::Deb => made.push(steps.run("Debian package", || debian::write(release))?),
+            Kind::Image => made.push(steps.run("container image", || image::write(release))?),
+        }
     }
     for package in &made {
         let bytes = size(package)?;
@@ -177,4 +213,17 @@ fn copy(from: &Path, to: PathBuf) -> Result<PathBuf, TaskError> {
     }
     fs::copy(from, &to).map_err(TaskError::file(from))?;
     Ok(to)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Kind::{self, Archive, Deb, Jar, Npm, Wheel};
+
+    #[test]
+    fn only_the_chosen_kinds_are_made() {
+        assert_eq!(Kind::chosen(&[Deb, Wheel, Wheel], true).unwrap(), [Wheel, Deb]);
+        assert_eq!(Kind::chosen(&[], true).unwrap().len(), 6);
+        assert_eq!(Kind::chosen(&[], false).unwrap(), [Archive, Wheel, Npm, Jar]);
+        assert!(Kind::chosen(&[Deb], false).unwrap_err().to_string().contains("need Linux"));
+    }
 }
