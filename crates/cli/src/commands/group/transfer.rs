@@ -173,6 +173,10 @@ impl Import {
     /// The offsets to write, by target group.
     fn chosen(&self, file: OffsetFile) -> Result<BTreeMap<String, Sources>, Failure> {
         let mut groups = by_group(file, self.group.as_deref())?;
+        if groups.is_empty() {
+            // The caller reports that. A filter or a map that matches nothing is not the cause.
+            return Ok(groups);
+        }
         TopicFilter::check_used(&self.topics, &groups.values().flat_map(BTreeMap::keys).collect())
             .map_err(Failure::Usage)?;
         if !self.topics.is_empty() {
