@@ -356,3 +356,21 @@ def test_benchmark_of_many_consumers(cli: Cli, js: Client, count: int) -> None:
         print(f"{count} consumers as {form}: {asked} requests, {megabytes:.0f} MB, {seconds:.1f} s")
         assert (len(json.loads(ran.stdout)["readers"]) if form == "json" else ran.stdout.count("/ORDERS/c")) == count
         assert 0 < asked <= 20 + count / 200 and megabytes < 100
+
+
+def test_an_undo_fails_if_the_messages_are_gone(cli: Cli, js: Client) -> None:
+    consumer = filled(js, 10, {"retention": "interest"})
+    moved = move(cli, consumer, "latest")
+    cli.run(*shlex.split(moved["keeper"]["release"])[1:]).ok()
+    wait_until(lambda: consumer.state()["messages"] == 0, "the stream kept the messages")
+    ran = cli.run("group", "undo", consumer.address, "--yes")
+    assert ran.code == 1 and "cannot go back to the saved position" in ran.err, ran
+
+
+def test_readers_that_cannot_move_do_not_stop_a_restore(cli: Cli, js: Client) -> None:
+    consumer = filled(js, 10)
+    savepoint = pathlib.Path(__file__).parents[2] / "tests/flink/2.2/savepoint"
+    cli.run("group", "snapshot", "create", consumer.address, f"flink://{savepoint}", "--name", "all").ok()
+    move(cli, consumer, "latest")
+    ran = cli.run("group", "snapshot", "restore", "all", "--yes")
+    assert ran.code == 0 and "skipped flink://" in ran.err and consumer.consume(1) == [1], ran

@@ -161,3 +161,14 @@ def test_what_a_copy_lacks_and_what_later_versions_add(cli: Cli, database: Postg
         wait_until(lambda: "near-expiry" in findings(cli, rig.address), "the slot did not get near its timeout")
         wait_until(lambda: database.sql("checkpoint") or database.slot("billing", "invalidation_reason"), "the slot stayed valid")
         assert "idle_replication_slot_timeout" in json.dumps(findings(cli, rig.address)["position-invalid"])
+
+
+def test_an_undo_passes_over_a_move_that_has_failed(cli: Cli, database: Postgres) -> None:
+    rig = SlotRig(database.start(), "billing")
+    rig.produce(2)
+    skip_all(cli, rig)
+    rig.produce(1)
+    database.sql("create role reader login")
+    assert cli.run("group", "reset", rig.address.replace("milepost@", "reader@"), "latest", "--yes").code == 1
+    cli.run("group", "undo", rig.address.replace("postgres://", "postgresql://"), "--yes").ok()
+    assert rig.consume(3) == [1, 2, 3]

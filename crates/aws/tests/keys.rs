@@ -1,5 +1,7 @@
 //! The search for keys. It reads the environment, so each one runs in a process of its own, in which every service is on loopback.
 
+#![allow(clippy::unwrap_used, reason = "helpers of tests")]
+
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt as _;

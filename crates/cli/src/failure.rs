@@ -56,7 +56,7 @@ impl From<Problem> for Failure {
         match problem.cause {
             Cause::Invalid => Self::Usage(problem.words),
             Cause::Unreachable => Self::Unreachable(problem.words),
-            Cause::Denied | Cause::NotFound | Cause::Other => Self::Failed(problem.words),
+            Cause::Denied | Cause::NotFound | Cause::ReadOnly | Cause::Other => Self::Failed(problem.words),
         }
     }
 }

@@ -62,7 +62,6 @@ pub trait Adapter: Send {
 }
 
 fn read_only() -> Problem {
-    Problem::other(
-        "milepost only reads these positions; `milepost group copy` copies them into a Kafka group",
-    )
+    let words = "milepost only reads these positions; `milepost group copy` copies them into a Kafka group";
+    Problem { cause: crate::Cause::ReadOnly, words: words.to_owned() }
 }

@@ -11,7 +11,7 @@ use crate::Problem;
 /// The longest address.
 const BYTES_MAX: usize = 8192;
 /// The options that choose other readers under the same path. All others only say how to reach or to check them.
-const CHOOSING_OPTIONS: [&str; 3] = ["chroot", "domain", "source"];
+const CHOOSING_OPTIONS: [&str; 5] = ["chroot", "domain", "host", "port", "source"];
 const IN_NAME: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 const IN_VALUE: &AsciiSet = &IN_NAME.remove(b'/').remove(b':').remove(b',');
 

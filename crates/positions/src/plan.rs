@@ -123,14 +123,22 @@ impl Plan {
     /// The plan if no snapshot is saved, and therefore no keeper is made.
     #[must_use]
     pub fn without_snapshot(self) -> Self {
-        match self.keeper {
-            Some(_) => Self {
-                undo: Undo::Impossible("without a snapshot, milepost makes no keeper".to_owned()),
-                keeper: None,
-                ..self
-            },
-            None => self,
-        }
+        Self { undo: Undo::Impossible("--no-snapshot saves nothing for it".to_owned()), keeper: None, ..self }
+    }
+
+    /// A restore goes only as far as the system still has the data. This is the problem if the plan stops short of a saved position.
+    #[must_use]
+    pub fn shortfall(&self, target: &Target) -> Option<Problem> {
+        let Target::Saved(saved) = target else { return None };
+        self.steps.iter().find_map(|step| {
+            let wanted = &saved.lane(&step.lane)?.position;
+            (step.to.compare(wanted) == Some(Ordering::Greater)).then(|| {
+                Problem::other(format!(
+                    "{} cannot go back to the saved position ({wanted}), only to {}; any records in between are gone",
+                    step.lane, step.to
+                ))
+            })
+        })
     }
 
     /// Refuses a plan that is wrong in any system, even if the system would accept it.
@@ -271,11 +279,19 @@ mod tests {
 
     #[test]
     fn each_risk_needs_its_own_consent() {
-        let unkept = Plan { keeper: Some(String::new()), ..to(7) }.without_snapshot();
+        let unkept = to(7).without_snapshot();
         assert!(refusal(&unkept, &reader()).contains("--irreversible"));
         assert_eq!(unkept.check(&reader(), Consent { irreversible: true, recreate: false }), Ok(()));
         let recreating = Plan { recreates: Some(String::new()), ..to(7) };
         assert!(recreating.check(&reader(), Consent { irreversible: true, recreate: false }).is_err());
+    }
+
+    #[test]
+    fn a_restore_that_stops_short_is_a_problem() {
+        let target = Target::Saved(Saved::of(&reader()));
+        assert_eq!(to(5).shortfall(&target), None);
+        assert!(to(7).shortfall(&target).unwrap().words.contains("are gone"));
+        assert_eq!(to(7).shortfall(&Target::Latest), None);
     }
 
     #[test]

@@ -13,6 +13,8 @@ pub enum Cause {
     Denied,
     /// What the address names does not exist.
     NotFound,
+    /// milepost does not move positions in this system.
+    ReadOnly,
     /// Any other reason.
     Other,
 }

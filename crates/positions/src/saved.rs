@@ -17,6 +17,9 @@ pub struct Saved {
     /// Whether only some lanes were saved.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_partial: bool,
+    /// Whether the move for which it was saved is known to have left this reader alone.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unmoved: bool,
     /// The name of the keeper that was made at these positions. It may have been released.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keeper: Option<String>,
@@ -73,7 +76,14 @@ impl Saved {
     /// A reader of which only these lanes are known, which are all that it had.
     #[must_use]
     pub fn of_lanes(address: &Address, lanes: Vec<SavedLane>) -> Self {
-        Self { address: address.clone(), lanes, is_partial: false, keeper: None, native: Value::Null }
+        Self {
+            address: address.clone(),
+            lanes,
+            is_partial: false,
+            is_unmoved: false,
+            keeper: None,
+            native: Value::Null,
+        }
     }
 
     /// The lane with this name.

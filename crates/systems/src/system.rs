@@ -52,6 +52,16 @@ impl System {
         system.check(address).map(|()| system)
     }
 
+    /// Gives an address the usual name of its scheme, so that snapshots and histories know it under both.
+    #[must_use]
+    pub fn normalised(&self, address: Address) -> Address {
+        let is_plain = |scheme: &str| !scheme.contains('+');
+        match self.schemes.iter().find(|scheme| is_plain(scheme) && is_plain(&address.scheme)) {
+            Some(scheme) => Address { scheme: (*scheme).to_owned(), ..address },
+            None => address,
+        }
+    }
+
     /// The form of the address of a reader.
     #[must_use]
     pub fn form(&self, scheme: &str) -> String {

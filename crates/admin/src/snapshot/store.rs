@@ -90,6 +90,18 @@ impl Store {
     /// # Errors
     /// If a snapshot has this name already, or the file cannot be written.
     pub fn save(&self, snapshot: &Snapshot) -> Result<PathBuf, StoreError> {
+        self.write(snapshot, false)
+    }
+
+    /// Replaces the snapshot of this name. The file is the old or the new one at any moment.
+    ///
+    /// # Errors
+    /// If the file cannot be written.
+    pub fn replace(&self, snapshot: &Snapshot) -> Result<(), StoreError> {
+        self.write(snapshot, true).map(drop)
+    }
+
+    fn write(&self, snapshot: &Snapshot, replaces: bool) -> Result<PathBuf, StoreError> {
         let path = self.path(&snapshot.header.name)?;
         let io = |source| StoreError::Io { path: path.clone(), source };
         fs::create_dir_all(&self.folder).map_err(io)?;
@@ -98,7 +110,7 @@ impl Store {
         lines::write(&mut out, snapshot).and_then(|()| out.flush()).map_err(io)?;
         drop(out);
         file.as_file().sync_all().map_err(io)?;
-        match file.persist_noclobber(&path) {
+        match if replaces { file.persist(&path) } else { file.persist_noclobber(&path) } {
             Ok(_) => {}
             Err(error) if error.error.kind() == io::ErrorKind::AlreadyExists => {
                 return Err(StoreError::Taken(snapshot.header.name.clone()));

@@ -52,10 +52,9 @@ pub(crate) fn is_kafka(address: &Address) -> bool {
     kafka::SYSTEM.schemes.contains(&address.scheme.as_str())
 }
 
-fn parse(text: &str) -> Result<Address, Failure> {
+pub(crate) fn parse(text: &str) -> Result<Address, Failure> {
     let address = Address::parse(text)?;
-    System::of(&address)?;
-    Ok(address)
+    Ok(System::of(&address)?.normalised(address))
 }
 
 fn of_brokers(bootstrap: &str) -> Result<Address, Failure> {
@@ -93,7 +92,8 @@ impl Pipeline {
         let mut pipeline = Self::with(flags, Vec::new())?;
         for name in names {
             pipeline.addresses.push(match (&brokers, &bases[..]) {
-                _ if is_address(name) => parse(name)?,
+                // Beside an address, an unknown scheme is a typing error, and no name of a group.
+                _ if name.contains("://") => parse(name)?,
                 (None, [base]) => below(base, name)?,
                 (Some(_), _) | (None, []) => pipeline.brokers_or_default()?.with_path([name]),
                 (None, _) => {

@@ -197,3 +197,18 @@ fn by_address_only_a_keeper_is_deleted() {
     let ran = Server::start().run(&["group", "delete", "nats://127.0.0.1:1/ORDERS/billing", "--yes"]);
     assert!(ran.code == 2 && ran.stderr.contains("is not a keeper"), "{}", ran.stderr);
 }
+
+#[test]
+fn beside_an_address_a_mistyped_scheme_is_no_group() {
+    let (server, address) = with_group();
+    let ran = server.run(&["group", "copy", &address, "kafak://127.0.0.1:1/billing", "--yes"]);
+    assert!(ran.code == 2 && ran.stderr.contains("unknown scheme kafak://"), "{}", ran.stderr);
+}
+
+#[test]
+fn a_move_without_a_snapshot_needs_its_own_consent() {
+    let (server, address) = with_group();
+    let ran = server.run(&["group", "reset", &address, "2", "--no-snapshot", "--yes"]);
+    assert!(ran.code == 1 && ran.stdout.contains("the undo is impossible"), "{}", ran.stdout);
+    assert_eq!(positions(&server, &address), ["1", "1"]);
+}

@@ -106,6 +106,10 @@ pub(super) fn run(describe: &Describe) -> Result<(), Failure> {
         let rows = if describe.by == By::Group { Rows::Readers } else { Rows::Lanes };
         return show::run(&pipeline, shown, (Effort::Thorough, rows), &describe.report);
     }
+    of_groups(describe)
+}
+
+fn of_groups(describe: &Describe) -> Result<(), Failure> {
     describe.check()?;
     let mut cluster = describe.cluster.connect()?;
     let (names, refused) = describe.selection.names(&mut cluster)?;

@@ -63,8 +63,10 @@ impl OwnMove {
             };
             match store.load(&name) {
                 Ok(snapshot) => {
-                    let readers =
-                        snapshot.readers.into_iter().filter(|saved| saved.address.is_within(address));
+                    let readers = snapshot
+                        .readers
+                        .into_iter()
+                        .filter(|saved| !saved.is_unmoved && saved.address.is_within(address));
                     moves.extend(readers.map(|before| Self { snapshot: name.clone(), time, before }));
                 }
                 Err(error) => say(&format!("skipped a snapshot: {error}")),
@@ -83,6 +85,9 @@ pub(super) fn open(
     Ok(recorded.root(cluster)?.map(|root| Past::open(&root, address)).transpose()?.flatten())
 }
 
+/// The recorded history of an address, its events, and milepost's own moves.
+type Known = (Option<Past>, Vec<Note>, Vec<OwnMove>);
+
 /// Where the events of an address are.
 pub(in crate::commands) struct Sources<'a> {
     pub(in crate::commands) recorded: &'a RecordedFlags,
@@ -92,11 +97,7 @@ pub(in crate::commands) struct Sources<'a> {
 }
 
 impl Sources<'_> {
-    fn events(
-        &self,
-        address: &Address,
-        since: Option<Timestamp>,
-    ) -> Result<(Option<Past>, Vec<Note>, Vec<OwnMove>), Failure> {
+    fn events(&self, address: &Address, since: Option<Timestamp>) -> Result<Known, Failure> {
         let mut past = open(address, self.recorded, self.cluster)?;
         let mut notes = past.as_mut().map(|past| past.events(since)).transpose()?.unwrap_or_default();
         let mut moves =

@@ -145,7 +145,7 @@ pub(in crate::commands::group) fn chosen(
 ) -> Result<Vec<(Address, Target)>, Failure> {
     let mut indexes = BTreeSet::new();
     for name in names {
-        let address = crate::pipeline::is_address(name).then(|| Address::parse(name)).transpose()?;
+        let address = crate::pipeline::is_address(name).then(|| crate::pipeline::parse(name)).transpose()?;
         let is_meant = |saved: &Saved| {
             address.as_ref().map_or(saved.address.name() == name, |address| saved.address.is_within(address))
         };
