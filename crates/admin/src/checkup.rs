@@ -243,7 +243,7 @@ impl Checkup {
         for index in 0..self.facts.groups.len() {
             match found.remove_entry(&self.facts.groups[index].group) {
                 Some((_, Ok(found))) => {
-                    self.facts.groups[index].suspects = found.into_iter().map(suspect).collect()
+                    self.facts.groups[index].suspects = found.into_iter().map(suspect).collect();
                 }
                 Some((name, Err(error))) => self.miss(&name, Reason::from(error)),
                 None => {}

@@ -242,7 +242,7 @@ fn handle(decision: &mut Decision<'_>, ticket: Ticket, request: &Request<'_>) {
         Request::CollectGroups(request) => collect::collect_groups(decision, ticket, request),
         Request::DescribeGroup(request) => admin::describe_group(decision, ticket, request),
         Request::DescribeSuspectCommits(request) => {
-            admin::describe_suspect_commits(decision, ticket, request)
+            admin::describe_suspect_commits(decision, ticket, request);
         }
         Request::DeleteGroups(request) => admin::delete_groups(decision, ticket, request),
         Request::OffsetDelete(request) => offsets::offset_delete(decision, ticket, request),

@@ -81,7 +81,7 @@ impl Tracker {
             }
             What::Heartbeat => self.polled_ms = self.polled_ms.max(Some(note.time_ms)),
             What::Loss(ref loss) => {
-                drop(self.losses.insert(key_of(&note.address, loss), Open { note, is_stored: true }))
+                drop(self.losses.insert(key_of(&note.address, loss), Open { note, is_stored: true }));
             }
             What::Gap(_) | What::Change { .. } => {}
         }

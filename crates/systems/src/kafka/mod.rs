@@ -255,7 +255,7 @@ fn plan(planned: &OffsetPlan, is_typed: bool) -> Plan {
         match one.clamped.map(|clamped| clamped.asked) {
             Some(asked) if is_typed && asked > new => new = asked,
             Some(asked) => {
-                plan.notes.push(format!("offset {asked} is outside the log of {name}; using {new}"))
+                plan.notes.push(format!("offset {asked} is outside the log of {name}; using {new}"));
             }
             None => {}
         }

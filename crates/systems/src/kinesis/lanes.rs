@@ -70,7 +70,7 @@ pub(super) fn complete(tracks: &mut Vec<Track>, streams: &Streams) {
         match track.stream_name.as_ref().and_then(|name| streams.get(name)) {
             Some(Ok(stream)) => track.stream = Some(Arc::clone(stream)),
             Some(Err(problem)) => {
-                track.is_orphan = problem.cause == Cause::NotFound && !track.prefix().is_empty()
+                track.is_orphan = problem.cause == Cause::NotFound && !track.prefix().is_empty();
             }
             None => {}
         }

@@ -226,7 +226,7 @@ impl Kcl {
             match probe {
                 Ok(probe) => track.probe = probe,
                 Err(problem) => {
-                    first = first.or_else(|| Some(problem.about(format!("the lag of {}", track.name))))
+                    first = first.or_else(|| Some(problem.about(format!("the lag of {}", track.name))));
                 }
             }
         }

@@ -65,7 +65,7 @@ impl Search<'_> {
             };
             match sample {
                 Some(record) => {
-                    (low, is_last, newest) = (record.arrival.0.max(time), self.cursor.is_at_end, record)
+                    (low, is_last, newest) = (record.arrival.0.max(time), self.cursor.is_at_end, record);
                 }
                 None => high = time,
             }

@@ -129,7 +129,7 @@ impl From<&Note> for Event {
         let (mut id, mut says, mut lanes) = (None, None, Vec::new());
         match &note.what {
             What::Change { differences, .. } => {
-                (id, lanes) = (Some(note.id()), Difference::all(&note.address, differences))
+                (id, lanes) = (Some(note.id()), Difference::all(&note.address, differences));
             }
             What::Loss(loss) => says = Some(format!("{}: {}", loss.rule, loss.says)),
             What::Gap(from_ms) => {
