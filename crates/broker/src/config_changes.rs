@@ -383,7 +383,7 @@ fn apply<'v>(
                 changed.remove(setting.name);
                 continue;
             }
-            Operation::Set => value.to_owned(),
+            Operation::Set => crate::config::stored_value(value).to_owned(),
             Operation::Append | Operation::Subtract => {
                 let present =
                     present_list(setting.name).ok_or_else(|| not_a_list(operation, setting.name))?;

@@ -7,10 +7,11 @@ use std::sync::Arc;
 use milepost_login::certificate::Converted;
 use milepost_login::scram::{Credential, Example, Hash};
 use milepost_login::{
-    Audience, Framing, KeySet, Kind, Login, LoginModule, Mechanism, Offer, Policy, Step, TokenError,
-    TokenRules, Users, certificate_subject, pem,
+    Audience, Framing, KeySet, Kind, Login, Mechanism, Offer, Policy, Step, TokenError, TokenRules, Users,
+    certificate_subject, pem,
 };
 use milepost_model::{Instant, Now, Secret, Timestamp};
+use milepost_settings::jaas;
 
 use crate::{Memory, Target};
 
@@ -39,7 +40,7 @@ fn parse(input: &[u8]) {
         0 => log_in(content),
         1 => _ = certificate_subject(content),
         2 => _ = (pem::certificates(content), pem::private_key(content)),
-        3 => _ = std::str::from_utf8(content).map(LoginModule::parse),
+        3 => _ = std::str::from_utf8(content).map(|text| (jaas::module(text), jaas::sections(text))),
         4 => check_token(content),
         5 => _ = KeySet::parse(content),
         _ => _ = Converted::of(&content.into()),

@@ -28,7 +28,7 @@ pub use exchange::{
     Authenticated, Framing, Handshake, Kind, LifetimeMs, Login, MovedLogin, Offer, Policy, RENEWAL_PAUSE_MS,
     Refusal, Step, Users,
 };
-pub use jaas::{LoginModule, OAUTH_MODULE, PLAIN_MODULE, SCRAM_MODULE};
+pub use jaas::{OAUTH_MODULE, PLAIN_MODULE, SCRAM_MODULE};
 pub use mechanism::Mechanism;
 pub use new_user::NewUser;
 pub use passwords::Passwords;

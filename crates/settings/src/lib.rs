@@ -1,10 +1,12 @@
 //! Settings as Kafka's programs read them, for the server and the command line.
 //!
-//! [`properties`] parses Java's properties files. [`Providers`] replaces placeholders such as `${env:PASSWORD}` by secrets from the
+//! [`properties`] parses Java's properties files, and [`jaas`] its login modules.
+//! [`Providers`] replaces placeholders such as `${env:PASSWORD}` by secrets from the
 //! environment or from files (KIP-297, KIP-421). The crate knows no setting but those of the providers.
 //!
 //! Only text of the process's own operator may be resolved. A client that could send a placeholder would read the server's files.
 
+pub mod jaas;
 mod placeholder;
 pub mod properties;
 mod provider;

@@ -53,7 +53,7 @@ spec:
       labels:
         app.kubernetes.io/name: milepost
     spec:
-      # Kubernetes would set MILEPOST_PORT and other variables, which the server refuses as unknown settings.
+      # The server does not need MILEPOST_PORT and the other variables for services, and older versions refuse them.
       enableServiceLinks: false
       # On SIGTERM the owner hands the journal over, so it needs no preStop hook.
       terminationGracePeriodSeconds: 60

@@ -1,11 +1,11 @@
 //! How many connections the server accepts, in all and from one address.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::net::{IpAddr, ToSocketAddrs as _};
 
 use super::error::ConfigError;
 
-const OVERRIDES: &str = "max.connections.per.ip.overrides";
+pub(super) const OVERRIDES: &str = "max.connections.per.ip.overrides";
 
 /// The limits of open and new connections.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,6 +45,25 @@ impl ConnectionLimits {
 /// A limit per second. The largest number means that there is none.
 pub(super) fn limit(number: i32) -> Option<u32> {
     u32::try_from(number).ok().filter(|_| number != i32::MAX)
+}
+
+/// The overrides with all addresses of each host in the place of its name. It waits for the resolver, so it runs only at the start.
+pub(super) fn with_addresses(text: &str) -> Result<String, ConfigError> {
+    let mut entries = Vec::new();
+    for entry in text.split(',').map(str::trim) {
+        let is_name = |host: &str| !host.contains(':') && host.parse::<IpAddr>().is_err();
+        let Some((host, max)) = entry.rsplit_once(':').filter(|(host, _)| is_name(host)) else {
+            entries.push(entry.to_owned());
+            continue;
+        };
+        let addresses = (host, 0).to_socket_addrs().map_err(|error| ConfigError::Value {
+            name: OVERRIDES.to_owned(),
+            value: text.to_owned(),
+            why: format!("cannot look up {host:?} ({error}); write its address instead"),
+        })?;
+        entries.extend(addresses.map(|address| format!("{}:{max}", address.ip())));
+    }
+    Ok(entries.join(","))
 }
 
 /// Reads `ADDRESS:NUMBER,…`. An IPv6 address may stand in brackets.

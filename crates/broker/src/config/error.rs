@@ -58,6 +58,55 @@ pub enum ConfigError {
         /// The text as given.
         said: String,
     },
+    /// At least two of the others.
+    #[error("{} settings must change:{}", .0.len(), lines(.0))]
+    Several(Vec<ConfigError>),
+}
+
+impl ConfigError {
+    /// Joins errors, so that people can fix all settings at once.
+    ///
+    /// # Errors
+    /// If there is any.
+    pub(super) fn all(errors: impl IntoIterator<Item = Self>) -> Result<(), Self> {
+        let errors: Vec<Self> = errors.into_iter().collect();
+        if errors.is_empty() { Ok(()) } else { Err(Self::joined(errors)) }
+    }
+
+    /// One error for at least one.
+    pub(super) fn joined(errors: impl IntoIterator<Item = Self>) -> Self {
+        let parts: Vec<Self> = errors.into_iter().flat_map(Self::into_parts).collect();
+        <[Self; 1]>::try_from(parts).map_or_else(Self::Several, |[only]| only)
+    }
+
+    /// Both results, or the errors of both.
+    pub(super) fn both<A, B>(left: Result<A, Self>, right: Result<B, Self>) -> Result<(A, B), Self> {
+        match (left, right) {
+            (Ok(left), Ok(right)) => Ok((left, right)),
+            (Err(error), Ok(_)) | (Ok(_), Err(error)) => Err(error),
+            (Err(left), Err(right)) => Err(Self::joined([left, right])),
+        }
+    }
+
+    /// The single errors.
+    pub(super) fn into_parts(self) -> Vec<Self> {
+        match self {
+            Self::Several(errors) => errors,
+            single => vec![single],
+        }
+    }
+
+    /// The setting whose value the server could not take.
+    pub(super) fn setting(&self) -> Option<&str> {
+        match self {
+            Self::Value { name, .. } | Self::Placeholder { name, .. } => Some(name),
+            _ => None,
+        }
+    }
+}
+
+fn lines(errors: &[ConfigError]) -> String {
+    errors.iter().flat_map(|error| ["\n  - ".to_owned(), error.to_string()]).collect()
 }
 
 fn suggestion(nearest: &Option<&'static str>) -> String {

@@ -44,7 +44,7 @@ impl Kind {
     pub fn check(self, value: &str) -> Result<(), String> {
         match self {
             Self::Text | Self::Password => Ok(()),
-            Self::Boolean => match value {
+            Self::Boolean => match stored_value(value) {
                 "true" | "false" => Ok(()),
                 _ => Err("Expected value to be either true or false".to_owned()),
             },
@@ -65,10 +65,20 @@ impl Kind {
                 let mut parts = value.split(',').map(str::trim).filter(|part| !part.is_empty());
                 if parts.all(|part| words.contains(&part)) { Ok(()) } else { Err(one_of(words)) }
             }
-            Self::OneOf(words) if words.contains(&value.trim()) => Ok(()),
+            Self::OneOf(words) if words.contains(&stored_value(value).trim()) => Ok(()),
             Self::OneOf(words) => Err(one_of(words)),
         }
     }
+}
+
+/// The form in which a value that a client has sent is stored. Kafka ignores the case of `True`, and all readers here expect `true`.
+pub(crate) fn stored_value(value: &str) -> &str {
+    spelled(&["true", "false"], value)
+}
+
+/// The word as the list spells it, whatever its case and the blanks around it. Other text stays as it is.
+pub(super) fn spelled<'a>(words: &[&'static str], text: &'a str) -> &'a str {
+    words.iter().copied().find(|word| word.eq_ignore_ascii_case(text.trim())).unwrap_or(text)
 }
 
 fn one_of(words: &[&str]) -> String {

@@ -1,15 +1,27 @@
 //! The table of settings that can differ between listeners. `listener.name.external.ssl.client.auth` is the value for the listener
 //! EXTERNAL, and `ssl.client.auth` that for all others. Names, defaults and bounds are Kafka's unless the text says otherwise.
 
+use milepost_login::Mechanism;
+
 use super::kind::Kind;
 use super::setting::{Setting, setting};
+use super::value::plain_scope;
 
 /// What stands before the name of a listener and the name of a setting.
 pub(super) const PREFIX: &str = "listener.name.";
 
-/// The full name of a setting for a listener or one of its mechanisms. An empty scope stands for all listeners.
-pub(super) fn scoped_name(scope: &str, name: &str) -> String {
-    if scope.is_empty() { name.to_owned() } else { format!("{PREFIX}{scope}.{name}") }
+/// The full name of a setting for a listener or one of its mechanisms. An empty scope stands for all listeners. A scope has lost the signs
+/// in its names, so `listeners` has the names in lower case as people write them.
+pub(super) fn scoped_name(scope: &str, name: &str, listeners: &[String]) -> String {
+    if scope.is_empty() {
+        return name.to_owned();
+    }
+    let mechanisms = Mechanism::ALL.map(|mechanism| format!(".{}", mechanism.name().to_lowercase()));
+    let endings = mechanisms.iter().map(String::as_str).chain(["", ".gssapi"]);
+    let mut written =
+        endings.flat_map(|ending| listeners.iter().map(move |listener| format!("{listener}{ending}")));
+    let written = written.find(|written| plain_scope(written) == scope);
+    format!("{PREFIX}{}.{name}", written.as_deref().unwrap_or(scope))
 }
 
 /// Whether a setting can also differ between the mechanisms of a listener: `listener.name.external.plain.connections.max.reauth.ms`.

@@ -1,9 +1,15 @@
 //! The values that count for one listener.
 
-use milepost_login::{LoginModule, Mechanism, OAUTH_MODULE, PLAIN_MODULE, SCRAM_MODULE};
+use std::collections::BTreeMap;
+
+use milepost_login::{Mechanism, OAUTH_MODULE, PLAIN_MODULE, Passwords, SCRAM_MODULE};
+use milepost_model::Secret;
+use milepost_settings::jaas::{self, Module};
 
 use super::error::{ConfigError, HIDDEN};
-use super::listener_settings::{JAAS_CONFIG, MECHANISMS, PREFIX, listener_setting};
+use super::jaas_file::{JAAS_FILE, USER_PREFIX, plain_options};
+use super::listener_settings::{JAAS_CONFIG, PREFIX, listener_setting};
+use super::lookup::broker_setting;
 use super::value::Values;
 
 /// The settings of one listener.
@@ -28,38 +34,47 @@ impl Settings<'_> {
     }
 
     /// The JAAS configuration of a mechanism, if there is one.
-    pub(super) fn login_module(
-        &self,
-        mechanism: Mechanism,
-        is_enabled: bool,
-    ) -> Result<Option<LoginModule>, ConfigError> {
-        let is_plain = mechanism == Mechanism::Plain;
-        let prefix = format!("{PREFIX}{}.{}", self.listener, mechanism.name()).to_lowercase();
-        let refuse = |why: String| self.error(&format!("{prefix}.{JAAS_CONFIG}"), HIDDEN, why);
-        let line = self.of_mechanism(JAAS_CONFIG, mechanism);
+    pub(super) fn login_module(&self, mechanism: Mechanism) -> Result<Option<Module>, ConfigError> {
+        // As in Kafka, a value for a whole listener or for all of them does not count.
+        let scope = format!("{}.{}", self.listener, mechanism.name());
+        let line = self.values.of_listener(listener_setting(JAAS_CONFIG), &scope).unwrap_or_default().trim();
         if line.is_empty() {
-            if is_plain && is_enabled {
-                let example = format!("{PLAIN_MODULE} required user_alice=\"PASSWORD\";");
-                return Err(refuse(format!("PLAIN needs users: {example}")));
-            }
             return Ok(None);
         }
-        if !is_enabled {
-            return Err(refuse(format!("add {} to {MECHANISMS}", mechanism.name())));
-        }
-        let module = LoginModule::parse(line).map_err(refuse)?;
+        let module = jaas::module(line).map_err(|why| self.jaas_error(mechanism, why))?;
         let class = match mechanism {
             Mechanism::Plain => PLAIN_MODULE,
             Mechanism::ScramSha256 | Mechanism::ScramSha512 => SCRAM_MODULE,
             Mechanism::OauthBearer => OAUTH_MODULE,
         };
         if module.class != class {
-            return Err(refuse(format!("the login module must be {class}")));
-        }
-        if is_plain && module.users().is_empty() {
-            return Err(refuse("it has no user: add user_alice=\"PASSWORD\"".to_owned()));
+            return Err(self.jaas_error(mechanism, format!("the login module must be {class}")));
         }
         Ok(Some(module))
+    }
+
+    /// The users of PLAIN. The options `username` and `password` are not among them: they are for connections to other brokers.
+    pub(super) fn passwords(&self) -> Result<Passwords, ConfigError> {
+        let file = self.values.get(broker_setting(JAAS_FILE)).0.trim();
+        let options = match self.login_module(Mechanism::Plain)? {
+            Some(module) => module.options,
+            None if file.is_empty() => BTreeMap::new(),
+            None => plain_options(file, self.listener).map_err(|why| self.error(JAAS_FILE, file, why))?,
+        };
+        let users = options.into_iter().filter_map(|(name, password)| {
+            Some((name.strip_prefix(USER_PREFIX)?.to_owned(), Secret::new(password)))
+        });
+        let users: Passwords = users.collect();
+        if users.is_empty() {
+            let why = format!("PLAIN needs users: {PLAIN_MODULE} required user_alice=\"PASSWORD\";");
+            return Err(self.jaas_error(Mechanism::Plain, why));
+        }
+        Ok(users)
+    }
+
+    fn jaas_error(&self, mechanism: Mechanism, why: String) -> ConfigError {
+        let name = format!("{PREFIX}{}.{}.{JAAS_CONFIG}", self.listener, mechanism.name());
+        self.error(&name.to_lowercase(), HIDDEN, why)
     }
 }
 

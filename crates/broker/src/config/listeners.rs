@@ -9,12 +9,15 @@ use milepost_login::Mechanism;
 
 use super::endpoint::Endpoint;
 use super::error::{ConfigError, HIDDEN};
-use super::listener_settings::{JAAS_CONFIG, PREFIX, is_for_mechanisms, scoped_name};
+use super::listener_settings::{
+    JAAS_CONFIG, MECHANISMS, PREFIX, is_for_mechanisms, listener_setting, scoped_name,
+};
+use super::listener_values::words;
 use super::lookup::broker_setting;
 use super::security::{Security, SecurityProtocol};
-use super::value::{Values, plain_scope};
+use super::value::{Source, Values, plain_scope};
 
-const LISTENERS: &str = "listeners";
+pub(super) const LISTENERS: &str = "listeners";
 const ADVERTISED: &str = "advertised.listeners";
 const PROTOCOLS: &str = "listener.security.protocol.map";
 const CONTROLLERS: &str = "controller.listener.names";
@@ -80,13 +83,42 @@ impl Listeners {
             value: text(name).to_owned(),
             why,
         })?;
-        check_scopes(values, &parsed.all)?;
-        let secured = parsed.all.into_iter().map(|(listener, protocol)| {
-            let security = Security::read(values, &listener.name, protocol)?;
-            Ok(Listener { security, ..listener })
-        });
-        Ok(Self { all: secured.collect::<Result<_, ConfigError>>()?, notices: parsed.notices })
+        let (mut all, mut notices, mut errors) = (Vec::new(), parsed.notices, Vec::new());
+        for (name, scope) in values.scopes() {
+            match check_scope(values, name, scope, &parsed.all) {
+                Ok(notice) => notices.extend(notice),
+                Err(error) => errors.push(error),
+            }
+        }
+        for (listener, protocol) in parsed.all {
+            match Security::read(values, &listener.name, protocol) {
+                Ok(security) => all.push(Listener { security, ..listener }),
+                Err(error) => errors.push(error),
+            }
+        }
+        ConfigError::all(errors).map(|()| Self { all, notices })
     }
+}
+
+/// The names of listeners that the settings mention, to spell the names of their settings.
+pub(super) fn known_names(values: &Values) -> Vec<String> {
+    let entries =
+        [PROTOCOLS, CONTROLLERS].into_iter().flat_map(|list| words(values.get(broker_setting(list)).0));
+    entries.map(|entry| entry.split_once(':').map_or(entry, |(name, _)| name).trim().to_lowercase()).collect()
+}
+
+/// Listeners at the ports of the advertised ones, as Kafka's images derive them. `None` if `listeners` was chosen or suffices.
+pub(super) fn derived(values: &Values) -> Option<String> {
+    const OF_THE_IMAGE: (&str, Source) = ("PLAINTEXT://:9092", Source::Environment);
+    let text = |name| values.get(broker_setting(name));
+    if text(LISTENERS).1 != Source::Default && text(LISTENERS) != OF_THE_IMAGE {
+        return None;
+    }
+    let mut advertised = named_addresses(text(ADVERTISED).0, "localhost").ok()?;
+    advertised.retain(|(name, _)| !words(text(CONTROLLERS).0).any(|other| other.eq_ignore_ascii_case(name)));
+    let listeners: Vec<_> =
+        advertised.iter().map(|(name, address)| format!("{name}://:{}", address.port)).collect();
+    advertised.iter().any(|(name, _)| name != DEFAULT_NAME).then(|| listeners.join(","))
 }
 
 impl Listener {
@@ -107,33 +139,50 @@ impl fmt::Display for Listener {
     }
 }
 
-/// Refuses settings for a listener that does not exist, and for a mechanism where the setting has none.
-fn check_scopes(values: &Values, listeners: &[(Listener, SecurityProtocol)]) -> Result<(), ConfigError> {
-    let refuse = |scope: &str, name: &str, why: String| {
-        Err(ConfigError::Value { name: scoped_name(scope, name), value: HIDDEN.to_owned(), why })
+/// Returns a notice if a setting has no effect in this scope.
+///
+/// # Errors
+/// For a listener that does not exist, and for a mechanism where the setting has none: a mistyped name must not turn a check off.
+fn check_scope(
+    values: &Values,
+    name: &str,
+    scope: &str,
+    listeners: &[(Listener, SecurityProtocol)],
+) -> Result<Option<String>, ConfigError> {
+    let names: Vec<&str> = listeners.iter().map(|(listener, _)| listener.name.as_str()).collect();
+    let shown = scoped_name(scope, name, &known_names(values));
+    let without_effect = |why: &str| Ok(Some(format!("{shown} has no effect: {why}")));
+    let is_mechanism =
+        |listener: &str, mechanism: &str| scope == plain_scope(&format!("{listener}.{mechanism}"));
+    let of_mechanism = |listener: &str| {
+        Mechanism::ALL.iter().any(|known| is_mechanism(listener, known.name()))
+            || is_mechanism(listener, "GSSAPI")
     };
-    for (name, scope) in values.scopes() {
-        let mut scopes = listeners.iter().map(|(listener, _)| plain_scope(&listener.name));
-        let is_listener = scopes.clone().any(|listener| listener == scope);
-        let mechanism =
-            scopes.find_map(|listener| scope.strip_prefix(&listener)?.strip_prefix('.').map(str::to_owned));
-        let is_mechanism = mechanism
-            .is_some_and(|name| Mechanism::ALL.iter().any(|known| plain_scope(known.name()) == name));
-        if name == JAAS_CONFIG && !is_mechanism {
-            let why = format!("set it for a listener and a mechanism: {PREFIX}NAME.plain.{JAAS_CONFIG}");
-            return refuse(scope, name, why);
-        }
-        let fits = scope.is_empty() || is_listener || (is_mechanism && is_for_mechanisms(name));
-        if !fits {
-            let names: Vec<&str> = listeners.iter().map(|(listener, _)| listener.name.as_str()).collect();
-            let why = format!(
-                "this names none of the listeners {}, or something that the setting does not depend on",
-                names.join(", ")
-            );
-            return refuse(scope, name, why);
-        }
+    let mut controllers = words(values.get(broker_setting(CONTROLLERS)).0);
+    if controllers.any(|listener| scope == plain_scope(listener) || of_mechanism(listener)) {
+        return without_effect("the server does not open listeners of controllers");
     }
-    Ok(())
+    if name == JAAS_CONFIG {
+        // Without it, a listener has fewer users, never more.
+        let is_used = names.iter().any(|listener| {
+            let enabled = values.for_listener(listener_setting(MECHANISMS), listener, None);
+            words(enabled).any(|mechanism| is_mechanism(listener, mechanism))
+        });
+        let why =
+            format!("set it for a listener and one of its {MECHANISMS}: {PREFIX}NAME.plain.{JAAS_CONFIG}");
+        return if is_used { Ok(None) } else { without_effect(&why) };
+    }
+    let fits = |listener: &&str| {
+        scope == plain_scope(listener) || (is_for_mechanisms(name) && of_mechanism(listener))
+    };
+    if scope.is_empty() || names.iter().any(fits) {
+        return Ok(None);
+    }
+    let why = format!(
+        "this names none of the listeners {}, or something that the setting does not depend on",
+        names.join(", ")
+    );
+    Err(ConfigError::Value { name: shown, value: HIDDEN.to_owned(), why })
 }
 
 fn parse(texts: Texts<'_>, host_name: impl FnOnce() -> String) -> Result<Parsed, Why> {
@@ -144,7 +193,7 @@ fn parse(texts: Texts<'_>, host_name: impl FnOnce() -> String) -> Result<Parsed,
         texts.controllers.split(',').map(|name| name.trim().to_ascii_uppercase()).collect();
     let mut advertised = match texts.advertised {
         "" => named_addresses(texts.listeners, &host_name()).map_err(|why| (LISTENERS, why))?,
-        list => named_addresses(list, "").map_err(|why| (ADVERTISED, why))?,
+        list => named_addresses(list, &host_name()).map_err(|why| (ADVERTISED, why))?,
     };
     advertised.retain(|(name, _)| !controllers.contains(name));
     if let Some((name, _)) = advertised.iter().find(|(name, _)| address_of(name, &addresses).is_none()) {
@@ -317,6 +366,7 @@ mod tests {
             ("[::1]:0", "", "PLAINTEXT://[::1]:0 advertised [::1]:0"),
             (" plaintext://h:1, ", "", "PLAINTEXT://h:1 advertised h:1"),
             ("0.0.0.0:1", "PLAINTEXT://a:2", "PLAINTEXT://0.0.0.0:1 advertised a:2"),
+            (":1", "PLAINTEXT://:2", "PLAINTEXT://0.0.0.0:1 advertised box:2"),
             (":1", "a:2", "PLAINTEXT://0.0.0.0:1 advertised a:2"),
             ("external://[::]:1", "EXTERNAL://a:0", "EXTERNAL://[::]:1 advertised a:0"),
         ] {
@@ -387,7 +437,6 @@ mod tests {
             ("USERS://a:1", "", LISTENERS, "add USERS:PLAINTEXT to listener.security.protocol.map"),
             ("0.0.0.0:1", "", LISTENERS, "advertised.listeners=HOST:1"),
             ("0.0.0.0:1", "[::]:2", ADVERTISED, "clients cannot connect to [::]:2"),
-            ("0.0.0.0:1", ":2", ADVERTISED, "the host is missing"),
             ("CONTROLLER://a:1", "", LISTENERS, "add one for clients"),
             ("a:1,CONTROLLER://a:2", "CONTROLLER://b:2", ADVERTISED, "PLAINTEXT://HOST:1"),
             ("a:1", "b:1,EXTERNAL://c:2", ADVERTISED, "add EXTERNAL://HOST:PORT to listeners"),

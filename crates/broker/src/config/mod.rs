@@ -3,16 +3,20 @@
 //! `settings.rs` has the table of broker settings, `listener_settings.rs` that of settings that can differ between listeners,
 //! `topic.rs` that of topics and `group.rs` that of groups. A name that is in no
 //! table is an error, and the message suggests the nearest one. `unserved.rs` has the settings of Kafka that are refused for a
-//! reason or have no effect. The rest of the broker reads [`BrokerSettings`], which has types, and units in the names of its
+//! reason or have no effect, and `adapted.rs` the values of Kafka for which the server uses others.
+//! The rest of the broker reads [`BrokerSettings`], which has types, and units in the names of its
 //! fields.
 
+mod adapted;
 mod audit;
 mod connections;
 mod dynamic;
 mod endpoint;
+mod environment;
 mod error;
 mod group;
 mod history;
+mod jaas_file;
 mod kind;
 mod listener_settings;
 mod listener_values;
@@ -29,6 +33,8 @@ mod security;
 mod setting;
 mod settings;
 mod shared;
+#[cfg(test)]
+mod tests;
 mod tokens;
 mod topic;
 mod transaction_settings;
@@ -46,6 +52,7 @@ pub use group::{
 };
 pub use history::HistorySettings;
 pub use kind::Kind;
+pub(crate) use kind::stored_value;
 pub use listener_settings::LISTENER_SETTINGS;
 pub use listeners::{Listener, ListenerId};
 pub use load::Loader;
@@ -62,6 +69,7 @@ pub use setting::Setting;
 pub use settings::BROKER_SETTINGS;
 pub use shared::SHARED_SETTINGS;
 pub use tokens::{KeySource, TokenSettings};
+pub(crate) use topic::REPLICATION_SETTINGS;
 pub use topic::{InvalidTopicConfig, TOPIC_SETTINGS, TopicSetting, TopicSettings, check_topic_configs};
 pub use typed::BrokerSettings;
 pub use unserved::{UNSERVED_SETTINGS, Unserved, UnservedSetting};

@@ -1,14 +1,14 @@
 //! Settings of a Kafka broker that DescribeConfigs reports, but that have no value of their own here: they depend on another setting, or
 //! are fixed. Tools ask for them by name, and files of Kafka brokers contain them.
 
-use super::kind::Kind;
+use super::kind::{Kind, stored_value};
 use super::lookup::broker_setting;
 use super::typed::BrokerSettings;
 use super::value::Source;
 
 const MINUTE_MS: i64 = 60_000;
 const HOUR_MS: i64 = 60 * MINUTE_MS;
-const INT: Kind = Kind::Int { min: -1, max: i32::MAX as i64 };
+const INT: Kind = Kind::Int { min: i32::MIN as i64, max: i32::MAX as i64 };
 
 /// Where the value comes from.
 #[derive(Clone, Copy, Debug)]
@@ -73,7 +73,7 @@ pub const REPORTED_SETTINGS: &[ReportedSetting] = &[
     reported(
         MIN_IN_SYNC,
         INT,
-        Origin::Only("1"),
+        Origin::Always("1"),
         "Always 1: a write waits for the disk or the store, not for other servers.",
     ),
     reported(
@@ -126,6 +126,7 @@ impl ReportedSetting {
     /// The reason why the server must not start, for people.
     pub(super) fn given(&self, value: &str) -> Result<Given, String> {
         match self.origin {
+            Origin::Same("node.id") if value.trim() == "-1" => Ok(Given::WithoutEffect("-1 means no id.")),
             Origin::Same(name) => Ok(Given::Sets(name, value.to_owned())),
             Origin::Units(name, unit_ms) => {
                 self.kind.check(value)?;
@@ -133,7 +134,7 @@ impl ReportedSetting {
                 let ms = if units < 0 { units } else { units.saturating_mul(unit_ms) };
                 Ok(Given::Sets(name, ms.to_string()))
             }
-            Origin::Only(only) if value.trim() != only => Err(self.documentation.to_owned()),
+            Origin::Only(only) if stored_value(value).trim() != only => Err(self.documentation.to_owned()),
             Origin::DataFolder | Origin::Always(_) | Origin::Only(_) | Origin::Never => {
                 Ok(Given::WithoutEffect(self.documentation))
             }

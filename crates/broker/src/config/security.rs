@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use milepost_login::{LifetimeMs, Mechanism, Offer, Passwords, Policy, PrincipalRules};
+use milepost_login::{LifetimeMs, Mechanism, Offer, Policy, PrincipalRules};
 use milepost_model::Secret;
 
 use super::error::ConfigError;
@@ -127,21 +127,20 @@ impl Security {
     ) -> Result<Self, ConfigError> {
         let settings = Settings { values, listener };
         let tls = match protocol {
-            SecurityProtocol::Ssl => Some(settings.tls(settings.text(CLIENT_AUTH))?),
+            SecurityProtocol::Ssl => Some(settings.tls(settings.text(CLIENT_AUTH))),
             SecurityProtocol::SaslSsl => {
                 let own = values.of_listener(listener_setting(CLIENT_AUTH), listener);
                 // The login decides who the client is, whatever its certificate says.
-                Some(TlsSettings {
-                    principal_rules: PrincipalRules::default(),
-                    ..settings.tls(own.map_or("none", str::trim))?
-                })
+                let tls = settings.tls(own.map_or("none", str::trim));
+                Some(tls.map(|tls| TlsSettings { principal_rules: PrincipalRules::default(), ..tls }))
             }
             SecurityProtocol::Plaintext | SecurityProtocol::SaslPlaintext => None,
         };
         let login = match protocol {
-            SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl => Some(settings.login()?),
+            SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl => Some(settings.login()),
             SecurityProtocol::Plaintext | SecurityProtocol::Ssl => None,
         };
+        let (tls, login) = ConfigError::both(tls.transpose(), login.transpose())?;
         Ok(Self { tls, login })
     }
 }
@@ -209,16 +208,18 @@ impl Settings<'_> {
         let enabled = self.text(MECHANISMS);
         let mechanisms: Vec<Mechanism> = words(enabled).filter_map(Mechanism::named).collect();
         if mechanisms.is_empty() {
-            return Err(self.error(MECHANISMS, enabled, "it needs a mechanism, such as SCRAM-SHA-256"));
+            return Err(self.error(
+                MECHANISMS,
+                enabled,
+                "it needs a mechanism other than GSSAPI, such as SCRAM-SHA-256",
+            ));
         }
-        let mut passwords = Passwords::default();
-        for mechanism in Mechanism::ALL {
-            let module = self.login_module(mechanism, mechanisms.contains(&mechanism))?;
-            if mechanism == Mechanism::Plain {
-                passwords = module.map(|module| module.users()).unwrap_or_default();
-            }
-        }
-        let tokens = if mechanisms.contains(&Mechanism::OauthBearer) { Some(self.tokens()?) } else { None };
+        let passwords = mechanisms.contains(&Mechanism::Plain).then(|| self.passwords()).transpose();
+        let tokens = mechanisms.contains(&Mechanism::OauthBearer).then(|| self.tokens()).transpose();
+        let of_scram = mechanisms.iter().filter(|mechanism| mechanism.hash().is_some());
+        let scram = ConfigError::all(of_scram.filter_map(|mechanism| self.login_module(*mechanism).err()));
+        let ((passwords, tokens), ()) = ConfigError::both(ConfigError::both(passwords, tokens), scram)?;
+        let passwords = passwords.unwrap_or_default();
         let lifetime_ms = |mechanism| LifetimeMs::new(number(self.of_mechanism(MAX_REAUTH_MS, mechanism)));
         let offer = |mechanism| Offer { mechanism, lifetime_ms: lifetime_ms(mechanism) };
         let offers = mechanisms.into_iter().map(offer).collect();

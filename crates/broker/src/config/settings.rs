@@ -147,7 +147,7 @@ const FIRST: &[Setting] = &[
         "group.coordinator.append.linger.ms",
         Kind::Int { min: -1, max: 0 },
         "-1",
-        "How long the coordinator waits to batch records. Only -1 and 0 are supported: it waits only while the disk is busy.",
+        "How long the coordinator waits to batch records. A value above 0 counts as 0: it waits only while the disk is busy.",
     ),
     setting(
         "group.coordinator.rebalance.protocols",
@@ -173,6 +173,12 @@ const FIRST: &[Setting] = &[
         COUNT,
         "6000",
         "Minimum session timeout that a member of a classic group can request.",
+    ),
+    setting(
+        "java.security.auth.login.config",
+        Kind::Text,
+        "",
+        "Path of a JAAS file with the users of PLAIN, for listeners without sasl.jaas.config. In Kafka this is an option of the JVM.",
     ),
     setting(
         "listener.security.protocol.map",
@@ -310,7 +316,7 @@ const FIRST: &[Setting] = &[
         "max.connections.per.ip.overrides",
         Kind::Text,
         "",
-        "Exceptions from max.connections.per.ip, as ADDRESS:NUMBER, separated by commas.",
+        "Exceptions from max.connections.per.ip, as ADDRESS:NUMBER, separated by commas. At the start, the server also looks up names of hosts.",
     ),
     setting(
         "max.incremental.fetch.session.cache.slots",

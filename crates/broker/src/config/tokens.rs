@@ -50,22 +50,26 @@ impl Settings<'_> {
             _ => Err(self.error(name, text(name), format!("OAUTHBEARER needs it, or {unless}=true"))),
         };
         let url = text(KEYS_URL);
-        let keys = key_source(url).map_err(|why| self.error(KEYS_URL, url, why))?;
+        let keys = key_source(url).map_err(|why| self.error(KEYS_URL, url, why));
         let audiences: Vec<String> = words(text(AUDIENCE)).map(str::to_owned).collect();
+        let audience = match audiences[..] {
+            [] => unverified(AUDIENCE, ANY_AUDIENCE).map(|()| Audience::Any),
+            _ => Ok(Audience::OneOf(audiences)),
+        };
+        let issuer = match text(ISSUER) {
+            "" => unverified(ISSUER, ANY_ISSUER).map(|()| None),
+            issuer => Ok(Some(issuer.to_owned())),
+        };
+        let module = self.login_module(Mechanism::OauthBearer);
+        let ((keys, module), (audience, issuer)) =
+            ConfigError::both(ConfigError::both(keys, module), ConfigError::both(audience, issuer))?;
         let rules = TokenRules {
-            audience: match audiences[..] {
-                [] => unverified(AUDIENCE, ANY_AUDIENCE).map(|()| Audience::Any)?,
-                _ => Audience::OneOf(audiences),
-            },
-            issuer: match text(ISSUER) {
-                "" => unverified(ISSUER, ANY_ISSUER).map(|()| None)?,
-                issuer => Some(issuer.to_owned()),
-            },
+            audience,
+            issuer,
             user_claim: text(USER_CLAIM).to_owned(),
             clock_skew_ms: i64::try_from(number(text(CLOCK_SKEW_SECONDS)) * 1000).unwrap_or(i64::MAX),
         };
-        let module = self.login_module(Mechanism::OauthBearer, true)?;
-        let option = |name| module.as_ref()?.option(name);
+        let option = |name: &str| module.as_ref()?.options.get(name).map(String::as_str);
         let authorities = option("ssl.truststore.location").or_else(|| option("ssl.truststore.certificates"));
         Ok(TokenSettings {
             rules,

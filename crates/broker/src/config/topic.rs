@@ -35,7 +35,7 @@ const INT_MAX: i64 = i32::MAX as i64;
 const LONG: Kind = Kind::Long { min: 0, max: i64::MAX };
 const CODECS: Kind = Kind::OneOf(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]);
 
-/// Every topic setting that Kafka 4.4 knows and a client may therefore send, sorted by name.
+/// The topic settings of Kafka 4.4, except those for copies in other places. Sorted by name.
 pub const TOPIC_SETTINGS: &[TopicSetting] = &[
     topic(
         "cleanup.policy",
@@ -217,6 +217,31 @@ pub const TOPIC_SETTINGS: &[TopicSetting] = &[
     ),
 ];
 
+const NO_THROTTLE: &str = "No effect: servers do not replicate.";
+const NO_TIERS: &str = "No effect: tiered storage is not supported.";
+const LOCAL_LIMIT: Kind = Kind::Long { min: -2, max: i64::MAX };
+const LAG: Kind = Kind::Long { min: -1, max: i64::MAX };
+
+/// The settings of Kafka for copies on other brokers and in tiered storage, sorted by name. Tools that copy a topic send them. The server
+/// describes them only for a topic that has them.
+pub(crate) const REPLICATION_SETTINGS: &[TopicSetting] = &[
+    topic("follower.replication.throttled.replicas", Kind::Text, "", None, NO_THROTTLE),
+    topic("leader.replication.throttled.replicas", Kind::Text, "", None, NO_THROTTLE),
+    topic("local.retention.bytes", LOCAL_LIMIT, "-2", None, NO_TIERS),
+    topic("local.retention.ms", LOCAL_LIMIT, "-2", None, NO_TIERS),
+    topic("remote.copy.lag.bytes", LAG, "-1", None, NO_TIERS),
+    topic("remote.copy.lag.ms", LAG, "0", None, NO_TIERS),
+    topic("remote.log.copy.disable", Kind::Boolean, "false", None, NO_TIERS),
+    topic("remote.log.delete.on.disable", Kind::Boolean, "false", None, NO_TIERS),
+    topic(
+        "remote.storage.enable",
+        Kind::OneOf(&["false"]),
+        "false",
+        None,
+        "Tiered storage is not supported.",
+    ),
+];
+
 /// Why a topic's configuration was refused (INVALID_CONFIG).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InvalidTopicConfig(pub String);
@@ -261,7 +286,7 @@ fn check_topic_config(name: &str, value: &str) -> Result<(), InvalidTopicConfig>
 }
 
 fn find(name: &str) -> Option<&'static TopicSetting> {
-    TOPIC_SETTINGS.iter().find(|setting| setting.name == name)
+    TOPIC_SETTINGS.iter().chain(REPLICATION_SETTINGS).find(|setting| setting.name == name)
 }
 
 /// A topic's own values over the broker's defaults.

@@ -125,10 +125,9 @@ impl BrokerSettings {
     /// # Errors
     /// [`ConfigError`] where values contradict each other or an address cannot be read.
     pub fn from_values(values: Values) -> Result<Self, ConfigError> {
-        let listeners = Listeners::read(&values, host_name)?;
-        let settings = Self::with_listeners(values, listeners)?;
-        settings.memory.check(&settings.values)?;
-        Ok(settings)
+        let others = ConfigError::both(check(&values), MemoryLimits::read(&values).check(&values));
+        let (listeners, _) = ConfigError::both(Listeners::read(&values, host_name), others)?;
+        Self::with_listeners(values, listeners)
     }
 
     /// These settings with other values. The listeners stay as they are, because they cannot change.
@@ -136,6 +135,7 @@ impl BrokerSettings {
     /// # Errors
     /// As [`BrokerSettings::from_values`].
     pub fn with_values(&self, values: Values) -> Result<Self, ConfigError> {
+        check(&values)?;
         let listeners = Listeners { all: self.listeners.clone(), notices: self.notices.clone() };
         Ok(Self { first_users: self.first_users.clone(), ..Self::with_listeners(values, listeners)? })
     }
@@ -146,15 +146,6 @@ impl BrokerSettings {
         let int = |name: &str| i32::try_from(number(name)).expect("the kind bounds it to 32 bits");
         let size = |name: &str| usize::try_from(number(name)).expect("the kind bounds it from below");
         let ms = |name: &str| u64::try_from(number(name)).expect("the kind bounds it from below");
-        let (shortest, longest) = (int("group.min.session.timeout.ms"), int("group.max.session.timeout.ms"));
-        if shortest > longest {
-            return Err(ConfigError::Value {
-                name: "group.min.session.timeout.ms".to_owned(),
-                value: shortest.to_string(),
-                why: format!("it must not exceed group.max.session.timeout.ms ({longest})"),
-            });
-        }
-        check_consumer_groups(&int)?;
         let memory = MemoryLimits::read(&values);
         Ok(Self {
             listeners: listeners.all,
@@ -209,6 +200,26 @@ impl BrokerSettings {
     }
 }
 
+/// Finds all values that contradict each other or cannot be read, except those of listeners.
+fn check(values: &Values) -> Result<(), ConfigError> {
+    let text = |name: &str| values.get(broker_setting(name)).0.trim().to_owned();
+    let int = |name: &str| text(name).parse::<i32>().expect("the value was checked against its kind");
+    let (shortest, longest) = (int("group.min.session.timeout.ms"), int("group.max.session.timeout.ms"));
+    let errors = [
+        (shortest > longest).then(|| ConfigError::Value {
+            name: "group.min.session.timeout.ms".to_owned(),
+            value: shortest.to_string(),
+            why: format!("it must not exceed group.max.session.timeout.ms ({longest})"),
+        }),
+        check_consumer_groups(&int).err(),
+        authorizer(text).err(),
+        serves_consumer_groups(&text("group.coordinator.rebalance.protocols")).err(),
+        ConnectionLimits::read(&text).err(),
+        MonitoringSettings::read(&text).err(),
+    ];
+    ConfigError::all(errors.into_iter().flatten())
+}
+
 /// The name of this machine, as its system knows it.
 fn host_name() -> String {
     rustix::system::uname().nodename().to_string_lossy().into_owned()
@@ -228,8 +239,9 @@ fn authorizer(text: impl Fn(&str) -> String) -> Result<Option<Authorizer>, Confi
 
 /// Each setting of consumer groups lies within its own bounds, and a member says several times a session that it is alive.
 fn check_consumer_groups(int: &impl Fn(&str) -> i32) -> Result<(), ConfigError> {
-    let refuse = |name: String, value: i32, why: String| {
-        Err(ConfigError::Value { name, value: value.to_string(), why })
+    let mut errors = Vec::new();
+    let mut refuse = |name: String, value: i32, why: String| {
+        errors.push(ConfigError::Value { name, value: value.to_string(), why });
     };
     for what in ["session.timeout.ms", "heartbeat.interval.ms", "assignment.interval.ms"] {
         let name = format!("group.consumer.{what}");
@@ -240,16 +252,16 @@ fn check_consumer_groups(int: &impl Fn(&str) -> i32) -> Result<(), ConfigError> 
             let why = format!(
                 "it must be between group.consumer.min.{what} ({min}) and group.consumer.max.{what} ({max})"
             );
-            return refuse(name, value, why);
+            refuse(name, value, why);
         }
     }
     let (session_ms, beat_ms) =
         (int("group.consumer.session.timeout.ms"), int("group.consumer.heartbeat.interval.ms"));
     if beat_ms >= session_ms {
         let why = format!("it must be less than group.consumer.session.timeout.ms ({session_ms})");
-        return refuse("group.consumer.heartbeat.interval.ms".to_owned(), beat_ms, why);
+        refuse("group.consumer.heartbeat.interval.ms".to_owned(), beat_ms, why);
     }
-    Ok(())
+    ConfigError::all(errors)
 }
 
 /// The codec of a number, as Kafka counts them.

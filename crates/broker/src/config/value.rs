@@ -105,18 +105,25 @@ impl Values {
         Self { changed, ..self.clone() }
     }
 
-    /// Replaces each value that has a placeholder by the result of `resolve`, which also gets the name and the scope.
-    pub(super) fn resolve<E>(
-        &mut self,
-        mut resolve: impl FnMut(&'static str, &str, &str) -> Result<String, E>,
-    ) -> Result<(), E> {
+    /// Replaces each value that has a placeholder by the result of `resolve`, which also gets the name and the scope. Without a result,
+    /// the value is removed.
+    pub(super) fn resolve(&mut self, mut resolve: impl FnMut(&'static str, &str, &str) -> Option<String>) {
         for (name, scopes) in &mut self.set {
-            for (scope, (value, _)) in scopes.iter_mut().filter(|(_, (value, _))| has_placeholder(value)) {
-                *value = resolve(name, scope, value)?;
+            scopes.retain(|scope, (value, _)| {
+                if !has_placeholder(value) {
+                    return true;
+                }
                 self.provided.extend(scope.is_empty().then_some(*name));
-            }
+                resolve(name, scope, value).map(|resolved| *value = resolved).is_some()
+            });
         }
-        Ok(())
+    }
+
+    /// Removes the value that the server was started with, unless a source that overrides this one has set it.
+    pub(super) fn unset(&mut self, setting: &Setting, scope: &str, source: Source) {
+        if let Some(scopes) = self.set.get_mut(setting.name) {
+            scopes.retain(|other, (_, set_by)| *other != plain_scope(scope) || *set_by > source);
+        }
     }
 
     /// Whether no client may see the value: a password, or free text from a provider, which may contain one.

@@ -10,7 +10,7 @@ use milepost_wire::messages::create_topics::{
 
 use super::{Context, Handled};
 use crate::access::{Access, NewTopicPermit};
-use crate::config::{TOPIC_SETTINGS, TopicSettings, Values, check_topic_configs};
+use crate::config::{TOPIC_SETTINGS, TopicSettings, Values, check_topic_configs, stored_value};
 use crate::errors::Refusal;
 use crate::handlers::describe_configs;
 use crate::node::{AnswerSize, ChangeResult, NewTopic, Node, RequestKey};
@@ -111,7 +111,7 @@ fn configs(values: &Values, topic: &CreatableTopic<'_>) -> Result<BTreeMap<Strin
     let mut configs = BTreeMap::new();
     for config in &topic.configs {
         let value = config.value.ok_or_else(|| invalid(format!("the value of {} is null", config.name)))?;
-        configs.insert(config.name.to_owned(), value.to_owned());
+        configs.insert(config.name.to_owned(), stored_value(value).to_owned());
     }
     check_topic_configs(&configs, values).map_err(|error| invalid(error.0))?;
     Ok(configs)

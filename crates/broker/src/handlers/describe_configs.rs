@@ -13,9 +13,9 @@ use milepost_wire::messages::describe_configs::{
 use super::{Context, Handled};
 use crate::access::{ClusterPermit, PermittedTopic};
 use crate::config::{
-    BROKER_SETTINGS, GROUP_SETTINGS, GroupSetting, Kind, LISTENER_SETTINGS, MIN_IN_SYNC, REPORTED_SETTINGS,
-    ReportedSetting, Setting, Source, TOPIC_SETTINGS, TopicSetting, TopicSettings, Values, broker_setting,
-    is_dynamic, is_without_effect,
+    BROKER_SETTINGS, GROUP_SETTINGS, GroupSetting, Kind, LISTENER_SETTINGS, MIN_IN_SYNC,
+    REPLICATION_SETTINGS, REPORTED_SETTINGS, ReportedSetting, Setting, Source, TOPIC_SETTINGS, TopicSetting,
+    TopicSettings, Values, broker_setting, is_dynamic, is_without_effect,
 };
 use crate::config_changes::ResourceType;
 use crate::node::{AnswerSize, Node};
@@ -164,7 +164,8 @@ fn entries<'a>(
     match described {
         Described::Empty => Vec::new(),
         Described::Topic(topic) => {
-            let settings = TOPIC_SETTINGS.iter().filter(|setting| wanted(setting.name));
+            let own = REPLICATION_SETTINGS.iter().filter(|setting| topic.configs.contains_key(setting.name));
+            let settings = TOPIC_SETTINGS.iter().chain(own).filter(|setting| wanted(setting.name));
             settings.map(|setting| topic_entry(values, &topic.configs, setting, wish)).collect()
         }
         Described::Group(set) => {

@@ -1,7 +1,7 @@
 //! `milepost serve`: checks the configuration, opens the data folder, and serves until a signal stops it.
 
 use std::io::Write as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 use crate::cluster_flags::CLIENT_VARIABLES;
 use crate::palette::Palette;
 use crate::paths::folder;
-use crate::settings::server_properties;
+use crate::settings::{Properties, server_properties};
 use crate::{exit_code, failure, output, quote};
 
 mod cluster;
@@ -56,8 +56,8 @@ pub(crate) struct Serve {
     metrics: Option<String>,
     /// Read settings from a TOML file, or the properties of a Kafka broker
     ///
-    /// Settings have their Kafka names. Environment variables and --set override the file. In a file whose name ends with
-    /// `.properties`, the server ignores settings that it does not know, and logs a warning.
+    /// Settings have their Kafka names. Environment variables and --set override the file. In a file of
+    /// properties, the server ignores settings that it does not know, and logs a warning.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
     /// Set a server setting: num.partitions=3; repeatable
@@ -67,7 +67,7 @@ pub(crate) struct Serve {
     settings: Vec<String>,
     /// Read settings from the variables KAFKA_* of Kafka's images
     ///
-    /// KAFKA_NUM_PARTITIONS is num.partitions. The server ignores variables that name no setting, and logs a warning. When it is
+    /// KAFKA_NUM_PARTITIONS and KAFKA_CFG_NUM_PARTITIONS are num.partitions. The server ignores variables that name no setting, and logs a warning. When it is
     /// ready, it also prints the words that Testcontainers waits for. The container image of milepost sets this flag.
     #[arg(long, hide_short_help = true)]
     kafka_environment: bool,
@@ -265,12 +265,12 @@ fn serve_node(bound: Bound, node: Node, clock: SystemClock, open: OpenEngine) ->
 fn load_settings(serve: &Serve) -> Result<BrokerSettings, Failure> {
     let Some(file) = &serve.config else { return load_above(serve, |_| Ok(())) };
     let as_toml = || load_above(serve, |loader| loader.file(file));
-    if file.extension().is_none_or(|extension| extension != "properties") {
+    let is_named = |extension: &str| file.extension().is_some_and(|own| own == extension);
+    if !is_named("properties") && (is_named("toml") || !has_properties(file)) {
         return as_toml();
     }
     let pairs = server_properties(file).map_err(Failure::Configuration)?;
-    // As properties, the tables and quoted names of TOML are unknown settings, which would only be ignored.
-    let has_names_of_toml = pairs.keys().any(|name| name.starts_with(['[', '"', '\'']));
+    let has_names_of_toml = pairs.keys().any(|name| is_of_toml(name));
     let as_properties = load_above(serve, |loader| loader.properties(file, pairs));
     // 28f9633 read every file as TOML. A pipe cannot be read again.
     if (as_properties.is_err() || has_names_of_toml) && file.is_file() {
@@ -279,35 +279,51 @@ fn load_settings(serve: &Serve) -> Result<BrokerSettings, Failure> {
     as_properties
 }
 
+/// Whether a file is not TOML, and has no sign that it was meant to be. A pipe counts as TOML, because it cannot be read twice.
+fn has_properties(file: &Path) -> bool {
+    let is_plain =
+        |pairs: Properties| !pairs.iter().any(|(name, value)| is_of_toml(name) || is_of_toml(value));
+    file.is_file()
+        && matches!(Loader::default().file(file), Err(ConfigError::File { .. }))
+        && server_properties(file).is_ok_and(is_plain)
+}
+
+/// Whether a name or value begins as a table, list or quoted text of TOML. As properties, those would be ignored or keep their quotes.
+fn is_of_toml(text: &str) -> bool {
+    text.starts_with(['[', '"', '\''])
+}
+
 /// The settings of the environment and the flags, above those that `read_file` sets.
 fn load_above(
     serve: &Serve,
     read_file: impl FnOnce(&mut Loader) -> Result<(), ConfigError>,
 ) -> Result<BrokerSettings, Failure> {
-    let mut loader = Loader::default();
+    let mut loader = if serve.cluster.store.is_some() { Loader::for_cluster() } else { Loader::default() };
     loader.machine();
-    read_file(&mut loader)?;
+    let mut steps = match read_file(&mut loader) {
+        // Without the file, other errors may be wrong.
+        Err(unread @ ConfigError::File { .. }) => return Err(unread.into()),
+        read => vec![read],
+    };
     if serve.kafka_environment {
-        loader.kafka_environment(environment())?;
+        steps.push(loader.kafka_environment(environment()));
     }
-    loader.environment(environment())?;
-    for pair in &serve.settings {
-        loader.flag(pair)?;
-    }
+    steps.push(loader.environment(environment()));
+    steps.extend(serve.settings.iter().map(|pair| loader.flag(pair)));
     if let Some(address) = &serve.listen {
         let twice = serve.settings.iter().find_map(|pair| pair.trim_start().strip_prefix("listeners="));
-        if let Some(value) = twice {
-            let why = "--listen sets this too; use one of them".to_owned();
-            return Err(
-                ConfigError::Value { name: "listeners".to_owned(), value: value.to_owned(), why }.into()
-            );
-        }
-        loader.flag(&format!("listeners={address}"))?;
+        steps.push(match twice {
+            Some(value) => {
+                let why = "--listen sets this too; use one of them".to_owned();
+                Err(ConfigError::Value { name: "listeners".to_owned(), value: value.to_owned(), why })
+            }
+            None => loader.flag(&format!("listeners={address}")),
+        });
     }
     if let Some(address) = &serve.metrics {
-        loader.flag(&format!("milepost.metrics.listen={address}"))?;
+        steps.push(loader.flag(&format!("milepost.metrics.listen={address}")));
     }
-    let mut settings = loader.finish()?;
+    let mut settings = loader.finish_after(steps)?;
     for user in &serve.add_scram {
         // The text contains a password, so the error does not repeat it.
         let refuse =

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use milepost_client::{Hash, Login, User};
 use milepost_http::Authorities;
+use milepost_settings::jaas;
 
+use super::Properties;
 use super::client::{TRUSTSTORE, authorities};
 use super::properties::utf8;
-use super::{Properties, jaas};
 use crate::credentials::{Endpoint, TokenOrigin, aws_login};
 
 const MECHANISMS: &str = "use PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or AWS_MSK_IAM";
@@ -28,8 +29,9 @@ struct Settings<'a> {
 pub(super) fn login(all: &Properties) -> Result<Login, String> {
     let name = all.get("sasl.mechanism").or_else(|| all.get("sasl.mechanisms"));
     let name = name.ok_or_else(|| format!("sasl.mechanism is not set; {MECHANISMS}"))?;
-    let jaas = all.get("sasl.jaas.config").map(|jaas| jaas::options(jaas)).transpose();
-    let jaas = jaas.map_err(|why| format!("sasl.jaas.config: {why}"))?.unwrap_or_default();
+    let jaas = all.get("sasl.jaas.config").map(|jaas| jaas::module(jaas)).transpose();
+    let jaas = jaas.map_err(|why| format!("sasl.jaas.config: {why}"))?;
+    let jaas = jaas.map(|module| module.options).unwrap_or_default();
     let settings = Settings { all, jaas };
     match name.to_ascii_uppercase().as_str() {
         "PLAIN" => Ok(Login::Plain(settings.user()?)),
@@ -173,7 +175,7 @@ mod tests {
         ] {
             let all = pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
             let jaas = pairs.iter().find(|(name, _)| *name == "sasl.jaas.config");
-            let jaas = jaas.map(|(_, jaas)| jaas::options(jaas).unwrap()).unwrap_or_default();
+            let jaas = jaas.map(|(_, jaas)| jaas::module(jaas).unwrap().options).unwrap_or_default();
             let endpoint = Settings { all: &all, jaas }.endpoint(url.1).unwrap();
             assert_eq!((endpoint.client_id.as_str(), endpoint.client_secret.as_str()), ("me", "hidden"));
             assert_eq!(endpoint.scope.as_deref(), Some("kafka"));

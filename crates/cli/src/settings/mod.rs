@@ -2,7 +2,6 @@
 //! names.
 
 mod client;
-mod jaas;
 mod login;
 mod profile;
 mod profile_text;

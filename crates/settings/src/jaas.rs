@@ -1,7 +1,10 @@
-//! Parses `sasl.jaas.config`: one login module and its options, in the syntax of Java's JAAS files. It follows Kafka's
-//! `JaasContext` step by step, so that it reads the same passwords. Where Kafka refuses the text, a plain list of options is accepted too.
+//! Parses login modules in the syntax of Java's JAAS: one in `sasl.jaas.config`, or several in the sections of a file. It follows Kafka's
+//! `JaasContext` step by step, so that it reads the same passwords. Where Kafka refuses a setting, a plain list of options is accepted too.
+//!
+//! No error repeats the text, except names of known options: anything else may be a part of a password.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::iter::Peekable;
 use std::str::Chars;
 
@@ -14,67 +17,89 @@ const OPTIONS: [&str; 2] = ["username", "password"];
 /// The fix for the most frequent mistake.
 const QUOTES: &str = "put each value in quotes, and write \\\" for a quote in a value";
 
-/// The options of the login module.
+/// A login module. Nothing loads its class.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Module {
+    /// Its class; empty for a plain list of options.
+    pub class: String,
+    /// Its options, which contain passwords.
+    pub options: BTreeMap<String, String>,
+}
+
+impl fmt::Debug for Module {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Module").field("class", &self.class).finish_non_exhaustive()
+    }
+}
+
+/// The login module in a value of `sasl.jaas.config`.
 ///
 /// # Errors
-/// If the options are not clear. The message repeats only names of known options, because anything else may be a part of a
-/// password.
-pub(super) fn options(text: &str) -> Result<BTreeMap<String, String>, String> {
+/// If the options are not clear.
+pub fn module(text: &str) -> Result<Module, String> {
     as_in_kafka(text).or_else(|why| as_list(text).ok_or(why))
 }
 
-/// The forms that 28f9633 also read: without the module, its flag or the semicolon, and with any word as a value.
-fn as_list(text: &str) -> Option<BTreeMap<String, String>> {
+/// The login modules in a JAAS file, by the names of their sections: `KafkaServer { CLASS required NAME="VALUE"; };`.
+///
+/// # Errors
+/// If the text is no such file.
+pub fn sections(text: &str) -> Result<BTreeMap<String, Vec<Module>>, String> {
+    let mut tokens = Tokens(text.trim_start_matches('\u{feff}').chars().peekable());
+    let mut sections = BTreeMap::new();
+    while let Some(first) = tokens.next() {
+        let number = sections.len() + 1;
+        let (Token::Word(name), Some(Token::Sign('{'))) = (first, tokens.next()) else {
+            return Err(format!("section {number}: expected a name and a brace, such as KafkaServer {{"));
+        };
+        let mut modules = Vec::new();
+        loop {
+            match tokens.next() {
+                Some(Token::Sign('}')) => break,
+                None => return Err(format!("section {number}: the closing brace is missing")),
+                class => {
+                    modules.push(tokens.module(class).map_err(|why| format!("section {number}: {why}"))?)
+                }
+            }
+        }
+        if tokens.next() != Some(Token::Sign(';')) {
+            return Err(format!("section {number}: expected a semicolon after the closing brace"));
+        }
+        if sections.insert(name, modules).is_some() {
+            return Err(format!("section {number} has the name of an earlier one; join them"));
+        }
+    }
+    Ok(sections)
+}
+
+/// The forms that releases also read: without the module, its flag or the semicolon, with any word as a name or value, and with line
+/// breaks in quotes.
+fn as_list(text: &str) -> Option<Module> {
     // White space is only that of ASCII, because the bytes of a letter in UTF-8 can be other white space in Latin-1.
     const BLANK: &str = "[[:space:]]";
-    const NAME: &str = "[[:word:].$-]+";
-    const VALUE: &str = r#""(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*'|[^[:space:];"']+"#;
+    const NAME: &str = r#"[^[:space:];="']+"#;
+    const VALUE: &str = r#""(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|[^[:space:];"'][^[:space:];]*"#;
     let pattern = |pattern: &str| Regex::new(pattern).expect("the pattern is constant");
     let option = format!("({NAME}){BLANK}*={BLANK}*({VALUE})");
-    let whole = format!("^(?:{NAME}{BLANK}+){{0,2}}{option}(?:{BLANK}+{option})*{BLANK}*;?$");
-    if !pattern(&whole).is_match(text.trim_ascii()) {
-        return None;
-    }
+    let start = format!("(?:(?<class>{NAME}){BLANK}+(?:{NAME}{BLANK}+)?)?");
+    let whole = format!("^{start}{option}(?:{BLANK}+{option})*{BLANK}*;?$");
+    let class = pattern(&whole).captures(text.trim_ascii())?.name("class").map_or("", |class| class.as_str());
     let unquoted = |value: &str| {
         let mut tokens = Tokens(value.chars().peekable());
         let quote = tokens.0.next_if(|letter| matches!(letter, '"' | '\''));
-        quote.map_or_else(|| value.to_owned(), |quote| tokens.quoted(quote))
+        quote.map_or_else(|| value.to_owned(), |quote| tokens.quoted(quote, |_| false))
     };
-    Some(
-        pattern(&option)
-            .captures_iter(text)
-            .map(|found| (found[1].to_owned(), unquoted(&found[2])))
-            .collect(),
-    )
+    let option = pattern(&option);
+    let options = option.captures_iter(text).map(|found| (found[1].to_owned(), unquoted(&found[2])));
+    Some(Module { class: class.to_owned(), options: options.collect() })
 }
 
-fn as_in_kafka(text: &str) -> Result<BTreeMap<String, String>, String> {
+fn as_in_kafka(text: &str) -> Result<Module, String> {
     let mut tokens = Tokens(text.chars().peekable());
-    let Some(Token::Word(_)) = tokens.next() else {
-        return Err("expected the name of a login module".to_owned());
-    };
-    let is_flag = |word: &str| FLAGS.iter().any(|known| known.eq_ignore_ascii_case(word));
-    if !matches!(tokens.next(), Some(Token::Word(word)) if is_flag(&word)) {
-        return Err("expected \"required\" after the login module".to_owned());
-    }
-    let mut options = BTreeMap::new();
-    loop {
-        let name = match tokens.next() {
-            Some(Token::Word(name)) => name,
-            Some(Token::Sign(';')) => break,
-            Some(Token::Sign(_)) => return Err(format!("unexpected character between options; {QUOTES}")),
-            None => return Err("the semicolon at the end is missing, or a quote is not closed".to_owned()),
-        };
-        match (tokens.next(), tokens.next()) {
-            (Some(Token::Sign('=')), Some(Token::Word(value))) => drop(options.insert(name, value)),
-            _ if OPTIONS.contains(&name.as_str()) => {
-                return Err(format!("expected a value for {name}; {QUOTES}"));
-            }
-            _ => return Err(format!("expected NAME=\"VALUE\" for each option; {QUOTES}")),
-        }
-    }
+    let class = tokens.next();
+    let module = tokens.module(class)?;
     match tokens.next() {
-        None => Ok(options),
+        None => Ok(module),
         Some(_) => Err("expected nothing after the semicolon: only one login module is supported".to_owned()),
     }
 }
@@ -97,7 +122,7 @@ impl Iterator for Tokens<'_> {
             match letter {
                 '\0'..=' ' => {}
                 '/' => self.skip_comment(),
-                '"' | '\'' => return Some(Token::Word(self.quoted(letter))),
+                '"' | '\'' => return Some(Token::Word(self.quoted(letter, is_end_of_line))),
                 _ if begins_word(letter) => {
                     let mut word = letter.to_string();
                     while let Some(next) = self.0.next_if(|next| begins_word(*next) || is_in_number(*next)) {
@@ -112,6 +137,37 @@ impl Iterator for Tokens<'_> {
 }
 
 impl Tokens<'_> {
+    /// Reads a module up to its semicolon, after its first token.
+    fn module(&mut self, first: Option<Token>) -> Result<Module, String> {
+        let Some(Token::Word(class)) = first else {
+            return Err("expected the name of a login module".to_owned());
+        };
+        let is_flag = |word: &str| FLAGS.iter().any(|known| known.eq_ignore_ascii_case(word));
+        if !matches!(self.next(), Some(Token::Word(word)) if is_flag(&word)) {
+            return Err("expected \"required\" after the login module".to_owned());
+        }
+        let mut options = BTreeMap::new();
+        loop {
+            let name = match self.next() {
+                Some(Token::Word(name)) => name,
+                Some(Token::Sign(';')) => return Ok(Module { class, options }),
+                Some(Token::Sign('}')) | None => {
+                    return Err("the semicolon at the end is missing, or a quote is not closed".to_owned());
+                }
+                Some(Token::Sign(_)) => {
+                    return Err(format!("unexpected character between options; {QUOTES}"));
+                }
+            };
+            match (self.next(), self.next()) {
+                (Some(Token::Sign('=')), Some(Token::Word(value))) => drop(options.insert(name, value)),
+                _ if OPTIONS.contains(&name.as_str()) => {
+                    return Err(format!("expected a value for {name}; {QUOTES}"));
+                }
+                _ => return Err(format!("expected NAME=\"VALUE\" for each option; {QUOTES}")),
+            }
+        }
+    }
+
     /// Skips a comment. A slash starts one, whatever follows.
     fn skip_comment(&mut self) {
         if self.0.next_if_eq(&'*').is_none() {
@@ -127,10 +183,10 @@ impl Tokens<'_> {
         }
     }
 
-    /// Reads a quoted text up to the closing quote or the end of the line.
-    fn quoted(&mut self, quote: char) -> String {
+    /// Reads a quoted text up to the closing quote, or up to a letter that ends it early.
+    fn quoted(&mut self, quote: char, ends: fn(char) -> bool) -> String {
         let mut text = String::new();
-        while let Some(letter) = self.0.next_if(|letter| !is_end_of_line(*letter)) {
+        while let Some(letter) = self.0.next_if(|letter| !ends(*letter)) {
             match letter {
                 _ if letter == quote => break,
                 '\\' => text.extend(self.escaped()),
@@ -183,7 +239,7 @@ mod tests {
     use super::*;
 
     fn user(text: &str) -> Result<(String, String), String> {
-        let options = options(text)?;
+        let options = module(text)?.options;
         let option = |name: &str| options.get(name).cloned().unwrap_or_default();
         Ok((option("username"), option("password")))
     }
@@ -237,7 +293,6 @@ mod tests {
         for options in [
             "username=\"ops\" password=1 secret;",
             "username=\"ops\" password=\"secret;",
-            "username=\"ops\" password=\"secret\nb\";",
             "username=\"ops\" # c\n password=\"secret\";",
             "username=\"ops\", password=\"secret\";",
             "username=\"ops\" password=;",
@@ -260,7 +315,37 @@ mod tests {
         let error = user("a.B needed;").unwrap_err();
         assert_eq!(error, "expected \"required\" after the login module");
         for text in ["", ";", "a.B", "a.B required", "a.B sometimes;"] {
-            assert!(options(text).is_err(), "{text:?}");
+            assert!(module(text).is_err(), "{text:?}");
+        }
+    }
+
+    #[test]
+    fn what_released_servers_read_keeps_its_class_and_users() {
+        let read = module("a.B required user_a@b.c=\"x\ny\" user_d=e\"f user_g = 12 ;").unwrap();
+        assert_eq!(read.class, "a.B");
+        let options: Vec<_> = read.options.iter().map(|(name, value)| format!("{name}={value}")).collect();
+        assert_eq!(options, ["user_a@b.c=x\ny", "user_d=e\"f", "user_g=12"]);
+        assert_eq!(module("username=ops").unwrap().class, "");
+    }
+
+    #[test]
+    fn a_file_has_sections_with_several_modules() {
+        let text = "// users\nKafkaServer {\n a.B required\n user_a='x' /* old */;\n c.D optional;\n};\n\
+                    sasl_ssl.KafkaServer{a.B required user_b=\"};\";};";
+        let read = sections(text).unwrap();
+        let classes: Vec<_> = read["KafkaServer"].iter().map(|module| module.class.as_str()).collect();
+        assert_eq!(classes, ["a.B", "c.D"]);
+        assert_eq!(read["KafkaServer"][0].options["user_a"], "x");
+        assert_eq!(read["sasl_ssl.KafkaServer"][0].options["user_b"], "};");
+        for (text, words) in [
+            ("a.B required user_a=\"secret\";", "section 1: expected a name and a brace"),
+            ("K { a.B required user_a=\"secret\" };", "the semicolon at the end is missing"),
+            ("K { a.B required user_a=\"secret\";", "the closing brace is missing"),
+            ("K { a.B required user_a=\"secret\"; }", "a semicolon after the closing brace"),
+            ("K {}; K {};", "section 2 has the name of an earlier one"),
+        ] {
+            let why = sections(text).unwrap_err();
+            assert!(why.contains(words) && !why.contains("secret"), "{text}: {why}");
         }
     }
 }
