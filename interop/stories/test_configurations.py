@@ -21,6 +21,7 @@ pytestmark = [pytest.mark.own_binary, pytest.mark.slow]
 
 FOLDER = pathlib.Path(__file__).parents[1] / "configurations"
 FILES = sorted(path.name for path in FOLDER.iterdir() if path.name != "server-jaas.conf")
+STORES = FIXTURES.parents[2] / "keys" / "tests" / "fixtures"
 SECRETS = {"APP_PASSWORD": "tulip", "ZONE": "north"}
 
 
@@ -44,7 +45,8 @@ def client_settings(login: list[str], password: str) -> str:
     protocol, *mechanism = login or ["PLAINTEXT"]
     lines = [f"security.protocol={protocol}"]
     if protocol.endswith("SSL"):
-        lines += [f"ssl.ca.location={AUTHORITY}"]
+        # The configurations with SASL_SSL have the key stores of Java, and those with SSL have PEM.
+        lines += [f"ssl.ca.location={STORES / 'ca.pem' if mechanism else AUTHORITY}"]
     if protocol == "SSL":
         lines += [f"ssl.certificate.location={FIXTURES}/client.pem", f"ssl.key.location={FIXTURES}/client-key.pem"]
     if mechanism:
@@ -90,7 +92,7 @@ def test_a_configuration_starts_and_serves(
     keystore, port = tmp_path / "keystore.pem", free_port()
     keystore.write_bytes((FIXTURES / "server-key.pem").read_bytes() + (FIXTURES / "server.pem").read_bytes())
     places = {"CLIENTS": port, "BROKERS": free_port(), "CONTROLLERS": free_port()}
-    paths = {"HERE": FOLDER, "FIXTURES": FIXTURES, "KEYSTORE": keystore}
+    paths = {"HERE": FOLDER, "FIXTURES": FIXTURES, "KEYSTORE": keystore, "STORES": STORES}
     text = re.sub("@([A-Z]+)@", lambda found: str({**places, **paths}[found[1]]), (FOLDER / file).read_text())
     if changes := noted(text, "change"):
         with pytest.raises(DidNotStart) as refusal:
