@@ -111,8 +111,9 @@ impl Ledger {
                 }
                 return note_offset(account, claim, attempt.offset);
             }
-            let is_repeated = account.refusal_of(attempt.offset, Failure::Retried).is_some();
-            if let Some(evidence) = attempt.trespass(claim.as_deref(), visit).filter(|_| !is_repeated) {
+            let is_by_library = account.refusal_of(attempt.offset, Failure::Retried).is_some()
+                || claim.as_ref().is_some_and(|claim| claim.giving_up == Some(name_of(attempt.member)));
+            if let Some(evidence) = attempt.trespass(claim.as_deref(), visit).filter(|_| !is_by_library) {
                 let charge = (Kind::NotOwner, Some(Mistake::CommitAfterLoss));
                 account.blame(charge, 0..0, attempt.offset, evidence);
             }

@@ -18,8 +18,8 @@ const BYTES_MAX: usize = 64 << 20;
 const RANGE_BYTES: usize = 48;
 /// The memory of a group, an account or a reader with its first nodes, without its name.
 const ENTRY_BYTES: usize = 3 << 10;
-/// The memory of the claim to a partition, with the id of its owner.
-const CLAIM_BYTES: usize = 384;
+/// The memory of the claim to a partition, with the ids of two members.
+const CLAIM_BYTES: usize = 512;
 
 /// What the clients with one id have fetched from a partition.
 #[derive(Default)]
@@ -159,6 +159,12 @@ impl Ledger {
             Some(members) if member.is_empty() => members.note_outsider(visit.connection),
             Some(members) => members.note_member(visit.connection, member, now),
             None => {}
+        }
+    }
+
+    pub(crate) fn note_owned(&mut self, group: &str, member: &str, owned: &BTreeSet<TopicPartition>) {
+        if let Some(members) = self.members(group) {
+            members.note_owned(member, owned);
         }
     }
 

@@ -3,7 +3,7 @@
 //! A client that was removed joins again on the same connection, and one that is closed ends it. That tells a consumer that keeps
 //! losing its membership from a test that starts several consumers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_model::TopicPartition;
 
@@ -75,6 +75,8 @@ pub(super) struct Claim {
     pub(super) lowest_sent: Option<i64>,
     /// The offset at which the group once began because it had none. It outlives assignments.
     pub(super) began_at_end: Option<BeganAtEnd>,
+    /// A former owner that named the partition as its own in its last join. Its client has yet to revoke it, and may commit until then.
+    pub(super) giving_up: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -198,8 +200,21 @@ impl Members {
             owner: Some(name_of(member)),
             since,
             began_at_end: claim.began_at_end,
+            giving_up: claim.giving_up.take(),
             ..Claim::default()
         };
+    }
+
+    /// A member joins, and says which partitions it still has.
+    pub(super) fn note_owned(&mut self, member: &str, owned: &BTreeSet<TopicPartition>) {
+        let member = Some(name_of(member));
+        for (at, claim) in &mut self.claims {
+            if owned.contains(at) && claim.owner != member {
+                claim.giving_up.clone_from(&member);
+            } else if claim.giving_up == member {
+                claim.giving_up = None;
+            }
+        }
     }
 
     /// All clients of the group have left it or closed their connections.

@@ -280,6 +280,18 @@ fn a_commit_for_the_partition_of_another_member_names_both() {
 }
 
 #[test]
+fn a_member_may_commit_what_its_client_has_not_revoked_yet() {
+    let mut story = Story::new();
+    story.ledger.note_owned("g", "z", &[AT].into());
+    story.assign("a", 0);
+    story.send("z", 10, ErrorCode::None);
+    assert_eq!(story.failures(), []);
+    story.ledger.note_owned("g", "z", &[].into());
+    story.send("z", 10, ErrorCode::None);
+    assert_eq!(story.failures(), [(Kind::NotOwner, Some(Mistake::CommitAfterLoss))]);
+}
+
+#[test]
 fn timeouts_fail_from_the_third_on_unless_the_machine_or_a_fault_caused_them() {
     let excuse: fn(&mut Ledger) = Ledger::excuse_members;
     for (cause, first_failure) in

@@ -1,12 +1,14 @@
 //! Reads memberships, assignments and commits from the requests of consumers and the answers that they get.
 
+use std::collections::BTreeSet;
+
 use milepost_model::{PartitionIndex, TopicId, TopicPartition};
-use milepost_records::consumer_protocol::Assignment;
+use milepost_records::consumer_protocol::{Assignment, Subscription};
 use milepost_wire::messages::consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse,
 };
 use milepost_wire::messages::heartbeat::HeartbeatResponse;
-use milepost_wire::messages::join_group::JoinGroupRequest;
+use milepost_wire::messages::join_group::{JoinGroupRequest, JoinGroupResponse};
 use milepost_wire::messages::list_offsets::{ListOffsetsRequest, ListOffsetsResponse};
 use milepost_wire::messages::offset_commit::OffsetCommitResponse;
 use milepost_wire::messages::sync_group::{SyncGroupRequest, SyncGroupResponse};
@@ -127,6 +129,7 @@ impl Watch {
     ) -> Result<(), Error> {
         match request {
             RequestBody::SyncGroup(request) => return self.note_sync(broker, visit, request, answer),
+            RequestBody::JoinGroup(request) => return self.note_owned(broker, request, answer),
             RequestBody::Heartbeat(request) if answer.accepted::<HeartbeatResponse>().is_ok() => {
                 self.ledger.note_member(request.group_id, visit, request.member_id);
             }
@@ -157,6 +160,26 @@ impl Watch {
                 self.ledger.note_result(attempt, visit, error);
             }
         }
+        Ok(())
+    }
+
+    /// franz-go keeps its partitions through a removal, and revokes them only after its next assignment.
+    fn note_owned(
+        &mut self,
+        broker: &mut Broker,
+        request: &JoinGroupRequest<'_>,
+        answer: &Answer,
+    ) -> Result<(), Error> {
+        let Ok(response) = answer.accepted::<JoinGroupResponse<'_>>() else { return Ok(()) };
+        let chosen = request.protocols.iter().find(|protocol| Some(protocol.name) == response.protocol_name);
+        // Other protocols than that of consumers have other metadata.
+        let subscription = chosen.and_then(|protocol| Subscription::decode(protocol.metadata).ok());
+        let mut owned = BTreeSet::new();
+        for one in subscription.unwrap_or_default().owned {
+            let Some(topic) = self.topics.id(broker, one.topic)? else { continue };
+            owned.extend(one.partitions.into_iter().map(|partition| TopicPartition { topic, partition }));
+        }
+        self.ledger.note_owned(request.group_id, response.member_id, &owned);
         Ok(())
     }
 
