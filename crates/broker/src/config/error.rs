@@ -55,7 +55,7 @@ pub enum ConfigError {
     /// A `--set` without `=`.
     #[error("invalid setting {said:?}: expected KEY=VALUE")]
     NotAPair {
-        /// The text as given.
+        /// The name at its beginning.
         said: String,
     },
     /// At least two of the others.

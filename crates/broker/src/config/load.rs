@@ -81,14 +81,22 @@ impl Loader {
         pairs: impl IntoIterator<Item = (String, String)>,
     ) -> Result<(), ConfigError> {
         let place = format!("in {}", path.display());
-        let mut errors = Vec::new();
+        let (mut errors, mut strays) = (Vec::new(), 0);
         for (name, value) in pairs {
+            // A key or a password that was wrapped onto lines of its own must not reach the log.
+            let is_stray = !name.contains('.') || value.is_empty();
             match self.set(&name, value, Source::File, &place) {
+                Err(ConfigError::Unknown { .. }) if is_stray => strays += 1,
                 Err(unknown @ ConfigError::Unknown { .. }) => {
                     self.notices.push(format!("ignoring {unknown}"));
                 }
                 result => errors.extend(result.err()),
             }
+        }
+        if strays > 0 {
+            self.notices.push(format!(
+                "ignoring lines that set nothing ({strays} {place}); a value continues only after a backslash"
+            ));
         }
         ConfigError::all(errors)
     }
@@ -152,9 +160,29 @@ impl Loader {
     /// # Errors
     /// [`ConfigError`].
     pub fn flag(&mut self, said: &str) -> Result<(), ConfigError> {
+        // What follows the name may be a password.
+        let name = || {
+            said.split(|letter: char| !letter.is_alphanumeric() && !"._-".contains(letter))
+                .next()
+                .unwrap_or_default()
+        };
         let (name, value) =
-            said.split_once('=').ok_or_else(|| ConfigError::NotAPair { said: said.to_owned() })?;
+            said.split_once('=').ok_or_else(|| ConfigError::NotAPair { said: name().to_owned() })?;
         self.set(name.trim(), value.trim().to_owned(), Source::Flag, "on the command line")
+    }
+
+    /// Takes `--listen`, which replaces the listeners of all other sources, and with them their protocols.
+    ///
+    /// # Errors
+    /// [`ConfigError`].
+    pub fn listen(&mut self, address: &str) -> Result<(), ConfigError> {
+        let before = self.values.get(broker_setting(LISTENERS)).0;
+        let is_named =
+            |one: &str| one.contains("://") && !one.trim().to_ascii_uppercase().starts_with("PLAINTEXT:");
+        if before.split(',').any(is_named) && !address.contains("://") {
+            self.notices.push(format!("--listen replaces {LISTENERS}={before} by a listener without TLS or logins; leave it out to keep them"));
+        }
+        self.flag(&format!("{LISTENERS}={address}"))
     }
 
     /// Reads how much memory the machine or the container has. Without this call, the server has no ceiling unless one is set,
@@ -290,7 +318,7 @@ impl Loader {
         let setting = find(scope, bare_name).ok_or_else(|| ConfigError::Unknown {
             name: name.to_owned(),
             place: place.to_owned(),
-            nearest: nearest(name),
+            nearest: nearest(bare_name),
         })?;
         let value = if has_placeholder(&value) { Some(value) } else { self.usable(name, setting, &value)? };
         match value {

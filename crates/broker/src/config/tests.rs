@@ -367,3 +367,33 @@ fn a_host_can_have_its_own_limit_of_connections() {
     let of = |address: &str| settings.connections.of(address.parse().unwrap());
     assert_eq!((of("127.0.0.1"), of("::2")), (Some(100), Some(3)));
 }
+
+#[test]
+fn text_that_may_be_a_secret_is_not_repeated() {
+    let mut loader = Loader::default();
+    let lines = [("MIIEvQIBADANBgkqhkiG9w0BAQEFAASC", ""), ("hunter.2", "")];
+    loader
+        .properties(std::path::Path::new("p"), lines.map(|(name, value)| (name.to_owned(), value.to_owned())))
+        .unwrap();
+    let refused = loader.flag("ssl.keystore.password:hunter2").unwrap_err().to_string();
+    assert_eq!(refused, "invalid setting \"ssl.keystore.password\": expected KEY=VALUE");
+    let notices = loader.finish().unwrap().notices;
+    assert_eq!(
+        notices,
+        ["ignoring lines that set nothing (2 in p); a value continues only after a backslash"]
+    );
+}
+
+#[test]
+fn listen_says_that_it_replaces_a_secured_listener() {
+    for (before, warnings) in [("SASL_SSL://127.0.0.1:0", 1), ("PLAINTEXT://127.0.0.1:0", 0)] {
+        let mut loader = Loader::default();
+        loader.flag(&format!("listeners={before}")).unwrap();
+        loader.listen("127.0.0.1:0").unwrap();
+        let notices = loader.finish().unwrap().notices;
+        assert_eq!(
+            notices.iter().filter(|notice| notice.contains("without TLS or logins")).count(),
+            warnings
+        );
+    }
+}

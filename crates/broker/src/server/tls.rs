@@ -229,11 +229,18 @@ pub(super) fn authorities(trusted: &Pem, password: &Secret) -> Result<Vec<Certif
 }
 
 fn read<T>(pem: &Pem, parse: impl Fn(&[u8]) -> Result<T, KeyError>) -> Result<T, String> {
+    /// A longer value may be the key itself in another encoding.
+    const SHOWN_PATH_BYTES_MAX: usize = 150;
     let parse = |bytes: &[u8]| parse(bytes).map_err(|error| error.with_setting("ssl.keystore.password"));
     match pem {
         Pem::Text(text) => parse(text.expose()),
         Pem::File(path) => {
-            let bytes = file(path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+            let bytes = file(path).map_err(|error| match path.as_os_str().len() {
+                ..=SHOWN_PATH_BYTES_MAX => format!("cannot read {}: {error}", path.display()),
+                _ => {
+                    format!("the key or certificate is neither PEM nor the path of a readable file: {error}")
+                }
+            })?;
             parse(&bytes).map_err(|why| format!("{}: {why}", path.display()))
         }
     }

@@ -317,7 +317,7 @@ fn load_above(
                 let why = "--listen sets this too; use one of them".to_owned();
                 Err(ConfigError::Value { name: "listeners".to_owned(), value: value.to_owned(), why })
             }
-            None => loader.flag(&format!("listeners={address}")),
+            None => loader.listen(address),
         });
     }
     if let Some(address) = &serve.metrics {

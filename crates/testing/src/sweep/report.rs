@@ -200,11 +200,16 @@ impl Results {
         let first =
             self.runs.iter().filter(|run| run.scenario == Scenario::NoFault && mistake == Mistake::SlowPoll);
         let doubt = first.flat_map(|run| &run.verdict.findings).find(|one| one.kind == Kind::LeftGroup);
-        Judgement {
-            mistake,
-            status,
-            detail: obstacle.or_else(|| Some(doubt?.text.clone())).unwrap_or_default(),
-        }
+        let detail = obstacle.or_else(|| Some(doubt?.text.clone())).or_else(|| self.limit(mistake));
+        Judgement { mistake, status, detail: detail.unwrap_or_default() }
+    }
+
+    /// A short `max.poll.interval.ms` shortens the slow record, so that an automatic commit may not fall into it.
+    fn limit(&self, mistake: Mistake) -> Option<String> {
+        const DEFAULT_COMMIT_INTERVAL_MS: u64 = 5000;
+        let slow_ms = self.facts?.poll_interval_ms? / 2;
+        (mistake == Mistake::CommitBeforeWork && slow_ms < DEFAULT_COMMIT_INTERVAL_MS)
+            .then(|| format!("automatic commits show only if auto.commit.interval.ms is below {slow_ms}"))
     }
 
     pub(super) fn report(mut self) -> Report {

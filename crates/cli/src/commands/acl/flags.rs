@@ -9,7 +9,7 @@ use milepost_client::acls::{
 };
 
 use crate::documents::administration::resource_word;
-use crate::failure::Failure;
+use crate::failure::{Failure, say};
 use crate::quote;
 
 /// Above the rarer flags in the help.
@@ -159,6 +159,12 @@ pub(super) fn check_new(rule: &Acl) -> Result<(), Failure> {
         return Err(usage(&format!(
             "{name} matches no topic; use '*' alone, or --prefixed without the star"
         )));
+    }
+    // Names of groups and users may have a star, so it is no error there.
+    let user = rule.principal.split_once(':').map_or("", |(_, user)| user);
+    for name in [rule.name.as_str(), user].into_iter().filter(|name| name.contains('*') && *name != WILDCARD)
+    {
+        say(&format!("the star in {name} stands only for itself; '*' alone is the only wildcard"));
     }
     Ok(())
 }

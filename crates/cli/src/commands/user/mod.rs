@@ -14,7 +14,7 @@ use crate::alteration::{Alteration, AlterationFlags};
 use crate::cluster_flags::ClusterFlags;
 use crate::documents::VERSION;
 use crate::documents::administration::{Credential, UserList};
-use crate::failure::Failure;
+use crate::failure::{Failure, say};
 use crate::quote;
 use crate::report::{IfEmpty, ReportFlags};
 use crate::table::{Cell, Column};
@@ -134,6 +134,11 @@ fn alter(command: &NewPassword) -> Result<(), Failure> {
     let (mut cluster, old) = look_up(&command.alteration, user)?;
     if old.is_empty() {
         return Err(missing(user));
+    }
+    if command.mechanism.is_some_and(|chosen| old.keys().any(|hash| *hash != chosen)) {
+        say(&format!(
+            "the old password of {user} stays valid for the other mechanism; leave out --mechanism to replace both"
+        ));
     }
     let question = format!("Set a new password for {user}? The old one cannot be restored.");
     command.set(&mut cluster, &old, (question, format!("set a new password for {user}")), None)
