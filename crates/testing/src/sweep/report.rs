@@ -208,8 +208,9 @@ impl Results {
     fn limit(&self, mistake: Mistake) -> Option<String> {
         const DEFAULT_COMMIT_INTERVAL_MS: u64 = 5000;
         let slow_ms = self.facts?.poll_interval_ms? / 2;
-        (mistake == Mistake::CommitBeforeWork && slow_ms < DEFAULT_COMMIT_INTERVAL_MS)
-            .then(|| format!("automatic commits show only if auto.commit.interval.ms is below {slow_ms}"))
+        (mistake == Mistake::CommitBeforeWork && slow_ms < DEFAULT_COMMIT_INTERVAL_MS).then(|| {
+            format!("that automatic commits show only if auto.commit.interval.ms is below {slow_ms}")
+        })
     }
 
     pub(super) fn report(mut self) -> Report {
