@@ -198,6 +198,8 @@ def automatic(test: Test) -> None:
     settings = {name.replace(".", "_"): value for name, value in test.settings.items() if name != "fetch.wait.max.ms"}
     own = {"group_id": "billing", "auto_offset_reset": "earliest", "auto_commit_interval_ms": 100, "max_poll_records": 5}
     with closing(KafkaConsumer("orders", **own, **settings)) as consumer:
+        # kafka-python 3.0.12 joins again when it learns the partitions, and drops that assignment if the poll ends meanwhile.
+        consumer.partitions_for_topic("orders")
         while not test.should_stop():
             for batch in consumer.poll(100).values():
                 for order in batch:
