@@ -113,6 +113,8 @@ pub(crate) fn run(workspace: &Workspace, kit: &Kit, request: &Request<'_>) -> Re
     remove(&counts_file)?;
     let mut command = Command::new(&kit.python);
     command.current_dir(workspace.root.join("interop")).args(["-m", "pytest", "stories"]);
+    // pytest would take the paths in the options for tests, and use the `pyproject.toml` above them.
+    command.args(["--config-file", "pytest.ini"]);
     command.env("INTEROP_CACHE", workspace.interop_cache());
     command.arg("--counts").arg(&counts_file);
     command.arg("--tier").arg(request.tier.name()).arg("--cli").arg(request.binary);

@@ -471,7 +471,9 @@ mod tests {
     #[test]
     fn every_metric_is_written_once_and_is_in_the_list() {
         let metrics = Metrics { counters: Counters::default(), collected: Collected::new(0), is_ready: true };
-        let page = render(move |page| write(page, Some(&metrics), SystemTime::now()));
+        let page = render(move |page| {
+            write(page, Some(&metrics), SystemTime::now()).and(write_certificates(page, &[]))
+        });
         let typed = page.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split_once(' '));
         let written: Vec<&str> = typed.map(|(name, _)| name).collect();
         let listed: BTreeSet<&str> = all_metrics().map(|metric| metric.name).collect();

@@ -58,7 +58,7 @@ pub fn sections(text: &str) -> Result<BTreeMap<String, Vec<Module>>, String> {
                 Some(Token::Sign('}')) => break,
                 None => return Err(format!("section {number}: the closing brace is missing")),
                 class => {
-                    modules.push(tokens.module(class).map_err(|why| format!("section {number}: {why}"))?)
+                    modules.push(tokens.module(class).map_err(|why| format!("section {number}: {why}"))?);
                 }
             }
         }

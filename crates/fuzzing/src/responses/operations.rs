@@ -9,8 +9,8 @@ use milepost_client::offsets::{self, Moment};
 use milepost_client::topics::{self, NewTopic};
 use milepost_client::{
     ClientError, Cluster, Fetched, GroupEvent, GroupMember, GroupOptions, Hash, Isolation, Login, Options,
-    OutgoingRecord, Polled, Producer, ProducerOptions, Reader, Security, TopicPartition, User, epochs,
-    history, servers, stamps,
+    OutgoingRecord, Polled, Producer, ProducerOptions, Reader, Security, TopicPartition, User, acls, epochs,
+    history, servers, stamps, users,
 };
 use milepost_model::{Offset, PartitionIndex, Timestamp};
 
@@ -44,6 +44,8 @@ pub(super) const OPERATIONS: &[Operation] = &[
     operation(manage_cluster),
     operation(read_history),
     operation(find_suspect_commits),
+    operation(manage_acls),
+    operation(manage_users),
 ];
 
 pub(super) const TOPIC: &str = "orders";
@@ -112,6 +114,26 @@ fn read_history(cluster: &mut Cluster) -> Result<(), ClientError> {
 
 fn find_suspect_commits(cluster: &mut Cluster) -> Result<(), ClientError> {
     groups::suspect_commits(cluster, &[GROUP]).map(drop)
+}
+
+fn manage_acls(cluster: &mut Cluster) -> Result<(), ClientError> {
+    let rules = [acls::Acl {
+        resource_type: acls::ResourceType::Topic,
+        name: TOPIC.to_owned(),
+        pattern_type: acls::PatternType::Literal,
+        principal: "User:alice".to_owned(),
+        host: "*".to_owned(),
+        operation: acls::AclOperation::All,
+        permission: acls::Permission::Allow,
+    }];
+    _ = acls::create(cluster, &rules);
+    _ = acls::list(cluster);
+    acls::delete(cluster, &rules)
+}
+
+fn manage_users(cluster: &mut Cluster) -> Result<(), ClientError> {
+    _ = users::list(cluster);
+    users::delete_password(cluster, "bob", Hash::Sha256)
 }
 
 fn list_groups(cluster: &mut Cluster) -> Result<(), ClientError> {

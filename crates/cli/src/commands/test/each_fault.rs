@@ -20,7 +20,7 @@ use crate::cluster_flags::Format;
 use crate::failure::Failure;
 use crate::{exit_code, output, quote};
 
-const HEADING: &str = "Options of --each-fault";
+const HEADING: &str = "Sweep options";
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = HEADING)]
@@ -29,27 +29,39 @@ pub(super) struct Flags {
     ///
     /// COMMAND then only has to write the records. The consumer starts when a topic exists, starts again if it ends, and gets SIGTERM
     /// when the verdict is finished.
-    #[arg(long, value_name = "SHELL_COMMAND", requires = "each_fault")]
+    #[arg(long, value_name = "SHELL_COMMAND", requires = "each_fault", hide_short_help = true)]
     consumer: Option<String>,
     /// Run only these scenarios, such as slow-record
     ///
     /// The variable MILEPOST_SCENARIO overrides this flag. With one scenario, the output of the commands goes to standard error.
-    #[arg(long, value_name = "NAMES", value_delimiter = ',', requires = "each_fault")]
+    #[arg(
+        long,
+        value_name = "NAMES",
+        value_delimiter = ',',
+        requires = "each_fault",
+        hide_short_help = true
+    )]
     scenario: Vec<Scenario>,
     /// Number of runs at the same time [default: 1]
-    #[arg(long, value_name = "COUNT", requires = "each_fault", conflicts_with = "until_eof")]
+    #[arg(
+        long,
+        value_name = "COUNT",
+        requires = "each_fault",
+        conflicts_with = "until_eof",
+        hide_short_help = true
+    )]
     jobs: Option<std::num::NonZeroUsize>,
     /// Disturb and judge only this group
-    #[arg(long, requires = "each_fault")]
+    #[arg(long, requires = "each_fault", hide_short_help = true)]
     group: Option<String>,
     /// Pass despite these findings, such as began_at_end
-    #[arg(long, value_name = "KINDS", value_delimiter = ',', value_parser = kind, requires = "each_fault")]
+    #[arg(long, value_name = "KINDS", value_delimiter = ',', value_parser = kind, requires = "each_fault", hide_short_help = true)]
     allow: Vec<Kind>,
     /// Fail for these findings too, such as processed_twice
-    #[arg(long, value_name = "KINDS", value_delimiter = ',', value_parser = kind, requires = "each_fault")]
+    #[arg(long, value_name = "KINDS", value_delimiter = ',', value_parser = kind, requires = "each_fault", hide_short_help = true)]
     forbid: Vec<Kind>,
     /// Output format [default: text]
-    #[arg(long, value_enum, requires = "each_fault", conflicts_with = "until_eof")]
+    #[arg(long, value_enum, requires = "each_fault", conflicts_with = "until_eof", hide_short_help = true)]
     format: Option<Format>,
     /// The shell command that starts the test of a package.
     #[arg(long, hide = true, requires = "each_fault")]

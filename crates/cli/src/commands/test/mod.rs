@@ -45,7 +45,7 @@ pub(crate) struct Test {
     /// Judge the consumers at the end; exit with 5 if they fail
     #[arg(long)]
     verdict: bool,
-    /// Run the command once under each scenario, and name the mistakes of its consumer
+    /// Run it under each scenario, and name the mistakes
     ///
     /// Each run has a new server, which causes the fault by itself. The command must write some dozens of records, and run the
     /// consumer until the verdict is finished. milepost prints a table of the seven classic mistakes, and exits with 5 if a run fails.
