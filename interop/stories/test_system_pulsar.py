@@ -2,6 +2,7 @@
 
 import json
 import pathlib
+import re
 import shlex
 import signal
 import time
@@ -132,7 +133,9 @@ def a_deleted_subscription_is_restored_and_moved_by_time(cli: Cli, server: Pulsa
     # Only a partition without entries has no ledger in common with its past.
     assert [one["lane"] for one in run_json(cli, "group", "snapshot", "diff", "before")["differences"]] == ["orders-partition-2"]
     server.admin("DELETE", f"persistent/{rig.topic}/subscription/billing")
-    cli.run("group", "snapshot", "restore", "before", "--yes").ok()
+    restored = cli.run("group", "snapshot", "restore", "before", "--yes")
+    # Pulsar drops the empty ledger at a time of its choice. Afterwards nothing shows that it had no entries.
+    assert restored.code == 0 or re.findall(r"(\S+) cannot go back", restored.err) == ["orders-partition-2"], restored
     assert rig.consume(3) == [7, 8, 9]
     assert effects(run_json(cli, "group", "reset", rig.address, "earliest", "--yes")) == [("replays", 6), ("replays", 3), ("nothing", None)]
     moved = run_json(cli, "group", "reset", rig.address, time.strftime("@%Y-%m-%dT%H:%M:%SZ", time.gmtime(between)), "--yes")

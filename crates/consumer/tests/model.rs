@@ -86,9 +86,11 @@ struct Play {
     assignments: usize,
     /// With the partition, the number of the assignment and the offset.
     tokens: Vec<(Token, i32, usize, i64)>,
-    /// With the partition, the number of the assignment and the position.
-    in_flight: Option<(Commit, Vec<(i32, usize, Mark)>)>,
+    in_flight: Option<(Commit, Vec<Sent>)>,
 }
+
+/// The partition, the number of the assignment and the position.
+type Sent = (i32, usize, Mark);
 
 fn partition(index: i32) -> Partition {
     Partition::new("orders", index)

@@ -40,7 +40,7 @@ fn parse(input: &[u8]) {
         0 => log_in(content),
         1 => _ = certificate_subject(content),
         2 => _ = (pem::certificates(content), pem::private_key(content)),
-        3 => _ = std::str::from_utf8(content).map(|text| jaas::sections(text)),
+        3 => _ = std::str::from_utf8(content).map(jaas::sections),
         4 => check_token(content),
         5 => _ = KeySet::parse(content),
         _ => _ = Converted::of(&content.into()),

@@ -38,9 +38,10 @@ pub(super) fn read(input: &mut dyn BufRead) -> Result<OffsetFile, String> {
             ));
         }
         let mut found = Vec::new();
-        collect(&value, None, "", &mut found).map_err(|why| format!("line {}: {why}", values.line()))?;
+        collect(&value, None, "", &mut found)
+            .map_err(|why| format!("line {}: {why}", values.first_line()))?;
         for row in found {
-            add(&mut rows, values.line(), Ok(Some(row)))?;
+            add(&mut rows, values.first_line(), Ok(Some(row)))?;
         }
     }
     Ok(OffsetFile::Rows(Rows { rows, comments: values.comments }))
@@ -84,7 +85,7 @@ fn row(object: &Map<String, Value>, group: Option<&str>) -> Result<Option<Offset
         match value {
             Value::String(text) => cells.push((name, formula::marked(text))),
             Value::Null if name.to_ascii_lowercase().ends_with("offset") => {
-                cells.push((name, NOTHING.into()))
+                cells.push((name, NOTHING.into()));
             }
             Value::Null => {}
             other => cells.push((name, other.to_string().into())),

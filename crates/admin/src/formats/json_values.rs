@@ -119,7 +119,7 @@ impl<'a> Values<'a> {
     }
 
     /// The line in which the current value begins.
-    pub(crate) fn line(&self) -> usize {
+    pub(crate) fn first_line(&self) -> usize {
         self.first_line
     }
 
@@ -155,7 +155,7 @@ mod tests {
         let mut input = std::io::BufReader::with_capacity(3, bytes);
         let (mut values, mut found) = (Values::new(&mut input)?, Vec::new());
         while values.advance(64)? {
-            found.push((values.line(), values.parse("")?));
+            found.push((values.first_line(), values.parse("")?));
         }
         Ok(found)
     }

@@ -33,7 +33,7 @@ fn pair(broker: &mut Broker) -> [String; 2] {
     broker.pass_ms(3_000);
     broker.pass_ms(3_000);
     let answers = clients.map(|client| broker.answer(client).expect("the rebalance has ended"));
-    let joined = answers.each_ref().map(|frame| frame.read::<JoinGroupResponse<'_>>());
+    let joined = answers.each_ref().map(super::harness::Frame::read::<JoinGroupResponse<'_>>);
     let shares = [0, 1].map(|index| {
         let partitions = vec![AssignedTopic { topic: "t", partitions: vec![PartitionIndex(index)] }];
         Assignment { partitions, user_data: None }.encode().unwrap()
@@ -74,7 +74,9 @@ fn guard(broker: &mut Broker, value: &str) -> Option<String> {
 }
 
 /// The kind, the count, the partition, the offset before and the offset.
-fn suspects(broker: &mut Broker) -> Result<Vec<(i8, i64, i32, i64, i64)>, ErrorCode> {
+type Suspect = (i8, i64, i32, i64, i64);
+
+fn suspects(broker: &mut Broker) -> Result<Vec<Suspect>, ErrorCode> {
     let frame = broker.ask(0, &DescribeSuspectCommitsRequest { groups: vec!["g"] });
     let group = frame.read::<DescribeSuspectCommitsResponse<'_>>().groups.remove(0);
     let found =

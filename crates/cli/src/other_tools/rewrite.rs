@@ -212,7 +212,7 @@ fn translated(words: Vec<Word>) -> Option<Named> {
         match name.and_then(|name| ours(COMMANDS, name).or_else(|| ours(first_words, name))) {
             Some("") => {}
             Some(noun) if ["group", "topic", "user", "acl"].contains(&noun) || is_whole(noun) => {
-                nouns.push(noun)
+                nouns.push(noun);
             }
             Some(verb) => verbs.push(verb),
             None => {

@@ -158,7 +158,9 @@ pub(super) fn authorities(
 }
 
 /// The client's certificates and its key, as PEM without encryption.
-fn identity(settings: &Properties) -> Result<Option<(Vec<u8>, Vec<u8>)>, String> {
+type Identity = (Vec<u8>, Vec<u8>);
+
+fn identity(settings: &Properties) -> Result<Option<Identity>, String> {
     let inline = ["ssl.certificate.pem", "ssl.keystore.certificate.chain"];
     let certificates = input(settings, &inline, "ssl.certificate.location")?;
     let key = input(settings, &["ssl.key.pem", "ssl.keystore.key"], "ssl.key.location")?;

@@ -181,7 +181,7 @@ fn a_full_disk_refuses_commits_answers_reads_and_recovers() {
     let generation = store.rebalance("g").unwrap();
     commit(&store, "g", generation, 1).unwrap();
     let fill = || {
-        system.set_capacity(Some(system.files().values().map(|file| file.len() as u64).sum::<u64>() + 1_000))
+        system.set_capacity(Some(system.files().values().map(|file| file.len() as u64).sum::<u64>() + 1_000));
     };
     fill();
     let mut acknowledged = 1;

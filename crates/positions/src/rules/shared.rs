@@ -275,7 +275,7 @@ mod tests {
     fn only_an_active_reader_can_be_stuck() {
         let active_at = |next| {
             found(|reader| {
-                (reader.activity, reader.lanes[0].position) = (Activity::Active(String::new()), at(next))
+                (reader.activity, reader.lanes[0].position) = (Activity::Active(String::new()), at(next));
             })
         };
         assert_eq!(active_at(5), [("unmoved-between-looks", Severity::Warning)]);

@@ -170,11 +170,11 @@ pub(crate) fn hide_expiry(
     let look = &mut |code| is_missing |= code == ErrorCode::GroupIdNotFound;
     match request {
         RequestBody::ConsumerGroupHeartbeat(_) => {
-            answer.decode::<ConsumerGroupHeartbeatResponse<'_>>()?.for_each_error(look)
+            answer.decode::<ConsumerGroupHeartbeatResponse<'_>>()?.for_each_error(look);
         }
         RequestBody::OffsetCommit(_) => answer.decode::<OffsetCommitResponse<'_>>()?.for_each_error(look),
         RequestBody::TxnOffsetCommit(_) => {
-            answer.decode::<TxnOffsetCommitResponse<'_>>()?.for_each_error(look)
+            answer.decode::<TxnOffsetCommitResponse<'_>>()?.for_each_error(look);
         }
         _ => {}
     }

@@ -1,6 +1,6 @@
 //! Reads a new password from a file, a pipe or the terminal. No message contains it.
 
-use std::io::{self, BufRead as _, IsTerminal as _, Read as _, Write as _};
+use std::io::{self, BufRead as _, IsTerminal as _, Read, Write as _};
 use std::path::Path;
 
 use milepost_client::Stop;
@@ -20,7 +20,7 @@ pub(super) fn read(file: Option<&Path>, stop: &Stop) -> Result<Secret, Failure> 
             // The name is not repeated: it may be the password itself, given by mistake.
             .map_err(|error| Failure::Usage(format!("cannot read the file of --password-file: {error}")))?,
         None if io::stdin().is_terminal() => typed_twice(stop)?,
-        None => line(stop, |input, bytes| input.read_to_end(bytes))?,
+        None => line(stop, Read::read_to_end)?,
     };
     checked(&bytes).map_err(|why| Failure::Usage(format!("the password {why}")))
 }

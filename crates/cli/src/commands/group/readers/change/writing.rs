@@ -126,7 +126,7 @@ impl Change<'_> {
             store.replace(&snapshot)
         });
         marked.unwrap_or_else(|error| {
-            say(&format!("the history will show moves that have not happened: {error}"))
+            say(&format!("the history will show moves that have not happened: {error}"));
         });
         Ok(())
     }
