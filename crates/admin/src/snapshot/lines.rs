@@ -142,7 +142,7 @@ pub fn read(input: &mut dyn BufRead) -> Result<Snapshot, String> {
 pub(crate) fn read_from_header(values: &mut Values<'_>) -> Result<Snapshot, String> {
     let header: HeaderLine = values.parse("invalid snapshot header: ")?;
     if header.format != FORMAT || ![VERSION, READERS_VERSION].contains(&header.version) {
-        let (line, format, version) = (values.line(), header.format, header.version);
+        let (line, format, version) = (values.first_line(), header.format, header.version);
         return Err(format!(
             "line {line}: unsupported format {format} {version}; expected {FORMAT} {VERSION} or {READERS_VERSION}"
         ));
@@ -160,7 +160,7 @@ pub(crate) fn read_from_header(values: &mut Values<'_>) -> Result<Snapshot, Stri
             snapshot.readers.push(values.parse("")?);
         } else {
             let row = row_of(values.parse("")?);
-            snapshot.rows.push(row.map_err(|error| format!("line {}: {error}", values.line()))?);
+            snapshot.rows.push(row.map_err(|error| format!("line {}: {error}", values.first_line()))?);
         }
         if snapshot.rows.len() + snapshot.readers.len() > ROWS_MAX {
             return Err(format!("the file has too many rows; the limit is {ROWS_MAX}"));
