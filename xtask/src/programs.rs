@@ -27,10 +27,10 @@ pub(crate) fn build_go(workspace: &Workspace) -> Result<PathBuf, TaskError> {
     Ok(folder)
 }
 
-/// The server compatible with S3 on which `crates/remote` is tested. Older versions let several creations of one object win.
+/// The server compatible with S3 on which `crates/store-backends` is tested. Older versions let several creations of one object win.
 const VERSITYGW: &str = "github.com/versity/versitygw/cmd/versitygw@v1.8.0";
 
-/// Builds a server compatible with S3, where the tests of `crates/remote` find it, and returns its path. The first
+/// Builds a server compatible with S3, where the tests of `crates/store-backends` find it, and returns its path. The first
 /// build takes some minutes.
 pub(crate) fn build_versitygw(workspace: &Workspace) -> Result<PathBuf, TaskError> {
     let folder = workspace.interop_cache().join("versitygw");

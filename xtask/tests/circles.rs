@@ -11,7 +11,8 @@ use proc_macro2::{Delimiter, TokenStream, TokenTree};
 
 const CRATES: &[&str] = &[
     "access",
-    "broker",
+    "config",
+    "data-folder",
     "doctor",
     "groups",
     "http",
@@ -21,7 +22,9 @@ const CRATES: &[&str] = &[
     "metadata",
     "metrics",
     "model",
+    "node",
     "records",
+    "server",
     "settings",
     "transactions",
 ];

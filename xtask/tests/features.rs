@@ -39,9 +39,9 @@ fn the_crate_for_tests_needs_no_c_compiler() {
             ["cc ", "cmake ", "pkg-config ", "bindgen "].iter().any(|name| line.starts_with(name))
         })
     };
-    let (server, testing) = (features("milepost-broker"), features("milepost-testing"));
+    let (server, testing) = (features("milepost-server"), features("milepost-testing"));
     assert!(builds_c(&server) && server.contains("libzstd"), "the server lacks its C libraries: {server}");
-    assert!(!builds_c(&testing), "make the dependency part of the broker's feature `server`: {testing}");
+    assert!(!builds_c(&testing), "move the dependency to `milepost-server`: {testing}");
 }
 
 #[test]

@@ -29,48 +29,99 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("transactions", &["model", "records"]),
     // It reads the batches of `__consumer_offsets`, for the server and for the command line.
     ("history", &["model", "batch", "records"]),
-    ("storage", &[]),
+    ("engine", &[]),
+    // The name under which programs of releases know the engine.
+    ("storage", &["engine"]),
     // Requests to a shared store. The journal of a cluster uses them, adapters answer them.
-    ("store", &[]),
+    ("shared-store", &[]),
     // Adapters for services. They know nothing of Kafka, and wait for the network on a thread of their own. They read certificates as the client does.
-    ("remote", &["keys", "store"]),
-    ("volumes", &["storage", "store"]),
+    ("store-backends", &["keys", "shared-store"]),
+    ("engine-shared", &["engine", "shared-store"]),
     // It decides when a server tries to take the journal over. The server tells it where clients connect.
-    ("cluster", &["storage", "store", "volumes"]),
-    ("log", &["model", "batch", "storage"]),
+    ("cluster", &["engine", "shared-store", "engine-shared"]),
+    ("log", &["model", "batch", "engine"]),
     ("metadata", &["access", "model", "batch", "records", "log"]),
     // The runtime of a shard writes its records into batches itself, so it knows their format, but no coordinator.
     ("coordinator", &["model", "batch", "log"]),
     // Names and values for monitoring systems. It collects nothing itself, so that the exporter can use it for other clusters.
     ("metrics", &["model"]),
+    // Settings become the values that the parts of the server take.
     (
-        "broker",
+        "config",
         &[
             "access",
-            "model",
-            "wire",
             "batch",
-            "records",
-            "login",
-            "keys",
-            "http",
-            "settings",
             "groups",
             "history",
-            "transactions",
-            "storage",
             "log",
+            "login",
+            "metadata",
+            "model",
+            "settings",
+            "transactions",
+        ],
+    ),
+    (
+        "node",
+        &[
+            "access",
+            "batch",
+            "config",
+            "coordinator",
+            "engine",
+            "groups",
+            "history",
+            "log",
+            "login",
             "metadata",
             "metrics",
-            "coordinator",
-            // Its server forwards clients to the owner, and hands the journal over.
+            "model",
+            "records",
+            "transactions",
+            "wire",
+        ],
+    ),
+    // It forwards clients to the owner, and hands the journal over.
+    (
+        "server",
+        &[
+            "batch",
             "cluster",
+            "config",
+            "coordinator",
+            "engine",
+            "http",
+            "keys",
+            "log",
+            "login",
+            "metrics",
+            "model",
+            "node",
+            "wire",
+        ],
+    ),
+    // It needs the node only for the names of the history's logs.
+    (
+        "data-folder",
+        &[
+            "batch",
+            "config",
+            "coordinator",
+            "engine",
+            "groups",
+            "history",
+            "log",
+            "metadata",
+            "model",
+            "node",
+            "records",
+            "transactions",
         ],
     ),
     // Test mode reads requests, batches and committed offsets on their way. The broker must not know it.
-    ("testing", &["model", "wire", "batch", "records", "storage", "broker"]),
+    ("testing", &["model", "wire", "batch", "records", "engine", "config", "data-folder", "node"]),
     // The embedded library: the crates of the server without the server. Its package has no prefix.
-    ("milepost", &["model", "groups", "storage", "log", "metadata", "coordinator", "consumer"]),
+    ("milepost", &["model", "groups", "engine", "log", "metadata", "coordinator", "consumer"]),
     // A group member encodes its subscription and decodes its assignment, so the client knows their format.
     // Both sides of a login share their calculations.
     // It lists and changes ACLs as the values of `access`.
@@ -80,12 +131,15 @@ const ALLOWED: &[(&str, &[&str])] = &[
     // Its rules give the findings of `doctor`, and its notes are entries of a history.
     ("positions", &["model", "doctor", "history"]),
     // Kafka's adapter is `admin`, and that of PostgreSQL logs in as a store does.
-    ("systems", &["model", "positions", "client", "admin", "http", "login", "aws", "remote"]),
+    ("systems", &["model", "positions", "client", "admin", "http", "login", "aws", "store-backends"]),
     (
         "cli",
         &[
             "model",
-            "broker",
+            "config",
+            "data-folder",
+            "node",
+            "server",
             "client",
             "keys",
             "http",
@@ -95,8 +149,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "batch",
             "metrics",
             "cluster",
-            "remote",
-            "volumes",
+            "store-backends",
+            "engine-shared",
             "testing",
             "settings",
             "history",
@@ -104,7 +158,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "positions",
             "systems",
             "milepost",
-            "storage",
+            "engine",
         ],
     ),
     // The library for consumers works with any Kafka, and builds in seconds.
@@ -113,28 +167,67 @@ const ALLOWED: &[(&str, &[&str])] = &[
     // Its members of classic groups encode subscriptions and assignments. It measures a history in a folder without a server.
     (
         "bench",
-        &["model", "wire", "batch", "records", "client", "admin", "history", "measure", "store", "remote"],
+        &[
+            "model",
+            "wire",
+            "batch",
+            "records",
+            "client",
+            "admin",
+            "history",
+            "measure",
+            "shared-store",
+            "store-backends",
+        ],
     ),
     // Its simulated consumers exchange subscriptions and assignments, so it knows their format.
     // It plants bugs in the crates of the server.
     (
         "sim",
         &[
-            "model", "wire", "batch", "records", "groups", "history", "storage", "store", "volumes", "log",
-            "broker",
+            "model",
+            "wire",
+            "batch",
+            "records",
+            "groups",
+            "history",
+            "engine",
+            "shared-store",
+            "engine-shared",
+            "log",
+            "config",
+            "node",
         ],
     ),
     (
         "fuzzing",
         &[
-            "model", "wire", "batch", "records", "login", "groups", "metrics", "storage", "log", "broker",
-            "client", "admin", "volumes", "cluster", "testing", "settings", "systems",
+            "model",
+            "wire",
+            "batch",
+            "records",
+            "login",
+            "groups",
+            "metrics",
+            "engine",
+            "log",
+            "config",
+            "data-folder",
+            "node",
+            "server",
+            "client",
+            "admin",
+            "engine-shared",
+            "cluster",
+            "testing",
+            "settings",
+            "systems",
         ],
     ),
     ("xtask", &[]),
 ];
 
-/// Crates that must not depend on an async runtime, not even indirectly: all below the broker, the embedded library, and the
+/// Crates that must not depend on an async runtime, not even indirectly: the node and all below it, the embedded library, and the
 /// client.
 const WITHOUT_ASYNC: &[&str] = &[
     "access",
@@ -147,13 +240,16 @@ const WITHOUT_ASYNC: &[&str] = &[
     "settings",
     "groups",
     "transactions",
-    "storage",
-    "store",
-    "volumes",
+    "engine",
+    "shared-store",
+    "engine-shared",
     "cluster",
     "log",
     "metadata",
     "coordinator",
+    "config",
+    "node",
+    "data-folder",
     "doctor",
     "history",
     "metrics",
@@ -265,7 +361,7 @@ fn crates_depend_on_each_other_exactly_as_the_table_says() {
 }
 
 #[test]
-fn crates_below_the_broker_have_no_async_runtime() {
+fn crates_below_the_server_have_no_async_runtime() {
     assert_never_reached(WITHOUT_ASYNC, ASYNC);
 }
 

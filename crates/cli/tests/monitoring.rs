@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use milepost_broker::metrics::all_metrics;
+use milepost_node::metrics::all_metrics;
 use regex::Regex;
 use serde_json::Value;
 

@@ -11,8 +11,8 @@ use std::io;
 use std::path::PathBuf;
 
 use bytes::Bytes;
-use milepost_storage::AcquireError;
-use milepost_store::{Failure, Key, Reply, Request, Store, Unfit, ask};
+use milepost_engine::AcquireError;
+use milepost_shared_store::{Failure, Key, Reply, Request, Store, Unfit, ask};
 
 /// The largest id. More servers would not help a cluster.
 const ID_MAX: i32 = 1_000;
@@ -145,7 +145,7 @@ pub(crate) fn create_or_read(store: &mut dyn Store, key: &str, bytes: &Bytes) ->
 
 #[cfg(test)]
 mod tests {
-    use milepost_store::{SimulatedStore, StoreFaults};
+    use milepost_shared_store::{SimulatedStore, StoreFaults};
 
     use super::*;
 

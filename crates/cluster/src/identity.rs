@@ -12,9 +12,9 @@ use std::thread;
 use std::time::Duration;
 
 use bytes::Bytes;
-use milepost_storage::{AcquireError, FileSystem as _, OpenMode, RealFileSystem};
-use milepost_store::{Failure, Key, Reply, Request, Store, ask};
-use milepost_volumes::{ImportError, Owner, require_new};
+use milepost_engine::{AcquireError, FileSystem as _, OpenMode, RealFileSystem};
+use milepost_engine_shared::{ImportError, Owner, require_new};
+use milepost_shared_store::{Failure, Key, Reply, Request, Store, ask};
 
 use crate::claims::{self, ATTEMPTS, JoinError, SECRET};
 use crate::{Connect, JoinSettings, Shared};

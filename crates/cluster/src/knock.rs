@@ -17,9 +17,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use milepost_storage::AcquireError;
-use milepost_store::{Failure, Key, Reply, Request, Store, ask};
-use milepost_volumes::find_owner;
+use milepost_engine::AcquireError;
+use milepost_engine_shared::find_owner;
+use milepost_shared_store::{Failure, Key, Reply, Request, Store, ask};
 
 use crate::litter::Litter;
 use crate::member::{Member, Run};

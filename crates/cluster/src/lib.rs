@@ -33,9 +33,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
-use milepost_storage::{AcquireError, Engine, LocalEngine, RealFileSystem};
-use milepost_store::{RequestCounts, Store};
-use milepost_volumes::VolumeSettings;
+use milepost_engine::{AcquireError, Engine, LocalEngine, RealFileSystem};
+use milepost_engine_shared::VolumeSettings;
+use milepost_shared_store::{RequestCounts, Store};
 
 pub use channel::Channel;
 pub use claims::JoinError;
@@ -132,7 +132,8 @@ impl Cluster {
         let counts = requests.clone();
         let connect: Connect = Arc::new(move || counts.watch(connect()));
         let run = getrandom::u64()?;
-        let check = || milepost_store::check(&mut || connect(), run).map(drop).map_err(JoinError::Store);
+        let check =
+            || milepost_shared_store::check(&mut || connect(), run).map(drop).map_err(JoinError::Store);
         let identity = Arc::new(Identity::admit(&connect, &settings, check)?);
         let keys = Keys::new(identity.secret())?;
         let id = claims::claim_id(&mut *connect(), &settings.name, settings.broker_id)?;
@@ -214,7 +215,7 @@ impl Cluster {
     /// Waits until the journal has no owner that answers, then takes it over and opens it.
     ///
     /// # Errors
-    /// Those of [`milepost_volumes::take_over`], except for [`AcquireError::Owned`]: then this waits for the next occasion.
+    /// Those of [`milepost_engine_shared::take_over`], except for [`AcquireError::Owned`]: then this waits for the next occasion.
     pub fn open_engine(&self) -> Result<Engine, AcquireError> {
         succession::open_engine(&self.0)
     }

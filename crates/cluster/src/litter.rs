@@ -6,7 +6,7 @@ use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use milepost_store::{Key, Request, Store, ask};
+use milepost_shared_store::{Key, Request, Store, ask};
 
 /// The time before each attempt. Google's storage allows one change a second for each key.
 const DELAY: Duration = Duration::from_millis(1_500);

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use milepost_volumes::{JournalEnd, Progress};
+use milepost_engine_shared::{JournalEnd, Progress};
 
 use crate::member::{Member, Run};
 use crate::messages::{Beat, Report, Role};

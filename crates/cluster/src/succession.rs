@@ -6,8 +6,8 @@
 use std::thread;
 use std::time::Duration;
 
-use milepost_storage::{AcquireError, Engine};
-use milepost_volumes::{Contender, JournalEnd, find_owner};
+use milepost_engine::{AcquireError, Engine};
+use milepost_engine_shared::{Contender, JournalEnd, find_owner};
 
 use crate::claims::JoinError;
 use crate::member::{Address, Member, Run};

@@ -4,7 +4,7 @@ use std::io::{Read as _, Write as _};
 use std::thread::JoinHandle;
 use std::time::Instant;
 
-use milepost_store::{SimulatedStore, StoreFaults};
+use milepost_shared_store::{SimulatedStore, StoreFaults};
 
 mod identities;
 
@@ -248,7 +248,7 @@ fn servers_on_one_machine_may_share_the_folder_for_copies() {
     let [first, second] = ["a", "b"].map(|name| world.try_join(name, shared).unwrap());
     let mut engine = first.open_engine().unwrap();
     follow(&second, &first);
-    let name = milepost_storage::FileName { directory: "t-0".into(), name: "0.log".into() };
+    let name = milepost_engine::FileName { directory: "t-0".into(), name: "0.log".into() };
     let file = engine.segments.create(&name).unwrap();
     engine.segments.write(file, 0, b"x").unwrap();
 }

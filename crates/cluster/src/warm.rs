@@ -7,12 +7,12 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use milepost_storage::{
+use milepost_engine::{
     AcquireError, DistinctFolders, Durability, Engine, FileSystem as _, FlushMode, LocalEngine,
     LocalSettings, RealFileSystem, SegmentStore,
 };
-use milepost_store::Store;
-use milepost_volumes::{Contender, Followed, JournalEnd, Owner, Progress, Standby};
+use milepost_engine_shared::{Contender, Followed, JournalEnd, Owner, Progress, Standby};
+use milepost_shared_store::Store;
 
 use crate::{Connect, Shared};
 

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use milepost_volumes::JournalEnd;
+use milepost_engine_shared::JournalEnd;
 
 use crate::channel::Channel;
 use crate::claims::JoinError;

@@ -1,6 +1,7 @@
 //! How many allocations a commit takes from its request to its answer. Such counts do not depend on the machine.
 
 use milepost_coordinator::{Answer, Coordinators, Settings};
+use milepost_engine::{MemoryDisk, MemoryEngine};
 use milepost_groups::{
     GroupSettings, Groups, MissingGroup, OffsetCommit, OffsetToCommit, Reply, Request, partition_for,
 };
@@ -8,7 +9,6 @@ use milepost_log::{LogKind, LogSet, LogSettings, PartitionConfig};
 use milepost_model::{
     Budget, Instant, LeaderEpoch, Now, Offset, PartitionIndex, Ticket, Timestamp, TopicId, TopicPartition,
 };
-use milepost_storage::{MemoryDisk, MemoryEngine};
 
 const TOPIC: TopicId = TopicId([7; 16]);
 const SHARDS: i32 = 4;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use milepost_coordinator::{Answer, Coordinators, Settings, ShardRuntime};
+use milepost_engine::{MemoryDisk, MemoryEngine};
 use milepost_groups::{
     GroupSettings, GroupState, GroupType, Groups, JoinGroup, JoinProtocol, MemberAssignment, NewMember,
     Reply, Request, StaticLeader, SyncGroup, VisibleTopics,
@@ -11,7 +12,6 @@ use milepost_log::{LogKind, LogSet, LogSettings, PartitionConfig};
 use milepost_model::{
     Budget, Instant, LeaderEpoch, Now, PartitionIndex, Ticket, Timestamp, TopicId, TopicPartition,
 };
-use milepost_storage::{MemoryDisk, MemoryEngine};
 
 const PARTITION: TopicPartition = TopicPartition { topic: TopicId([7; 16]), partition: PartitionIndex(0) };
 const SESSION_MS: i32 = 10_000;

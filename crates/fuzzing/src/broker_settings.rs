@@ -3,7 +3,7 @@
 use std::io::Write as _;
 use std::path::Path;
 
-use milepost_broker::config::Loader;
+use milepost_config::Loader;
 use tempfile::NamedTempFile;
 
 use crate::{Memory, Target, properties_file};

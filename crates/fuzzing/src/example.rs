@@ -4,12 +4,12 @@
 use std::sync::Arc;
 
 use milepost_batch::{BatchBuilder, BatchOptions, Codec, Marker};
+use milepost_engine::{Engine, LocalEngine, LocalSettings, SimulatedFileSystem};
 use milepost_log::{AppendOrigin, LogKind, LogSet, LogSettings, MarkerEpoch, PartitionConfig, read_covered};
 use milepost_model::{
     Instant, Now, Offset, PartitionIndex, ProducerEpoch, ProducerId, ProducerIdentity, Timestamp, TopicId,
     TopicPartition, TransactionEnd,
 };
-use milepost_storage::{Engine, LocalEngine, LocalSettings, SimulatedFileSystem};
 
 /// The id of the topic.
 pub(crate) const TOPIC: [u8; 16] = [1; 16];

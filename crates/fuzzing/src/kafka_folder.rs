@@ -4,9 +4,9 @@
 use std::fs;
 use std::path::Path;
 
-use milepost_broker::config::Loader;
-use milepost_broker::import::{Import, Mode, Scope, Unclean, import};
-use milepost_broker::server::{SystemClock, SystemRandom};
+use milepost_config::Loader;
+use milepost_data_folder::import::{Import, Mode, Scope, Unclean, import};
+use milepost_server::{SystemClock, SystemRandom};
 use tempfile::tempdir;
 
 use crate::{Memory, Target};

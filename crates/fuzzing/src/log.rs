@@ -3,12 +3,12 @@
 use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
-use milepost_log::{FirstBatch, IsolationLevel, LogSet, LogSettings, read_covered};
-use milepost_model::{Instant, Now, Offset, PartitionIndex, Timestamp, TopicId, TopicPartition};
-use milepost_storage::{
+use milepost_engine::{
     Engine, Entry, FileSystem as _, LocalEngine, LocalSettings, MemoryDisk, MemoryEngine, OpenMode,
     SimulatedFileSystem, StreamId,
 };
+use milepost_log::{FirstBatch, IsolationLevel, LogSet, LogSettings, read_covered};
+use milepost_model::{Instant, Now, Offset, PartitionIndex, Timestamp, TopicId, TopicPartition};
 
 use crate::example;
 use crate::{Memory, Target};

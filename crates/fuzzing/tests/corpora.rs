@@ -9,9 +9,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use milepost_batch::{BatchBuilder, BatchOptions, Codec};
+use milepost_engine::{FoundRound, MemoryDisk, MemoryEngine};
 use milepost_fuzzing::{Mutations, TARGETS, Target, answered, recorded_sessions, write_example};
 use milepost_model::{Offset, Timestamp};
-use milepost_storage::{FoundRound, MemoryDisk, MemoryEngine};
 use milepost_wire::{ADVERTISED, ApiKey, KNOWN};
 
 fn fuzz_folder() -> PathBuf {

@@ -1,8 +1,8 @@
 //! The errors of this crate.
 
 use milepost_batch::{BatchError, InvalidBatch};
+use milepost_engine::{AcquireError, RoundNumber, StoreError};
 use milepost_model::{Offset, ProducerEpoch};
-use milepost_storage::{AcquireError, RoundNumber, StoreError};
 
 /// Why a [`crate::LogSet`] has ended: nothing will become durable through it any more.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -3,7 +3,7 @@
 //! The first search loads the entries that were in the file when it was opened; appends need none of them. `segment` decides
 //! when an entry is added.
 
-use milepost_storage::{FileId, SegmentStore, StoreError};
+use milepost_engine::{FileId, SegmentStore, StoreError};
 
 /// One entry of an index file.
 pub(crate) trait IndexEntry: Copy {

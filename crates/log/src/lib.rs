@@ -47,4 +47,4 @@ pub use settings::{
 pub use time_search::{Searched, TimeSearch, TimeTarget};
 pub use transactions::AbortedTransaction;
 
-pub use milepost_storage::{Device, ProofNumber, Space};
+pub use milepost_engine::{Device, ProofNumber, Space};

@@ -19,10 +19,10 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use milepost_batch::BatchView;
+use milepost_engine::FileName;
 use milepost_model::{
     LeaderEpoch, Offset, ProducerId, ProducerIdentity, SteadyTime, Timestamp, TopicPartition,
 };
-use milepost_storage::FileName;
 
 use crate::leader_epochs::{EpochStart, LeaderEpochs};
 use crate::producer_state::{ActiveProducer, ProducerStates};

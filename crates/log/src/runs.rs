@@ -4,8 +4,8 @@
 use std::ops::Range;
 
 use bytes::{Bytes, BytesMut};
+use milepost_engine::Entry;
 use milepost_model::Offset;
-use milepost_storage::Entry;
 
 use crate::segment::{Extent, SegmentId};
 

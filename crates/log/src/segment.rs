@@ -8,8 +8,8 @@ mod lookup;
 
 use std::collections::BTreeSet;
 
+use milepost_engine::{FileId, FileName, SegmentStore, StoreError};
 use milepost_model::{Offset, Timestamp};
-use milepost_storage::{FileId, FileName, SegmentStore, StoreError};
 
 use crate::index::{Index, IndexEntry, OffsetEntry, TimeEntry};
 use crate::transactions::AbortEntry;

@@ -2,11 +2,11 @@
 
 use crate::support::*;
 use milepost_batch::BatchView;
+use milepost_engine::{MemoryDisk, Pace, Space};
 use milepost_log::{
     AppendError, AppendOrigin, FirstBatch, IsolationLevel, LogKind, LogSettings, PartitionConfig,
 };
 use milepost_model::{LeaderEpoch, Offset, Timestamp};
-use milepost_storage::{MemoryDisk, Pace, Space};
 
 #[test]
 fn appended_records_can_be_read_when_they_are_durable() {

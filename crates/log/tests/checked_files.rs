@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use crate::support::{START_MS, append, create, damages, now, settle, stop_cleanly, transactional_at};
 use milepost_batch::Marker;
+use milepost_engine::{FileSystem, LocalEngine, LocalSettings, OpenMode, SimulatedFileSystem};
 use milepost_log::{
     Damage, DamageKind, LogSet, LogSettings, MarkerEpoch, PartitionConfig, RecoveryReport, read_covered,
 };
 use milepost_model::{Offset, ProducerEpoch, ProducerId, ProducerIdentity, TransactionEnd};
-use milepost_storage::{FileSystem, LocalEngine, LocalSettings, OpenMode, SimulatedFileSystem};
 
 fn open(system: &SimulatedFileSystem) -> (LogSet, RecoveryReport) {
     let settings = LocalSettings { read_covered: Some(read_covered), ..LocalSettings::small() };

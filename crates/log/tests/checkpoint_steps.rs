@@ -1,9 +1,9 @@
 //! Checkpoints that are prepared in many steps, while the logs change.
 
 use crate::support::*;
+use milepost_engine::{MemoryDisk, MemoryEngine, Replay};
 use milepost_log::{LogKind, LogSet, LogSettings, PartitionConfig, read_covered};
 use milepost_model::{Budget, Offset, PartitionIndex, TopicId, TopicPartition};
-use milepost_storage::{MemoryDisk, MemoryEngine, Replay};
 
 const PARTITIONS: i32 = 40;
 

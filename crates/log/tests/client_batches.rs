@@ -2,9 +2,9 @@
 
 use crate::support::{START_MS, batch_at, compressed, create, now, open};
 use milepost_batch::{BatchView, Codec, InvalidBatch, TimestampType};
+use milepost_engine::MemoryDisk;
 use milepost_log::{AppendError, BatchCheck, CleanupPolicy, LogKind, LogSet, PartitionConfig};
 use milepost_model::{Timestamp, TopicPartition};
-use milepost_storage::MemoryDisk;
 
 fn check(set: &LogSet, id: TopicPartition, batch: &[u8]) -> BatchCheck {
     let (batch, _) = BatchView::parse(batch).unwrap();

@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 use crate::support::cleaning::*;
 use crate::support::{START_MS, create, now, open_with, settle, stop_cleanly};
 use milepost_batch::{BatchBuilder, BatchOptions, BatchView, set_max_timestamp};
+use milepost_engine::{LocalEngine, LocalSettings, MemoryDisk, Operation, SimulatedFileSystem};
 use milepost_log::{
     AppendOrigin, CleanupPolicy, FirstBatch, IsolationLevel, LogKind, LogSet, LogSettings, PartitionConfig,
 };
 use milepost_model::{
     Budget, Now, Offset, ProducerEpoch, ProducerId, ProducerIdentity, Timestamp, TopicPartition,
 };
-use milepost_storage::{LocalEngine, LocalSettings, MemoryDisk, Operation, SimulatedFileSystem};
 
 fn keys(set: &mut LogSet, id: TopicPartition) -> BTreeMap<String, Option<String>> {
     content(set, id).into_iter().map(|(_, key, value)| (key, value)).collect()

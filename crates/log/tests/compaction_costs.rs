@@ -3,9 +3,9 @@
 use crate::support::cleaning::{clean, compact_now, config, content, put, settings};
 use crate::support::*;
 use milepost_batch::{BatchBuilder, BatchOptions, Codec};
+use milepost_engine::{MemoryDisk, Pace};
 use milepost_log::{AppendOrigin, LogKind, LogSet, LogSettings, MAX_CLEANING_STEP_BYTES, PartitionConfig};
 use milepost_model::{Offset, TopicPartition};
-use milepost_storage::{MemoryDisk, Pace};
 
 fn internal(set: &mut LogSet, number: u8) -> TopicPartition {
     let (id, config) = (partition(number), PartitionConfig { segment_bytes: 1 << 20, ..config() });

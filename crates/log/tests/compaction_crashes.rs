@@ -10,6 +10,7 @@ use crate::support::model::Disk;
 use crate::support::rng::Rng;
 use crate::support::{START_MS, committed_offsets, damages, now, partition};
 use milepost_batch::{BatchBuilder, BatchOptions, BatchView, Codec, Marker};
+use milepost_engine::{MemoryDisk, SimulatedFileSystem};
 use milepost_log::{
     AppendError, AppendOrigin, CleanupPolicy, FirstBatch, IsolationLevel, LogKind, LogSet, LogSettings,
     MarkerEpoch, PartitionConfig, PlantedBug,
@@ -18,7 +19,6 @@ use milepost_model::{
     Budget, Now, Offset, ProducerEpoch, ProducerId, ProducerIdentity, Timestamp, TopicPartition,
     TransactionEnd,
 };
-use milepost_storage::{MemoryDisk, SimulatedFileSystem};
 
 const STEPS: usize = 400;
 const KEYS: usize = 12;

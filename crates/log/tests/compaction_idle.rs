@@ -6,9 +6,9 @@ use crate::support::cleaning::{batches, clean, compact_now, config, content, put
 use crate::support::rng::Rng;
 use crate::support::{now, open_with, partition, settle};
 use milepost_batch::{BatchBuilder, BatchOptions, BatchView, Marker};
+use milepost_engine::MemoryDisk;
 use milepost_log::{AppendOrigin, LogKind, LogSet, MarkerEpoch, PartitionConfig};
 use milepost_model::{Offset, ProducerEpoch, ProducerId, ProducerIdentity, TopicPartition, TransactionEnd};
-use milepost_storage::MemoryDisk;
 
 const IDLE_KEYS: u64 = 30;
 const IDLE_VALUE_BYTES: usize = 500;

@@ -3,9 +3,9 @@
 use crate::support::cleaning::{clean, compact_now, config, content, put, settings};
 use crate::support::*;
 use milepost_batch::{BatchBuilder, BatchOptions, Codec};
+use milepost_engine::MemoryDisk;
 use milepost_log::{CleaningJob, CleanupPolicy, LogKind, LogSet, PartitionConfig};
 use milepost_model::{Offset, Timestamp, TopicPartition};
-use milepost_storage::MemoryDisk;
 
 const STEP_BYTES: usize = 16 << 10;
 

@@ -5,6 +5,7 @@ use crate::support;
 use crate::support::cleaning::*;
 use crate::support::{START_MS, committed_offsets, create, now, open_with, settle};
 use milepost_batch::{BatchBuilder, BatchOptions, BatchView, ControlType, Marker};
+use milepost_engine::MemoryDisk;
 use milepost_log::{
     AbortedTransaction, AppendOrigin, LogKind, LogSet, LogSettings, MarkerEpoch, PRODUCER_EXPIRY_CHECK_MS,
     PartitionConfig,
@@ -12,7 +13,6 @@ use milepost_log::{
 use milepost_model::{
     Offset, ProducerEpoch, ProducerId, ProducerIdentity, Timestamp, TopicPartition, TransactionEnd,
 };
-use milepost_storage::MemoryDisk;
 
 const COMMIT: TransactionEnd = TransactionEnd::Commit;
 const ABORT: TransactionEnd = TransactionEnd::Abort;

@@ -5,9 +5,9 @@ use crate::support;
 use std::sync::Arc;
 
 use crate::support::*;
+use milepost_engine::{LocalEngine, LocalSettings, MemoryDisk, Operation, SimulatedFileSystem};
 use milepost_log::{LogKind, LogSet, LogSettings, PartitionConfig};
 use milepost_model::{Budget, PartitionIndex, TopicId, TopicPartition};
-use milepost_storage::{LocalEngine, LocalSettings, MemoryDisk, Operation, SimulatedFileSystem};
 
 fn id(number: i32) -> TopicPartition {
     TopicPartition { topic: TopicId([1; 16]), partition: PartitionIndex(number) }

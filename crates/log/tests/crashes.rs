@@ -5,8 +5,8 @@
 
 use crate::support::history::run;
 use crate::support::model::Disk;
+use milepost_engine::{Bugs, MemoryDisk, SimulatedFileSystem, SimulatedStore, StoreSettings};
 use milepost_log::PlantedBug;
-use milepost_storage::{Bugs, MemoryDisk, SimulatedFileSystem, SimulatedStore, StoreSettings};
 
 /// The number of seeds in an ordinary run; `LOG_SEEDS` sets another one.
 #[expect(clippy::disallowed_methods, reason = "a person asks for more seeds")]

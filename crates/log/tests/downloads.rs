@@ -2,9 +2,9 @@
 
 use crate::support::cleaning::{HOUR_MS, compact_now, config, content, put, settings};
 use crate::support::*;
+use milepost_engine::{MemoryDisk, Pace};
 use milepost_log::{FirstBatch, IsolationLevel, LogSet, ReadError};
 use milepost_model::{Offset, Timestamp};
-use milepost_storage::{MemoryDisk, Pace};
 
 /// A log with a few keys in many segments, stopped cleanly. None of its files is local.
 fn remote_log() -> (MemoryDisk, LogSet) {

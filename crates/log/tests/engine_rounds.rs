@@ -1,10 +1,10 @@
 //! An engine may write rounds of its own. They change no partition.
 
 use crate::support::{append, batch, create, now, open, read_all, stop_cleanly};
-use milepost_log::{LogSet, LogSettings, PartitionConfig};
-use milepost_storage::{
+use milepost_engine::{
     Entry, Journal, JournalState, MemoryDisk, MemoryEngine, ProofNumber, RoundNumber, Space, Waker,
 };
+use milepost_log::{LogSet, LogSettings, PartitionConfig};
 
 /// A journal that writes an empty round before it reports the durable ones.
 struct Talkative(Box<dyn Journal>);

@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::support::*;
-use milepost_log::{CHECKPOINT_RETRY_MS, LogSet, LogSettings, PartitionConfig};
-use milepost_storage::{
+use milepost_engine::{
     CheckpointState, Device, FileId, FileName, MemoryDisk, MemoryEngine, SegmentStore, StoreError, Waker,
 };
+use milepost_log::{CHECKPOINT_RETRY_MS, LogSet, LogSettings, PartitionConfig};
 
 /// A store whose checkpoints fail while the switch is on, without syncing anything.
 struct Failing {

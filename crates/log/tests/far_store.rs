@@ -4,9 +4,9 @@ use std::ops::Range;
 use std::time::Duration;
 
 use crate::support::{append, batch, now, partition, read_all};
+use milepost_engine::{FileName, SimulatedStore, StoreSettings};
 use milepost_log::{AppendError, CleanupPolicy, Ended, LogKind, LogSet, LogSettings, PartitionConfig};
 use milepost_model::{Offset, TopicPartition};
-use milepost_storage::{FileName, SimulatedStore, StoreSettings};
 
 const VALUE: &[u8] = &[b'x'; 100];
 

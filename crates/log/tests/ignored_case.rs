@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use crate::support::{append, batch, now, partition, read_all, rounds_of, settle, stop_cleanly};
-use milepost_log::{LogKind, LogSet, LogSettings, OpenError, PartitionConfig};
-use milepost_storage::{
+use milepost_engine::{
     FileSystem, FoundRound, IgnoringCase, LocalEngine, LocalSettings, SimulatedFileSystem,
 };
+use milepost_log::{LogKind, LogSet, LogSettings, OpenError, PartitionConfig};
 
 fn open(system: impl FileSystem + 'static) -> Result<LogSet, OpenError> {
     let engine = LocalEngine::open(Arc::new(system), LocalSettings::small()).expect("opens");

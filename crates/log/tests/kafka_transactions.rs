@@ -7,12 +7,12 @@ use std::sync::Arc;
 
 use crate::support::{create, settle};
 use milepost_batch::{BatchView, ControlType};
+use milepost_engine::{LocalEngine, LocalSettings, SimulatedFileSystem};
 use milepost_log::{
     AppendOrigin, CleanupPolicy, FirstBatch, IsolationLevel, LogSet, LogSettings, MarkerEpoch,
     PartitionConfig, PlantedBug,
 };
 use milepost_model::{Instant, Now, Offset, Timestamp, TopicPartition};
-use milepost_storage::{LocalEngine, LocalSettings, SimulatedFileSystem};
 
 /// A log on a disk whose files the test can read.
 struct Rig {

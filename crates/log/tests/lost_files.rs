@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use crate::support::{append, batch, create, now, partition, read_all, settle, stop_cleanly};
+use milepost_engine::{FileSystem, LocalEngine, LocalSettings, OpenMode, SimulatedFileSystem};
 use milepost_log::{AppendError, LogKind, LogSet, LogSettings, PartitionConfig};
-use milepost_storage::{FileSystem, LocalEngine, LocalSettings, OpenMode, SimulatedFileSystem};
 
 fn open(system: &SimulatedFileSystem) -> LogSet {
     let engine = LocalEngine::open(Arc::new(system.clone()), LocalSettings::small()).expect("opens");

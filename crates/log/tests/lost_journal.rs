@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use milepost_log::{LogSet, LogSettings, OpenError, PartitionConfig, read_covered};
-use milepost_storage::{
+use milepost_engine::{
     AcquireError, Engine, FileSystem, LocalEngine, LocalSettings, LossPolicy, MemoryDisk, MemoryEngine,
     Replay, RoundNumber, SimulatedFileSystem,
 };
+use milepost_log::{LogSet, LogSettings, OpenError, PartitionConfig, read_covered};
 
 use crate::support::{append, batch, create, now, open, read_all, settle, stop_cleanly};
 
@@ -52,7 +52,7 @@ fn is_continued_after(lose: impl Fn(&SimulatedFileSystem, &str)) {
 #[test]
 fn records_written_after_the_journal_was_emptied_survive_restarts() {
     is_continued_after(|system, path| {
-        let file = system.open(path, milepost_storage::OpenMode::Existing).expect("opens");
+        let file = system.open(path, milepost_engine::OpenMode::Existing).expect("opens");
         file.set_length(0).expect("is emptied");
     });
 }

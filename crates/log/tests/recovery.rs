@@ -5,15 +5,15 @@ use std::sync::Arc;
 
 use crate::support::dump::check_segment_files;
 use crate::support::*;
+use milepost_engine::{
+    DamagedRound, Engine, FoundRound, LocalEngine, LocalSettings, MemoryDisk, MemoryEngine, Operation, Pace,
+    Place, Replay, RoundNumber, SimulatedFileSystem, StreamId,
+};
 use milepost_log::{
     AppendError, AppendOrigin, FirstBatch, IsolationLevel, LogKind, LogSet, LogSettings, OpenError,
     PartitionConfig, ReadError, RecoveryReport, WRITE_BEHIND_BYTES, WRITE_BEHIND_MS,
 };
 use milepost_model::{LeaderEpoch, Offset, Timestamp};
-use milepost_storage::{
-    DamagedRound, Engine, FoundRound, LocalEngine, LocalSettings, MemoryDisk, MemoryEngine, Operation, Pace,
-    Place, Replay, RoundNumber, SimulatedFileSystem, StreamId,
-};
 
 fn open_simulated(system: &SimulatedFileSystem) -> (LogSet, RecoveryReport) {
     let engine = LocalEngine::open(Arc::new(system.clone()), LocalSettings::small()).expect("opens");

@@ -3,9 +3,9 @@
 use crate::support::{
     START_MS, append, batch_at, create, now, numbered, open_with, read_all, settle, stop_cleanly,
 };
+use milepost_engine::MemoryDisk;
 use milepost_log::{CleanupPolicy, LogSet, LogSettings, PartitionConfig};
 use milepost_model::{Budget, Now, Offset, TopicPartition};
-use milepost_storage::MemoryDisk;
 
 const VALUE: &[u8] = &[b'x'; 100];
 

@@ -5,12 +5,12 @@ use crate::support;
 use crate::support::rng::Rng;
 use crate::support::*;
 use milepost_batch::Marker;
+use milepost_engine::{MemoryDisk, Pace};
 use milepost_log::{
     AppendOrigin, CleanupPolicy, FirstBatch, IsolationLevel, LogSet, LogSettings, MarkerEpoch,
     PartitionConfig,
 };
 use milepost_model::{Offset, ProducerEpoch, ProducerId, ProducerIdentity, Timestamp, TransactionEnd};
-use milepost_storage::{MemoryDisk, Pace};
 
 fn read(set: &mut LogSet, from: i64, max_bytes: usize) -> bytes::Bytes {
     let first = FirstBatch::AlwaysWhole;

@@ -6,9 +6,9 @@ use crate::support::{
     stop_cleanly,
 };
 use milepost_batch::{BatchOptions, Codec, set_max_timestamp};
+use milepost_engine::{MemoryDisk, RoundNumber};
 use milepost_log::{CleanupPolicy, LogSet, LogSettings, PartitionConfig, PlantedBug};
 use milepost_model::{ProducerEpoch, ProducerId, ProducerIdentity, Timestamp, TopicPartition};
-use milepost_storage::{MemoryDisk, RoundNumber};
 
 /// As `PRODUCER_EXPIRY_CHECK_MS`.
 const EXPIRY_CHECK_MS: i64 = 600_000;
@@ -172,7 +172,7 @@ fn an_unreadable_segment_of_version_two_counts_as_written_now() {
         1,
     );
     let disk = disk_of(&fixture, RoundNumber(8));
-    let engine = milepost_storage::MemoryEngine::open(&disk).unwrap();
+    let engine = milepost_engine::MemoryEngine::open(&disk).unwrap();
     let (mut set, _) = LogSet::open(engine, settings(), now(60_000)).unwrap();
     let id = partition(1);
     set.configure(id, milepost_log::LogKind::User, kept_for(6000));

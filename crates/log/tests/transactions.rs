@@ -3,15 +3,15 @@
 
 use crate::support::*;
 use milepost_batch::{BatchOptions, BatchView, Marker};
+use milepost_engine::{
+    LocalEngine, LocalSettings, MemoryDisk, MemoryEngine, Pace, RoundNumber, SimulatedFileSystem, Space,
+};
 use milepost_log::{
     AbortedTransaction, AppendError, AppendOrigin, Appended, FirstBatch, IsolationLevel, LogKind, LogSet,
     LogSettings, MarkerEpoch, PRODUCER_EXPIRY_CHECK_MS, PartitionConfig,
 };
 use milepost_model::{
     Offset, ProducerEpoch, ProducerId, ProducerIdentity, Timestamp, TopicPartition, TransactionEnd,
-};
-use milepost_storage::{
-    LocalEngine, LocalSettings, MemoryDisk, MemoryEngine, Pace, RoundNumber, SimulatedFileSystem, Space,
 };
 
 const COORDINATOR_EPOCH: i32 = 3;

@@ -1,10 +1,10 @@
 //! Why a store could not be opened, and why a call was refused.
 
 use milepost_coordinator::Refusal;
+use milepost_engine::AcquireError;
 use milepost_groups::{EmbeddedRefusal, GroupError};
 use milepost_metadata::{LoadError, ProposeError};
 use milepost_model::Generation;
-use milepost_storage::AcquireError;
 
 /// Why a folder could not be opened.
 #[derive(Debug, thiserror::Error)]

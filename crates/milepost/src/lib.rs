@@ -90,9 +90,9 @@ pub use store::OffsetStore;
 pub use milepost_consumer::{
     Commit, Partition, PartitionStatus, Position, Refused, Token, Tracker, Unfinished,
 };
+pub use milepost_engine::{AcquireError, Durability, Place, TornTail};
 pub use milepost_groups::{CommittedOffset, GroupError};
 pub use milepost_model::{Generation, LeaderEpoch, Offset, PartitionIndex};
-pub use milepost_storage::{AcquireError, Durability, Place, TornTail};
 
 /// Compiles the program on this page of the documentation.
 #[cfg(doctest)]

@@ -18,7 +18,7 @@ use crate::{Error, OpenError, Options, Surroundings};
 
 /// Recovers the content of a storage engine. Returns when the first records of a new folder are durable and all shards are loaded.
 pub(crate) fn open(
-    storage: milepost_storage::Engine,
+    storage: milepost_engine::Engine,
     options: &Options,
     surroundings: Surroundings,
     period_rounds: u64,

@@ -2,10 +2,10 @@
 
 use std::time::{Instant as StdInstant, SystemTime, UNIX_EPOCH};
 
+use milepost_engine::Durability;
 use milepost_groups::GroupSettings;
 use milepost_log::DEFAULT_CHECKPOINT_JOURNAL_BYTES;
 use milepost_model::{Instant, Now, Timestamp};
-use milepost_storage::Durability;
 
 /// The default of [`Options::timeout_ms`].
 pub const DEFAULT_TIMEOUT_MS: u64 = 30_000;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::sync::{Mutex, PoisonError};
 
+use milepost_engine::TornTail;
 use milepost_model::TopicPartition;
-use milepost_storage::TornTail;
 
 /// What recovery did when a folder was opened.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

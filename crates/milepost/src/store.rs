@@ -5,10 +5,10 @@ mod futures;
 use std::path::Path;
 use std::sync::Arc;
 
+use milepost_engine::{Durability, FlushMode, LocalEngine, LocalSettings, LossPolicy};
 use milepost_groups::CommittedOffset;
 use milepost_log::read_covered;
 use milepost_model::{Generation, PartitionIndex};
-use milepost_storage::{Durability, FlushMode, LocalEngine, LocalSettings, LossPolicy};
 
 use crate::handle::Handle;
 use crate::shared::Shared;
@@ -65,7 +65,7 @@ impl OffsetStore {
     /// # Errors
     /// [`OpenError`].
     pub fn open_engine(
-        engine: milepost_storage::Engine,
+        engine: milepost_engine::Engine,
         options: &Options,
         surroundings: Surroundings,
     ) -> Result<Self, OpenError> {
@@ -73,7 +73,7 @@ impl OffsetStore {
     }
 
     fn start(
-        engine: milepost_storage::Engine,
+        engine: milepost_engine::Engine,
         options: &Options,
         surroundings: Surroundings,
         period_rounds: u64,

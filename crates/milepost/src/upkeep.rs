@@ -5,9 +5,9 @@
 
 use std::collections::BTreeMap;
 
+use milepost_engine::Durability;
 use milepost_log::{DEFAULT_EARLY_CLEANING_BYTES, LogSet, PartitionLog};
 use milepost_model::{Now, TopicPartition};
-use milepost_storage::Durability;
 
 /// The size of the smallest journal file, and of the reserve file. It holds 512 small rounds.
 pub(crate) const SMALL_FILE_BYTES: u64 = 256 << 10;

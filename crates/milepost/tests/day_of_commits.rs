@@ -4,13 +4,13 @@
 //! in one round, and after each round the cleaner takes a step of the server's size. Time is simulated.
 
 use milepost_coordinator::{Coordinators, Settings};
+use milepost_engine::{MemoryDisk, MemoryEngine};
 use milepost_groups::{EmbeddedRequest, GroupSettings, Groups, OffsetToCommit, Request, partition_for};
 use milepost_log::{LogKind, LogSet, LogSettings};
 use milepost_metadata::{new_offsets_topic, offsets_partition_config};
 use milepost_model::{
     Budget, Generation, Instant, LeaderEpoch, Now, Offset, PartitionIndex, Ticket, Timestamp, TopicId,
 };
-use milepost_storage::{MemoryDisk, MemoryEngine};
 
 const SHARDS: i32 = 2;
 const BOUND_BYTES: u64 = 16 << 20;

@@ -3,13 +3,13 @@
 mod early_journal;
 mod hasty_journal;
 
-use milepost_broker::PlantedBug as BrokerBug;
-use milepost_broker::config::BrokerSettings;
+use milepost_config::BrokerSettings;
+use milepost_config::PlantedBug as BrokerBug;
+use milepost_engine::{Bugs, Engine, SimulatedFileSystem};
 use milepost_groups::PlantedBug as GroupBug;
 use milepost_history::PlantedBug as HistoryBug;
 use milepost_log::{LogSettings, PlantedBug as LogBug};
 use milepost_model::Planted;
-use milepost_storage::{Bugs, Engine, SimulatedFileSystem};
 
 use early_journal::EarlyJournal;
 use hasty_journal::HastyJournal;

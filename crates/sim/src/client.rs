@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use milepost_broker::node::ConnectionId;
+use milepost_node::ConnectionId;
 
 use crate::check::{Checked, promise};
 use crate::oracle::{BatchId, Ends, EntryId, OffsetKey, OffsetsFloor, PartitionKey, SettingsChange};

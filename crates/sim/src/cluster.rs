@@ -1,8 +1,8 @@
 //! The servers of a cluster that do not own the journal, on the engine that ships. The seed decides who tries to take over and when.
 
-use milepost_storage::{AcquireError, Engine, MemoryDisk, MemoryEngine};
-use milepost_store::{SimulatedStore, Store};
-use milepost_volumes::{Contender, Followed, Progress, Standby, VolumeSettings};
+use milepost_engine::{AcquireError, Engine, MemoryDisk, MemoryEngine};
+use milepost_engine_shared::{Contender, Followed, Progress, Standby, VolumeSettings};
+use milepost_shared_store::{SimulatedStore, Store};
 
 use crate::bugs::PlantedBug;
 use crate::check::{Checked, Violation};

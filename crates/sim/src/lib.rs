@@ -1,6 +1,6 @@
 //! Deterministic simulation of the whole broker under faults.
 //!
-//! [`run`] plays one seed. Simulated clients send requests to a real [`milepost_broker::node::Node`] over connections in memory.
+//! [`run`] plays one seed. Simulated clients send requests to a real [`milepost_node::Node`] over connections in memory.
 //! Clocks and randomness are simulated. In most runs the node writes to a simulated disk, crashes, and starts again. In the others
 //! the data is in a simulated store far away, and one to five nodes take over from each other. A model of what was acknowledged
 //! (`oracle`) checks every answer. The same seed gives the same run, to the byte.
@@ -28,7 +28,7 @@ mod world;
 pub use bugs::{FarJournalBug, PlantedBug, StoreBug};
 pub use check::Violation;
 pub use counts::Counts;
-pub use milepost_broker::PlantedBug as BrokerBug;
+pub use milepost_config::PlantedBug as BrokerBug;
 pub use milepost_groups::PlantedBug as GroupBug;
 pub use milepost_history::PlantedBug as HistoryBug;
 pub use milepost_log::PlantedBug as LogBug;

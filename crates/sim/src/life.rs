@@ -4,9 +4,9 @@
 use std::io;
 use std::sync::Arc;
 
-use milepost_broker::node::{Node, Phase};
+use milepost_engine::{LocalEngine, LocalSettings, Operation, SimulatedFileSystem};
 use milepost_log::{RecoveryReport, read_covered};
-use milepost_storage::{LocalEngine, LocalSettings, Operation, SimulatedFileSystem};
+use milepost_node::{Node, Phase};
 
 use crate::bugs::PlantedBug;
 use crate::check::{Checked, Violation, promise};

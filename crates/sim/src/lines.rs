@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use milepost_store::{Ended, Failure, Reply, Request, RequestId, Store, Waker};
+use milepost_shared_store::{Ended, Failure, Reply, Request, RequestId, Store, Waker};
 
 use crate::bugs::StoreBug;
 

@@ -1,6 +1,6 @@
 //! Seeded randomness: an independent stream for each purpose, so that a change of one does not shift the others.
 
-use milepost_broker::random::Random;
+use milepost_config::random::Random;
 
 /// A stream of pseudo-random numbers (SplitMix64), the same on every machine.
 #[derive(Clone, Debug)]

@@ -1,11 +1,11 @@
 //! The settings of the simulated servers.
 
-use milepost_broker::config::{BrokerSettings, Loader};
-use milepost_broker::node::Node;
-use milepost_broker::storage::log_settings;
+use milepost_config::log_settings;
+use milepost_config::{BrokerSettings, Loader};
+use milepost_engine::Engine;
 use milepost_log::{LogSettings, RecoveryReport};
 use milepost_model::Now;
-use milepost_storage::Engine;
+use milepost_node::Node;
 
 use crate::bugs::PlantedBug;
 use crate::check::{Checked, Violation};

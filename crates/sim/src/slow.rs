@@ -1,6 +1,6 @@
 //! A local journal whose rounds are in flight for a while, as with a real disk.
 
-use milepost_storage::{Engine, Entry, Journal, JournalState, ProofNumber, RoundNumber, Space, Waker};
+use milepost_engine::{Engine, Entry, Journal, JournalState, ProofNumber, RoundNumber, Space, Waker};
 
 use crate::rng::Rng;
 

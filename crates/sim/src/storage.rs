@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use milepost_storage::SimulatedFileSystem;
-use milepost_store::SimulatedStore;
+use milepost_engine::SimulatedFileSystem;
+use milepost_shared_store::SimulatedStore;
 
 use crate::trace::Trace;
 

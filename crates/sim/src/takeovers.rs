@@ -5,10 +5,10 @@
 use std::fmt::Display;
 use std::time::Duration;
 
-use milepost_broker::node::Node;
+use milepost_engine::Engine;
 use milepost_log::RecoveryReport;
-use milepost_storage::Engine;
-use milepost_store::{Key, Objects, SimulatedStore, StoreFaults};
+use milepost_node::Node;
+use milepost_shared_store::{Key, Objects, SimulatedStore, StoreFaults};
 
 use crate::bugs::PlantedBug;
 use crate::check::{Checked, Violation, promise};

@@ -1,6 +1,6 @@
 //! A hash of everything that entered or left the nodes, to compare two runs.
 
-use milepost_storage::{Operation, SimulatedFileSystem};
+use milepost_engine::{Operation, SimulatedFileSystem};
 
 const OPERATIONS: [Operation; 6] = [
     Operation::Open,

@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 use std::time::{self, Duration, SystemTime, UNIX_EPOCH};
 
-use milepost_broker::config::{BrokerSettings, ListenerId};
-use milepost_broker::node::{Admission, Node, Phase, Principal, Session};
-use milepost_broker::random::Random;
-use milepost_broker::storage::{self, DataFolder, Durability, FlushMode};
+use milepost_config::random::Random;
+use milepost_config::{BrokerSettings, ListenerId};
+use milepost_data_folder::storage::{self, DataFolder, Durability, FlushMode};
+use milepost_engine::{MemoryDisk, MemoryEngine, Space, Waker};
 use milepost_model::{Instant, Now, Timestamp};
-use milepost_storage::{MemoryDisk, MemoryEngine, Space, Waker};
+use milepost_node::{Admission, Node, Phase, Principal, Session};
 
 use crate::Error;
 use crate::options::INSPECTOR;
@@ -70,7 +70,7 @@ pub(crate) struct Broker {
 }
 
 fn new_node(settings: &BrokerSettings) -> Node {
-    Node::new(settings.clone(), storage::log_settings(settings), Box::new(SystemRandom))
+    Node::new(settings.clone(), milepost_config::log_settings(settings), Box::new(SystemRandom))
 }
 
 impl Broker {

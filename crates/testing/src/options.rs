@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::path::PathBuf;
 
-use milepost_broker::config::{BrokerSettings, Listener, Loader, Security};
+use milepost_config::{BrokerSettings, Listener, Loader, Security};
 
 use crate::Error;
 

@@ -2,12 +2,12 @@
 //! decision is durable, and again after a crash.
 
 use milepost_coordinator::{Answer, Coordinators, Settings};
+use milepost_engine::{MemoryDisk, MemoryEngine, Pace};
 use milepost_log::{LogKind, LogSet, LogSettings, PartitionConfig};
 use milepost_model::{
     Budget, Instant, LeaderEpoch, Now, PartitionIndex, ProducerEpoch, ProducerId, ProducerIdentity, Ticket,
     Timestamp, TopicId, TopicPartition, TransactionEnd,
 };
-use milepost_storage::{MemoryDisk, MemoryEngine, Pace};
 use milepost_transactions::{
     AddPartitions, DescribeTransaction, Effect, EndTransaction, InitProducerId, OpenTransaction,
     PartitionToAdd, Reply, Request, TransactionSettings, TransactionState, TransactionVersion, Transactions,

@@ -4,8 +4,8 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use milepost_engine::{Entry, FlushMode, LocalEngine, LocalSettings, Space, StreamId};
 use milepost_measure::{Latencies, measure_disk};
-use milepost_storage::{Entry, FlushMode, LocalEngine, LocalSettings, Space, StreamId};
 
 const ROUND_BYTES: usize = 10_000;
 const ROUNDS: usize = 3000;

@@ -3,9 +3,9 @@
 use std::time::Instant;
 
 use milepost_batch::{BatchBuilder, BatchOptions};
+use milepost_engine::{MemoryDisk, MemoryEngine};
 use milepost_log::{AppendOrigin, FirstBatch, IsolationLevel, LogKind, LogSet, LogSettings, PartitionConfig};
 use milepost_model::{Now, Offset, PartitionIndex, Timestamp, TopicId, TopicPartition};
-use milepost_storage::{MemoryDisk, MemoryEngine};
 
 const PARTITIONS: u8 = 50;
 const ROUNDS: usize = 20;

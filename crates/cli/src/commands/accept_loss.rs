@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use clap::Args;
 use milepost_admin::counted;
-use milepost_broker::config::Loader;
-use milepost_broker::import::{Damaged, Salvaged, read_covered, read_data_folder, salvage};
-use milepost_broker::server::SystemClock;
 use milepost_client::Stop;
 use milepost_cluster::{Connect, running_owner};
-use milepost_remote::RemoteStore;
-use milepost_volumes::{ImportError, Remains, VolumeSettings, find_missing};
+use milepost_config::Loader;
+use milepost_data_folder::import::{Damaged, Salvaged, read_covered, read_data_folder, salvage};
+use milepost_engine_shared::{ImportError, Remains, VolumeSettings, find_missing};
+use milepost_server::SystemClock;
+use milepost_store_backends::RemoteStore;
 
 use super::backup::{scratch, store};
 use super::import::{attempt, failed, show, show_upload};

@@ -4,10 +4,10 @@ use std::path::PathBuf;
 
 use clap::Args;
 use milepost_admin::counted;
-use milepost_broker::backup::{Backup, Copied, Source, backup};
-use milepost_broker::server::SystemClock;
-use milepost_remote::{Environment, RemoteStore, open_store};
-use milepost_volumes::export;
+use milepost_data_folder::backup::{Backup, Copied, Source, backup};
+use milepost_engine_shared::export;
+use milepost_server::SystemClock;
+use milepost_store_backends::{Environment, RemoteStore, open_store};
 
 use crate::cluster_flags::Format;
 use crate::documents;

@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use milepost_admin::counted;
-use milepost_broker::backup::{BackupError, Source, backup};
-use milepost_broker::check::{Checked, check};
-use milepost_broker::server::SystemClock;
-use milepost_volumes::{export, find_missing};
+use milepost_data_folder::backup::{BackupError, Source, backup};
+use milepost_data_folder::check::{Checked, check};
+use milepost_engine_shared::{export, find_missing};
+use milepost_server::SystemClock;
 
 use super::backup::{scratch, store};
 use crate::documents::check::{Check as Document, Finding, Severity};

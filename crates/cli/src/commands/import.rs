@@ -5,16 +5,16 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use milepost_admin::counted;
-use milepost_broker::backup::Copied;
-use milepost_broker::config::Loader;
-use milepost_broker::import::{
+use milepost_config::Loader;
+use milepost_config::random::Random as _;
+use milepost_data_folder::backup::Copied;
+use milepost_data_folder::import::{
     self, Import as Order, Imported, Mode, Progress, Scope, Stage, Unclean, is_data_folder, read_data_folder,
 };
-use milepost_broker::node::FORMAT_LEVEL_MAX;
-use milepost_broker::random::Random as _;
-use milepost_broker::server::{SystemClock, SystemRandom};
-use milepost_remote::RemoteStore;
-use milepost_volumes::VolumeSettings;
+use milepost_engine_shared::VolumeSettings;
+use milepost_node::FORMAT_LEVEL_MAX;
+use milepost_server::{SystemClock, SystemRandom};
+use milepost_store_backends::RemoteStore;
 
 use super::backup::{scratch, store};
 use crate::cluster_flags::Format;
@@ -100,7 +100,7 @@ fn into_store(import: &Import, address: &str, meter: &mut Meter) -> Result<Impor
         ));
     }
     let store = store(address)?;
-    milepost_volumes::require_new(&mut *store.connect()).map_err(failed)?;
+    milepost_engine_shared::require_new(&mut *store.connect()).map_err(failed)?;
     if let Some(id) = milepost_cluster::named_cluster(&mut *store.connect()).map_err(failed)? {
         return Err(failed(format!(
             "the store still has objects of the cluster {id}; specify a new path or database"
@@ -124,7 +124,8 @@ fn upload(folder: &Path, store: &RemoteStore, mode: Mode, meter: &mut Meter) -> 
     let (imported, whole) = read.map_err(failed)?;
     if mode == Mode::Write {
         let (settings, tell) = (VolumeSettings::default(), &mut |copied| show_upload(meter, copied));
-        milepost_volumes::import(&mut *store.connect(), whole, attempt(), &settings, tell).map_err(failed)?;
+        milepost_engine_shared::import(&mut *store.connect(), whole, attempt(), &settings, tell)
+            .map_err(failed)?;
         if let Some(id) = &imported.cluster_id
             && let Err(error) = milepost_cluster::name_cluster(&mut *store.connect(), id)
         {

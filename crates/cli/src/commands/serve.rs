@@ -6,13 +6,13 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use clap::{Args, ValueEnum};
-use milepost_broker::config::{
+use milepost_config::{
     BROKER_SETTINGS, BrokerSettings, ConfigError, LISTENER_SETTINGS, Listener, Loader, Setting,
 };
-use milepost_broker::import::is_brokers_folder;
-use milepost_broker::node::Node;
-use milepost_broker::server::{Bound, OpenEngine, ServeError, SystemClock, SystemRandom, check_audit};
-use milepost_broker::storage::{self, DataFolder, Durability};
+use milepost_data_folder::import::is_brokers_folder;
+use milepost_data_folder::storage::{self, DataFolder, Durability};
+use milepost_node::Node;
+use milepost_server::{Bound, OpenEngine, ServeError, SystemClock, SystemRandom, check_audit};
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::{Layer as _, SubscriberExt as _};
 use tracing_subscriber::util::SubscriberInitExt as _;
@@ -196,8 +196,28 @@ fn log_targets(filter: &str) -> Result<Targets, String> {
     if let Some(unknown) = levels.find(|level| level.parse::<LevelFilter>().is_err()) {
         return Err(format!("unknown level {unknown:?}; use error, warn, info, debug, trace or off"));
     }
-    filter.parse().map_err(|error| format!("{error}"))
+    let targets: Targets = filter.parse().map_err(|error| format!("{error}"))?;
+    let aliased = targets.iter().flat_map(|(target, level)| {
+        MODULE_ALIASES.iter().filter_map(move |(alias, module)| {
+            Some((format!("{module}{}", target.strip_prefix(alias)?), level))
+        })
+    });
+    Ok(targets.clone().with_targets(aliased))
 }
+
+/// The names that filters for released versions have, and the modules that they stand for.
+const MODULE_ALIASES: [(&str, &str); 10] = [
+    ("milepost_broker", "milepost_node"),
+    ("milepost_broker", "milepost_server"),
+    ("milepost_broker", "milepost_data_folder"),
+    ("milepost_broker::node", "milepost_node"),
+    ("milepost_broker::server", "milepost_server"),
+    ("milepost_broker::config", "milepost_config"),
+    ("milepost_storage", "milepost_engine"),
+    ("milepost_volumes", "milepost_engine_shared"),
+    ("milepost_store", "milepost_shared_store"),
+    ("milepost_remote", "milepost_store_backends"),
+];
 
 fn serve_until_stopped(serve: &Serve) -> Result<(), Failure> {
     storage::prepare_for_many_files();
@@ -222,13 +242,13 @@ fn serve_until_stopped(serve: &Serve) -> Result<(), Failure> {
     warn_if_open(&settings);
     warn_if_metrics_are_open(&settings);
     let clock = SystemClock::default();
-    let log_settings = storage::log_settings(&settings);
+    let log_settings = milepost_config::log_settings(&settings);
     if let Some(store) = &serve.cluster.store {
         let Some((open, place)) = cluster::join(serve, store, &mut bound, &mut settings)? else {
             tracing::info!("stopped before the server joined its cluster");
             return Ok(());
         };
-        let log_settings = storage::cluster_log_settings(&settings, store);
+        let log_settings = milepost_config::cluster_log_settings(&settings, store);
         let node = Node::new(settings, log_settings, Box::new(SystemRandom));
         announce(&bound, serve, Some(&place))?;
         return serve_node(bound, node, clock, open);
@@ -248,7 +268,7 @@ fn serve_until_stopped(serve: &Serve) -> Result<(), Failure> {
     })?;
     let (node, report) = Node::start(engine, settings, log_settings, Box::new(SystemRandom), clock.now())
         .map_err(|error| in_folder(&error))?;
-    storage::report_recovery(&report);
+    milepost_node::report_recovery(&report);
     announce(&bound, serve, None)?;
     serve_node(bound, node, clock, open)
 }
@@ -463,7 +483,10 @@ mod tests {
         }
         let alone = log_targets("warn,milepost_log").unwrap();
         assert!(alone.would_enable("milepost_log::logset", &tracing::Level::TRACE));
-        assert!(!alone.would_enable("milepost_broker", &tracing::Level::INFO));
+        assert!(!alone.would_enable("milepost_node", &tracing::Level::INFO));
+        let released = log_targets("warn,milepost_broker::server=debug").unwrap();
+        assert!(released.would_enable("milepost_server::accept", &tracing::Level::DEBUG));
+        assert!(!released.would_enable("milepost_node", &tracing::Level::INFO));
         for (filter, unknown) in [("warning", "warning"), ("loud", "loud"), ("milepost_log,loud", "loud")] {
             let why = log_targets(filter).unwrap_err();
             assert!(why.starts_with(&format!("unknown level {unknown:?}; use error, warn, ")), "{why}");

@@ -17,5 +17,5 @@ fn time_until(seconds: f64) -> Option<Duration> {
 
 /// Reads a file with credentials.
 fn read_file(path: &std::path::Path) -> std::io::Result<String> {
-    milepost_broker::input::read_text(path, milepost_broker::input::FILE_BYTES_MAX)
+    milepost_config::input::read_text(path, milepost_config::input::FILE_BYTES_MAX)
 }

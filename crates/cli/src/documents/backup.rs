@@ -21,7 +21,7 @@ pub(crate) struct Backup {
 }
 
 impl Backup {
-    pub(crate) fn new(folder: &Path, copied: milepost_broker::backup::Copied) -> Self {
+    pub(crate) fn new(folder: &Path, copied: milepost_data_folder::backup::Copied) -> Self {
         Self { version: VERSION, folder: folder.to_owned(), files: copied.files, bytes: copied.bytes }
     }
 }

@@ -1,6 +1,6 @@
 //! The output of `milepost check`.
 
-use milepost_broker::check::{Checked, Finding as Found, Severity as Degree};
+use milepost_data_folder::check::{Checked, Finding as Found, Severity as Degree};
 use serde::Serialize;
 
 use super::VERSION;

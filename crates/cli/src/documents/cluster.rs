@@ -1,8 +1,8 @@
 //! The output of `milepost cluster`.
 
-use milepost_broker::import::Salvaged;
 use milepost_client::servers::Status;
-use milepost_volumes::Remains;
+use milepost_data_folder::import::Salvaged;
+use milepost_engine_shared::Remains;
 use serde::Serialize;
 
 use super::VERSION;

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use milepost_broker::import::{Imported, Mode};
+use milepost_data_folder::import::{Imported, Mode};
 use serde::Serialize;
 
 /// What was imported, or would be.

@@ -7,7 +7,7 @@ mod sources;
 use std::process::ExitCode;
 
 use clap::{Arg, ArgAction, Command};
-use milepost_broker::config::{
+use milepost_config::{
     BROKER_SETTINGS, ConfigError, GROUP_SETTINGS, LISTENER_SETTINGS, Loader, REPORTED_SETTINGS,
     TOPIC_SETTINGS, UNSERVED_SETTINGS, Unserved,
 };
@@ -118,12 +118,12 @@ fn metrics_keep_their_types_and_labels() {
             [format!("{:?}", metric.kind).to_lowercase()].into_iter().chain(labels).collect(),
         )
     };
-    check("metrics.txt", &milepost_broker::metrics::all_metrics().map(facts).collect());
+    check("metrics.txt", &milepost_node::metrics::all_metrics().map(facts).collect());
 }
 
 #[test]
 fn the_ids_of_rules_stay() {
     let of_doctor = milepost_doctor::RULES.iter().map(|rule| format!("doctor {}", rule.id));
-    let of_check = milepost_broker::check::RULES.iter().map(|rule| format!("check {}", rule.id));
+    let of_check = milepost_data_folder::check::RULES.iter().map(|rule| format!("check {}", rule.id));
     check("rules.txt", &of_doctor.chain(of_check).map(|rule| (rule, Vec::new())).collect());
 }

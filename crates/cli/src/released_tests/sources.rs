@@ -42,7 +42,7 @@ fn environment_variables_stay() {
     let paths = [
         "crates/cli/src",
         "crates/http/src",
-        "crates/remote/src",
+        "crates/store-backends/src",
         "crates/testing/src",
         "crates/aws/src",
         "crates/aws/tests/keys.rs",

@@ -214,7 +214,7 @@ fn path(location: &str) -> PathBuf {
 }
 
 fn read(path: &Path) -> io::Result<Vec<u8>> {
-    milepost_broker::input::read(path, milepost_broker::input::FILE_BYTES_MAX)
+    milepost_config::input::read(path, milepost_config::input::FILE_BYTES_MAX)
 }
 
 #[cfg(test)]

@@ -58,5 +58,5 @@ fn read(path: &std::path::Path) -> Result<Vec<u8>, Failure> {
 
 fn read_small(path: &std::path::Path) -> Result<Vec<u8>, String> {
     const FILE_BYTES_MAX: u64 = 1 << 20;
-    milepost_broker::input::read(path, FILE_BYTES_MAX).map_err(|error| format!("{}: {error}", path.display()))
+    milepost_config::input::read(path, FILE_BYTES_MAX).map_err(|error| format!("{}: {error}", path.display()))
 }

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use milepost_store::{Ended, RequestId, SimulatedStore, StoreFaults, Waker};
+use milepost_shared_store::{Ended, RequestId, SimulatedStore, StoreFaults, Waker};
 
 use super::*;
 

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use milepost_store::{Key, Request, ask};
+use milepost_shared_store::{Key, Request, ask};
 
 use super::*;
 

@@ -1,7 +1,7 @@
 //! A shard's records about deleted topics are removed, despite full disks, reloads and restarts.
 
+use milepost_engine::{Pace, Space};
 use milepost_model::{Offset, PartitionIndex};
-use milepost_storage::{Pace, Space};
 
 use super::counters::Request;
 use super::rig::{Rig, SHARD};

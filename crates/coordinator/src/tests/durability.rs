@@ -1,7 +1,7 @@
 //! No answer leaves before everything it depends on is durable (I3), and each ticket is answered once.
 
+use milepost_engine::Pace;
 use milepost_model::{Instant, Offset, PartitionIndex, Ticket};
-use milepost_storage::Pace;
 
 use super::counters::{Reply, Request};
 use super::rig::Rig;

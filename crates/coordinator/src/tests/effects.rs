@@ -1,6 +1,6 @@
 //! An effect leaves the shard only when its record is durable, and never if the record was not written.
 
-use milepost_storage::{Pace, Space};
+use milepost_engine::{Pace, Space};
 
 use super::counters::Request;
 use super::rig::Rig;

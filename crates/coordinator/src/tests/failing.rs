@@ -1,8 +1,8 @@
 //! What happens when a shard's state may differ from its log.
 
 use milepost_batch::BatchOptions;
+use milepost_engine::{Pace, Space};
 use milepost_model::Offset;
-use milepost_storage::{Pace, Space};
 
 use super::counters::{KNOWN_TYPE, Reply, Request};
 use super::rig::{Rig, SHARD};

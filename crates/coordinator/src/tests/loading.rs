@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use milepost_batch::{BatchBuilder, BatchOptions, Codec, Marker, build_marker};
+use milepost_engine::{LocalEngine, LocalSettings, Operation, Pace, SimulatedFileSystem, Space};
 use milepost_log::{AppendOrigin, CleanupPolicy, LogKind, LogSet, LogSettings, PartitionConfig};
 use milepost_model::{
     Budget, Instant, LeaderEpoch, Now, Offset, PartitionIndex, ProducerEpoch, ProducerId, ProducerIdentity,
     Timestamp, TransactionEnd,
 };
-use milepost_storage::{LocalEngine, LocalSettings, Operation, Pace, SimulatedFileSystem, Space};
 use proptest::prelude::*;
 
 use super::counters::{COUNTS_LOADS, Counters, KNOWN_TYPE, Reply, Request};

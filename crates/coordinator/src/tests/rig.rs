@@ -1,6 +1,7 @@
 //! Shards, logs, a disk in memory and a clock that the test moves.
 
 use milepost_batch::{BatchBuilder, BatchOptions, BatchView, Marker};
+use milepost_engine::{MemoryDisk, MemoryEngine, Space};
 use milepost_log::{
     AppendOrigin, FirstBatch, IsolationLevel, LogKind, LogSet, LogSettings, MarkerEpoch, PartitionConfig,
 };
@@ -8,7 +9,6 @@ use milepost_model::{
     Budget, DeletedTopic, Instant, LeaderEpoch, Now, Offset, OffsetsWithoutTopicId, PartitionIndex,
     ProducerIdentity, Ticket, Timestamp, TopicId, TopicPartition, TransactionEnd,
 };
-use milepost_storage::{MemoryDisk, MemoryEngine, Space};
 
 use super::counters::{Counters, Hard, Reply, Request};
 use crate::{Answer, Coordinators, Settings, ShardStatus};

@@ -1,7 +1,7 @@
 //! Writes of producers' transactions among others, and the markers that end them.
 
+use milepost_engine::{Pace, Space};
 use milepost_model::{Offset, ProducerEpoch, ProducerId, ProducerIdentity, TransactionEnd};
-use milepost_storage::{Pace, Space};
 
 use super::counters::{Reply, Request};
 use super::rig::{Rig, SHARD};

@@ -1,9 +1,9 @@
 //! How records become batches.
 
 use milepost_batch::{Codec, TimestampType};
+use milepost_engine::Space;
 use milepost_log::PartitionConfig;
 use milepost_model::{Offset, PartitionIndex, ProducerEpoch, ProducerId, ProducerIdentity};
-use milepost_storage::Space;
 
 use super::counters::{ALARM_RETRY_MS, Reply, Request};
 use super::rig::{Rig, SHARD, small};

@@ -5,13 +5,13 @@ use std::io::{self, Read, Write};
 use std::sync::mpsc::{Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use milepost_broker::config::{ListenerId, Loader};
-use milepost_broker::node::{Admission, ConnectionId, Node, Session};
-use milepost_broker::random::Random;
-use milepost_broker::storage::log_settings;
 use milepost_client::{Address, Network, Options, Stream};
+use milepost_config::log_settings;
+use milepost_config::random::Random;
+use milepost_config::{ListenerId, Loader};
+use milepost_engine::{MemoryDisk, MemoryEngine};
 use milepost_model::{Instant, Now, Timestamp};
-use milepost_storage::{MemoryDisk, MemoryEngine};
+use milepost_node::{Admission, ConnectionId, Node, Session};
 use milepost_wire::ApiKey;
 
 use super::made;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use milepost_batch::BatchView;
+use milepost_engine::{SegmentStore, StoreError};
 use milepost_model::{Offset, Timestamp};
-use milepost_storage::{SegmentStore, StoreError};
 
 use crate::segment::{BatchShape, Segment, SegmentId};
 use crate::settings::{MAX_SEGMENT_BYTES, PartitionConfig};

@@ -4,8 +4,8 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use milepost_batch::{BatchError, BatchView};
+use milepost_engine::{SegmentStore, StoreError};
 use milepost_model::{Instant, Offset, SteadyTime, Timestamp, TopicPartition};
-use milepost_storage::{SegmentStore, StoreError};
 
 use super::candidate::Candidate;
 use super::effort::{Effort, Unprocessed};

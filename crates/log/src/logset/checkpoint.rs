@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
+use milepost_engine::{CheckpointState, FileId, RoundNumber, Space};
 use milepost_model::{Instant, Now};
-use milepost_storage::{CheckpointState, FileId, RoundNumber, Space};
 
 use super::LogSet;
 use super::checkpoint_content::CheckpointContent;

@@ -6,8 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use milepost_engine::{FileId, RoundNumber, Space, StoreError};
 use milepost_model::Budget;
-use milepost_storage::{FileId, RoundNumber, Space, StoreError};
 
 use super::LogSet;
 use super::document::{Description, DocumentWriter};

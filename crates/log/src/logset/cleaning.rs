@@ -4,8 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use milepost_engine::Space;
 use milepost_model::{Budget, Instant, Now, Offset, SteadyTime, Sweep, TopicPartition};
-use milepost_storage::Space;
 
 use super::LogSet;
 use super::removal::Removal;

@@ -10,11 +10,11 @@
 //! were not read ([`super::recovery`] reads them). Both versions can still be read.
 
 use milepost_batch::sequence_minus;
+use milepost_engine::{Covered, FileName, RoundNumber};
 use milepost_model::{
     Budget, LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, Timestamp, TopicId,
     TopicPartition,
 };
-use milepost_storage::{Covered, FileName, RoundNumber};
 
 use super::entries::{kind_byte, kind_of, put_segment, take_segment};
 use crate::bytes_io::{FieldReader, FieldWriter, Malformed};

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use milepost_engine::DownloadId;
 use milepost_model::TopicPartition;
-use milepost_storage::DownloadId;
 
 use super::LogSet;
 

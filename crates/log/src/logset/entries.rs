@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use milepost_engine::{Entry, StreamId};
 use milepost_model::{Offset, PartitionIndex, TopicId, TopicPartition};
-use milepost_storage::{Entry, StreamId};
 
 use crate::bytes_io::{FieldReader, FieldWriter, Malformed};
 use crate::segment::SegmentId;

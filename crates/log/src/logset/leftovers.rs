@@ -2,13 +2,13 @@
 //!
 //! They are listed when the logs are opened. The journal must then prove that it still belongs to this owner: an owner that
 //! was paused could otherwise delete files that its successor has just written. A pause between the proof and the removal does no
-//! harm: see [`milepost_storage::SegmentStore::remove`].
+//! harm: see [`milepost_engine::SegmentStore::remove`].
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use milepost_engine::{FileName, Journal, OwnershipProof, ProofRequest, StoreError};
 use milepost_model::Budget;
-use milepost_storage::{FileName, Journal, OwnershipProof, ProofRequest, StoreError};
 
 use super::LogSet;
 use super::removal::ENTRIES_PER_FILE;

@@ -33,11 +33,11 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use milepost_batch::Marker;
+use milepost_engine::{Device, ProofNumber, RoundNumber, SegmentStore, Space, Waker};
 use milepost_model::{
     Budget, ClockWatch, Instant, LeaderEpoch, Now, Offset, ProducerIdentity, Sweep, TopicPartition,
     TransactionEnd,
 };
-use milepost_storage::{Device, ProofNumber, RoundNumber, SegmentStore, Space, Waker};
 
 use crate::client_batch::{BatchCheck, Checking};
 use crate::error::{AppendError, Ended, ReadError};

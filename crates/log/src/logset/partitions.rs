@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
+use milepost_engine::FileName;
 use milepost_model::TopicPartition;
-use milepost_storage::FileName;
 
 use crate::partition::PartitionLog;
 

@@ -11,8 +11,8 @@ mod spelling;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use milepost_engine::{Engine, FileName, Replay, TornTail};
 use milepost_model::{Budget, ClockWatch, Now, TopicPartition};
-use milepost_storage::{Engine, FileName, Replay, TornTail};
 
 use super::checkpoint::Checkpointing;
 use super::document::{Document, files_of};

@@ -7,8 +7,8 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use milepost_engine::StoreError;
 use milepost_model::{Budget, Now, TopicPartition};
-use milepost_storage::StoreError;
 
 use super::LogSet;
 use crate::partition::PartitionLog;

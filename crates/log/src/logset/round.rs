@@ -3,8 +3,8 @@
 
 use std::collections::VecDeque;
 
+use milepost_engine::{Entry, Journal, JournalState, RoundNumber, Space};
 use milepost_model::{Instant, LeaderEpoch, Now, TopicPartition};
-use milepost_storage::{Entry, Journal, JournalState, RoundNumber, Space};
 
 use super::LogSet;
 use super::entries::JournalEntry;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use milepost_engine::{FileName, RecoveredRound};
 use milepost_model::{Offset, Timestamp, TopicPartition};
-use milepost_storage::{FileName, RecoveredRound};
 
 use super::document::Document;
 use super::entries::{JournalEntry, partition_of};

@@ -1,7 +1,7 @@
 //! Bounding the number of open files and loaded indexes: those of sealed segments are closed, oldest first, when they are synced.
 
+use milepost_engine::StoreError;
 use milepost_model::TopicPartition;
-use milepost_storage::StoreError;
 
 use super::LogSet;
 use crate::error::ReadError;

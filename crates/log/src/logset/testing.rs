@@ -1,8 +1,8 @@
 //! Logs for tests that look into them.
 
 use milepost_batch::{BatchBuilder, BatchOptions};
+use milepost_engine::{MemoryDisk, MemoryEngine};
 use milepost_model::{Instant, Now, Offset, PartitionIndex, Timestamp, TopicId, TopicPartition};
-use milepost_storage::{MemoryDisk, MemoryEngine};
 
 use super::LogSet;
 use crate::settings::{AppendOrigin, LogKind, LogSettings, PartitionConfig};

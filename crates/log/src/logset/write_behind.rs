@@ -6,8 +6,8 @@
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
+use milepost_engine::{SegmentStore, Space, StoreError};
 use milepost_model::{Budget, Instant, Now};
-use milepost_storage::{SegmentStore, Space, StoreError};
 
 use super::LogSet;
 use crate::runs::Run;

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use milepost_batch::{BatchView, HEADER_BYTES};
+use milepost_engine::{FileName, SegmentStore, StoreError};
 use milepost_model::{LeaderEpoch, Offset};
-use milepost_storage::{FileName, SegmentStore, StoreError};
 
 use super::PartitionLog;
 use crate::error::ReadError;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use milepost_batch::BatchView;
+use milepost_engine::{SegmentStore, StoreError};
 use milepost_model::{Offset, Timestamp};
-use milepost_storage::{SegmentStore, StoreError};
 
 use super::PartitionLog;
 use super::segment_reader::{SegmentReader, TimestampSurvey};

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use milepost_batch::{BatchView, HEADER_BYTES, hides_timestamps, named_timestamp};
+use milepost_engine::{FileId, SegmentStore};
 use milepost_model::{Offset, Timestamp};
-use milepost_storage::{FileId, SegmentStore};
 
 use super::tail::Tail;
 use crate::error::ReadError;

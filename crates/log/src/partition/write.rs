@@ -1,6 +1,6 @@
 //! Writing the runs of a partition to its segment files.
 
-use milepost_storage::{SegmentStore, StoreError};
+use milepost_engine::{SegmentStore, StoreError};
 
 use super::PartitionLog;
 use crate::settings::WRITE_BEHIND_BYTES;

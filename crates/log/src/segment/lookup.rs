@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use milepost_engine::{SegmentStore, StoreError};
 use milepost_model::{Offset, Timestamp};
-use milepost_storage::{SegmentStore, StoreError};
 
 use super::{FileKind, Segment, TimestampCoverage};
 use crate::index::{OffsetEntry, TimeEntry};

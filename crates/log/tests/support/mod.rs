@@ -10,6 +10,7 @@ pub(crate) mod rng;
 use std::collections::BTreeSet;
 
 use milepost_batch::{BatchBuilder, BatchOptions, BatchView, Codec, ControlType};
+use milepost_engine::{CheckpointState, Engine, FileName, FoundRound, MemoryDisk, MemoryEngine, RoundNumber};
 use milepost_log::{
     AbortedTransaction, AppendError, AppendOrigin, Appended, Damage, FirstBatch, IsolationLevel, LogKind,
     LogSet, LogSettings, PartitionConfig, ReadError, RecoveryReport,
@@ -17,9 +18,6 @@ use milepost_log::{
 use milepost_model::{
     Instant, Now, Offset, PartitionIndex, ProducerEpoch, ProducerId, ProducerIdentity, Timestamp, TopicId,
     TopicPartition, TransactionEnd,
-};
-use milepost_storage::{
-    CheckpointState, Engine, FileName, FoundRound, MemoryDisk, MemoryEngine, RoundNumber,
 };
 
 pub(crate) const START_MS: i64 = 1_700_000_000_000;

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use milepost_log::{LogKind, read_covered};
-use milepost_model::{TopicPartition, TransactionEnd};
-use milepost_storage::{
+use milepost_engine::{
     Engine, LocalEngine, LocalSettings, MemoryDisk, MemoryEngine, SimulatedFileSystem, SimulatedStore,
 };
+use milepost_log::{LogKind, read_covered};
+use milepost_model::{TopicPartition, TransactionEnd};
 
 /// The storage of a history.
 pub(crate) enum Disk {

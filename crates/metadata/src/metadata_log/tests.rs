@@ -3,9 +3,9 @@ use std::sync::Arc;
 
 use milepost_access::{Acl, AclOperation, Operation, PatternType, Permission, ResourceType};
 use milepost_batch::{BatchBuilder, BatchOptions};
+use milepost_engine::{MemoryDisk, MemoryEngine, Pace, Space};
 use milepost_log::{AppendError, AppendOrigin, LogKind, LogSet, LogSettings};
 use milepost_model::{Budget, LeaderEpoch, Now, Offset, ProducerId, Secret, TopicId};
-use milepost_storage::{MemoryDisk, MemoryEngine, Pace, Space};
 
 use super::{METADATA_PARTITION, MetadataLog, ProposeError};
 use crate::{

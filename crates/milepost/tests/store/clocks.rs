@@ -1,10 +1,10 @@
 //! The library stores the known time like a server, which may open the folder next.
 
 use milepost::{OffsetStore, Options, Surroundings};
+use milepost_engine::{MemoryDisk, MemoryEngine};
 use milepost_log::{LogSet, LogSettings};
 use milepost_metadata::MetadataLog;
 use milepost_model::{Instant, Now, Timestamp};
-use milepost_storage::{MemoryDisk, MemoryEngine};
 
 use crate::store::support::commit;
 

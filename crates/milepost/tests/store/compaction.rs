@@ -1,7 +1,7 @@
 //! Compaction keeps live offsets and the fence, and frees space.
 
 use milepost::{Error, OffsetStore};
-use milepost_storage::SimulatedFileSystem;
+use milepost_engine::SimulatedFileSystem;
 
 use crate::store::support::{commit, committed, open};
 

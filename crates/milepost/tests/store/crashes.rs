@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use milepost::{Error, Generation, OffsetStore, OpenError};
-use milepost_storage::{Operation, SimulatedFileSystem};
+use milepost_engine::{Operation, SimulatedFileSystem};
 
 use crate::store::support::{at, commit, committed, open, try_open};
 

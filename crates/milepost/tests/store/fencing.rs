@@ -4,7 +4,7 @@ use milepost::{
     CommittedOffset, Error, Generation, GroupError, LeaderEpoch, NextOffset, Offset, OpenError,
     PartitionIndex,
 };
-use milepost_storage::SimulatedFileSystem;
+use milepost_engine::SimulatedFileSystem;
 
 use crate::store::support::{at, commit, committed, open, try_open};
 

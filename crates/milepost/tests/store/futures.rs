@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use milepost::{Error, Generation, OffsetStore, Options, PartitionIndex, Surroundings};
-use milepost_storage::{MemoryDisk, MemoryEngine, Operation, Pace, SimulatedFileSystem};
+use milepost_engine::{MemoryDisk, MemoryEngine, Operation, Pace, SimulatedFileSystem};
 
 use crate::store::sharing::{Woken, block_on, poll};
 use crate::store::support::{at, commit, committed, open};
@@ -41,7 +41,7 @@ fn futures_that_arrive_during_a_flush_share_the_next_one() {
     let (passed, clock) = (Arc::clone(&gate), Surroundings::system().now);
     // The flusher reads the clock before each flush, so the test can hold it there.
     let now = Box::new(move || passed.lock().map(|_| clock()).unwrap());
-    let engine = milepost_storage::LocalEngine::open(Arc::new(system.clone()), Default::default()).unwrap();
+    let engine = milepost_engine::LocalEngine::open(Arc::new(system.clone()), Default::default()).unwrap();
     let store =
         OffsetStore::open_engine(engine, &Options::default(), Surroundings { now, ..Surroundings::system() })
             .unwrap();

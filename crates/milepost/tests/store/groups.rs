@@ -1,7 +1,7 @@
 //! The list of groups, and the deletion of one offset.
 
 use milepost::{Error, PartitionIndex};
-use milepost_storage::SimulatedFileSystem;
+use milepost_engine::SimulatedFileSystem;
 
 use crate::store::support::{at, committed, open};
 

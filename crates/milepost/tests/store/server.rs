@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use milepost::{Error, Generation};
-use milepost_broker::config::Loader;
-use milepost_broker::node::{Admission, Node, Session};
-use milepost_broker::random::Random;
-use milepost_broker::storage::log_settings;
+use milepost_config::Loader;
+use milepost_config::log_settings;
+use milepost_config::random::Random;
+use milepost_engine::{Engine, LocalEngine, LocalSettings, SimulatedFileSystem};
 use milepost_log::{LogSet, LogSettings};
 use milepost_metadata::{MetadataLog, OFFSETS_TOPIC, Topic};
 use milepost_model::{Instant, Now, Timestamp};
-use milepost_storage::{Engine, LocalEngine, LocalSettings, SimulatedFileSystem};
+use milepost_node::{Admission, Node, Session};
 use milepost_wire::messages::consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse,
 };

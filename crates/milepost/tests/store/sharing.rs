@@ -9,7 +9,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
 use milepost::OffsetStore;
-use milepost_storage::{
+use milepost_engine::{
     Concurrency, File, FileHandle, FileSystem, Listed, LockGuard, OpenMode, Operation, SimulatedFileSystem,
 };
 

@@ -7,7 +7,7 @@ use milepost::{
     CommittedOffset, Error, Generation, NextOffset, Offset, OffsetStore, OpenError, Options, PartitionIndex,
     Surroundings,
 };
-use milepost_storage::{FileSystem, LocalEngine, LocalSettings, SimulatedFileSystem};
+use milepost_engine::{FileSystem, LocalEngine, LocalSettings, SimulatedFileSystem};
 
 pub(crate) fn open(system: &SimulatedFileSystem) -> OffsetStore {
     try_open(Arc::new(system.clone())).expect("the folder opens")

@@ -6,7 +6,7 @@ use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use milepost::{DEFAULT_TIMEOUT_MS, Error, OffsetStore, Options, Surroundings};
-use milepost_storage::{MemoryDisk, MemoryEngine, Pace};
+use milepost_engine::{MemoryDisk, MemoryEngine, Pace};
 
 use crate::store::sharing::{Woken, block_on, poll};
 use crate::store::support::{at, commit, committed};

@@ -1,6 +1,6 @@
 //! A journal that reports a round as durable and writes it with the next one.
 
-use milepost_storage::{Entry, Journal, JournalState, ProofNumber, RoundNumber, Space, Waker};
+use milepost_engine::{Entry, Journal, JournalState, ProofNumber, RoundNumber, Space, Waker};
 
 pub(super) struct EarlyJournal {
     inner: Box<dyn Journal>,

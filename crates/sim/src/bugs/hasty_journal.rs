@@ -1,6 +1,6 @@
 //! A journal far away that does not wait for its store.
 
-use milepost_storage::{Entry, Journal, JournalState, ProofNumber, RoundNumber, Space, Waker};
+use milepost_engine::{Entry, Journal, JournalState, ProofNumber, RoundNumber, Space, Waker};
 
 use super::FarJournalBug;
 

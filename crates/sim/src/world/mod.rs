@@ -15,8 +15,8 @@ mod trimming;
 
 use std::collections::VecDeque;
 
-use milepost_broker::node::{Admission, ConnectionId, Node, Session};
 use milepost_model::{Instant, Now, Timestamp};
+use milepost_node::{Admission, ConnectionId, Node, Session};
 use milepost_wire::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatResponse;
 use milepost_wire::messages::leave_group::LeaveGroupResponse;
 use milepost_wire::{ErrorCode, Request, Response, decode_response, encode_request};

@@ -3,7 +3,7 @@
 //! Its clients stay connected until it refuses a request. It may still answer what it received in time, if that became durable
 //! before the takeover. Later requests must not be acknowledged, and committed offsets must not come from its memory.
 
-use milepost_broker::node::Node;
+use milepost_node::Node;
 use milepost_wire::ErrorCode;
 use milepost_wire::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatResponse;
 use milepost_wire::messages::delete_groups::DeleteGroupsResponse;

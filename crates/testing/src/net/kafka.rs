@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::io;
 use std::rc::Rc;
 
-use milepost_broker::node::{Admission, ConnectionId, Node, Session};
+use milepost_node::{Admission, ConnectionId, Node, Session};
 use milepost_wire::{ApiKey, RequestBody, decode_request};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;

@@ -7,8 +7,8 @@ pub(crate) mod traffic;
 
 use std::time::{Duration, Instant};
 
-use milepost_broker::config::Endpoint;
-use milepost_broker::node::OtherBroker;
+use milepost_config::Endpoint;
+use milepost_node::OtherBroker;
 use tokio::sync::watch;
 
 use crate::broker::Broker;

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use milepost_batch::{BatchView, ControlType};
-use milepost_broker::OFFSETS_TOPIC;
 use milepost_model::{ProducerId, TopicPartition, TransactionEnd};
+use milepost_node::OFFSETS_TOPIC;
 use milepost_records::offsets::Record;
 
 use super::topics::Topics;

@@ -4,8 +4,8 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use milepost_batch::Codec;
 use milepost_measure::Latencies;
-use milepost_remote::{Environment, open_store};
-use milepost_store::{Key, Reply, Request, ask};
+use milepost_shared_store::{Key, Reply, Request, ask};
+use milepost_store_backends::{Environment, open_store};
 
 use super::{ClusterFlags, Clusters, ENDPOINT};
 use crate::client::Client;

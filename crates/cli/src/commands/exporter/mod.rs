@@ -12,8 +12,8 @@ use clap::Args;
 use milepost_admin::Reason;
 use milepost_admin::expiries::Expiries;
 use milepost_admin::exported::{self, Exported};
-use milepost_broker::config::{Endpoint, parse_metrics_address};
 use milepost_client::{ClientError, Cluster, Stop};
+use milepost_config::{Endpoint, parse_metrics_address};
 use milepost_metrics::{Health, Metric, Source, render, write_kafka, write_process};
 use milepost_positions::{Effort, Problem};
 

@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use milepost_batch::BatchView;
-use milepost_broker::import::Batches;
-use milepost_broker::storage::{self, Unwritten};
 use milepost_client::offsets::{self, Moment};
 use milepost_client::start::{self, Start};
 use milepost_client::{ClientError, Cluster, Deadline, Isolation, Reader, TopicPartition};
+use milepost_data_folder::import::Batches;
+use milepost_data_folder::storage::{self, Unwritten};
 use milepost_model::{Offset, PartitionIndex};
 
 use crate::failure::{Failure, say};

@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::{Args, value_parser};
-use milepost_broker::config::{BrokerSettings, Endpoint, Source, broker_setting};
-use milepost_broker::node::{FORMAT_LEVEL_MAX, FORMAT_LEVEL_MIN};
-use milepost_broker::server::{Bound, OpenEngine};
 use milepost_cluster::{Address, Checks, Cluster, JoinSettings};
-use milepost_remote::{Environment, open_store};
-use milepost_volumes::VolumeSettings;
+use milepost_config::{BrokerSettings, Endpoint, Source, broker_setting};
+use milepost_engine_shared::VolumeSettings;
+use milepost_node::{FORMAT_LEVEL_MAX, FORMAT_LEVEL_MIN};
+use milepost_server::{Bound, OpenEngine};
+use milepost_store_backends::{Environment, open_store};
 
 use super::{Failure, Serve};
 

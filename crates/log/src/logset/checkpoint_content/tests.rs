@@ -1,9 +1,9 @@
 use milepost_batch::{BatchBuilder, BatchOptions};
+use milepost_engine::{MemoryDisk, MemoryEngine};
 use milepost_model::{
     Instant, Now, Offset, PartitionIndex, ProducerEpoch, ProducerId, ProducerIdentity, Timestamp, TopicId,
     TopicPartition,
 };
-use milepost_storage::{MemoryDisk, MemoryEngine};
 
 use super::*;
 use crate::logset::document::Document;

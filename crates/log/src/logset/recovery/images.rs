@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use milepost_engine::{DamagedRound, FoundRound, RecoveredRound, Replay, RoundNumber};
 use milepost_model::{Offset, TopicPartition};
-use milepost_storage::{DamagedRound, FoundRound, RecoveredRound, Replay, RoundNumber};
 
 use super::super::document::Document;
 use super::super::entries::{JournalEntry, partition_of};

@@ -5,8 +5,8 @@
 //! by time would miss their records. The first start of this version reads the headers of all users' segments once, opens the
 //! batches whose headers have no timestamp, and rewrites the time indexes of their segments.
 
+use milepost_engine::StoreError;
 use milepost_model::TopicPartition;
-use milepost_storage::StoreError;
 
 use super::super::LogSet;
 use crate::error::{OpenError, ReadError};

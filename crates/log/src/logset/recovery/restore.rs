@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use milepost_batch::BatchView;
+use milepost_engine::{FileName, StoreError};
 use milepost_model::Timestamp;
-use milepost_storage::{FileName, StoreError};
 
 use super::super::LogSet;
 use super::super::write_behind::with_reserve;

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use milepost_storage::{FileName, SegmentStore};
+use milepost_engine::{FileName, SegmentStore};
 
 use crate::error::OpenError;
 

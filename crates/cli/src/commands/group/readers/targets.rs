@@ -41,7 +41,7 @@ pub(in crate::commands::group) fn of(
         Typed::Since(time) => Target::Since(time),
         Typed::File(path) => {
             let unread = |why: String| Failure::Usage(format!("{}: {why}", path.display()));
-            let bytes = milepost_broker::input::read(&path, FILE_BYTES_MAX)
+            let bytes = milepost_config::input::read(&path, FILE_BYTES_MAX)
                 .map_err(|error| unread(error.to_string()))?;
             Target::File(milepost_admin::formats::text::decode(&bytes).map_err(unread)?)
         }

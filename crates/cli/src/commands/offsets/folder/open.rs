@@ -5,10 +5,10 @@ use std::path::Path;
 use std::sync::Arc;
 
 use milepost::{AcquireError, OffsetStore, OpenError, Options, Surroundings};
-use milepost_broker::backup::{Source, backup};
-use milepost_broker::server::SystemClock;
-use milepost_broker::storage::settings_of_views;
-use milepost_storage::{LocalEngine, LossPolicy, RealFileSystem, UnchangedFolder};
+use milepost_data_folder::backup::{Source, backup};
+use milepost_data_folder::storage::settings_of_views;
+use milepost_engine::{LocalEngine, LossPolicy, RealFileSystem, UnchangedFolder};
+use milepost_server::SystemClock;
 use tempfile::TempDir;
 
 use crate::commands::backup::scratch;

@@ -1,0 +1,11 @@
+//! Bugs that the simulation plants, to prove that it would notice them.
+
+/// A bug that the simulation must notice.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PlantedBug {
+    /// A change of one setting of a topic resets the others.
+    OtherSettingReset,
+}
+
+/// The planted bug of a node.
+pub type Planted = milepost_model::Planted<PlantedBug>;

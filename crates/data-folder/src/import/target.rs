@@ -1,0 +1,274 @@
+//! The second pass: writes an ordinary data folder through the log.
+//!
+//! First it writes the batches, partition by partition. When all of them are durable, it writes the records that create the topics.
+//! Without these, a start of the server removes the partitions, so a folder never has a part of the data.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+
+use milepost_batch::{BatchBuilder, BatchOptions, BatchView, Retained, retain_records, stamp};
+use milepost_engine::{FlushMode, LocalEngine, LocalSettings};
+use milepost_log::{
+    AppendOrigin, FirstBatch, IsolationLevel, LogKind, LogSet, PartitionConfig, read_covered,
+};
+use milepost_metadata::{MetadataLog, MetadataRecord, Topic, new_offsets_topic, offsets_partition_config};
+use milepost_model::{LeaderEpoch, Now, Offset, ProducerId, Timestamp, TopicPartition};
+
+use super::batches::Batches;
+use super::error::{of_append, of_read};
+use super::source::{Source, SourcePartition, SourceTopic};
+use super::survey::Survey;
+use super::{ImportError, Progress, Stage};
+use milepost_config::log_settings;
+use milepost_config::random::{self, Random};
+use milepost_config::{BrokerSettings, broker_setting};
+
+/// The most bytes that wait for a round.
+const ROUND_BYTES: u64 = 4 << 20;
+/// The number of topics that one batch of metadata creates.
+pub(super) const TOPICS_PER_BATCH: usize = 500;
+/// The distance between the highest known producer id and the first new one. Brokers reserve blocks of 1000 ids that no record shows yet,
+/// and the producers that have them may continue here.
+pub(super) const PRODUCER_ID_GAP: i64 = 1_000_000;
+
+/// Time, randomness, and the function that reports progress.
+pub(super) struct ImportContext<'a> {
+    pub(super) clock: &'a dyn Fn() -> Now,
+    pub(super) random: &'a mut dyn Random,
+    pub(super) tell: &'a mut dyn FnMut(Progress),
+}
+
+pub(super) struct Target<'a> {
+    pub(super) logs: LogSet,
+    pub(super) metadata: MetadataLog,
+    clock: &'a dyn Fn() -> Now,
+    waiting_bytes: u64,
+}
+
+/// Writes everything, and stops cleanly.
+pub(super) fn write(
+    folder: &Path,
+    source: &Source,
+    survey: &Survey,
+    settings: &BrokerSettings,
+    context: ImportContext<'_>,
+) -> Result<(), ImportError> {
+    let ImportContext { clock, random, tell } = context;
+    let highest_epoch = survey.highest_epoch.and_then(|epoch| u32::try_from(epoch.0).ok());
+    let mut target = Target::open(folder, highest_epoch.unwrap_or(0), settings, clock)?;
+    let topics = topics(source, settings, random);
+    let mut progress = Progress { stage: Stage::Writing, partitions: 0, of: survey.partitions, bytes: 0 };
+    for (from, topic) in source.all().zip(&topics) {
+        for ((id, directory), partition) in topic.partitions().zip(&from.partitions) {
+            progress.bytes += target.copy(topic, id, &directory, partition)?;
+            progress.partitions += 1;
+            tell(progress);
+        }
+    }
+    target.settle("the partitions")?;
+    for (from, topic) in source.all().zip(&topics) {
+        target.advance_log_starts(from, topic)?;
+    }
+    target.settle("the partitions")?;
+    let cluster_id = source.cluster_id.clone().unwrap_or_else(|| random::uuid(random).to_string());
+    target.make_topics(topics, cluster_id, survey.highest_producer)?;
+    target.stop()
+}
+
+/// The new topics with their old ids, `__consumer_offsets` first.
+fn topics(source: &Source, settings: &BrokerSettings, random: &mut dyn Random) -> Vec<Topic> {
+    let segment_bytes = settings.values.get(broker_setting("offsets.topic.segment.bytes")).0;
+    let count =
+        |topic: &SourceTopic| i32::try_from(topic.partitions.len()).expect("folders are numbered in 31 bits");
+    let mut id_of = |topic: &SourceTopic| topic.id.unwrap_or_else(|| random::uuid(random));
+    let offsets = &source.offsets;
+    let mut topics = vec![new_offsets_topic(id_of(offsets), count(offsets), segment_bytes)];
+    topics.extend(source.topics.iter().map(|topic| Topic {
+        id: id_of(topic),
+        name: topic.name.clone(),
+        partition_count: count(topic),
+        replication_factor: 1,
+        is_internal: false,
+        // These folders do not contain the settings of the topic, so nothing may be deleted by its age.
+        configs: BTreeMap::from([("retention.ms".to_owned(), "-1".to_owned())]),
+    }));
+    topics
+}
+
+impl<'a> Target<'a> {
+    /// Opens the folder, with a leader epoch above all those in the source.
+    pub(super) fn open(
+        folder: &Path,
+        highest_epoch: u32,
+        settings: &BrokerSettings,
+        clock: &'a dyn Fn() -> Now,
+    ) -> Result<Self, ImportError> {
+        let local = LocalSettings {
+            flush: FlushMode::Inline,
+            read_covered: Some(read_covered),
+            least_epoch: highest_epoch + 1,
+            ..LocalSettings::default()
+        };
+        let engine = LocalEngine::open_folder(folder, local)?;
+        let (mut logs, _) = LogSet::open(engine, log_settings(settings), clock())?;
+        let metadata = MetadataLog::load(&mut logs)?;
+        if metadata.image().topics().next().is_some() || metadata.image().cluster_id().is_some() {
+            return Err(ImportError::NotEmpty(folder.to_owned()));
+        }
+        Ok(Self { logs, metadata, clock, waiting_bytes: 0 })
+    }
+
+    /// Copies the batches of a partition from the end of an earlier attempt on. Returns the size of all of them.
+    fn copy(
+        &mut self,
+        topic: &Topic,
+        id: TopicPartition,
+        directory: &str,
+        from: &SourcePartition,
+    ) -> Result<u64, ImportError> {
+        let (kind, config) = if topic.is_internal {
+            (LogKind::Internal, offsets_partition_config(topic))
+        } else {
+            (LogKind::User, PartitionConfig::default())
+        };
+        self.logs.create_partition(id, directory, kind, config).map_err(of_append(directory))?;
+        let done = self.log_end(id);
+        let mut epoch = LeaderEpoch(0);
+        let mut bytes = 0;
+        let mut batches = Batches::open(from)?;
+        while let Some((batch, _)) = batches.next_batch()? {
+            bytes += batch.size_bytes() as u64;
+            epoch = batch.leader_epoch().max(epoch);
+            if batch.base_offset() >= done {
+                self.append(id, batch.bytes(), directory)?;
+            } else if batch.next_offset() >= done {
+                self.check_same(id, batch, directory)?;
+            }
+        }
+        let end = batches.end();
+        if self.log_end(id) < end {
+            self.append(id, &filler(end.plus(-1), epoch), directory)?;
+        }
+        Ok(bytes)
+    }
+
+    pub(super) fn append(
+        &mut self,
+        id: TopicPartition,
+        batch: &[u8],
+        place: &str,
+    ) -> Result<(), ImportError> {
+        let now = (self.clock)();
+        self.logs.append(id, batch, AppendOrigin::OtherBroker, now).map_err(of_append(place))?;
+        self.waiting_bytes += batch.len() as u64;
+        if self.waiting_bytes >= ROUND_BYTES {
+            self.settle(place)?;
+        }
+        Ok(())
+    }
+
+    /// Checks that an earlier attempt wrote the same data: its last batch must be the same.
+    fn check_same(
+        &mut self,
+        id: TopicPartition,
+        batch: BatchView<'_>,
+        place: &str,
+    ) -> Result<(), ImportError> {
+        let offset = batch.base_offset();
+        let present = self.logs.read(
+            id,
+            offset,
+            batch.size_bytes(),
+            FirstBatch::AlwaysWhole,
+            IsolationLevel::ReadUncommitted,
+        );
+        if present.map_err(of_read(place))?.starts_with(batch.bytes()) {
+            return Ok(());
+        }
+        Err(ImportError::OtherData { place: place.to_owned(), offset })
+    }
+
+    /// Moves the log start to that of the source.
+    fn advance_log_starts(&mut self, from: &SourceTopic, topic: &Topic) -> Result<(), ImportError> {
+        for ((id, directory), partition) in topic.partitions().zip(&from.partitions) {
+            let start = Batches::open(partition)?.log_start().min(self.log_end(id));
+            self.logs.advance_log_start(id, start).map_err(of_read(&directory))?;
+        }
+        Ok(())
+    }
+
+    /// Creates the topics, `__consumer_offsets` last, together with the cluster id. From here on the import is complete.
+    fn make_topics(
+        &mut self,
+        topics: Vec<Topic>,
+        cluster_id: String,
+        highest_producer: Option<ProducerId>,
+    ) -> Result<(), ImportError> {
+        let mut records: Vec<_> =
+            topics.into_iter().rev().map(|topic| MetadataRecord::Topic(Arc::new(topic))).collect();
+        if let Some(highest) = highest_producer {
+            let next_producer_id = ProducerId(highest.0.saturating_add(PRODUCER_ID_GAP));
+            records.insert(0, MetadataRecord::ProducerIdBlock { next_producer_id });
+        }
+        records.push(MetadataRecord::ClusterId(cluster_id));
+        for batch in records.chunks(TOPICS_PER_BATCH) {
+            self.metadata.propose(&mut self.logs, batch.to_vec(), (self.clock)())?;
+        }
+        self.settle("the metadata")
+    }
+
+    /// Runs rounds until everything that was appended is durable.
+    pub(super) fn settle(&mut self, place: &str) -> Result<(), ImportError> {
+        self.waiting_bytes = 0;
+        loop {
+            self.turn(place)?;
+            if !self.logs.has_work() && !self.logs.is_flushing() {
+                return Ok(());
+            }
+            if self.logs.space() == milepost_log::Space::Full {
+                return Err(ImportError::write(place, "the disk is full"));
+            }
+        }
+    }
+
+    fn turn(&mut self, place: &str) -> Result<(), ImportError> {
+        let now = (self.clock)();
+        self.logs.poll(now);
+        self.logs.begin_round(now);
+        self.logs.poll(now);
+        self.metadata.on_durable(&self.logs);
+        match self.logs.ended() {
+            Some(reason) => Err(ImportError::write(place, reason)),
+            None => Ok(()),
+        }
+    }
+
+    /// Writes a last checkpoint, so that the start of the server has nothing to replay.
+    pub(super) fn stop(mut self) -> Result<(), ImportError> {
+        self.logs.begin_clean_stop((self.clock)());
+        while !self.logs.is_cleanly_stopped() {
+            self.turn("the checkpoint")?;
+            std::thread::yield_now();
+        }
+        Ok(())
+    }
+
+    pub(super) fn log_end(&self, id: TopicPartition) -> Offset {
+        self.logs.log(id).expect("it was created").log_end_offset()
+    }
+}
+
+/// A batch without records at `offset`, as Kafka's cleaner keeps them. The log ends after it, so a log whose records are all gone still
+/// ends at the same offset.
+pub(super) fn filler(offset: Offset, epoch: LeaderEpoch) -> Vec<u8> {
+    let mut builder = BatchBuilder::new(BatchOptions::default());
+    builder.append(Timestamp(0), Some(&[]), None, &[]).expect("an empty record fits");
+    let mut batch = builder.build(offset);
+    stamp(&mut batch, offset, epoch);
+    let (view, _) = BatchView::parse(&batch).expect("it was just built");
+    match retain_records(&view, None, |_| false).expect("it was just built") {
+        Retained::Rewritten(empty) => empty,
+        Retained::Unchanged => unreachable!("its record was not kept"),
+    }
+}

@@ -1,0 +1,4 @@
+//! The integration tests of this crate. They are one program, which links once.
+#![allow(clippy::unwrap_used, reason = "a failed step fails the test")]
+
+mod importing;

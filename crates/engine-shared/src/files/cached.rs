@@ -1,0 +1,125 @@
+//! What is known of one segment file: which of its bytes are in the cache, and which in the store.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use milepost_engine::FileId;
+
+use super::manifest::StoredFile;
+
+/// Files are downloaded in blocks of this size.
+pub(super) const BLOCK_BYTES: u64 = 1 << 20;
+
+/// A segment file.
+#[derive(Debug)]
+pub(super) struct CachedFile {
+    /// Tells it from an earlier file with the same name.
+    pub(super) generation: u64,
+    pub(super) length: u64,
+    /// The beginning of the file, as far as it is uploaded.
+    pub(super) stored: StoredFile,
+    /// Everything from here on is in the cache, because this server wrote it.
+    pub(super) written_from: u64,
+    /// Downloaded blocks before that.
+    pub(super) blocks: BTreeSet<u64>,
+    /// The file in the cache; `None` if nothing of it is there.
+    pub(super) cache: Option<FileId>,
+    /// When it was last used, as a count of uses.
+    pub(super) used_at: u64,
+}
+
+impl CachedFile {
+    /// A new, empty file.
+    pub(super) fn created(generation: u64, cache: FileId) -> Self {
+        Self { cache: Some(cache), ..Self::stored(generation, StoredFile::default()) }
+    }
+
+    /// A file that only the store has.
+    pub(super) fn stored(generation: u64, stored: StoredFile) -> Self {
+        let length = stored.length();
+        Self {
+            generation,
+            length,
+            stored,
+            written_from: length,
+            blocks: BTreeSet::new(),
+            cache: None,
+            used_at: 0,
+        }
+    }
+
+    /// A standby has copied this many bytes of its beginning into the cache.
+    pub(super) fn note_copied(&mut self, cache: FileId, bytes: u64) {
+        let blocks = if bytes == self.length { bytes.div_ceil(BLOCK_BYTES) } else { bytes / BLOCK_BYTES };
+        self.blocks.extend(0..blocks);
+        self.cache = Some(cache);
+    }
+
+    pub(super) fn truncate(&mut self, length: u64) {
+        self.length = length;
+        self.stored.truncate(length);
+        self.written_from = self.written_from.min(length);
+    }
+
+    /// Bytes were written to the cache at this position.
+    pub(super) fn note_written(&mut self, range: &Range<u64>) {
+        self.length = self.length.max(range.end);
+        self.stored.truncate(range.start);
+        self.written_from = self.written_from.min(range.start);
+    }
+
+    /// The blocks that must be downloaded before this part can be read; empty if it is in the cache.
+    pub(super) fn missing(&self, part: &Range<u64>) -> Range<u64> {
+        if part.start >= self.written_from {
+            return 0..0;
+        }
+        let end = part.end.min(self.written_from);
+        let blocks = part.start / BLOCK_BYTES..end.div_ceil(BLOCK_BYTES);
+        let is_missing = |block: &u64| !self.blocks.contains(block);
+        let first = blocks.clone().find(is_missing);
+        let last = blocks.rev().find(is_missing);
+        first.zip(last).map_or(0..0, |(first, last)| first..last + 1)
+    }
+
+    /// Whether the store has everything of it.
+    pub(super) fn is_stored(&self) -> bool {
+        self.stored.length() == self.length
+    }
+
+    /// How much of it is in the cache, about.
+    pub(super) fn cached_bytes(&self) -> u64 {
+        self.length - self.written_from + (self.blocks.len() as u64 * BLOCK_BYTES).min(self.written_from)
+    }
+
+    /// The cache has nothing of it any more.
+    pub(super) fn forget_cached(&mut self) {
+        self.written_from = self.length;
+        self.blocks.clear();
+        self.cache = None;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::files::manifest::Extent;
+    use crate::keys::ObjectRef;
+
+    #[test]
+    fn what_was_written_here_needs_no_download() {
+        let object = ObjectRef { volume: 1, count: 1 };
+        let stored = StoredFile(vec![Extent { object, at: 0, length: 3 * BLOCK_BYTES + 5 }]);
+        let mut file = CachedFile::stored(1, stored);
+        let end = file.length;
+        assert_eq!(file.missing(&(0..10)), 0..1);
+        assert_eq!(file.missing(&(BLOCK_BYTES - 1..end)), 0..4);
+        file.blocks.extend([0, 2]);
+        assert_eq!(file.missing(&(0..end + 100)), 1..4);
+        file.note_written(&(end..end + 10));
+        assert_eq!(file.missing(&(end..end + 10)), 0..0);
+        assert!(!file.is_stored());
+        file.truncate(2 * BLOCK_BYTES);
+        assert!(file.is_stored());
+        assert_eq!(file.missing(&(0..BLOCK_BYTES)), 0..0);
+    }
+}

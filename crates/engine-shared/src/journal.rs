@@ -1,0 +1,117 @@
+//! The journal of an owner: rounds become objects, several at a time.
+//!
+//! Both halves of the engine share the [`JournalCore`], because a checkpoint counts only when a round names it, and the checkpoint may be
+//! polled while nobody writes rounds.
+
+use std::sync::{Arc, Mutex, Weak};
+
+use milepost_engine::{Entry, Journal, JournalState, ProofNumber, RoundNumber, Space, Waker};
+
+use crate::codec::Version;
+use crate::locked;
+use crate::takeover::JournalEnd;
+
+mod core;
+mod proofs;
+mod recent;
+mod sweep;
+mod trimming;
+mod verification;
+
+pub(crate) use core::JournalCore;
+
+/// The first format level whose servers read version 2 of rounds and manifests.
+const VERSION_2_FROM_LEVEL: i16 = 3;
+
+/// The journal of an owner, for the threads beside the one that writes. Without an engine it does nothing.
+#[derive(Clone, Default)]
+pub struct Progress(pub(crate) Weak<Mutex<JournalCore>>);
+
+impl Progress {
+    /// Where a successor can seal the journal. `None` while the owner writes, and without an engine.
+    #[must_use]
+    pub fn end(&self) -> Option<JournalEnd> {
+        self.0.upgrade().and_then(|core| locked(&core).end())
+    }
+
+    /// Begins to verify that the store still has what the owner wrote. Call it every few seconds.
+    pub fn verify(&self) {
+        self.0.upgrade().inspect(|core| locked(core).verify());
+    }
+
+    /// Why the owner has stopped for good: the store has lost acknowledged data.
+    #[must_use]
+    pub fn loss(&self) -> Option<String> {
+        self.0.upgrade().and_then(|core| locked(&core).loss())
+    }
+
+    /// Tells the durable format level of the cluster, which decides the version of further objects.
+    pub fn set_format_level(&self, level: i16) {
+        if level >= VERSION_2_FROM_LEVEL {
+            self.0.upgrade().inspect(|core| locked(core).use_version(Version::Two));
+        }
+    }
+}
+
+/// One half of the engine.
+pub(crate) struct VolumeJournal(Arc<Mutex<JournalCore>>);
+
+impl VolumeJournal {
+    pub(crate) fn new(core: Arc<Mutex<JournalCore>>) -> Self {
+        Self(core)
+    }
+}
+
+impl Journal for VolumeJournal {
+    fn epoch(&self) -> u32 {
+        locked(&self.0).epoch()
+    }
+
+    fn free_slots(&self) -> usize {
+        let mut core = locked(&self.0);
+        core.advance();
+        core.free_slots()
+    }
+
+    fn submit(&mut self, entries: Vec<Entry>) -> RoundNumber {
+        let mut core = locked(&self.0);
+        assert!(core.free_slots() > 0, "a round needs a free slot");
+        core.write_round(entries)
+    }
+
+    fn poll(&mut self) -> JournalState {
+        let mut core = locked(&self.0);
+        core.advance();
+        core.state()
+    }
+
+    fn confirm(&mut self) -> ProofNumber {
+        let mut core = locked(&self.0);
+        let requested = core.request_proof();
+        core.advance();
+        requested
+    }
+
+    fn proven(&self) -> ProofNumber {
+        let mut core = locked(&self.0);
+        core.advance();
+        core.proven()
+    }
+
+    fn space(&mut self) -> Space {
+        // The store has no end. A full cache is reported by the segment files.
+        Space::Ready
+    }
+
+    fn trim(&mut self, below: RoundNumber) {
+        locked(&self.0).trim(below);
+    }
+
+    fn untrimmed_bytes(&self) -> u64 {
+        locked(&self.0).untrimmed_bytes()
+    }
+
+    fn set_waker(&mut self, waker: Waker) {
+        locked(&self.0).set_waker(waker);
+    }
+}

@@ -1,0 +1,88 @@
+//! Deletes the rounds that a published checkpoint covers, in closed volumes only.
+
+use std::collections::VecDeque;
+
+use milepost_engine::RoundNumber;
+use milepost_shared_store::Key;
+
+use crate::keys;
+use crate::takeover::ClosedVolume;
+
+/// How many deletions are in flight at most.
+const DELETIONS_IN_FLIGHT: usize = 8;
+
+/// The closed volumes, oldest first, and how far the rounds in them are deleted.
+#[derive(Debug)]
+pub(super) struct Trimming {
+    closed: VecDeque<ClosedVolume>,
+    /// The next object of the first volume to delete. The opening stays.
+    next: u64,
+    in_flight: usize,
+}
+
+impl Trimming {
+    /// `trimmed_below`: the rounds before this one are left to the sweep.
+    pub(super) fn new(closed: Vec<ClosedVolume>, trimmed_below: RoundNumber) -> Self {
+        let first = closed.first().map_or(RoundNumber(1), |volume| volume.first_round);
+        Self { closed: closed.into(), next: 1 + trimmed_below.0.saturating_sub(first.0), in_flight: 0 }
+    }
+
+    /// The volume and the number of the next object to delete.
+    pub(super) fn position(&self) -> Option<(u64, u64)> {
+        self.closed.front().map(|first| (first.volume, self.next))
+    }
+
+    /// The volumes that may still have rounds, oldest first.
+    pub(super) fn closed(&self) -> impl Iterator<Item = ClosedVolume> {
+        self.closed.iter().copied()
+    }
+
+    /// The owner has closed its volume.
+    pub(super) fn add(&mut self, closed: ClosedVolume) {
+        self.closed.push_back(closed);
+    }
+
+    /// The next object to delete, if one is below `trimmed_below`.
+    pub(super) fn next(&mut self, trimmed_below: RoundNumber) -> Option<Key> {
+        if self.in_flight >= DELETIONS_IN_FLIGHT {
+            return None;
+        }
+        // The seal stays too: it is behind the last round.
+        while self.closed.pop_front_if(|volume| self.next > volume.rounds).is_some() {
+            self.next = 1;
+        }
+        let volume = self.closed.front()?;
+        let is_covered = volume.first_round.0 + self.next - 1 < trimmed_below.0;
+        is_covered.then(|| {
+            self.next += 1;
+            self.in_flight += 1;
+            keys::object(volume.volume, self.next - 1)
+        })
+    }
+
+    pub(super) fn note_deleted(&mut self) {
+        self.in_flight -= 1;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn openings_and_seals_stay() {
+        let volume =
+            |volume, first: u64, rounds| ClosedVolume { volume, first_round: RoundNumber(first), rounds };
+        let mut trimming = Trimming::new(vec![volume(3, 10, 2), volume(5, 12, 0)], RoundNumber(11));
+        trimming.add(volume(6, 12, 3));
+        let mut deleted = Vec::new();
+        for below in [RoundNumber(12), RoundNumber(14)] {
+            while let Some(key) = trimming.next(below) {
+                deleted.push(key);
+                trimming.note_deleted();
+            }
+        }
+        // Round 10 was deleted before, and round 14 is not covered.
+        assert_eq!(deleted, [(3, 2), (6, 1), (6, 2)].map(|(volume, number)| keys::object(volume, number)));
+    }
+}

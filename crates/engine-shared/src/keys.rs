@@ -1,0 +1,103 @@
+//! The keys of the objects. Numbers have leading zeros, so that their order is that of the keys.
+//!
+//! ```text
+//! journal/0/<volume>/0                  the opening; never deleted
+//! journal/0/<volume>/<number>           rounds from 1 on, then the seal, which is never deleted
+//! checkpoint/0/<volume>-<count>         manifests
+//! segment/0/<volume>-<count>            parts of segment files
+//! ```
+//!
+//! The first 0 is the number of the journal. A cluster has only one today; further ones will need no new format.
+
+use milepost_shared_store::Key;
+
+/// An object besides the journal: the volume with which its ownership began, and a count.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct ObjectRef {
+    pub(crate) volume: u64,
+    pub(crate) count: u64,
+}
+
+fn key(text: &str) -> Key {
+    Key::new(text).expect("only digits and fixed words")
+}
+
+/// The beginning of the keys of all volumes.
+pub(crate) fn journal() -> Key {
+    key("journal/0/")
+}
+
+/// The beginning of the keys of a volume. It comes before all of them, and behind those of earlier volumes. Without its slash, some
+/// servers list nothing behind it.
+pub(crate) fn volume(volume: u64) -> Key {
+    key(&format!("journal/0/{volume:020}/"))
+}
+
+/// An object of a volume.
+pub(crate) fn object(volume: u64, number: u64) -> Key {
+    key(&format!("journal/0/{volume:020}/{number:020}"))
+}
+
+/// A key that comes before all objects of a volume from this number on, and behind all others.
+pub(crate) fn before_object(of: u64, number: u64) -> Key {
+    number.checked_sub(1).map_or_else(|| volume(of), |before| object(of, before))
+}
+
+/// The folder of a key.
+pub(crate) fn folder(of: &Key) -> Key {
+    key(of.as_str().trim_end_matches(|digit| digit != '/'))
+}
+
+/// A key that comes before this one, and behind all others but nine.
+pub(crate) fn shortly_before(of: &Key) -> Key {
+    key(&of.as_str()[..of.as_str().len() - 1])
+}
+
+/// The volume and the number in a key.
+pub(crate) fn parse(key: &Key) -> Option<(u64, u64)> {
+    let (volume, number) = key.as_str().strip_prefix("journal/0/")?.split_once('/')?;
+    Some((volume.parse().ok()?, number.parse().ok()?))
+}
+
+/// A manifest.
+pub(crate) fn manifest(of: ObjectRef) -> Key {
+    key(&format!("checkpoint/0/{:020}-{:012}", of.volume, of.count))
+}
+
+/// Parts of segment files.
+pub(crate) fn part(of: ObjectRef) -> Key {
+    key(&format!("segment/0/{:020}-{:012}", of.volume, of.count))
+}
+
+/// The beginnings of the keys of all manifests and parts.
+pub(crate) fn checkpoint_folders() -> [Key; 2] {
+    [key("checkpoint/0/"), key("segment/0/")]
+}
+
+/// The object with the key of a manifest or of parts.
+pub(crate) fn parse_checkpoint(key: &Key) -> Option<ObjectRef> {
+    let (_, name) =
+        key.as_str().split_once("/0/").filter(|(folder, _)| ["checkpoint", "segment"].contains(folder))?;
+    let (volume, count) = name.split_once('-')?;
+    Some(ObjectRef { volume: volume.parse().ok()?, count: count.parse().ok()? })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_have_the_order_of_their_numbers() {
+        let ordered =
+            [journal(), volume(1), object(1, 0), object(1, 9), object(1, 10), volume(2), object(2, 0)];
+        assert!(ordered.is_sorted());
+        assert_eq!(parse(&object(12, 345)), Some((12, 345)));
+        assert_eq!(parse(&volume(1)), None);
+        let of = ObjectRef { volume: 1, count: 2 };
+        assert_eq!(parse(&part(of)), None);
+        assert_eq!(
+            [manifest(of), part(of), object(1, 2)].map(|key| parse_checkpoint(&key)),
+            [Some(of), Some(of), None]
+        );
+    }
+}

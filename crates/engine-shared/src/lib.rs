@@ -1,0 +1,169 @@
+//! A storage engine for clusters: the journal and the segment files are objects in a shared store.
+//!
+//! Each ownership of the journal writes into a *volume* of its own. The volume begins with an *opening* (object 0), then has one
+//! object for each round, and ends with a *seal*. All of them are created only if their keys are free, and that alone decides who
+//! owns the journal. To take it over, a server seals the owner's volume at the key of its next round, and then opens
+//! the next volume. No clock and no lock is involved. Openings and seals are never deleted, so a server that slept through a
+//! takeover cannot open or seal a place that was in use before.
+//!
+//! Segment files are written and read in a local cache. A checkpoint uploads what is new of them, with a manifest that names
+//! everything. It counts once a durable round names the manifest.
+//!
+//! A [`Standby`] keeps copies of everything that a takeover reads.
+//!
+//! A store may lose objects or go back in time. Takeovers and copies then refuse it, an owner writes again what it still has, and
+//! [`Remains`] are what is left.
+
+mod codec;
+mod export;
+mod files;
+mod import;
+mod inventory;
+mod journal;
+mod keys;
+mod object;
+mod requests;
+mod salvage;
+mod search;
+mod standby;
+mod takeover;
+#[cfg(test)]
+mod tests;
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use bytes::Bytes;
+use milepost_engine::{AcquireError, Engine, Replay, SegmentStore};
+use milepost_shared_store::Store;
+
+pub use export::export;
+pub use import::{ImportError, import, require_new};
+pub use journal::Progress;
+pub use salvage::{Remains, find_missing};
+pub use standby::{Followed, Standby};
+pub use takeover::{JournalEnd, Owner, find_owner};
+
+use files::{Checkpoint, FileCopies, Manifest, StoreSegments};
+use journal::{JournalCore, VolumeJournal};
+
+/// The largest number of rounds in flight. A successor reads this many objects at the end of a volume to find the seal.
+pub const ROUNDS_IN_FLIGHT_MAX: usize = 16;
+
+/// How a server uses the store. Sizes are in bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct VolumeSettings {
+    /// How many rounds may be in flight, at most [`ROUNDS_IN_FLIGHT_MAX`].
+    pub rounds_in_flight: usize,
+    /// The owner closes its volume and opens the next one after this many bytes, because rounds are only deleted in closed volumes.
+    pub volume_bytes_max: u64,
+    /// The same, after this many rounds.
+    pub volume_rounds_max: u64,
+    /// The size of the uploaded objects with parts of segment files.
+    pub part_bytes: usize,
+    /// The size of the local cache. Data that is not uploaded yet can exceed it.
+    pub cache_bytes_max: u64,
+    /// The bug that a test has planted.
+    #[cfg(test)]
+    pub(crate) bug: Option<Bug>,
+}
+
+/// Bugs that the random histories must find.
+#[cfg(test)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Bug {
+    /// Trimming deletes the openings of closed volumes.
+    OpeningsTrimmed,
+    /// Trimming deletes rounds in the open volume.
+    OpenVolumeTrimmed,
+    /// A request without an answer counts as a success.
+    SilenceIsSuccess,
+    /// Every request for a proof gets one at once.
+    NoProofNeeded,
+    /// A contender seals the place behind the last object instead of the lowest free one.
+    SealedBehindLast,
+    /// An owner tells its successor the place behind rounds that are still in flight.
+    UnsettledEndTold,
+    /// A contender does not look around its seal.
+    GapIsEnd,
+    /// An owner acknowledges on a new connection without a look at its last objects.
+    NewConnectionTrusted,
+}
+
+impl VolumeSettings {
+    #[cfg(test)]
+    fn has_bug(&self, bug: Bug) -> bool {
+        self.bug == Some(bug)
+    }
+}
+
+impl Default for VolumeSettings {
+    fn default() -> Self {
+        Self {
+            rounds_in_flight: 6,
+            volume_bytes_max: 256 << 20,
+            volume_rounds_max: 10_000,
+            part_bytes: 8 << 20,
+            cache_bytes_max: 10 << 30,
+            #[cfg(test)]
+            bug: None,
+        }
+    }
+}
+
+/// The server that wants to own the journal.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Contender {
+    /// Its name, for people.
+    pub node: String,
+    /// What other servers have to know to reach it. The opening of each of its volumes contains this.
+    pub about: Bytes,
+    /// A random number that no other attempt has. It tells the objects of this ownership from all others.
+    pub attempt: u128,
+}
+
+/// Takes the journal over, and opens it. Waits for the answers of the store, so it needs a thread that may wait.
+///
+/// `cache` is an empty segment store on a local disk. `connect` opens a connection to the shared store.
+///
+/// # Errors
+/// [`AcquireError::Owned`] if another server was quicker, [`AcquireError::Io`] while the store does not answer,
+/// [`AcquireError::Corrupt`].
+pub fn take_over(
+    connect: &dyn Fn() -> Box<dyn Store>,
+    cache: Box<dyn SegmentStore>,
+    contender: &Contender,
+    settings: VolumeSettings,
+) -> Result<Engine, AcquireError> {
+    Standby::new(cache, settings).take_over(connect, contender, None).map(|(engine, _)| engine)
+}
+
+/// The engine of a server that has taken the journal over.
+fn engine(
+    connect: &dyn Fn() -> Box<dyn Store>,
+    contender: &Contender,
+    settings: VolumeSettings,
+    taken: takeover::Taken,
+    (manifest, checkpoint): Checkpoint,
+    copies: FileCopies,
+) -> (Engine, Progress) {
+    let replay = Replay::in_memory(taken.begins_at, taken.rounds.clone());
+    let volume = taken.volume;
+    let core =
+        Arc::new(Mutex::new(JournalCore::new(connect(), contender, settings, taken, manifest.part_keys())));
+    let segments = StoreSegments::new(Arc::clone(&core), connect(), copies, manifest, volume, settings);
+    let progress = Progress(Arc::downgrade(&core));
+    let journal = Box::new(VolumeJournal::new(core));
+    (Engine { journal, segments: Box::new(segments), checkpoint, replay }, progress)
+}
+
+/// Decodes an object of the store with this content and a right checksum. For fuzzing: with a wrong one, nothing is decoded.
+pub fn decode_any(content: &[u8]) {
+    let bytes = codec::finish(content.to_vec());
+    let _object = object::Object::decode(bytes.clone());
+    let _manifest = Manifest::decode(bytes);
+}
+
+/// Locks a mutex, also after a thread panicked: each change below a lock is complete before anything can panic.
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

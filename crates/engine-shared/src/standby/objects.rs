@@ -1,0 +1,120 @@
+//! Copies of journal objects and manifests in memory, behind the interface of a store. So a warm takeover runs the code of a cold one.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Mutex;
+use std::time::Duration;
+
+use bytes::Bytes;
+use milepost_shared_store::{Ended, Key, Reply, Request, RequestId, Store, Waker};
+
+use crate::{codec, locked};
+
+/// The size of all copies. The journal since a checkpoint is far smaller, unless checkpoints fail. A takeover reads the rest from the store.
+const COPIES_BYTES_MAX: usize = 256 << 20;
+
+/// Objects that the store has shown.
+#[derive(Default)]
+pub(super) struct ObjectCopies {
+    objects: BTreeMap<Key, Bytes>,
+    size_bytes: usize,
+}
+
+impl ObjectCopies {
+    fn add(&mut self, key: Key, bytes: Bytes) {
+        if self.size_bytes + bytes.len() <= COPIES_BYTES_MAX && !self.objects.contains_key(&key) {
+            self.size_bytes += bytes.len();
+            self.objects.insert(key, bytes);
+        }
+    }
+
+    #[cfg(test)]
+    pub(super) fn size_bytes(&self) -> usize {
+        self.size_bytes
+    }
+}
+
+/// A connection that answers reads of whole objects from the copies, and adds to them. Only for threads that wait: copies wake nobody.
+pub(super) struct Copying<'s> {
+    store: &'s mut dyn Store,
+    copies: &'s Mutex<ObjectCopies>,
+    read: BTreeSet<Key>,
+    in_flight: BTreeMap<RequestId, Key>,
+    /// The reads in flight that nobody has asked for yet.
+    ahead: BTreeMap<Key, RequestId>,
+    answered: Vec<Ended>,
+    /// Counts down, away from the ids of the store.
+    last_id: u64,
+}
+
+impl<'s> Copying<'s> {
+    pub(super) fn new(store: &'s mut dyn Store, copies: &'s Mutex<ObjectCopies>) -> Self {
+        let (read, in_flight, ahead, answered) = Default::default();
+        Self { store, copies, read, in_flight, ahead, answered, last_id: u64::MAX }
+    }
+
+    /// Begins to copy an object that was written before. A later read of it shares this request.
+    pub(super) fn read_ahead(&mut self, key: Key) {
+        let id = self.store.begin(Request::Get { key: key.clone(), part: None });
+        self.in_flight.insert(id, key.clone());
+        self.ahead.insert(key, id);
+    }
+
+    /// Drops the copies before this key that this connection has not read. Manifests come before the journal.
+    pub(super) fn forget_unread_before(self, end: &Key) {
+        let mut copies = locked(self.copies);
+        copies.objects.retain(|key, _| key >= end || self.read.contains(key));
+        copies.size_bytes = copies.objects.values().map(Bytes::len).sum();
+    }
+}
+
+impl Store for Copying<'_> {
+    fn begin(&mut self, request: Request) -> RequestId {
+        let Request::Get { key, part: None } = request.clone() else { return self.store.begin(request) };
+        self.read.insert(key.clone());
+        let copy = locked(self.copies).objects.get(&key).cloned();
+        let Some(bytes) = copy else {
+            let id = self.ahead.remove(&key).unwrap_or_else(|| self.store.begin(request));
+            self.in_flight.insert(id, key);
+            return id;
+        };
+        self.last_id -= 1;
+        let id = RequestId(self.last_id);
+        self.answered.push(Ended { id, result: Ok(Reply::Found(bytes)) });
+        id
+    }
+
+    fn take_ended(&mut self) -> Vec<Ended> {
+        let mut all = self.store.take_ended();
+        for ended in &all {
+            self.ahead.retain(|_, id| *id != ended.id);
+            // Damage on the way must not last.
+            if let (Some(key), Ok(Reply::Found(bytes))) = (self.in_flight.remove(&ended.id), &ended.result)
+                && codec::is_intact(bytes)
+            {
+                // A small answer may be a slice of a large buffer.
+                let bytes = Bytes::copy_from_slice(bytes);
+                locked(self.copies).add(key, bytes);
+            }
+        }
+        all.append(&mut self.answered);
+        all
+    }
+
+    fn wait(&mut self, longest: Duration) {
+        if self.answered.is_empty() {
+            self.store.wait(longest);
+        }
+    }
+
+    fn set_waker(&mut self, waker: Waker) {
+        self.store.set_waker(waker);
+    }
+
+    fn place(&self) -> String {
+        self.store.place()
+    }
+
+    fn connections_opened(&self) -> u64 {
+        self.store.connections_opened()
+    }
+}

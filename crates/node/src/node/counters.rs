@@ -1,0 +1,97 @@
+//! Everything that the node counts, for metrics. The names are those of Kafka's metrics where Kafka has one.
+
+use milepost_coordinator::{Coordinators, PartitionStates, ShardRuntime};
+use milepost_engine::{Device, Space};
+use milepost_groups::{GroupCensus, GroupCounts};
+use milepost_model::{Latencies, Room};
+use milepost_transactions::TransactionCounts;
+
+use super::{ClusterCounts, HistoryCounts, LoginCounts, Node, RequestCounts, StoredState};
+use milepost_config::MemoryLimits;
+
+/// What was counted since the start, and what exists now.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Counters {
+    /// `num-partitions` by state: the coordinators of groups.
+    pub partitions: PartitionStates,
+    /// The same for the coordinators of transactions.
+    pub transaction_partitions: PartitionStates,
+    /// Why coordinators are not served: the folder, the offset, and what is wrong there.
+    pub failures: Vec<String>,
+    /// `partition-load-time`: how long coordinators took to load.
+    pub partition_load_time: Latencies,
+    /// How long journal rounds took until they were durable.
+    pub round_time: Latencies,
+    /// The requests of each API, in the order of their keys.
+    pub requests: Vec<RequestCounts>,
+    /// The open connections.
+    pub connections: usize,
+    /// What happened to logins.
+    pub logins: LoginCounts,
+    /// How many events are missing in the audit log.
+    pub dropped_audit_events: u64,
+    /// What happened in groups.
+    pub group_counts: GroupCounts,
+    /// What happened in transactions.
+    pub transaction_counts: TransactionCounts,
+    /// How many groups exist, by protocol and state, and how many committed offsets.
+    pub census: GroupCensus,
+    /// The memory of the stored state.
+    pub stored: StoredState,
+    /// The memory that is left for it.
+    pub room: Room,
+    /// The most memory that each part of the server takes.
+    pub memory_limits: MemoryLimits,
+    /// `None` without a cluster.
+    pub cluster: Option<ClusterCounts>,
+    /// The history of positions; `None` while another server owns the journal.
+    pub history: Option<HistoryCounts>,
+    /// The storage; `None` while another server owns the journal.
+    pub storage: Option<StorageState>,
+}
+
+/// The state of the storage.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StorageState {
+    /// Whether the disk has room for writes.
+    pub space: Space,
+    /// The device with the data folder.
+    pub device: Device,
+}
+
+impl Node {
+    /// What was counted. The time that this takes does not depend on the number of groups.
+    #[must_use]
+    pub fn counters(&mut self) -> Counters {
+        let connections = self.connections.get_mut();
+        let of_process = Counters {
+            requests: connections.request_counts().to_vec(),
+            connections: connections.len(),
+            logins: self.logins.counts,
+            dropped_audit_events: self.audit.dropped(),
+            cluster: self.cluster_counts(),
+            stored: self.stored_state(),
+            room: self.room(),
+            memory_limits: self.settings.memory,
+            ..Counters::default()
+        };
+        let Some(owned) = &self.ownership else { return of_process };
+        let mut census = GroupCensus::default();
+        let groups = owned.coordinators.shards().filter_map(ShardRuntime::shard);
+        groups.for_each(|groups| census.add(&groups.census()));
+        let transactions = owned.transactions.as_ref();
+        Counters {
+            census,
+            partitions: owned.coordinators.partition_states(),
+            transaction_partitions: transactions.map(Coordinators::partition_states).unwrap_or_default(),
+            failures: owned.coordinators.failures().map(|(_, failure)| failure.to_string()).collect(),
+            partition_load_time: owned.coordinators.load_time().clone(),
+            round_time: owned.round_times.latency().clone(),
+            group_counts: *owned.coordinators.counts(),
+            transaction_counts: transactions.map(|shards| *shards.counts()).unwrap_or_default(),
+            history: Some(owned.history.counts(&owned.logs, self.called_at())),
+            storage: Some(StorageState { space: owned.logs.space(), device: owned.logs.device() }),
+            ..of_process
+        }
+    }
+}

@@ -1,0 +1,188 @@
+//! What the server knows of an event: who caused it, where a consumer began, and what that has cost.
+
+use milepost_history::EventKind::{Deletion, Expiry, Reset, Rewind, Start, TopicDeletion};
+use milepost_model::TopicId;
+use milepost_node::Principal;
+use milepost_wire::ErrorCode;
+use milepost_wire::messages::delete_topics::DeleteTopicsRequest;
+use milepost_wire::messages::leave_group::LeaveGroupRequest;
+use milepost_wire::messages::offset_commit::OffsetCommitRequest;
+
+use super::{delete, history, moves, set, set_as, skipped, started};
+use crate::node::clocks::pass_minutes;
+use crate::node::harness::{Broker, Client};
+use crate::node::logged::log_of;
+use crate::node::members::join_alone;
+use crate::node::ownership::{commit, commit_code, committed, fetch, offset_or_code};
+use crate::node::transacting::{end, init, with_transactions};
+use crate::node::transactional_offsets;
+
+const SHORT_RETENTION: &[&str] =
+    &["offsets.retention.minutes=20", "offsets.retention.check.interval.ms=60000"];
+
+/// A member commits these offsets, and leaves.
+fn consume(broker: &mut Broker, group: &str, offsets: &[i64]) {
+    let member_id = &join_alone(broker, group);
+    for offset in offsets {
+        let request =
+            OffsetCommitRequest { member_id, generation_id_or_member_epoch: 1, ..commit(group, *offset) };
+        assert_eq!(commit_code(&broker.ask(8, &request)), ErrorCode::None);
+    }
+    broker.ask(2, &LeaveGroupRequest { group_id: group, member_id, ..Default::default() });
+}
+
+/// A consumer is told that its group has no offset, and fetches on these connections.
+fn come_back(broker: &mut Broker, group: &str, fetches: &[(Client, i64)]) {
+    assert_eq!(offset_or_code(&broker.ask(5, &committed(group))), Ok(-1));
+    for (client, offset) in fetches {
+        broker.ask_on(*client, 12, &fetch(*offset, 0));
+    }
+}
+
+#[test]
+fn a_reader_sees_each_event_at_once_with_the_client_that_caused_it() {
+    let mut broker = started(&[]);
+    let ann = broker.connect_as(Principal::user("ann"));
+    let log = log_of(|| {
+        consume(&mut broker, "g", &[10, 20, 15, 30]);
+        set_as(&mut broker, (ann, "tool"), "g", 90);
+        delete(&mut broker, "g");
+    });
+    let history = history(&mut broker);
+    let expected = [
+        (Start, None, Some(10)),
+        (Rewind, Some(20), Some(15)),
+        (Reset, Some(30), Some(90)),
+        (Deletion, Some(90), None),
+    ];
+    assert_eq!(moves(&history, "g"), expected);
+    let actors = history.events.iter().map(|event| event.actor.clone().expect("a client caused it"));
+    let actors: Vec<_> =
+        actors.map(|one| format!("{} {} {}", one.principal.unwrap(), one.client_id, one.host)).collect();
+    let test = "User:ANONYMOUS test /10.1.2.3";
+    assert_eq!(actors, [test, test, "User:ann tool /10.1.2.3", test]);
+    assert!(history.gaps.is_empty());
+    let reset = r#"group "g" were set from outside the group by User:ann (client id "tool", host /10.1.2.3): t-0 from 30 to 90"#;
+    assert!(log.contains(reset) && log.contains("were deleted by User:ANONYMOUS"), "{log}");
+    let counted = broker.counters().history.unwrap().events;
+    assert_eq!(counted[..4], [("start", 1), ("reset", 1), ("rewind", 1), ("deletion", 1)]);
+}
+
+#[test]
+fn an_expiry_and_the_deletion_of_a_topic_are_told_apart() {
+    let mut broker = started(SHORT_RETENTION);
+    consume(&mut broker, "old", &[7]);
+    let log = log_of(|| pass_minutes(&mut broker, 23));
+    assert!(log.contains(r#"offsets of the group "old" have expired: t-0 was at 7"#), "{log}");
+    set(&mut broker, "new", 8);
+    broker.ask(4, &DeleteTopicsRequest { topic_names: vec!["t"], ..Default::default() });
+    broker.create_topic("t", 1);
+    let history = history(&mut broker);
+    assert_eq!(moves(&history, "old")[1..], [(Expiry, Some(7), None)]);
+    assert_eq!(moves(&history, "new")[1..], [(TopicDeletion, Some(8), None)]);
+}
+
+#[test]
+fn a_consumer_that_returns_after_an_expiry_and_a_restart_gets_a_warning_and_a_certain_skip() {
+    let mut broker = started(SHORT_RETENTION);
+    consume(&mut broker, "g", &[91]);
+    pass_minutes(&mut broker, 23);
+    broker.stop();
+    broker.start_again();
+    let reader = broker.connect();
+    let log = log_of(|| {
+        come_back(&mut broker, "g", &[(reader, 277), (reader, 290)]);
+        consume(&mut broker, "g", &[300]);
+        broker.pass_ms(100);
+    });
+    let warnings: Vec<_> = log.lines().filter(|line| line.contains("has returned")).collect();
+    assert!(
+        matches!(warnings[..], [one] if one.contains("WARN") && one.contains("t-0 was at 91, and it reads from 277")),
+        "{log}"
+    );
+    assert_eq!(skipped(&mut broker), [("g".to_owned(), true, 186)]);
+    broker.kill();
+    assert_eq!(skipped(&mut broker), [("g".to_owned(), true, 186)]);
+    set(&mut broker, "g", 91);
+    assert_eq!(skipped(&mut broker), []);
+}
+
+#[test]
+fn fetches_of_two_programs_with_one_name_prove_no_beginning() {
+    let mut broker = started(&[]);
+    consume(&mut broker, "g", &[91]);
+    delete(&mut broker, "g");
+    let [one, other] = [(); 2].map(|()| broker.connect());
+    come_back(&mut broker, "g", &[(one, 277), (other, 280)]);
+    consume(&mut broker, "g", &[300]);
+    assert_eq!(skipped(&mut broker), [("g".to_owned(), false, 209)]);
+}
+
+#[test]
+fn the_fetch_of_another_client_proves_nothing_and_the_first_commit_gets_the_warning() {
+    let mut broker = started(&[]);
+    consume(&mut broker, "g", &[91]);
+    delete(&mut broker, "g");
+    let stranger = broker.connect_as(Principal::user("bob"));
+    let log = log_of(|| {
+        come_back(&mut broker, "g", &[(stranger, 277)]);
+        consume(&mut broker, "g", &[300]);
+        broker.pass_ms(100);
+    });
+    assert!(log.contains("t-0 was at 91, and it commits 300") && !log.contains("reads from"), "{log}");
+    assert_eq!(skipped(&mut broker), [("g".to_owned(), false, 209)]);
+}
+
+#[test]
+fn a_lag_monitor_that_also_reads_hides_no_skip() {
+    let mut broker = started(&[]);
+    consume(&mut broker, "g", &[10]);
+    delete(&mut broker, "g");
+    let (monitor, consumer) = (broker.connect_as(Principal::user("monitor")), broker.connect());
+    assert_eq!(offset_or_code(&broker.ask_on(monitor, 5, &committed("g"))), Ok(-1));
+    broker.ask_on(monitor, 12, &fetch(0, 0));
+    come_back(&mut broker, "g", &[(consumer, 100)]);
+    consume(&mut broker, "g", &[101]);
+    assert_eq!(skipped(&mut broker), [("g".to_owned(), true, 90)]);
+}
+
+#[test]
+fn a_reset_by_the_command_line_is_no_skip_and_others_end_after_seven_days() {
+    let mut broker = started(&["offsets.retention.minutes=100000"]);
+    let client = broker.main();
+    for (group, client_id) in [("ours", "milepost"), ("theirs", "adminclient-1")] {
+        consume(&mut broker, group, &[10]);
+        set_as(&mut broker, (client, client_id), group, 50);
+    }
+    assert_eq!(skipped(&mut broker), [("theirs".to_owned(), true, 40)]);
+    broker.pass_ms(7 * 24 * 3_600_000);
+    assert_eq!(skipped(&mut broker), []);
+}
+
+#[test]
+fn a_flood_of_resets_is_summed_up_in_the_log() {
+    let mut broker = started(&[]);
+    let log = log_of(|| {
+        (0..200).rev().for_each(|offset| set(&mut broker, "g", offset));
+        broker.pass_ms(100);
+        broker.pass_ms(60_000);
+    });
+    assert!(log.matches("from outside the group").count() < 20 && log.contains("similar lines"), "{log}");
+    assert_eq!(moves(&history(&mut broker), "g").len(), 200);
+}
+
+#[test]
+fn a_transaction_counts_with_its_client_when_it_commits_and_an_aborted_one_leaves_no_trace() {
+    let mut broker = with_transactions(&["offsets.topic.compression.codec=3"]);
+    set(&mut broker, "g", 50);
+    let mut producer = init(&mut broker, 5, "tx").unwrap();
+    for (offset, commits) in [(5, false), (7, true)] {
+        let request = transactional_offsets::commit(producer, "g", ("t", TopicId::ZERO), offset);
+        assert_eq!(transactional_offsets::code(&mut broker, 5, &request), ErrorCode::None);
+        assert_eq!(moves(&history(&mut broker), "g").len(), 1);
+        producer = end(&mut broker, 5, producer, commits).unwrap();
+    }
+    let history = history(&mut broker);
+    assert_eq!(moves(&history, "g"), [(Start, None, Some(50)), (Reset, Some(50), Some(7))]);
+    assert_eq!(history.events[1].actor.as_ref().map(|actor| &*actor.client_id), Some("test"));
+}

@@ -1,0 +1,561 @@
+//! One connection: requests in, answers out. It bounds the memory that a client can occupy before it has sent a whole request.
+
+use std::cell::{Cell, RefCell};
+use std::io;
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::{Poll, Waker};
+use std::time::Duration;
+
+use bytes::Bytes;
+use milepost_wire::ApiKey;
+use tokio::sync::Notify;
+use tokio::time::{Instant, Sleep};
+
+use super::admission::Admitted;
+use super::handshake::CLIENT_TIME;
+use super::listen::{Entrance, RequestMax};
+use super::peers::Unproven;
+use super::receiving::Reservation;
+use super::transport::{Incoming, Outgoing, Stream};
+use super::{PanicGuard, Shared, checks, driver};
+use milepost_node::{Admission, ConnectionId, Node, Notice, Session};
+
+/// The length before each frame.
+const LENGTH_BYTES: usize = 4;
+/// What the first bytes of a client are that uses TLS.
+const TLS_HANDSHAKE: [u8; 2] = [0x16, 3];
+/// How much is asked of the socket at once. A larger frame grows its buffer as its bytes arrive.
+const READ_BYTES: usize = 64 * 1024;
+/// The buffer of a connection until a read ends within a frame. Small buffers share pages of memory. The number is a prime, so that a stream
+/// of equal frames does not fill it exactly each time.
+const FIRST_READ_BYTES: usize = 509;
+/// A buffer that grew beyond this for one large frame is given back when it is empty or its connection has to wait.
+const KEEP_BUFFER_BYTES: usize = 256 * 1024;
+/// A larger frame takes milliseconds to copy. It is received in parts, into a buffer that the node then gets.
+const LARGE_FRAME_BYTES: usize = 2 << 20;
+/// After each such part of a large frame, other tasks get their turn.
+const RECEIVE_PART_BYTES: usize = 256 << 10;
+/// After this many microseconds, the other requests that a connection has sent wait until the other connections had their turn.
+const TURN_US: u64 = 2_000;
+/// After this many bytes of responses, other tasks get their turn. A client that reads quickly could otherwise keep the thread.
+const SEND_BYTES: usize = 1 << 20;
+/// A write to a socket takes at least as long as this many bytes of a large one.
+const WRITE_BYTES_MIN: usize = 16 << 10;
+/// Half of the free memory that the allocator should keep for large responses; see [`keep_freed_memory`].
+const KEPT_BLOCK_BYTES: usize = 24 << 20;
+
+/// What holds for a client until it has logged in.
+#[derive(Clone, Copy, Debug)]
+struct BeforeLogin {
+    request_max: RequestMax,
+    /// When the connection ends without a login.
+    until: Instant,
+}
+
+/// The sending side of a connection, shared by its task and the driver.
+pub(super) struct Sender {
+    id: ConnectionId,
+    outgoing: Rc<Outgoing>,
+    unsent: RefCell<Vec<u8>>,
+    /// How much of its beginning is sent already. To remove that would move the rest each time.
+    sent_bytes: Cell<usize>,
+    /// What the node knows about the length of the rest.
+    unaccepted_bytes: Cell<usize>,
+    /// Wakes the writer when something is left to send.
+    blocked: Notify,
+    /// Wakes the reader when the node takes more.
+    resume: Notify,
+    /// Wakes the reader when the connection ends.
+    reader: RefCell<Waker>,
+    drained: Notify,
+    closed: Cell<bool>,
+    /// When bytes last went in either direction.
+    active: Cell<Instant>,
+    before_login: Cell<Option<BeforeLogin>>,
+    unproven: Cell<Option<Unproven>>,
+}
+
+impl Sender {
+    fn new(id: ConnectionId, outgoing: Rc<Outgoing>) -> Self {
+        Self {
+            id,
+            outgoing,
+            unsent: RefCell::default(),
+            sent_bytes: Cell::new(0),
+            unaccepted_bytes: Cell::new(0),
+            blocked: Notify::new(),
+            resume: Notify::new(),
+            reader: RefCell::new(Waker::noop().clone()),
+            drained: Notify::new(),
+            closed: Cell::new(false),
+            active: Cell::new(Instant::now()),
+            before_login: Cell::new(None),
+            unproven: Cell::new(None),
+        }
+    }
+
+    pub(super) fn id(&self) -> ConnectionId {
+        self.id
+    }
+
+    /// Sends the last responses of an ownership. Returns whether the connection can go on with the next owner: then it stays open.
+    pub(super) async fn release(&self, shared: &Shared) -> bool {
+        self.send(&mut shared.node.borrow_mut());
+        self.flushed().await;
+        !shared.node.borrow().owes_answers(self.id) && !self.closed.replace(true)
+    }
+
+    fn request_max(&self, shared: &Shared) -> RequestMax {
+        self.before_login.get().map_or(shared.request_max, |limits| limits.request_max)
+    }
+
+    /// Lifts the limits of a client that has logged in.
+    pub(super) fn note_login(&self, node: &Node) {
+        if self.before_login.get().is_some() && node.is_logged_in(self.id) {
+            self.before_login.set(None);
+            self.unproven.set(None);
+        }
+    }
+
+    fn note_active(&self) {
+        self.active.set(Instant::now());
+    }
+
+    /// Takes the node's output for this connection and sends as much as the socket takes now, up to about [`SEND_BYTES`]. Returns
+    /// that size in bytes.
+    pub(super) fn send(&self, node: &mut Node) -> usize {
+        if node.has_ended(self.id) {
+            *self.unsent.borrow_mut() = Vec::new();
+            self.sent_bytes.set(0);
+            self.close();
+            return 0;
+        }
+        let mut sent_bytes = 0;
+        loop {
+            // What the socket does not take yet stays with the node, which bounds it.
+            if self.unsent.borrow().is_empty() {
+                node.take_some_output(self.id, &mut self.unsent.borrow_mut());
+            }
+            if self.unsent.borrow().is_empty() {
+                if node.is_closing(self.id) {
+                    self.close();
+                }
+                break;
+            }
+            if sent_bytes >= SEND_BYTES {
+                self.blocked.notify_one();
+                break;
+            }
+            let Ok(count) = self.push() else {
+                self.close();
+                break;
+            };
+            sent_bytes += count;
+            if !self.unsent.borrow().is_empty() {
+                self.blocked.notify_one();
+                break;
+            }
+        }
+        let unaccepted_bytes = self.unsent.borrow().len() - self.sent_bytes.get();
+        if self.unaccepted_bytes.replace(unaccepted_bytes) != unaccepted_bytes {
+            node.note_unaccepted(self.id, unaccepted_bytes);
+        }
+        self.wake_reader();
+        sent_bytes
+    }
+
+    /// The node may take more of this connection's requests than before.
+    pub(super) fn wake_reader(&self) {
+        self.resume.notify_one();
+    }
+
+    fn push(&self) -> io::Result<usize> {
+        let mut unsent = self.unsent.borrow_mut();
+        let mut sent = 0;
+        let result = loop {
+            let rest = &unsent[self.sent_bytes.get() + sent..];
+            if rest.is_empty() || sent >= SEND_BYTES {
+                break Ok(sent);
+            }
+            // A small remainder would need a turn of its own.
+            let next = if rest.len() < 2 * SEND_BYTES { rest } else { &rest[..SEND_BYTES] };
+            match self.outgoing.try_write(next) {
+                Ok(0) => break Err(io::ErrorKind::WriteZero.into()),
+                Ok(count) => sent += count,
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => break Ok(sent),
+                Err(error) => break Err(error),
+            }
+        };
+        self.sent_bytes.set(self.sent_bytes.get() + sent);
+        if sent > 0 {
+            self.note_active();
+        }
+        if self.sent_bytes.get() == unsent.len() {
+            self.sent_bytes.set(0);
+            unsent.clear();
+            if unsent.capacity() > KEEP_BUFFER_BYTES {
+                *unsent = Vec::new();
+            }
+            if self.unaccepted_bytes.get() > 0 {
+                self.drained.notify_waiters();
+            }
+        }
+        result
+    }
+
+    fn close(&self) {
+        if !self.closed.replace(true) {
+            self.outgoing.finish();
+        }
+        self.resume.notify_one();
+        self.reader.borrow().wake_by_ref();
+        self.blocked.notify_one();
+        self.drained.notify_waiters();
+    }
+
+    /// Resolves when the connection has ended. Only the reader waits for this, once for each request. A `Notify` would take a lock each time.
+    fn ended(&self) -> impl Future<Output = ()> {
+        std::future::poll_fn(|context| {
+            self.reader.borrow_mut().clone_from(context.waker());
+            if self.closed.get() { Poll::Ready(()) } else { Poll::Pending }
+        })
+    }
+
+    /// Resolves when everything is sent or the connection is gone.
+    pub(super) async fn flushed(&self) {
+        while !self.closed.get() && !self.unsent.borrow().is_empty() {
+            self.drained.notified().await;
+        }
+    }
+}
+
+/// Tells the node of a connection.
+pub(super) fn register(
+    shared: &Rc<Shared>,
+    entrance: &Entrance,
+    stream: &Stream,
+    client: &mut Admitted,
+) -> Rc<Sender> {
+    // Kafka writes a client's host as Java prints an address without a name: a slash, then the address.
+    let host = format!("/{}", client.peer.ip());
+    let session = Session {
+        listener: entrance.id,
+        principal: client.principal.clone(),
+        host,
+        is_forwarded: client.is_forwarded,
+    };
+    let id = shared.node.borrow_mut().connect(session);
+    let sender = Rc::new(Sender::new(id, Rc::clone(&stream.outgoing)));
+    let limits = entrance
+        .request_max
+        .map(|request_max| BeforeLogin { request_max, until: Instant::now() + CLIENT_TIME });
+    sender.before_login.set(limits);
+    sender.unproven.set(client.unproven.take());
+    shared.senders.borrow_mut().insert(id, Rc::clone(&sender));
+    tokio::task::spawn_local(write_blocked(Rc::clone(shared), Rc::clone(&sender)));
+    sender
+}
+
+/// Passes requests to the node until the connection ends. If this is cancelled, the stream has all bytes that the node has not admitted.
+pub(super) async fn serve(shared: &Rc<Shared>, sender: &Rc<Sender>, stream: &mut Stream, peer: SocketAddr) {
+    if let Err(reason) = read(shared, sender, stream).await {
+        shared.log(Notice::of_peer(peer, "closing the connection", &reason));
+        // Requests before the invalid one need a step.
+        shared.work.notify_one();
+    }
+    // The client may still want the responses that are ready.
+    sender.send(&mut shared.node.borrow_mut());
+    if shared.node.borrow().has_ended(sender.id) {
+        tracing::warn!(
+            "closing the connection from {peer}: it does not read its answers, which fill queued.max.request.bytes"
+        );
+    }
+}
+
+/// The node forgets the connection.
+pub(super) fn unregister(shared: &Shared, sender: &Sender) {
+    sender.close();
+    shared.senders.borrow_mut().remove(&sender.id);
+    shared.node.borrow_mut().disconnect(sender.id);
+    checks::client_left(shared, sender.id);
+}
+
+/// Sends the rest whenever the socket takes more again.
+async fn write_blocked(shared: Rc<Shared>, sender: Rc<Sender>) {
+    let _guard = PanicGuard(Rc::clone(&shared));
+    loop {
+        sender.blocked.notified().await;
+        while !sender.closed.get() && !sender.unsent.borrow().is_empty() {
+            if sender.outgoing.writable().await.is_err() {
+                sender.close();
+                break;
+            }
+            let mut sent_bytes = shared.rest_sent_bytes.lock().await;
+            if !sender.closed.get() {
+                *sent_bytes += sender.send(&mut shared.node.borrow_mut()).max(WRITE_BYTES_MIN);
+            }
+            if *sent_bytes >= SEND_BYTES {
+                keep_freed_memory();
+                *sent_bytes = 0;
+                // The other connections that have much to send wait for the lock meanwhile.
+                tokio::task::yield_now().await;
+            }
+        }
+        if sender.closed.get() {
+            return;
+        }
+    }
+}
+
+/// Lets the pieces of large responses reuse the memory of earlier ones. New memory costs a page fault for each 4 KiB, which halves the
+/// rate of consumers that catch up.
+///
+/// glibc returns free memory to the system beyond twice the largest block below 32 MiB that was ever freed (`man mallopt`,
+/// `M_MMAP_THRESHOLD`). Nothing is written to this block, so it occupies no memory.
+fn keep_freed_memory() {
+    static ONCE: std::sync::Once = std::sync::Once::new();
+    ONCE.call_once(|| drop(std::hint::black_box(Vec::<u8>::with_capacity(KEPT_BLOCK_BYTES))));
+}
+
+async fn read(shared: &Rc<Shared>, sender: &Rc<Sender>, stream: &mut Stream) -> Result<(), String> {
+    let Stream { incoming, unread: buffer, .. } = stream;
+    // The memory of a large request while it is being received.
+    let mut reservation = None;
+    let mut idle = Idle::new(shared.idle_max_ms);
+    loop {
+        until_accepted(sender, shared.idle_max_ms, || takes_more(shared, sender, buffer)).await?;
+        if sender.closed.get() {
+            return Ok(());
+        }
+        // Frames that were read already come first: the line may have been full when they arrived.
+        if !buffer.is_empty()
+            && let admitted_bytes @ 1.. = admit_frames(shared, sender, buffer, TURN_US)?
+        {
+            reservation = None;
+            driver::note_admitted(shared, admitted_bytes).await;
+            if matches!(complete_length(buffer, sender.request_max(shared)), Ok(Some(_))) {
+                tokio::task::yield_now().await;
+            }
+            continue;
+        }
+        let announced_bytes = announced_length(buffer, sender.request_max(shared))?.unwrap_or(0);
+        if announced_bytes > READ_BYTES && reservation.is_none() {
+            tokio::select! {
+                granted = shared.receiving.reserve(announced_bytes) => reservation = Some(granted),
+                () = sender.ended() => return Ok(()),
+            }
+            sender.note_active();
+        }
+        let parts = buffer.len() / RECEIVE_PART_BYTES;
+        if !receive(shared, sender, incoming, &mut idle, reservation.as_ref(), buffer).await? {
+            return Ok(());
+        }
+        if announced_bytes > LARGE_FRAME_BYTES && buffer.len() / RECEIVE_PART_BYTES > parts {
+            // The reservation covers this. A buffer that doubles is copied each time. The last read needs room beyond the frame.
+            buffer.reserve_exact((LENGTH_BYTES + announced_bytes + READ_BYTES).saturating_sub(buffer.len()));
+            tokio::task::yield_now().await;
+        }
+    }
+}
+
+/// Waits until the node takes requests of this connection again, or the connection is closed.
+async fn until_accepted(sender: &Sender, idle_max_ms: u64, accepts: impl Fn() -> bool) -> Result<(), String> {
+    while !sender.closed.get() && !accepts() {
+        let resumed = tokio::select! {
+            resumed = tokio::time::timeout(Duration::from_millis(idle_max_ms), sender.resume.notified()) => resumed,
+            () = login_overdue(sender) => return Err(late_login()),
+        };
+        if resumed.is_err() && !sender.unsent.borrow().is_empty() {
+            return Err(format!(
+                "the client read no response for connections.max.idle.ms ({idle_max_ms} ms)"
+            ));
+        }
+        // The server did not read meanwhile, so nobody can say that the client was idle.
+        sender.note_active();
+    }
+    Ok(())
+}
+
+/// Whether the node takes the request at the beginning of the buffer, or a small one if there is none yet.
+fn takes_more(shared: &Shared, sender: &Sender, buffer: &[u8]) -> bool {
+    let received = complete_length(buffer, sender.request_max(shared));
+    // A length that is too large closes the connection as soon as it is read again.
+    let frame_bytes = received.ok().flatten().unwrap_or(0);
+    shared.node.borrow().accepts(sender.id, frame_bytes)
+}
+
+/// Finds out when a connection has been idle for too long. It has one timer for its whole life, which is only moved when it fires.
+struct Idle {
+    max: Duration,
+    timer: Pin<Box<Sleep>>,
+}
+
+impl Idle {
+    fn new(max_ms: u64) -> Self {
+        let max = Duration::from_millis(max_ms);
+        Self { max, timer: Box::pin(tokio::time::sleep(max)) }
+    }
+
+    /// Resolves when no bytes have gone in either direction for the maximum time.
+    async fn elapsed(&mut self, sender: &Sender) {
+        loop {
+            self.timer.as_mut().await;
+            let end = sender.active.get() + self.max;
+            if end <= Instant::now() {
+                return;
+            }
+            self.timer.as_mut().reset(end);
+        }
+    }
+}
+
+/// Resolves when a client that must log in has not done so in time.
+async fn login_overdue(sender: &Sender) {
+    match sender.before_login.get() {
+        Some(limits) => tokio::time::sleep_until(limits.until).await,
+        None => std::future::pending().await,
+    }
+}
+
+fn late_login() -> String {
+    format!("the client did not log in within {CLIENT_TIME:?}")
+}
+
+/// Reads once. `false`: the peer is done.
+async fn receive(
+    shared: &Shared,
+    sender: &Sender,
+    incoming: &mut Incoming,
+    idle: &mut Idle,
+    reservation: Option<&Reservation<'_>>,
+    buffer: &mut Vec<u8>,
+) -> Result<bool, String> {
+    let overdue = async {
+        match reservation {
+            Some(reservation) => shared.receiving.overdue(reservation).await,
+            None => std::future::pending().await,
+        }
+    };
+    tokio::pin!(overdue);
+    loop {
+        tokio::select! {
+            // The deadlines for a login and a large request come first, so that a client cannot escape them by sending all the time.
+            biased;
+            () = login_overdue(sender), if sender.before_login.get().is_some() => return Err(late_login()),
+            () = &mut overdue, if reservation.is_some() => {
+                return Err("the client sent a large request too slowly while others waited for memory".to_owned());
+            }
+            ready = incoming.readable() => ready.map_err(|error| error.to_string())?,
+            () = sender.ended() => return Ok(false),
+            () = idle.elapsed(sender) => {
+                if shared.node.borrow().owes_answers(sender.id) {
+                    sender.note_active();
+                    continue;
+                }
+                return Err(format!("idle for longer than connections.max.idle.ms ({} ms)", shared.idle_max_ms));
+            }
+        }
+        if sender.closed.get() {
+            return Ok(false);
+        }
+        // Only now, so that a connection that says nothing holds no buffer.
+        let was_empty = buffer.is_empty();
+        buffer.reserve(if was_empty { FIRST_READ_BYTES } else { READ_BYTES });
+        match incoming.read_now(buffer).await {
+            None => {}
+            Some(Ok(0)) if was_empty => return Ok(false),
+            Some(Ok(0)) => return Err("the client disconnected in the middle of a request".to_owned()),
+            Some(Ok(_)) => {
+                sender.note_active();
+                return Ok(true);
+            }
+            // The client was killed, or left without reading all answers: nobody needs to be told.
+            Some(Err(error)) if error.kind() == io::ErrorKind::ConnectionReset => return Ok(false),
+            Some(Err(error)) => return Err(error.to_string()),
+        }
+    }
+}
+
+/// Hands complete frames to the node while it takes them, until they have taken `turn_us`. Returns their size in bytes.
+fn admit_frames(
+    shared: &Rc<Shared>,
+    sender: &Sender,
+    buffer: &mut Vec<u8>,
+    turn_us: u64,
+) -> Result<usize, String> {
+    let (mut used, mut used_us) = (0, 0);
+    let mut is_held = false;
+    let mut node = shared.node.borrow_mut();
+    while let Some(length) = complete_length(&buffer[used..], sender.request_max(shared))? {
+        is_held = !node.accepts(sender.id, length);
+        if is_held {
+            break;
+        }
+        let place = used + LENGTH_BYTES..used + LENGTH_BYTES + length;
+        let large = (length > LARGE_FRAME_BYTES).then(|| take_front(buffer, place.end).slice(place.clone()));
+        let frame = large.as_deref().unwrap_or_else(|| &buffer[place.clone()]);
+        let now = shared.clock.now();
+        let admission = match &large {
+            Some(frame) => node.admit_shared(now, sender.id, frame),
+            None => node.admit(now, sender.id, frame),
+        };
+        let ended = shared.clock.monotonic();
+        let took_us = ended.us_since(now.monotonic);
+        node.note_request_time(now, sender.id, took_us);
+        shared.long_steps.note(now.monotonic, ended, || request_name(frame));
+        match admission {
+            Admission::Admitted => used = place.end,
+            Admission::Close(reason) => return Err(reason),
+        }
+        sender.note_login(&node);
+        if large.is_some() {
+            return Ok(used);
+        }
+        used_us += took_us;
+        if used_us >= turn_us {
+            break;
+        }
+    }
+    buffer.drain(..used);
+    if buffer.capacity() > KEEP_BUFFER_BYTES && (buffer.is_empty() || is_held) {
+        buffer.shrink_to(0);
+    }
+    Ok(used)
+}
+
+/// Takes the first bytes of a buffer together with its memory. Only the rest is copied.
+fn take_front(buffer: &mut Vec<u8>, bytes: usize) -> Bytes {
+    let rest = buffer.split_off(bytes);
+    std::mem::replace(buffer, rest).into()
+}
+
+fn request_name(frame: &[u8]) -> String {
+    let api = frame.first_chunk().and_then(|key| ApiKey::from_code(i16::from_be_bytes(*key)));
+    api.map_or_else(|| "a malformed request".to_owned(), |api| format!("a request: {api}"))
+}
+
+/// The length of the first frame, as soon as it is known.
+fn announced_length(bytes: &[u8], max: RequestMax) -> Result<Option<usize>, String> {
+    let Some(length) = bytes.first_chunk::<LENGTH_BYTES>() else { return Ok(None) };
+    let length = i32::from_be_bytes(*length);
+    let length = usize::try_from(length).map_err(|_| format!("invalid request length {length}"))?;
+    if length > max.bytes {
+        if bytes.starts_with(&TLS_HANDSHAKE) {
+            let hint = "the client uses TLS, but this listener does not; set security.protocol in the client";
+            return Err(hint.to_owned());
+        }
+        return Err(format!("a request of {length} bytes exceeds {} ({})", max.setting, max.bytes));
+    }
+    Ok(Some(length))
+}
+
+/// The length of the first frame if it is complete.
+fn complete_length(bytes: &[u8], max: RequestMax) -> Result<Option<usize>, String> {
+    let length = announced_length(bytes, max)?;
+    Ok(length.filter(|length| bytes.len() - LENGTH_BYTES >= *length))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,76 @@
+//! Stores for clusters, in the services that teams have already: object storage (S3, Google Cloud Storage, Azure Blob, and servers
+//! compatible with S3) and PostgreSQL.
+//!
+//! Both answer the four requests of [`milepost_shared_store`], and keep its contract as far as the service does. [`milepost_shared_store::check`] finds
+//! out whether it does. Nothing is repeated here, because only the caller knows what an unanswered request means to him.
+//!
+//! [`PostgresAccess`] offers the same settings, logins and search for the primary to code that sends its own SQL.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::sync::Arc;
+use std::time::Duration;
+
+use milepost_shared_store::Store;
+
+mod address;
+mod connection;
+mod input;
+mod limits;
+mod objects;
+mod postgres;
+mod reasons;
+mod tls;
+
+use address::Address;
+use connection::{Connection, Service, Worker};
+
+pub use address::OpenError;
+pub use postgres::{PostgresAccess, PostgresConnection, PostgresRefusal};
+
+/// A service that keeps objects, and the thread that talks to it. Both last until the last connection is dropped.
+#[derive(Clone)]
+pub struct RemoteStore(Arc<Worker>);
+
+impl RemoteStore {
+    /// A connection for one more user. It sends nothing yet.
+    #[must_use]
+    pub fn connect(&self) -> Box<dyn Store> {
+        Box::new(Connection::new(Arc::clone(&self.0)))
+    }
+}
+
+/// The variables and the request timeout with which a store is opened.
+#[derive(Clone)]
+pub struct Environment {
+    /// The environment variables with addresses and credentials, as the tools of each service use them.
+    pub variables: BTreeMap<String, String>,
+    /// The limit for a request that transfers up to 1 MiB. It grows to eight times as much while the store is slow.
+    pub request_time_max: Duration,
+}
+
+impl Environment {
+    /// The variables of this process, and the usual limit.
+    #[must_use]
+    pub fn of_this_process() -> Self {
+        let text =
+            |(name, value): (OsString, OsString)| name.into_string().ok().zip(value.into_string().ok());
+        Self {
+            variables: std::env::vars_os().filter_map(text).collect(),
+            request_time_max: limits::REQUEST_TIME_MAX,
+        }
+    }
+}
+
+/// Opens the store with this address: `s3://BUCKET/PATH`, `gs://BUCKET/PATH`, `az://CONTAINER/PATH` or
+/// `postgres://USER@HOST/DATABASE`. Nothing is sent yet.
+///
+/// # Errors
+/// [`OpenError`].
+pub fn open_store(address: &str, environment: &Environment) -> Result<RemoteStore, OpenError> {
+    let service: Box<dyn Service> = match Address::parse(address)? {
+        Address::Objects(bucket) => Box::new(objects::open(bucket, environment)?),
+        Address::Postgres(address) => Box::new(postgres::open(&address, environment)?),
+    };
+    Ok(RemoteStore(Arc::new(Worker::start(service)?)))
+}

@@ -1,0 +1,193 @@
+//! A table of objects in PostgreSQL.
+//!
+//! A row may be visible before its standby has it: after a crash, or after somebody cancelled the wait for the standby. And a server that
+//! was replaced may still answer reads. So every answer that shows something waits for a commit of its own: once the standby has that,
+//! it has everything that the answer shows, and nobody had replaced the server before.
+//!
+//! All sessions lead to one server, the primary. Once another server has become that, no answer of the old one counts.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+
+use milepost_shared_store::{Failure, Reply, Request};
+use tokio::sync::Semaphore;
+
+use crate::Environment;
+use crate::address::OpenError;
+use crate::connection::{Answer, Service};
+use crate::limits::Limits;
+use crate::reasons::failed;
+
+mod access;
+mod encryption;
+mod host;
+mod login;
+mod parameters;
+mod password_file;
+mod search;
+mod session;
+mod settings;
+mod table;
+
+pub use access::{PostgresAccess, PostgresConnection};
+use login::Login;
+pub use login::PostgresRefusal;
+use search::{Primary, Search};
+use session::Session;
+use table::Known;
+
+/// The largest number of connections to the database. PostgreSQL allows 100 for everybody unless told otherwise.
+const SESSIONS_MAX: usize = 8;
+
+/// A database with the table of objects.
+pub(crate) struct Postgres {
+    login: Login,
+    limits: Limits,
+    free: Semaphore,
+    pool: Mutex<Pool>,
+    /// Held during a search for the primary. It has the last failure of a search, and when that ended.
+    searching: tokio::sync::Mutex<Option<(Instant, Failure)>>,
+    known: Known,
+    opened: AtomicU64,
+}
+
+#[derive(Default)]
+struct Pool {
+    /// The result of the last search.
+    primary: Option<Arc<Primary>>,
+    /// Whether a request has failed there since. Then the next session needs a search.
+    is_doubted: bool,
+    /// The number of the host that wins among equals.
+    first: usize,
+    idle: Vec<Session>,
+}
+
+impl Pool {
+    fn leads_to_primary(&self, session: &Session) -> bool {
+        self.primary.as_ref().is_some_and(|primary| primary.started == session.started)
+    }
+}
+
+/// Opens a database. Nothing is sent yet.
+pub(crate) fn open(address: &str, environment: &Environment) -> Result<Postgres, OpenError> {
+    Ok(Postgres {
+        login: settings::read(address, &environment.variables)?,
+        limits: Limits::new(environment.request_time_max),
+        free: Semaphore::new(SESSIONS_MAX),
+        pool: Mutex::default(),
+        searching: tokio::sync::Mutex::default(),
+        known: Known::default(),
+        opened: AtomicU64::new(0),
+    })
+}
+
+impl Service for Postgres {
+    fn answer(&self, request: Request) -> Answer<'_> {
+        Box::pin(async move {
+            let permit = self.limits.within(0, self.free.acquire()).await;
+            let permit = permit.map_err(|late| failed(format!("{}: {late}", self.place())))?;
+            let _permit = permit.map_err(|error| failed(error.to_string()))?;
+            let mut session = self.session().await?;
+            let result = session.ask(&request, &self.known).await;
+            self.give_back(session, result)
+        })
+    }
+
+    fn place(&self) -> String {
+        self.login.place()
+    }
+
+    fn connections_opened(&self) -> u64 {
+        self.opened.load(Ordering::SeqCst)
+    }
+
+    fn has_synchronous_standby(&self) -> Option<bool> {
+        self.known.has_standby()
+    }
+}
+
+impl Postgres {
+    /// A session with the primary.
+    async fn session(&self) -> Result<Session, Failure> {
+        let begun = Instant::now();
+        if let Some(session) = self.session_without_search().await {
+            return Ok(session);
+        }
+        let mut last_failure = self.searching.lock().await;
+        // Requests that have waited for a search share its result.
+        if let Some((_, failure)) = last_failure.as_ref().filter(|(ended, _)| *ended > begun) {
+            return Err(failure.clone());
+        }
+        if let Some(session) = self.session_without_search().await {
+            return Ok(session);
+        }
+        self.search().await.inspect_err(|failure| *last_failure = Some((Instant::now(), failure.clone())))
+    }
+
+    async fn session_without_search(&self) -> Option<Session> {
+        let primary = {
+            let mut pool = self.pool();
+            if let Some(session) = pool.idle.pop().filter(Session::is_usable) {
+                return Some(session);
+            }
+            pool.primary.clone().filter(|_| !pool.is_doubted)?
+        };
+        // After a failure, the search tries this host again and reports the reason.
+        let session = Session::open(&self.login, &primary.host, &self.limits).await.ok();
+        let mut pool = self.pool();
+        // A proxy or a floating address may lead to another server now.
+        let session = session.filter(|session| pool.leads_to_primary(session));
+        if session.is_some() {
+            self.opened.fetch_add(1, Ordering::SeqCst);
+        } else {
+            pool.is_doubted |= pool.primary.as_ref().is_some_and(|now| Arc::ptr_eq(now, &primary));
+        }
+        session
+    }
+
+    async fn search(&self) -> Result<Session, Failure> {
+        let (last, first) = {
+            let pool = self.pool();
+            (pool.primary.clone(), pool.first)
+        };
+        let search = Search { login: &self.login, limits: &self.limits, last: last.as_deref(), first };
+        let (primary, session) = search.run().await?;
+        if last.is_none_or(|last| last.started != primary.started) {
+            tracing::info!("using the database server {}", primary.host);
+            self.pool().idle.clear();
+        }
+        let mut pool = self.pool();
+        (pool.first, pool.is_doubted) = (primary.host.number, false);
+        pool.primary = Some(Arc::new(primary));
+        // Not earlier: a caller that sees the new count must reach the new server.
+        self.opened.fetch_add(1, Ordering::SeqCst);
+        Ok(session)
+    }
+
+    fn give_back(&self, session: Session, result: Result<Reply, Failure>) -> Result<Reply, Failure> {
+        let mut pool = self.pool();
+        let is_current = pool.leads_to_primary(&session);
+        let reason = match result {
+            Ok(reply) if is_current => {
+                pool.idle.push(session);
+                return Ok(reply);
+            }
+            Ok(_) => "another server has become the primary".to_owned(),
+            Err(failure) => failure.reason,
+        };
+        if is_current {
+            // If the server has failed, all the others are useless too.
+            pool.idle.clear();
+            pool.is_doubted = true;
+            if session.was_late() {
+                pool.first = session.host.number + 1;
+            }
+        }
+        Err(failed(format!("{}: {reason}", session.host)))
+    }
+
+    fn pool(&self) -> MutexGuard<'_, Pool> {
+        self.pool.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
