@@ -23,6 +23,7 @@ impl Dice {
     }
 
     /// Returns true with this probability in percent.
+    #[cfg(test)]
     pub(crate) fn chance(&mut self, percent: usize) -> bool {
         self.below(100) < percent
     }

@@ -23,8 +23,6 @@ mod memory;
 mod ownership;
 mod replay;
 mod segments;
-#[cfg(any(test, feature = "simulated"))]
-mod simulated_store;
 
 pub use distinct_folders::DistinctFolders;
 #[cfg(any(test, feature = "simulated"))]
@@ -49,8 +47,6 @@ pub use replay::{FoundRound, Replay, RoundReader};
 pub use segments::{
     CheckpointState, Device, DownloadId, FileId, FileName, LOCAL_DOWNLOADS_MIN, SegmentStore, StoreError,
 };
-#[cfg(any(test, feature = "simulated"))]
-pub use simulated_store::{SimulatedStore, StoreSettings};
 
 /// An opened engine: both halves, the last checkpoint, and the rounds since.
 pub struct Engine {

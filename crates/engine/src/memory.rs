@@ -25,7 +25,7 @@ use downloads::Downloads;
 const ENTRY_OVERHEAD_BYTES: u64 = 25;
 
 /// The size of a round in a journal.
-pub(crate) fn size_bytes(entries: &[Entry]) -> u64 {
+fn size_bytes(entries: &[Entry]) -> u64 {
     entries.iter().map(|entry| ENTRY_OVERHEAD_BYTES + entry.payload.len() as u64).sum()
 }
 
@@ -123,33 +123,12 @@ struct Inner {
 const RESERVE_BYTES: usize = 1 << 20;
 
 /// What a checkpoint makes durable.
-#[derive(Clone)]
-pub(crate) struct RunningCheckpoint {
+struct RunningCheckpoint {
     /// The files it was begun with, as they were then.
-    pub(crate) files: BTreeMap<FileName, Vec<u8>>,
+    files: BTreeMap<FileName, Vec<u8>>,
     /// The files that were removed since the last checkpoint.
-    pub(crate) removed: Vec<FileName>,
-    pub(crate) document: Vec<u8>,
-}
-
-/// For the simulated store, which keeps its files here.
-#[cfg(any(test, feature = "simulated"))]
-impl MemoryDisk {
-    /// A disk with these files, all durable, and nothing else.
-    pub(crate) fn with_files(files: BTreeMap<FileName, Vec<u8>>) -> Self {
-        let inner = Inner { files: files.clone(), durable_files: files, ..Inner::default() };
-        Self(Arc::new(Mutex::new(inner)))
-    }
-
-    /// Whether a checkpoint waits for [`MemoryDisk::complete`].
-    pub(crate) fn is_checkpointing(&self) -> bool {
-        self.lock().running_checkpoint.is_some()
-    }
-
-    /// The checkpoint that waits for [`MemoryDisk::complete`].
-    pub(crate) fn running_checkpoint(&self) -> Option<RunningCheckpoint> {
-        self.lock().running_checkpoint.clone()
-    }
+    removed: Vec<FileName>,
+    document: Vec<u8>,
 }
 
 impl MemoryDisk {

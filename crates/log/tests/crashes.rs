@@ -5,8 +5,10 @@
 
 use crate::support::history::run;
 use crate::support::model::Disk;
-use milepost_engine::{Bugs, MemoryDisk, SimulatedFileSystem, SimulatedStore, StoreSettings};
+use crate::support::store::FarStore;
+use milepost_engine::{Bugs, MemoryDisk, SimulatedFileSystem};
 use milepost_log::PlantedBug;
+use milepost_shared_store::StoreFaults;
 
 /// The number of seeds in an ordinary run; `LOG_SEEDS` sets another one.
 #[expect(clippy::disallowed_methods, reason = "a person asks for more seeds")]
@@ -32,14 +34,8 @@ fn nothing_acknowledged_is_lost_on_a_disk_that_loses_power() {
 /// Rounds, checkpoints and crashes overlap in every way, and some requests fail.
 #[test]
 fn nothing_acknowledged_is_lost_on_a_remote_store() {
-    let settings = StoreSettings {
-        slow_percent: 20,
-        refused_percent: 5,
-        unanswered_percent: 5,
-        ..StoreSettings::default()
-    };
     for seed in 0..seeds() {
-        let store = SimulatedStore::new(seed, settings);
+        let store = FarStore::new(seed, StoreFaults::many());
         run(Disk::Store(store), seed, None).expect("holds");
     }
 }

@@ -6,6 +6,7 @@ pub(crate) mod dump;
 pub(crate) mod history;
 pub(crate) mod model;
 pub(crate) mod rng;
+pub(crate) mod store;
 
 use std::collections::BTreeSet;
 

@@ -2,19 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 
-use milepost_engine::{
-    Engine, LocalEngine, LocalSettings, MemoryDisk, MemoryEngine, SimulatedFileSystem, SimulatedStore,
-};
+use milepost_engine::{Engine, LocalEngine, LocalSettings, MemoryDisk, MemoryEngine, SimulatedFileSystem};
 use milepost_log::{LogKind, read_covered};
 use milepost_model::{TopicPartition, TransactionEnd};
+
+use super::store::FarStore;
 
 /// The storage of a history.
 pub(crate) enum Disk {
     Memory(MemoryDisk),
     Simulated(SimulatedFileSystem),
-    Store(SimulatedStore),
+    Store(FarStore),
 }
 
 impl Disk {
@@ -41,7 +40,7 @@ impl Disk {
     /// Completes the requests that end until then.
     pub(crate) fn advance_to(&self, clock_ms: i64) {
         if let Self::Store(store) = self {
-            store.advance_to(Duration::from_millis(u64::try_from(clock_ms).expect("tests go forward")));
+            store.advance_to(clock_ms);
         }
     }
 

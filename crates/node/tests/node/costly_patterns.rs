@@ -1,7 +1,7 @@
 //! Regular expressions that the node leaves to other threads.
 
-use milepost_engine::StoreSettings;
 use milepost_node::PatternJob;
+use milepost_shared_store::StoreFaults;
 use milepost_wire::ErrorCode;
 use milepost_wire::messages::consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse,
@@ -201,7 +201,7 @@ fn a_stop_does_not_wait_for_a_job() {
 
 #[test]
 fn an_owner_that_is_replaced_refuses_the_requests_that_wait() {
-    let mut far = FarStore::start(1, StoreSettings::default());
+    let mut far = FarStore::start(1, StoreFaults::default());
     far.pass_ms(500);
     far.brokers[0].hold_checks();
     let client = subscribe(&mut far.brokers[0], "g", "m", COSTLY);

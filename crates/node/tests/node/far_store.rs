@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use milepost_engine::{SimulatedStore, StoreSettings};
+use milepost_engine::{AcquireError, Engine, MemoryDisk, MemoryEngine};
+use milepost_engine_shared::{Contender, VolumeSettings, take_over};
+use milepost_shared_store::{SimulatedStore, StoreFaults};
 use milepost_wire::Request;
 
 use crate::node::harness::{Broker, Client, Frame};
@@ -11,29 +13,23 @@ use crate::node::harness::{Broker, Client, Frame};
 const TICK_MS: u64 = 5;
 /// No response takes longer than `offsets.commit.timeout.ms` and a few rounds.
 pub(crate) const PATIENCE_MS: u64 = 6_000;
-
-/// Requests overtake each other, fail, and lose their answers.
-pub(crate) const TROUBLED: StoreSettings = StoreSettings {
-    request_time: Duration::from_millis(50),
-    slow_percent: 20,
-    refused_percent: 10,
-    unanswered_percent: 10,
-    rounds_in_flight: 3,
-};
+/// A takeover fails if a request of the earlier owner arrives meanwhile, but not this often.
+const ATTEMPTS_MAX: usize = 10;
 
 /// The store and the brokers that use it, of which one owns the journal.
 pub(crate) struct FarStore {
     pub(crate) store: SimulatedStore,
     now_ms: u64,
+    attempts: u128,
     pub(crate) brokers: Vec<Broker>,
 }
 
 impl FarStore {
     /// One broker on an empty store. It admits requests.
-    pub(crate) fn start(seed: u64, settings: StoreSettings) -> Self {
-        let store = SimulatedStore::new(seed, settings);
-        let broker = Broker::start_on(store.open().expect("the store answers"));
-        let mut far = Self { store, now_ms: 0, brokers: vec![broker] };
+    pub(crate) fn start(seed: u64, faults: StoreFaults) -> Self {
+        let store = SimulatedStore::new(seed, faults);
+        let mut far = Self { store, now_ms: 0, attempts: 0, brokers: Vec::new() };
+        far.start_another();
         far.pass_ms(1_000);
         far
     }
@@ -45,20 +41,36 @@ impl FarStore {
     pub(crate) fn pass_ms(&mut self, ms: u64) {
         for _ in 0..ms.div_ceil(TICK_MS) {
             self.now_ms += TICK_MS;
-            self.store.advance_to(Duration::from_millis(self.now_ms));
+            self.store.advance_to(self.store.now() + Duration::from_millis(TICK_MS));
             self.brokers.iter_mut().for_each(|broker| broker.pass_ms(TICK_MS));
         }
     }
 
+    /// Takes the journal over, with an empty cache. Only the clock of the store runs meanwhile.
+    pub(crate) fn take_over(&mut self) -> Engine {
+        for _ in 0..ATTEMPTS_MAX {
+            self.attempts += 1;
+            let node = format!("attempt {}", self.attempts);
+            let contender = Contender { node, about: Vec::new().into(), attempt: self.attempts };
+            let cache = MemoryEngine::open(&MemoryDisk::new()).expect("nobody uses a new disk").segments;
+            match take_over(&|| self.store.connect(), cache, &contender, VolumeSettings::default()) {
+                Err(AcquireError::Owned { .. } | AcquireError::Io { .. }) => {}
+                taken => return taken.expect("the store is whole"),
+            }
+        }
+        panic!("no takeover succeeds");
+    }
+
     /// Another process takes over. Returns its number.
     pub(crate) fn start_another(&mut self) -> usize {
-        self.brokers.push(Broker::start_on(self.store.open().expect("the store answers")));
+        let engine = self.take_over();
+        self.brokers.push(Broker::start_on(engine));
         self.brokers.len() - 1
     }
 
     /// A running broker takes over.
     pub(crate) fn acquire(&mut self, broker: usize) {
-        let engine = self.store.open().expect("the store answers");
+        let engine = self.take_over();
         self.brokers[broker].acquire(engine);
     }
 

@@ -1,7 +1,7 @@
 //! Listings, descriptions, offsets and deletions of very many groups: each step adds only a part to the response.
 
-use milepost_engine::StoreSettings;
 use milepost_node::Principal;
+use milepost_shared_store::StoreFaults;
 use milepost_wire::messages::consumer_group_describe::{
     ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse,
 };
@@ -271,10 +271,10 @@ fn a_turn_counts_the_partitions_of_groups_and_never_splits_one() {
 
 #[test]
 fn offsets_of_several_turns_wait_for_their_proof_also_while_the_store_is_down() {
-    let mut far = FarStore::start(1, StoreSettings::default());
+    let mut far = FarStore::start(1, StoreFaults::default());
     far.brokers[0].node().join_cluster(me(2));
     create_topic(&mut far, "t");
-    far.store.configure(StoreSettings { refused_percent: 100, ..StoreSettings::default() });
+    far.store.configure(StoreFaults { refused_percent: 100, ..StoreFaults::default() });
     far.pass_ms(20_000);
     let names = names(600);
     let code = |far: &mut FarStore, count| fetched(&far.ask(0, 8, &fetch_offsets(&names[..count])))[0].1;

@@ -1,6 +1,7 @@
 //! Thousands of waits that end at the same moment: each step continues only some of them.
 
-use milepost_engine::{Pace, StoreSettings};
+use milepost_engine::Pace;
+use milepost_shared_store::StoreFaults;
 use milepost_wire::Request;
 use milepost_wire::messages::delete_topics::DeleteTopicsRequest;
 
@@ -128,7 +129,7 @@ fn waits_for_an_earlier_transaction_expire_in_steps() {
 #[test]
 fn waits_for_a_proof_of_ownership_expire_in_steps() {
     // The clock of the store stands still from here on, so it answers nothing.
-    let mut broker = FarStore::start(1, StoreSettings::default()).brokers.remove(0);
+    let mut broker = FarStore::start(1, StoreFaults::default()).brokers.remove(0);
     let clients = senders(&mut broker, MANY, 5, &committed("g"));
     wait_ms(&mut broker, 5_000);
     assert_answered_in_steps(&mut broker, &clients);

@@ -1,7 +1,8 @@
 //! The node as a server of a cluster: hand-overs, shared settings, format levels, and a store that is down.
 
-use milepost_engine::{Pace, StoreSettings};
+use milepost_engine::Pace;
 use milepost_node::{Server, ServerState};
+use milepost_shared_store::StoreFaults;
 use milepost_wire::ErrorCode;
 use milepost_wire::messages::alter_cluster::{AlterClusterRequest, AlterClusterResponse, UPGRADE};
 use milepost_wire::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatResponse;
@@ -14,7 +15,7 @@ use crate::node::altering_configs::SET;
 use crate::node::broker_configs::{DELETE, change};
 use crate::node::clocks::{pass_minutes, present};
 use crate::node::consumer_groups::{beat, joining, staying};
-use crate::node::far_store::{FarStore, TROUBLED};
+use crate::node::far_store::FarStore;
 use crate::node::harness::{Broker, batch};
 use crate::node::members::{heartbeat, join, sync};
 use crate::node::ownership::{
@@ -199,7 +200,7 @@ fn commit_as(far: &mut FarStore, (group, member_id, epoch): (&str, &str, i32), o
 
 #[test]
 fn a_store_that_is_down_for_ten_minutes_costs_no_session_and_no_offset() {
-    let healthy = StoreSettings { refused_percent: 0, unanswered_percent: 0, slow_percent: 0, ..TROUBLED };
+    let healthy = StoreFaults::default();
     let mut far = FarStore::start(1, healthy);
     far.brokers[0].node().join_cluster(me(2));
     create_topic(&mut far, "t");
@@ -210,7 +211,7 @@ fn a_store_that_is_down_for_ten_minutes_costs_no_session_and_no_offset() {
     assert_eq!(members.map(|member| commit_as(&mut far, member, 1)), [ErrorCode::None; 3]);
     let before = far.brokers[0].counters().group_counts;
 
-    far.store.configure(StoreSettings { refused_percent: 100, ..healthy });
+    far.store.configure(StoreFaults { refused_percent: 100, ..healthy });
     // Both groups have a commit that does not become durable.
     let other = far.brokers[0].connect();
     far.brokers[0].send(

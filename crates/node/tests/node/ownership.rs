@@ -1,7 +1,8 @@
 //! An owner on a store far away, the loss of its ownership, and a second instance that takes over under load.
 
 use milepost_batch::BatchView;
-use milepost_engine::{Pace, StoreSettings};
+use milepost_engine::Pace;
+use milepost_shared_store::StoreFaults;
 use milepost_wire::ErrorCode;
 use milepost_wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest, CreateTopicsResponse};
 use milepost_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
@@ -17,7 +18,7 @@ use milepost_wire::messages::offset_fetch::{
 };
 use milepost_wire::messages::produce::ProduceResponse;
 
-use crate::node::far_store::{FarStore, PATIENCE_MS, TROUBLED};
+use crate::node::far_store::{FarStore, PATIENCE_MS};
 use crate::node::harness::{Broker, Client, Frame, batch, produce_request};
 
 pub(crate) fn create_topic(far: &mut FarStore, name: &str) {
@@ -69,7 +70,8 @@ pub(crate) fn offset_or_code(frame: &Frame) -> Result<i64, ErrorCode> {
 fn values(far: &mut FarStore, broker: usize) -> Vec<String> {
     let (mut values, mut offset) = (Vec::new(), 0);
     loop {
-        let frame = far.ask(broker, 11, &fetch(offset, 0));
+        // The broker may have to download them.
+        let frame = far.ask(broker, 11, &fetch(offset, 2_000));
         let response: FetchResponse<'_> = frame.read();
         let data = &response.responses[0].partitions[0];
         assert_eq!(data.error_code, ErrorCode::None);
@@ -89,7 +91,7 @@ fn values(far: &mut FarStore, broker: usize) -> Vec<String> {
 
 #[test]
 fn a_replaced_owner_answers_everybody_who_waits_and_can_take_over_again() {
-    let mut far = FarStore::start(1, StoreSettings::default());
+    let mut far = FarStore::start(1, StoreFaults::default());
     create_topic(&mut far, "t");
     assert_eq!(commit_code(&far.ask(0, 8, &commit("g", 1))), ErrorCode::None);
     let clients = [(); 5].map(|()| far.brokers[0].connect());
@@ -130,12 +132,12 @@ fn a_replaced_owner_answers_everybody_who_waits_and_can_take_over_again() {
 
 #[test]
 fn a_server_answers_while_another_thread_opens_the_logs() {
-    let mut far = FarStore::start(1, StoreSettings::default());
+    let mut far = FarStore::start(1, StoreFaults::default());
     create_topic(&mut far, "t");
     assert_eq!(commit_code(&far.ask(0, 8, &commit("g", 1))), ErrorCode::None);
     far.start_another();
     assert_eq!(commit_code(&far.ask(0, 8, &commit("g", 2))), ErrorCode::NotCoordinator);
-    let engine = far.store.open().expect("the store answers");
+    let engine = far.take_over();
     far.brokers[0].acquire_beside(engine, |broker| {
         assert!(!broker.is_owner());
         assert_eq!(offset_or_code(&broker.ask(5, &committed("g"))), Err(ErrorCode::NotCoordinator));
@@ -283,7 +285,7 @@ impl Worker {
 
 /// Eight clients work while two brokers take over from each other.
 fn take_over_under_load(seed: u64) {
-    let mut far = FarStore::start(seed, TROUBLED);
+    let mut far = FarStore::start(seed, StoreFaults::many());
     create_topic(&mut far, "t");
     let mut workers: Vec<Worker> = (0..8)
         .map(|number| Worker {
@@ -313,7 +315,7 @@ fn take_over_under_load(seed: u64) {
             _ => {}
         }
     }
-    far.store.configure(StoreSettings::default());
+    far.store.configure(StoreFaults::default());
     far.pass_ms(2_000);
     let found = values(&mut far, owner);
     assert!(stored.len() > 50, "{} acknowledged records are too few to show anything", stored.len());

@@ -1,6 +1,6 @@
 //! Responses that wait for a proof that the broker still owns the journal.
 
-use milepost_engine::StoreSettings;
+use milepost_shared_store::StoreFaults;
 use milepost_wire::ErrorCode;
 use milepost_wire::messages::describe_producers::{
     DescribeProducersRequest, DescribeProducersResponse, TopicRequest,
@@ -25,7 +25,7 @@ use crate::node::ownership::{
 
 /// A broker with a topic, a committed offset and a transactional id.
 fn with_data() -> FarStore {
-    let mut far = FarStore::start(2, StoreSettings::default());
+    let mut far = FarStore::start(2, StoreFaults::default());
     create_topic(&mut far, "t");
     assert_eq!(commit_code(&far.ask(0, 8, &commit("g", 1))), ErrorCode::None);
     // This creates the topic of the coordinators.
@@ -116,7 +116,7 @@ fn while_the_store_does_not_answer_consumers_read_on_and_other_reads_are_refused
     let mut far = with_data();
     let bytes = batch(&["a"]);
     far.ask(0, 9, &produce_request("t", 0, &bytes));
-    far.store.configure(StoreSettings { refused_percent: 100, ..StoreSettings::default() });
+    far.store.configure(StoreFaults { refused_percent: 100, ..StoreFaults::default() });
     let frame = far.brokers[0].ask(11, &fetch(0, 0));
     let records = frame.read::<FetchResponse<'_>>().responses[0].partitions[0].records.map(<[u8]>::len);
     assert_eq!((fetch_code(&frame), records), (ErrorCode::None, Some(bytes.len())));
@@ -124,7 +124,7 @@ fn while_the_store_does_not_answer_consumers_read_on_and_other_reads_are_refused
     assert_eq!(offset_or_code(&far.ask(0, 5, &committed("g"))), Err(ErrorCode::NotCoordinator));
     assert_eq!(far.now_ms() - asked_at_ms, 5_000);
     assert!(far.brokers[0].is_owner());
-    far.store.configure(StoreSettings::default());
+    far.store.configure(StoreFaults::default());
     far.pass_ms(500);
     assert_eq!(offset_or_code(&far.ask(0, 5, &committed("g"))), Ok(1));
 }
