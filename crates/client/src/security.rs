@@ -5,7 +5,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use milepost_keys::{KeyError, Verification, certified_key, client_config};
+use milepost_keys::{KeyError, Verification, certified_key, client_config, system_authorities};
 use milepost_login::pem;
 pub use milepost_login::scram::Hash;
 use rustls::{ClientConfig, Error as TlsError, RootCertStore};
@@ -143,9 +143,8 @@ fn failed(error: &TlsError) -> ClientError {
 fn roots(roots: &Roots) -> Result<RootCertStore, ClientError> {
     let mut store = RootCertStore::empty();
     match roots {
-        // The system may have some unreadable certificates. If a necessary one is missing, the handshake reports it.
         Roots::System => {
-            store.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+            store.add_parsable_certificates(system_authorities());
             if store.is_empty() {
                 return Err(ClientError::Tls(
                     "the system has no trusted certificates; specify a CA file (ssl.ca.location)".to_owned(),

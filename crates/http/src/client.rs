@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use milepost_keys::{Verification, certified_key};
+use milepost_keys::{Verification, certified_key, system_authorities};
 use milepost_login::pem::{self, PemError};
 use rustls::crypto::ring::default_provider;
 use rustls::pki_types::CertificateDer;
@@ -175,7 +175,7 @@ impl Tls {
 
     fn trusted(&self) -> Result<Vec<CertificateDer<'static>>, PemError> {
         match &self.authorities {
-            Authorities::System => Ok(rustls_native_certs::load_native_certs().certs),
+            Authorities::System => Ok(system_authorities()),
             Authorities::Pem(text) => pem::certificates(text),
         }
     }

@@ -4,22 +4,6 @@ use der::asn1::{AnyRef, ObjectIdentifier};
 use der::{Decode as _, Encode as _, Tag};
 use milepost_login::parts;
 
-/// The tag of the version, which only some certificates have.
-const VERSION: u8 = 0xa0;
-
-/// A field of a certificate, with its position after the version.
-#[derive(Clone, Copy)]
-pub(crate) enum Field {
-    Issuer = 2,
-    Validity = 3,
-    Subject = 4,
-}
-
-pub(crate) fn field(certificate: &[u8], field: Field) -> Option<&[u8]> {
-    let fields = parts(parts(certificate)?.first()?)?;
-    fields.into_iter().skip_while(|part| part.first() == Some(&VERSION)).nth(field as usize)
-}
-
 /// The elements within an element, if there are exactly `N`.
 pub(crate) fn exactly<const N: usize>(element: &[u8]) -> Option<[&[u8]; N]> {
     parts(element)?.try_into().ok()

@@ -1,4 +1,4 @@
-//! Authorities in a file, or in a folder of files.
+//! Authorities of the system, in a file, or in a folder of files.
 
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
@@ -12,6 +12,13 @@ use crate::load::authorities;
 
 /// The most entries of a folder. That of a system has about 450.
 const ENTRIES_MAX: usize = 4096;
+
+/// The trusted certificates of the operating system, without those that cannot be read. It may have none. If a necessary one is missing,
+/// the handshake reports it.
+#[must_use]
+pub fn system_authorities() -> Vec<CertificateDer<'static>> {
+    rustls_native_certs::load_native_certs().certs
+}
 
 /// The trusted certificates in a file or a folder, at least one. `read` reads a file within the caller's bounds, and messages name
 /// `password_setting`. Files of a folder that have no certificate are ignored.

@@ -5,12 +5,12 @@ use std::time::SystemTime;
 
 use der::asn1::{GeneralizedTime, UtcTime};
 use der::{DateTime, Decode as _};
-use milepost_login::{certificate_public_key, content, parts};
+use milepost_login::{Field, content, field, parts};
 use rustls::crypto::ring::sign::any_supported_type;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 
-use crate::element::{Field, exactly, field, tagged};
+use crate::element::{exactly, tagged};
 use crate::error::KeyError;
 
 const SEQUENCE: u8 = 0x30;
@@ -25,7 +25,7 @@ pub fn certified_key(
     chain: Vec<CertificateDer<'static>>,
     key: &PrivateKeyDer<'_>,
 ) -> Result<CertifiedKey, KeyError> {
-    let certified = chain.first().and_then(|own| certificate_public_key(own)).ok_or(KeyError::Mismatch)?;
+    let certified = chain.first().and_then(|own| field(own, Field::PublicKey)).ok_or(KeyError::Mismatch)?;
     let completed = || any_supported_type(&with_public_key(key, certified)?).ok();
     let key = any_supported_type(key).ok().or_else(completed).ok_or(KeyError::Unusable)?;
     if key.public_key().is_some_and(|own| own.as_ref() != certified) {

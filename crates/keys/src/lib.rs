@@ -3,7 +3,7 @@
 //! [`authorities`], [`chain`] and [`private_key`] read PEM, DER, JKS and PKCS12, and tell the format by the content.
 //! [`client_config`] and [`ClientVerifier`] verify the certificates of the other side.
 //!
-//! Only [`authorities_at`] touches files.
+//! Only [`authorities_at`] and [`system_authorities`] touch files.
 
 mod cipher;
 mod element;
@@ -18,7 +18,7 @@ mod store;
 mod verify;
 
 pub use error::KeyError;
-pub use folder::authorities_at;
+pub use folder::{authorities_at, system_authorities};
 pub use identity::{Expiry, certified_key};
 pub use load::{Passwords, authorities, certificates_as_pem, chain, key_as_pem, private_key};
 pub use verify::{ClientVerifier, Verification, client_config};

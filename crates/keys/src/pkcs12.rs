@@ -1,12 +1,12 @@
 //! Stores of PKCS12 (RFC 7292), as keytool and OpenSSL write them.
 
 use hmac::{KeyInit as _, Mac as _, SimpleHmac};
-use milepost_login::{content, parts};
+use milepost_login::{Field, content, field, parts};
 use sha2::digest::Digest;
 use sha2::digest::block_api::BlockSizeUser;
 
 use crate::cipher::{Derivation, Purpose, decrypt, decrypt_key};
-use crate::element::{Field, exactly, field, identifier};
+use crate::element::{exactly, identifier};
 use crate::error::KeyError;
 use crate::store::{Decrypt, Entry, Store};
 

@@ -12,10 +12,9 @@ use rustls_pki_types::{
     AlgorithmIdentifier, CertificateDer, DnsName, InvalidSignature, SignatureVerificationAlgorithm,
 };
 
-use crate::element::{content, parts};
+use crate::element::{VERSION, content, parts};
 
 /// The tags of optional parts of a certificate.
-const VERSION: u8 = 0xa0;
 const ISSUER_ID: u8 = 0x81;
 const SUBJECT_ID: u8 = 0x82;
 const EXTENSIONS: u8 = 0xa3;

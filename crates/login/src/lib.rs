@@ -23,7 +23,7 @@ pub mod scram;
 mod subject;
 mod token;
 
-pub use element::{content, parts};
+pub use element::{Field, content, field, parts};
 pub use exchange::{
     Authenticated, Framing, Handshake, Kind, LifetimeMs, Login, MovedLogin, Offer, Policy, RENEWAL_PAUSE_MS,
     Refusal, Step, Users,
@@ -33,5 +33,5 @@ pub use mechanism::Mechanism;
 pub use new_user::NewUser;
 pub use passwords::Passwords;
 pub use principal_rules::PrincipalRules;
-pub use subject::{certificate_public_key, certificate_subject};
+pub use subject::certificate_subject;
 pub use token::{Audience, KeySet, TokenError, TokenRules, TokenUser};

@@ -3,14 +3,11 @@
 //! It is the form of RFC 2253: the last part of the name comes first, and only nine attributes have names. All others are numbers with
 //! their value in hexadecimal, an e-mail address for example.
 
+use crate::element::{Field, field};
+
 /// The tags of values that are text: UTF8String, PrintableString, TeletexString, IA5String, GeneralString, UniversalString and
 /// BMPString.
 const TEXT_TAGS: [u8; 7] = [0x0c, 0x13, 0x14, 0x16, 0x1b, 0x1c, 0x1e];
-/// The tag of the version, which only some certificates have.
-const VERSION_TAG: u8 = 0xa0;
-/// The positions of the subject and of the public key after the version.
-const SUBJECT: usize = 4;
-const PUBLIC_KEY: usize = 5;
 
 /// Attributes with a name, by the bytes of their identifier.
 const NAMES: [(&[u8], &str); 9] = [
@@ -28,20 +25,7 @@ const NAMES: [(&[u8], &str); 9] = [
 /// The subject of a certificate in DER. `None` if the bytes are not a certificate.
 #[must_use]
 pub fn certificate_subject(certificate: &[u8]) -> Option<String> {
-    name(field(certificate, SUBJECT)?)
-}
-
-/// The public key in a certificate, as the certificate has it. `None` if the bytes are not a certificate.
-#[must_use]
-pub fn certificate_public_key(certificate: &[u8]) -> Option<&[u8]> {
-    field(certificate, PUBLIC_KEY)
-}
-
-fn field(certificate: &[u8], position: usize) -> Option<&[u8]> {
-    let signed = *crate::parts(certificate)?.first()?;
-    let fields = crate::parts(signed)?;
-    let has_version = fields.first()?.first() == Some(&VERSION_TAG);
-    fields.get(position + usize::from(has_version)).copied()
+    name(field(certificate, Field::Subject)?)
 }
 
 /// A name: a list of parts, each a set of attributes.

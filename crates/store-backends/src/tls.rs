@@ -17,10 +17,9 @@ impl Authorities {
         Self(RootCertStore::empty())
     }
 
-    /// Some certificates of a system may be unreadable, and it may have none. If one is missing, the handshake reports it.
     pub(crate) fn of_system() -> Self {
         let mut trusted = RootCertStore::empty();
-        trusted.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        trusted.add_parsable_certificates(milepost_keys::system_authorities());
         Self(trusted)
     }
 
