@@ -43,8 +43,19 @@ jobs:
           name: packages-${{ matrix.runner }}
           path: target/packages
 
+  advisories:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      # The newest version, because the format of the advisories changes.
+      - run: cargo install --locked --debug cargo-deny
+      - run: cargo deny --workspace --locked check advisories
+
   draft:
-    needs: packages
+    needs: [packages, advisories]
     runs-on: ubuntu-24.04
     permissions:
       attestations: write
