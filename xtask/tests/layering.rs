@@ -159,8 +159,11 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "systems",
             "milepost",
             "engine",
+            "ui",
         ],
     ),
+    // The page gets all that it shows through a trait, which `cli` implements with the code of its commands.
+    ("ui", &[]),
     // The library for consumers works with any Kafka, and builds in seconds.
     ("consumer", &[]),
     ("measure", &[]),

@@ -8,6 +8,7 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use milepost_client::{Address, ClientError, Cluster, Options, Stop};
 
+use crate::embedded::{self, Identity};
 use crate::failure::{Failure, say};
 use crate::interrupt;
 use crate::pipeline::{Pipeline, is_kafka, is_other_system};
@@ -66,6 +67,8 @@ pub(crate) struct ClusterFlags {
     /// `group watch` and `exporter` try again after each timeout, so their defaults are 5 and 10.
     #[arg(long, value_name = "SECONDS", value_parser = parse_seconds, help_heading = HEADING, hide_short_help = true)]
     timeout: Option<Duration>,
+    #[arg(skip = embedded::identity())]
+    identity: Identity,
 }
 
 /// What the output looks like.
@@ -90,8 +93,31 @@ impl ClusterFlags {
 
     /// As [`ClusterFlags::connect_for_steps_of`], for a caller that handles signals itself.
     pub(crate) fn connect_until(&self, timeout: Duration, stop: Stop) -> Result<Cluster, Failure> {
+        self.try_to_connect(timeout, stop)?.map_err(unconnected)
+    }
+
+    /// As [`ClusterFlags::connect_until`]. The outer error is one of the settings.
+    pub(crate) fn try_to_connect(
+        &self,
+        timeout: Duration,
+        stop: Stop,
+    ) -> Result<Result<Cluster, ClientError>, Failure> {
+        let (bootstrap, options) = self.options(timeout, stop)?;
+        Ok(log_in(bootstrap, options))
+    }
+
+    /// Refuses invalid settings, without a connection.
+    pub(crate) fn check(&self) -> Result<(), Failure> {
+        self.options(Options::default().timeout, Stop::default()).map(drop)
+    }
+
+    fn options(&self, timeout: Duration, stop: Stop) -> Result<(Vec<Address>, Options), Failure> {
         let profile = self.named_profile();
-        let settings = ClientSettings::of(self.file_settings(profile.as_deref())?)?;
+        let settings = self.file_settings(profile.as_deref())?;
+        let settings = match &self.identity.login {
+            Some(login) => ClientSettings::with_login(settings, login.clone())?,
+            None => ClientSettings::of(settings)?,
+        };
         // A profile must name its own cluster, not that of the environment.
         if let (Some(name), None, None) = (&profile, &self.bootstrap, &settings.bootstrap) {
             return Err(Failure::Usage(format!(
@@ -113,14 +139,17 @@ impl ClusterFlags {
         let defaults = Options::default();
         let timeout = self.timeout.unwrap_or(timeout);
         let options = Options {
-            client_id: settings.client_id.unwrap_or(defaults.client_id),
+            client_id: settings
+                .client_id
+                .or(self.identity.client_id.map(str::to_owned))
+                .unwrap_or(defaults.client_id),
             timeout,
             connect_timeout: timeout.min(defaults.connect_timeout),
             security: settings.security,
             stop,
             ..defaults
         };
-        log_in(bootstrap, options).map_err(unconnected)
+        Ok((bootstrap, options))
     }
 
     /// For a command that knows only Kafka: turns names of the form `kafka://HOST/GROUP` into groups of that cluster, and refuses other
@@ -160,6 +189,15 @@ impl ClusterFlags {
         Self { bootstrap, ..self.clone() }
     }
 
+    /// The same cluster and profile, both named by flags.
+    pub(crate) fn pinned(&self, bootstrap: String) -> Self {
+        Self { bootstrap: Some(bootstrap), profile: self.named_profile(), ..self.clone() }
+    }
+
+    pub(crate) fn with_identity(&self, identity: Identity) -> Self {
+        Self { identity, ..self.clone() }
+    }
+
     pub(crate) fn timeout(&self) -> Option<Duration> {
         self.timeout
     }
@@ -192,13 +230,19 @@ impl ClusterFlags {
 
     /// The flags that select the cluster, for another command line.
     pub(crate) fn words(&self) -> String {
-        let path = self.client_config.as_ref().map(|path| path.to_string_lossy().into_owned());
+        let pairs = self.pairs().filter(|(flag, _)| *flag != "--timeout");
+        pairs.map(|(flag, value)| quote::flag(flag, &value)).collect()
+    }
+
+    /// All of these flags that are given, with their values.
+    pub(crate) fn pairs(&self) -> impl Iterator<Item = (&'static str, String)> {
         let flags = [
-            ("--bootstrap", self.bootstrap.as_ref()),
-            ("--profile", self.profile.as_ref()),
-            ("--client-config", path.as_ref()),
+            ("--bootstrap", self.bootstrap.clone()),
+            ("--profile", self.profile.clone()),
+            ("--client-config", self.client_config.as_ref().map(|path| path.to_string_lossy().into_owned())),
+            ("--timeout", self.timeout.map(|timeout| timeout.as_secs_f64().to_string())),
         ];
-        flags.iter().filter_map(|(flag, value)| Some(quote::flag(flag, (*value)?))).collect()
+        flags.into_iter().filter_map(|(flag, value)| Some((flag, value?)))
     }
 
     /// A setting of the profile, if there is one.

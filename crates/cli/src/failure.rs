@@ -152,7 +152,9 @@ pub(crate) fn end_line() {
 
 /// Writes a message to standard error.
 pub(crate) fn say(message: &str) {
-    say_written(&visible(message));
+    if !crate::embedded::say(message) {
+        say_written(&visible(message));
+    }
 }
 
 /// Writes the first few of many similar messages to standard error, and the number of the others.

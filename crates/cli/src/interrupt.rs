@@ -12,6 +12,10 @@ use crate::failure::Failure;
 
 /// Returns a flag that these signals set from now on.
 pub(crate) fn catch() -> Result<Stop, Failure> {
+    // The page handles signals for all its commands.
+    if crate::embedded::is_active() {
+        return Ok(Stop::default());
+    }
     let flag = Arc::new(AtomicBool::new(false));
     for signal in [SIGINT, SIGTERM] {
         // In this order, the flag is not set yet when the first signal reaches the conditional shutdown.

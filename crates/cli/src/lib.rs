@@ -11,6 +11,7 @@ mod commands;
 mod confirm;
 mod credentials;
 mod documents;
+mod embedded;
 mod exit_code;
 mod failure;
 #[cfg(test)]
@@ -53,7 +54,7 @@ use clap::{CommandFactory, Parser, Subcommand};
 // Without a heading, and without a section for --help and --version, the commands fit on a screen.
 #[command(
     override_usage = "milepost <COMMAND> | --help | --version",
-    help_template = "{about}\n{usage-heading} {usage}\n\n{subcommands}{after-help}"
+    help_template = "{about}\n{usage-heading} {usage}\n{subcommands}{after-help}"
 )]
 struct Arguments {
     #[command(subcommand)]
@@ -122,6 +123,11 @@ enum Command {
     /// Doctor only reads. It needs the rights to describe groups, topics and settings, and reads __consumer_offsets if
     /// it may. It reports on standard error what it could not read; the rules that depend on it find nothing then.
     Doctor(commands::doctor::Doctor),
+    /// Serve a web page that shows who loses data next
+    ///
+    /// The page lists all groups and readers by their time to trouble, shows what happened to each, and plans the way back. It only
+    /// reads, unless you add --allow-changes, and only this machine can reach it. It runs until Ctrl-C or SIGTERM.
+    Ui(commands::ui::Ui),
     /// Show the lag of all groups to Prometheus
     ///
     /// The exporter runs until Ctrl-C or SIGTERM. Without --record it only reads, and needs the rights to describe groups and topics. The
@@ -171,6 +177,7 @@ pub fn main() -> ExitCode {
         Command::Group(mut group) => failure::exit(commands::group::run(&mut group)),
         Command::Offsets(offsets) => failure::exit(commands::offsets::run(&offsets)),
         Command::Doctor(doctor) => failure::exit(commands::doctor::run(&doctor)),
+        Command::Ui(ui) => failure::exit(commands::ui::run(&ui)),
         Command::Exporter(exporter) => failure::exit(commands::exporter::run(&exporter)),
         Command::Record(record) => failure::exit(commands::record::run(&record)),
         Command::Produce(produce) => failure::exit(commands::produce::run(&produce)),

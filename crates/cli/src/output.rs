@@ -27,6 +27,11 @@ impl Output {
         &mut self,
         write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
     ) -> Result<(), Failure> {
+        if crate::embedded::is_active() {
+            let mut bytes = Vec::new();
+            write(&mut bytes).map_err(|error| Failure::output(&error))?;
+            return crate::embedded::write(&bytes);
+        }
         let written = match self.notation {
             None => write(&mut self.out),
             Some(notation) => {

@@ -24,12 +24,17 @@ pub(crate) struct Server {
 impl Server {
     /// Starts a server in this folder, and waits until it is ready. Port 0 picks a free port.
     pub(crate) fn start(folder: &Path, port: u16) -> Result<Self, Failure> {
+        Self::start_with(folder, port, &[])
+    }
+
+    /// The same with further settings.
+    pub(crate) fn start_with(folder: &Path, port: u16, settings: &[&str]) -> Result<Self, Failure> {
         let failed = |error: io::Error| Failure::Failed(format!("cannot start the server: {error}"));
         let (data, log) = (folder.join("data"), folder.join("server.log"));
         let mut command = Command::new(std::env::current_exe().map_err(failed)?);
         command.args(["serve", "--log", "warn", "--listen"]).arg(format!("127.0.0.1:{port}"));
         command.arg("--data-dir").arg(&data);
-        for setting in SETTINGS {
+        for setting in SETTINGS.iter().chain(settings) {
             command.args(["--set", setting]);
         }
         // The settings of the user's own server must not apply.

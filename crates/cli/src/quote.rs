@@ -66,8 +66,11 @@ pub(crate) fn typed_with(word: &str, others: &[&str]) -> Option<String> {
     replaced(&typed()?, word, others)
 }
 
-/// The words of the command line. `None` if they are not UTF-8, because such a command cannot be printed for pasting.
+/// The words of the command line. `None` if they are not UTF-8, because such a command cannot be printed for pasting, and inside the page.
 fn typed() -> Option<Vec<String>> {
+    if crate::embedded::is_active() {
+        return None;
+    }
     std::env::args_os().skip(1).map(|word| OsString::into_string(word).ok()).collect()
 }
 

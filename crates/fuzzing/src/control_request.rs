@@ -1,6 +1,6 @@
-//! What tests send to the control port of `milepost test`.
+//! What tests send to the control port of `milepost test`: a path, a line end, and a body. hyper reads the HTTP around them.
 
-use milepost_testing::http::{self, REQUEST_BYTES_MAX, Received};
+use milepost_testing::http;
 
 use crate::{Memory, Target};
 
@@ -13,14 +13,7 @@ pub(crate) const TARGET: Target = Target {
 };
 
 fn parse(input: &[u8]) {
-    match http::read(input) {
-        Received::Request(request) => {
-            assert_eq!(
-                http::read(&input[..request.bytes]),
-                Received::Request(request),
-                "later bytes change the meaning"
-            );
-        }
-        _ => assert!(input.len() < REQUEST_BYTES_MAX, "the server waits for ever"),
-    }
+    let (path, body) = input.split_at(input.iter().position(|byte| *byte == b'\n').unwrap_or(input.len()));
+    let path = String::from_utf8_lossy(path);
+    assert!(!http::is_command(&path, body) || path.starts_with('/'), "{path:?} is no path");
 }

@@ -52,6 +52,12 @@ impl Place {
         Self { text: text.into(), side: Side::Between, order: Vec::new(), alias: Vec::new() }
     }
 
+    /// Its number, in a lane whose places are plain numbers. The difference of two is their distance.
+    #[must_use]
+    pub fn number(&self) -> Option<u64> {
+        if let [only] = &self.order[..] { only.parse().ok() } else { None }
+    }
+
     /// Which of two places in a lane comes first, if that is known.
     #[must_use]
     pub fn compare(&self, other: &Self) -> Option<Ordering> {

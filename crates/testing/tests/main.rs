@@ -4,5 +4,6 @@
 #[path = "../../../tests/released/34f7b88d/testing.rs"]
 #[allow(clippy::all, clippy::pedantic, reason = "the program is frozen")]
 mod api_of_34f7b88d;
+mod control_port;
 mod server;
 mod sweep;

@@ -38,7 +38,8 @@ pub struct Loss {
 
 impl Loss {
     /// `production` and `speed` are records a second. A speed that is only a lower bound cannot show a loss.
-    pub(super) fn of(
+    #[must_use]
+    pub fn of(
         facts: &Facts,
         production: Option<f64>,
         speed: Option<f64>,

@@ -88,6 +88,46 @@ pub fn steps(
         .collect()
 }
 
+/// The sums over the partitions of a group at one time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Sums {
+    /// The time.
+    pub time: Timestamp,
+    /// The committed offsets; `None` if it had none.
+    pub offsets: Option<u64>,
+    /// The lag, if the end of each log is known.
+    pub lag: Option<u64>,
+}
+
+/// The sums since a time, for a chart: the last of each of `count` parts of that time, and those on both sides of the newest events.
+#[must_use]
+pub fn sums(history: &History, group: &str, since: Timestamp, count: usize) -> Vec<Sums> {
+    let lines = lines(history, group, None);
+    let first = lines.values().filter_map(|line| Some(line.offsets.first()?.0)).min();
+    let Some(since) = first.map(|first| first.max(since)) else { return Vec::new() };
+    let of_line = |line: &Line| {
+        Vec::from_iter(line.offsets.iter().map(|one| one.0).chain(line.ends.iter().map(|one| one.0)))
+    };
+    let all: BTreeSet<Timestamp> = lines.values().flat_map(of_line).filter(|time| *time >= since).collect();
+    let part_ms =
+        all.last().map_or(0, |last| last.0 - since.0) / i64::try_from(count.max(1)).unwrap_or(1) + 1;
+    let thinned: BTreeMap<i64, Timestamp> = all.into_iter().map(|time| (time.0 / part_ms, time)).collect();
+    let mut times: BTreeSet<Timestamp> = thinned.into_values().chain([since]).collect();
+    for event in history.events_of(group).rev().take(count) {
+        let resumed = event.moves.iter().filter_map(|one| Some(one.resumed.as_ref()?.time)).max();
+        times.extend(resumed.into_iter().chain([event.time]).flat_map(|time| [time.plus_ms(-1), time]));
+    }
+    let at = |time: &Timestamp| {
+        let offsets = lines.values().filter_map(|line| u64::try_from(last(&line.offsets, *time)??.0).ok());
+        Sums { time: *time, offsets: offsets.reduce(u64::saturating_add), lag: lag(&lines, *time) }
+    };
+    times.range(since..).map(at).collect()
+}
+
+fn last<T: Copy>(points: &[(Timestamp, T)], time: Timestamp) -> Option<T> {
+    points[..points.partition_point(|point| point.0 <= time)].last().map(|point| point.1)
+}
+
 fn lines(history: &History, group: &str, now: Option<(&GroupFacts, Timestamp)>) -> BTreeMap<Place, Line> {
     let mut lines: BTreeMap<Place, Line> = BTreeMap::new();
     for (place, points) in history.points_of(group) {
@@ -113,9 +153,6 @@ fn lines(history: &History, group: &str, now: Option<(&GroupFacts, Timestamp)>) 
 
 /// The lag by the last samples until a time. `None` if the group had no offset, or the end of a log is unknown.
 fn lag(lines: &BTreeMap<Place, Line>, time: Timestamp) -> Option<u64> {
-    fn last<T: Copy>(points: &[(Timestamp, T)], time: Timestamp) -> Option<T> {
-        points[..points.partition_point(|point| point.0 <= time)].last().map(|point| point.1)
-    }
     let mut sum = None;
     for line in lines.values() {
         let Some(offset) = last(&line.offsets, time).flatten() else { continue };

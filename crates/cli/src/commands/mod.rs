@@ -23,4 +23,5 @@ pub(crate) mod record;
 pub(crate) mod serve;
 pub(crate) mod test;
 pub(crate) mod topic;
+pub(crate) mod ui;
 pub(crate) mod user;

@@ -17,6 +17,7 @@ use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::{Layer as _, SubscriberExt as _};
 use tracing_subscriber::util::SubscriberInitExt as _;
 
+use super::ui::{Beside, PageFlags};
 use crate::cluster_flags::CLIENT_VARIABLES;
 use crate::palette::Palette;
 use crate::paths::folder;
@@ -104,6 +105,8 @@ pub(crate) struct Serve {
     log_format: LogFormat,
     #[command(flatten)]
     cluster: cluster::ClusterFlags,
+    #[command(flatten)]
+    page: PageFlags,
     /// Print all server settings with their defaults, and exit
     #[arg(long = "settings")]
     lists_settings: bool,
@@ -239,6 +242,10 @@ fn serve_until_stopped(serve: &Serve) -> Result<(), Failure> {
     bound.open_monitoring(&settings.monitoring).map_err(|error| Failure::Start(error.to_string()))?;
     check_audit(settings.audit.as_ref()).map_err(|error| Failure::Start(error.to_string()))?;
     settings.listeners = bound.listeners().to_vec();
+    let page = serve.page.start_for(&settings.listeners).map_err(|failure| match failure {
+        failure::Failure::Usage(why) => Failure::Configuration(why),
+        other => Failure::Start(other.into_problem().words),
+    })?;
     warn_if_open(&settings);
     warn_if_metrics_are_open(&settings);
     let clock = SystemClock::default();
@@ -250,7 +257,7 @@ fn serve_until_stopped(serve: &Serve) -> Result<(), Failure> {
         };
         let log_settings = milepost_config::cluster_log_settings(&settings, store);
         let node = Node::new(settings, log_settings, Box::new(SystemRandom));
-        announce(&bound, serve, Some(&place))?;
+        announce(&bound, serve, Some(&place), page.as_ref())?;
         return serve_node(bound, node, clock, open);
     }
     let in_folder =
@@ -269,7 +276,7 @@ fn serve_until_stopped(serve: &Serve) -> Result<(), Failure> {
     let (node, report) = Node::start(engine, settings, log_settings, Box::new(SystemRandom), clock.now())
         .map_err(|error| in_folder(&error))?;
     milepost_node::report_recovery(&report);
-    announce(&bound, serve, None)?;
+    announce(&bound, serve, None, page.as_ref())?;
     serve_node(bound, node, clock, open)
 }
 
@@ -403,7 +410,7 @@ fn listen_addresses(listeners: &[Listener]) -> String {
 }
 
 /// Prints the first line on standard output, which scripts wait for. `store` is an address without secrets.
-fn announce(bound: &Bound, serve: &Serve, store: Option<&str>) -> Result<(), Failure> {
+fn announce(bound: &Bound, serve: &Serve, store: Option<&str>, page: Option<&Beside>) -> Result<(), Failure> {
     let durability = match serve.durability {
         DurabilityFlag::Sync => "sync",
         DurabilityFlag::Os => "os",
@@ -414,10 +421,14 @@ fn announce(bound: &Bound, serve: &Serve, store: Option<&str>) -> Result<(), Fai
         (Some(store), Some(node)) => format!("store={store} node={node}"),
         _ => format!("data={} durability={durability}", serve.data_dir.display()),
     };
-    let mut out = std::io::stdout().lock();
-    writeln!(out, "milepost ready listen={} {data}{metrics}{kafka}", listen_addresses(bound.listeners()))
-        .and_then(|()| out.flush())
-        .map_err(|error| Failure::Start(format!("cannot write to standard output: {error}")))
+    let (page, mut out) = (Beside::words(page), std::io::stdout().lock());
+    writeln!(
+        out,
+        "milepost ready listen={} {data}{metrics}{page}{kafka}",
+        listen_addresses(bound.listeners())
+    )
+    .and_then(|()| out.flush())
+    .map_err(|error| Failure::Start(format!("cannot write to standard output: {error}")))
 }
 
 /// The settings in `--help`. `--settings` prints the others.

@@ -57,7 +57,7 @@ pub(crate) fn parse(text: &str) -> Result<Address, Failure> {
     Ok(System::of(&address)?.normalised(address))
 }
 
-fn of_brokers(bootstrap: &str) -> Result<Address, Failure> {
+pub(crate) fn of_brokers(bootstrap: &str) -> Result<Address, Failure> {
     let hosts: Vec<String> =
         milepost_client::Address::parse_list(bootstrap)?.iter().map(ToString::to_string).collect();
     parse(&format!("kafka://{}", hosts.join(",")))

@@ -48,11 +48,16 @@ impl RecordedFlags {
 
     /// This flag, for another command line.
     pub(crate) fn words(&self) -> String {
-        match &self.recorded {
-            Some(Location::Folder(path)) => quote::flag("--recorded", &path.to_string_lossy()),
-            Some(Location::Topic(name)) => quote::flag("--recorded", &format!("topic:{name}")),
-            None => String::new(),
-        }
+        self.pair().map(|(flag, value)| quote::flag(flag, &value)).unwrap_or_default()
+    }
+
+    /// This flag and its value, if it is given.
+    pub(crate) fn pair(&self) -> Option<(&'static str, String)> {
+        let value = match self.recorded.as_ref()? {
+            Location::Folder(path) => path.to_string_lossy().into_owned(),
+            Location::Topic(name) => format!("topic:{name}"),
+        };
+        Some(("--recorded", value))
     }
 }
 

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use milepost_client::{NameCheck, Roots, Security, Tls, TlsOptions};
+use milepost_client::{Login, NameCheck, Roots, Security, Tls, TlsOptions};
 use milepost_keys::{KeyError, Passwords};
 use milepost_settings::Providers;
 
@@ -46,6 +46,21 @@ impl ClientSettings {
         let mut settings = with_client_config(settings)?;
         let providers = resolve(&mut settings, takes_placeholders)?;
         understand(&settings).map_err(|why| Failure::Usage(providers.hide(&why)))
+    }
+
+    /// The same, with this login in place of whatever the settings say about SASL.
+    pub(crate) fn with_login(settings: Properties, login: Login) -> Result<Self, Failure> {
+        const PROTOCOL: &str = "security.protocol";
+        let mut settings = with_client_config(settings)?;
+        settings.retain(|name, _| !name.starts_with("sasl."));
+        let protocol = resolved(settings.clone(), |name| name == PROTOCOL)?.remove(PROTOCOL);
+        settings.extend(
+            protocol
+                .map(|protocol| (PROTOCOL.to_owned(), protocol.to_ascii_uppercase().replace("SASL_", ""))),
+        );
+        let mut settings = Self::of(settings)?;
+        settings.security.login = Some(login);
+        Ok(settings)
     }
 }
 

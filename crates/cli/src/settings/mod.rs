@@ -13,6 +13,7 @@ pub(crate) use client::{ClientSettings, brokers, home_folder, resolved};
 pub(crate) use login::in_utf8;
 pub(crate) use profile::{config_path, profile, profiles};
 pub(crate) use profile_text::ADDRESSES;
+pub(crate) use properties::utf8;
 
 use crate::failure::Failure;
 

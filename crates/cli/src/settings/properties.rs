@@ -45,7 +45,7 @@ fn verbatim(line: &str) -> Option<(&str, &str)> {
 }
 
 /// Decodes UTF-8 text that was read as Latin-1; any other text stays as it is.
-pub(super) fn utf8(text: &str) -> String {
+pub(crate) fn utf8(text: &str) -> String {
     let bytes: Result<Vec<u8>, _> = text.chars().map(u8::try_from).collect();
     bytes.ok().and_then(|bytes| String::from_utf8(bytes).ok()).unwrap_or_else(|| text.to_owned())
 }

@@ -1,60 +1,69 @@
 //! A connection that sends commands over HTTP.
 
 use std::io;
+use std::os::fd::AsFd as _;
 use std::rc::Rc;
 use std::time::Duration;
 
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use http_body_util::{BodyExt as _, LengthLimitError, Limited};
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper::{Request, Response, StatusCode};
+use hyper_util::rt::TokioIo;
+use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpStream;
 
 use super::Shared;
-use crate::http::{self, Afterwards, Received, Refusal};
+use crate::http::{self, BODY_BYTES_MAX, Refusal};
 
-/// How much is asked of the socket at once.
-const READ_BYTES: usize = 16 << 10;
 /// How long a client may be silent before it closes a connection that has ended.
 const CLOSE_TIME: Duration = Duration::from_secs(1);
 
-pub(super) async fn serve(shared: Rc<Shared>, mut stream: TcpStream) {
-    if let Err(error) = converse(&shared, &mut stream).await {
+pub(super) async fn serve(shared: Rc<Shared>, stream: TcpStream) {
+    if let Err(error) = converse(&shared, stream).await {
         tracing::debug!("a control connection has ended: {error}");
     }
 }
 
-async fn converse(shared: &Shared, stream: &mut TcpStream) -> io::Result<()> {
-    let mut buffer = Vec::new();
-    loop {
-        let request = match http::read(&buffer) {
-            Received::Request(request) => request,
-            incomplete => {
-                if incomplete == Received::Expecting {
-                    stream.write_all(b"HTTP/1.1 100 Continue\r\n\r\n").await?;
-                }
-                buffer.reserve(READ_BYTES);
-                if stream.read_buf(&mut buffer).await? == 0 {
-                    return Ok(());
-                }
-                continue;
-            }
-        };
-        buffer.drain(..request.bytes);
-        let result = match request.command {
-            Err(refusal) => Err(refusal),
-            Ok(command) => tokio::select! {
-                biased;
-                result = shared.execute(command) => result.map_err(Refusal::from),
-                () = gone(stream) => return Ok(()),
-            },
-        };
-        stream.write_all(http::response(result, request.afterwards).as_bytes()).await?;
-        if request.afterwards == Afterwards::Close {
-            // If the socket closed with unread bytes, the client could lose the response.
-            stream.shutdown().await?;
-            buffer.resize(READ_BYTES, 0);
-            while tokio::time::timeout(CLOSE_TIME, stream.read(&mut buffer)).await?? > 0 {}
-            return Ok(());
-        }
-    }
+async fn converse(shared: &Shared, mut stream: TcpStream) -> io::Result<()> {
+    let watched = TcpStream::from_std(stream.as_fd().try_clone_to_owned()?.into())?;
+    // A client that closes its side after the request, as `nc` does, still gets an answer that needs no wait. Scripts may
+    // expect the names of headers in their usual case.
+    http1::Builder::new()
+        .half_close(true)
+        .title_case_headers(true)
+        .serve_connection(TokioIo::new(&mut stream), service_fn(|request| answer(shared, &watched, request)))
+        .await
+        .map_err(io::Error::other)?;
+    // If the socket closed with unread bytes, the client could lose the response.
+    let mut unread = vec![0; 16 << 10];
+    while tokio::time::timeout(CLOSE_TIME, stream.read(&mut unread)).await?? > 0 {}
+    Ok(())
+}
+
+async fn answer(
+    shared: &Shared,
+    stream: &TcpStream,
+    request: Request<Incoming>,
+) -> io::Result<Response<String>> {
+    let (head, body) = request.into_parts();
+    let command = match Limited::new(body, BODY_BYTES_MAX).collect().await {
+        Ok(body) => http::read(&head, &body.to_bytes()),
+        Err(error) if error.is::<LengthLimitError>() => Err(Refusal(
+            StatusCode::PAYLOAD_TOO_LARGE,
+            format!("the request exceeds {BODY_BYTES_MAX} bytes; send smaller ones"),
+        )),
+        Err(error) => Err(Refusal(StatusCode::BAD_REQUEST, format!("cannot read the body: {error}"))),
+    };
+    Ok(http::response(match command {
+        Err(refusal) => Err(refusal),
+        Ok(command) => tokio::select! {
+            biased;
+            result = shared.execute(command) => result.map_err(Refusal::from),
+            () = gone(stream) => return Err(io::ErrorKind::ConnectionAborted.into()),
+        },
+    }))
 }
 
 /// Resolves when a client that sends nothing more has disconnected.

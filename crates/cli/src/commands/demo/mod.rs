@@ -6,6 +6,7 @@
 
 mod account;
 mod member;
+mod shop;
 mod skip;
 mod story;
 
@@ -24,6 +25,11 @@ pub(crate) struct Demo {
     /// Keep the data folder, and print its path
     #[arg(long)]
     keep: bool,
+    /// Run a small shop instead, and show it on a web page
+    ///
+    /// Its groups keep up, fall behind, skip records and expire. The page may change them. It runs until Ctrl-C or SIGTERM.
+    #[arg(long, value_name = "[HOST:]PORT", num_args = 0..=1, default_missing_value = "0")]
+    ui: Option<String>,
 }
 
 /// Runs the demo.
@@ -34,7 +40,10 @@ pub(crate) fn run(demo: &Demo) -> Result<(), Failure> {
         .tempdir()
         .map_err(|error| Failure::Failed(format!("cannot create a temporary folder: {error}")))?;
     // This also ends the server, before its folder is deleted.
-    let outcome = story::tell(folder.path(), &stop);
+    let outcome = match &demo.ui {
+        Some(listen) => shop::run(folder.path(), listen, &stop),
+        None => story::tell(folder.path(), &stop),
+    };
     if demo.keep {
         let kept = keep(folder);
         output::print(&format!("\nThe data folder is {}\n", kept.display()))?;

@@ -1,6 +1,7 @@
 //! `milepost doctor`: finds problems with groups and their offsets.
 
 mod kafka;
+mod page;
 mod pipeline;
 
 use std::time::Duration;
@@ -19,6 +20,7 @@ use crate::recorded::RecordedFlags;
 use crate::report::{IfEmpty, ReportFlags};
 use crate::table::{Cell, Column};
 use kafka::{Scope, examine_cluster};
+pub(super) use page::Checked;
 use pipeline::examine_pipeline;
 
 /// The number of similar findings from which a table shows one line for all.
@@ -74,6 +76,7 @@ struct Examined {
     /// Why a named group or reader is not there.
     missed: Option<Reason>,
     checked: usize,
+    facts: milepost_doctor::Facts,
 }
 
 pub(crate) fn run(doctor: &Doctor) -> Result<(), Failure> {

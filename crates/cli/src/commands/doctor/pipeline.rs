@@ -64,7 +64,7 @@ impl Examined {
 }
 
 /// Kafka's groups are read too, for the rules that compare.
-fn examine_readers(doctor: &Doctor, pipeline: &Pipeline) -> Result<Examined, Failure> {
+pub(super) fn examine_readers(doctor: &Doctor, pipeline: &Pipeline) -> Result<Examined, Failure> {
     let (mut looker, begun) = (Looker::new(pipeline)?, Instant::now());
     let mut look = looker.look(Effort::Thorough)?;
     let mut earlier: Option<Look> = None;

@@ -8,7 +8,7 @@ use clap::Args;
 use milepost_admin::execute::{self, Outcome};
 use milepost_admin::plan::{Move, OffsetPlan, Presence, restore};
 use milepost_admin::snapshot::{self, Header, Scope, Store};
-use milepost_admin::{Cause, Reason, counted, few, shown_name};
+use milepost_admin::{Cause, Reason, counted, few, gather, shown_name};
 use milepost_client::{ClientError, Cluster, Stop};
 
 use super::{forecast, plan_view};
@@ -20,7 +20,7 @@ use crate::quote;
 use crate::recorded::RecordedFlags;
 use crate::report::ReportFlags;
 use crate::settings::home_folder;
-use crate::{clock, confirm, output};
+use crate::{clock, confirm, embedded, output};
 
 /// Above these flags in the help.
 pub(super) const HEADING: &str = "Safety options";
@@ -37,7 +37,7 @@ pub(super) fn check_new_name(group: &str) -> Result<(), Failure> {
 }
 
 /// The folder of snapshots.
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub(in crate::commands) struct StoreFlags {
     /// Folder of snapshots [env: MILEPOST_SNAPSHOTS] [default: ~/.local/share/milepost/snapshots]
     ///
@@ -67,9 +67,12 @@ impl StoreFlags {
 
     /// These flags, for another command line.
     pub(super) fn words(&self) -> String {
-        self.snapshots
-            .as_ref()
-            .map_or_else(String::new, |folder| quote::flag("--snapshots", &folder.to_string_lossy()))
+        self.pair().map(|(flag, value)| quote::flag(flag, &value)).unwrap_or_default()
+    }
+
+    /// This flag and its value, if it is given.
+    pub(in crate::commands) fn pair(&self) -> Option<(&'static str, String)> {
+        Some(("--snapshots", self.snapshots.as_ref()?.to_string_lossy().into_owned()))
     }
 }
 
@@ -124,6 +127,9 @@ impl Change<'_> {
         let left_out: Vec<Reason> =
             plans.iter().flat_map(|plan| &plan.left_out).map(|one| one.why.clone()).collect();
         let is_void = plans.iter().all(OffsetPlan::is_void);
+        if embedded::is_active() {
+            self.show_in_page(cluster, &plans)?;
+        }
         if self.flags.dry_run || is_void {
             plan_view::show(self.report, &plans, &Results::default(), Stage::Planned)?;
             if is_void && plans.iter().any(|plan| !plan.moves.is_empty()) {
@@ -175,16 +181,24 @@ impl Change<'_> {
             + &forecast::of_plans(cluster, history, &changed(plans).collect::<Vec<_>>())?)
     }
 
+    fn show_in_page(&self, cluster: &mut Cluster, plans: &[OffsetPlan]) -> Result<(), Failure> {
+        let history = (&self.flags.recorded, self.cluster);
+        let forecast = forecast::of_plans(cluster, history, &changed(plans).collect::<Vec<_>>())?;
+        let document = plan_view::document(plans, &Results::default(), Stage::Planned);
+        embedded::show_plan(&document, forecast.trim_end().strip_prefix("forecast: "))
+    }
+
+    /// Asks, and then checks that the answer still applies.
     fn show_and_ask(&self, cluster: &mut Cluster, plans: &[OffsetPlan], stop: &Stop) -> Result<(), Failure> {
-        let shown = self.shown(cluster, plans)?;
         if self.report.is_for_people() {
-            output::print(&shown)?;
-        } else {
+            output::print(&self.shown(cluster, plans)?)?;
+        } else if !embedded::is_active() {
             // Standard output is for the document at the end.
-            say_above("the plan:", &shown);
+            say_above("the plan:", &self.shown(cluster, plans)?);
         }
         let groups = few(changed(plans).map(|plan| plan.group.as_str()));
-        confirm::ask(&format!("Change the committed offsets of {groups}?"), "nothing was changed", stop)
+        confirm::ask(&format!("Change the committed offsets of {groups}?"), "nothing was changed", stop)?;
+        changed(plans).try_for_each(|plan| refuse_outdated(cluster, plan))
     }
 
     /// The cluster refuses to change a group with members. Reports this before anything is written.
@@ -293,6 +307,24 @@ impl Change<'_> {
             return output::print(&plan_view::outcomes(plans, results));
         }
         plan_view::show(self.report, plans, results, Stage::Written)
+    }
+}
+
+/// Refuses a plan if a committed offset is no longer the one that it shows.
+fn refuse_outdated(cluster: &mut Cluster, plan: &OffsetPlan) -> Result<(), Failure> {
+    let group = gather::group(cluster, &plan.group)?;
+    if let Some(Reason { words, cause }) = group.unknown.clone() {
+        return Err(Reason { words: format!("nothing was changed: {words}"), cause }.into());
+    }
+    let now = gather::committed(&group);
+    let moves = plan.moves.iter().map(|one| (&one.partition, one.old.as_ref()));
+    let mut shown = moves.chain(plan.forgets.iter().map(|(partition, old)| (partition, Some(old))));
+    match shown.find(|(partition, old)| now.get(*partition) != *old) {
+        Some((partition, _)) => Err(Failure::Failed(format!(
+            "nothing was changed: {} {partition} has moved since the plan; run the command again",
+            shown_name(&plan.group)
+        ))),
+        None => Ok(()),
     }
 }
 

@@ -75,7 +75,7 @@ impl<'a> PartitionRow<'a> {
 }
 
 /// The plans and their results.
-fn document(plans: &[OffsetPlan], results: &Results, stage: Stage) -> OffsetChange {
+pub(super) fn document(plans: &[OffsetPlan], results: &Results, stage: Stage) -> OffsetChange {
     OffsetChange::new(stage, plans, &results.outcomes, results.snapshot.as_ref(), results.undo.as_ref())
 }
 

@@ -118,7 +118,7 @@ pub(super) fn run(test: &Test, program: &Path) -> Result<ExitCode, Failure> {
 
 fn run_in_package(server: &Server, stop: &AtomicBool) -> Result<(), Box<dyn std::error::Error>> {
     let mut line = String::new();
-    if announce(server).is_err() || !io::stdin().read_line(&mut line).is_ok_and(|count| count > 0) {
+    if announce(server, None).is_err() || !io::stdin().read_line(&mut line).is_ok_and(|count| count > 0) {
         stop.store(true, Ordering::Relaxed);
         return Err("the process of the test has ended".into());
     }

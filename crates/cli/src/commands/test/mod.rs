@@ -17,6 +17,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 
+use super::ui::{Beside, PageFlags};
 use crate::cluster_flags::SWEEP_SERVER_VARIABLE;
 use crate::failure::{self, Failure};
 use crate::{exit_code, output};
@@ -49,7 +50,7 @@ pub(crate) struct Test {
     ///
     /// Each run has a new server, which causes the fault by itself. The command must write some dozens of records, and run the
     /// consumer until the verdict is finished. milepost prints a table of the seven classic mistakes, and exits with 5 if a run fails.
-    #[arg(long, conflicts_with_all = ["keep", "verdict"])]
+    #[arg(long, conflicts_with_all = ["keep", "verdict", "ui"])]
     each_fault: bool,
     /// Serve until standard input ends, without a command
     #[arg(long, conflicts_with = "command")]
@@ -66,6 +67,8 @@ pub(crate) struct Test {
     command: Vec<OsString>,
     #[command(flatten)]
     sweep: each_fault::Flags,
+    #[command(flatten)]
+    page: PageFlags,
 }
 
 impl Test {
@@ -127,8 +130,8 @@ fn run_with_server(test: &Test) -> Result<ExitCode, Failure> {
     let signals = Signals::new([SIGINT, SIGTERM, SIGHUP])
         .map_err(|error| Failure::Failed(format!("cannot handle signals: {error}")))?;
     let folder = test.keep.then(|| tempfile::Builder::new().prefix("milepost-test-").tempdir()).transpose();
-    let folder =
-        folder.map_err(|error| Failure::Failed(format!("cannot create a temporary folder: {error}")))?;
+    let no_folder = |error| Failure::Failed(format!("cannot create a temporary folder: {error}"));
+    let folder = folder.map_err(no_folder)?;
     let server = Server::start_with(Options {
         folder: folder.as_ref().map(|folder| folder.path().join("data")),
         ..test.options()
@@ -136,10 +139,18 @@ fn run_with_server(test: &Test) -> Result<ExitCode, Failure> {
     if let Some(folder) = folder {
         failure::say(&format!("the folder is {}", folder.keep().display()));
     }
+    let snapshots = test.page.is_wanted().then(tempfile::tempdir).transpose().map_err(no_folder)?;
+    let page = snapshots
+        .as_ref()
+        .map(|folder| test.page.start(&server.bootstrap_servers(), folder.path()))
+        .transpose()?
+        .flatten();
     let code = if test.command.is_empty() {
-        serve(test, &server, signals)?;
+        announce(&server, page.as_ref())?;
+        serve(test, signals);
         exit_code::SUCCESS
     } else {
+        page.iter().for_each(|page| failure::say(&format!("the page is at {}", page.url)));
         let child = as_child(&own_program()?, &test.command).envs(server.variables()).spawn();
         let child = child.map_err(|error| Failure::Failed(format!("cannot start a process: {error}")))?;
         code_of(wait(child, signals)?)
@@ -154,17 +165,17 @@ fn run_with_server(test: &Test) -> Result<ExitCode, Failure> {
     Ok(if code == exit_code::SUCCESS && !verdict.passed { exit_code::verdict_failed() } else { code })
 }
 
-fn announce(server: &Server) -> Result<(), Failure> {
+fn announce(server: &Server, page: Option<&Beside>) -> Result<(), Failure> {
     output::print(&format!(
-        "milepost ready listen={} control={}\n",
+        "milepost ready listen={} control={}{}\n",
         server.bootstrap_servers(),
-        server.control_url()
+        server.control_url(),
+        Beside::words(page)
     ))
 }
 
-/// Announces the server, and waits for the end.
-fn serve(test: &Test, server: &Server, mut signals: Signals) -> Result<(), Failure> {
-    announce(server)?;
+/// Waits for the end.
+fn serve(test: &Test, mut signals: Signals) {
     if test.until_eof {
         let handle = signals.handle();
         thread::spawn(move || {
@@ -174,7 +185,6 @@ fn serve(test: &Test, server: &Server, mut signals: Signals) -> Result<(), Failu
         });
     }
     signals.forever().next();
-    Ok(())
 }
 
 /// Only a process itself can ask to end with its parent, so the child begins as this program.

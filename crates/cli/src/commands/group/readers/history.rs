@@ -107,6 +107,51 @@ impl Sources<'_> {
         Ok((past, notes, moves))
     }
 
+    /// The events of `group history`, in no order.
+    pub(in crate::commands) fn history(
+        &self,
+        address: &Address,
+        since: Option<Timestamp>,
+    ) -> Result<Vec<Event>, Failure> {
+        let mut events = Vec::new();
+        let (past, notes, moves) = self.events(address, since)?;
+        match past {
+            None if crate::pipeline::is_kafka(address) => say(&format!(
+                "{address}: a Kafka cluster has a history of its own; name only this address to see it"
+            )),
+            None => say(&format!(
+                "{address}: found no recorded history, so only milepost's own moves show; `milepost record` keeps one"
+            )),
+            Some(mut past) if System::of(address)?.names_one(address) => {
+                events.extend(progress(&mut past, since.unwrap_or(clock::now().plus_ms(-RECENT_MS)))?);
+            }
+            Some(_) => {}
+        }
+        events.extend(notes.iter().map(Event::from));
+        events.extend(moves.iter().map(|one| {
+            let positions: Vec<String> =
+                one.before.lanes.iter().map(|lane| format!("{} {}", lane.name, lane.position)).collect();
+            let says = format!(
+                "from {} (snapshot {})",
+                milepost_admin::few(positions.iter().map(String::as_str)),
+                one.snapshot
+            );
+            let (address, time_ms) = (one.before.address.to_string(), one.time.0);
+            Event { id: Some(one.id()), time_ms, address, kind: "move", says: Some(says), lanes: Vec::new() }
+        }));
+        Ok(events)
+    }
+
+    /// The recorded positions of one reader.
+    pub(in crate::commands) fn samples(
+        &self,
+        address: &Address,
+        since: Timestamp,
+    ) -> Result<Samples, Failure> {
+        open(address, self.recorded, self.cluster)?
+            .map_or(Ok(Vec::new()), |mut past| samples(&mut past, since))
+    }
+
     /// The recent losses that the recorder has seen, unless somebody has moved the reader with milepost since.
     pub(in crate::commands) fn losses(&self, address: &Address) -> Result<Vec<(String, Finding)>, Failure> {
         let (_, notes, moves) = self.events(address, Some(clock::now().plus_ms(-SKIP_LASTS_MS)))?;
@@ -188,31 +233,7 @@ pub(in crate::commands::group) fn run(
     report.check_columns(COLUMNS)?;
     let mut events = Vec::new();
     for address in &pipeline.addresses {
-        let (past, notes, moves) = sources.events(address, since)?;
-        match past {
-            None if crate::pipeline::is_kafka(address) => say(&format!(
-                "{address}: a Kafka cluster has a history of its own; name only this address to see it"
-            )),
-            None => say(&format!(
-                "{address}: found no recorded history, so only milepost's own moves show; `milepost record` keeps one"
-            )),
-            Some(mut past) if System::of(address)?.names_one(address) => {
-                events.extend(progress(&mut past, since.unwrap_or(clock::now().plus_ms(-RECENT_MS)))?);
-            }
-            Some(_) => {}
-        }
-        events.extend(notes.iter().map(Event::from));
-        events.extend(moves.iter().map(|one| {
-            let positions: Vec<String> =
-                one.before.lanes.iter().map(|lane| format!("{} {}", lane.name, lane.position)).collect();
-            let says = format!(
-                "from {} (snapshot {})",
-                milepost_admin::few(positions.iter().map(String::as_str)),
-                one.snapshot
-            );
-            let (address, time_ms) = (one.before.address.to_string(), one.time.0);
-            Event { id: Some(one.id()), time_ms, address, kind: "move", says: Some(says), lanes: Vec::new() }
-        }));
+        events.extend(sources.history(address, since)?);
     }
     events.sort_by_key(|event| event.time_ms);
     events.drain(..events.len().saturating_sub(limit));
@@ -220,15 +241,22 @@ pub(in crate::commands::group) fn run(
     report.show(&document, COLUMNS, &document.events, IfEmpty::Say("no events"))
 }
 
-/// Some of the samples in which the reader had moved, evenly spread, and the last one.
-fn progress(past: &mut Past, since: Timestamp) -> Result<Vec<Event>, Failure> {
+/// Times with the positions of a reader, the oldest first.
+type Samples = Vec<(i64, (Address, Vec<SavedLane>))>;
+
+fn samples(past: &mut Past, since: Timestamp) -> Result<Samples, Failure> {
     let mut samples: BTreeMap<i64, (Address, Vec<SavedLane>)> = BTreeMap::new();
     past.samples(since, |note| {
         if let (What::Sample(lanes), true) = (note.what, note.time_ms >= since.0) {
             samples.insert(note.time_ms, (note.address, lanes));
         }
     })?;
-    let mut samples: Vec<_> = samples.into_iter().filter(|(_, (_, lanes))| !lanes.is_empty()).collect();
+    Ok(samples.into_iter().filter(|(_, (_, lanes))| !lanes.is_empty()).collect())
+}
+
+/// Some of the samples in which the reader had moved, evenly spread, and the last one.
+fn progress(past: &mut Past, since: Timestamp) -> Result<Vec<Event>, Failure> {
+    let mut samples = samples(past, since)?;
     samples.dedup_by(|later, earlier| later.1.1 == earlier.1.1);
     let shown: Vec<_> =
         samples.iter().rev().step_by(samples.len().div_ceil(PROGRESS_ROWS_MAX).max(1)).collect();

@@ -17,7 +17,7 @@ use crate::pipeline::{Pipeline, waiting};
 use crate::report::{self, IfEmpty, ReportFlags};
 use crate::table::{Cell, Column};
 use crate::visible::visible;
-use crate::{confirm, output};
+use crate::{confirm, embedded, output};
 
 const COLUMNS: &[Column<documents::Step>] = &[
     Column::new("READER", |row| row.address.as_str().into()),
@@ -116,7 +116,10 @@ impl Change<'_> {
         };
         let refusals: Vec<Problem> = all.iter().filter_map(refusal).collect();
         let is_void = all.iter().all(|one| one.plan.is_void());
-        if self.report.is_for_people() {
+        if embedded::is_active() {
+            embedded::show_plan(&document, None)?;
+            document.readers.iter().flat_map(documents::Move::sentences).for_each(|sentence| say(&sentence));
+        } else if self.report.is_for_people() {
             output::print(&shown(&document, Palette::of_stdout()))?;
         } else if self.flags.dry_run || is_void || !refusals.is_empty() {
             self.report.show(&document, COLUMNS, document.steps(), IfEmpty::Reported)?;

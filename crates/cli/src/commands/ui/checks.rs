@@ -1,0 +1,107 @@
+//! The results of `doctor`, by reader.
+
+use milepost_doctor::{self as doctor, Fix, GroupFacts, Retention, expires};
+use milepost_positions::Address;
+use milepost_ui::Wish;
+use milepost_ui::model::{Check, Checks, Finding, Severity, Skip, When};
+
+use super::source::name_of;
+use crate::commands::doctor::Checked;
+
+pub(super) fn of_groups(checked: &Checked) -> Checks {
+    let mut checks = without_findings(checked);
+    for group in &checked.facts.groups {
+        let skip = |skip: &doctor::SkipFacts| Skip {
+            lane: format!("{}:{}", skip.topic, skip.partition),
+            from: skip.offsets.start.0.max(0).unsigned_abs(),
+            until: skip.offsets.end.0.max(0).unsigned_abs(),
+        };
+        let check = Check {
+            findings: Vec::new(),
+            expiry: expiry(checked, group),
+            skips: group.skips.iter().map(skip).collect(),
+        };
+        checks.readers.insert(group.group.clone(), check);
+    }
+    for (found, fix) in &checked.findings {
+        match &found.subject.group {
+            Some(group) => {
+                checks.readers.entry(group.clone()).or_default().findings.push(finding(found, fix))
+            }
+            None => checks.general.push(finding(found, fix)),
+        }
+    }
+    checks
+}
+
+/// Those below one address. `names` are its readers, which have no findings unless `doctor` names them.
+pub(super) fn of_readers(checked: &Checked, base: &Address, names: Vec<String>) -> Checks {
+    let mut checks = without_findings(checked);
+    checks.readers.extend(names.into_iter().map(|name| (name, Check::default())));
+    for (found, fix) in &checked.findings {
+        let address = found.subject.group.as_deref().and_then(|address| Address::parse(address).ok());
+        let Some(name) = address
+            .filter(|address| address.is_within(base) || base.is_within(address))
+            .as_ref()
+            .map(name_of)
+        else {
+            continue;
+        };
+        checks
+            .readers
+            .get_mut(&name)
+            .map_or(&mut checks.general, |check| &mut check.findings)
+            .push(finding(found, fix));
+    }
+    checks
+}
+
+fn without_findings(checked: &Checked) -> Checks {
+    let unseen =
+        checked.unseen.iter().map(|reason| reason.words.clone()).chain(checked.notes.iter().cloned());
+    Checks { unseen: unseen.collect(), ..Checks::default() }
+}
+
+fn expiry(checked: &Checked, group: &GroupFacts) -> When {
+    let first = group.partitions.iter().filter_map(|one| expires(&checked.facts, group, one)).min();
+    first.map_or(if group.retention == Retention::Forever { When::Never } else { When::Unknown }, |time| {
+        When::At(time.0)
+    })
+}
+
+fn finding(found: &doctor::Finding, fix: &str) -> Finding {
+    Finding {
+        rule: found.rule,
+        severity: match found.severity {
+            doctor::Severity::Notice => Severity::Notice,
+            doctor::Severity::Warning => Severity::Warning,
+            doctor::Severity::Critical => Severity::Critical,
+        },
+        says: found.says.clone(),
+        why: found.why,
+        fix: fix.to_owned(),
+        is_command: !matches!(found.fix, Fix::ByHand(_)),
+        wish: wish(found),
+    }
+}
+
+/// The fix as a change, if the page would run exactly that command.
+fn wish(found: &doctor::Finding) -> Option<Wish> {
+    let Fix::Milepost(command) = &found.fix else { return None };
+    let (reader, rest) = command.operands.split_first()?;
+    let mut wish = match (command.name, rest) {
+        _ if Some(reader) != found.subject.group.as_ref() => return None,
+        ("group reset", [target]) => Wish { target: Some(target.clone()), ..Wish::default() },
+        ("group undo", []) => Wish::default(),
+        _ => return None,
+    };
+    for (flag, value) in &command.flags {
+        match *flag {
+            "--event" => wish.event.clone_from(value),
+            "--topic" | "--lane" if wish.lane.is_none() => wish.lane.clone_from(value),
+            "--all-topics" => {}
+            _ => return None,
+        }
+    }
+    (wish.target.is_some() || wish.event.is_some()).then_some(wish)
+}

@@ -1,0 +1,111 @@
+//! The address of a view. It has all of the view's state, so that it can be shared.
+
+use serde::{Deserialize, Serialize};
+
+use crate::Wish;
+use crate::model::Key;
+
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+pub(crate) struct Query {
+    pub(crate) source: Option<usize>,
+    pub(crate) name: Option<String>,
+    /// Text that the names or findings in the list contain.
+    pub(crate) q: Option<String>,
+    pub(crate) show: Option<Show>,
+    pub(crate) sort: Option<Sort>,
+    pub(crate) reverse: Option<bool>,
+    /// From 1.
+    pub(crate) page: Option<usize>,
+    pub(crate) lane: Option<String>,
+    pub(crate) span: Option<Span>,
+    pub(crate) to: Option<String>,
+    pub(crate) event: Option<String>,
+    pub(crate) snapshot: Option<String>,
+    pub(crate) drastic: Option<bool>,
+}
+
+/// A part of the list.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Show {
+    Losing,
+    AtRisk,
+    Behind,
+    Unknown,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Sort {
+    #[default]
+    Trouble,
+    Name,
+    State,
+    Lag,
+    TimeLag,
+    Read,
+    Written,
+    CatchUp,
+    Expiry,
+    Finding,
+}
+
+/// How far back a chart reaches.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+pub(crate) enum Span {
+    #[serde(rename = "1h")]
+    Hour,
+    #[default]
+    #[serde(rename = "24h")]
+    Day,
+    #[serde(rename = "7d")]
+    Week,
+    #[serde(rename = "90d")]
+    Quarter,
+}
+
+impl Span {
+    pub(crate) const fn ms(self) -> i64 {
+        3_600_000
+            * match self {
+                Self::Hour => 1,
+                Self::Day => 24,
+                Self::Week => 7 * 24,
+                Self::Quarter => 90 * 24,
+            }
+    }
+}
+
+impl Query {
+    pub(crate) fn of(key: &Key) -> Self {
+        Self {
+            source: Some(key.source).filter(|index| *index > 0),
+            name: Some(key.name.clone()),
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn of_wish(key: &Key, wish: Wish) -> Self {
+        let Wish { target, event, snapshot, lane, is_drastic } = wish;
+        Self { to: target, event, snapshot, lane, drastic: is_drastic.then_some(true), ..Self::of(key) }
+    }
+
+    pub(crate) fn wish(&self) -> Wish {
+        let given = |text: &Option<String>| {
+            text.as_deref().map(str::trim).filter(|text| !text.is_empty()).map(str::to_owned)
+        };
+        Wish {
+            target: given(&self.to),
+            event: given(&self.event),
+            snapshot: given(&self.snapshot),
+            lane: self.lane.clone().filter(|lane| !lane.is_empty()),
+            is_drastic: self.drastic == Some(true),
+        }
+    }
+
+    /// A relative link, which also works below the path of a proxy.
+    pub(crate) fn link(&self, path: &str) -> String {
+        let query = serde_urlencoded::to_string(self).expect("it has only text and numbers");
+        if query.is_empty() { path.to_owned() } else { format!("{path}?{query}") }
+    }
+}

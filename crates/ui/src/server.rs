@@ -1,0 +1,158 @@
+//! The socket of the page: connections, TLS and limits. Requests are answered on threads that may block.
+
+use std::borrow::Cow;
+use std::convert::Infallible;
+use std::io;
+use std::net::TcpListener;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http_body_util::{BodyExt as _, Full, Limited};
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper::{Request, Response, StatusCode};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use rustls::ServerConfig;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
+use tokio_rustls::TlsAcceptor;
+
+use crate::routes::{self, Site};
+use crate::{Access, Proxy};
+
+/// Further connections wait until one ends.
+const CONNECTIONS_MAX: usize = 512;
+/// Further requests wait for a thread.
+const THREADS_MAX: usize = 32;
+/// The head of a request has the name of a group, of up to 32 KiB.
+const HEAD_BYTES_MAX: usize = 128 << 10;
+/// A body is a short form.
+const BODY_BYTES_MAX: usize = 16 << 10;
+/// How long a client may take for a handshake, a head or a body.
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
+/// A client that reads no answer would otherwise keep its connection for ever.
+const CONNECTION_LIFETIME: Duration = Duration::from_secs(600);
+/// How long the last answer of a connection may take.
+const LAST_ANSWER_TIMEOUT: Duration = Duration::from_secs(120);
+/// The pause after a connection could not be accepted.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// How the page behaves.
+pub struct Options {
+    /// Who may see it.
+    pub access: Access,
+    /// Whether it applies plans.
+    pub allows_changes: bool,
+    /// The time between two polls.
+    pub interval: Duration,
+    /// Its certificate, for HTTPS.
+    pub certificate: Option<CertifiedKey>,
+    /// The proxy in front of it.
+    pub proxy: Option<Proxy>,
+    /// Escapes the characters that would be invisible, or turn the text around them.
+    pub visible: fn(&str) -> Cow<'_, str>,
+}
+
+/// A page that is being served. Dropping it closes its port.
+pub struct Page {
+    _stop: tokio::sync::oneshot::Sender<()>,
+}
+
+impl Page {
+    /// Serves the page on a thread of its own. The caller has decided that this is safe on the address of the socket.
+    ///
+    /// # Errors
+    /// If the thread or TLS cannot be set up.
+    pub fn serve(socket: TcpListener, mut options: Options) -> io::Result<Self> {
+        let tls = options.certificate.take().map(acceptor).transpose()?;
+        let site = Arc::new(Site::new(options, tls.is_some(), socket.local_addr()?.port()));
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .max_blocking_threads(THREADS_MAX)
+            .build()?;
+        socket.set_nonblocking(true)?;
+        let socket = runtime.block_on(async { tokio::net::TcpListener::from_std(socket) })?;
+        let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
+        std::thread::Builder::new().name("page".to_owned()).spawn(move || {
+            runtime.spawn(accept(socket, tls, site));
+            // Nothing is ever sent: the end of the sender is the signal.
+            let _ = runtime.block_on(stopped);
+            runtime.shutdown_background();
+        })?;
+        Ok(Self { _stop: stop })
+    }
+}
+
+fn acceptor(certificate: CertifiedKey) -> io::Result<TlsAcceptor> {
+    let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        .with_safe_default_protocol_versions()
+        .map_err(io::Error::other)?
+        .with_no_client_auth()
+        .with_cert_resolver(Arc::new(SingleCertAndKey::from(certificate)));
+    Ok(TlsAcceptor::from(Arc::new(config)))
+}
+
+async fn accept(socket: tokio::net::TcpListener, tls: Option<TlsAcceptor>, site: Arc<Site>) {
+    let room = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    while let Ok(permit) = Arc::clone(&room).acquire_owned().await {
+        let stream =
+            match socket.accept().await.and_then(|(stream, _)| stream.set_nodelay(true).map(|()| stream)) {
+                Ok(stream) => stream,
+                Err(error) => {
+                    tracing::warn!("the page cannot accept a connection: {error}");
+                    tokio::time::sleep(ACCEPT_PAUSE).await;
+                    continue;
+                }
+            };
+        let (tls, site) = (tls.clone(), Arc::clone(&site));
+        tokio::spawn(async move {
+            let served = async {
+                match tls {
+                    Some(tls) => converse(timeout(CLIENT_TIMEOUT, tls.accept(stream)).await??, site).await,
+                    None => converse(stream, site).await,
+                }
+            };
+            if let Err(error) = served.await {
+                tracing::debug!("a connection to the page has ended: {error}");
+            }
+            drop(permit);
+        });
+    }
+}
+
+async fn converse(stream: impl AsyncRead + AsyncWrite + Unpin, site: Arc<Site>) -> io::Result<()> {
+    let service = service_fn(move |request| answer(request, Arc::clone(&site)));
+    let connection = http1::Builder::new()
+        .timer(TokioTimer::new())
+        .header_read_timeout(CLIENT_TIMEOUT)
+        .max_buf_size(HEAD_BYTES_MAX)
+        .serve_connection(TokioIo::new(stream), service);
+    let mut connection = std::pin::pin!(connection);
+    if let Ok(ended) = timeout(CONNECTION_LIFETIME, connection.as_mut()).await {
+        return ended.map_err(io::Error::other);
+    }
+    connection.as_mut().graceful_shutdown();
+    timeout(LAST_ANSWER_TIMEOUT, connection).await?.map_err(io::Error::other)
+}
+
+async fn answer(request: Request<Incoming>, site: Arc<Site>) -> Result<Response<Full<Bytes>>, Infallible> {
+    let (head, body) = request.into_parts();
+    let response = match timeout(CLIENT_TIMEOUT, Limited::new(body, BODY_BYTES_MAX).collect()).await {
+        Ok(Ok(body)) => {
+            let request = Request::from_parts(head, body.to_bytes());
+            let answered = tokio::task::spawn_blocking(move || site.answer(&request)).await;
+            answered.unwrap_or_else(|_| {
+                routes::text(StatusCode::INTERNAL_SERVER_ERROR, "this is a bug; please report it")
+            })
+        }
+        Ok(Err(_)) => {
+            routes::text(StatusCode::PAYLOAD_TOO_LARGE, "the body is too large or damaged; send a short form")
+        }
+        Err(_) => routes::text(StatusCode::REQUEST_TIMEOUT, "the body did not arrive in time; send it again"),
+    };
+    Ok(response.map(Full::new))
+}

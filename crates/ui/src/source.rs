@@ -1,0 +1,118 @@
+//! What the page needs from the program around it.
+
+use std::sync::Arc;
+
+use serde::Serialize;
+use serde_json::Value;
+
+use crate::model::{Checks, Key, Place, Poll, Story};
+
+/// Why something could not be read or done.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Problem {
+    /// What is wrong, and what to do.
+    pub words: String,
+    /// Whether the name or the password was refused.
+    pub is_denied: bool,
+}
+
+impl Problem {
+    /// Any problem but a refused login.
+    pub fn new(words: impl Into<String>) -> Self {
+        Self { words: words.into(), is_denied: false }
+    }
+}
+
+/// Reads and changes positions with the rights of one principal. Each call blocks, and has a timeout.
+pub trait Source: Send + Sync {
+    /// The clusters and servers. They never change.
+    fn places(&self) -> Vec<Place>;
+
+    /// Reads all readers of a place.
+    ///
+    /// # Errors
+    /// If nothing could be read.
+    fn poll(&self, source: usize) -> Result<Poll, Problem>;
+
+    /// Runs `doctor` on a place.
+    ///
+    /// # Errors
+    /// If nothing could be read.
+    fn check(&self, source: usize) -> Result<Checks, Problem>;
+
+    /// The findings and the history of a reader, with samples of the last `span_ms`.
+    ///
+    /// # Errors
+    /// If the reader may not be seen, or nothing could be read.
+    fn story(&self, key: &Key, span_ms: i64) -> Result<Story, Problem>;
+
+    /// What a command prints about a reader with `--format json`.
+    ///
+    /// # Errors
+    /// If it prints nothing.
+    fn document(&self, key: &Key, document: &Document) -> Result<Value, Problem>;
+
+    /// Plans a change. It returns the way to apply it only if `may_apply`, and if nothing speaks against it.
+    fn plan(&self, key: &Key, wish: &Wish, may_apply: bool) -> (Change, Option<Apply>);
+}
+
+/// Applies exactly the plan with which it came, unless a position has moved. Dropping it changes nothing.
+pub type Apply = Box<dyn FnOnce() -> Change + Send>;
+
+/// Checks a name and a password, and returns a source with that person's rights.
+pub type LogIn = Box<dyn Fn(&str, &str) -> Result<Arc<dyn Source>, Problem> + Send + Sync>;
+
+/// Who may see the page.
+pub enum Access {
+    /// Everybody who can connect.
+    Open(Arc<dyn Source>),
+    /// Those who log in. People who get the same source share what it has read.
+    Login(LogIn),
+}
+
+/// The commands whose documents the page serves.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Document {
+    /// `group describe`
+    Describe,
+    /// `group members`
+    Members,
+    /// `group history`
+    History,
+    /// `group forecast`
+    Forecast,
+    /// `group peek`, of one lane or of all.
+    Peek(Option<String>),
+    /// `doctor`
+    Doctor,
+}
+
+/// A change that a person asks for.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Wish {
+    /// A target of `group reset`.
+    pub target: Option<String>,
+    /// Or an event for `group undo`.
+    pub event: Option<String>,
+    /// Or a snapshot to restore.
+    pub snapshot: Option<String>,
+    /// Only this lane.
+    pub lane: Option<String>,
+    /// Whether it may be impossible to undo, or recreate the reader.
+    pub is_drastic: bool,
+}
+
+/// A plan, or its result.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Change {
+    /// The command that does the same.
+    pub command: Option<String>,
+    /// What that command prints with `--format json`.
+    pub document: Option<Value>,
+    /// What the reader has to do afterwards.
+    pub forecast: Option<String>,
+    /// What the command says on standard error.
+    pub notes: Vec<String>,
+    /// Why it fails.
+    pub error: Option<String>,
+}

@@ -1,0 +1,175 @@
+//! A plan, and its result.
+
+use maud::{Markup, html};
+use serde::Deserialize as _;
+
+use super::{Frame, Motion, command, crumbs, figure, words};
+use crate::documents::{Measure, Partition, Plan, Position, Step};
+use crate::model::Key;
+use crate::query::Query;
+use crate::{Change, Wish};
+
+/// `id` is that of a plan which can be applied.
+pub(crate) fn planned(
+    frame: &Frame<'_>,
+    key: &Key,
+    wish: &Wish,
+    change: &Change,
+    id: Option<&str>,
+) -> Markup {
+    let needs_consent =
+        change.error.iter().any(|why| why.contains("--irreversible") || why.contains("--recreate"));
+    let content = html! {
+        (way_back(key))
+        div.heading { h1 { span {
+            @match wish {
+                Wish { target: Some(target), .. } => { "Move to " code { (target) } }
+                Wish { event: Some(event), .. } => { "Go back to before event " code { (event) } }
+                Wish { snapshot: Some(_), .. } => "Undo the change",
+                _ => "Plan",
+            }
+        } } }
+        @if let Some(error) = &change.error { p.notice.bad role="alert" { (error) } }
+        (body(change).1)
+        div.actions {
+            @if let Some(id) = id {
+                form method="post" action="apply" { input type="hidden" name="plan" value=(id); button.primary { "Apply this plan" } }
+            } @else if needs_consent && !wish.is_drastic {
+                a.button href=(Query::of_wish(key, Wish { is_drastic: true, ..wish.clone() }).link("plan")) { "Accept that, and plan again" }
+            }
+            a.button href=(Query::of(key).link("reader")) { "Cancel" }
+            p.soft {
+                @if id.is_some() { "milepost saves a snapshot first, and refuses the plan if a position has moved since." }
+                @else if !frame.allows_changes { "This page is read-only. Run the command, or start the page with --allow-changes." }
+            }
+        }
+    };
+    frame.around("Plan", Motion::Still, &html! { div.narrow { (content) } })
+}
+
+pub(crate) fn applied(frame: &Frame<'_>, key: &Key, change: &Change) -> Markup {
+    let (plan, body) = body(change);
+    let title = match (&change.error, &plan.undo) {
+        (None, _) => "The plan was applied",
+        (Some(_), Some(_)) => "The change is incomplete",
+        (Some(_), None) => "The plan was not applied",
+    };
+    let content = html! {
+        (way_back(key))
+        div.heading { h1 { (title) } }
+        @match &change.error {
+            Some(error) => p.notice.bad role="alert" { (error) },
+            None => p.notice.good role="status" { "milepost has read the new positions back." },
+        }
+        (body)
+        div.actions {
+            a.button.primary href=(Query::of(key).link("reader")) { "Back to the reader" }
+            @if let (Some(snapshot), Some(_)) = (plan.snapshot, plan.undo) {
+                a.button href=(Query { snapshot: Some(snapshot), ..Query::of(key) }.link("plan")) { "Undo" }
+            }
+        }
+    };
+    frame.around(title, Motion::Still, &html! { div.narrow { (content) } })
+}
+
+fn way_back(key: &Key) -> Markup {
+    crumbs(&html! { a #back href=(Query::of(key).link("reader")) { (words::name(&key.name)) } })
+}
+
+fn body(change: &Change) -> (Plan, Markup) {
+    let plan = match change.document.as_ref().map(Plan::deserialize).transpose() {
+        Ok(plan) => plan.unwrap_or_default(),
+        Err(error) => return (Plan::default(), html! { p.notice.bad { "This is a bug: " (error) } }),
+    };
+    let markup = html! {
+        @for group in &plan.groups {
+            dl.figures {
+                (figure("Reads again", &html! { (words::number(group.replayed)) }, &html! { "records" }))
+                (figure("Never reads", &html! { span.bad[group.skipped > 0] { (words::number(group.skipped)) } }, &html! { "records" }))
+                (figure("Partitions", &html! { (group.partitions.len()) }, &html! { "in the plan" }))
+            }
+        }
+        @if change.document.is_some() {
+            section.card aria-label="Positions" { table.steps {
+                thead { tr {
+                    th scope="col" { "Where" } th.number scope="col" { "From" } th.number scope="col" { "To" }
+                    th scope="col" { "Effect" } th.detail scope="col" { "Details" }
+                } }
+                tbody {
+                    @for one in plan.groups.iter().flat_map(|group| &group.partitions) { (partition(one)) }
+                    @for one in plan.readers.iter().flat_map(|reader| &reader.steps) { (step(one)) }
+                }
+            } }
+        }
+        @if change.forecast.is_some() || !change.notes.is_empty() {
+            section.card {
+                header { h2 { "What to expect" } }
+                ul.expect {
+                    @if let Some(forecast) = &change.forecast { li { strong { "Forecast: " } (forecast) } }
+                    @for note in &change.notes { li { (note) } }
+                }
+            }
+        }
+        @for (title, text) in [("The same as a command", &change.command), ("The undo as a command", &plan.undo)] {
+            @if let Some(text) = text { section.card { header { h2 { (title) } } div.padded { (command(text)) } } }
+        }
+    };
+    (plan, markup)
+}
+
+fn partition(one: &Partition) -> Markup {
+    let offset = |offset: Option<i64>| match offset.map(u64::try_from) {
+        Some(Ok(offset)) => html! { (words::number(offset)) },
+        Some(Err(_)) => html! { "negative" },
+        None => html! { span.never { "none" } },
+    };
+    html! {
+        tr {
+            th scope="row" { (one.topic) ":" (one.partition) }
+            td.number { (offset(one.old_offset)) }
+            td.number { (offset(one.new_offset)) }
+            td {
+                (effect(&one.change, one.records.filter(|records| *records > 0).map(words::number)))
+                (result(one.result.as_deref()))
+            }
+            td.detail {
+                @if let Some(error) = &one.error { (error) }
+                @else if let (Some(from), Some(to)) = (one.from_time_ms, one.to_time_ms) { "records of " (words::time(from)) " to " (words::time(to)) }
+            }
+        }
+    }
+}
+
+fn step(one: &Step) -> Markup {
+    let position = |position: &Position| {
+        let text = position.text.as_ref().unwrap_or(&position.kind);
+        html! { @if position.side.as_deref() == Some("after") { "after " } (text) }
+    };
+    html! {
+        tr {
+            th scope="row" { (one.lane) }
+            td.number { (position(&one.from)) }
+            td.number { (position(&one.to)) }
+            td { (effect(&one.effect, one.amount.as_ref().map(measure))) (result(one.result.as_deref())) }
+            td.detail { @if let Some(deletes) = &one.deletes { "the system may then delete " (measure(deletes)) } }
+        }
+    }
+}
+
+fn measure(measure: &Measure) -> String {
+    let bound = match measure.quality.as_str() {
+        "at-most" => "up to ",
+        "at-least" => "at least ",
+        _ => "",
+    };
+    let unit = Some(measure.unit.as_str()).filter(|unit| !matches!(*unit, "bytes" | "milliseconds"));
+    format!("{bound}{} {}", words::amount(measure.amount, &measure.unit), unit.unwrap_or_default())
+}
+
+fn effect(word: &str, amount: Option<String>) -> Markup {
+    html! { span.chip.critical[matches!(word, "skips" | "deletes")] { (word) @if let Some(amount) = amount { " " (amount) } } }
+}
+
+fn result(result: Option<&str>) -> Markup {
+    html! { @match result { Some("ok") => { " " span.good { "verified" } } Some(other) => { " " strong.bad { (other) } } None => {} } }
+}

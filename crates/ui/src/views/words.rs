@@ -1,0 +1,185 @@
+//! Numbers, times and states as text.
+
+use maud::{Markup, html};
+
+use crate::listing::{Health, Line};
+use crate::model::{Bound, CatchUp, Lag, Severity, When};
+
+/// With separators: `12,345`.
+pub(super) fn number(number: u64) -> String {
+    let digits = number.to_string();
+    let mut text = String::new();
+    for (index, digit) in digits.chars().enumerate() {
+        if index > 0 && (digits.len() - index).is_multiple_of(3) {
+            text.push(',');
+        }
+        text.push(digit);
+    }
+    text
+}
+
+pub(super) fn counted(count: usize, thing: &str) -> String {
+    format!("{} {thing}{}", number(count as u64), if count == 1 { "" } else { "s" })
+}
+
+/// In the two largest units: `3 h 20 min`.
+pub(super) fn span(ms: i64) -> String {
+    let seconds = ms.max(0) / 1000;
+    let (minutes, hours, days) = (seconds / 60, seconds / 3600, seconds / 86_400);
+    let two = |large: i64, unit: &str, small: i64, part: &str| {
+        if large >= 10 || small == 0 {
+            format!("{large} {unit}")
+        } else {
+            format!("{large} {unit} {small} {part}")
+        }
+    };
+    match seconds {
+        0 if ms > 0 => "< 1 s".to_owned(),
+        0..60 => format!("{seconds} s"),
+        60..3600 => two(minutes, "min", seconds % 60, "s"),
+        3600..86_400 => two(hours, "h", minutes % 60, "min"),
+        _ => two(days, "d", hours % 24, "h"),
+    }
+}
+
+pub(super) fn amount(amount: u64, unit: &str) -> String {
+    match unit {
+        "milliseconds" => span(i64::try_from(amount).unwrap_or(i64::MAX)),
+        "bytes" => {
+            match [(30, "GiB"), (20, "MiB"), (10, "KiB")].into_iter().find(|(bits, _)| amount >> bits > 0) {
+                Some((bits, name)) => format!("{:.1} {name}", amount as f64 / (1_u64 << bits) as f64),
+                None => format!("{amount} B"),
+            }
+        }
+        _ => number(amount),
+    }
+}
+
+/// The first letter in upper case, unless the text begins with a name.
+pub(super) fn sentence(text: &str) -> String {
+    let first = text.split(' ').next().unwrap_or_default();
+    if first.is_empty() || first == "milepost" || !first.bytes().all(|byte| byte.is_ascii_lowercase()) {
+        return text.to_owned();
+    }
+    text[..1].to_ascii_uppercase() + &text[1..]
+}
+
+/// In UTC. The script changes it to the reader's time zone.
+pub(super) fn time(ms: i64) -> Markup {
+    match jiff::Timestamp::from_millisecond(ms) {
+        Ok(time) => html! { time datetime=(time) { (time.strftime("%Y-%m-%d %H:%M:%S UTC")) } },
+        Err(_) => html! { (ms) },
+    }
+}
+
+pub(super) fn unknown() -> Markup {
+    html! { span.unknown { "unknown" } }
+}
+
+pub(super) fn lag(lag: Lag) -> Markup {
+    html! {
+        @match lag {
+            Lag::Behind { amount: count, unit, bound } => {
+                @match bound { Bound::Exact => {} Bound::AtMost => "≤ ", Bound::AtLeast => "≥ " }
+                (amount(count, unit))
+            }
+            Lag::NeverCommitted => span.never { "never committed" },
+            Lag::BeyondEnd => span.bad { "beyond the end" },
+            Lag::Unknown => (unknown()),
+        }
+    }
+}
+
+/// The lag in time. Without a position there is none, which is not the same as unknown.
+pub(super) fn time_lag(line: &Line<'_>) -> Markup {
+    match (line.row.time_lag_ms, line.row.lag) {
+        (Some(ms), _) => html! { (span(ms)) },
+        (None, Lag::NeverCommitted | Lag::BeyondEnd) => none(),
+        (None, _) => unknown(),
+    }
+}
+
+pub(super) fn none() -> Markup {
+    html! { span.soft { "–" } }
+}
+
+pub(super) fn rate(rate: Option<f64>, lag: Lag) -> Markup {
+    let unit = if let Lag::Behind { unit: "bytes", .. } = lag { "bytes" } else { "" };
+    match rate {
+        None if lag == Lag::NeverCommitted => none(),
+        None => unknown(),
+        Some(rate) if rate > 0.0 && rate < 10.0 && unit.is_empty() => html! { (format!("{rate:.1}")) },
+        Some(rate) => html! { (amount(rate.round() as u64, unit)) },
+    }
+}
+
+pub(super) fn catch_up(line: &Line<'_>) -> Markup {
+    html! {
+        @match line.row.catch_up {
+            CatchUp::Unknown if line.row.lag == Lag::NeverCommitted => (none()),
+            CatchUp::Unknown => (unknown()),
+            CatchUp::Even => span.soft { "caught up" },
+            CatchUp::KeepsUp => span.soft { "keeps up" },
+            CatchUp::After(ms) => { "in " (span(ms)) }
+            CatchUp::Never => "never",
+        }
+    }
+}
+
+pub(super) fn when(when: When, now_ms: i64, never: &str) -> Markup {
+    html! {
+        @match when {
+            When::At(ms) if ms - now_ms < 1000 => "any time now",
+            When::At(ms) => { "in " (span(ms - now_ms)) }
+            When::Unknown => (unknown()),
+            When::Never => span.soft { (never) },
+        }
+    }
+}
+
+/// When a reader loses something, and what.
+pub(super) fn trouble(line: &Line<'_>, now_ms: i64) -> (Markup, &'static str) {
+    if line.row.has_lost {
+        return (html! { strong.bad { "records lost" } }, "unread records are deleted");
+    }
+    if line.has_skipped() {
+        return (html! { strong.bad { "records skipped" } }, "it has passed unread records");
+    }
+    let (trouble, time) = (line.trouble(), when(line.trouble(), now_ms, "none ahead"));
+    match trouble {
+        When::At(ms) => {
+            let what = if trouble == line.row.loss { "retention reaches it" } else { "its position expires" };
+            (html! { span.warn[ms - now_ms < 86_400_000] title=(what) { (time) } }, what)
+        }
+        When::Unknown => (time, "the facts do not tell yet"),
+        When::Never => (time, "at the present rates"),
+    }
+}
+
+/// A mark whose shape, not only its colour, tells how bad something is.
+pub(super) fn mark(health: Health) -> Markup {
+    let (class, label) = match health {
+        Health::Critical => ("critical", "critical"),
+        Health::AtRisk => ("warning", "at risk"),
+        Health::Unknown => ("unsure", "unknown"),
+        Health::Well => ("well", "well"),
+    };
+    html! { span class={ "mark " (class) } role="img" aria-label=(label) {} }
+}
+
+pub(super) const fn severity(severity: Severity) -> &'static str {
+    match severity {
+        Severity::Notice => "notice",
+        Severity::Warning => "warning",
+        Severity::Critical => "critical",
+    }
+}
+
+/// The id of a rule is its finding in a few words.
+pub(super) fn rule(id: &str) -> String {
+    sentence(&id.replace('-', " "))
+}
+
+pub(super) fn name(name: &str) -> &str {
+    if name.is_empty() { "(empty name)" } else { name }
+}
