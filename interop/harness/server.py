@@ -136,7 +136,7 @@ class Server:
 class Milepost(Server):
     """Our own binary."""
 
-    READY = re.compile(r"milepost ready listen=(\S+):(\d+) (?:data=.+ durability=\w+|store=\S+ node=\S+)(?: metrics=\S+)?\n")
+    READY = re.compile(r"milepost ready listen=(\S+):(\d+) (?:data=.+ durability=\w+|store=\S+ node=\S+)(?: metrics=\S+)?(?: ui=\S+)?\n")
 
     def listen(self):
         # With several listeners, the story chooses their ports.

@@ -32,3 +32,13 @@ def test_a_signal_at_the_question_ends_it_and_changes_nothing(cli, group, verb):
     screen.until("Type yes to confirm:")
     screen.type("yes\r")
     assert screen.ended() == 0
+
+
+def test_yes_does_not_apply_to_an_offset_that_has_moved_since_the_plan(cli, group):
+    screen = cli.screen("group", "reset", group, "latest", "--all-topics")
+    screen.until("Type yes to confirm:")
+    cli.run("group", "reset", group, "2", "--all-topics", "--yes").ok()
+    screen.type("yes\r")
+    assert screen.ended() == 1
+    [partition] = cli.run("group", "describe", group, "--format", "json").json()["groups"][0]["partitions"]
+    assert partition["offset"] == 2

@@ -51,6 +51,13 @@ pub(crate) const LIBRDKAFKA_TOOLS: Prerequisite = Prerequisite::package(
     "make g++ pkg-config libssl-dev",
 );
 
+/// For the web page.
+pub(crate) const CHROMIUM: Prerequisite = Prerequisite::package(
+    "Chromium (chromium)",
+    "command -v chromium || command -v chromium-browser",
+    "chromium",
+);
+
 /// What every tier needs beside Rust and a C compiler, without which this program cannot be built.
 const BASIC: &[Prerequisite] = &[
     PYTHON,
@@ -77,6 +84,7 @@ const STORES: &[Prerequisite] = &[
 const SLOW: &[Prerequisite] = &[
     NODE,
     LIBRDKAFKA_TOOLS,
+    CHROMIUM,
     Prerequisite::package("curl", "curl --version", "curl"),
     Prerequisite::package("strace", "strace --version", "strace"),
     Prerequisite::package("kcat", "kcat -V", "kcat"),

@@ -15,5 +15,5 @@ pub(crate) const TARGET: Target = Target {
 fn parse(input: &[u8]) {
     let (path, body) = input.split_at(input.iter().position(|byte| *byte == b'\n').unwrap_or(input.len()));
     let path = String::from_utf8_lossy(path);
-    assert!(!http::is_command(&path, body) || path.starts_with('/'), "{path:?} is no path");
+    assert!(!http::is_command(&path, body) || path.starts_with('/'), "{path:?} is not a path");
 }

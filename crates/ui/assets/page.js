@@ -1,4 +1,5 @@
-// @ts-check
+/* global document, localStorage, location, history, matchMedia, getSelection, DOMParser, Element */
+/* global HTMLElement, HTMLAnchorElement, HTMLButtonElement, HTMLInputElement */
 // Keeps a view up to date, and adds keys, local times and the theme. Every view also works without it.
 "use strict";
 
@@ -48,7 +49,7 @@ function update(shown, fresh) {
     if (name !== "open" && !fresh.hasAttribute(name)) shown.removeAttribute(name);
   }
   for (const { name, value } of fresh.attributes) {
-    if (shown.getAttribute(name) !== value) shown.setAttribute(name, value);
+    if (name !== "open" && shown.getAttribute(name) !== value) shown.setAttribute(name, value);
   }
   const [old, wanted] = [[...shown.childNodes], [...fresh.childNodes]];
   wanted.forEach((child, index) => {

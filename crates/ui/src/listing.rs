@@ -5,7 +5,7 @@ use std::cmp::{Ordering, Reverse};
 use serde::Serialize;
 
 use crate::collector::Board;
-use crate::model::{CatchUp, Check, Finding, Lag, Row, Severity, When};
+use crate::model::{CatchUp, Check, Finding, Lag, Lane, Row, Severity, Skip, When};
 use crate::query::{Query, Show, Sort};
 
 /// The lines of one view. More would only make it slow.
@@ -26,6 +26,7 @@ pub(crate) struct Line<'a> {
     pub(crate) expiry: When,
     /// `None` until `doctor` has seen it.
     pub(crate) findings: Option<&'a [Finding]>,
+    pub(crate) skips: &'a [Skip],
 }
 
 /// How a reader is, the worst first.
@@ -45,7 +46,14 @@ impl<'a> Line<'a> {
             row.expiry
         };
         let findings = check.map(|check| &check.findings[..]);
-        Self { source, row, is_grey: has_failed || row.unknown.is_some(), expiry, findings }
+        Self {
+            source,
+            row,
+            is_grey: has_failed || row.unknown.is_some(),
+            expiry,
+            findings,
+            skips: check.map_or(&[], |check| &check.skips),
+        }
     }
 
     pub(crate) fn finding(&self) -> Option<&'a Finding> {
@@ -128,6 +136,11 @@ impl<'a> Line<'a> {
         };
         first.then_with(|| (&own.name, self.source).cmp(&(&theirs.name, other.source)))
     }
+}
+
+/// Sorts the lane that loses records first before the others.
+pub(crate) fn urgency(lane: &Lane) -> (bool, When, Reverse<Option<u64>>) {
+    (!lane.has_lost, lane.loss, Reverse(lane.lag.amount()))
 }
 
 /// One view of the list.

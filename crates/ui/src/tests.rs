@@ -1,1 +1,334 @@
-//! x
+//! The page on a loopback port, with a source that counts what it is asked.
+
+use std::io::{Read as _, Write as _};
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+
+use crate::collector::Board;
+use crate::listing::Listing;
+use crate::model::{Bound, Check, Checks, Finding, Key, Lag, Place, Poll, Row, Severity, Story, When};
+use crate::query::{Query, Show, Sort};
+use crate::shared::{Pace, Seen, Shared};
+use crate::{Access, Apply, Change, Document, Options, Page, Problem, Source, Wish};
+
+const HOUR: Duration = Duration::from_secs(3600);
+
+#[derive(Default)]
+struct Counting {
+    names: Vec<String>,
+    polls: AtomicUsize,
+    applied: Arc<AtomicUsize>,
+    is_revoked: AtomicBool,
+}
+
+fn place() -> Place {
+    Place { address: "brokers".to_owned(), system: "kafka" }
+}
+
+fn row(name: &str, loss: When) -> Row {
+    let lag = Lag::Behind { amount: name.len() as u64, unit: "records", bound: Bound::Exact };
+    Row {
+        name: name.to_owned(),
+        loss,
+        lag,
+        lags: (0..40).map(|lag| Some(lag * 997)).collect(),
+        ..Row::default()
+    }
+}
+
+impl Source for Counting {
+    fn places(&self) -> Vec<Place> {
+        vec![place()]
+    }
+
+    fn poll(&self, _: usize) -> Result<Poll, Problem> {
+        self.polls.fetch_add(1, Ordering::SeqCst);
+        if self.is_revoked.load(Ordering::SeqCst) {
+            return Err(Problem { words: "no such user".to_owned(), is_denied: true });
+        }
+        Ok(Poll {
+            rows: self.names.iter().map(|name| row(name, When::Never)).collect(),
+            problems: Vec::new(),
+        })
+    }
+
+    fn check(&self, _: usize) -> Result<Checks, Problem> {
+        Ok(Checks::default())
+    }
+
+    fn story(&self, _: &Key, _: i64) -> Result<Story, Problem> {
+        Ok(Story::default())
+    }
+
+    fn document(&self, key: &Key, _: &Document) -> Result<Value, Problem> {
+        Ok(json!({ "group": key.name }))
+    }
+
+    fn plan(&self, _: &Key, _: &Wish, may_apply: bool) -> (Change, Option<Apply>) {
+        let applied = Arc::clone(&self.applied);
+        let apply = move || {
+            applied.fetch_add(1, Ordering::SeqCst);
+            Change::default()
+        };
+        (Change::default(), may_apply.then(|| Box::new(apply) as Apply))
+    }
+}
+
+fn counting(names: &[&str]) -> Arc<Counting> {
+    Arc::new(Counting { names: names.iter().map(|name| (*name).to_owned()).collect(), ..Counting::default() })
+}
+
+fn options(access: Access) -> Options {
+    Options {
+        access,
+        allows_changes: true,
+        interval: HOUR,
+        certificate: None,
+        proxy: None,
+        visible: |text| text.into(),
+    }
+}
+
+struct Served {
+    address: SocketAddr,
+    _page: Page,
+}
+
+impl Served {
+    fn with(options: Options) -> Self {
+        let socket = TcpListener::bind("127.0.0.1:0").unwrap();
+        Self { address: socket.local_addr().unwrap(), _page: Page::serve(socket, options).unwrap() }
+    }
+
+    /// The status, and the whole response. `headers` end with a line end.
+    fn send(&self, line: &str, headers: &str, body: &str) -> (u16, String) {
+        let host =
+            if headers.contains("Host:") { String::new() } else { format!("Host: {}\r\n", self.address) };
+        let mut stream = TcpStream::connect(self.address).unwrap();
+        let head =
+            format!("{line} HTTP/1.1\r\n{host}{headers}Connection: close\r\nContent-Length: {}", body.len());
+        stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).unwrap();
+        let mut response = String::new();
+        stream.read_to_string(&mut response).unwrap();
+        (response[9..12].parse().unwrap(), response)
+    }
+
+    fn post(&self, path: &str, headers: &str, body: &str) -> (u16, String) {
+        self.send(&format!("POST {path}"), &format!("Origin: http://{}\r\n{headers}", self.address), body)
+    }
+
+    fn until(&self, path: &str, headers: &str, text: &str) -> String {
+        let mut responses =
+            std::iter::repeat_with(|| self.send(&format!("GET {path}"), headers, "").1).take(200);
+        responses
+            .find(|response| response.contains(text))
+            .unwrap_or_else(|| panic!("{path} never has {text}"))
+    }
+
+    /// The form that applies a new plan.
+    fn plan(&self, headers: &str) -> String {
+        format!(
+            "plan={}",
+            &self
+                .send("GET /plan?name=g&to=0", headers, "")
+                .1
+                .split("name=\"plan\" value=\"")
+                .nth(1)
+                .unwrap()[..32]
+        )
+    }
+
+    /// The header with the cookie of a new session.
+    fn log_in(&self, user: &str) -> String {
+        let (status, response) =
+            self.post("/login", "", &format!("user={user}&password=right&next=//elsewhere.test"));
+        assert!(
+            status == 303 && response.contains("location: ./\r\n") && response.contains("HttpOnly"),
+            "{response}"
+        );
+        format!("Cookie: {}\r\n", response.split("set-cookie: ").nth(1).unwrap().split(';').next().unwrap())
+    }
+}
+
+#[test]
+fn other_names_and_other_sites_get_nothing() {
+    let page = Served::with(Options {
+        proxy: "HTTPS://Lag.example.test:443/kafka/".parse().ok(),
+        ..options(Access::Open(counting(&[])))
+    });
+    for (headers, status) in [
+        ("", 200),
+        ("Host: localhost:1\r\n", 200),
+        ("Host: [::1]:1\r\n", 200),
+        ("Host: lag.example.test\r\nOrigin: https://lag.example.test\r\n", 200),
+        ("Sec-Fetch-Site: cross-site\r\nSec-Fetch-Dest: document\r\n", 200),
+        ("Host: rebound.test\r\n", 403),
+        ("Host: rebound.test\r\nOrigin: http://rebound.test\r\nSec-Fetch-Site: same-origin\r\n", 403),
+        ("Host: localhost.rebound.test\r\n", 403),
+        ("Host: rebound.test@localhost\r\n", 403),
+        ("Origin: http://127.0.0.1:1\r\n", 403),
+        ("Origin: http://lag.example.test\r\n", 403),
+        ("Origin: null\r\n", 403),
+        ("Sec-Fetch-Site: same-site\r\nSec-Fetch-Dest: script\r\n", 403),
+        ("Sec-Fetch-Site: cross-site\r\nSec-Fetch-Dest: iframe\r\n", 403),
+    ] {
+        let (found, response) = page.send("GET /api/list", headers, "");
+        assert_eq!(found, status, "{headers}");
+        assert!(
+            response.contains("content-security-policy: default-src 'none'; script-src 'self';"),
+            "{response}"
+        );
+    }
+}
+
+#[test]
+fn only_the_page_itself_applies_a_plan_and_only_once() {
+    let source = counting(&["g"]);
+    let page = Served::with(options(Access::Open(source.clone())));
+    let form = page.plan("");
+    for headers in ["", "Origin: http://elsewhere.test\r\n", "Origin: null\r\n"] {
+        assert_eq!(page.send("POST /apply", headers, &form).0, 403, "{headers}");
+    }
+    assert_eq!(page.send(&format!("GET /apply?{form}"), "", "").0, 404);
+    assert_eq!(page.post("/apply", "", "plan=guessed").0, 409);
+    assert_eq!(source.applied.load(Ordering::SeqCst), 0);
+    assert_eq!([page.post("/apply", "", &form).0, page.post("/apply", "", &form).0], [200, 409]);
+    let oldest = page.plan("");
+    (0..16).for_each(|_| drop(page.plan("")));
+    assert_eq!((page.post("/apply", "", &oldest).0, source.applied.load(Ordering::SeqCst)), (409, 1));
+}
+
+#[test]
+fn a_page_without_the_flag_only_plans() {
+    let page = Served::with(Options { allows_changes: false, ..options(Access::Open(counting(&["g"]))) });
+    let (status, plan) = page.send("GET /plan?name=g&to=0", "", "");
+    assert!(status == 200 && plan.contains("read-only") && !plan.contains("Apply"), "{plan}");
+    assert_eq!(page.post("/apply", "", "plan=0").0, 403);
+}
+
+#[test]
+fn invalid_requests_are_named() {
+    let page = Served::with(options(Access::Open(counting(&["g"]))));
+    page.until("/", "", "1 reader");
+    for (line, status, words) in [
+        ("GET /reader", 400, "name=NAME"),
+        ("GET /reader?name=g&source=1", 404, "source=1"),
+        ("GET /?sort=colour", 400, "colour"),
+        ("GET /?page=18446744073709551615", 200, "1 reader"),
+        ("GET /api/other", 404, "{\"error\""),
+        ("DELETE /", 403, "no Origin header"),
+    ] {
+        let (found, response) = page.send(line, "", "");
+        assert!(found == status && response.contains(words), "{line}: {response}");
+    }
+}
+
+#[test]
+fn each_login_sees_and_applies_only_its_own() {
+    let (ann, bob) = (counting(&["of-ann"]), counting(&["of-bob"]));
+    let sources = [("ann", ann.clone()), ("bob", bob)];
+    let log_in = move |user: &str, password: &str| {
+        let known = sources.iter().find(|(name, _)| *name == user && password == "right");
+        known.map(|(_, source)| source.clone() as Arc<dyn Source>).ok_or_else(|| Problem::new("wrong"))
+    };
+    let page = Served::with(Options {
+        interval: Duration::from_millis(1),
+        ..options(Access::Login(Box::new(log_in)))
+    });
+    for path in ["/", "/api/list", "/reader?name=of-ann", "/plan?name=of-ann&to=0", "/api/peek?name=of-ann"] {
+        assert_eq!(page.send(&format!("GET {path}"), "Cookie: milepost=1\r\n", "").0, 401, "{path}");
+    }
+    assert_eq!(page.post("/login", "", "user=ann&password=wrong").0, 401);
+    assert_eq!(ann.polls.load(Ordering::SeqCst), 0);
+    let (as_ann, as_bob) = (page.log_in("ann"), page.log_in("bob"));
+    page.until("/", &as_ann, "of-ann");
+    assert!(!page.until("/", &as_bob, "of-bob").contains("of-ann"));
+    assert_eq!(page.post("/apply", &as_bob, &page.plan(&as_ann)).0, 409);
+    assert_eq!([page.post("/logout", &as_bob, "").0, page.send("GET /", &as_bob, "").0], [303, 401]);
+    ann.is_revoked.store(true, Ordering::SeqCst);
+    page.until("/", &as_ann, "401 Unauthorized");
+    ann.is_revoked.store(false, Ordering::SeqCst);
+    assert_eq!(page.send("GET /", &as_ann, "").0, 401, "the session has ended");
+}
+
+#[test]
+fn ten_pages_of_ten_thousand_groups_are_small_and_share_one_poll() {
+    let names = (0..10_000).map(|index| format!("a-group-with-a-usual-name-{index}")).collect();
+    let source = Arc::new(Counting { names, ..Counting::default() });
+    let page = Served::with(options(Access::Open(source.clone())));
+    std::thread::scope(|scope| {
+        for _ in 0..10 {
+            scope.spawn(|| assert!(page.until("/", "", "1–100 of 10,000").len() < 300_000));
+        }
+    });
+    assert_eq!(source.polls.load(Ordering::SeqCst), 1);
+}
+
+#[test]
+fn a_failed_refresh_keeps_the_last_value_and_a_change_makes_one_due() {
+    let shared = Shared::new(Pace { interval: HOUR, rest: 1, wait: HOUR });
+    let after = |result: Result<u8, Problem>| {
+        shared.refresh(move || result);
+        let Seen { value, problem, .. } = shared.get();
+        (value.as_deref().copied(), problem.is_some())
+    };
+    assert_eq!([after(Ok(1)), after(Ok(2))], [(Some(1), false); 2]);
+    shared.outdate();
+    assert_eq!(after(Err(Problem::new("no answer"))), (Some(1), true));
+    shared.outdate();
+    assert_eq!(after(Ok(3)), (Some(3), false));
+    assert!(shared.due() > Some(Instant::now()));
+}
+
+#[test]
+fn the_list_begins_with_who_loses_data_first() {
+    const DAY_MS: i64 = 86_400_000;
+    let rows = vec![
+        row("well", When::Never),
+        row("in-a-week", When::At(7 * DAY_MS)),
+        Row { lag: Lag::Unknown, ..row("unknown", When::Unknown) },
+        row("expires-tomorrow", When::Never),
+        row("in-a-minute", When::At(60_000)),
+        row("skipped", When::Never),
+        Row { has_lost: true, ..row("lost", When::At(0)) },
+    ];
+    let (says, fix) = (String::new(), String::new());
+    let skipped = Finding {
+        rule: "skipped-records",
+        severity: Severity::Critical,
+        says,
+        why: "",
+        fix,
+        is_command: false,
+        wish: None,
+    };
+    let readers = [
+        ("expires-tomorrow".to_owned(), Check { expiry: When::At(DAY_MS), ..Check::default() }),
+        ("skipped".to_owned(), Check { findings: vec![skipped], ..Check::default() }),
+    ];
+    let poll = Seen { value: Some(Arc::new(Poll { rows, problems: Vec::new() })), time_ms: 0, problem: None };
+    let checks = Seen {
+        value: Some(Arc::new(Checks { readers: readers.into(), ..Checks::default() })),
+        time_ms: 0,
+        problem: None,
+    };
+    let boards = [Board { place: place(), poll, checks }];
+    let names = |query: Query| {
+        Listing::new(&boards, &query, 0)
+            .lines
+            .iter()
+            .map(|line| &*line.row.name)
+            .collect::<Vec<_>>()
+            .join(" ")
+    };
+    assert_eq!(names(Query::default()), "skipped lost in-a-minute expires-tomorrow in-a-week unknown well");
+    assert_eq!(names(Query { show: Some(Show::AtRisk), ..Query::default() }), "in-a-minute expires-tomorrow");
+    assert_eq!(names(Query { q: Some(" Skipped Rec".to_owned()), ..Query::default() }), "skipped");
+    let by_lag =
+        Query { q: Some("in-".to_owned()), sort: Some(Sort::Lag), reverse: Some(true), ..Query::default() };
+    assert_eq!(names(by_lag), "in-a-week in-a-minute");
+}

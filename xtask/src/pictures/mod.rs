@@ -12,12 +12,14 @@ mod watch;
 
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 
 use clap::Args;
 use vt100::Screen;
 
 use crate::process::{self, TaskError};
 use crate::workspace::Workspace;
+use crate::{prerequisites, python};
 use stage::Stage;
 
 /// The flags of `cargo xtask pictures`.
@@ -60,10 +62,13 @@ const PICTURES: [Picture; 2] = [
     },
 ];
 
+/// The screenshot of the web page. Nothing tells whether only its numbers changed, so it is taken only if it is missing, named or forced.
+const PAGE: &str = "ui";
+
 /// Draws the pictures.
 pub(crate) fn run(options: &Options) -> Result<(), TaskError> {
-    if let Some(unknown) = options.names.iter().find(|name| PICTURES.iter().all(|one| one.name != **name)) {
-        let names: Vec<&str> = PICTURES.iter().map(|one| one.name).collect();
+    let names: Vec<&str> = PICTURES.iter().map(|one| one.name).chain([PAGE]).collect();
+    if let Some(unknown) = options.names.iter().find(|name| !names.contains(&name.as_str())) {
         return Err(TaskError::Unexpected(format!(
             "unknown picture {unknown:?}; available: {}",
             names.join(", ")
@@ -78,6 +83,19 @@ pub(crate) fn run(options: &Options) -> Result<(), TaskError> {
         if options.names.is_empty() || options.names.iter().any(|name| name == picture.name) {
             draw(picture, &binary, &folder.join(format!("{}.svg", picture.name)), options.force)?;
         }
+    }
+    let path = folder.join(format!("{PAGE}.png"));
+    if options.names.iter().any(|name| name == PAGE)
+        || (options.names.is_empty() && (options.force || !path.exists()))
+    {
+        if !prerequisites::CHROMIUM.is_met() {
+            return Err(TaskError::Unexpected(
+                "the picture of the web page needs Chromium; install it".to_owned(),
+            ));
+        }
+        println!("{}", path.display());
+        let script = workspace.root.join("interop/screenshots.py");
+        process::run(Command::new(python::set_up(&workspace)?).args([script, binary, path]))?;
     }
     Ok(())
 }

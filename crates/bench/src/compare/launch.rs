@@ -33,6 +33,8 @@ pub(crate) enum Subject {
     Bare,
     /// The same with a file that grows, so that it keeps the records
     BareAppending,
+    /// milepost while its web page is open
+    WithPage,
 }
 
 impl milepost_measure::Subject for Subject {
@@ -46,6 +48,7 @@ impl milepost_measure::Subject for Subject {
             Self::OtherBuild => "other build",
             Self::Unsynced => "milepost without syncs",
             Self::Large => "large milepost",
+            Self::WithPage => "milepost with a page",
             Self::Bare => "bare server",
             Self::BareAppending => "appending bare server",
         }
@@ -111,7 +114,9 @@ impl Launcher {
             arguments.push("--durability=os".to_owned());
         }
         let binary = match subject {
-            Subject::Milepost | Subject::Unsynced | Subject::Large => Some(self.binary()?),
+            Subject::Milepost | Subject::Unsynced | Subject::Large | Subject::WithPage => {
+                Some(self.binary()?)
+            }
             Subject::OtherBuild => Some(self.other_binary.as_deref().ok_or(BenchError::NoOtherBinary)?),
             Subject::Kafka | Subject::KafkaFlushing | Subject::Bare | Subject::BareAppending => None,
         };

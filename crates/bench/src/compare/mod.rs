@@ -8,6 +8,7 @@ pub(crate) mod clusters;
 mod large;
 mod launch;
 mod members;
+mod page;
 mod sample;
 mod server;
 mod workloads;

@@ -12,6 +12,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use crate::client::Client;
 use crate::cluster;
 use crate::compare::launch::{Launcher, Subject, this_program};
+use crate::compare::page::OpenPage;
 use crate::error::BenchError;
 use crate::usage;
 
@@ -32,6 +33,8 @@ pub(crate) struct Server {
     pid: u32,
     /// The real server behind a bare one. It ends with it.
     _behind: Option<Box<Self>>,
+    /// Keeps its web page open.
+    _page: Option<OpenPage>,
 }
 
 impl Server {
@@ -39,6 +42,13 @@ impl Server {
     pub(crate) fn start(launcher: &Launcher, subject: Subject) -> Result<Self, BenchError> {
         let server = match subject {
             Subject::Bare | Subject::BareAppending => Self::launch_bare(launcher, subject)?,
+            Subject::WithPage => {
+                let page = free_address()?;
+                let server =
+                    Self::launch(launcher, subject, free_address()?, &[], &[format!("--ui={page}")])?;
+                server.wait_until_ready()?;
+                Self { _page: Some(OpenPage::at(page)?), ..server }
+            }
             _ => Self::launch(launcher, subject, free_address()?, &[], &[])?,
         };
         server.wait_until_ready()?;
@@ -77,7 +87,7 @@ impl Server {
         }
         let command = arguments.iter().map(|one| quoted(one)).collect::<Vec<_>>().join(" ");
         let pid = keeper.run(&command)?;
-        Ok(Self { keeper, subject, command, address, pid, _behind: None })
+        Ok(Self { keeper, subject, command, address, pid, _behind: None, _page: None })
     }
 
     /// Sends a signal to its process.

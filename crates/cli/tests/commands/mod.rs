@@ -26,6 +26,7 @@ mod odd_text;
 mod offsets_dumped;
 mod offsets_kept;
 mod other_tools;
+mod paged;
 mod peeked;
 mod placeholders;
 mod producing;

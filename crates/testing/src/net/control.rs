@@ -33,6 +33,7 @@ async fn converse(shared: &Shared, mut stream: TcpStream) -> io::Result<()> {
     http1::Builder::new()
         .half_close(true)
         .title_case_headers(true)
+        .auto_date_header(false)
         .serve_connection(TokioIo::new(&mut stream), service_fn(|request| answer(shared, &watched, request)))
         .await
         .map_err(io::Error::other)?;

@@ -13,6 +13,7 @@ const RIGHT: f64 = 99.0;
 const WIDTH_MIN: f64 = 0.3;
 /// The most ranges of one kind in a band.
 const RANGES_MAX: usize = 100;
+const SMALL_RANGES_MAX: usize = 4;
 
 /// The hatchings, which tell ranges apart without colour.
 pub(super) fn patterns() -> Markup {
@@ -46,6 +47,15 @@ pub(super) fn point(point: Option<&Point>) -> Markup {
 }
 
 pub(super) fn band(lane: &Lane, skips: &[Skip]) -> Markup {
+    draw(lane, skips, RANGES_MAX)
+}
+
+/// For the list, which has a hundred of them.
+pub(super) fn small(lane: &Lane, skips: &[Skip]) -> Markup {
+    draw(lane, skips, SMALL_RANGES_MAX)
+}
+
+fn draw(lane: &Lane, skips: &[Skip], ranges_max: usize) -> Markup {
     let number = |point: &Option<Point>| point.as_ref()?.number;
     let position = number(&lane.position);
     // A log whose start nobody tells, such as a WAL, is kept from the position on.
@@ -70,8 +80,8 @@ pub(super) fn band(lane: &Lane, skips: &[Skip]) -> Markup {
             (range("read", edge, if high == low { RIGHT } else { x(end) }))
             (part("lost", at, start))
             (part(if position.is_some() { "unread" } else { "unbegun" }, at.max(start), end))
-            @for (from, until) in lane.done.iter().take(RANGES_MAX) { (part("done", *from, *until)) }
-            @for skip in skips.iter().filter(|skip| skip.lane == lane.name).take(RANGES_MAX) {
+            @for (from, until) in lane.done.iter().take(ranges_max) { (part("done", *from, *until)) }
+            @for skip in skips.iter().filter(|skip| skip.lane == lane.name).take(ranges_max) {
                 (part("skipped", skip.from.max(low), skip.until))
             }
             @if lane.has_retention || lane.has_lost {

@@ -11,6 +11,8 @@ use crate::query::Query;
 
 /// The points of a spark line.
 const SPARK_POINTS: usize = 40;
+/// The least difference of lags that fills its height.
+const SPARK_HEIGHT_MIN: u64 = 100;
 /// The most events that a chart marks: the newest.
 const MARKS_MAX: usize = 40;
 /// Marks that are nearer than this, in percent of the width, have their labels in different rows.
@@ -34,13 +36,16 @@ fn paths(points: impl Iterator<Item = Option<(f64, f64)>>) -> (String, String) {
 
 pub(super) fn spark(lags: &[Option<u64>]) -> Markup {
     let lags = &lags[lags.len().saturating_sub(SPARK_POINTS)..];
-    let most = lags.iter().flatten().max().map_or(1.0, |most| (*most).max(1) as f64);
+    let (least, most) =
+        (*lags.iter().flatten().min().unwrap_or(&0), *lags.iter().flatten().max().unwrap_or(&0));
+    // The line shows the trend of a large lag, but stays flat for a change of a few percent or a few records.
+    let height = (most - least).max(most / 8).max(SPARK_HEIGHT_MIN);
+    let low = least.midpoint(most).saturating_sub(height / 2).min(least);
     let step = 100.0 / lags.len().saturating_sub(1).max(1) as f64;
-    let (line, area) = paths(
-        lags.iter()
-            .enumerate()
-            .map(|(index, lag)| Some((index as f64 * step, (*lag)? as f64 / most * 90.0 + 5.0))),
-    );
+    let point = |(index, lag): (usize, &Option<u64>)| {
+        Some((index as f64 * step, ((*lag)? - low) as f64 / height as f64 * 85.0 + 10.0))
+    };
+    let (line, area) = paths(lags.iter().enumerate().map(point));
     html! {
         @if lags.len() > 1 {
             svg.spark viewBox="0 0 100 100" preserveAspectRatio="none" aria-hidden="true" { path.area d=(area) {} path.line d=(line) {} }
@@ -114,9 +119,9 @@ fn marks(events: &[Event], time: Scale) -> Markup {
     html! {
         @for (event, x) in shown {
             g.event.skip[event.has_skipped] {
-                line x1=(percent(x)) x2=(percent(x)) y1="24" y2="100%" {}
+                line x1=(percent(x)) x2=(percent(x)) y1="30" y2="100%" {}
                 @if let Some(row) = row_of(x) {
-                    text x=(percent(x)) y=(38 + 14 * row) dx=(if x > 70.0 { -5 } else { 5 }) text-anchor=(if x > 70.0 { "end" } else { "start" }) {
+                    text x=(percent(x)) y=(44 + 14 * row) dx=(if x > 70.0 { -5 } else { 5 }) text-anchor=(if x > 70.0 { "end" } else { "start" }) {
                         (event.kind) @if event.has_skipped { ", skip" }
                     }
                 }
@@ -134,7 +139,7 @@ fn columns(key: &Key, samples: &[Sample], time: Scale, unit: &str) -> Markup {
             @let link = sample.target.clone().map(|to| Query { to: Some(to), ..Query::of(key) }.link("plan"));
             a.column href=[link] tabindex="-1" {
                 rect x=(percent(from)) width=(percent(until - from)) height="100%" {}
-                line x1=(percent(x(index))) x2=(percent(x(index))) y1="24" y2="100%" {}
+                line x1=(percent(x(index))) x2=(percent(x(index))) y1="30" y2="100%" {}
                 text x="100%" y="13" text-anchor="end" {
                     tspan data-ms=(sample.time_ms) {}
                     @if let Some(position) = sample.position { " · at " (words::number(position)) }

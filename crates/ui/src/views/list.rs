@@ -2,10 +2,10 @@
 
 use maud::{Markup, html};
 
-use super::{Frame, Motion, chart, command, words};
+use super::{Frame, Motion, band, chart, command, words};
 use crate::collector::Board;
-use crate::listing::{Line, Listing, PAGE_LINES};
-use crate::model::Key;
+use crate::listing::{Health, Line, Listing, PAGE_LINES, urgency};
+use crate::model::{Key, Severity};
 use crate::query::{Query, Show, Sort};
 
 /// The most problems of one place that the list names.
@@ -14,9 +14,10 @@ const PROBLEMS_MAX: usize = 3;
 const NAME_CHARS_MAX: usize = 200;
 
 /// The heading, the class and the order of each column.
-const COLUMNS: [(&str, &str, Option<Sort>); 11] = [
+const COLUMNS: [(&str, &str, Option<Sort>); 12] = [
     ("Reader", "name", Some(Sort::Name)),
     ("Trouble", "trouble", Some(Sort::Trouble)),
+    ("Worst log", "log", None),
     ("State", "state", Some(Sort::State)),
     ("Lag", "lag number", Some(Sort::Lag)),
     ("Time lag", "time-lag number", Some(Sort::TimeLag)),
@@ -31,6 +32,7 @@ const COLUMNS: [(&str, &str, Option<Sort>); 11] = [
 pub(crate) fn page(frame: &Frame<'_>, boards: &[Board], listing: &Listing<'_>, query: &Query) -> Markup {
     let is_read = boards.iter().any(|board| board.poll.value.is_some());
     let content = html! {
+        (band::patterns())
         div.heading {
             h1 { "Who loses data next" }
             ul.places { @for board in boards { li { (place(frame, board)) } } }
@@ -45,7 +47,16 @@ pub(crate) fn page(frame: &Frame<'_>, boards: &[Board], listing: &Listing<'_>, q
             }
             @if listing.lines.is_empty() {
                 p.empty {
-                    @if listing.total > 0 { "No reader matches. " a href="./" { "Show all" } }
+                    @if let (Some(name), true) = (query.q.as_deref().map(str::trim).filter(|name| !name.is_empty()), is_read) {
+                        "No reader matches. If it was deleted or has expired, open "
+                        @for (source, board) in boards.iter().enumerate() {
+                            a href=(Query::of(&Key { source, name: name.to_owned() }).link("reader")) {
+                                "the history of " (name) @if boards.len() > 1 { " in " (board.place.address) }
+                            }
+                            @if source + 1 < boards.len() { ", or " } @else { "." }
+                        }
+                    }
+                    @else if listing.total > 0 { "No reader matches. " a href="./" { "Show all" } }
                     @else if is_read { "There are no groups or readers yet. They appear here when a consumer starts." }
                     @else if boards.iter().all(|board| board.poll.problem.is_some()) { "Nothing could be read. The page keeps trying." }
                     @else { "Reading…" }
@@ -54,7 +65,7 @@ pub(crate) fn page(frame: &Frame<'_>, boards: &[Board], listing: &Listing<'_>, q
         }
         div { @for board in boards { (general(frame, board)) } }
         footer {
-            span.keys { kbd { "/" } " filter " kbd { "j" } kbd { "k" } " move " kbd { "Enter" } " open " kbd { "Esc" } " back" }
+            span.keys { kbd { "/" } " filter " kbd { "j" } kbd.next { "k" } " move " kbd { "Enter" } " open " kbd { "Esc" } " back" }
             a href=(query.link("api/list")) { "JSON" }
         }
     };
@@ -155,10 +166,11 @@ fn line(frame: &Frame<'_>, line: &Line<'_>, boards: &[Board]) -> Markup {
                 }
             }
             td.trouble { (words::trouble(line, now_ms).0) }
+            td.log { @if let Some(lane) = row.lanes.iter().min_by_key(|lane| urgency(lane)) { (band::small(lane, line.skips)) } }
             td.state { @match &row.state { Some(state) => (state), None => (words::unknown()) } }
             td.lag.number { (words::lag(row.lag)) }
             td."time-lag".number { (words::time_lag(line)) }
-            td.trend { (chart::spark(&row.lags)) }
+            td.trend.calm[line.health(now_ms) == Health::Well] { (chart::spark(&row.lags)) }
             td.rate.number { (words::rate(row.consumed_per_second, row.lag)) }
             td.rate.number { (words::rate(row.produced_per_second, row.lag)) }
             td."catch-up" { (words::catch_up(line)) }
@@ -180,7 +192,8 @@ fn finding(line: &Line<'_>, now_ms: i64) -> Markup {
             @let others = line.findings.into_iter().flatten().filter(|one| one.rule != finding.rule);
             @let others = others.map(|one| one.rule).collect::<std::collections::BTreeSet<_>>().len();
             @if others > 0 { span.soft { " +" (others) } }
-        } @else if line.findings.is_none() { span.unknown { "not checked yet" } }
+        } @else if line.health(now_ms) <= Health::AtRisk { span.soft { (words::trouble(line, now_ms).1) } }
+        @else if line.findings.is_none() { span.unknown { "not checked yet" } }
     }
 }
 
@@ -190,7 +203,7 @@ fn general(frame: &Frame<'_>, board: &Board) -> Markup {
     html! {
         @if let Some(problem) = failed { p.notice.warn { "doctor could not check " (board.place.address) ": " (problem.words) } }
         @if let Some(checks) = &board.checks.value {
-            details.checks {
+            details.checks open[checks.general.iter().any(|one| one.severity > Severity::Notice)] {
                 summary {
                     "doctor checked " (board.place.address) " " (words::span(frame.now_ms - board.checks.time_ms)) " ago"
                     @if !checks.general.is_empty() { ": " (words::counted(checks.general.len(), "general finding")) }

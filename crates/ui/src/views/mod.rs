@@ -95,7 +95,7 @@ pub(crate) fn refusal(frame: &Frame<'_>, why: &str) -> Markup {
 
 /// A command that people can copy.
 fn command(text: &str) -> Markup {
-    html! { div.command { code { (text) } button.quiet.copy type="button" { "Copy" } } }
+    html! { div.command { code { @for word in text.split_inclusive(' ') { span { (word) } } } button.quiet.copy type="button" { "Copy" } } }
 }
 
 /// The way back from a view.

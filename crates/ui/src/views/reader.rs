@@ -6,15 +6,15 @@ use serde_json::Value;
 
 use super::{Frame, Motion, band, chart, command, crumbs, figure, words};
 use crate::documents::{Peek, Record};
-use crate::listing::Line;
+use crate::listing::{Line, urgency};
 use crate::model::{Finding, Key, Lag, Lane, Place, Poll, Row, Story, When};
 use crate::query::{Query, Span};
 use crate::shared::Seen;
 
 /// The most lanes, members and events in a view. `group describe` shows all.
 const ROWS_MAX: usize = 200;
-/// The most findings of one rule.
-const ALIKE_MAX: usize = 3;
+/// The most skips that a lane names.
+const SKIPS_MAX: usize = 3;
 /// The most characters of a key, a value or metadata.
 const TEXT_CHARS_MAX: usize = 300;
 
@@ -97,7 +97,7 @@ fn figures(frame: &Frame<'_>, line: &Line<'_>) -> Markup {
 fn lanes(frame: &Frame<'_>, detail: &Detail, row: &Row, query: &Query) -> Markup {
     let mut lanes: Vec<&Lane> = row.lanes.iter().collect();
     if lanes.len() > ROWS_MAX {
-        lanes.sort_by_key(|lane| (!lane.has_lost, lane.loss, std::cmp::Reverse(lane.lag.amount())));
+        lanes.sort_by_key(|lane| urgency(lane));
     }
     let skips = detail.story.value.as_ref().map_or(&[][..], |story| &story.check.skips);
     let is_kafka = detail.place.system == "kafka";
@@ -120,7 +120,7 @@ fn lanes(frame: &Frame<'_>, detail: &Detail, row: &Row, query: &Query) -> Markup
                         div.ends {
                             span { (band::point(lane.start.as_ref())) }
                             span.note {
-                                @for skip in skips.iter().filter(|skip| skip.lane == lane.name && skip.from < skip.until).take(ALIKE_MAX) {
+                                @for skip in skips.iter().filter(|skip| skip.lane == lane.name && skip.from < skip.until).take(SKIPS_MAX) {
                                     span.warn { "skipped " (words::number(skip.from)) "–" (words::number(skip.until - 1)) } " "
                                 }
                                 @if let Some(note) = &lane.note { (shortened(note)) }
@@ -168,8 +168,10 @@ fn findings(detail: &Detail) -> Markup {
                 @let first = &alike[0];
                 article.found {
                     h3 { span class={ "chip " (words::severity(first.severity)) } { (words::severity(first.severity)) } (words::rule(first.rule)) }
-                    @for one in alike.iter().take(ALIKE_MAX) { p { (one.says) } }
-                    @if alike.len() > ALIKE_MAX { p { "… and " (alike.len() - ALIKE_MAX) " more" } }
+                    p { (first.says) }
+                    @if alike.len() > 1 {
+                        details { summary { (alike.len() - 1) " more like this" } @for one in alike[1..].iter().take(ROWS_MAX) { p { (one.says) } } }
+                    }
                     p.soft { (words::sentence(first.why)) }
                     @if first.is_command { (command(&first.fix)) } @else { p { strong { "Fix: " } (first.fix) } }
                     @if let Some(wish) = &first.wish { a.button href=(Query::of_wish(&detail.key, wish.clone()).link("plan")) { "Plan this fix" } }

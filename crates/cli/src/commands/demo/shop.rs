@@ -140,6 +140,10 @@ fn fill(cluster: &mut Cluster, topic: &Topic) -> Result<Producer, Failure> {
             let age_ms = topic.age_minutes * MINUTE_MS * (count - number) / count;
             producer.send_to(cluster, Some(one.partition), topic.record(number, age_ms))?;
         }
+        // A segment ends only between batches.
+        if number % (count / topic.age_minutes) == 0 {
+            producer.flush(cluster)?;
+        }
     }
     producer.flush(cluster)?;
     Ok(producer)

@@ -2,6 +2,7 @@
 
 use milepost_doctor::{self as doctor, Fix, GroupFacts, Retention, expires};
 use milepost_positions::Address;
+use milepost_systems::System;
 use milepost_ui::Wish;
 use milepost_ui::model::{Check, Checks, Finding, Severity, Skip, When};
 
@@ -40,18 +41,15 @@ pub(super) fn of_readers(checked: &Checked, base: &Address, names: Vec<String>) 
     checks.readers.extend(names.into_iter().map(|name| (name, Check::default())));
     for (found, fix) in &checked.findings {
         let address = found.subject.group.as_deref().and_then(|address| Address::parse(address).ok());
-        let Some(name) = address
-            .filter(|address| address.is_within(base) || base.is_within(address))
-            .as_ref()
-            .map(name_of)
+        let Some(address) = address.filter(|address| address.is_within(base) || base.is_within(address))
         else {
             continue;
         };
-        checks
-            .readers
-            .get_mut(&name)
-            .map_or(&mut checks.general, |check| &mut check.findings)
-            .push(finding(found, fix));
+        if System::of(&address).is_ok_and(|system| system.names_one(&address)) {
+            checks.readers.entry(name_of(&address)).or_default().findings.push(finding(found, fix));
+        } else {
+            checks.general.push(finding(found, fix));
+        }
     }
     checks
 }

@@ -177,7 +177,7 @@ impl Principal {
 
     pub(super) fn connect(&self, source: usize) -> Result<Cluster, Problem> {
         let Origin::Kafka { flags, .. } = &self.setup.origins[source] else {
-            return Err(Problem::new("this is no Kafka cluster"));
+            return Err(Problem::new("this is not a Kafka cluster"));
         };
         let connected = flags
             .with_identity(self.reading())

@@ -1,0 +1,415 @@
+"""The web page in a real Chromium: on our server, on a real Kafka, and on NATS."""
+
+import contextlib
+import json
+import pathlib
+import re
+import shlex
+import socket
+import time
+import urllib.parse
+import urllib.request
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+from playwright.sync_api import Locator, Page, expect
+
+from harness import batches, wire, wire_admin
+from harness.beside import Brokers
+from harness.browser import CHROMIUM, barriers, chromium, looks, tab
+from harness.cli import Cli
+from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.secured import AUTHORITY, FIXTURES, Secured
+from harness.server import Server, free_port
+from harness.systems import nats
+
+pytestmark = [pytest.mark.skipif(not CHROMIUM, reason="no Chromium on this machine"), pytest.mark.own_binary]
+
+HOSTILE = [
+    "<script>alert(1)</script>",
+    '"><img src=x onerror=alert(1)>',
+    "javascript:alert(1)//&name=other#",
+    "--yes",
+    "nats://127.0.0.1:1/a/b",
+    "line\nend ‮ turned",
+]
+
+
+@pytest.fixture
+def page() -> Iterator[Page]:
+    with chromium() as browser, tab(browser) as one:
+        yield one
+
+
+@pytest.fixture
+def own(pytestconfig: pytest.Config, own_server: Server) -> Iterator[Cli]:
+    cli = Cli(pytestconfig.getoption("--cli"), own_server)
+    yield cli
+    cli.end()
+
+
+def serve(cli: Cli, *flags: str) -> str:
+    running = cli.start("ui", "--listen", "0", "--interval", "0.5", *flags)
+    line = running.line()
+    assert line.startswith("milepost ready ui="), running.rest()
+    return line.split("ui=")[1]
+
+
+def get(url: str) -> Any:
+    with urllib.request.urlopen(url, timeout=PATIENCE_SECONDS) as response:
+        return json.load(response)
+
+
+def fill(server: Server, topic: str, count: int, **groups: int) -> None:
+    with server.connect() as connection:
+        wire.create_topic(connection, topic)
+        records = batches.batch([f"record {number}".encode() for number in range(count)], timestamp=int(time.time() * 1000))
+        assert wire.produce(connection, topic, 0, records)[0] == wire.NO_ERROR
+    for group, offset in groups.items():
+        commit(server, group, topic, offset)
+
+
+def commit(server: Server, group: str, topic: str, offset: int, metadata: str = "") -> None:
+    """As another tool would. A new Kafka cluster first creates and loads its topic of offsets."""
+    with server.connect() as connection:
+
+        def is_stored() -> bool:
+            wire.find_coordinator(connection, group)
+            return set(wire.commit(connection, group, {(topic, 0): (offset, metadata)}, epoch=0).values()) == {wire.NO_ERROR}
+
+        wait_until(is_stored)
+
+
+def committed(server: Server, group: str, topic: str = "orders") -> int:
+    with server.connect() as connection:
+        return int(wire.committed(connection, group, topic))
+
+
+def line(page: Page, name: str) -> Locator:
+    return page.locator("tbody tr").filter(has=page.get_by_role("link", name=name, exact=True))
+
+
+def plan(page: Page, target: str) -> None:
+    page.get_by_label("Target").fill(target)
+    page.get_by_role("button", name="Show the plan").click()
+    page.wait_for_url("**/plan?*")
+
+
+def apply(page: Page, result: str = "The plan was applied") -> None:
+    page.get_by_role("button", name="Apply this plan").click()
+    page.wait_for_url("**/apply")
+    assert page.locator("h1").inner_text() == result, page.locator("main").inner_text()
+
+
+def find_a_skip_go_back_and_undo(page: Page, cli: Cli, server: Server) -> None:
+    fill(server, "orders", 100, audit=100)
+    cli.run("consume", "orders", "--group", "billing", "-n", "40").ok()
+    commit(server, "billing", "orders", 90)
+    page.goto(serve(cli, "--allow-changes"))
+    expect(page.locator("tbody tr").first).to_contain_text(re.compile("billing.*records skipped.*Skipped records"))
+    page.get_by_role("link", name="billing").click()
+    expect(page.locator(".lanes")).to_contain_text("skipped 40–89")
+    expect(page.locator(".lanes rect.skipped")).to_have_count(1)
+    expect(page.locator("#records .next")).to_contain_text("record 90")
+    expect(page.locator("#history .event")).to_contain_text("reset, skip")
+    page.get_by_role("link", name="Plan this fix").click()
+    expect(page.locator("main")).to_contain_text(re.compile("replays 50.*Forecast: reads 60 records.*milepost group undo billing"))
+    assert committed(server, "billing") == 90
+    apply(page)
+    assert committed(server, "billing") == 40
+    page.get_by_role("link", name="Undo").click()
+    expect(page.locator(".steps")).to_contain_text("skips 50")
+    apply(page)
+    assert committed(server, "billing") == 90
+
+
+def test_a_skip_on_our_server(page: Page, own: Cli, own_server: Server) -> None:
+    find_a_skip_go_back_and_undo(page, own, own_server)
+
+
+def test_a_skip_on_kafka(page: Page, pytestconfig: pytest.Config, kafka_server: Any) -> None:
+    kafka = kafka_server({"offsets.topic.num.partitions": "1"})
+    cli = Cli(pytestconfig.getoption("--cli"), kafka)
+    try:
+        find_a_skip_go_back_and_undo(page, cli, kafka)
+    finally:
+        cli.end()
+
+
+def test_a_skip_in_nats_beside_kafka_and_a_system_that_stops(own: Cli, own_server: Server, tmp_path: pathlib.Path) -> None:
+    def floor() -> int:
+        [reader] = own.run("group", "describe", consumer.address, "--format", "json").json()["readers"]
+        return int(reader["lanes"][0]["position"]["text"])
+
+    fill(own_server, "orders", 10, audit=10)
+    with nats.Server(nats.current(), tmp_path) as server:
+        # The client and the browser each need the event loop of this thread.
+        with nats.Client(server) as client:
+            client.stream("ORDERS", max_msgs=20)
+            consumer, _ = nats.Consumer(client, "ORDERS"), nats.Consumer(client, "ORDERS", "forgotten")
+            consumer.produce(15)
+            consumer.consume(12)
+            consumer.produce(10)
+        own.run("group", "reset", consumer.address, "latest", "--yes").ok()
+        with chromium() as browser, tab(browser) as page:
+            url = serve(own, "--allow-changes", "--bootstrap", own_server.bootstrap, server.address)
+            page.goto(url)
+            expect(line(page, "audit")).to_contain_text("kafka")
+            page.get_by_role("link", name="ORDERS/billing").click()
+            expect(page.locator(".events")).to_contain_text("from ORDERS after 12")
+            expect(page.locator(".lanes circle.position")).to_have_count(1)
+            page.get_by_role("link", name="Go back to before").click()
+            expect(page.locator(".steps")).to_contain_text("replays 13 messages")
+            apply(page)
+            assert floor() == 12
+            page.get_by_role("link", name="Undo").click()
+            apply(page)
+            assert floor() == 25
+            page.goto(url)
+            expect(line(page, "ORDERS/billing")).to_be_visible()
+            server.process.kill()
+            expect(line(page, "ORDERS/billing")).to_have_class("grey")
+            expect(line(page, "ORDERS/billing")).to_contain_text("no answer for")
+            expect(line(page, "audit")).not_to_have_class("grey")
+
+
+def test_it_applies_the_plan_that_it_showed_or_nothing(page: Page, own: Cli, own_server: Server) -> None:
+    fill(own_server, "orders", 10, billing=4)
+    reader = serve(own, "--allow-changes") + "/reader?name=billing"
+    page.goto(reader)
+    plan(page, "latest")
+    own.run("produce", "orders", stdin="a record after the plan\n").ok()
+    apply(page)
+    assert committed(own_server, "billing") == 10, "the end that the plan showed"
+    page.goto(reader)
+    plan(page, "-5")
+    commit(own_server, "billing", "orders", 11)
+    apply(page, "The plan was not applied")
+    expect(page.get_by_role("alert")).to_contain_text("has moved since the plan")
+    assert committed(own_server, "billing") == 11
+    # A point of the chart leads to the position at that time.
+    page.goto(reader)
+    page.locator(".column[href] rect").first.dispatch_event("click")
+    apply(page)
+    assert committed(own_server, "billing") == 4
+    with own_server.connect() as connection:
+        assert wire_admin.delete_group(connection, "billing") == wire.NO_ERROR
+    page.goto(reader.replace("reader?name", "?q"))
+    page.get_by_role("link", name="the history of billing").click()
+    expect(page.locator("main")).to_contain_text("There is no such reader now")
+    page.locator(".events li", has_text="deletion").get_by_role("link").click()
+    apply(page)
+    assert committed(own_server, "billing") == 4
+
+
+def test_a_read_only_page_gives_the_command_and_the_documents(page: Page, own: Cli, own_server: Server) -> None:
+    fill(own_server, "orders", 10, billing=4)
+    url = serve(own)
+    for name in ("members", "peek", "doctor"):
+        command = [name] if name == "doctor" else ["group", name]
+        assert get(f"{url}/api/{name}?name=billing") == json.loads(own.run(*command, "billing", "--format", "json").out)
+    dry_run = own.run("group", "reset", "billing", "1", "--all-topics", "--dry-run", "--format", "json").json()
+    assert get(f"{url}/api/plan?name=billing&to=1")["document"] == dry_run
+    assert "reads no files" in get(f"{url}/api/plan?name=billing&to=file:{own_server.log_path}")["error"]
+    page.goto(f"{url}/plan?name=billing&to=1")
+    expect(page.get_by_role("button", name="Apply this plan")).to_have_count(0)
+    assert committed(own_server, "billing") == 4
+    own.run(*shlex.split(page.locator(".command code").inner_text())[1:], "--yes").ok()
+    assert committed(own_server, "billing") == 1
+
+
+def test_the_list_is_live_honest_and_works_by_keyboard(page: Page, own: Cli, own_server: Server) -> None:
+    fill(own_server, "orders", 10, billing=4, done=10, new=-1)
+    page.goto(serve(own))
+    expect(line(page, "done").locator(".lag")).to_have_text("0")
+    expect(line(page, "new").locator(".lag")).to_have_text("never committed")
+    commit(own_server, "billing", "orders", 3)
+    expect(line(page, "billing").locator(".lag")).to_have_text("7")
+    page.get_by_role("link", name="Lag", exact=True).click()
+    page.wait_for_url("**/?sort=lag")
+    page.keyboard.type("/n")
+    expect(page).to_have_url(re.compile(r"\?sort=lag&q=n$"))
+    page.keyboard.type("e")
+    expect(page.locator("tbody th")).to_have_text(["done", "new"])
+    page.reload()
+    expect(page.locator("tbody th")).to_have_text(["done", "new"])
+    for key in ("j", "j", "k", "Enter"):
+        page.keyboard.press(key)
+    expect(page.locator("h1")).to_contain_text("done")
+    page.wait_for_load_state()
+    page.keyboard.press("Escape")
+    expect(page.locator("tbody th")).to_have_count(3)
+    own_server.kill()
+    expect(page.locator("tr.grey")).to_have_count(3)
+    expect(page.locator(".places")).to_contain_text(re.compile(r"values are \d+ s old"))
+    own_server.start()
+    expect(page.locator("tr.grey")).to_have_count(0)
+    assert own.running[0].stop().code == 0
+    expect(page.locator("#offline")).to_contain_text(re.compile(r"milepost does not answer. This view is \d+ s old"))
+
+
+def test_hostile_names_stay_text(page: Page, own: Cli, own_server: Server) -> None:
+    with own_server.connect() as connection:
+        wire.create_topic(connection, "orders")
+        wire.produce(connection, "orders", 0, batches.batch([text.encode() for text in HOSTILE[:2]], keys=[HOSTILE[1].encode()] * 2))
+    for name in HOSTILE:
+        commit(own_server, name, "orders", 1, metadata=HOSTILE[1])
+    url = serve(own, "--allow-changes")
+    requested: list[str] = []
+    page.on("request", lambda request: requested.append(request.url))
+    for name in HOSTILE:
+        page.goto(url)
+        page.get_by_role("link", name=name.replace("\n", " ").replace("‮", "\\u{202e}"), exact=True).click()
+        expect(page.locator("#records")).to_contain_text(HOSTILE[0])
+        expect(page.locator(".lanes")).to_contain_text(HOSTILE[1])
+        assert page.locator("main script, main img").count() == 0
+        plan(page, "0")
+        apply(page)
+        assert committed(own_server, name) == 0
+    page.goto(f"{url}/?q={urllib.parse.quote(HOSTILE[1])}")
+    expect(page.locator("tbody th")).to_have_text([HOSTILE[1]])
+    assert all(one.startswith(url) and not one.endswith("/x") for one in requested)
+
+
+def test_each_view_of_the_demo_is_accessible(page: Page, own: Cli) -> None:
+    def check() -> None:
+        for look in looks(page):
+            # Widths change the structure, and themes the contrasts.
+            if look in ("390-dark", "820-light", "1440-light", "1440-dark"):
+                assert barriers(page) == [], look
+
+    demo = own.start("demo", "--ui")
+    url = demo.line().split("ui=")[1]
+    page.goto(f"{url}/reader?name=invoices")
+    expect(page.locator(".lanes rect.skipped")).to_have_count(4)
+    page.get_by_role("button", name="Pause").click()
+    check()
+    page.goto(url)
+    expect(line(page, "warehouse-export").locator(".trouble")).to_have_text(re.compile("in .*|any time now|records lost"))
+    page.get_by_role("button", name="Pause").click()
+    check()
+    page.goto(f"{url}/reader?name=image-resizer")
+    expect(page.locator(".lanes rect.done")).to_have_count(12)
+    plan(page, "latest")
+    check()
+    apply(page)
+    check()
+    assert demo.stop().code == 0
+
+
+def test_the_page_of_a_server_has_its_users_rights_and_audit_log(
+    page: Page, pytestconfig: pytest.Config, new_server: Any, tmp_path: pathlib.Path
+) -> None:
+    def log_in(user: str, password: str) -> None:
+        page.get_by_label("User name").fill(user)
+        page.get_by_label("Password").fill(password)
+        page.get_by_role("button", name="Log in").click()
+
+    trust, audit, port = tmp_path / "trust.properties", tmp_path / "audit.log", free_port()
+    trust.write_text(f"security.protocol=SASL_SSL\nssl.ca.location={AUTHORITY}\n")
+    flags = ["--ui", str(port), "--ui-allow-changes", "--ui-client-config", str(trust)]
+    flags += ["--ui-tls-cert", str(FIXTURES / "server.pem"), "--ui-tls-key", str(FIXTURES / "server-key.pem")]
+    flags += [f"--add-scram=SCRAM-SHA-256=[name={user},password=secret]" for user in ("ann", "bob")]
+    settings = {
+        "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "super.users": "User:ANONYMOUS",
+        "milepost.audit.file": str(audit),
+    }
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("XDG_DATA_HOME", str(tmp_path))
+        server = Secured(new_server, tmp_path, flags, settings).server
+    cli = Cli(pytestconfig.getoption("--cli"), server)
+    try:
+        fill(server, "orders", 10, billing=4, payroll=7)
+        cli.run("acl", "create", "--allow", "ann", "--consumer", "--topic", "orders", "--group", "billing", "--yes").ok()
+        cli.run("acl", "create", "--allow", "bob", "--operation", "Describe", "--topic", "orders", "--group", "payroll", "--yes").ok()
+    finally:
+        cli.end()
+    url = f"https://127.0.0.1:{port}"
+    assert server.ready_line.endswith(f" ui={url}\n")
+    page.goto(f"{url}/reader?name=billing")
+    log_in("ann", "wrong")
+    expect(page.get_by_role("alert")).to_have_text("The name or the password is wrong")
+    assert barriers(page) == []
+    log_in("ann", "secret")
+    plan(page, "1")
+    apply(page)
+    wait_until(lambda: re.search(r"User:ann .*OffsetCommit group billing: orders-0 4 -> 1", audit.read_text()))
+    page.goto(url)
+    expect(page.locator("tbody th")).to_have_text(["billing"])
+    page.goto(f"{url}/reader?name=payroll")
+    expect(page.locator("#history")).to_contain_text("GROUP_AUTHORIZATION_FAILED")
+    page.get_by_role("button", name="Log out").click()
+    log_in("bob", "secret")
+    expect(page.locator("tbody th")).to_have_text(["payroll"])
+    page.get_by_role("link", name="payroll").click()
+    expect(page.locator("#records")).to_contain_text("TOPIC_AUTHORIZATION_FAILED")
+    plan(page, "1")
+    apply(page, "The plan was not applied")
+    assert committed(server, "payroll") == 7
+    server.kill()
+    wait_until(lambda: is_closed(port), "the page outlived its server")
+
+
+def is_closed(port: int) -> bool:
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) != 0
+
+
+@pytest.mark.full_tier_only
+def test_a_dead_broker_greys_only_its_own_groups(page: Page, pytestconfig: pytest.Config, tmp_path: pathlib.Path) -> None:
+    with contextlib.ExitStack() as ends:
+        brokers = Brokers(pytestconfig, str(tmp_path))
+        ends.callback(brokers.end)
+        first, second = (brokers.start({"offsets.topic.num.partitions": "6", "broker.session.timeout.ms": "600000"}) for _ in range(2))
+        cli = Cli(pytestconfig.getoption("--cli"), first)
+        ends.callback(cli.end)
+        for number in range(12):
+            cli.run("topic", "create", f"t{number}", "--partitions", "1").ok()
+            cli.run("group", "create", f"g-{number}", "earliest", "--topic", f"t{number}", "--yes", "--no-snapshot").ok()
+        page.goto(serve(cli, "--timeout", "2"))
+        expect(page.locator("tbody tr")).to_have_count(12)
+        second.kill()
+        listed = json.loads(cli.run("group", "list", "--lag", "--format", "json", "--timeout", "2").out)["groups"]
+        well = sorted(one["group"] for one in listed if one["totals"]["unknown"] == 0)
+        assert len(well) < 12
+        expect(page.locator("tr.grey")).to_have_count(12 - len(well))
+        assert sorted(page.locator("tbody tr:not(.grey) th").all_inner_texts()) == well
+
+
+@pytest.mark.full_tier_only
+def test_ten_thousand_groups(own: Cli, own_server: Server) -> None:
+    """Prints the figures of docs/ui.md."""
+
+    def polls_in(seconds: int) -> int:
+        count = lambda: len(re.findall(r'api=ListGroups .*client_id="milepost-ui"', own_server.whole_log()))  # noqa: E731
+        before = count()
+        pages[0].wait_for_timeout(seconds * 1000)
+        return count() - before
+
+    fill(own_server, "orders", 100)
+    with own_server.connect() as connection:
+        for number in range(10_000):
+            wire.commit(connection, f"group-{number}", {("orders", 0): (number % 100, "")}, epoch=0)
+    url = serve(own, "--interval", "10")
+    wait_until(lambda: get(f"{url}/api/list")["readers"] and get(f"{url}/api/list")["readers"][0]["findings"] is not None, pause_seconds=1)
+    with chromium() as browser, contextlib.ExitStack() as tabs:
+        pages = [tabs.enter_context(tab(browser)) for _ in range(10)]
+        views = []
+        for _ in range(5):
+            pages[0].goto(url)
+            expect(pages[0].locator("tbody tr")).to_have_count(100)
+            entries = "[...performance.getEntriesByType('navigation'), ...performance.getEntriesByType('resource')]"
+            views.append(pages[0].evaluate(f"[{entries}[0].loadEventEnd, {entries}.reduce((sum, one) => sum + one.transferSize, 0)]"))
+        of_one = polls_in(60)
+        for other in pages[1:]:
+            other.goto(url)
+        of_ten = polls_in(60)
+        for one in pages:
+            one.goto("about:blank")
+        pages[0].wait_for_timeout(10_000)
+        of_none = polls_in(20)
+    print(f"first views (ms, bytes): {views}; polls a minute: one page {of_one}, ten pages {of_ten}; without a page {of_none}")
+    assert max(size for _, size in views) < 500_000
+    assert of_one > 0 and of_ten <= 60 // 10 + 2 and of_none == 0
