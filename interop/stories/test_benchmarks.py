@@ -1,6 +1,8 @@
-"""`bench compare` runs its workloads on the bare server and on milepost. No story judges a figure."""
+"""`bench compare` runs its workloads on the bare server and on milepost, and `bench instructions` counts. No story judges a time."""
 
 import json
+import re
+import shutil
 import subprocess
 
 import pytest
@@ -37,3 +39,24 @@ def test_compare(pytestconfig, tmp_path, server, workloads):
     times = {name: one.get("p50_ms") or one["time_ms"] for name, one in figures.items()}
     assert list(times) == workloads.split(",") and all(time["median"] for time in times.values())
     assert not list(tmp_path.iterdir())
+
+
+@pytest.mark.full_tier_only
+@pytest.mark.skipif(shutil.which("valgrind") is None, reason="no valgrind on this machine")
+def test_instructions(pytestconfig, tmp_path):
+    program, milepost = pytestconfig.getoption("--bench"), pytestconfig.getoption("--milepost")
+    if not program:
+        pytest.skip("needs `bench`, which the Rust tests build")
+
+    def count(*flags: str) -> dict[str, float]:
+        command = [program, "instructions", f"--binary={milepost}", *flags]
+        done = subprocess.run(command, capture_output=True, text=True, timeout=10 * PATIENCE_SECONDS)
+        assert done.returncode == 0, done.stderr
+        return {name: float(figure) for name, figure in re.findall(r"^(\w+) +([\d.]+)", done.stdout, re.MULTILINE)}
+
+    short = count("--rounds=10", f"--baseline={milepost}", f"--profiles={tmp_path}")
+    assert short["commits"] == 640 and short["ratio"] == pytest.approx(1, abs=0.05)
+    assert sorted(path.name for path in tmp_path.iterdir()) == ["baseline.callgrind", "milepost.callgrind"]
+    long = count("--rounds=40", "--baseline-without-history")
+    assert long["milepost"] == pytest.approx(short["milepost"], rel=0.05), "the start and the warm-up do not count"
+    assert long["ratio"] > 1 and long["ratio"] == pytest.approx(long["milepost"] / long["baseline"], abs=0.001)

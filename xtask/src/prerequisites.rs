@@ -87,6 +87,7 @@ const SLOW: &[Prerequisite] = &[
     CHROMIUM,
     Prerequisite::package("curl", "curl --version", "curl"),
     Prerequisite::package("strace", "strace --version", "strace"),
+    Prerequisite::package("Valgrind (valgrind)", "valgrind --version", "valgrind"),
     Prerequisite::package("kcat", "kcat -V", "kcat"),
     Prerequisite::package("GnuPG (gpg, gpg-agent)", "gpg-agent --version", "gnupg"),
     Prerequisite::package(

@@ -87,6 +87,19 @@ pub(crate) enum BenchError {
     /// A program ended with a failure; its own message is on standard error.
     #[error("{0} failed")]
     Failed(String),
+    /// A program of Valgrind is missing.
+    #[error("cannot find {0}; install Valgrind, for example with `apt-get install valgrind`")]
+    NoValgrind(String),
+    /// A file or folder could not be used.
+    #[error("cannot {action} {}: {source}", path.display())]
+    File {
+        /// What failed.
+        action: &'static str,
+        /// The file or folder.
+        path: PathBuf,
+        /// The error of the operating system.
+        source: io::Error,
+    },
     /// The server `other-build` was chosen without its binary.
     #[error("the server other-build has no binary: set --other-binary")]
     NoOtherBinary,

@@ -171,22 +171,33 @@ impl<T: Traffic> Load<T> {
         self.measure(limit, Until::Done)
     }
 
+    /// Sends the requests that each connection has now.
+    pub(crate) fn send_all(&mut self) -> Result<(), BenchError> {
+        for index in 0..self.connections.len() {
+            self.connections[index].timer = None;
+            self.send(index)?;
+        }
+        Ok(())
+    }
+
+    /// Waits for the responses to all requests in flight, and sends no others. Returns what was answered outside a run.
+    pub(crate) fn drain(&mut self) -> Result<&Tally, BenchError> {
+        // A timer in the past would keep a processor busy.
+        self.timers.clear();
+        self.drive(Instant::now() + DRAIN_TIMEOUT, Until::Drained)?;
+        Ok(&self.tally)
+    }
+
     fn measure(&mut self, time: Duration, until: Until) -> Result<Measured, BenchError> {
         self.timers.clear();
         self.tally = Tally::default();
         let (stopwatch, begin) = (Stopwatch::start(), Instant::now());
         self.traffic.start(begin);
-        for index in 0..self.connections.len() {
-            self.connections[index].timer = None;
-            self.send(index)?;
-        }
+        self.send_all()?;
         self.drive(begin + time, until)?;
         let (time, shares) = (begin.elapsed(), stopwatch.shares());
         let tally = std::mem::take(&mut self.tally);
-        // Nothing is sent any more, and a timer in the past would keep a processor busy.
-        self.timers.clear();
-        self.drive(Instant::now() + DRAIN_TIMEOUT, Until::Drained)?;
-        Ok(Measured { tally, late: self.tally.requests(), time, shares })
+        Ok(Measured { tally, late: self.drain()?.requests(), time, shares })
     }
 
     fn drive(&mut self, end: Instant, until: Until) -> Result<(), BenchError> {

@@ -57,6 +57,8 @@ enum Command {
     Disk(disk::Disk),
     /// Run the same workloads on milepost and on real Kafka brokers, which it starts and stops
     Compare(compare::Compare),
+    /// Count the instructions of a commit with callgrind, and compare two builds
+    Instructions(compare::instructions::Instructions),
     /// Measure how long groups wait when one of three servers ends
     Failover(failover::Failover),
     /// Measure a cluster of three servers beside its store alone
@@ -76,6 +78,7 @@ fn main() -> ExitCode {
         Command::Crowd(crowd) => crowd::run(crowd),
         Command::Disk(disk) => disk::run(disk),
         Command::Compare(compare) => compare::run(compare),
+        Command::Instructions(flags) => compare::instructions::run(flags),
         Command::Failover(flags) => failover::run(flags),
         Command::History(flags) => history::run(flags),
         Command::Bare(flags) => compare::bare::run(flags),

@@ -25,6 +25,11 @@ pub(crate) fn is_running(pid: u32) -> bool {
     read(pid, "stat", Stat::parse).is_ok_and(|stat| stat.state != 'Z')
 }
 
+/// Whether a signal has stopped the main thread of the process.
+pub(crate) fn is_stopped(pid: u32) -> bool {
+    read(pid, "stat", Stat::parse).is_ok_and(|stat| stat.state == 'T')
+}
+
 fn read<T>(pid: u32, name: &str, parse: impl FnOnce(&str) -> Option<T>) -> Result<T, BenchError> {
     let path = format!("/proc/{pid}/{name}");
     match std::fs::read_to_string(&path) {
@@ -36,7 +41,7 @@ fn read<T>(pid: u32, name: &str, parse: impl FnOnce(&str) -> Option<T>) -> Resul
 /// The fields of `/proc/PID/stat` that matter here.
 #[derive(Debug, PartialEq, Eq)]
 struct Stat {
-    /// `Z` if the process has ended.
+    /// `Z` if the process has ended, `T` if it is stopped.
     state: char,
     /// Time in user and kernel mode.
     cpu_ticks: u64,

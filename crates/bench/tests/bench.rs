@@ -315,3 +315,13 @@ fn a_server_that_does_not_start_is_reported_with_its_log() {
     assert!(text(&output).contains("data-dir"), "the log names the flag: {output:?}");
     assert_eq!(folder.path().read_dir().unwrap().count(), 0);
 }
+
+#[test]
+fn counting_instructions_without_valgrind_says_what_to_install() {
+    let empty = tempfile::tempdir().unwrap();
+    let mut command = Command::new(env!("CARGO_BIN_EXE_bench"));
+    let output = command.arg("instructions").env("PATH", empty.path()).output().unwrap();
+    assert_eq!(output.status.code(), Some(1), "{output:?}");
+    let message = String::from_utf8_lossy(&output.stderr);
+    assert!(message.contains("cannot find valgrind; install Valgrind"), "{message}");
+}

@@ -4,6 +4,8 @@
 # Argument: the folder, which this script creates. Each line on standard input is a command that starts the server; a server that
 # is already running is stopped first. The script prints the process id of each.
 folder=$1
+# If `bench` ends while the server is stopped, the operating system sends this signal.
+trap '' HUP
 server=
 mkdir "$folder" || exit 1
 echo ready

@@ -5,6 +5,7 @@
 
 pub(crate) mod bare;
 pub(crate) mod clusters;
+pub(crate) mod instructions;
 mod large;
 mod launch;
 mod members;

@@ -7,7 +7,8 @@ use milepost_measure::{Metric, Sample};
 
 use crate::compare::server::Server;
 use crate::error::BenchError;
-use crate::load::{Load, Measured, Traffic};
+use crate::load::{Load, Traffic};
+use crate::tally::Tally;
 
 /// Runs a load for a while and measures the server. An error in a response ends the measurement, because refused requests
 /// cost less than others.
@@ -20,7 +21,7 @@ pub(crate) fn measure_load(
     let before = server.cpu_time()?;
     let measured = load.run(time)?;
     let cpu = server.cpu_time()?.saturating_sub(before);
-    refuse_errors(&measured)?;
+    refuse_errors(&measured.tally)?;
     let tally = &measured.tally;
     let count =
         if rate == Metric::MegabytesPerSecond { tally.units() as f64 / 1e6 } else { tally.requests() as f64 };
@@ -37,8 +38,8 @@ pub(crate) fn measure_load(
 }
 
 /// Fails if the server answered a request with an error.
-pub(crate) fn refuse_errors(measured: &Measured) -> Result<(), BenchError> {
-    match measured.tally.errors().iter().next() {
+pub(crate) fn refuse_errors(tally: &Tally) -> Result<(), BenchError> {
+    match tally.errors().iter().next() {
         Some((code, count)) => {
             Err(BenchError::Refused { what: format!("{count} requests of the load failed"), code: *code })
         }

@@ -20,6 +20,8 @@ use crate::usage;
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 /// The pause before the next attempt to connect.
 const START_PAUSE: Duration = Duration::from_millis(50);
+/// The pause before the next check whether a process has stopped.
+const STOP_PAUSE: Duration = Duration::from_micros(200);
 /// How many lines of its log a failed start shows.
 const LOG_LINES: usize = 20;
 
@@ -72,20 +74,17 @@ impl Server {
             .collect()
     }
 
-    /// Starts a server with further environment variables (NAME=VALUE) and flags, and does not wait for it.
+    /// Starts a server with further flags, and does not wait for it. `wrapper` is a command that runs it in the same process.
     pub(crate) fn launch(
         launcher: &Launcher,
         subject: Subject,
         address: String,
-        variables: &[String],
+        wrapper: &[String],
         flags: &[String],
     ) -> Result<Self, BenchError> {
         let mut keeper = Keeper::start(launcher.new_folder(subject))?;
-        let mut arguments = launcher.command(subject, &keeper.folder, &address, flags)?;
-        if !variables.is_empty() {
-            arguments = [&["env".to_owned()], variables, &arguments].concat();
-        }
-        let command = arguments.iter().map(|one| quoted(one)).collect::<Vec<_>>().join(" ");
+        let arguments = launcher.command(subject, &keeper.folder, &address, flags)?;
+        let command = wrapper.iter().chain(&arguments).map(|one| quoted(one)).collect::<Vec<_>>().join(" ");
         let pid = keeper.run(&command)?;
         Ok(Self { keeper, subject, command, address, pid, _behind: None, _page: None })
     }
@@ -96,6 +95,16 @@ impl Server {
             i32::try_from(self.pid).ok().and_then(Pid::from_raw).expect("the shell printed a process id");
         kill_process(pid, signal)
             .map_err(|error| BenchError::Run { program: "kill".to_owned(), source: error.into() })
+    }
+
+    /// Stops its process, does something, and lets the process continue.
+    pub(crate) fn while_stopped(&self, act: impl FnOnce() -> Result<(), BenchError>) -> Result<(), BenchError> {
+        self.signal(Signal::STOP)?;
+        while self.is_running() && !usage::is_stopped(self.pid) {
+            std::thread::sleep(STOP_PAUSE);
+        }
+        let done = act();
+        self.signal(Signal::CONT).and(done)
     }
 
     /// Whether its process has not ended.

@@ -63,13 +63,13 @@ impl Clusters {
     }
 
     fn milepost(&self, store: &str, settings: &[&str]) -> Result<Vec<Server>, BenchError> {
-        let variables: Vec<_> =
-            self.endpoint.iter().map(|endpoint| format!("{ENDPOINT}={endpoint}")).collect();
+        let wrapper: Vec<_> =
+            self.endpoint.iter().flat_map(|endpoint| ["env".to_owned(), format!("{ENDPOINT}={endpoint}")]).collect();
         let start = |number| {
             let mut flags = vec![format!("--store={store}"), format!("--node=bench-{number}")];
             flags.extend(settings.iter().map(|setting| format!("--set={setting}")));
             let server =
-                Server::launch(&self.launcher, Subject::Milepost, free_address()?, &variables, &flags)?;
+                Server::launch(&self.launcher, Subject::Milepost, free_address()?, &wrapper, &flags)?;
             server.wait_until_ready()?;
             Ok(server)
         };

@@ -81,7 +81,7 @@ fn measure(mut load: Load<impl Traffic>, time: Duration) -> Result<Measured, Ben
         Err(error) => return Err(error),
     }
     let measured = load.run(time)?;
-    refuse_errors(&measured)?;
+    refuse_errors(&measured.tally)?;
     Ok(measured)
 }
 

@@ -71,5 +71,5 @@ pub(crate) fn commit(server: &Server, shape: Shape, commits: u64) -> Result<(), 
     let traffic = Committing::prepare(&mut Client::connect(server.address())?, shape)?;
     let addresses = traffic.addresses();
     let mut load = Load::open(&addresses, 1, Limited::new(traffic, commits, addresses.len()))?;
-    refuse_errors(&load.finish(PREPARATION_LIMIT)?)
+    refuse_errors(&load.finish(PREPARATION_LIMIT)?.tally)
 }

@@ -41,7 +41,7 @@ fn prepare(server: &Server, scale: Scale) -> Prepared {
     let members = groups.iter().map(|group| Classic::new(group.as_str().into(), Rc::clone(&topic))).collect();
     let addresses = vec![server.address().to_owned(); CONNECTIONS];
     let mut load = Load::open(&addresses, IN_FLIGHT, Members::new(members, CONNECTIONS))?;
-    refuse_errors(&load.finish(JOINING_LIMIT)?)?;
+    refuse_errors(&load.finish(JOINING_LIMIT)?.tally)?;
     load.traffic().enter(Phase::Working);
     Ok(Box::new(Working(load)))
 }

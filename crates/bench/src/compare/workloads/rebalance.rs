@@ -74,7 +74,7 @@ impl<M: Member> Measure for Rebalancing<M> {
         let before = server.cpu_time()?;
         let measured = load.finish(LIMIT)?;
         let cpu = server.cpu_time()?.saturating_sub(before);
-        refuse_errors(&measured)?;
+        refuse_errors(&measured.tally)?;
         let figures = BTreeMap::from([
             (Metric::TimeMs, measured.time.as_secs_f64() * 1000.0),
             (Metric::ServerCpuMs, cpu.as_secs_f64() * 1000.0),
@@ -83,7 +83,7 @@ impl<M: Member> Measure for Rebalancing<M> {
         ]);
         // Members that stay would expire while something else is measured.
         load.traffic().enter(Phase::Leaving);
-        refuse_errors(&load.finish(LIMIT)?)?;
+        refuse_errors(&load.finish(LIMIT)?.tally)?;
         Ok(Sample { figures, generator_was_limit: measured.shares.is_limit() })
     }
 }
