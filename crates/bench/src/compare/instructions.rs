@@ -20,7 +20,7 @@ use crate::report::{Report, Verdict, line};
 const CONNECTIONS: u32 = 64;
 /// Rounds that are not counted. They create the groups, and let buffers reach their size.
 const WARM_UP_ROUNDS: u32 = 10;
-const WITHOUT_HISTORY: &str = "--set=milepost.history.enable=false";
+const WITHOUT_HISTORY: &str = "milepost.history.enable=false";
 
 /// The flags of `instructions`.
 #[derive(Debug, clap::Args)]
@@ -34,6 +34,9 @@ pub(crate) struct Instructions {
     /// Turn off the history of the baseline. Without `--baseline`, this shows the cost of the history
     #[arg(long)]
     baseline_without_history: bool,
+    /// Setting for both servers; may be repeated
+    #[arg(long = "set", value_name = "NAME=VALUE")]
+    settings: Vec<String>,
     /// Partitions in each commit
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=1000))]
     partitions: u32,
@@ -54,10 +57,13 @@ pub(crate) fn run(flags: &Instructions) -> Result<Report, BenchError> {
     let launcher = Launcher::new(flags.binary.clone(), flags.baseline.clone(), default_folder()?);
     let commits = u64::from(flags.rounds) * u64::from(CONNECTIONS);
     let mut text = String::new();
-    let shape = format!("{commits}   ({CONNECTIONS} in each round, partitions per commit: {})", flags.partitions);
+    let shape =
+        format!("{commits}   ({CONNECTIONS} in each round, partitions per commit: {})", flags.partitions);
     line(&mut text, "commits", &shape);
-    let mut count = |name: &str, subject, settings: &[String]| {
-        let profile = profile(flags, &launcher, subject, settings)?;
+    let mut count = |name: &str, subject, own_setting: Option<&str>| {
+        let settings = flags.settings.iter().map(String::as_str).chain(own_setting);
+        let settings: Vec<_> = settings.map(|setting| format!("--set={setting}")).collect();
+        let profile = profile(flags, &launcher, subject, &settings)?;
         if let Some(folder) = &flags.profiles {
             let path = folder.join(format!("{name}.callgrind"));
             std::fs::write(&path, &profile).map_err(file_error("write", &path))?;
@@ -66,11 +72,10 @@ pub(crate) fn run(flags: &Instructions) -> Result<Report, BenchError> {
         line(&mut text, name, &format!("{per_commit:.0} instructions per commit"));
         Ok::<_, BenchError>(per_commit)
     };
-    let own = count("milepost", Subject::Milepost, &[])?;
+    let own = count("milepost", Subject::Milepost, None)?;
     if flags.baseline.is_some() || flags.baseline_without_history {
         let subject = if flags.baseline.is_some() { Subject::OtherBuild } else { Subject::Milepost };
-        let settings = flags.baseline_without_history.then(|| WITHOUT_HISTORY.to_owned());
-        let baseline = count("baseline", subject, settings.as_slice())?;
+        let baseline = count("baseline", subject, flags.baseline_without_history.then_some(WITHOUT_HISTORY))?;
         line(&mut text, "ratio", &format!("{:.3} × the baseline", own / baseline));
     }
     Ok(Report { text, verdict: Verdict::Complete })
@@ -116,7 +121,9 @@ impl Callgrind {
     /// The start of a command line that runs a program under callgrind. It counts nothing yet, so the program starts sooner.
     fn wrapper(&self) -> Vec<String> {
         let output = format!("--callgrind-out-file={}/profile", self.folder.path().display());
-        ["valgrind", "--tool=callgrind", "--instr-atstart=no", &output, &self.pipes()].map(str::to_owned).into()
+        ["valgrind", "--tool=callgrind", "--instr-atstart=no", &output, &self.pipes()]
+            .map(str::to_owned)
+            .into()
     }
 
     /// The flag by which `vgdb` finds this process and no other.

@@ -98,7 +98,10 @@ impl Server {
     }
 
     /// Stops its process, does something, and lets the process continue.
-    pub(crate) fn while_stopped(&self, act: impl FnOnce() -> Result<(), BenchError>) -> Result<(), BenchError> {
+    pub(crate) fn while_stopped(
+        &self,
+        act: impl FnOnce() -> Result<(), BenchError>,
+    ) -> Result<(), BenchError> {
         self.signal(Signal::STOP)?;
         while self.is_running() && !usage::is_stopped(self.pid) {
             std::thread::sleep(STOP_PAUSE);

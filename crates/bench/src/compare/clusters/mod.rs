@@ -63,8 +63,11 @@ impl Clusters {
     }
 
     fn milepost(&self, store: &str, settings: &[&str]) -> Result<Vec<Server>, BenchError> {
-        let wrapper: Vec<_> =
-            self.endpoint.iter().flat_map(|endpoint| ["env".to_owned(), format!("{ENDPOINT}={endpoint}")]).collect();
+        let wrapper: Vec<_> = self
+            .endpoint
+            .iter()
+            .flat_map(|endpoint| ["env".to_owned(), format!("{ENDPOINT}={endpoint}")])
+            .collect();
         let start = |number| {
             let mut flags = vec![format!("--store={store}"), format!("--node=bench-{number}")];
             flags.extend(settings.iter().map(|setting| format!("--set={setting}")));
