@@ -54,9 +54,11 @@ def test_instructions(pytestconfig, tmp_path):
         assert done.returncode == 0, done.stderr
         return {name: float(figure) for name, figure in re.findall(r"^(\w+) +([\d.]+)", done.stdout, re.MULTILINE)}
 
-    short = count("--rounds=10", f"--baseline={milepost}", f"--profiles={tmp_path}")
-    assert short["commits"] == 640 and short["ratio"] == pytest.approx(1, abs=0.05)
+    # The history works by the clock, so its count is less exact.
+    without_history = "--set=milepost.history.enable=false"
+    short = count("--rounds=20", without_history, f"--baseline={milepost}", f"--profiles={tmp_path}")
+    assert short["commits"] == 20 * 64 and short["ratio"] == pytest.approx(1, abs=0.03)
     assert sorted(path.name for path in tmp_path.iterdir()) == ["baseline.callgrind", "milepost.callgrind"]
-    long = count("--rounds=40", "--baseline-without-history")
-    assert long["milepost"] == pytest.approx(short["milepost"], rel=0.05), "the start and the warm-up do not count"
-    assert long["ratio"] > 1 and long["ratio"] == pytest.approx(long["milepost"] / long["baseline"], abs=0.001)
+    long = count("--rounds=60", "--baseline-without-history")
+    assert long["baseline"] == pytest.approx(short["milepost"], rel=0.05), "the start and the warm-up do not count"
+    assert long["ratio"] > 1.05 and long["ratio"] == pytest.approx(long["milepost"] / long["baseline"], abs=0.001)

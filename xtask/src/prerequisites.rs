@@ -87,7 +87,6 @@ const SLOW: &[Prerequisite] = &[
     CHROMIUM,
     Prerequisite::package("curl", "curl --version", "curl"),
     Prerequisite::package("strace", "strace --version", "strace"),
-    Prerequisite::package("Valgrind (valgrind)", "valgrind --version", "valgrind"),
     Prerequisite::package("kcat", "kcat -V", "kcat"),
     Prerequisite::package("GnuPG (gpg, gpg-agent)", "gpg-agent --version", "gnupg"),
     Prerequisite::package(
@@ -107,11 +106,16 @@ const SLOW: &[Prerequisite] = &[
     Prerequisite::package("docker-compose", "docker-compose --version", "docker-compose"),
 ];
 
+/// What only the full tier needs.
+const FULL: &[Prerequisite] =
+    &[Prerequisite::package("Valgrind (valgrind)", "valgrind --version", "valgrind")];
+
 /// Checks what a tier needs.
 pub(crate) fn check(tier: Tier, skips: Skips) -> Result<(), TaskError> {
     match tier {
         Tier::Default => require(&[BASIC], skips),
-        Tier::Ci | Tier::Full => require(&[BASIC, STORES, SLOW], skips),
+        Tier::Ci => require(&[BASIC, STORES, SLOW], skips),
+        Tier::Full => require(&[BASIC, STORES, SLOW, FULL], skips),
     }
 }
 

@@ -1,11 +1,14 @@
 //! `bench instructions`: counts the instructions of a commit with callgrind, which gives the same figure on a busy machine.
 //!
-//! Commits that arrive together share a round, so timing would change their cost. The server is therefore stopped while each
-//! connection sends one commit, and always finds all of them at once.
+//! Commits that arrive together share a round, so timing would change their cost. The server is therefore suspended while each
+//! connection sends one commit, and always finds all of them at once. Two servers take turns, so that both meet the same machine.
 
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use rustix::process::Signal;
 
 use crate::client::Client;
 use crate::commits::{Committing, Shape};
@@ -20,6 +23,9 @@ use crate::report::{Report, Verdict, line};
 const CONNECTIONS: u32 = 64;
 /// Rounds that are not counted. They create the groups, and let buffers reach their size.
 const WARM_UP_ROUNDS: u32 = 10;
+/// The server gives unfinished background work a longer step the longer it has waited. After this pause it gets the longest, so
+/// that callgrind's slowness adds few steps.
+const ROUND_PAUSE: Duration = Duration::from_millis(20);
 const WITHOUT_HISTORY: &str = "milepost.history.enable=false";
 
 /// The flags of `instructions`.
@@ -55,56 +61,86 @@ pub(crate) fn run(flags: &Instructions) -> Result<Report, BenchError> {
         std::fs::create_dir_all(folder).map_err(file_error("create", folder))?;
     }
     let launcher = Launcher::new(flags.binary.clone(), flags.baseline.clone(), default_folder()?);
+    let mut counted = vec![Counted::start("milepost", flags, &launcher, Subject::Milepost, None)?];
+    if flags.baseline.is_some() || flags.baseline_without_history {
+        let subject = if flags.baseline.is_some() { Subject::OtherBuild } else { Subject::Milepost };
+        let setting = flags.baseline_without_history.then_some(WITHOUT_HISTORY);
+        counted.push(Counted::start("baseline", flags, &launcher, subject, setting)?);
+    }
+    for (command, rounds) in [("instrumentation on", WARM_UP_ROUNDS), ("zero", flags.rounds), ("dump", 0)] {
+        counted.iter().try_for_each(|one| one.tell(command))?;
+        for _ in 0..rounds {
+            std::thread::sleep(ROUND_PAUSE);
+            counted.iter_mut().try_for_each(Counted::commit)?;
+        }
+    }
+    report(flags, &counted)
+}
+
+fn report(flags: &Instructions, counted: &[Counted]) -> Result<Report, BenchError> {
     let commits = u64::from(flags.rounds) * u64::from(CONNECTIONS);
-    let mut text = String::new();
+    let (mut text, mut figures) = (String::new(), Vec::new());
     let shape =
         format!("{commits}   ({CONNECTIONS} in each round, partitions per commit: {})", flags.partitions);
     line(&mut text, "commits", &shape);
-    let mut count = |name: &str, subject, own_setting: Option<&str>| {
-        let settings = flags.settings.iter().map(String::as_str).chain(own_setting);
-        let settings: Vec<_> = settings.map(|setting| format!("--set={setting}")).collect();
-        let profile = profile(flags, &launcher, subject, &settings)?;
+    for Counted { name, callgrind, .. } in counted {
+        let profile = callgrind.profile()?;
         if let Some(folder) = &flags.profiles {
             let path = folder.join(format!("{name}.callgrind"));
             std::fs::write(&path, &profile).map_err(file_error("write", &path))?;
         }
         let per_commit = total(&profile)? as f64 / commits as f64;
         line(&mut text, name, &format!("{per_commit:.0} instructions per commit"));
-        Ok::<_, BenchError>(per_commit)
-    };
-    let own = count("milepost", Subject::Milepost, None)?;
-    if flags.baseline.is_some() || flags.baseline_without_history {
-        let subject = if flags.baseline.is_some() { Subject::OtherBuild } else { Subject::Milepost };
-        let baseline = count("baseline", subject, flags.baseline_without_history.then_some(WITHOUT_HISTORY))?;
+        figures.push(per_commit);
+    }
+    if let [own, baseline] = figures[..] {
         line(&mut text, "ratio", &format!("{:.3} × the baseline", own / baseline));
     }
     Ok(Report { text, verdict: Verdict::Complete })
 }
 
-/// Starts a server, and returns callgrind's profile of the counted commits.
-fn profile(
-    flags: &Instructions,
-    launcher: &Launcher,
-    subject: Subject,
-    settings: &[String],
-) -> Result<String, BenchError> {
-    let callgrind = Callgrind::new()?;
-    let server = Server::launch(launcher, subject, free_address()?, &callgrind.wrapper(), settings)?;
-    server.wait_until_ready()?;
-    let shape = Shape::new(CONNECTIONS, CONNECTIONS, flags.partitions);
-    let traffic = Committing::prepare(&mut Client::connect(server.address())?, shape)?;
-    let mut load = Load::open(&traffic.addresses(), 1, traffic)?;
-    let mut commit = |rounds| {
-        (0..rounds).try_for_each(|_| {
-            server.while_stopped(|| load.send_all())?;
-            refuse_errors(load.drain()?)
-        })
-    };
-    callgrind.tell("instrumentation on")?;
-    commit(WARM_UP_ROUNDS)?;
-    callgrind.tell("zero")?;
-    commit(flags.rounds)?;
-    callgrind.dump()
+/// A server under callgrind, and its clients. It is suspended between the calls.
+struct Counted {
+    name: &'static str,
+    load: Load<Committing>,
+    // Before callgrind's folder, so that it ends first.
+    server: Server,
+    callgrind: Callgrind,
+}
+
+impl Counted {
+    fn start(
+        name: &'static str,
+        flags: &Instructions,
+        launcher: &Launcher,
+        subject: Subject,
+        own_setting: Option<&str>,
+    ) -> Result<Self, BenchError> {
+        let settings = flags.settings.iter().map(String::as_str).chain(own_setting);
+        let settings: Vec<_> = settings.map(|setting| format!("--set={setting}")).collect();
+        let callgrind = Callgrind::new()?;
+        let server = Server::launch(launcher, subject, free_address()?, &callgrind.wrapper(), &settings)?;
+        server.wait_until_ready()?;
+        let shape = Shape::new(CONNECTIONS, CONNECTIONS, flags.partitions);
+        let traffic = Committing::prepare(&mut Client::connect(server.address())?, shape)?;
+        let load = Load::open(&traffic.addresses(), 1, traffic)?;
+        server.suspend()?;
+        Ok(Self { name, load, server, callgrind })
+    }
+
+    fn tell(&self, command: &str) -> Result<(), BenchError> {
+        self.server.signal(Signal::CONT)?;
+        self.callgrind.tell(command)?;
+        self.server.suspend()
+    }
+
+    /// One commit on each connection.
+    fn commit(&mut self) -> Result<(), BenchError> {
+        self.load.send_all()?;
+        self.server.signal(Signal::CONT)?;
+        refuse_errors(self.load.drain()?)?;
+        self.server.suspend()
+    }
 }
 
 /// The files and pipes of one process under callgrind.
@@ -136,9 +172,8 @@ impl Callgrind {
         run_tool(Command::new("vgdb").arg(self.pipes()).args(command.split(' ')))
     }
 
-    /// The profile since the command `zero`.
-    fn dump(&self) -> Result<String, BenchError> {
-        self.tell("dump")?;
+    /// The profile between the commands `zero` and `dump`.
+    fn profile(&self) -> Result<String, BenchError> {
         let path = self.folder.path().join("profile.1");
         std::fs::read_to_string(&path).map_err(file_error("read", &path))
     }

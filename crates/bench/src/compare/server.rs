@@ -97,17 +97,13 @@ impl Server {
             .map_err(|error| BenchError::Run { program: "kill".to_owned(), source: error.into() })
     }
 
-    /// Stops its process, does something, and lets the process continue.
-    pub(crate) fn while_stopped(
-        &self,
-        act: impl FnOnce() -> Result<(), BenchError>,
-    ) -> Result<(), BenchError> {
+    /// Suspends its process until [`Signal::CONT`], and waits until that has happened.
+    pub(crate) fn suspend(&self) -> Result<(), BenchError> {
         self.signal(Signal::STOP)?;
         while self.is_running() && !usage::is_stopped(self.pid) {
             std::thread::sleep(STOP_PAUSE);
         }
-        let done = act();
-        self.signal(Signal::CONT).and(done)
+        Ok(())
     }
 
     /// Whether its process has not ended.
