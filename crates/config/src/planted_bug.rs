@@ -5,6 +5,10 @@
 pub enum PlantedBug {
     /// A change of one setting of a topic resets the others.
     OtherSettingReset,
+    /// A request does not hold its connection between two turns.
+    TurnWithoutHold,
+    /// The result of a job of an earlier ownership reaches a request of the present one.
+    JobAfterTakeover,
 }
 
 /// The planted bug of a node.

@@ -17,6 +17,7 @@ use super::monitoring::MonitoringSettings;
 use super::value::{Source, Values};
 use crate::planted_bug::Planted;
 use crate::random::Random;
+use crate::turns::TurnSizes;
 
 /// The values of all broker settings.
 #[derive(Clone, Debug)]
@@ -96,6 +97,8 @@ pub struct BrokerSettings {
     pub notices: Vec<String>,
     /// Users that the server creates when it starts, unless they exist.
     pub first_users: Vec<NewUser>,
+    /// The sizes of turns.
+    pub turns: TurnSizes,
     /// The bug that a test has planted.
     pub planted: Planted,
 }
@@ -137,7 +140,8 @@ impl BrokerSettings {
     pub fn with_values(&self, values: Values) -> Result<Self, ConfigError> {
         check(&values)?;
         let listeners = Listeners { all: self.listeners.clone(), notices: self.notices.clone() };
-        Ok(Self { first_users: self.first_users.clone(), ..Self::with_listeners(values, listeners)? })
+        let (first_users, turns, planted) = (self.first_users.clone(), self.turns, self.planted);
+        Ok(Self { first_users, turns, planted, ..Self::with_listeners(values, listeners)? })
     }
 
     fn with_listeners(values: Values, listeners: Listeners) -> Result<Self, ConfigError> {
@@ -194,6 +198,7 @@ impl BrokerSettings {
             groups: group_settings(&values),
             notices: listeners.notices,
             first_users: Vec::new(),
+            turns: TurnSizes::default(),
             planted: Planted::default(),
             values,
         })

@@ -5,18 +5,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use milepost_config::{
+    BROKER_SETTINGS, GROUP_SETTINGS_FROM_LEVEL, Kind, PlantedBug, TOPIC_SETTINGS, TopicSetting,
+    TopicSettings, check_broker_configs, check_group_configs, check_topic_configs,
+};
 use milepost_metadata::Topic;
 use milepost_model::Offset;
 use milepost_wire::ErrorCode;
 
 use crate::errors::Refusal;
-use crate::node::{ChangeResult, Context, Node};
+use crate::node::Node;
+use crate::node::durable::ChangeResult;
+use crate::request::Context;
 use crate::topics;
-use milepost_config::PlantedBug;
-use milepost_config::{
-    BROKER_SETTINGS, GROUP_SETTINGS_FROM_LEVEL, Kind, TOPIC_SETTINGS, TopicSetting, TopicSettings,
-    check_broker_configs, check_group_configs, check_topic_configs,
-};
 
 /// The kinds of resources that have settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -234,7 +235,8 @@ fn alter_broker(
         let why = format!("Unexpected broker id, expected {node_id}, but received {broker}");
         return Err(invalid_request(why));
     }
-    let own = node.configs_of_broker(&permit, broker).map(|set| set.configs.clone()).unwrap_or_default();
+    let own =
+        node.metadata().configs_of_broker(&permit, broker).map(|set| set.configs.clone()).unwrap_or_default();
     let values = &node.settings().values;
     let present_list = |name: &str| {
         let settings = BROKER_SETTINGS.iter().filter(|setting| matches!(setting.kind, Kind::List(_)));
@@ -243,15 +245,18 @@ fn alter_broker(
     let changed = apply(&own, unnamed, &resource.settings, present_list)?;
     check_broker_configs(&changed).map_err(invalid_request)?;
     let mut new = changed.iter().filter(|(name, value)| own.get(*name) != Some(value));
-    new.try_for_each(|(name, _)| node.check_scope_of_change(broker, name)).map_err(invalid_request)?;
-    node.check_broker_change(broker, &changed).map_err(|error| invalid_request(error.to_string()))?;
+    new.try_for_each(|(name, _)| node.metadata().check_scope_of_change(broker, name))
+        .map_err(invalid_request)?;
+    node.metadata()
+        .check_broker_change(broker, &changed)
+        .map_err(|error| invalid_request(error.to_string()))?;
     if mode == ChangeMode::ValidateOnly {
         return Ok(());
     }
     // Also if nothing changes: the response must not overtake an earlier change that is not durable.
-    node.check_broker_not_changing(broker)?;
+    node.metadata().check_broker_not_changing(broker)?;
     if changed != own {
-        *last = Some(node.change_broker_configs(broker, changed, context.now)?);
+        *last = Some(node.controller().change_broker_configs(broker, changed, context.now)?);
     }
     Ok(())
 }
@@ -264,7 +269,7 @@ fn alter_topic(
     resource: &ResourceChange<'_>,
     last: &mut Option<Offset>,
 ) -> Result<(), Refusal> {
-    let present = match node.topic(node.access(context.key).topic(resource.name)?) {
+    let present = match node.metadata().topic(node.access(context.key).topic(resource.name)?) {
         Ok(topic) => Some(topic),
         Err(ErrorCode::UnknownTopicOrPartition) => None,
         Err(code) => return Err(code.into()),
@@ -290,9 +295,9 @@ fn alter_topic(
         return Ok(());
     }
     // Also if nothing changes: the response must not overtake an earlier change that is not durable.
-    node.check_not_changing(&topic)?;
+    node.metadata().check_not_changing(&topic)?;
     if changed != own {
-        *last = Some(node.change_topic(&topic, context.now, |topic| topic.configs = changed)?);
+        *last = Some(node.controller().change_topic(&topic, context.now, |topic| topic.configs = changed)?);
     }
     Ok(())
 }
@@ -309,7 +314,7 @@ fn alter_group(
     last: &mut Option<Offset>,
 ) -> Result<(), Refusal> {
     let group = node.access(context.key).group(resource.name)?;
-    let own = node.configs_of_group(&group).map(|set| set.configs.clone()).unwrap_or_default();
+    let own = node.metadata().configs_of_group(&group).map(|set| set.configs.clone()).unwrap_or_default();
     let changed = apply(&own, unnamed, &resource.settings, |_| None)?;
     if resource.name.is_empty() {
         return Err(invalid_request("Default group resources are not allowed."));
@@ -321,7 +326,7 @@ fn alter_group(
         }
     }
     let is_new = own.is_empty() && !changed.is_empty();
-    if is_new && node.groups_with_configs_count(&group) >= GROUPS_WITH_CONFIGS_MAX {
+    if is_new && node.metadata().groups_with_configs_count(&group) >= GROUPS_WITH_CONFIGS_MAX {
         return Err(invalid_request(format!(
             "Too many groups have their own configs; the limit is {GROUPS_WITH_CONFIGS_MAX}"
         )));
@@ -329,16 +334,16 @@ fn alter_group(
     if mode == ChangeMode::ValidateOnly {
         return Ok(());
     }
-    node.check_group_not_changing(&group)?;
+    node.metadata().check_group_not_changing(&group)?;
     if changed != own {
-        *last = Some(node.change_group_configs(&group, changed, context.now)?);
+        *last = Some(node.controller().change_group_configs(&group, changed, context.now)?);
     }
     Ok(())
 }
 
 /// An older server could take over and ignore the setting of a group: it would delete its offsets, or store foreign ones.
 fn check_level(node: &Node, name: &str, needed: i16) -> Result<(), Refusal> {
-    let level = node.format_level();
+    let level = node.metadata().format_level();
     if node.placement().me().is_none() || level >= needed {
         return Ok(());
     }

@@ -2,6 +2,7 @@
 //! a batch, and has its time.
 
 use milepost_batch::{BatchBuilder, BatchOptions, BatchView};
+use milepost_config::HistorySettings;
 use milepost_history::{Chunk, FormatError, Tier};
 use milepost_log::{
     AppendError, AppendOrigin, CleanupPolicy, FirstBatch, IsolationLevel, LogKind, LogSet, PartitionConfig,
@@ -9,8 +10,6 @@ use milepost_log::{
 };
 use milepost_metadata::HISTORY_TOPIC;
 use milepost_model::{Now, Offset, PartitionIndex, Timestamp, TopicPartition};
-
-use milepost_config::HistorySettings;
 
 /// Commits come first in a round, so the history waits in the lane of users.
 pub const KIND: LogKind = LogKind::User;
@@ -23,6 +22,7 @@ const READ_BYTES: usize = 64 << 10;
 /// Why chunks cannot be read.
 #[derive(Debug)]
 pub enum Unread {
+    /// The chunks are not local yet.
     Downloading,
     /// The storage has failed, and may work again.
     Failed(String),
@@ -31,7 +31,7 @@ pub enum Unread {
 }
 
 impl Unread {
-    pub fn damaged(tier: Tier, what: impl std::fmt::Display) -> Self {
+    pub(crate) fn damaged(tier: Tier, what: impl std::fmt::Display) -> Self {
         Self::Damaged(format!("{}: {what}", directory(tier)))
     }
 
@@ -44,6 +44,7 @@ impl Unread {
     }
 }
 
+/// The log of a tier.
 pub fn partition(tier: Tier) -> TopicPartition {
     TopicPartition { topic: HISTORY_TOPIC, partition: PartitionIndex(tier.number().into()) }
 }
@@ -58,11 +59,12 @@ pub fn name(tier: Tier) -> String {
     format!("__milepost_history_{}", tier.name())
 }
 
+/// The folder of a tier's log.
 pub fn directory(tier: Tier) -> String {
     format!("{}-{}", name(tier), tier.number())
 }
 
-pub fn config(tier: Tier, settings: &HistorySettings) -> PartitionConfig {
+pub(crate) fn config(tier: Tier, settings: &HistorySettings) -> PartitionConfig {
     let share_bytes = tier.share_bytes(settings.max_bytes);
     let segment_bytes = (share_bytes / u64::from(SEGMENTS)).min(SEGMENT_BYTES_MAX);
     let retention_ms = if tier == Tier::Fine { settings.fine_retention_ms } else { settings.retention_ms };
@@ -77,6 +79,7 @@ pub fn config(tier: Tier, settings: &HistorySettings) -> PartitionConfig {
     }
 }
 
+/// The batch that stores a chunk.
 pub fn batch_of(chunk: &Chunk) -> Vec<u8> {
     let mut builder = BatchBuilder::new(BatchOptions::coordinator(None));
     builder.append(chunk.written, None, Some(&chunk.bytes), &[]).expect("a chunk is smaller than a batch");

@@ -3,14 +3,14 @@
 use std::net::SocketAddr;
 use std::rc::Rc;
 
+use milepost_node::{Notice, Principal};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::admission::{self, Admitted};
 use super::handshake::Failure;
 use super::listen::Entrance;
 use super::transport::{self, Stream};
-use super::{PanicGuard, Shared, connection, forward};
-use milepost_node::{Notice, Principal};
+use super::{Shared, connection, forward};
 
 /// Runs as long as the server accepts connections.
 pub(super) async fn run(shared: Rc<Shared>, socket: TcpListener, entrance: Rc<Entrance>) {
@@ -74,10 +74,9 @@ fn open(shared: &Rc<Shared>, entrance: &Rc<Entrance>, stream: TcpStream, peer: S
         return begin(shared, entrance, transport::plaintext(stream), admitted);
     };
     tokio::task::spawn_local(async move {
-        let _guard = PanicGuard(Rc::clone(&shared));
         let note = |result: Result<&Principal, &str>| {
-            shared.node.borrow_mut().note_certificate(shared.clock.now(), (entrance.id, peer), result);
-            shared.work.notify_one();
+            let result = result.cloned().map_err(str::to_owned);
+            shared.notify(milepost_node::Event::Certificate { listener: entrance.id, peer, result });
         };
         match shared.handshakes.run(&tls, stream).await {
             Ok((stream, principal)) => {
@@ -105,7 +104,6 @@ fn begin(shared: Rc<Shared>, entrance: Rc<Entrance>, mut stream: Stream, mut adm
     }
     let sender = connection::register(&shared, &entrance, &stream, &mut admitted);
     tokio::task::spawn_local(async move {
-        let _guard = PanicGuard(Rc::clone(&shared));
         connection::serve(&shared, &sender, &mut stream, admitted.peer).await;
         connection::unregister(&shared, &sender);
         drop(admitted);

@@ -15,13 +15,13 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
-use milepost_model::Timestamp;
+use milepost_config::{AuditFormat, AuditSettings, AuditTarget};
+use milepost_model::Now;
+use milepost_node::Node;
+use milepost_node::audit::{Action, AuditBatch, Change, Client, Event, Resource, Value, cut};
 use tokio::sync::Notify;
 
 use super::{ServeError, Shared};
-use milepost_config::{AuditFormat, AuditSettings, AuditTarget};
-use milepost_node::Node;
-use milepost_node::audit::{Action, AuditBatch, Change, Client, Event, Resource, Value, cut};
 
 /// The pause before the thread tries again to write, for example because the disk is full.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -110,7 +110,7 @@ pub(super) fn deliver(shared: &Shared) {
 pub(super) fn finish(shared: &Shared, failure: Option<&str>) {
     let last = shared.node.borrow_mut().take_last_audit();
     let Some(writer) = &shared.audit else { return };
-    let stopped = of_server(&shared.node.borrow(), shared.clock.now().wall, Action::Stop);
+    let stopped = of_server(&shared.node.borrow(), shared.clock.now(), Action::Stop);
     let stopped = Event { detail: failure.map(|why| cut(why).into_owned()), ..stopped };
     if !writer.finish(last.into_iter().chain([alone(stopped)]), STOP_TIMEOUT) {
         tracing::error!("the last events are missing in the audit log: it could not be written in time");
@@ -118,17 +118,17 @@ pub(super) fn finish(shared: &Shared, failure: Option<&str>) {
 }
 
 /// The first event of a run.
-pub(super) fn started(node: &Node, time: Timestamp) -> Event {
+pub(super) fn started(node: &Node, now: Now) -> Event {
     let new = Some(Value::Text(env!("CARGO_PKG_VERSION").to_owned()));
     let changes = vec![Change { name: "version".to_owned(), old: None, new }];
-    Event { changes, ..of_server(node, time, Action::Start) }
+    Event { changes, ..of_server(node, now, Action::Start) }
 }
 
 /// A server of a cluster has a name, a single one only its `node.id`.
-fn of_server(node: &Node, time: Timestamp, action: Action) -> Event {
-    let placement = node.placement();
-    let name = placement.me().map_or_else(|| placement.controller_id().to_string(), |me| me.name.clone());
-    Event::new(time, Client::server(&name), action, Resource::new("server", name))
+fn of_server(node: &Node, now: Now, action: Action) -> Event {
+    let status = node.cluster_status(now.monotonic);
+    let name = status.name.map_or_else(|| status.id.to_string(), str::to_owned);
+    Event::new(now.wall, Client::server(&name), action, Resource::new("server", name))
 }
 
 fn alone(event: Event) -> AuditBatch {
@@ -212,6 +212,8 @@ fn append(target: &AuditTarget, rest: &mut &[u8]) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use milepost_model::Timestamp;
+
     use super::*;
 
     /// Long enough for a busy machine; only a failure waits for it.

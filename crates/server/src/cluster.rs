@@ -4,12 +4,11 @@ use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
 use milepost_cluster::{Address, Cause, Checks, Cluster, Member, View};
+use milepost_config::{Endpoint, Protection};
+use milepost_model::Now;
+use milepost_node::{ClusterEvent, Node, OtherBroker, Server, ServerState, Succession, TakeoverCause};
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::Instant;
-
-use milepost_config::{Endpoint, Protection};
-use milepost_node::{Node, Succession, TakeoverCause};
-use milepost_node::{OtherBroker, Server, ServerState};
 
 /// The most threads that open channels to the owner.
 pub(super) const THREADS_MAX: usize = 8;
@@ -40,9 +39,9 @@ pub(super) struct Clustered {
 }
 
 impl Clustered {
-    pub(super) fn new(cluster: Cluster, node: &mut Node) -> Self {
-        node.join_cluster(server(cluster.me(), ServerState::Owner));
-        node.set_store_fingerprint(cluster.store_fingerprint());
+    pub(super) fn new(cluster: Cluster, node: &mut Node, now: Now) -> Self {
+        let (me, store_fingerprint) = (server(cluster.me(), ServerState::Owner), cluster.store_fingerprint());
+        node.notify(now, ClusterEvent::Joined { me, store_fingerprint });
         Self {
             cluster,
             view: RefCell::default(),
@@ -68,26 +67,27 @@ impl Clustered {
     }
 
     /// Exchanges the news between the node and the cluster. The driver calls this after each step.
-    pub(super) fn exchange(&self, node: &mut Node) {
+    pub(super) fn exchange(&self, node: &mut Node, now: Now) {
         self.cluster.note_step();
         let version = self.cluster.version();
         if self.version.replace(version) != version {
             let view = self.cluster.view();
-            tell(node, &view, self.cluster.me());
+            news(&view, self.cluster.me()).for_each(|event| node.notify(now, event));
             self.view.replace(view);
             self.changed.notify_waiters();
         }
-        node.set_clients(self.clients.get());
+        node.notify(now, ClusterEvent::Clients(self.clients.get()));
+        let status = node.cluster_status(now.monotonic);
         if node.is_owner() {
-            if let Some(id) = node.cluster_id() {
+            if let Some(id) = status.cluster_id {
                 self.cluster.set_cluster_id(id);
             }
-            let level = node.format_level();
+            let level = status.format_level;
             if self.format_level.replace(Some(level)) != Some(level) {
                 self.cluster.set_format_level(level);
             }
         }
-        let required = node.required_protection();
+        let required = status.required_protection;
         if self.required.replace(required) != required {
             self.cluster.require(Checks { authorizer: required.authorizer, logins: required.logins });
         }
@@ -102,27 +102,27 @@ impl Clustered {
     }
 }
 
-fn tell(node: &mut Node, view: &View, me: &Member) {
+fn news(view: &View, me: &Member) -> impl Iterator<Item = ClusterEvent> {
     let state = |is_warm| if is_warm { ServerState::Warm } else { ServerState::Cold };
     let standbys = view.standbys.iter().map(|one| server(&one.member, state(one.is_warm)));
     let is_present = |name: &str| name == me.name || view.standbys.iter().any(|one| one.member.name == name);
     let absent = view.names.iter().filter(|(_, name)| !is_present(name));
     let absent = absent.map(|(id, name)| Server { id: *id, name: name.clone(), ..Server::default() });
-    node.set_other_servers(standbys.chain(absent).collect());
-    node.set_other_brokers(view.standbys.iter().map(|one| broker(&one.member)).collect());
-    node.set_succession(Succession {
-        other_owner: view.owner.as_ref().map(|owner| owner.name.clone()),
-        predecessor: view.predecessor.clone(),
-        cause: match view.cause {
-            Cause::Start => TakeoverCause::Start,
-            Cause::HandOver => TakeoverCause::HandOver,
-            Cause::Failure => TakeoverCause::Failure,
-        },
-    });
-    node.set_store_has_standby(view.store_has_standby);
-    if let Some(why) = &view.expulsion {
-        node.expel(why.clone());
-    }
+    let news = [
+        ClusterEvent::OtherServers(standbys.chain(absent).collect()),
+        ClusterEvent::OtherBrokers(view.standbys.iter().map(|one| broker(&one.member)).collect()),
+        ClusterEvent::Succession(Succession {
+            other_owner: view.owner.as_ref().map(|owner| owner.name.clone()),
+            predecessor: view.predecessor.clone(),
+            cause: match view.cause {
+                Cause::Start => TakeoverCause::Start,
+                Cause::HandOver => TakeoverCause::HandOver,
+                Cause::Failure => TakeoverCause::Failure,
+            },
+        }),
+        ClusterEvent::StoreHasStandby(view.store_has_standby),
+    ];
+    news.into_iter().chain(view.expulsion.clone().map(ClusterEvent::Expelled))
 }
 
 fn server(member: &Member, state: ServerState) -> Server {

@@ -9,6 +9,7 @@ use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use bytes::Bytes;
+use milepost_node::{Admission, ConnectionId, Node, Notice, Session};
 use milepost_wire::ApiKey;
 use tokio::sync::Notify;
 use tokio::time::{Instant, Sleep};
@@ -19,8 +20,7 @@ use super::listen::{Entrance, RequestMax};
 use super::peers::Unproven;
 use super::receiving::Reservation;
 use super::transport::{Incoming, Outgoing, Stream};
-use super::{PanicGuard, Shared, checks, driver};
-use milepost_node::{Admission, ConnectionId, Node, Notice, Session};
+use super::{Shared, driver};
 
 /// The length before each frame.
 const LENGTH_BYTES: usize = 4;
@@ -279,12 +279,10 @@ pub(super) fn unregister(shared: &Shared, sender: &Sender) {
     sender.close();
     shared.senders.borrow_mut().remove(&sender.id);
     shared.node.borrow_mut().disconnect(sender.id);
-    checks::client_left(shared, sender.id);
 }
 
 /// Sends the rest whenever the socket takes more again.
 async fn write_blocked(shared: Rc<Shared>, sender: Rc<Sender>) {
-    let _guard = PanicGuard(Rc::clone(&shared));
     loop {
         sender.blocked.notified().await;
         while !sender.closed.get() && !sender.unsent.borrow().is_empty() {

@@ -3,13 +3,11 @@
 use std::pin::{Pin, pin};
 use std::rc::Rc;
 
+use milepost_node::Phase;
 use tokio::time::Sleep;
 
 use super::long_steps::StepParts;
-use super::{
-    PanicGuard, ServeError, Shared, audit, checks, cleaning, loading, monitoring, patterns, takeover,
-};
-use milepost_node::Phase;
+use super::{ServeError, Shared, audit, cleaning, jobs, monitoring};
 
 /// How long a stop waits for clients to read their last responses, in milliseconds.
 const STOP_FLUSH_MS: u64 = 2_000;
@@ -21,11 +19,8 @@ const EARLY_STEP_BYTES: usize = 64 << 10;
 /// The driver is a task like those of the connections, so it gets its turn after all that are ready. As the main future, it would interrupt
 /// them after a fixed number.
 pub(super) async fn run(shared: Rc<Shared>) -> Result<(), ServeError> {
-    let driver = tokio::task::spawn_local(async move {
-        let _guard = PanicGuard(Rc::clone(&shared));
-        drive(&shared).await
-    });
-    driver.await.unwrap_or(Err(ServeError::Panicked))
+    let driver = tokio::task::spawn_local(async move { drive(&shared).await });
+    driver.await.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
 }
 
 async fn drive(shared: &Rc<Shared>) -> Result<(), ServeError> {
@@ -34,15 +29,13 @@ async fn drive(shared: &Rc<Shared>) -> Result<(), ServeError> {
     loop {
         // The scheduler runs the tasks of all ready connections. Their requests then share one write to the disk.
         tokio::task::yield_now().await;
-        if shared.panicked.get() {
-            return Err(ServeError::Panicked);
-        }
         // This step does the work of all notifications so far. One that stayed would cause another step, which finds nothing.
         pin!(shared.work.notified()).enable();
         let more = step(shared);
         if let Some(clustered) = &shared.cluster {
-            clustered.exchange(&mut shared.node.borrow_mut());
-            let expulsion = shared.node.borrow().expulsion().map(str::to_owned);
+            let now = shared.clock.now();
+            clustered.exchange(&mut shared.node.borrow_mut(), now);
+            let expulsion = shared.node.borrow().cluster_status(now.monotonic).expulsion.map(str::to_owned);
             if let Some(why) = expulsion {
                 send_rest(shared);
                 audit::finish(shared, Some(&why));
@@ -85,7 +78,7 @@ pub(super) async fn note_admitted(shared: &Rc<Shared>, bytes: usize) {
     shared.work.notify_one();
     shared.admitted_bytes.set(shared.admitted_bytes.get() + bytes);
     // A store far away takes a fixed time and price for each round, so its rounds should be large.
-    if shared.admitted_bytes.get() >= EARLY_STEP_BYTES && shared.cluster.is_none() && !shared.panicked.get() {
+    if shared.admitted_bytes.get() >= EARLY_STEP_BYTES && shared.cluster.is_none() {
         step(shared);
         deliver(shared);
         // The step has made room for more requests of this connection. Without a pause, it could keep the thread for ever.
@@ -98,11 +91,7 @@ pub(super) async fn note_admitted(shared: &Rc<Shared>, bytes: usize) {
 
 /// Passes on the results of a step.
 fn deliver(shared: &Rc<Shared>) {
-    takeover::dispose(shared);
-    checks::start(shared);
-    cleaning::start(shared);
-    loading::start(shared);
-    patterns::start(shared);
+    jobs::start(shared);
     monitoring::deliver(shared);
     audit::deliver(shared);
     let started = shared.clock.monotonic();

@@ -22,7 +22,7 @@ use super::handshake::CLIENT_TIME;
 use super::listen::Entrance;
 use super::relay::{self, Relayed};
 use super::transport::{self, Stream, TlsStream};
-use super::{PanicGuard, Shared, connection};
+use super::{Shared, connection};
 
 /// How long a client waits for an owner before its connection is closed.
 const OWNER_TIME: Duration = Duration::from_secs(30);
@@ -108,7 +108,6 @@ impl Server for Inbox {
 
 /// Serves the clients that other servers forward, as long as the server runs.
 pub(super) async fn receive(shared: Rc<Shared>, clustered: Rc<Clustered>, entrances: Vec<Rc<Entrance>>) {
-    let _guard = PanicGuard(Rc::clone(&shared));
     let (arrivals, mut arrived) = mpsc::channel(ARRIVALS_MAX);
     clustered.cluster.attach(Inbox { work: Arc::clone(&shared.work), arrivals });
     let begin = |client: Client, channel| -> Result<(), String> {
@@ -175,7 +174,6 @@ impl Visit {
     fn spawn(mut self, mut stream: Stream) {
         self.clustered.clients.set(self.clustered.clients.get() + 1);
         tokio::task::spawn_local(async move {
-            let _guard = PanicGuard(Rc::clone(&self.shared));
             loop {
                 match self.with_next_owner(&mut stream).await {
                     Ok(Next::FindOwner) => self.client.was_served = true,
@@ -277,7 +275,9 @@ impl Visit {
                 Mechanism::named(&mechanism).map(|mechanism| MovedLogin { user, mechanism, left_ms, salt });
             let mut node = shared.node.borrow_mut();
             // A client whose login the node does not accept is disconnected at its next request.
-            moved.into_iter().for_each(|login| node.resume_login(shared.clock.now(), sender.id(), login));
+            moved.into_iter().for_each(|login| {
+                node.notify(shared.clock.now(), milepost_node::Event::LoginMoved(sender.id(), login))
+            });
             sender.note_login(&node);
         }
         let is_moving = tokio::select! {

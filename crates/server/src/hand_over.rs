@@ -7,10 +7,11 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use milepost_cluster::{Member, Standby};
+use milepost_node::{ClusterEvent, Event};
 use tokio::time::{Instant, timeout};
 
+use super::Shared;
 use super::cluster::Clustered;
-use super::{PanicGuard, Shared};
 
 /// How often an idle node takes a step, which checks its ownership.
 const TICK: Duration = Duration::from_millis(250);
@@ -21,22 +22,21 @@ const STORE_FAILOVERS: u32 = 2;
 
 /// Runs until the server stops.
 pub(super) async fn run(shared: Rc<Shared>, clustered: Rc<Clustered>) {
-    let _guard = PanicGuard(Rc::clone(&shared));
     let owner = Owner { shared: &shared, clustered: &clustered };
     let mut last_linked = None;
     while !clustered.must_leave.get() {
         if owner.has_standbys() {
             last_linked = Some(Instant::now());
         }
-        let wanted = || shared.node.borrow().wanted_successor();
+        let wanted = || shared.node.borrow().cluster_status(shared.clock.monotonic()).wanted_successor;
         if let Some(id) = wanted() {
             let result = owner.hand_over(|standby| standby.member.id == id).await;
-            shared.node.borrow_mut().end_hand_over(result.inspect_err(|why| warn(why)));
+            shared.notify(ClusterEvent::HandOverEnded(result.inspect_err(|why| warn(why))));
         } else if last_linked.is_some_and(|at| owner.is_isolated(at)) {
             tracing::warn!(
                 "this server reaches neither the store nor another server; it gives the journal up"
             );
-            shared.node.borrow_mut().resign(shared.clock.now(), None);
+            shared.notify(Event::Resign { successor: None });
         } else if owner.lacks_store() {
             owner.escape().await;
         }
@@ -80,7 +80,9 @@ impl Owner<'_> {
     }
 
     fn store_silence(&self) -> Duration {
-        Duration::from_millis(self.shared.node.borrow().store_silence_ms(self.shared.clock.monotonic()))
+        Duration::from_millis(
+            self.shared.node.borrow().cluster_status(self.shared.clock.monotonic()).store_silence_ms,
+        )
     }
 
     fn lacks_store(&self) -> bool {
@@ -110,8 +112,7 @@ impl Owner<'_> {
         let successor = self.find_successor(fits).await.ok_or("no successor could write to the store")?;
         tracing::info!("new requests wait for a hand-over");
         if !self.settle().await {
-            self.shared.node.borrow_mut().end_pause();
-            self.shared.work.notify_one();
+            self.shared.notify(Event::Resume);
             return Err("the store did not confirm the last writes of the owner");
         }
         self.give_to(&successor);
@@ -120,8 +121,7 @@ impl Owner<'_> {
 
     /// Admits nothing more. Returns whether all begun requests became durable in time.
     async fn settle(&self) -> bool {
-        self.shared.node.borrow_mut().pause();
-        self.shared.work.notify_one();
+        self.shared.notify(Event::Pause);
         self.within(self.stage_time(), || self.shared.node.borrow().is_settled()).await
     }
 
@@ -129,8 +129,7 @@ impl Owner<'_> {
         if self.is_owner() {
             tracing::info!("handing the journal over to the server {}", successor.name);
             self.clustered.cluster.hand_over(successor);
-            self.shared.node.borrow_mut().resign(self.shared.clock.now(), Some(&successor.name));
-            self.shared.work.notify_one();
+            self.shared.notify(Event::Resign { successor: Some(successor.name.clone()) });
         }
     }
 
@@ -149,7 +148,7 @@ impl Owner<'_> {
     async fn leave(&self) {
         let Self { shared, clustered } = self;
         clustered.cluster.leave();
-        shared.node.borrow_mut().note_leaving();
+        shared.notify(ClusterEvent::Leaving);
         let has_owner = || clustered.view.borrow().owner.is_some();
         if self.is_owner() && self.has_standbys() {
             match self.hand_over(|_| true).await {
@@ -164,9 +163,8 @@ impl Owner<'_> {
         }
         if !self.settle().await {
             tracing::warn!("the store does not answer; stopping without it");
-            shared.node.borrow_mut().resign(shared.clock.now(), None);
+            shared.notify(Event::Resign { successor: None });
         }
-        shared.node.borrow_mut().begin_stop();
-        shared.work.notify_one();
+        shared.notify(Event::Stop);
     }
 }

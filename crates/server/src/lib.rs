@@ -3,11 +3,13 @@
 //! Each connection has a task that reads frames and passes them to the node. The driver lets all ready connections do this, takes one
 //! step of the node, and then sends the ready responses with one write for each connection. This module decides nothing about Kafka,
 //! and does not access the disk.
+//!
+//! A node whose change was interrupted must not acknowledge anything, and tokio would only end the task. So a program that runs a server
+//! must end on a panic.
 
 mod accept;
 mod admission;
 mod audit;
-mod checks;
 mod cleaning;
 mod clock;
 mod cluster;
@@ -16,11 +18,10 @@ mod driver;
 mod forward;
 mod hand_over;
 mod handshake;
+mod jobs;
 mod listen;
-mod loading;
 mod long_steps;
 mod monitoring;
-mod patterns;
 mod peers;
 mod random;
 mod receiving;
@@ -52,14 +53,13 @@ pub use takeover::OpenEngine;
 pub use milepost_node::OtherBroker;
 
 use audit::AuditWriter;
-use checks::CheckLanes;
 use cluster::Clustered;
 use connection::Sender;
 use handshake::Handshakes;
 use listen::{Entrance, RequestMax};
 use long_steps::LongSteps;
 use milepost_config::{Endpoint, Listener, ListenerId, MonitoringSettings};
-use milepost_node::{ConnectionId, Node, Notice};
+use milepost_node::{ConnectionId, Event, Node, Notice};
 use monitoring::{MetricsWanted, Monitored};
 use peers::Peers;
 use receiving::Receiving;
@@ -74,10 +74,7 @@ pub(crate) struct Shared {
     to_send: RefCell<SendQueue>,
     /// Connections take turns to send the rest of large responses. This counts their bytes since they last let other tasks run.
     rest_sent_bytes: tokio::sync::Mutex<usize>,
-    checks: RefCell<CheckLanes>,
     cleaning: cleaning::Cleaning,
-    /// How many jobs with regular expressions other threads are running.
-    pattern_jobs: Cell<usize>,
     receiving: Receiving,
     handshakes: Handshakes,
     /// The keys of identity providers, for each listener whose clients have tokens.
@@ -97,8 +94,6 @@ pub(crate) struct Shared {
     idle_max_ms: u64,
     /// The other servers, if this one belongs to a cluster.
     cluster: Option<Rc<Clustered>>,
-    /// A task has panicked, perhaps in the middle of a change of the node.
-    panicked: Cell<bool>,
 }
 
 impl Shared {
@@ -108,12 +103,13 @@ impl Shared {
         token_keys: Vec<Option<Rc<TokenKeys>>>,
         cluster: Option<Cluster>,
     ) -> Result<Rc<Self>, ServeError> {
-        let cluster = cluster.map(|cluster| Rc::new(Clustered::new(cluster, &mut node)));
+        let cluster = cluster.map(|cluster| Rc::new(Clustered::new(cluster, &mut node, clock.now())));
         let settings = node.settings();
         let work = Arc::new(Notify::new());
-        let audit = settings.audit.clone().map(|audit| {
-            AuditWriter::start(audit, audit::started(&node, clock.now().wall), Arc::clone(&work))
-        });
+        let audit = settings
+            .audit
+            .clone()
+            .map(|audit| AuditWriter::start(audit, audit::started(&node, clock.now()), Arc::clone(&work)));
         let shared = Rc::new(Self {
             request_max: RequestMax::of(settings),
             peers: Rc::default(),
@@ -127,16 +123,13 @@ impl Shared {
             senders: RefCell::default(),
             to_send: RefCell::default(),
             rest_sent_bytes: tokio::sync::Mutex::default(),
-            checks: RefCell::default(),
             long_steps: LongSteps::default(),
             admitted_bytes: Cell::new(0),
             cleaning: cleaning::Cleaning::default(),
-            pattern_jobs: Cell::new(0),
             clock,
             work: Arc::clone(&work),
             journal_lost: Notify::new(),
             cluster,
-            panicked: Cell::new(false),
         });
         shared.node.borrow_mut().set_waker(Arc::new(move || work.notify_one()));
         Ok(shared)
@@ -144,22 +137,13 @@ impl Shared {
 
     /// Logs a line that a client can cause with each connection.
     fn log(&self, notice: Notice) {
-        self.node.borrow_mut().log_of_peer(self.clock.now(), notice);
-        // The line may wait for a deadline.
-        self.work.notify_one();
+        self.notify(Event::Notice(notice));
     }
-}
 
-/// Ends the server when the task that holds it panics. Tokio would only end the task, but a node whose change was interrupted must not
-/// acknowledge anything.
-struct PanicGuard(Rc<Shared>);
-
-impl Drop for PanicGuard {
-    fn drop(&mut self) {
-        if std::thread::panicking() {
-            self.0.panicked.set(true);
-            self.0.work.notify_one();
-        }
+    /// Tells the node of an event, and lets it take a step.
+    fn notify(&self, event: impl Into<Event>) {
+        self.node.borrow_mut().notify(self.clock.now(), event);
+        self.work.notify_one();
     }
 }
 
@@ -205,9 +189,6 @@ pub enum ServeError {
     /// The server cannot be part of its cluster.
     #[error("{0}")]
     Expelled(String),
-    /// The server has a bug. Acknowledged data is safe.
-    #[error("the server panicked (see above); the next start recovers all acknowledged data")]
-    Panicked,
     /// The audit log cannot be written.
     #[error("cannot write the audit log to {place}: {source}; see milepost.audit.file")]
     Audit {
@@ -261,10 +242,7 @@ impl Bound {
         let runtime = tokio::runtime::Builder::new_current_thread()
             // Each listener fetches its keys once at a time.
             .max_blocking_threads(
-                checks::THREADS_MAX
-                    + cleaning::THREADS_MAX
-                    + loading::THREADS_MAX
-                    + patterns::THREADS_MAX
+                jobs::threads_max()
                     + handshake::THREADS_MAX
                     + takeover::THREADS_MAX
                     + cluster::THREADS_MAX
@@ -361,7 +339,7 @@ impl Bound {
     /// takes the journal over, this one calls `open` after some time to take it back.
     ///
     /// # Errors
-    /// [`ServeError::Poisoned`], [`ServeError::Panicked`].
+    /// [`ServeError::Poisoned`], [`ServeError::Expelled`].
     pub fn serve(self, node: Node, clock: SystemClock, open: OpenEngine) -> Result<(), ServeError> {
         let shared = Shared::new(node, clock, self.token_keys, self.cluster)?;
         let local = tokio::task::LocalSet::new();
@@ -417,7 +395,7 @@ async fn stop_on_signal(shared: Rc<Shared>, mut signals: StopSignals) {
         clustered.must_leave.set(true);
     } else {
         tracing::info!("stopping: completing pending requests, then writing a checkpoint");
-        shared.node.borrow_mut().begin_stop();
+        shared.notify(Event::Stop);
     }
     shared.work.notify_one();
 }

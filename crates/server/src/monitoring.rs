@@ -14,12 +14,11 @@ use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::time::{Duration, Instant, SystemTime};
 
 use milepost_metrics::{Health, LastPage, Source, render};
+use milepost_node::{ClusterEvent, Event, Metrics, metrics};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
+use super::Shared;
 use super::listen::Entrance;
-use super::{PanicGuard, Shared};
-use milepost_node::Metrics;
-use milepost_node::metrics;
 
 /// How long `/readyz` waits for the event loop. Probes wait for a second by default.
 const READY_TIME: Duration = Duration::from_millis(900);
@@ -77,7 +76,6 @@ pub(super) fn open(listener: TcpListener) -> io::Result<Monitored> {
 
 /// Answers the questions of the port, as long as the server runs.
 pub(super) async fn answer(shared: Rc<Shared>, monitored: Monitored, entrances: Vec<Rc<Entrance>>) {
-    let _guard = PanicGuard(Rc::clone(&shared));
     let Monitored { monitor, mut questions, .. } = monitored;
     let mut beats = tokio::time::interval(BEAT);
     loop {
@@ -94,10 +92,9 @@ pub(super) async fn answer(shared: Rc<Shared>, monitored: Monitored, entrances: 
                 Question::Metrics(answer) => {
                     shared.metrics_wanted.0.replace(Some(answer));
                     if let Some(clustered) = &shared.cluster {
-                        shared.node.borrow_mut().set_store_requests(clustered.cluster.store_requests());
+                        shared.notify(ClusterEvent::StoreRequests(clustered.cluster.store_requests()));
                     }
-                    shared.node.borrow_mut().collect_metrics();
-                    shared.work.notify_one();
+                    shared.notify(Event::MetricsWanted);
                 }
             },
         }

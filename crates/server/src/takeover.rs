@@ -9,12 +9,12 @@ use std::time::Duration;
 
 use milepost_engine::{AcquireError, Engine};
 use milepost_model::Instant;
+use milepost_node::{ClusterEvent, report_recovery};
 
-use super::{PanicGuard, Shared};
-use milepost_node::report_recovery;
+use super::Shared;
 
-/// One thread opens logs, and another drops those of the ownership before.
-pub(super) const THREADS_MAX: usize = 2;
+/// The thread that opens logs.
+pub(super) const THREADS_MAX: usize = 1;
 /// The delay before the second attempt, in milliseconds. The first one comes at once.
 const FIRST_DELAY_MS: u64 = 1_000;
 /// The longest delay, in milliseconds.
@@ -61,7 +61,6 @@ impl Delays {
 
 /// Runs as long as the server. The driver notifies it when the node has lost its journal.
 pub(super) async fn take_over_again(shared: Rc<Shared>, open: OpenEngine) {
-    let _guard = PanicGuard(Rc::clone(&shared));
     let is_in_cluster = shared.cluster.is_some();
     let mut delays = Delays::new(if is_in_cluster { LONGEST_IN_CLUSTER_MS } else { LONGEST_DELAY_MS });
     loop {
@@ -70,7 +69,9 @@ pub(super) async fn take_over_again(shared: Rc<Shared>, open: OpenEngine) {
             // Clients wait until `open` has found the new owner.
             delays.last_ms = None;
         }
-        while shared.node.borrow().needs_journal() && shared.node.borrow().expulsion().is_none() {
+        let is_expelled =
+            || shared.node.borrow().cluster_status(shared.clock.monotonic()).expulsion.is_some();
+        while shared.node.borrow().needs_journal() && !is_expelled() {
             let delay_ms = delays.next_ms(shared.clock.monotonic());
             if delay_ms > 0 {
                 tracing::info!("trying to take the journal over in {} s", delay_ms / 1_000);
@@ -84,14 +85,6 @@ pub(super) async fn take_over_again(shared: Rc<Shared>, open: OpenEngine) {
     }
 }
 
-/// Lets another thread drop what the node no longer needs.
-pub(super) fn dispose(shared: &Shared) {
-    let disposal = shared.node.borrow_mut().take_disposal();
-    if !disposal.is_empty() {
-        tokio::task::spawn_blocking(move || drop(disposal));
-    }
-}
-
 /// Opens the storage and the logs in it on another thread, and makes the node their owner.
 ///
 /// # Errors
@@ -101,25 +94,27 @@ async fn take_over(shared: &Shared, open: &OpenEngine) -> Result<(), String> {
     let opener = shared.node.borrow_mut().log_opener();
     let opening = tokio::task::spawn_blocking(move || open().map(|engine| opener.open(engine, clock.now())));
     let opened = opening.await.map_err(|error| error.to_string())?;
-    let mut node = shared.node.borrow_mut();
+    let (mut node, now) = (shared.node.borrow_mut(), shared.clock.now());
     if let (Err(damage @ AcquireError::Corrupt { .. }), Some(_)) = (&opened, &shared.cluster) {
         // No further attempt can succeed before a person has decided.
-        node.expel(format!("cannot take the journal over: {damage}"));
+        node.notify(now, ClusterEvent::Expelled(format!("cannot take the journal over: {damage}")));
         shared.work.notify_one();
     }
     let opened = opened.map_err(|error| error.to_string())?;
     if let Some(clustered) = &shared.cluster {
         // The node records the cause of the takeover.
-        clustered.exchange(&mut node);
+        clustered.exchange(&mut node, now);
     }
     shared.work.notify_one();
-    let opened = opened.inspect_err(|error| node.note_start_error(error));
+    if let Some(error) = opened.as_ref().err().filter(|error| error.is_of_this_server()) {
+        node.notify(now, ClusterEvent::Expelled(error.to_string()));
+    }
     let (opened, report) = opened.map_err(|error| error.to_string())?;
     if !node.needs_journal() {
         // The server is stopping.
         return Ok(());
     }
-    node.acquire_logs(opened, shared.clock.now()).map_err(|error| error.to_string())?;
+    node.acquire_logs(opened, now).map_err(|error| error.to_string())?;
     tracing::info!("this server owns the journal now");
     report_recovery(&report);
     Ok(())

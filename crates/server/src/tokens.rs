@@ -13,15 +13,16 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use milepost_config::{KeySource, TokenSettings};
 use milepost_http::{ANSWER_BYTES_MAX, Authorities, Method, Request};
 use milepost_login::{KeySet, TokenError, TokenUser};
 use milepost_model::Secret;
+use milepost_node::{Job, Worker};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use super::{PanicGuard, Shared};
-use milepost_config::{KeySource, TokenSettings};
-use milepost_node::TokenCheck;
+use super::SystemClock;
+use super::handshake::Handshakes;
 
 /// How often the server reads a file with keys.
 const FILE_INTERVAL: Duration = Duration::from_secs(10);
@@ -113,20 +114,41 @@ impl TokenKeys {
         self.renew(&mut last_attempt).await.is_ok()
     }
 
-    async fn check(&self, shared: &Shared, token: Secret) -> Result<TokenUser, TokenError> {
-        let (token, attempts) = (Arc::new(token), self.attempts.get());
-        let checked = self.check_once(shared, &token).await;
-        if matches!(checked, Err(TokenError::UnknownKey(_))) && self.renew_early(attempts).await {
-            return self.check_once(shared, &token).await;
+    /// Runs the job of a token, and once more if there may be new keys. `None`: the runtime is being shut down.
+    pub(super) async fn check(&self, threads: &Handshakes, clock: SystemClock, job: Job) -> Option<Job> {
+        let attempts = self.attempts.get();
+        let job = self.check_once(threads, clock, job).await?;
+        if job.lacks_key() && self.renew_early(attempts).await {
+            return self.check_once(threads, clock, job).await;
         }
-        checked
+        Some(job)
     }
 
-    async fn check_once(&self, shared: &Shared, token: &Arc<Secret>) -> Result<TokenUser, TokenError> {
-        let (settings, token) = (Arc::clone(&self.settings), Arc::clone(token));
-        let (keys, now) = (Arc::clone(&self.keys.borrow()), shared.clock.now().wall);
-        let work = shared.handshakes.on_thread(move || settings.rules.check(&token, &keys, now));
-        work.await.unwrap_or(Err(TokenError::Form("the server could not check it")))
+    async fn check_once(&self, threads: &Handshakes, clock: SystemClock, mut job: Job) -> Option<Job> {
+        let checker =
+            Checker { settings: Arc::clone(&self.settings), keys: Arc::clone(&self.keys.borrow()), clock };
+        let ran = threads.on_thread(move || {
+            job.run(&checker);
+            job
+        });
+        ran.await.ok()
+    }
+}
+
+/// A worker with the keys of one listener.
+struct Checker {
+    settings: Arc<TokenSettings>,
+    keys: Arc<KeySet>,
+    clock: SystemClock,
+}
+
+impl Worker for Checker {
+    fn now(&self) -> milepost_model::Instant {
+        self.clock.monotonic()
+    }
+
+    fn check_token(&self, token: &Secret) -> Result<TokenUser, TokenError> {
+        self.settings.rules.check(token, &self.keys, self.clock.now().wall)
     }
 }
 
@@ -157,23 +179,4 @@ fn read(path: &Path) -> Result<Vec<u8>, String> {
         return Err(fail(&format!("it has more than {ANSWER_BYTES_MAX} bytes")));
     }
     Ok(bytes)
-}
-
-/// Begins the checks that the node asks for.
-pub(super) fn start(shared: &Rc<Shared>) {
-    for check in shared.node.borrow_mut().take_token_checks() {
-        tokio::task::spawn_local(run(Rc::clone(shared), check));
-    }
-}
-
-async fn run(shared: Rc<Shared>, check: TokenCheck) {
-    let _guard = PanicGuard(Rc::clone(&shared));
-    let keys = shared.token_keys[check.listener.0].clone().expect("only such listeners accept tokens");
-    let checked = keys.check(&shared, check.token).await;
-    let now = shared.clock.now();
-    shared.node.borrow_mut().finish_token_check(now, check.connection, checked);
-    if let Some(sender) = shared.senders.borrow().get(&check.connection) {
-        sender.note_login(&shared.node.borrow());
-    }
-    shared.work.notify_one();
 }

@@ -19,7 +19,6 @@ use milepost_wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest
 use milepost_wire::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use milepost_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
 use milepost_wire::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
-use milepost_wire::messages::join_group::JoinGroupRequest;
 use milepost_wire::messages::metadata::{MetadataRequest, MetadataResponse};
 use milepost_wire::messages::produce::{
     PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
@@ -66,19 +65,6 @@ impl Connection {
 
 fn read<'a, R: Response<'a>>(frame: &'a [u8], version: i16) -> (i32, R) {
     decode_response(frame, version).expect("an answer is what its version says")
-}
-
-/// Random bytes until a member id is asked for: then a bug.
-struct Treacherous(SystemRandom, u32);
-
-impl Random for Treacherous {
-    fn fill(&mut self, bytes: &mut [u8]) {
-        /// Two hash seeds, and the ids of the cluster and of the topic of offsets.
-        const AT_START: u32 = 4;
-        self.1 += 1;
-        assert!(self.1 <= AT_START, "a bug");
-        self.0.fill(bytes);
-    }
 }
 
 type Served = std::thread::JoinHandle<Result<(), ServeError>>;
@@ -168,7 +154,6 @@ fn the_server_on_real_sockets() {
     nonsense_ends_its_own_connection_only(port, &mut early);
     a_client_that_does_not_read_gets_everything_later(port, &mut early);
     one_record_answers_more_fetches_than_a_step_can_send(port, &mut early);
-    a_bug_ends_the_server_and_not_only_its_connection();
     let other_servers = [
         a_server_takes_a_lost_journal_over_again(),
         each_listener_names_its_own_address(),
@@ -192,15 +177,6 @@ fn the_server_on_real_sockets() {
         server.join().expect("no panic").expect("a graceful stop");
     }
     assert!(early.receive().is_none(), "its connections are closed");
-}
-
-fn a_bug_ends_the_server_and_not_only_its_connection() {
-    let (port, server) = serve(&MemoryDisk::new(), Treacherous(SystemRandom, 0));
-    let mut connection = Connection::open(port);
-    connection.ask(0, &ApiVersionsRequest::default());
-    connection.send(0, &JoinGroupRequest { group_id: "g", ..JoinGroupRequest::default() });
-    assert!(connection.receive().is_none());
-    assert!(matches!(server.join().expect("only a task panicked"), Err(ServeError::Panicked)));
 }
 
 /// The connection stays open all the time, and the client gets an error that tells it to look for the new owner.

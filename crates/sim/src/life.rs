@@ -349,7 +349,8 @@ impl Run {
             self.world.calm_down()?;
         }
         self.world.note(|| "a graceful stop".to_owned());
-        self.world.node.as_mut().expect("it runs").begin_stop();
+        let now = self.world.now();
+        self.world.node.as_mut().expect("it runs").notify(now, milepost_node::Event::Stop);
         for _ in 0..CALM_STEPS_MAX {
             self.world.step();
             let phase = self.world.node.as_ref().map(Node::phase);

@@ -152,11 +152,10 @@ impl Broker {
 
     /// Takes a step. Returns whether another one would do more at once.
     pub(crate) fn step(&mut self) -> bool {
-        let clock = self.clock;
-        let more = self.node.step(clock.now(), &|| clock.now().monotonic, &mut |_| {});
+        let more = self.node.step_inline(self.clock.now());
         // Each connection looks for its own output.
         self.node.take_with_output();
-        self.node.run_checks(clock.now()) || more
+        more
     }
 
     fn settle(&mut self) {

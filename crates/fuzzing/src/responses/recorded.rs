@@ -214,7 +214,7 @@ impl Server {
 
     fn step(&mut self) -> bool {
         let now = self.now;
-        self.node.step(now, &|| now.monotonic, &mut |_| {}) | self.node.run_checks(now)
+        self.node.step_inline(now)
     }
 
     /// The answer to a request, as a whole frame.

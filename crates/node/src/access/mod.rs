@@ -1,39 +1,42 @@
 //! The guard: who asks, and what the client may do.
 //!
-//! A handler reaches a topic, a group, a transactional id or the cluster only through methods of `Node` that take a
+//! A handler reaches a topic, a group, a transactional id or the cluster only through methods that take a
 //! permit. Only this module creates permits, from the session of a request and the name that it asks for, before anybody looks
 //! whether the name exists. A permit borrows from its request, so nothing that waits can keep one: a request that resumes asks
-//! again. [`Needs`] says which operations each API needs. [`Authorizer`] decides by the ACLs, or allows everything if the server has
+//! again. Each API has its [`Needs`] in `apis`. [`Authorizer`] decides by the ACLs, or allows everything if the server has
 //! no authorizer.
 //!
 //! What the node does by itself (markers, expiry, deletions) does not come through here.
 
 mod authorizer;
-mod needs;
+pub(crate) mod listed;
+pub(crate) mod needs;
 mod permits;
 mod replies;
 mod session;
 #[cfg(test)]
 mod tests;
 
-use std::sync::Arc;
-
 pub(crate) use milepost_access::Resource;
-use milepost_access::{Acls, Operation};
-use milepost_groups::VisibleTopics;
-use milepost_metadata::Topic;
-use milepost_wire::ErrorCode;
 
 pub(crate) use authorizer::Authorizer;
 pub use milepost_access::Principal;
-use needs::{BETWEEN_BROKERS, CREATE_TOPIC, DELETE_TOPIC, DESCRIBE_TOPIC_CONFIGS, Needs, Right};
 pub(crate) use permits::{
     ClusterPermit, DeletionPermit, GroupPermit, GroupRequest, NewTopicPermit, PermittedPartition,
     PermittedTopic, TopicPermit, TransactionRequest, TransactionalIdPermit,
 };
 pub use session::Session;
 
-use crate::node::{Audit, RequestKey};
+use std::sync::Arc;
+
+use milepost_access::{Acls, Operation};
+use milepost_groups::VisibleTopics;
+use milepost_metadata::Topic;
+use milepost_wire::ErrorCode;
+
+use crate::audit::witness::Audit;
+use crate::request::RequestKey;
+use needs::{BETWEEN_BROKERS, CREATE_TOPIC, DELETE_TOPIC, DESCRIBE_TOPIC_CONFIGS, Needs, Right};
 
 /// The field for authorized operations if the client did not ask for them.
 pub(crate) const OPERATIONS_NOT_ASKED: i32 = i32::MIN;
@@ -45,7 +48,7 @@ pub(crate) struct Access<'n, 'k> {
     acls: &'n Arc<Acls>,
     audit: &'n Audit,
     key: &'k RequestKey,
-    needs: Needs,
+    needs: &'static Needs,
 }
 
 impl<'n, 'k> Access<'n, 'k> {
@@ -55,7 +58,7 @@ impl<'n, 'k> Access<'n, 'k> {
         audit: &'n Audit,
         key: &'k RequestKey,
     ) -> Self {
-        Self { authorizer, acls, audit, key, needs: Needs::of(key.api, key.version) }
+        Self { authorizer, acls, audit, key, needs: &key.rules.needs }
     }
 
     /// Asks for a topic by its name.
@@ -135,7 +138,7 @@ impl<'n, 'k> Access<'n, 'k> {
 
     /// The rights of a client that fetches as a replica. They do not depend on the topic.
     pub(crate) fn of_replica(self) -> Self {
-        Self { needs: BETWEEN_BROKERS, ..self }
+        Self { needs: &BETWEEN_BROKERS, ..self }
     }
 
     /// Whether a list may name the group.

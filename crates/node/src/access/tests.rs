@@ -6,6 +6,8 @@ mod without_rights;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 
+use milepost_config::random::Random;
+use milepost_config::{Loader, log_settings};
 use milepost_engine::{MemoryDisk, MemoryEngine};
 use milepost_model::{Instant, Now, SecretBytes, Timestamp};
 use milepost_wire::messages::consumer_group_heartbeat::{
@@ -29,10 +31,8 @@ use milepost_wire::messages::sasl_handshake::SaslHandshakeRequest;
 use milepost_wire::{ADVERTISED, ErrorCode, Request, Response, decode_response, encode_request};
 
 use super::{Authorizer, Operation, Principal, Resource, Session};
-use crate::node::{Admission, ConnectionId, Node};
-use milepost_config::Loader;
-use milepost_config::log_settings;
-use milepost_config::random::Random;
+use crate::node::Node;
+use crate::request::{Admission, ConnectionId};
 
 thread_local! {
     /// What the authorizer was asked in this test.
@@ -127,7 +127,7 @@ impl Server {
 
     fn send(&mut self, frame: &[u8]) -> Vec<u8> {
         assert_eq!(self.node.admit(NOW, self.client, frame), Admission::Admitted);
-        while self.node.step(NOW, &|| NOW.monotonic, &mut |_| {}) | self.node.run_checks(NOW) {}
+        while self.node.step_inline(NOW) {}
         let mut output = Vec::new();
         self.node.take_output(self.client, &mut output);
         assert!(!output.is_empty(), "a response without time passing");

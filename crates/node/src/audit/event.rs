@@ -148,6 +148,7 @@ impl Client {
 }
 
 impl Resource {
+    /// A resource of this kind. A long name is cut.
     pub fn new(kind: &'static str, name: impl AsRef<str>) -> Self {
         Self { kind, name: cut(name.as_ref()).into_owned() }
     }
@@ -224,4 +225,13 @@ impl Event {
             |change: &Change| CHANGE_BYTES + change.name.len() + text(&change.old) + text(&change.new);
         size_of::<Self>() + texts + self.changes.iter().map(change).sum::<usize>()
     }
+}
+
+/// How many changes a line has at most. Programs that collect logs cut long lines.
+const CHANGES_PER_LINE: usize = 100;
+
+/// The changes of an event, line by line. An event without changes has one line too.
+pub(super) fn lines(event: &Event) -> impl Iterator<Item = &[Change]> {
+    let without_changes = event.changes.is_empty().then_some(&[][..]);
+    without_changes.into_iter().chain(event.changes.chunks(CHANGES_PER_LINE))
 }

@@ -3,8 +3,8 @@
 use milepost_wire::ErrorCode;
 use serde::Serialize;
 
+use super::event::{AuditBatch, Change, Event, Value, lines};
 use super::text::moment;
-use super::{AuditBatch, Change, Event, Value, lines};
 
 /// An event. New versions may add fields.
 #[derive(Serialize)]

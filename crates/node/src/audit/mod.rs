@@ -1,19 +1,29 @@
 //! The audit log: who changed what by hand, who logged in, and what was refused.
 //!
-//! The node creates an [`Event`] when it responds, so the result is known and durable (`node::audit`). `server::audit` writes the events
+//! The node creates an [`Event`] when it responds, so the result is known and durable (`requests`). The server writes the events
 //! as lines, for people ([`AuditBatch::to_text`]) or as JSON ([`AuditBatch::to_json`]). Without the setting `milepost.audit.file` there are no events.
 //!
 //! Events never contain passwords, salts or keys. [`Value::Hidden`] stands for them.
 
+mod draft;
+pub(crate) mod drafts;
 mod event;
 mod json;
+mod moving;
+pub(crate) mod notices;
+mod repeats;
+mod requests;
+mod results;
+pub(crate) mod stored;
+mod subject;
+mod sums;
 mod text;
+mod trail;
+pub(crate) mod witness;
 
+pub(crate) use draft::Draft;
 pub use event::cut;
 pub use event::{Action, AuditBatch, Change, Client, Event, Resource, Value};
-
-/// How many changes a line has at most. Programs that collect logs cut long lines.
-const CHANGES_PER_LINE: usize = 100;
 
 impl AuditBatch {
     /// The lines for people.
@@ -31,12 +41,6 @@ impl AuditBatch {
         json::write(&mut lines, self);
         lines
     }
-}
-
-/// The changes of an event, line by line. An event without changes has one line too.
-fn lines(event: &Event) -> impl Iterator<Item = &[Change]> {
-    let without_changes = event.changes.is_empty().then_some(&[][..]);
-    without_changes.into_iter().chain(event.changes.chunks(CHANGES_PER_LINE))
 }
 
 #[cfg(test)]

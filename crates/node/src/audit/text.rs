@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use milepost_model::Timestamp;
 
-use super::{AuditBatch, Change, Event, Value, lines};
+use super::event::{AuditBatch, Change, Event, Value, lines};
 
 /// Appends a batch, each event on a line of its own.
 pub(crate) fn write(out: &mut String, batch: &AuditBatch) {

@@ -14,7 +14,8 @@ use milepost_model::Instant;
 use milepost_wire::ErrorCode;
 use milepost_wire::messages::fetch::FetchPartition;
 
-use session::Session;
+use session::{FIRST_EPOCH, Session};
+
 pub(crate) use session::{Seen, SessionPartition, TopicKey, TopicKeys};
 
 #[cfg(test)]
@@ -24,8 +25,6 @@ mod tests;
 const SESSION_BYTES_MAX: usize = 4 << 20;
 /// How long a session must have been idle, or must have existed, before a new one can replace it. Kafka has the same value.
 const EVICTION_MS: u64 = 120_000;
-/// The epoch of the first incremental request of a session.
-const FIRST_EPOCH: i32 = 1;
 
 /// The id of a session, above 0 on the wire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -7,7 +7,8 @@ use milepost_access::Principal;
 use milepost_model::{Instant, TopicId};
 use milepost_wire::messages::fetch::FetchPartition;
 
-use super::FIRST_EPOCH;
+/// The epoch of the first incremental request of a session.
+pub(super) const FIRST_EPOCH: i32 = 1;
 
 /// How the requests of a session name topics. This never changes within a session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

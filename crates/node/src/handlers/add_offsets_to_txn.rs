@@ -8,7 +8,9 @@ use milepost_wire::messages::add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOff
 
 use super::{Context, Handled};
 use crate::errors;
-use crate::node::{Node, RequestKey, TransactionResult};
+use crate::node::Node;
+use crate::request::RequestKey;
+use crate::schedule::coordinators::TransactionResult;
 use crate::topics::OFFSETS_TOPIC;
 
 /// The first version that knows PRODUCER_FENCED.
@@ -25,7 +27,7 @@ fn ask(node: &mut Node, context: Context<'_>, request: &AddOffsetsToTxnRequest<'
     let access = node.access(context.key);
     let transactional_id = access.transactional_id(request.transactional_id)?;
     let group = access.group(request.group_id)?;
-    let partition = PartitionToAdd { topic: OFFSETS_TOPIC, partition: node.shard_of(group.id()) };
+    let partition = PartitionToAdd { topic: OFFSETS_TOPIC, partition: node.routing().shard_of(group.id()) };
     let producer = ProducerIdentity {
         id: ProducerId(request.producer_id),
         epoch: ProducerEpoch(request.producer_epoch),

@@ -16,7 +16,9 @@ use milepost_wire::messages::add_partitions_to_txn::{
 use super::{Context, Handled};
 use crate::access::{Access, TransactionRequest, TransactionalIdPermit};
 use crate::errors;
-use crate::node::{Node, RequestKey, TransactionResult, TransactionResults};
+use crate::node::Node;
+use crate::request::RequestKey;
+use crate::schedule::coordinators::{TransactionResult, TransactionResults};
 
 /// The first version that knows PRODUCER_FENCED.
 const FENCED_FROM: i16 = 2;
@@ -117,7 +119,7 @@ fn check_partitions<'k>(
     denied: Option<ErrorCode>,
 ) -> AskedTransaction {
     let look_up = |name, index| {
-        let topic = node.topic(access.topic(name)?)?;
+        let topic = node.metadata().topic(access.topic(name)?)?;
         // Clients may not write to the server's own topics.
         if topic.is_internal && version < BATCHED_FROM {
             return Err(ErrorCode::TopicAuthorizationFailed);

@@ -11,8 +11,10 @@ use milepost_wire::messages::alter_client_quotas::{
 
 use super::{Context, Handled};
 use crate::errors::Refusal;
-use crate::node::{ChangeResult, Node, RequestKey};
+use crate::node::Node;
+use crate::node::durable::ChangeResult;
 use crate::quotas::{Quota, read_entity};
+use crate::request::RequestKey;
 
 /// How many sets of limits the server keeps. It holds them in memory, also for clients that do not exist.
 const QUOTAS_MAX: usize = 10_000;
@@ -67,13 +69,18 @@ fn alter(
     let permit = node.access(context.key).cluster()?;
     let parts = entry.entity.iter().map(|part| (part.entity_type, part.entity_name));
     let entity = read_entity(parts).map_err(invalid)?;
-    let own = node.quotas_of(&permit, &entity).map(|quotas| quotas.limits.clone()).unwrap_or_default();
+    let own =
+        node.metadata().quotas_of(&permit, &entity).map(|quotas| quotas.limits.clone()).unwrap_or_default();
     let limits = changed(&entity, &own, &entry.ops)?;
-    if own.is_empty() && !limits.is_empty() && node.client_quotas(&permit).len() >= QUOTAS_MAX {
+    if own.is_empty() && !limits.is_empty() && node.metadata().client_quotas(&permit).len() >= QUOTAS_MAX {
         return Err(invalid(format!("Too many client quota entities; the limit is {QUOTAS_MAX}")));
     }
     if !request.validate_only && limits != own {
-        *last = Some(node.change_client_quotas(&permit, ClientQuotas { entity, limits }, context.now)?);
+        *last = Some(node.controller().change_client_quotas(
+            &permit,
+            ClientQuotas { entity, limits },
+            context.now,
+        )?);
     }
     Ok(())
 }

@@ -7,9 +7,10 @@ use milepost_wire::messages::alter_cluster::{
 };
 
 use super::{Context, Handled};
+use crate::cluster::placement::{Server, ServerState};
 use crate::errors::Refusal;
-use crate::node::{Node, RequestKey};
-use crate::placement::{Server, ServerState};
+use crate::node::Node;
+use crate::request::RequestKey;
 
 pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &AlterClusterRequest<'_>) -> Handled {
     let result = alter(node, context, request);
@@ -25,11 +26,11 @@ fn alter(
     request: &AlterClusterRequest<'_>,
 ) -> Result<Option<Offset>, Refusal> {
     let permit = node.access(context.key).cluster()?;
-    let servers = node.servers(&permit)?;
+    let servers = node.cluster().servers(&permit)?;
     match request.action {
         HAND_OVER => {
             let successor = successor(&servers, request.server)?.clone();
-            if node.wanted_successor().is_some_and(|id| id != successor.id) {
+            if node.cluster().wanted_successor().is_some_and(|id| id != successor.id) {
                 let why = "a hand-over to another server is in progress; try again";
                 return Err(Refusal::with_message(ErrorCode::ReassignmentInProgress, why));
             }
@@ -38,17 +39,17 @@ fn alter(
             }
             Ok(None)
         }
-        UPGRADE if request.format_level == node.format_level() => Ok(None),
+        UPGRADE if request.format_level == node.metadata().format_level() => Ok(None),
         UPGRADE => {
-            check_level(&servers, node.format_level(), request)
+            check_level(&servers, node.metadata().format_level(), request)
                 .map_err(|why| Refusal::with_message(ErrorCode::FeatureUpdateFailed, why))?;
-            let raise = || node.raise_format_level(&permit, request.format_level, context.now);
+            let raise = || node.controller().raise_format_level(&permit, request.format_level, context.now);
             (!request.validate_only).then(raise).transpose()
         }
-        FORGET if node.has_forgotten(request.server) => Ok(None),
+        FORGET if node.cluster().has_forgotten(request.server) => Ok(None),
         FORGET => {
             check_absent(&servers, request.server)?;
-            let forget = || node.forget_server(&permit, request.server, context.now);
+            let forget = || node.controller().forget_server(&permit, request.server, context.now);
             (!request.validate_only).then(forget).transpose()
         }
         action => Err(Refusal::with_message(ErrorCode::InvalidRequest, format!("unknown action {action}"))),

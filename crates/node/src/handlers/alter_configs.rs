@@ -7,7 +7,8 @@ use milepost_wire::messages::alter_configs::{
 
 use super::{Context, Handled};
 use crate::config_changes::{self, Altered, ChangeMode, Operation, ResourceChange, SettingChange, Unnamed};
-use crate::node::{Node, RequestKey};
+use crate::node::Node;
+use crate::request::RequestKey;
 
 pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &AlterConfigsRequest<'_>) -> Handled {
     let resources: Vec<_> = request

@@ -64,7 +64,7 @@ fn reassign(
     asked: &ReassignablePartition,
 ) -> Result<(), Refusal> {
     let unknown = |why| Refusal::with_message(ErrorCode::UnknownTopicOrPartition, why);
-    let topic = node.topic(node.access(context.key).topic(name)?).map_err(|code| match code {
+    let topic = node.metadata().topic(node.access(context.key).topic(name)?).map_err(|code| match code {
         ErrorCode::UnknownTopicOrPartition => unknown(format!("Unable to find a topic named {name}.")),
         code => code.into(),
     })?;

@@ -16,7 +16,7 @@ pub(crate) fn handle(
     context: Context<'_>,
     request: &AlterReplicaLogDirsRequest<'_>,
 ) -> Handled {
-    let own = node.access(context.key).cluster().map(|permit| node.device(&permit).path);
+    let own = node.access(context.key).cluster().map(|permit| node.partitions().device(&permit).path);
     // A partition that is named twice gets one result, about the last folder.
     let mut results: BTreeMap<&str, BTreeMap<i32, ErrorCode>> = BTreeMap::new();
     for dir in &request.dirs {
@@ -46,6 +46,6 @@ pub(crate) fn handle(
 
 /// Whether the folder has the log, so that it can stay.
 fn stay(node: &Node, context: Context<'_>, name: &str, index: i32) -> Result<(), ErrorCode> {
-    let topic = node.topic(node.access(context.key).topic(name)?)?;
-    node.log(&topic.partition(index)?).map(drop)
+    let topic = node.metadata().topic(node.access(context.key).topic(name)?)?;
+    node.partitions().log(&topic.partition(index)?).map(drop)
 }

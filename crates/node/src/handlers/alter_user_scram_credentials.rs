@@ -16,7 +16,10 @@ use milepost_wire::messages::alter_user_scram_credentials::{
 
 use super::{Context, Handled};
 use crate::errors::Refusal;
-use crate::node::{ChangeResult, Node, RequestKey, mechanism_code, stored};
+use crate::logins::{mechanism_code, stored};
+use crate::node::Node;
+use crate::node::durable::ChangeResult;
+use crate::request::RequestKey;
 
 /// The result for one user, until the response is sent.
 #[derive(Debug)]
@@ -49,7 +52,7 @@ pub(crate) fn handle(
     let deletions = request.deletions.iter().map(Change::Delete);
     for change in deletions.chain(request.upsertions.iter().map(Change::Set)) {
         let record = match &permit {
-            Ok(permit) => change.record(node.credentials(permit)),
+            Ok(permit) => change.record(node.metadata().credentials(permit)),
             Err(code) => Err((*code).into()),
         };
         match changes.entry(change.user()) {
@@ -63,7 +66,9 @@ pub(crate) fn handle(
     }
     let records: Vec<_> = changes.values().filter_map(|change| change.as_ref().ok().cloned()).collect();
     let written = match &permit {
-        Ok(permit) if !records.is_empty() => Some(node.change_credentials(permit, records, context.now)),
+        Ok(permit) if !records.is_empty() => {
+            Some(node.controller().change_credentials(permit, records, context.now))
+        }
         _ => None,
     };
     let refusal = written.as_ref().and_then(|written| written.as_ref().err());

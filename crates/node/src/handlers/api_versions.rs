@@ -11,7 +11,8 @@ use milepost_wire::messages::api_versions::{
 use milepost_wire::{ADVERTISED, ApiKey, ErrorCode};
 
 use super::{Context, Handled};
-use crate::node::{Node, RequestKey};
+use crate::node::Node;
+use crate::request::RequestKey;
 
 /// The features of Kafka that are served, and the level of each.
 const FEATURES: &[(&str, i16)] = &[("group.version", 1), ("transaction.version", 2)];
@@ -32,7 +33,7 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &ApiVersion
         ErrorCode::None
     };
     if error == ErrorCode::None {
-        node.note_versions(context.key);
+        node.logins().note_versions(context.key);
     }
     let api_keys = if error == ErrorCode::InvalidRequest { Vec::new() } else { advertised(node) };
     node.respond(
@@ -69,7 +70,7 @@ fn cluster_check(node: &Node, request: &ApiVersionsRequest<'_>) -> ErrorCode {
     match (request.cluster_id, named_node) {
         (None, None) => ErrorCode::None,
         (Some(cluster), Some(id))
-            if node.cluster_id() == Some(cluster) && node.placement().answers_for(id) =>
+            if node.metadata().cluster_id() == Some(cluster) && node.placement().answers_for(id) =>
         {
             ErrorCode::None
         }

@@ -10,7 +10,8 @@ use milepost_wire::ErrorCode;
 use smallvec::SmallVec;
 
 use crate::access::PermittedTopic;
-use crate::node::{Node, RequestKey};
+use crate::node::Node;
+use crate::request::RequestKey;
 
 /// How a request names its topics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -104,8 +105,8 @@ pub(super) fn resolve<'k>(
     topic: TopicToCommit<'k>,
 ) -> Resolved<'k> {
     match named_by {
-        NamedBy::Name => node.topic(node.access(key).topic(topic.name)?),
-        NamedBy::Id => node.topic_by_id(key, topic.id),
+        NamedBy::Name => node.metadata().topic(node.access(key).topic(topic.name)?),
+        NamedBy::Id => node.metadata().topic_by_id(node.access(key), topic.id),
     }
 }
 

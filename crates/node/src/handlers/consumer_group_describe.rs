@@ -16,8 +16,11 @@ use milepost_wire::messages::consumer_group_describe::{
 use super::descriptions::{Describe, describe};
 use super::{Context, Handled};
 use crate::access::Resource;
+use crate::connections::elements::Elements;
 use crate::errors;
-use crate::node::{Elements, GroupResult, GroupResults, Node, RequestKey};
+use crate::node::Node;
+use crate::request::RequestKey;
+use crate::schedule::coordinators::{GroupResult, GroupResults};
 
 /// The number of a member that speaks the classic protocol.
 const CLASSIC_MEMBER: i8 = 0;
@@ -49,8 +52,7 @@ pub(crate) fn handle(
         return Ok(());
     }
     let asked = Asked { include_operations: request.include_authorized_operations };
-    describe(node, context, asked, &request.group_ids);
-    Ok(())
+    describe(node, context, asked, &request.group_ids)
 }
 
 impl Describe for Asked {
@@ -128,7 +130,7 @@ fn assigned_topics(
         assignments.flat_map(|assignment| &assignment.0).map(|(topic_id, _)| *topic_id).collect();
     let mut topics = Topics::new();
     for id in ids {
-        match node.topic_by_id(key, id) {
+        match node.metadata().topic_by_id(node.access(key), id) {
             Ok(topic) => _ = topics.insert(id, topic.name.clone()),
             Err(ErrorCode::UnknownTopicId) => {}
             Err(code) => return Err(code),

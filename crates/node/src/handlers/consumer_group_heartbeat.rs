@@ -13,7 +13,10 @@ use milepost_wire::{ErrorCode, RequestBody};
 
 use super::{Context, Handled};
 use crate::errors;
-use crate::node::{GroupResult, Node, RequestKey};
+use crate::node::Node;
+use crate::node::offload::compare;
+use crate::request::RequestKey;
+use crate::schedule::coordinators::GroupResult;
 
 /// The first version whose clients choose their member id themselves (KIP-1082).
 const OWN_MEMBER_ID_FROM: i16 = 1;
@@ -40,16 +43,18 @@ pub(crate) fn handle(
 /// Asks the coordinator when another thread has checked the regular expression. The coordinator reports an invalid one, because other
 /// errors come first.
 fn ask_later(node: &mut Node, context: Context<'_>, regex: &str, step: HeartbeatStep) {
-    node.check_pattern_later(context, regex, move |node, context, body, checked| {
-        let RequestBody::ConsumerGroupHeartbeat(request) = body else {
+    let handled = compare(node, context, regex, Vec::new(), move |node, context, checked| {
+        let (context, RequestBody::ConsumerGroupHeartbeat(request)) = context.decode()? else {
             unreachable!("the same frame was a ConsumerGroupHeartbeat")
         };
-        match checked.map(|checked| ask(node, context, &request, step, Some(checked))) {
+        match checked.map(|checked| ask(node, context, &request, step, Some(checked.map(drop)))) {
             Ok(Ok(())) => {}
             Ok(Err(code)) => respond_error(node, context.key, code, Some(code.name())),
             Err(refusal) => finish(node, context.key, Err(refusal)),
         }
+        Ok(())
     });
+    node.close_if_invalid(context.key.connection, handled);
 }
 
 fn ask(
@@ -70,7 +75,7 @@ fn ask(
         && !matches!(step, HeartbeatStep::Leave(_))
         && !NamePattern::is_cheap(regex)
     {
-        if node.is_new_regex(&group, regex) {
+        if node.routing().is_new_regex(&group, regex) {
             ask_later(node, context, regex, step);
             return Ok(());
         }

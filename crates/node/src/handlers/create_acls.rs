@@ -9,7 +9,8 @@ use milepost_wire::messages::create_acls::{AclCreationResult, CreateAclsRequest,
 
 use super::{CloseConnection, Context, Handled, acls};
 use crate::errors::Refusal;
-use crate::node::{Node, RequestKey};
+use crate::node::Node;
+use crate::request::RequestKey;
 
 /// The result for one ACL.
 type Created = Result<(), Refusal>;
@@ -31,13 +32,13 @@ fn create(
     asked: Vec<Result<Arc<Acl>, Refusal>>,
 ) -> Result<(Vec<Created>, Option<Offset>), Refusal> {
     let permit = node.access(context.key).cluster()?;
-    let present = node.proposed_acls(&permit)?;
+    let present = node.metadata().proposed_acls(&permit)?;
     let valid = asked.iter().filter_map(|acl| acl.as_ref().ok());
     let new: Vec<_> = valid.filter(|acl| !present.contains(acl)).cloned().collect();
     if !present.have_room_for(new.iter().map(|acl| &**acl), node.settings().memory.acls_bytes) {
         return Err(Refusal::with_message(ErrorCode::InvalidRequest, "there are too many ACLs"));
     }
-    let last = node.create_acls(&permit, new, context.now)?;
+    let last = node.controller().create_acls(&permit, new, context.now)?;
     Ok((asked.into_iter().map(|acl| acl.map(drop)).collect(), last))
 }
 

@@ -11,7 +11,9 @@ use milepost_wire::messages::create_partitions::{
 
 use super::{Context, Handled};
 use crate::errors::Refusal;
-use crate::node::{ChangeResult, Node, RequestKey};
+use crate::node::Node;
+use crate::node::durable::ChangeResult;
+use crate::request::RequestKey;
 use crate::topics;
 
 /// The result for one topic, until the answer leaves.
@@ -63,7 +65,7 @@ pub(crate) fn handle(
 /// The partitions that a topic would get. 0: the topic does not exist, or is refused for another reason.
 fn added_partitions(node: &Node, context: Context<'_>, asked: &CreatePartitionsTopic<'_>) -> i64 {
     let permit = node.access(context.key).topic(asked.name);
-    let present = permit.and_then(|permit| node.topic(permit)).map(|topic| topic.partition_count);
+    let present = permit.and_then(|permit| node.metadata().topic(permit)).map(|topic| topic.partition_count);
     present.map_or(0, |present| (i64::from(asked.count) - i64::from(present)).max(0))
 }
 
@@ -74,7 +76,7 @@ fn grow(
     asked: &CreatePartitionsTopic<'_>,
     written: &mut Vec<(TopicPartition, Offset)>,
 ) -> Result<(), Refusal> {
-    let topic = node.topic(node.access(context.key).topic(asked.name)?)?;
+    let topic = node.metadata().topic(node.access(context.key).topic(asked.name)?)?;
     if topic.is_internal {
         let what = if topic.name == topics::OFFSETS_TOPIC { "groups" } else { "transactional ids" };
         let name = &topic.name;
@@ -98,9 +100,13 @@ fn grow(
         }
     }
     if validate_only {
-        return node.plan_change(&topic, context.now, |topic| topic.partition_count = asked.count).map(drop);
+        return node
+            .controller()
+            .plan_change(&topic, context.now, |topic| topic.partition_count = asked.count)
+            .map(drop);
     }
-    let record = node.change_topic(&topic, context.now, |topic| topic.partition_count = asked.count)?;
+    let record =
+        node.controller().change_topic(&topic, context.now, |topic| topic.partition_count = asked.count)?;
     let last = TopicPartition { topic: topic.id, partition: PartitionIndex(asked.count - 1) };
     written.push((last, record));
     Ok(())

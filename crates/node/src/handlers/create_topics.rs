@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use milepost_config::{TOPIC_SETTINGS, TopicSettings, Values, check_topic_configs, stored_value};
 use milepost_model::{Offset, PartitionIndex, TopicId, TopicPartition};
 use milepost_wire::ErrorCode;
 use milepost_wire::messages::create_topics::{
@@ -10,11 +11,14 @@ use milepost_wire::messages::create_topics::{
 
 use super::{Context, Handled};
 use crate::access::{Access, NewTopicPermit};
+use crate::connections::elements::AnswerSize;
 use crate::errors::Refusal;
 use crate::handlers::describe_configs;
-use crate::node::{AnswerSize, ChangeResult, NewTopic, Node, RequestKey};
+use crate::node::Node;
+use crate::node::durable::ChangeResult;
+use crate::owner::controller::NewTopic;
+use crate::request::RequestKey;
 use crate::topics;
-use milepost_config::{TOPIC_SETTINGS, TopicSettings, Values, check_topic_configs, stored_value};
 
 /// The result for one topic, until the answer leaves.
 #[derive(Debug)]
@@ -89,9 +93,13 @@ fn create(
     let partitions = partition_count(node, topic)?;
     let new = NewTopic { partition_count: partitions, configs: configs.clone() };
     if validate_only {
-        return Ok(Topic { id: node.plan_topic(&name, new, context.now)?.id, partitions, configs });
+        return Ok(Topic {
+            id: node.controller().plan_topic(&name, new, context.now)?.id,
+            partitions,
+            configs,
+        });
     }
-    let (id, position) = node.create_topic(&name, new, context.now)?;
+    let (id, position) = node.controller().create_topic(&name, new, context.now)?;
     written.push((TopicPartition { topic: id, partition: PartitionIndex(partitions - 1) }, position));
     Ok(Topic { id, partitions, configs })
 }
@@ -102,7 +110,7 @@ fn check_name<'k>(node: &Node, context: Context<'k>, name: &'k str) -> Result<Ne
         return Err(Refusal::with_message(ErrorCode::InvalidRequest, "this topic cannot be created"));
     }
     let permit = node.access(context.key).new_topic(name)?;
-    node.check_new_topic(&permit)?;
+    node.metadata().check_new_topic(&permit)?;
     Ok(permit)
 }
 

@@ -11,7 +11,8 @@ use milepost_wire::messages::delete_acls::{
 
 use super::{CloseConnection, Context, Handled, acls};
 use crate::errors::Refusal;
-use crate::node::{Node, RequestKey};
+use crate::node::Node;
+use crate::request::RequestKey;
 
 /// The most ACLs that one request deletes, as in Kafka.
 const DELETED_MAX: usize = 10_000;
@@ -51,9 +52,9 @@ fn delete(
     filters: &[AclFilter<'_>],
 ) -> Result<(Vec<Deleted>, Option<Offset>), Refusal> {
     let permit = node.access(context.key).cluster()?;
-    let selected = select(node.proposed_acls(&permit)?, filters)?;
+    let selected = select(node.metadata().proposed_acls(&permit)?, filters)?;
     let all = selected.iter().flatten().cloned().collect();
-    let last = node.delete_acls(&permit, all, context.now)?;
+    let last = node.controller().delete_acls(&permit, all, context.now)?;
     Ok((selected.into_iter().map(Ok).collect(), last))
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use milepost_coordinator::Refusal;
 use milepost_groups::{DeleteGroups, Reply, Request};
-use milepost_model::{Now, PartitionIndex};
+use milepost_model::PartitionIndex;
 use milepost_wire::ErrorCode;
 use milepost_wire::messages::delete_groups::{
     DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse,
@@ -14,11 +14,13 @@ use milepost_wire::messages::delete_groups::{
 use super::names::Names;
 use super::{Context, Handled};
 use crate::access::{GroupPermit, permit_each};
+use crate::connections::elements::Elements;
 use crate::errors;
-use crate::node::{Elements, GroupResults, Node, Pause, RequestKey};
-
-/// How many groups a turn asks for. That is more than a description takes, because each turn waits for the disk.
-const NAMES_PER_TURN: usize = 1_000;
+use crate::node::Node;
+use crate::node::parking::Paged;
+use crate::request::RequestKey;
+use crate::schedule::coordinators::GroupResults;
+use crate::schedule::parked::Purpose;
 
 /// How far a request has come.
 struct Deletion {
@@ -27,39 +29,43 @@ struct Deletion {
     left: Vec<String>,
     denied: Elements,
     answered: Elements,
-    pause: Pause,
 }
 
 pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &DeleteGroupsRequest<'_>) -> Handled {
-    let (left, denied, answered, pause) = Default::default();
+    let (left, denied, answered) = Default::default();
     let names = Names::new(&request.groups_names);
-    Deletion { names, left, denied, answered, pause }.ask(node, context.now, context.key);
+    Deletion { names, left, denied, answered }.ask(node, context);
     Ok(())
 }
 
 impl Deletion {
     /// Asks the coordinators of the next groups to delete them.
-    fn ask(mut self, node: &mut Node, now: Now, key: &RequestKey) {
+    fn ask(mut self, node: &mut Node, context: Context<'_>) {
+        let key = context.key;
         let mut names = std::mem::take(&mut self.left);
-        let count = NAMES_PER_TURN - names.len();
+        let count = node.turns().deleted_groups.saturating_sub(names.len());
         names.extend(self.names.take(count).into_iter().map(str::to_owned));
         let access = node.access(key);
         let (groups, denied) = permit_each(names.iter().map(String::as_str), |group| access.group(group));
         add(&denied, key, &mut self.denied);
         let mut shards: BTreeMap<PartitionIndex, Vec<GroupPermit<'_>>> = BTreeMap::new();
         for group in groups {
-            shards.entry(node.shard_of(group.id())).or_default().push(group);
+            shards.entry(node.routing().shard_of(group.id())).or_default().push(group);
         }
-        // Also in the last turn: a coordinator may leave groups, and a commit behind this request would then be deleted.
-        self.pause(node, key);
         let owned =
             |groups: &Vec<GroupPermit<'_>>| groups.iter().map(|group| group.id().to_owned()).collect();
         let asked: Vec<Vec<String>> = shards.values().map(owned).collect();
         let delete = |group_ids| Request::DeleteGroups(DeleteGroups { group_ids });
         let parts = shards.into_values().map(|groups| GroupPermit::ask_together(groups, delete)).collect();
-        node.ask_all(now, key, parts, move |node, now, key, answers| {
-            self.note(key, asked, answers);
-            self.finish_turn(node, now, key);
+        // A coordinator may leave groups, so any turn may have a next one.
+        node.ask_in_turn(context, self, parts, move |mut this, node, context, answers| {
+            this.note(context.key, asked, answers);
+            if this.names.is_empty() && this.left.is_empty() {
+                this.respond(node, context.key);
+            } else {
+                node.next_turn(context, this);
+            }
+            Ok(())
         });
     }
 
@@ -81,24 +87,7 @@ impl Deletion {
         add(&results, key, &mut self.answered);
     }
 
-    fn pause(&mut self, node: &mut Node, key: &RequestKey) {
-        let held_bytes = self.names.size_bytes() + self.denied.size_bytes() + self.answered.size_bytes();
-        node.pause_for(key, &mut self.pause, held_bytes);
-    }
-
-    fn finish_turn(mut self, node: &mut Node, now: Now, key: &RequestKey) {
-        if !(self.names.is_empty() && self.left.is_empty()) {
-            self.pause(node, key);
-            return node.next_turn(now, key, |node, now, key| self.take_next_turn(node, now, key));
-        }
-        self.respond(node, key);
-    }
-
-    /// Each turn waits for the storage, so all of them could take longer than a hand-over may. The client asks the next owner for the rest.
-    fn take_next_turn(mut self, node: &mut Node, now: Now, key: &RequestKey) {
-        if node.is_owner() && !node.is_leaving() {
-            return self.ask(node, now, key);
-        }
+    fn refuse_rest(mut self, node: &mut Node, key: &RequestKey) {
         let access = node.access(key);
         let rest = self.left.iter().map(String::as_str).chain(self.names.take(usize::MAX));
         let (groups, denied) = permit_each(rest, |group| access.group(group));
@@ -110,10 +99,30 @@ impl Deletion {
     }
 
     fn respond(mut self, node: &mut Node, key: &RequestKey) {
-        node.end_pause_for(key, &mut self.pause, self.names);
+        node.dispose_if_large(self.names.size_bytes(), self.names);
         // As in Kafka, denied groups come first.
         self.denied.append(self.answered);
         node.respond_with_elements(key, &DeleteGroupsResponse::default(), self.denied);
+    }
+}
+
+impl Paged for Deletion {
+    fn purpose(&self) -> Purpose {
+        Purpose::DetachedWrite
+    }
+
+    fn held_bytes(&self) -> usize {
+        self.names.size_bytes() + self.denied.size_bytes() + self.answered.size_bytes()
+    }
+
+    /// Each turn waits for the storage, so all of them could take longer than a hand-over may. The client asks the next owner for the rest.
+    fn next_part(self, node: &mut Node, context: Context<'_>) -> Handled {
+        if node.is_owner() && !node.is_leaving() {
+            self.ask(node, context);
+        } else {
+            self.refuse_rest(node, context.key);
+        }
+        Ok(())
     }
 }
 

@@ -1,6 +1,7 @@
 //! DeleteRecords (21), versions 0–2: deletes the records at the beginning of partitions. The response is sent once the new log
 //! start offsets are durable.
 
+use milepost_config::TopicSettings;
 use milepost_model::{Now, Offset, TopicPartition};
 use milepost_wire::ErrorCode;
 use milepost_wire::messages::delete_records::{
@@ -9,8 +10,9 @@ use milepost_wire::messages::delete_records::{
 };
 
 use super::{Context, Handled};
-use crate::node::{DurableWait, Edge, GivenUp, Node, RefusalScope, RequestKey};
-use milepost_config::TopicSettings;
+use crate::node::Node;
+use crate::request::RequestKey;
+use crate::schedule::disk::{DurableWait, Edge, GivenUp, RefusalScope};
 
 /// Deletes everything that is durable.
 const HIGH_WATERMARK: i64 = -1;
@@ -51,12 +53,12 @@ fn delete(
     asked: &DeleteRecordsPartition,
     needs: &mut Vec<(TopicPartition, Offset)>,
 ) -> Result<TopicPartition, ErrorCode> {
-    let topic = node.topic(node.access(context.key).topic(name)?)?;
+    let topic = node.metadata().topic(node.access(context.key).topic(name)?)?;
     let partition = topic.partition(asked.partition_index)?;
     if topic.is_internal {
         return Err(ErrorCode::InvalidTopicException);
     }
-    let log = node.log(&partition)?;
+    let log = node.partitions().log(&partition)?;
     let settings = TopicSettings::new(&topic.configs, &node.settings().values);
     let is_compacted = settings.has_word("cleanup.policy", "compact");
     if is_compacted && !settings.has_word("cleanup.policy", "delete") {
@@ -68,14 +70,14 @@ fn delete(
         offset => Offset(offset),
     };
     let is_done = offset <= log.log_start_offset();
-    node.delete_records_before(&partition, offset)?;
+    node.records().delete_records_before(&partition, offset)?;
     if !is_done {
         needs.push((partition.id(), offset.plus(-1)));
     }
     Ok(partition.id())
 }
 
-impl DurableWait for (RequestKey, Deletions) {
+impl DurableWait<Node> for (RequestKey, Deletions) {
     fn refuse(&mut self, scope: RefusalScope, why: GivenUp) {
         let code = why.code_of_leader(ErrorCode::NotLeaderOrFollower);
         for partition in self.1.topics.iter_mut().flat_map(|(_, partitions)| partitions) {
@@ -113,6 +115,6 @@ fn respond(node: &mut Node, key: &RequestKey, results: &Deletions) {
 
 /// The log start offset of the only replica.
 fn log_start(node: &Node, key: &RequestKey, name: &str, index: i32) -> Result<Offset, ErrorCode> {
-    let topic = node.topic(node.access(key).topic(name)?)?;
-    Ok(node.log(&topic.partition(index)?)?.log_start_offset())
+    let topic = node.metadata().topic(node.access(key).topic(name)?)?;
+    Ok(node.partitions().log(&topic.partition(index)?)?.log_start_offset())
 }

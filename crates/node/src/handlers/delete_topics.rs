@@ -12,7 +12,9 @@ use milepost_wire::messages::delete_topics::{
 use super::{Context, Handled};
 use crate::access::PermittedTopic;
 use crate::errors::Refusal;
-use crate::node::{ChangeResult, Node, RequestKey};
+use crate::node::Node;
+use crate::node::durable::ChangeResult;
+use crate::request::RequestKey;
 use crate::topics;
 
 /// The result for one topic, until the response is sent.
@@ -81,8 +83,8 @@ fn asked<'a>(version: i16, request: &DeleteTopicsRequest<'a>) -> Vec<Asked<'a>> 
 
 fn find<'k>(node: &Node, context: Context<'k>, asked: Asked<'k>) -> Found<'k> {
     match asked {
-        Asked::Name(name) => node.topic(node.access(context.key).topic(name)?),
-        Asked::Id(id) => node.topic_by_id(context.key, id),
+        Asked::Name(name) => node.metadata().topic(node.access(context.key).topic(name)?),
+        Asked::Id(id) => node.metadata().topic_by_id(node.access(context.key), id),
         Asked::Invalid(..) => Err(ErrorCode::InvalidRequest),
     }
 }
@@ -118,7 +120,7 @@ fn delete<'k>(
         };
         return Err(Refusal::with_message(ErrorCode::InvalidTopicException, why));
     }
-    *last = Some(node.delete_topic(&permit, context.now)?);
+    *last = Some(node.controller().delete_topic(&permit, context.now)?);
     Ok(())
 }
 

@@ -45,7 +45,7 @@ fn describe<'n>(
 ) -> Result<Vec<DescribeAclsResource<'n>>, Refusal> {
     let permit = node.access(context.key).cluster()?;
     let mut resources: Vec<DescribeAclsResource<'n>> = Vec::new();
-    for acl in node.acls(&permit)?.select(filter) {
+    for acl in node.metadata().acls(&permit)?.select(filter) {
         match resources.last_mut() {
             Some(last) if has_pattern(last, acl) => last.acls.push(to_wire(acl)),
             _ => resources.push(DescribeAclsResource {

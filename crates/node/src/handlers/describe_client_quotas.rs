@@ -69,7 +69,7 @@ fn find(
             }
         })
     };
-    Ok(node.client_quotas(&permit).filter(|quotas| matches(&quotas.entity)).cloned().collect())
+    Ok(node.metadata().client_quotas(&permit).filter(|quotas| matches(&quotas.entity)).cloned().collect())
 }
 
 fn filters<'a>(components: &[ComponentData<'a>]) -> Result<Vec<(EntityType, NameFilter<'a>)>, Refusal> {

@@ -30,7 +30,7 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &DescribeCl
     let response = DescribeClusterResponse {
         error_code: error,
         endpoint_type: request.endpoint_type,
-        cluster_id: node.cluster_id().unwrap_or(""),
+        cluster_id: node.metadata().cluster_id().unwrap_or(""),
         controller_id: placement.controller_id(),
         brokers: if error == ErrorCode::None { brokers.collect() } else { Vec::new() },
         cluster_authorized_operations: node

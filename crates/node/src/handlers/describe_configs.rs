@@ -3,6 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use milepost_config::{
+    BROKER_SETTINGS, GROUP_SETTINGS, GroupSetting, Kind, LISTENER_SETTINGS, MIN_IN_SYNC,
+    REPLICATION_SETTINGS, REPORTED_SETTINGS, ReportedSetting, Setting, Source, TOPIC_SETTINGS, TopicSetting,
+    TopicSettings, Values, broker_setting, is_dynamic, is_without_effect,
+};
 use milepost_metadata::{BrokerConfigs, GroupConfigs};
 use milepost_wire::ErrorCode;
 use milepost_wire::messages::describe_configs::{
@@ -13,13 +18,9 @@ use milepost_wire::messages::describe_configs::{
 use super::{Context, Handled};
 use crate::access::{ClusterPermit, PermittedTopic};
 use crate::config_changes::ResourceType;
-use crate::node::{AnswerSize, Node};
+use crate::connections::elements::AnswerSize;
+use crate::node::Node;
 use crate::topics;
-use milepost_config::{
-    BROKER_SETTINGS, GROUP_SETTINGS, GroupSetting, Kind, LISTENER_SETTINGS, MIN_IN_SYNC,
-    REPLICATION_SETTINGS, REPORTED_SETTINGS, ReportedSetting, Setting, Source, TOPIC_SETTINGS, TopicSetting,
-    TopicSettings, Values, broker_setting, is_dynamic, is_without_effect,
-};
 
 const SOURCE_TOPIC: i8 = 1;
 const SOURCE_THIS_BROKER: i8 = 2;
@@ -114,18 +115,20 @@ fn find<'k>(
         ResourceType::Topic => {
             let permit = access.topic(name)?;
             topics::check_name(name).map_err(|_| ErrorCode::InvalidTopicException)?;
-            Ok(Described::Topic(node.topic(permit)?))
+            Ok(Described::Topic(node.metadata().topic(permit)?))
         }
         ResourceType::Group | ResourceType::ClientMetrics if name.is_empty() => {
             Err(ErrorCode::InvalidRequest)
         }
         // The group need not exist.
-        ResourceType::Group => Ok(Described::Group(node.configs_of_group(&access.group(name)?).cloned())),
+        ResourceType::Group => {
+            Ok(Described::Group(node.metadata().configs_of_group(&access.group(name)?).cloned()))
+        }
         // There are none here. In Kafka they need not exist either.
         ResourceType::ClientMetrics => access.cluster().map(|_| Described::Empty),
         ResourceType::Broker if name.is_empty() => {
             let permit = access.cluster()?;
-            let changed = node.configs_of_broker(&permit, name).cloned();
+            let changed = node.metadata().configs_of_broker(&permit, name).cloned();
             Ok(Described::AllBrokers(reported(node, &permit), changed))
         }
         ResourceType::Broker | ResourceType::BrokerLogger => {
@@ -137,14 +140,18 @@ fn find<'k>(
             if resource.resource_type == ResourceType::BrokerLogger.code() {
                 return Ok(Described::Empty);
             }
-            let changed = node.configs_of_broker(&permit, name).cloned();
-            Ok(Described::ThisBroker(reported(node, &permit), changed, node.values_of_broker(&permit, name)))
+            let changed = node.metadata().configs_of_broker(&permit, name).cloned();
+            Ok(Described::ThisBroker(
+                reported(node, &permit),
+                changed,
+                node.metadata().values_of_broker(&permit, name),
+            ))
         }
     }
 }
 
 fn reported(node: &Node, permit: &ClusterPermit<'_>) -> Vec<Reported> {
-    let data_folder = node.device(permit).path;
+    let data_folder = node.partitions().device(permit).path;
     let one = |setting: &'static ReportedSetting| {
         let (value, source) = setting.value(node.settings(), &data_folder);
         (setting, value, source)

@@ -12,8 +12,11 @@ use milepost_wire::messages::describe_groups::{
 use super::descriptions::{Describe, describe};
 use super::{Context, Handled};
 use crate::access::{OPERATIONS_NOT_ASKED, Resource};
+use crate::connections::elements::Elements;
 use crate::errors;
-use crate::node::{Elements, GroupResult, GroupResults, Node, RequestKey};
+use crate::node::Node;
+use crate::request::RequestKey;
+use crate::schedule::coordinators::{GroupResult, GroupResults};
 
 /// The first version that knows GROUP_ID_NOT_FOUND.
 const GROUP_ID_NOT_FOUND_FROM: i16 = 6;
@@ -25,8 +28,7 @@ struct Asked {
 
 pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &DescribeGroupsRequest<'_>) -> Handled {
     let asked = Asked { include_operations: request.include_authorized_operations };
-    describe(node, context, asked, &request.groups);
-    Ok(())
+    describe(node, context, asked, &request.groups)
 }
 
 impl Describe for Asked {
@@ -50,7 +52,7 @@ impl Describe for Asked {
         let described: Vec<Result<DescribedGroup, ErrorCode>> =
             results.into_iter().map(|result| described(key.version, result)).collect();
         let access = node.access(key);
-        let failure = |group_id: &String| node.coordinator_failure(&access.group(group_id).ok()?);
+        let failure = |group_id: &String| node.routing().coordinator_failure(&access.group(group_id).ok()?);
         let failures: Vec<Option<String>> = groups.iter().map(failure).collect();
         let described = groups.iter().zip(&described).zip(&failures).map(|((group_id, result), failure)| {
             let operations = access.operations_if(self.include_operations, Resource::Group(group_id));

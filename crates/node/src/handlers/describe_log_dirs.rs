@@ -24,7 +24,7 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &DescribeLo
             return Ok(());
         }
     };
-    let device = node.device(&permit);
+    let device = node.partitions().device(&permit);
     // Tools add the sizes of all brokers up. Another server still needs a folder: Java takes a response without one for a denial.
     let is_own = !context.key.session.is_forwarded;
     let wanted = if is_own { wanted(node, context, request) } else { Vec::new() };
@@ -47,21 +47,26 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &DescribeLo
 /// The topics that the client asks for and that exist, in the order of their names.
 fn wanted<'k>(node: &Node, context: Context<'k>, request: &DescribeLogDirsRequest<'k>) -> Vec<Wanted<'k>> {
     let Some(asked) = &request.topics else {
-        return node.visible_topics(context.key).into_iter().map(|topic| (topic, None)).collect();
+        return node
+            .metadata()
+            .visible_topics(node.access(context.key))
+            .into_iter()
+            .map(|topic| (topic, None))
+            .collect();
     };
     let mut wanted: BTreeMap<&str, BTreeSet<i32>> = BTreeMap::new();
     for topic in asked {
         wanted.entry(topic.topic).or_default().extend(&topic.partitions);
     }
     let access = node.access(context.key);
-    let found = |name| access.topic(name).and_then(|permit| node.topic(permit)).ok();
+    let found = |name| access.topic(name).and_then(|permit| node.metadata().topic(permit)).ok();
     wanted.into_iter().filter_map(|(name, partitions)| Some((found(name)?, Some(partitions)))).collect()
 }
 
 /// The sizes of those partitions that can be used.
 fn sizes<'a>(node: &Node, (topic, wanted): &'a Wanted<'_>) -> Option<DescribeLogDirsTopic<'a>> {
     let one = |index: i32| {
-        let log = node.log(&topic.partition(index).ok()?).ok()?;
+        let log = node.partitions().log(&topic.partition(index).ok()?).ok()?;
         Some(DescribeLogDirsPartition {
             partition_index: index,
             partition_size: i64::try_from(log.size_bytes()).unwrap_or(i64::MAX),

@@ -7,7 +7,8 @@ use milepost_wire::messages::describe_producers::{
 };
 
 use super::{Context, Handled};
-use crate::node::{AnswerSize, Node};
+use crate::connections::elements::AnswerSize;
+use crate::node::Node;
 use crate::topics;
 
 pub(crate) fn handle(
@@ -50,8 +51,8 @@ fn producers(
     index: i32,
 ) -> Result<Vec<ProducerState>, ErrorCode> {
     topics::check_name(name).map_err(|_| ErrorCode::InvalidTopicException)?;
-    let topic = node.topic(node.access(context.key).topic(name)?)?;
-    let log = node.log(&topic.partition(index)?)?;
+    let topic = node.metadata().topic(node.access(context.key).topic(name)?)?;
+    let log = node.partitions().log(&topic.partition(index)?)?;
     Ok(log.active_producers().map(state).collect())
 }
 

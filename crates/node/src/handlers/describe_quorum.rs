@@ -24,7 +24,7 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &DescribeQu
             return Ok(());
         }
     };
-    let log = node.metadata_log(&permit).filter(|_| asks_for_metadata_alone(request));
+    let log = node.partitions().metadata_log(&permit).filter(|_| asks_for_metadata_alone(request));
     let placement = node.placement();
     let listeners = placement.controller_listeners().iter().filter_map(|listener| {
         let advertised = listener.advertised.as_ref()?;
@@ -76,7 +76,7 @@ fn leads(node: &Node, context: Context<'_>, log: &PartitionLog) -> QuorumPartiti
     QuorumPartitionResponse {
         partition_index: METADATA_PARTITION.partition.0,
         leader_id: node.placement().controller_id(),
-        leader_epoch: node.leader_epoch().0,
+        leader_epoch: node.partitions().leader_epoch().0,
         high_watermark: log.high_watermark().0,
         current_voters: vec![own],
         ..QuorumPartitionResponse::default()

@@ -5,8 +5,9 @@ use milepost_wire::messages::describe_servers::{
 };
 
 use super::{Context, Handled};
+use crate::cluster::membership::HandOver;
 use crate::errors::Refusal;
-use crate::node::{HandOver, Node};
+use crate::node::Node;
 
 pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &DescribeServersRequest) -> Handled {
     match describe(node, context, request) {
@@ -27,7 +28,7 @@ fn describe<'n>(
     request: &DescribeServersRequest,
 ) -> Result<DescribeServersResponse<'n>, Refusal> {
     let permit = node.access(context.key).cluster()?;
-    let servers = node.servers(&permit)?;
+    let servers = node.cluster().servers(&permit)?;
     let described = servers.iter().map(|server| {
         let broker = node.placement().broker(server.id, context.key.session.listener);
         DescribedServer {
@@ -41,7 +42,7 @@ fn describe<'n>(
             format_level_max: server.format_level_max.unwrap_or(-1),
         }
     });
-    let (takeovers, hand_over) = node.takeovers(&permit);
+    let (takeovers, hand_over) = node.cluster().takeovers(&permit);
     let takeovers = takeovers.iter().filter(|_| request.include_takeovers).map(|one| DescribedTakeover {
         epoch: one.epoch.0,
         server: &one.server,
@@ -49,12 +50,12 @@ fn describe<'n>(
         cause: &one.cause,
     });
     Ok(DescribeServersResponse {
-        cluster_id: node.cluster_id().unwrap_or(""),
+        cluster_id: node.metadata().cluster_id().unwrap_or(""),
         owner: &servers[0].name,
-        epoch: node.leader_epoch().0,
-        format_level: node.format_level(),
-        is_store_reachable: node.is_store_reachable(),
-        store_has_standby: node.store_has_standby(&permit).map_or(-1, i8::from),
+        epoch: node.partitions().leader_epoch().0,
+        format_level: node.metadata().format_level(),
+        is_store_reachable: node.cluster().is_store_reachable(),
+        store_has_standby: node.cluster().store_has_standby(&permit).map_or(-1, i8::from),
         successor: if let HandOver::Wanted(_, name) = hand_over { Some(name) } else { None },
         hand_over_failure: if let HandOver::Failed(why) = hand_over { Some(why) } else { None },
         servers: described.collect(),

@@ -9,8 +9,11 @@ use milepost_wire::messages::describe_suspect_commits::{
 
 use super::descriptions::{Describe, describe};
 use super::{Context, Handled};
+use crate::connections::elements::Elements;
 use crate::errors;
-use crate::node::{Elements, GroupResults, Node, RequestKey};
+use crate::node::Node;
+use crate::request::RequestKey;
+use crate::schedule::coordinators::GroupResults;
 
 struct Asked;
 
@@ -19,8 +22,7 @@ pub(crate) fn handle(
     context: Context<'_>,
     request: &DescribeSuspectCommitsRequest<'_>,
 ) -> Handled {
-    describe(node, context, Asked, &request.groups);
-    Ok(())
+    describe(node, context, Asked, &request.groups)
 }
 
 impl Describe for Asked {

@@ -33,7 +33,7 @@ pub(crate) fn handle(
     let found: Found<'_> = if is_bad_cursor {
         names.iter().map(|name| ((*name).to_owned(), Err(ErrorCode::InvalidRequest))).collect()
     } else if names.is_empty() {
-        let visible = node.visible_topics(context.key);
+        let visible = node.metadata().visible_topics(node.access(context.key));
         visible.into_iter().map(|topic| (topic.name.clone(), Ok(topic))).collect()
     } else {
         names.iter().map(|name| ((*name).to_owned(), find(node, context, name))).collect()
@@ -51,7 +51,7 @@ pub(crate) fn handle(
 fn find<'k>(node: &Node, context: Context<'k>, name: &'k str) -> Result<PermittedTopic<'k>, ErrorCode> {
     let permit = node.access(context.key).topic(name)?;
     topics::check_name(name).map_err(|_| ErrorCode::InvalidTopicException)?;
-    node.topic(permit)
+    node.metadata().topic(permit)
 }
 
 /// The page that begins at the cursor.
@@ -96,7 +96,7 @@ fn described<'a>(
     partitions: std::ops::Range<i32>,
 ) -> DescribeTopicPartitionsResponseTopic<'a> {
     let partition = |index| {
-        let replicas = node.replicas(topic, index);
+        let replicas = node.partitions().replicas(topic, index);
         // The last replica that was in sync could lead again, once it can be used.
         let eligible = if replicas.has_leader() { Vec::new() } else { replicas.all.clone() };
         DescribeTopicPartitionsResponsePartition {

@@ -13,7 +13,9 @@ use milepost_wire::messages::describe_transactions::{
 use super::{Context, Handled};
 use crate::access::permit_each;
 use crate::errors;
-use crate::node::{Node, RequestKey, TransactionResult, TransactionResults};
+use crate::node::Node;
+use crate::request::RequestKey;
+use crate::schedule::coordinators::{TransactionResult, TransactionResults};
 
 /// What the response repeats.
 #[derive(Debug)]

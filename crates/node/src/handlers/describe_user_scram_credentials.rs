@@ -25,7 +25,7 @@ pub(crate) fn handle(
             return Ok(());
         }
     };
-    let credentials = node.credentials(&permit);
+    let credentials = node.metadata().credentials(&permit);
     let asked = request.users.iter().flatten().map(|user| user.name);
     let results = match request.users.as_deref() {
         None | Some([]) => {

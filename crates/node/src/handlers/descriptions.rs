@@ -1,16 +1,16 @@
 //! What the APIs that describe groups share: they ask for permits and descriptions, and encode them, a part in each turn.
 
 use milepost_groups::{DescribeGroup, Request};
-use milepost_model::Now;
 use milepost_wire::ErrorCode;
 
 use super::Context;
 use super::names::Names;
 use crate::access::permit_each;
-use crate::node::{Elements, GroupResults, Node, Pause, RequestKey};
-
-/// How many names a turn looks at: about a millisecond for groups with few members.
-const NAMES_PER_TURN: usize = 500;
+use crate::connections::elements::Elements;
+use crate::node::Node;
+use crate::node::parking::Paged;
+use crate::request::{Handled, RequestKey};
+use crate::schedule::coordinators::GroupResults;
 
 /// How an API describes groups.
 pub(super) trait Describe: 'static {
@@ -29,51 +29,43 @@ struct Description<D> {
     names: Names,
     denied: Elements,
     described: Elements,
-    pause: Pause,
 }
 
-pub(super) fn describe(node: &mut Node, context: Context<'_>, api: impl Describe, names: &[&str]) {
-    let names = Names::new(names);
-    let (denied, described, pause) = Default::default();
-    Description { api, names, denied, described, pause }.ask(node, context.now, context.key);
+pub(super) fn describe(node: &mut Node, context: Context<'_>, api: impl Describe, names: &[&str]) -> Handled {
+    let (denied, described) = Default::default();
+    Description { api, names: Names::new(names), denied, described }.next_part(node, context)
 }
 
-impl<D: Describe> Description<D> {
-    fn ask(mut self, node: &mut Node, now: Now, key: &RequestKey) {
-        if node.has_ended(key.connection) {
-            node.end_pause_for(key, &mut self.pause, (self.names, self.denied, self.described));
-            return node.respond_nothing(key);
-        }
-        let count = if node.is_owner() { NAMES_PER_TURN } else { usize::MAX };
-        let access = node.access(key);
-        let names: Vec<String> = self.names.take(count).into_iter().map(str::to_owned).collect();
+impl<D: Describe> Paged for Description<D> {
+    fn held_bytes(&self) -> usize {
+        self.names.size_bytes() + self.denied.size_bytes() + self.described.size_bytes()
+    }
+
+    fn next_part(mut self, node: &mut Node, context: Context<'_>) -> Handled {
+        let (key, access) = (context.key, node.access(context.key));
+        let names: Vec<String> =
+            self.names.take(node.turns().described_groups).into_iter().map(str::to_owned).collect();
         let (permits, denied) = permit_each(names.iter().map(String::as_str), |group| access.group(group));
         D::add_denied(key, &denied, &mut self.denied);
-        if !self.names.is_empty() {
-            self.pause(node, key);
-        }
         let groups: Vec<String> = permits.iter().map(|group| group.id().to_owned()).collect();
         let request = |group_id| D::request(DescribeGroup { group_id });
         let parts = permits.into_iter().map(|group| group.ask(request)).collect();
-        node.ask_all(now, key, parts, move |node, now, key, results| {
-            self.api.add(node, key, &groups, results, &mut self.described);
-            self.finish_turn(node, now, key);
-        });
-    }
-
-    fn pause(&mut self, node: &mut Node, key: &RequestKey) {
-        let held_bytes = self.names.size_bytes() + self.denied.size_bytes() + self.described.size_bytes();
-        node.pause_for(key, &mut self.pause, held_bytes);
-    }
-
-    fn finish_turn(mut self, node: &mut Node, now: Now, key: &RequestKey) {
-        if !self.names.is_empty() {
-            self.pause(node, key);
-            return node.next_turn(now, key, |node, now, key| self.ask(node, now, key));
+        if self.names.is_empty() {
+            // The coordinators keep the order from here on, so further requests of the connection may overlap.
+            node.ask_all(context.now, key, parts, move |node, _, key, results| {
+                self.api.add(node, key, &groups, results, &mut self.described);
+                node.dispose_if_large(self.names.size_bytes(), self.names);
+                // As in Kafka, denied groups come first.
+                self.denied.append(self.described);
+                D::respond(node, key, self.denied);
+            });
+        } else {
+            node.ask_in_turn(context, self, parts, move |mut this, node, context, results| {
+                this.api.add(node, context.key, &groups, results, &mut this.described);
+                node.next_turn(context, this);
+                Ok(())
+            });
         }
-        node.end_pause_for(key, &mut self.pause, self.names);
-        // As in Kafka, denied groups come first.
-        self.denied.append(self.described);
-        D::respond(node, key, self.denied);
+        Ok(())
     }
 }

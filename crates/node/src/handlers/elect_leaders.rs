@@ -30,7 +30,7 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &ElectLeade
         }
         // The response to a request for all partitions has those where an election was needed: the ones without a leader.
         None => {
-            for topic in node.visible_topics(context.key) {
+            for topic in node.metadata().visible_topics(node.access(context.key)) {
                 let leaderless: Vec<i32> =
                     (0..topic.partition_count).filter(|index| !is_led(node, &topic, *index)).collect();
                 if !leaderless.is_empty() {
@@ -56,7 +56,7 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &ElectLeade
 }
 
 fn is_led(node: &Node, topic: &PermittedTopic<'_>, index: i32) -> bool {
-    node.replicas(topic, index).has_leader()
+    node.partitions().replicas(topic, index).has_leader()
 }
 
 fn elect(
@@ -66,7 +66,7 @@ fn elect(
     name: &str,
     index: i32,
 ) -> PartitionResult<'static> {
-    let topic = node.access(context.key).topic(name).and_then(|permit| node.topic(permit));
+    let topic = node.access(context.key).topic(name).and_then(|permit| node.metadata().topic(permit));
     let (error_code, why) = match topic.and_then(|topic| topic.partition(index).map(|_| topic)) {
         Err(_) => (ErrorCode::UnknownTopicOrPartition, "The partition does not exist."),
         Ok(topic) if is_led(node, &topic, index) => {

@@ -10,7 +10,9 @@ use milepost_wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
 
 use super::{Context, Handled};
 use crate::errors;
-use crate::node::{Node, RequestKey, TransactionResult};
+use crate::node::Node;
+use crate::request::RequestKey;
+use crate::schedule::coordinators::TransactionResult;
 
 /// The first version that knows PRODUCER_FENCED.
 const FENCED_FROM: i16 = 2;

@@ -4,7 +4,7 @@
 //! every limit, so that no consumer gets stuck before it. In a session (`fetch_sessions`) a response contains only partitions that
 //! have changed.
 //!
-//! A **look** reads all partitions once. If it uses up the budget of a step (`node/fetch_turns.rs`), the fetch is paused, and continues
+//! A **look** reads all partitions once. If it uses up the budget of a step, the fetch is paused, and continues
 //! its look in a later step.
 
 mod plan;
@@ -19,11 +19,12 @@ use milepost_wire::messages::fetch::{
 };
 
 use super::{Context, Handled};
+use crate::cluster::placement::Broker;
 use crate::fetch_sessions::{SessionId, SessionPartition};
-use crate::node::{Awaited, ConnectionId, FetchWait, Node, RequestKey, UnfinishedFetch, WaitPolicy};
-use crate::placement::Broker;
-
-use plan::{FetchPlan, PlanSession};
+use crate::node::Node;
+use crate::request::{ConnectionId, RequestKey};
+use crate::schedule::fetches::{Awaited, FetchWait, UnfinishedFetch, WaitPolicy};
+use plan::{FetchPlan, PlanSession, refuse_session};
 use read::{Answer, Answers, Found, Progress};
 
 /// The first version whose answers name the leader and its address beside NOT_LEADER and FENCED_LEADER_EPOCH.
@@ -53,23 +54,11 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &FetchReque
 /// Answers the waiting fetch of a session when its connection sends the next one. A Kafka broker reads a request only after it has
 /// answered the one before, so a client may send two together.
 fn end_earlier(node: &mut Node, connection: ConnectionId, session: SessionId) {
-    let is_earlier = node.fetch_in_session(session).is_some_and(|wait| wait.key.connection == connection);
-    if is_earlier && let Some(wait) = node.take_fetch_in_session(session) {
-        wait.read_again(node, WaitPolicy::RespondNow);
+    let is_earlier =
+        node.fetch_waits().in_session(session).is_some_and(|wait| wait.key.connection == connection);
+    if is_earlier && let Some(wait) = node.fetch_waits().take_session(session) {
+        node.resume_fetch(wait, WaitPolicy::RespondNow);
     }
-}
-
-/// Refuses the fetch that waits in a session which has continued without it, or was closed.
-fn answer_overtaken(node: &mut Node, id: SessionId) {
-    if let Some(wait) = node.take_fetch_in_session(id) {
-        let key = wait.abandon(node);
-        refuse_session(node, &key, id.0, ErrorCode::InvalidFetchSessionEpoch);
-    }
-}
-
-/// Responds with an error of the session alone.
-fn refuse_session(node: &mut Node, key: &RequestKey, session_id: i32, error_code: ErrorCode) {
-    node.respond(key, &FetchResponse { error_code, session_id, ..FetchResponse::default() });
 }
 
 /// A fetch that waits, and what its last look found in each partition.
@@ -78,7 +67,7 @@ struct Unfinished {
     found: Vec<Found>,
 }
 
-impl UnfinishedFetch for Unfinished {
+impl UnfinishedFetch<Node> for Unfinished {
     fn may_be_enough(&self, node: &Node, logs: &LogSet, key: &RequestKey) -> bool {
         let (_, min_bytes) = bounds(node, key, &self.plan, 0);
         read::may_be_enough(logs, &self.plan, &self.found, min_bytes)
@@ -100,7 +89,7 @@ struct Look {
     plan: FetchPlan,
     wait_policy: WaitPolicy,
     answers: Answers,
-    /// [`Node::last_fetch_wake`] when it read the first partition.
+    /// `FetchWaits::last_wake` when it read the first partition.
     since: u64,
     /// The records that count for the limit of the client already.
     charged_bytes: usize,
@@ -108,7 +97,7 @@ struct Look {
     begun: Option<Instant>,
 }
 
-impl UnfinishedFetch for Look {
+impl UnfinishedFetch<Node> for Look {
     fn may_be_enough(&self, _: &Node, _: &LogSet, _: &RequestKey) -> bool {
         true
     }
@@ -137,7 +126,7 @@ impl Look {
         }
         if self.begun.is_none() {
             self.plan.add_session(node, &key);
-            self.since = node.last_fetch_wake();
+            self.since = node.fetch_waits().last_wake();
         }
         let (max_bytes, min_bytes) = bounds(node, &key, &self.plan, self.charged_bytes);
         let first = match node.fetch_quota_bytes(&key) {
@@ -186,7 +175,7 @@ impl Look {
     }
 
     fn charge(&mut self, node: &mut Node, key: &RequestKey) {
-        node.charge_fetch(key, self.answers.bytes - self.charged_bytes);
+        node.charges().charge_fetch(key, self.answers.bytes - self.charged_bytes);
         self.charged_bytes = self.answers.bytes;
     }
 }
@@ -228,7 +217,7 @@ fn name(node: &mut Node, key: &RequestKey, plan: &FetchPlan, answers: &Answers) 
         }
         PlanSession::Continues { id, epoch } => {
             let seen: Vec<_> = answers.partitions.iter().map(Answer::seen).collect();
-            let partitions = node.answer_fetch_session(id, epoch, &seen)?;
+            let partitions = node.fetch_sessions_mut()?.answer(id, epoch, &seen)?;
             Ok(Named { session_id: id.0, partitions })
         }
     }
@@ -247,7 +236,7 @@ fn respond(node: &mut Node, key: &RequestKey, look: Look) {
     let moved = (!is_copied).then(|| answers.take_pieces());
     let mut copied = answers.pieces();
     let mut found = answers.partitions.iter().zip(&named.partitions);
-    let leader_epoch = node.leader_epoch().0;
+    let leader_epoch = node.partitions().leader_epoch().0;
     let mut node_endpoints: Vec<NodeEndpoint<'_>> = Vec::new();
     let mut responses = Vec::with_capacity(plan.topics.len());
     for topic in &plan.topics {
@@ -261,7 +250,8 @@ fn respond(node: &mut Node, key: &RequestKey, look: Look) {
             let mut data = partition_data(asked.asked.partition, answer, records);
             if stale
                 && key.version >= ENDPOINTS_FROM
-                && let Some(leader) = asked.found.ok().and_then(|partition| node.leader(key, partition))
+                && let Some(leader) =
+                    asked.found.ok().and_then(|partition| node.partitions().leader(key, partition))
             {
                 data.current_leader = LeaderIdAndEpoch { leader_id: leader.id, leader_epoch };
                 add_endpoint(&mut node_endpoints, leader);

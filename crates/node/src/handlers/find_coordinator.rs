@@ -10,7 +10,9 @@ use milepost_wire::messages::find_coordinator::{
 };
 
 use super::{Context, Handled};
-use crate::node::{Node, Notice, RequestKey};
+use crate::audit::notices::Notice;
+use crate::node::Node;
+use crate::request::RequestKey;
 
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
@@ -60,14 +62,14 @@ fn address<'n>(
     key: &RequestKey,
     found: Result<TopicPartition, ErrorCode>,
 ) -> (i32, &'n str, i32) {
-    let coordinator = found.ok().and_then(|partition| node.leader(key, partition));
+    let coordinator = found.ok().and_then(|partition| node.partitions().leader(key, partition));
     coordinator.map_or((-1, "", -1), |found| (found.id, found.host, found.port))
 }
 
 /// The partition whose leader coordinates a key, if the client can reach that broker.
 fn find(node: &mut Node, context: Context<'_>, key_type: i8, key: &str) -> Result<TopicPartition, ErrorCode> {
     let partition = partition_of(node, context, key_type, key)?;
-    let coordinator = node.leader(context.key, partition);
+    let coordinator = node.partitions().leader(context.key, partition);
     coordinator.map(|_| partition).ok_or(ErrorCode::CoordinatorNotAvailable)
 }
 
@@ -80,14 +82,18 @@ fn partition_of(
 ) -> Result<TopicPartition, ErrorCode> {
     let access = node.access(context.key);
     match key_type {
-        GROUP => node.partition_of_group(&access.group(key)?).ok_or(ErrorCode::CoordinatorNotAvailable),
+        GROUP => {
+            node.routing().partition_of_group(&access.group(key)?).ok_or(ErrorCode::CoordinatorNotAvailable)
+        }
         TRANSACTION => {
-            if let Some(partition) = node.partition_of_transactional_id(&access.transactional_id(key)?) {
+            if let Some(partition) =
+                node.routing().partition_of_transactional_id(&access.transactional_id(key)?)
+            {
                 return Ok(partition);
             }
-            if let Err(error) = node.propose_transactions_topic(context.now) {
+            if let Err(error) = node.controller().propose_transactions_topic(context.now) {
                 let what = "cannot create __transaction_state".to_owned();
-                node.log_notice(Notice::of_request(context.key, what, error.to_string()).warning());
+                node.audit().log(Notice::of_request(context.key, what, error.to_string()).warning());
             }
             Err(ErrorCode::CoordinatorNotAvailable)
         }

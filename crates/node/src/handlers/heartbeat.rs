@@ -8,7 +8,9 @@ use milepost_wire::messages::heartbeat::{HeartbeatRequest, HeartbeatResponse};
 
 use super::{Context, Handled};
 use crate::errors;
-use crate::node::{GroupResult, Node, RequestKey};
+use crate::node::Node;
+use crate::request::RequestKey;
+use crate::schedule::coordinators::GroupResult;
 
 pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &HeartbeatRequest<'_>) -> Handled {
     let group = match node.access(context.key).group(request.group_id) {

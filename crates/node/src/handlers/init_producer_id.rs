@@ -12,7 +12,9 @@ use milepost_wire::messages::init_producer_id::{InitProducerIdRequest, InitProdu
 
 use super::{Context, Handled};
 use crate::errors;
-use crate::node::{Node, RequestKey, TransactionResult};
+use crate::node::Node;
+use crate::request::RequestKey;
+use crate::schedule::coordinators::TransactionResult;
 
 /// The epoch beside an error.
 const NO_EPOCH: i16 = -1;

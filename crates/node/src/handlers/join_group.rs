@@ -1,5 +1,6 @@
 //! JoinGroup (11), versions 0–9. The response may come much later, as the result of another member's request.
 
+use milepost_config::random;
 use milepost_groups::{JoinGroup, JoinProtocol, JoinedMember, NewMember, Reply, Request, StaticLeader};
 use milepost_records::consumer_protocol;
 use milepost_wire::messages::join_group::{JoinGroupRequest, JoinGroupResponse, JoinGroupResponseMember};
@@ -7,8 +8,9 @@ use milepost_wire::{ELEMENT_BYTES, ErrorCode};
 
 use super::{Context, Handled};
 use crate::errors;
-use crate::node::{GroupResult, Node, RequestKey};
-use milepost_config::random;
+use crate::node::Node;
+use crate::request::RequestKey;
+use crate::schedule::coordinators::GroupResult;
 
 /// The first version whose clients take MEMBER_ID_REQUIRED (KIP-394).
 const MEMBER_ID_REQUIRED_FROM: i16 = 4;

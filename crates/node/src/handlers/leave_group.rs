@@ -6,7 +6,9 @@ use milepost_wire::messages::leave_group::{LeaveGroupRequest, LeaveGroupResponse
 
 use super::{Context, Handled};
 use crate::errors;
-use crate::node::{GroupResult, Node, RequestKey};
+use crate::node::Node;
+use crate::request::RequestKey;
+use crate::schedule::coordinators::GroupResult;
 
 /// The first version in which several members may leave.
 const MEMBERS_FROM: i16 = 3;

@@ -23,7 +23,8 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &ListConfig
         }
     };
     let asked = asked(context.key.version, request);
-    let (node_id, topics) = (node.settings().node_id.to_string(), node.visible_topics(context.key));
+    let (node_id, topics) =
+        (node.settings().node_id.to_string(), node.metadata().visible_topics(node.access(context.key)));
     let resource = |kind: ResourceType| {
         move |resource_name| ConfigResource { resource_name, resource_type: kind.code() }
     };
@@ -37,7 +38,7 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &ListConfig
                 config_resources.push(resource(kind)(node_id.as_str()));
             }
             ResourceType::Group => {
-                config_resources.extend(node.groups_with_configs(&permit).map(resource(kind)));
+                config_resources.extend(node.metadata().groups_with_configs(&permit).map(resource(kind)));
             }
             ResourceType::ClientMetrics => {}
         }

@@ -9,12 +9,15 @@ use std::collections::BTreeSet;
 
 use milepost_coordinator::Refusal;
 use milepost_groups::{GroupState, GroupType, ListGroups, ListedGroup};
-use milepost_model::Now;
 use milepost_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup as WireGroup};
 
 use super::{Context, Handled};
+use crate::access::listed::ListedGroups;
+use crate::connections::elements::Elements;
 use crate::errors;
-use crate::node::{Elements, ListedGroups, Node, Pause, RequestKey, type_name};
+use crate::metrics::collecting::type_name;
+use crate::node::Node;
+use crate::node::parking::Paged;
 
 const TYPES: [GroupType; 2] = [GroupType::Classic, GroupType::Consumer];
 
@@ -27,8 +30,8 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &ListGroups
         states: filter(&request.states_filter, &GroupState::ALL, GroupState::name),
         types: filter(&request.types_filter, &TYPES, type_name),
     };
-    node.list_groups(context.now, context.key, &list, |node, now, key, listed| {
-        Listing { listed, encoded: Elements::default(), pause: Pause::default() }.take_turn(node, now, key);
+    node.list_groups(context, &list, |node, context, listed| {
+        Listing { listed, encoded: Elements::default() }.next_part(node, context)
     });
     Ok(())
 }
@@ -46,34 +49,31 @@ fn filter<T: Copy>(words: &[&str], all: &[T], name: impl Fn(T) -> &'static str) 
 struct Listing {
     listed: ListedGroups,
     encoded: Elements,
-    pause: Pause,
 }
 
-impl Listing {
-    fn take_turn(mut self, node: &mut Node, now: Now, key: &RequestKey) {
-        let is_pointless = !node.is_owner() || node.has_ended(key.connection);
-        if let Some(refusal) = self.listed.refusal.or(is_pointless.then_some(Refusal::NotCoordinator)) {
-            return self.refuse(node, key, refusal);
-        }
-        let part = self.listed.take_part(&node.access(key));
-        let groups = part.iter().map(to_wire).collect();
-        self.encoded.add(&ListGroupsResponse { groups, ..ListGroupsResponse::default() }, key.version);
-        if self.listed.is_empty() {
-            node.end_pause_for(key, &mut self.pause, self.listed);
-            return node.respond_with_elements(key, &ListGroupsResponse::default(), self.encoded);
-        }
-        node.pause_for(key, &mut self.pause, self.listed.size_bytes() + self.encoded.size_bytes());
-        node.next_turn(now, key, |node, now, key| self.take_turn(node, now, key));
+impl Paged for Listing {
+    fn held_bytes(&self) -> usize {
+        self.listed.size_bytes() + self.encoded.size_bytes()
     }
 
-    fn refuse(mut self, node: &mut Node, key: &RequestKey, refusal: Refusal) {
-        // The lists of the other coordinators may be too long to drop in a step, also in the first turn.
-        if !self.listed.is_empty() {
-            node.pause_for(key, &mut self.pause, 0);
+    fn next_part(mut self, node: &mut Node, context: Context<'_>) -> Handled {
+        let key = context.key;
+        if let Some(refusal) = self.listed.refusal().or((!node.is_owner()).then_some(Refusal::NotCoordinator))
+        {
+            let error_code = errors::of_listing(refusal, node.routing().first_group_failure());
+            node.respond(key, &ListGroupsResponse { error_code, ..ListGroupsResponse::default() });
+        } else {
+            let part = self.listed.take_part(&node.access(key), node.turns().listed_groups);
+            let groups = part.iter().map(to_wire).collect();
+            self.encoded.add(&ListGroupsResponse { groups, ..ListGroupsResponse::default() }, key.version);
+            if !self.listed.is_empty() {
+                node.next_turn(context, self);
+                return Ok(());
+            }
+            node.respond_with_elements(key, &ListGroupsResponse::default(), self.encoded);
         }
-        node.end_pause_for(key, &mut self.pause, (self.listed, self.encoded));
-        let error_code = errors::of_listing(refusal, node.first_group_failure());
-        node.respond(key, &ListGroupsResponse { error_code, ..ListGroupsResponse::default() });
+        node.dispose_if_large(self.listed.size_bytes(), self.listed);
+        Ok(())
     }
 }
 

@@ -14,7 +14,10 @@ use milepost_wire::{ErrorCode, RequestBody};
 
 use super::{Context, Handled};
 use crate::errors;
-use crate::node::{Node, TimeSearches};
+use crate::node::Node;
+use crate::node::offload::{search_by_time, search_large_batches};
+use crate::node::parking::Paged;
+use crate::schedule::time_searches::TimeSearches;
 
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
@@ -25,8 +28,6 @@ const EARLIEST_PENDING_UPLOAD: i64 = -6;
 
 /// From the first partition that waits for another thread, the handler looks at this many, so that their batches are searched together.
 const PARTITIONS_AHEAD_MAX: usize = 256;
-/// A turn ends after this many lookups in logs: about 2 ms if all of them read files.
-const LOOKUPS_PER_TURN: usize = 200;
 /// A very large request gets more lookups in each turn: its number of partitions divided by this. Each turn decodes the whole request, and
 /// decoding would otherwise take most of the time.
 const PARTITIONS_PER_LOOKUP: usize = 200;
@@ -39,11 +40,27 @@ struct Progress {
     repeated: BTreeSet<usize>,
     /// The responses for its first partitions.
     done: Vec<ListOffsetsPartitionResponse>,
+    searches: TimeSearches,
+}
+
+impl Paged for Progress {
+    fn held_bytes(&self) -> usize {
+        size_of_val(&self.done[..]) + self.searches.size_bytes()
+    }
+
+    fn next_part(self, node: &mut Node, context: Context<'_>) -> Handled {
+        let (context, RequestBody::ListOffsets(request)) = context.decode()? else {
+            unreachable!("the same frame was a ListOffsets")
+        };
+        continue_with(node, context, &request, Self { searches: self.searches.for_next_turn(), ..self });
+        Ok(())
+    }
 }
 
 pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &ListOffsetsRequest<'_>) -> Handled {
-    let progress = Progress { repeated: repeated(request), done: Vec::new() };
-    continue_with(node, context, request, progress, TimeSearches::default());
+    let progress =
+        Progress { repeated: repeated(request), done: Vec::new(), searches: TimeSearches::default() };
+    continue_with(node, context, request, progress);
     Ok(())
 }
 
@@ -54,21 +71,22 @@ fn continue_with(
     context: Context<'_>,
     request: &ListOffsetsRequest<'_>,
     mut progress: Progress,
-    mut searches: TimeSearches,
 ) {
     let isolation_level = super::isolation_level(request.isolation_level);
     let count: usize = request.topics.iter().map(|topic| topic.partitions.len()).sum();
-    let lookups_max = LOOKUPS_PER_TURN.max(count / PARTITIONS_PER_LOOKUP);
+    let lookups_max = node.turns().lookups.max(count / PARTITIONS_PER_LOOKUP);
     for (position, (name, asked)) in partitions(request).enumerate().skip(progress.done.len()) {
-        if position == progress.done.len() + PARTITIONS_AHEAD_MAX || searches.lookups() >= lookups_max {
+        if position == progress.done.len() + PARTITIONS_AHEAD_MAX
+            || progress.searches.lookups() >= lookups_max
+        {
             break;
         }
         let result = if progress.repeated.contains(&position) {
             Err(ErrorCode::InvalidRequest)
         } else {
-            look_up(node, context, isolation_level, name, asked, &mut searches)
+            look_up(node, context, isolation_level, name, asked, &mut progress.searches)
         };
-        if searches.are_complete() {
+        if progress.searches.are_complete() {
             progress.done.push(response(asked.partition_index, result));
         }
     }
@@ -81,26 +99,12 @@ fn continue_with(
         let response = ListOffsetsResponse { topics: topics.collect(), ..ListOffsetsResponse::default() };
         return node.respond(context.key, &response);
     }
-    if searches.are_complete() {
-        let held_bytes = size_of_val(&progress.done[..]) + searches.size_bytes();
-        return node.next_turn_with_frame(context, held_bytes, |node, context, body| {
-            if node.has_ended(context.key.connection) {
-                node.respond_nothing(context.key);
-            } else {
-                continue_with(node, context, &list_request(body), progress, searches.for_next_turn());
-            }
-            Ok(())
-        });
+    if progress.searches.are_complete() {
+        return node.next_turn(context, progress);
     }
-    node.search_large_batches(context, searches, |node, context, body, searches| {
-        continue_with(node, context, &list_request(body), progress, searches);
-        Ok(())
+    search_large_batches(node, context, std::mem::take(&mut progress.searches), |node, context, searches| {
+        Progress { searches, ..progress }.next_part(node, context)
     });
-}
-
-fn list_request(body: RequestBody<'_>) -> ListOffsetsRequest<'_> {
-    let RequestBody::ListOffsets(request) = body else { unreachable!("the same frame was a ListOffsets") };
-    request
 }
 
 /// All partitions of a request, each with the name of its topic.
@@ -132,27 +136,33 @@ fn look_up(
     if !knows_timestamp(context.key.version, asked.timestamp) {
         return Err(ErrorCode::UnsupportedVersion);
     }
-    let partition = node.topic(node.access(context.key).topic(name)?)?.partition(asked.partition_index)?;
-    let log = node.log(&partition)?;
-    errors::check_leader_epoch(asked.current_leader_epoch, node.leader_epoch())?;
+    let partition =
+        node.metadata().topic(node.access(context.key).topic(name)?)?.partition(asked.partition_index)?;
+    let log = node.partitions().log(&partition)?;
+    errors::check_leader_epoch(asked.current_leader_epoch, node.partitions().leader_epoch())?;
     let end = match isolation_level {
         IsolationLevel::ReadCommitted => log.last_stable_offset(),
         IsolationLevel::ReadUncommitted => log.high_watermark(),
     };
     let found = match asked.timestamp {
-        LATEST => Some((end, None, Some(node.leader_epoch()))),
+        LATEST => Some((end, None, Some(node.partitions().leader_epoch()))),
         EARLIEST | EARLIEST_LOCAL => {
             Some((log.log_start_offset(), None, log.epoch_at(log.log_start_offset())))
         }
         MAX_TIMESTAMP => {
-            let newest = node.search_by_time(context.key, &partition, TimeTarget::Largest, searches)?;
+            let newest = search_by_time(node, context.key, &partition, TimeTarget::Largest, searches)?;
             newest.map(|(offset, time, epoch)| (offset, Some(time), Some(epoch)))
         }
         // LATEST_TIERED, EARLIEST_PENDING_UPLOAD: there is no tiered storage.
         time if time < 0 => None,
         time => {
-            let first =
-                node.search_by_time(context.key, &partition, TimeTarget::AtLeast(Timestamp(time)), searches)?;
+            let first = search_by_time(
+                node,
+                context.key,
+                &partition,
+                TimeTarget::AtLeast(Timestamp(time)),
+                searches,
+            )?;
             first
                 .filter(|(offset, ..)| *offset < end)
                 .map(|(offset, time, epoch)| (offset, Some(time), Some(epoch)))

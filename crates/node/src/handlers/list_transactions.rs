@@ -16,7 +16,10 @@ use milepost_wire::messages::list_transactions::{
 
 use super::{Context, Handled};
 use crate::errors;
-use crate::node::{Node, RequestKey, TransactionResults};
+use crate::node::Node;
+use crate::node::offload::compare;
+use crate::request::RequestKey;
+use crate::schedule::coordinators::TransactionResults;
 
 /// What the answer needs of the request.
 #[derive(Debug)]
@@ -77,7 +80,11 @@ fn finish(node: &mut Node, now: Now, key: &RequestKey, asked: Asked, results: Tr
             Ok(Reply::List(transactions)) => listed.extend(transactions),
             Ok(other) => panic!("a coordinator answered ListTransactions with {other:?}"),
             Err(refusal) => {
-                return refuse(node, key, errors::of_listing(refusal, node.first_transaction_failure()));
+                return refuse(
+                    node,
+                    key,
+                    errors::of_listing(refusal, node.routing().first_transaction_failure()),
+                );
             }
         }
     }
@@ -90,19 +97,25 @@ fn finish(node: &mut Node, now: Now, key: &RequestKey, asked: Asked, results: Tr
         }
         Some(Pattern::Costly(pattern)) => {
             let ids = listed.iter().map(|transaction| Arc::clone(&transaction.transactional_id)).collect();
-            node.match_later(now, key, &pattern, ids, move |node, _, key, result| match result {
-                Ok(Ok(matches)) => {
-                    // The permissions may have changed meanwhile.
-                    let access = node.access(key);
-                    let matching = listed.iter().zip(matches).filter_map(|(transaction, is_match)| {
-                        (is_match && access.sees_transactional_id(&transaction.transactional_id))
-                            .then_some(transaction)
-                    });
-                    respond(node, key, &unknown_states, matching);
+            // The listing is complete and changes nothing, so it does not matter which requests have begun since.
+            let context = Context::new(now, key, None, &[]);
+            let handled = compare(node, context, &pattern, ids, move |node, Context { key, .. }, result| {
+                match result {
+                    Ok(Ok(matches)) => {
+                        // The permissions may have changed meanwhile.
+                        let access = node.access(key);
+                        let matching = listed.iter().zip(matches).filter_map(|(transaction, is_match)| {
+                            (is_match && access.sees_transactional_id(&transaction.transactional_id))
+                                .then_some(transaction)
+                        });
+                        respond(node, key, &unknown_states, matching);
+                    }
+                    Ok(Err(invalid)) => refuse(node, key, errors::of_group(invalid)),
+                    Err(refusal) => refuse(node, key, errors::of_listing(refusal, None)),
                 }
-                Ok(Err(invalid)) => refuse(node, key, errors::of_group(invalid)),
-                Err(refusal) => refuse(node, key, errors::of_listing(refusal, None)),
+                Ok(())
             });
+            node.close_if_invalid(key.connection, handled);
         }
     }
 }

@@ -15,8 +15,13 @@ use milepost_wire::messages::metadata::{
 
 use super::{Context, Handled};
 use crate::access::{NewTopicPermit, OPERATIONS_NOT_ASKED, PermittedTopic, Resource};
+use crate::audit::notices::Notice;
+use crate::cluster::roster::BrokerUse;
 use crate::errors::Refusal;
-use crate::node::{BrokerUse, ChangeResult, NewTopic, Node, Notice, RequestKey};
+use crate::node::Node;
+use crate::node::durable::ChangeResult;
+use crate::owner::controller::NewTopic;
+use crate::request::RequestKey;
 use crate::topics;
 
 /// The first version that tells clients that their listener is not advertised.
@@ -72,7 +77,10 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &MetadataRe
     };
     let wanted = wanted(key.version, request);
     let (error_code, entries) = match &wanted {
-        Wanted::All => (ErrorCode::None, node.visible_topics(key).into_iter().map(Entry::Topic).collect()),
+        Wanted::All => (
+            ErrorCode::None,
+            node.metadata().visible_topics(node.access(key)).into_iter().map(Entry::Topic).collect(),
+        ),
         Wanted::Names(names) => {
             let may_create =
                 node.settings().auto_create_topics && (key.version < 4 || request.allow_auto_topic_creation);
@@ -122,7 +130,7 @@ fn respond(
     let topics = entries.iter().map(|entry| to_wire(node, key, entry, operations.of_topics)).collect();
     let placement = node.placement();
     let running = placement.brokers(key.session.listener).map(|broker| (broker, placement.rack(broker.id)));
-    let absent = node.absent_brokers(key.session.listener, used);
+    let absent = node.cluster().absent_brokers(key.session.listener, used);
     let brokers = running.chain(absent).map(|(broker, rack)| MetadataResponseBroker {
         node_id: broker.id,
         host: broker.host,
@@ -131,7 +139,7 @@ fn respond(
     });
     let response = MetadataResponse {
         brokers: brokers.collect(),
-        cluster_id: node.cluster_id(),
+        cluster_id: node.metadata().cluster_id(),
         controller_id: placement.controller_id(),
         topics,
         cluster_authorized_operations: node
@@ -189,7 +197,7 @@ fn create_missing<'k>(
     }
     for permit in missing {
         let new = NewTopic { partition_count, configs: BTreeMap::new() };
-        match node.create_topic(&permit, new, context.now) {
+        match node.controller().create_topic(&permit, new, context.now) {
             Ok((topic, record)) => {
                 written
                     .push((TopicPartition { topic, partition: PartitionIndex(partition_count - 1) }, record));
@@ -203,29 +211,31 @@ fn create_missing<'k>(
             }
         }
         reasons.insert(permit.name().to_owned(), ErrorCode::LeaderNotAvailable);
-        node.audit_auto_created(context.key, permit.name());
+        node.audit().expect_topic(context.key, permit.name());
     }
     reasons
 }
 
 fn warn(node: &Node, key: &RequestKey, what: String, refusal: Refusal) {
     let why = refusal.message.unwrap_or_default().to_string();
-    node.log_notice(Notice::of_request(key, what, why).warning());
+    node.audit().log(Notice::of_request(key, what, why).warning());
 }
 
 /// Whether the client may know that the topic does not exist, and it does not.
 fn is_missing(node: &Node, context: Context<'_>, name: &str) -> bool {
-    let found = node.access(context.key).topic(name).and_then(|permit| node.topic(permit));
+    let found = node.access(context.key).topic(name).and_then(|permit| node.metadata().topic(permit));
     found.is_err_and(|code| code == ErrorCode::UnknownTopicOrPartition) && !topics::is_reserved(name)
 }
 
 /// Whether an earlier request has written the record of a missing topic.
 fn is_being_created(node: &Node, permit: &NewTopicPermit<'_>) -> bool {
-    node.check_new_topic(permit).is_err_and(|refusal| refusal.code == ErrorCode::TopicAlreadyExists)
+    node.metadata()
+        .check_new_topic(permit)
+        .is_err_and(|refusal| refusal.code == ErrorCode::TopicAlreadyExists)
 }
 
 fn can_be_created(node: &Node, key: &RequestKey, permit: &NewTopicPermit<'_>) -> bool {
-    let Err(refusal) = node.check_new_topic(permit) else { return true };
+    let Err(refusal) = node.metadata().check_new_topic(permit) else { return true };
     let name = permit.name();
     // Invalid names and topics that are being created need no line in the log.
     if refusal.code == ErrorCode::InvalidTopicException && topics::check_name(name).is_ok() {
@@ -242,7 +252,7 @@ fn by_names<'k>(
     reasons: &Reasons,
 ) -> Vec<Entry<'k>> {
     let one = |name: &&'k str| {
-        let found = node.access(key).topic(name).and_then(|permit| node.topic(permit));
+        let found = node.access(key).topic(name).and_then(|permit| node.metadata().topic(permit));
         let error = match found {
             Ok(topic) => return Entry::Topic(topic),
             Err(ErrorCode::UnknownTopicOrPartition) if reasons.contains_key(*name) => reasons[*name],
@@ -262,7 +272,7 @@ fn by_names<'k>(
 
 /// The topics that do not exist, and then the others.
 fn by_ids<'k>(node: &Node, context: Context<'k>, ids: &BTreeSet<TopicId>) -> Vec<Entry<'k>> {
-    let one = |id: &TopicId| match node.topic_by_id(context.key, *id) {
+    let one = |id: &TopicId| match node.metadata().topic_by_id(node.access(context.key), *id) {
         Ok(topic) => Entry::Topic(topic),
         Err(ErrorCode::NotLeaderOrFollower) => {
             Entry::Refused { name: None, id: *id, error: ErrorCode::LeaderNotAvailable }
@@ -312,7 +322,7 @@ fn to_wire<'a>(
         }
     };
     let partition = |index| {
-        let replicas = node.replicas(topic, index);
+        let replicas = node.partitions().replicas(topic, index);
         let leader = node.placement().broker(replicas.leader_id, key.session.listener);
         MetadataResponsePartition {
             error_code: match (replicas.has_leader(), leader.is_some()) {

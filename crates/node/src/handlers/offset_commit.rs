@@ -3,6 +3,8 @@
 //! The handler refuses partitions that do not exist. The others go to the group's coordinator in one request, and the response is
 //! sent when they are durable. Without any, the coordinator is not asked, as in Kafka.
 
+pub(crate) use super::commits::Asked;
+
 use milepost_groups::{MissingGroup, OffsetCommit, OffsetError, Reply, Request};
 use milepost_model::Generation;
 use milepost_wire::ErrorCode;
@@ -10,11 +12,12 @@ use milepost_wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitResponse, OffsetCommitResponsePartition, OffsetCommitResponseTopic,
 };
 
-pub(crate) use super::commits::Asked;
 use super::commits::{self, NamedBy, PartitionToCommit, ResolvedTopics, TopicToCommit};
 use super::{Context, Handled};
 use crate::errors;
-use crate::node::{GroupResult, Node, RequestKey};
+use crate::node::Node;
+use crate::request::RequestKey;
+use crate::schedule::coordinators::GroupResult;
 
 /// The first version that names topics by id.
 const TOPIC_IDS_FROM: i16 = 10;
@@ -49,7 +52,7 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &OffsetComm
         respond(node, context.key, &asked, |_| ErrorCode::None);
         return Ok(());
     };
-    node.charge_commit(context.now, context.key, request.group_id);
+    node.charges().charge_commit(context.now, context.key, request.group_id);
     let generation = request.generation_id_or_member_epoch;
     let commit = group.ask(|group_id| {
         Request::OffsetCommit(OffsetCommit {

@@ -11,7 +11,9 @@ use milepost_wire::messages::offset_delete::{
 
 use super::{Context, Handled};
 use crate::errors;
-use crate::node::{GroupResult, Node, RequestKey};
+use crate::node::Node;
+use crate::request::RequestKey;
+use crate::schedule::coordinators::GroupResult;
 
 /// What the response repeats: topics and partitions, each with its code if it was refused here.
 #[derive(Debug)]
@@ -36,7 +38,7 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &OffsetDele
         .topics
         .iter()
         .map(|topic| {
-            let found = access.topic(topic.name).and_then(|permit| node.topic(permit));
+            let found = access.topic(topic.name).and_then(|permit| node.metadata().topic(permit));
             let refused =
                 |index| found.as_ref().map_err(|code| *code).and_then(|found| found.partition(index)).err();
             let partitions =

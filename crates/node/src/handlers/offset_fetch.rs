@@ -1,11 +1,9 @@
 //! OffsetFetch (9), versions 1–10: the committed offsets of groups.
 //!
 //! "Never committed" is a success with offset −1. That number exists only here. An error of the coordinator is on each partition in
-//! version 1, on the response in versions 2–7, and on the group from version 8 on.
+//! version 1, on the response in versions 2–7, and on the group from version 8 on. A request for very many groups takes turns.
 
-mod turns;
-
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
 
 use milepost_coordinator::Refusal;
@@ -13,17 +11,22 @@ use milepost_groups::{
     CommittedOffset, Epoch, FetchedTopic, GroupError, OffsetFetch, PartitionToFetch, PartitionsToFetch,
     Reply, Request, Stability,
 };
-use milepost_model::{Now, PartitionIndex, TopicId};
+use milepost_model::{PartitionIndex, TopicId};
 use milepost_wire::ErrorCode;
 use milepost_wire::messages::offset_fetch::{
-    OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics, OffsetFetchResponse,
-    OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
-    OffsetFetchResponseTopic, OffsetFetchResponseTopics,
+    OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponse, OffsetFetchResponseGroup,
+    OffsetFetchResponsePartition, OffsetFetchResponsePartitions, OffsetFetchResponseTopic,
+    OffsetFetchResponseTopics,
 };
 
 use super::{Context, Handled};
+use crate::access::GroupRequest;
+use crate::connections::elements::{AnswerSize, Elements};
 use crate::errors;
-use crate::node::{AnswerSize, GroupResult, GroupResults, Node, RequestKey};
+use crate::node::Node;
+use crate::node::parking::Paged;
+use crate::request::RequestKey;
+use crate::schedule::coordinators::{GroupResult, GroupResults};
 
 /// The first version that asks for several groups.
 const GROUPS_FROM: i16 = 8;
@@ -32,7 +35,18 @@ const TOPIC_IDS_FROM: i16 = 10;
 /// The first version with an error of its own beside the partitions'.
 const ERROR_FROM: i16 = 2;
 
-/// The request, group by group. Shared, because the requests to the coordinators borrow the names that the response repeats.
+/// A group costs as much of a turn as this many partitions, and each of its topics a quarter of that.
+const PARTITIONS_PER_GROUP: usize = 16;
+
+/// A request for more groups than one turn takes.
+struct Fetching {
+    left: VecDeque<AskedGroup>,
+    left_bytes: usize,
+    stability: Stability,
+    encoded: Elements,
+}
+
+/// The groups of one turn. Shared, because the requests to the coordinators borrow the names that the response repeats.
 #[derive(Clone, Debug)]
 struct Asked(Rc<Vec<AskedGroup>>);
 
@@ -75,42 +89,105 @@ struct FoundTopic {
     partitions: Vec<(i32, Result<Option<CommittedOffset>, ErrorCode>)>,
 }
 
-pub(crate) fn handle(node: &mut Node, context: Context<'_>, mut request: OffsetFetchRequest<'_>) -> Handled {
-    // All offsets of a group only once, so that a short request cannot ask for them a million times.
-    let mut seen = BTreeSet::new();
-    request.groups.retain(|group| group.topics.is_some() || seen.insert(group.group_id));
-    if turns::are_needed(&request) {
-        return turns::begin(node, context, request);
+pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &OffsetFetchRequest<'_>) -> Handled {
+    let (key, groups) = (context.key, asked_groups(context.key.version, request));
+    let stability = if request.require_stable { Stability::RequireStable } else { Stability::CommittedNow };
+    if turn_length(node, groups.iter()) < groups.len() {
+        let left_bytes = groups.iter().map(AskedGroup::size_bytes).sum();
+        return Fetching { left: groups.into(), left_bytes, stability, encoded: Elements::default() }
+            .next_part(node, context);
     }
-    ask(node, context.now, context.key, &request, |node, _, key, asked, results| {
-        finish(node, key, asked, results);
+    if !node.cluster().is_store_reachable() {
+        // All groups are refused, and a proof would take until the store answers.
+        node.waive_proof(key);
+    }
+    let asked = Asked::permitted(node, key, groups);
+    let shared = asked.clone();
+    node.ask_all(context.now, key, shared.requests(node, key, stability), move |node, _, key, results| {
+        note_missing(node, key, &asked, &results);
+        finish(node, key, &asked, results);
     });
     Ok(())
 }
 
-/// Asks the coordinators of the groups that the client may describe.
-fn ask(
-    node: &mut Node,
-    now: Now,
-    key: &RequestKey,
-    request: &OffsetFetchRequest<'_>,
-    then: impl FnOnce(&mut Node, Now, &RequestKey, &Asked, GroupResults) + 'static,
-) {
-    let asked = Asked(Rc::new(asked_groups(node, key, request)));
-    let stability = if request.require_stable { Stability::RequireStable } else { Stability::CommittedNow };
-    let groups = Rc::clone(&asked.0);
-    let access = node.access(key);
-    let permitted = groups.iter().filter(|group| group.denied.is_none());
-    let parts = permitted
-        .filter_map(|group| {
+/// How many of these groups the next turn takes. It never splits one.
+fn turn_length<'a>(node: &Node, groups: impl Iterator<Item = &'a AskedGroup>) -> usize {
+    let mut left = node.turns().fetched_groups.saturating_mul(PARTITIONS_PER_GROUP);
+    let fits = |group: &&AskedGroup| {
+        let topics =
+            group.topics.iter().flatten().map(|topic| PARTITIONS_PER_GROUP / 4 + topic.partitions.len());
+        let rest = left.saturating_sub(PARTITIONS_PER_GROUP + topics.sum::<usize>());
+        std::mem::replace(&mut left, rest) > 0
+    };
+    groups.take_while(fits).count()
+}
+
+impl Paged for Fetching {
+    fn held_bytes(&self) -> usize {
+        self.left_bytes + self.encoded.size_bytes()
+    }
+
+    fn next_part(mut self, node: &mut Node, context: Context<'_>) -> Handled {
+        let groups: Vec<_> = self.left.drain(..turn_length(node, self.left.iter())).collect();
+        self.left_bytes -= groups.iter().map(AskedGroup::size_bytes).sum::<usize>();
+        let asked = Asked::permitted(node, context.key, groups);
+        let shared = asked.clone();
+        let requests = shared.requests(node, context.key, self.stability);
+        node.ask_in_turn(context, self, requests, move |mut this, node, context, results| {
+            let key = context.key;
+            note_missing(node, key, &asked, &results);
+            let found = found_groups(node, key, &asked, results);
+            check_size(node, AnswerSize::encoded(this.encoded.size_bytes()), &found)?;
+            this.encoded.add(&groups_to_wire(&asked, &found), key.version);
+            if this.left.is_empty() {
+                node.respond_with_elements(key, &OffsetFetchResponse::default(), this.encoded);
+            } else {
+                node.next_turn(context, this);
+            }
+            Ok(())
+        });
+        Ok(())
+    }
+}
+
+impl Asked {
+    /// Finds out what the client may describe now.
+    fn permitted(node: &Node, key: &RequestKey, mut groups: Vec<AskedGroup>) -> Self {
+        let (access, metadata) = (node.access(key), node.metadata());
+        for group in &mut groups {
+            group.denied = access.group(&group.group_id).err();
+            for topic in group.topics.iter_mut().flatten() {
+                topic.known = if key.version >= TOPIC_IDS_FROM {
+                    metadata.topic_by_id(access, topic.id).map(|found| {
+                        topic.name.clone_from(&found.name);
+                        Known { id: Some(found.id) }
+                    })
+                } else {
+                    // A name means the topic that has it now. An offset of an earlier topic of that name, whose removal a crash
+                    // prevented, does not count. If no topic has the name, all offsets that are left count.
+                    access
+                        .topic(&topic.name)
+                        .map(|permit| Known { id: metadata.topic(permit).ok().map(|found| found.id) })
+                };
+            }
+        }
+        Self(Rc::new(groups))
+    }
+
+    /// The requests to the coordinators of the groups that the client may describe.
+    fn requests<'a>(
+        &'a self,
+        node: &Node,
+        key: &'a RequestKey,
+        stability: Stability,
+    ) -> Vec<GroupRequest<'a>> {
+        let access = node.access(key);
+        let request = |group: &'a AskedGroup| {
             let permit = access.group(&group.group_id).ok()?;
             Some(permit.ask(|group_id| Request::OffsetFetch(group.request(group_id, stability))))
-        })
-        .collect();
-    node.ask_all(now, key, parts, move |node, now, key, results| {
-        note_missing(node, key, &asked, &results);
-        then(node, now, key, &asked, results);
-    });
+        };
+        self.0.iter().filter(|group| group.denied.is_none()).filter_map(request).collect()
+    }
 }
 
 /// Tells the history of the named partitions without an offset. A consumer then begins where its settings say.
@@ -127,6 +204,12 @@ fn note_missing(node: &mut Node, key: &RequestKey, asked: &Asked, results: &Grou
 }
 
 impl AskedGroup {
+    fn size_bytes(&self) -> usize {
+        let of_topic =
+            |topic: &AskedTopic| size_of_val(topic) + topic.name.len() + size_of_val(&topic.partitions[..]);
+        size_of_val(self) + self.group_id.len() + self.topics.iter().flatten().map(of_topic).sum::<usize>()
+    }
+
     fn request<'a>(&'a self, group_id: &'a str, stability: Stability) -> OffsetFetch<'a> {
         let partitions = match &self.topics {
             None => PartitionsToFetch::All,
@@ -153,52 +236,45 @@ impl AskedGroup {
     }
 }
 
-fn asked_groups(node: &Node, key: &RequestKey, request: &OffsetFetchRequest<'_>) -> Vec<AskedGroup> {
-    let (version, access) = (key.version, node.access(key));
-    // A name means the topic that has it now. An offset of an earlier topic of that name, whose removal a crash prevented, does not
-    // count. If no topic has the name, all offsets that are left count.
-    let by_name = |name: &str, partitions: &[i32]| AskedTopic {
+/// A copy of the request. Everything in it counts as denied until [`Asked::permitted`] has looked.
+fn asked_groups(version: i16, request: &OffsetFetchRequest<'_>) -> Vec<AskedGroup> {
+    let denied = Some(ErrorCode::GroupAuthorizationFailed);
+    let topic = |name: &str, id, partitions: &[i32]| AskedTopic {
         name: name.to_owned(),
-        id: TopicId::ZERO,
-        known: access.topic(name).map(|permit| Known { id: node.topic(permit).ok().map(|topic| topic.id) }),
+        id,
+        known: Err(ErrorCode::TopicAuthorizationFailed),
         partitions: partitions.to_vec(),
     };
     if version < GROUPS_FROM {
         let topics = request.topics.as_ref().map(|topics| {
-            topics.iter().map(|topic| by_name(topic.name, &topic.partition_indexes)).collect::<Vec<_>>()
+            topics.iter().map(|one| topic(one.name, TopicId::ZERO, &one.partition_indexes)).collect()
         });
-        let denied = access.group(request.group_id).err();
-        let group_id = request.group_id.to_owned();
-        return vec![AskedGroup { group_id, denied, member: (None, None), topics }];
+        return vec![AskedGroup {
+            group_id: request.group_id.to_owned(),
+            denied,
+            member: (None, None),
+            topics,
+        }];
     }
-    let by_id = |id: TopicId, partitions: &[i32]| {
-        let found = node.topic_by_id(key, id);
-        AskedTopic {
-            name: found.as_ref().map(|topic| topic.name.clone()).unwrap_or_default(),
-            id,
-            known: found.map(|topic| Known { id: Some(topic.id) }),
-            partitions: partitions.to_vec(),
-        }
-    };
     let group = |group: &OffsetFetchRequestGroup<'_>| AskedGroup {
         group_id: group.group_id.to_owned(),
-        denied: access.group(group.group_id).err(),
+        denied,
         member: (
             group.member_id.map(str::to_owned),
             (group.member_epoch >= 0).then_some(Epoch(group.member_epoch)),
         ),
         topics: group.topics.as_ref().map(|topics| {
-            let one = |topic: &OffsetFetchRequestTopics<'_>| {
-                if version >= TOPIC_IDS_FROM {
-                    by_id(topic.topic_id, &topic.partition_indexes)
-                } else {
-                    by_name(topic.name, &topic.partition_indexes)
-                }
-            };
-            topics.iter().map(one).collect()
+            topics.iter().map(|one| topic(one.name, one.topic_id, &one.partition_indexes)).collect()
         }),
     };
-    request.groups.iter().map(group).collect()
+    // All offsets of a group only once, so that a short request cannot ask for them a million times.
+    let mut seen = BTreeSet::new();
+    request
+        .groups
+        .iter()
+        .filter(|group| group.topics.is_some() || seen.insert(group.group_id))
+        .map(group)
+        .collect()
 }
 
 fn found_groups(node: &Node, key: &RequestKey, asked: &Asked, results: GroupResults) -> Vec<Found> {
@@ -228,7 +304,7 @@ fn check_size(node: &Node, mut size: AnswerSize, found: &[Found]) -> Handled {
 fn finish(node: &mut Node, key: &RequestKey, asked: &Asked, results: GroupResults) {
     let found = found_groups(node, key, asked, results);
     if let Err(refusal) = check_size(node, AnswerSize::default(), &found) {
-        return node.handled_later(key.connection, Err(refusal));
+        return node.close_if_invalid(key.connection, Err(refusal));
     }
     if key.version >= GROUPS_FROM {
         node.respond(key, &groups_to_wire(asked, &found));
@@ -291,7 +367,7 @@ fn named_topics(
 /// Everything a group has committed. Versions with topic ids leave out deleted topics, which have none.
 fn all_topics(node: &Node, key: &RequestKey, topics: Vec<FetchedTopic>) -> Vec<FoundTopic> {
     let one = |topic: FetchedTopic| {
-        let found = node.access(key).topic(&topic.topic).and_then(|permit| node.topic(permit));
+        let found = node.access(key).topic(&topic.topic).and_then(|permit| node.metadata().topic(permit));
         let id = found.ok().map(|found| found.id);
         if key.version >= TOPIC_IDS_FROM && id.is_none() {
             return None;

@@ -48,15 +48,15 @@ fn look_up(
     name: &str,
     asked: &OffsetForLeaderPartition,
 ) -> Result<Option<(LeaderEpoch, i64)>, ErrorCode> {
-    let topic = node.topic(node.access(context.key).topic(name)?)?;
-    let log = node.log(&topic.partition(asked.partition)?)?;
-    errors::check_leader_epoch(asked.current_leader_epoch, node.leader_epoch())?;
+    let topic = node.metadata().topic(node.access(context.key).topic(name)?)?;
+    let log = node.partitions().log(&topic.partition(asked.partition)?)?;
+    errors::check_leader_epoch(asked.current_leader_epoch, node.partitions().leader_epoch())?;
     if asked.leader_epoch < 0 {
         return Ok(None);
     }
     let epoch = LeaderEpoch(asked.leader_epoch);
     // The newest epoch ends at the high watermark, because clients see nothing above it.
-    if epoch == node.leader_epoch() {
+    if epoch == node.partitions().leader_epoch() {
         return Ok(Some((epoch, log.high_watermark().0)));
     }
     Ok(log.end_offset_for_epoch(epoch).map(|(epoch, end)| (epoch, end.0.min(log.high_watermark().0))))

@@ -6,9 +6,11 @@
 //!
 //! A large request appends its batches in turns, one in each step. Each turn asks for the permits again, and for the verification.
 
+mod targets;
 mod transactional;
 
 use milepost_batch::{BatchError, BatchView, Codec};
+use milepost_config::TurnSizes;
 use milepost_log::{AppendError, Appended, BatchCheck};
 use milepost_model::{Now, Offset, PartitionIndex, TopicId, TopicPartition};
 use milepost_wire::messages::produce::{
@@ -18,23 +20,20 @@ use milepost_wire::messages::produce::{
 use milepost_wire::{ErrorCode, RequestBody};
 
 use super::{CloseConnection, Context, Handled};
-use crate::access::{PermittedPartition, PermittedTopic};
+use crate::access::PermittedPartition;
 use crate::errors::{self, Refusal};
-use crate::node::{
-    Answer, Checked, ClosedBatch, DurableWait, Edge, GivenUp, Node, RefusalScope, RequestKey, Verdicts,
-};
+use crate::node::Node;
+use crate::node::offload::{ClosedBatch, open_large_batches, open_small_batches};
+use crate::node::parking::Paged;
+use crate::node::verification::{Verdicts, verify_partitions};
+use crate::request::RequestKey;
+use crate::schedule::batch_checks::Checked;
+use crate::schedule::disk::{DurableWait, Edge, GivenUp, RefusalScope};
+use crate::schedule::parked::Purpose;
+use targets::{ADMIN_CLIENT_ID, batches, resolve};
 
-/// The client id with which Kafka's own tools may write to internal topics.
-const ADMIN_CLIENT_ID: &str = "__admin_client";
 /// The first version that may contain zstd.
 const ZSTD_FROM: i16 = 7;
-/// The first version that names topics by id.
-const TOPIC_IDS_FROM: i16 = 13;
-/// The most bytes that a turn appends, unless its first batch is larger: about a millisecond. A request of 1 MiB, the default limit of
-/// clients, needs only one turn unless it has hundreds of batches.
-const TURN_BYTES: usize = 3 << 19;
-/// A smaller batch takes as long as one of this size.
-const BATCH_BYTES_MIN: usize = 2 << 10;
 /// Each turn decodes the whole request. So that this is never most of the work, a turn may append this much for each batch of the request.
 const TURN_BYTES_PER_BATCH: usize = 64;
 
@@ -68,8 +67,8 @@ struct Written {
 }
 
 /// The state of a Produce, which may have to wait between its steps.
-#[derive(Default)]
 struct Progress {
+    purpose: Purpose,
     /// The results so far, in the order of the request.
     results: Vec<Result<Written, Refusal>>,
     /// The last offset of each batch that was written. All must be durable before the response is sent.
@@ -88,18 +87,21 @@ impl Progress {
 }
 
 pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &ProduceRequest<'_>) -> Handled {
-    open(node, context, request, Progress::default())
+    // A producer that expects no response may disconnect right after it has sent its records.
+    let purpose = if request.acks == 0 { Purpose::DetachedWrite } else { Purpose::Write };
+    let (results, needs, checked) = Default::default();
+    open(node, context, request, Progress { purpose, results, needs, checked, turn_bytes: 0 })
 }
 
 /// Opens the batches that come next, now or on another thread.
 fn open(node: &mut Node, context: Context<'_>, request: &ProduceRequest<'_>, progress: Progress) -> Handled {
     let closed = closed_batches(node, context, request, progress.position());
-    let opened = match node.open_small_batches(closed).complete() {
-        Ok(checked) => return verify(node, context, request, Progress { checked, ..progress }),
-        Err(opened) => opened,
-    };
-    let answer = if request.acks == 0 { Answer::None } else { Answer::Expected };
-    node.open_large_batches(context, answer, opened, |node, context, body, checked| {
+    let (checked, unchecked) = open_small_batches(node, closed);
+    if unchecked.is_empty() {
+        return verify(node, context, request, Progress { checked, ..progress });
+    }
+    open_large_batches(node, context, progress.purpose, (checked, unchecked), |node, context, checked| {
+        let (context, body) = context.decode()?;
         let request = produce_request(body);
         match checked {
             Ok(checked) => verify(node, context, &request, Progress { checked, ..progress }),
@@ -118,8 +120,12 @@ fn closed_batches<'k>(
 ) -> Vec<ClosedBatch<'k>> {
     let closed = batches(request).enumerate().skip(from).filter_map(|(position, part)| {
         let (partition, batch) = may_write(node, context, (request.acks, &Verdicts::default()), part).ok()?;
-        let rules =
-            node.log(&partition).ok()?.batch_rules(context.now.wall).within(node.request_room_bytes());
+        let rules = node
+            .partitions()
+            .log(&partition)
+            .ok()?
+            .batch_rules(context.now.wall)
+            .within(node.request_room_bytes());
         rules.opens(&batch).then_some(ClosedBatch { position, rules, batch })
     });
     closed.collect()
@@ -142,7 +148,7 @@ fn verify(
     match transactional::to_verify(node, context, request, progress.position()) {
         Ok(None) => write(node, context, request, &Verdicts::default(), progress),
         Ok(Some(asked)) => {
-            node.hold(context, asked, |node, context, body, verdicts| {
+            verify_partitions(node, context, asked, |node, context, body, verdicts| {
                 resume(node, context, &produce_request(body), verdicts, progress)
             });
             Ok(())
@@ -174,18 +180,18 @@ fn write(
     verdicts: &Verdicts,
     mut progress: Progress,
 ) -> Handled {
-    let turn_bytes_max = if node.is_owner() { turn_bytes_max(request) } else { usize::MAX };
+    let turn_bytes_max = node.turns().produced_bytes.max(batch_count(request) * TURN_BYTES_PER_BATCH);
     for (topic, data) in batches(request).skip(progress.position()) {
         let stored_bytes = progress.checked.get(&progress.position()).map_or(0, BatchCheck::held_bytes);
-        let bytes = data.records.map_or(0, <[u8]>::len).max(stored_bytes).max(BATCH_BYTES_MIN);
+        let bytes = data.records.map_or(0, <[u8]>::len).max(stored_bytes).max(TurnSizes::BATCH_BYTES_MIN);
         if progress.turn_bytes > 0 && progress.turn_bytes + bytes > turn_bytes_max {
-            wait_for_turn(node, context, progress);
+            node.next_turn(context, progress);
             return Ok(());
         }
         let check = progress.checked.remove(&progress.position());
         let result = match may_write(node, context, (request.acks, verdicts), (topic, data)) {
             Ok((partition, batch)) => {
-                let appended = node.append(&partition, batch.bytes(), check, context.now);
+                let appended = node.records().append(&partition, batch.bytes(), check, context.now);
                 if matches!(appended, Err(AppendError::Unopened)) {
                     return open(node, context, request, progress);
                 }
@@ -202,23 +208,24 @@ fn write(
     conclude(node, context, request, progress)
 }
 
-fn turn_bytes_max(request: &ProduceRequest<'_>) -> usize {
-    let count: usize = request.topic_data.iter().map(|topic| topic.partition_data.len()).sum();
-    TURN_BYTES.max(count * TURN_BYTES_PER_BATCH)
+fn batch_count(request: &ProduceRequest<'_>) -> usize {
+    request.topic_data.iter().map(|topic| topic.partition_data.len()).sum()
 }
 
-/// Continues in a later step. A marker may end the transaction meanwhile, so the verdicts of this turn do not count then.
-fn wait_for_turn(node: &mut Node, context: Context<'_>, progress: Progress) {
-    let held_bytes = progress.checked.values().map(BatchCheck::held_bytes).sum();
-    node.next_turn_with_frame(context, held_bytes, |node, context, body| {
-        let request = produce_request(body);
-        if request.acks != 0 && node.has_ended(context.key.connection) {
-            // Nothing was promised, and the client may be sending the same records over another connection.
-            node.respond_nothing(context.key);
-            return Ok(());
-        }
-        verify(node, context, &request, Progress { turn_bytes: 0, ..progress })
-    });
+impl Paged for Progress {
+    fn purpose(&self) -> Purpose {
+        self.purpose
+    }
+
+    fn held_bytes(&self) -> usize {
+        self.checked.values().map(BatchCheck::held_bytes).sum()
+    }
+
+    /// A marker may have ended the transaction meanwhile, so the verdicts of the last turn do not count.
+    fn next_part(self, node: &mut Node, context: Context<'_>) -> Handled {
+        let (context, body) = context.decode()?;
+        verify(node, context, &produce_request(body), Self { turn_bytes: 0, ..self })
+    }
 }
 
 /// Refuses the batches that are not written, and responds.
@@ -277,13 +284,6 @@ fn produced(
     Ok(Produced::Answered(topics.collect()))
 }
 
-/// The batches of a request, in its order.
-fn batches<'a>(
-    request: &'a ProduceRequest<'a>,
-) -> impl Iterator<Item = (&'a TopicProduceData<'a>, &'a PartitionProduceData<'a>)> {
-    request.topic_data.iter().flat_map(|topic| topic.partition_data.iter().map(move |data| (topic, data)))
-}
-
 /// The partition and the batch, if the client may write there.
 fn may_write<'k>(
     node: &Node,
@@ -305,7 +305,7 @@ fn may_write<'k>(
     }
     transactional::check_first_sequence(node, version, &partition, &batch)?;
     if let Some(producer) = batch.producer() {
-        node.check_memory_for_producer(&partition, producer.id)?;
+        node.memory().check_producer(node.partitions().log(&partition).ok(), producer.id)?;
     }
     Ok((partition, batch))
 }
@@ -319,22 +319,6 @@ impl Written {
             log_start_offset: appended.log_start_offset,
         }
     }
-}
-
-/// The topic and partition of a batch.
-fn resolve<'k>(
-    node: &Node,
-    context: Context<'k>,
-    topic: &TopicProduceData<'k>,
-    index: i32,
-) -> Result<(PermittedTopic<'k>, PermittedPartition<'k>), ErrorCode> {
-    let topic = if context.key.version >= TOPIC_IDS_FROM {
-        node.topic_by_id(context.key, topic.topic_id)?
-    } else {
-        node.topic(node.access(context.key).topic(topic.name)?)?
-    };
-    let partition = topic.partition(index)?;
-    Ok((topic, partition))
 }
 
 /// The payload must be exactly one batch of format 2.
@@ -362,7 +346,7 @@ fn single_batch(version: i16, records: Option<&[u8]>) -> Result<BatchView<'_>, R
     Ok(batch)
 }
 
-impl DurableWait for (RequestKey, Produced) {
+impl DurableWait<Node> for (RequestKey, Produced) {
     fn refuse(&mut self, scope: RefusalScope, why: GivenUp) {
         let Produced::Answered(topics) = &mut self.1 else { return };
         let code = why.code_of_leader(ErrorCode::RequestTimedOut);

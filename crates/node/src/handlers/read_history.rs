@@ -15,10 +15,11 @@ use milepost_wire::messages::read_history::{
 
 use super::{Context, Handled};
 use crate::errors::Refusal;
+use crate::history::pages::{HistoryPage, HistoryQuery};
 use crate::history_logs;
-use crate::node::{
-    Awaited, FetchWait, HistoryPage, HistoryQuery, Node, RequestKey, UnfinishedFetch, WaitPolicy,
-};
+use crate::node::Node;
+use crate::request::RequestKey;
+use crate::schedule::fetches::{Awaited, FetchWait, UnfinishedFetch, WaitPolicy};
 
 /// The longest wait, in milliseconds.
 const WAIT_MS_MAX: u64 = 30_000;
@@ -60,7 +61,7 @@ fn query(request: &ReadHistoryRequest<'_>) -> Result<HistoryQuery, String> {
 
 struct Reading(HistoryQuery);
 
-impl UnfinishedFetch for Reading {
+impl UnfinishedFetch<Node> for Reading {
     fn may_be_enough(&self, _: &Node, _: &LogSet, _: &RequestKey) -> bool {
         true
     }
@@ -78,7 +79,7 @@ impl UnfinishedFetch for Reading {
             let may_wait = policy == WaitPolicy::UntilDeadline && node.called_at() < deadline;
             match node.read_history(&key, &mut self.0, may_wait) {
                 Ok(page) if may_wait && page.is_worth_waiting => {
-                    Awaited::Download { since: node.last_fetch_wake() }
+                    Awaited::Download { since: node.fetch_waits().last_wake() }
                 }
                 Ok(page) => return respond(node, &key, &self.0, &page),
                 Err(refusal) => return refuse(node, &key, &refusal),

@@ -1,51 +1,53 @@
 //! SaslAuthenticate (36), versions 0–2: a message of the mechanism that SaslHandshake named.
 
 use milepost_login::{Authenticated, Framing, Step};
-use milepost_model::{Now, SecretBytes};
+use milepost_model::SecretBytes;
+use milepost_wire::ErrorCode;
 use milepost_wire::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
-use milepost_wire::{ApiKey, ErrorCode, RequestHeader};
 
-use super::{CloseConnection, Context, Handled, admit};
-use crate::node::{ConnectionId, Node, RequestKey};
+use super::{CloseConnection, Context, Handled};
+use crate::node::Node;
+use crate::node::offload::check_token;
+use crate::request::RequestKey;
 
 pub(crate) fn handle(
     node: &mut Node,
     context: Context<'_>,
     request: &SaslAuthenticateRequest<'_>,
 ) -> Handled {
-    proceed(node, context.now, context.key, Framing::Requests, request.auth_bytes.0)
+    proceed(node, context, Framing::Requests, request.auth_bytes.0)
 }
 
 /// A message without the frame of a request, as clients send it after version 0 of SaslHandshake.
-pub(crate) fn handle_raw(node: &mut Node, now: Now, connection: ConnectionId, message: &[u8]) -> Handled {
-    let header = RequestHeader {
-        api_key: ApiKey::SaslAuthenticate,
-        api_version: 0,
-        correlation_id: 0,
-        client_id: None,
-    };
-    let key = admit(node, now, connection, &header, message)?;
-    proceed(node, now, &key, Framing::Raw, message)
+pub(crate) fn handle_raw(node: &mut Node, context: Context<'_>, message: &[u8]) -> Handled {
+    proceed(node, context, Framing::Raw, message)
 }
 
-fn proceed(node: &mut Node, now: Now, key: &RequestKey, framing: Framing, message: &[u8]) -> Handled {
-    let step = node.continue_login(now, key, message);
-    answer(node, now, key, framing, step)
+fn proceed(node: &mut Node, context: Context<'_>, framing: Framing, message: &[u8]) -> Handled {
+    let step = node.logins().continue_login(context.now, context.key, message);
+    answer(node, context, framing, step)
 }
 
 /// Answers a message with its result.
-fn answer(node: &mut Node, now: Now, key: &RequestKey, framing: Framing, step: Step) -> Handled {
+fn answer(node: &mut Node, context: Context<'_>, framing: Framing, step: Step) -> Handled {
+    let key = context.key;
     let (auth_bytes, lifetime_ms) = match step {
         Step::Check(token) => {
-            node.check_token_later(key, token, move |node, now, key, step| {
-                answer(node, now, key, framing, step)
+            check_token(node, context, token, move |node, context, step| {
+                answer(node, context, framing, step)
             });
             return Ok(());
         }
         Step::Continue(answer) => (answer, None),
         Step::Done(Authenticated { answer, lifetime_ms, .. }) => (answer, lifetime_ms),
         Step::Refused(refusal) => {
-            node.refuse_login_later(now, key, move |node, key| refuse(node, key, framing, &refusal.message));
+            // So that passwords cannot be tried quickly.
+            let login = node.settings().listeners[key.session.listener.0].security.login.as_ref();
+            let until = context.now.monotonic.plus_ms(login.map_or(0, |login| login.failure_delay_ms));
+            node.delay_login(context, until, move |node, key| {
+                refuse(node, key, framing, &refusal.message);
+                node.close(key.connection);
+            });
             return Ok(());
         }
         Step::Close(why) => return Err(CloseConnection(why.to_owned())),

@@ -13,7 +13,8 @@ const NAME_LETTERS: usize = 32;
 
 pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &SaslHandshakeRequest<'_>) -> Handled {
     let framing = if context.key.version == 0 { Framing::Raw } else { Framing::Requests };
-    let (answer, mechanisms) = node.begin_login(context.now, context.key, request.mechanism, framing);
+    let (answer, mechanisms) =
+        node.logins().begin_login(context.now, context.key, request.mechanism, framing);
     let error_code = match answer {
         Handshake::Accepted => ErrorCode::None,
         Handshake::UnknownMechanism => ErrorCode::UnsupportedSaslMechanism,

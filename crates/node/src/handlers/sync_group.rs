@@ -7,7 +7,9 @@ use milepost_wire::messages::sync_group::{SyncGroupRequest, SyncGroupResponse};
 
 use super::{Context, Handled};
 use crate::errors;
-use crate::node::{GroupResult, Node, RequestKey};
+use crate::node::Node;
+use crate::request::RequestKey;
+use crate::schedule::coordinators::GroupResult;
 
 /// The first version with the protocol's type and name, which are both required.
 const PROTOCOL_FROM: i16 = 5;

@@ -3,6 +3,8 @@
 //! First the group's partition of `__consumer_offsets` must be part of the transaction: up to version 4 AddOffsetsToTxn has added
 //! it, from version 5 on it is added here (KIP-890).
 
+pub(crate) use super::commits::Asked;
+
 use milepost_coordinator::Refusal;
 use milepost_groups::{GroupError, OffsetError, OffsetRefused, Reply, Request, TxnOffsetCommit};
 use milepost_model::{Generation, ProducerEpoch, ProducerId, ProducerIdentity};
@@ -13,12 +15,14 @@ use milepost_wire::messages::txn_offset_commit::{
 };
 use milepost_wire::{ErrorCode, RequestBody};
 
-pub(crate) use super::commits::Asked;
 use super::commits::{self, NamedBy, PartitionToCommit, ResolvedTopics, TopicToCommit};
 use super::{Context, Handled};
 use crate::access::{GroupPermit, TransactionalIdPermit};
 use crate::errors;
-use crate::node::{GroupResult, Node, RequestKey, ToVerify, Unverified, Verdicts, Verification};
+use crate::node::Node;
+use crate::node::verification::{ToVerify, Unverified, Verdicts, Verification, verify_partitions};
+use crate::request::RequestKey;
+use crate::schedule::coordinators::GroupResult;
 use crate::topics::OFFSETS_TOPIC;
 
 /// The first version that knows COORDINATOR_LOAD_IN_PROGRESS.
@@ -48,7 +52,7 @@ fn commit(
     request: &TxnOffsetCommitRequest<'_>,
     verdicts: Option<&Verdicts>,
 ) {
-    let (version, shard) = (context.key.version, node.shard_of(request.group_id));
+    let (version, shard) = (context.key.version, node.routing().shard_of(request.group_id));
     let named_by = if version >= TOPIC_IDS_FROM { NamedBy::Id } else { NamedBy::Name };
     let access = node.access(context.key);
     let permits = access
@@ -83,11 +87,11 @@ fn commit(
         Some(Ok(())) => {}
         None => {
             if let Some(asked) = to_verify(node, version, request, (transactional_id, &group)) {
-                return node.hold(context, asked, resume);
+                return verify_partitions(node, context, asked, resume);
             }
         }
     }
-    node.charge_commit(context.now, context.key, request.group_id);
+    node.charges().charge_commit(context.now, context.key, request.group_id);
     let commit = group.ask(|group_id| {
         Request::TxnOffsetCommit(TxnOffsetCommit {
             group_id,
@@ -113,12 +117,12 @@ fn to_verify(
     (transactional_id, group): (TransactionalIdPermit<'_>, &GroupPermit<'_>),
 ) -> Option<ToVerify> {
     let verification = if version >= ADDING_FROM { Verification::Add } else { Verification::Verify };
-    let is_open = node.has_open_transaction(group, producer(request))?;
+    let is_open = node.routing().has_open_transaction(group, producer(request))?;
     let is_wanted = verification == Verification::Add || node.settings().verifies_partitions;
     if is_open || !is_wanted || request.group_id.is_empty() {
         return None;
     }
-    let partitions = vec![(OFFSETS_TOPIC.to_owned(), node.shard_of(group.id()))];
+    let partitions = vec![(OFFSETS_TOPIC.to_owned(), node.routing().shard_of(group.id()))];
     Some(ToVerify::new(&transactional_id, producer(request), verification, partitions))
 }
 

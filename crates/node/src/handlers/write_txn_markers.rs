@@ -14,7 +14,9 @@ use milepost_wire::messages::write_txn_markers::{
 
 use super::{Context, Handled};
 use crate::errors;
-use crate::node::{DurableWait, Edge, GivenUp, Node, RefusalScope, RequestKey};
+use crate::node::Node;
+use crate::request::RequestKey;
+use crate::schedule::disk::{DurableWait, Edge, GivenUp, RefusalScope};
 use crate::topics::OFFSETS_TOPIC;
 
 /// From this version of transactions on, a marker's epoch is higher than that of the data.
@@ -79,7 +81,7 @@ fn write(
     }
 }
 
-impl DurableWait for (RequestKey, Markers) {
+impl DurableWait<Node> for (RequestKey, Markers) {
     fn refuse(&mut self, scope: RefusalScope, why: GivenUp) {
         let code = why.code_of_leader(ErrorCode::UnknownTopicOrPartition);
         let topics = self.1.0.iter_mut().flat_map(|(_, topics)| topics);

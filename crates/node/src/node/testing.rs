@@ -2,19 +2,20 @@
 
 use std::collections::BTreeMap;
 
+use milepost_config::random::Random;
+use milepost_config::{Loader, log_settings};
 use milepost_engine::{MemoryDisk, MemoryEngine};
-use milepost_metadata::{MetadataRecord, Topic};
+use milepost_log::LogSet;
+use milepost_metadata::{MetadataImage, MetadataRecord, Topic};
 use milepost_model::{Instant, Now, Timestamp, TopicId};
 
 use super::Node;
-use milepost_config::Loader;
-use milepost_config::log_settings;
-use milepost_config::random::Random;
+use crate::owner::settings::StartValues;
 
-pub(super) const NOW: Now = Now { monotonic: Instant(0), wall: Timestamp(1_750_000_000_000) };
-pub(super) const TOPIC: TopicId = TopicId([1; 16]);
+pub(crate) const NOW: Now = Now { monotonic: Instant(0), wall: Timestamp(1_750_000_000_000) };
+pub(crate) const TOPIC: TopicId = TopicId([1; 16]);
 /// More entries than one step may look at: those of a budget, and those that each kind of work gets at least.
-pub(super) const PER_STEP_MAX: usize = 1_500;
+pub(crate) const PER_STEP_MAX: usize = 1_500;
 
 /// Bytes that differ from call to call, so that ids do.
 struct Bytes(u8);
@@ -27,12 +28,12 @@ impl Random for Bytes {
 }
 
 /// A node on an empty disk, ready to serve.
-pub(super) fn started() -> Node {
+pub(crate) fn started() -> Node {
     started_on(&MemoryDisk::new())
 }
 
 /// A node on this disk, ready to serve.
-pub(super) fn started_on(disk: &MemoryDisk) -> Node {
+pub(crate) fn started_on(disk: &MemoryDisk) -> Node {
     let settings = Loader::default().finish().unwrap();
     let logs = log_settings(&settings);
     let engine = MemoryEngine::open(disk).unwrap();
@@ -42,16 +43,16 @@ pub(super) fn started_on(disk: &MemoryDisk) -> Node {
 }
 
 /// Returns whether another step would do more.
-pub(super) fn step(node: &mut Node) -> bool {
+pub(crate) fn step(node: &mut Node) -> bool {
     node.step(NOW, &|| NOW.monotonic, &mut |_| {})
 }
 
-pub(super) fn settle(node: &mut Node) {
+pub(crate) fn settle(node: &mut Node) {
     while step(node) {}
 }
 
 /// The record of a topic with the id [`TOPIC`].
-pub(super) fn topic(name: &str, partition_count: i32) -> MetadataRecord {
+pub(crate) fn topic(name: &str, partition_count: i32) -> MetadataRecord {
     let topic = Topic {
         id: TOPIC,
         name: name.to_owned(),
@@ -64,7 +65,23 @@ pub(super) fn topic(name: &str, partition_count: i32) -> MetadataRecord {
 }
 
 /// Adds a record to the metadata log. The next steps write it.
-pub(super) fn write(node: &mut Node, record: MetadataRecord) {
+pub(crate) fn write(node: &mut Node, record: MetadataRecord) {
     let owned = node.ownership.as_mut().unwrap();
     owned.metadata.propose(&mut owned.logs, vec![record], NOW).unwrap();
+}
+
+pub(crate) fn image(node: &Node) -> &MetadataImage {
+    node.image()
+}
+
+/// The logs that the node leads, or is about to.
+pub(crate) fn logs(node: &mut Node) -> &LogSet {
+    match (&node.ownership, &mut node.opening) {
+        (Some(owned), _) => &owned.logs,
+        (None, opening) => opening.as_mut().unwrap().logs_mut(),
+    }
+}
+
+pub(crate) fn start_values() -> StartValues {
+    started().settings.start_values().clone()
 }

@@ -1,26 +1,23 @@
 //! Requests that write within a transaction and wait for the verification that their partitions are part of it (KIP-890).
 //!
-//! The node holds such a request as its undecoded frame, and handles it again when the coordinator has answered. Meanwhile its
-//! connection admits no further requests, so there is at most one frame for each connection.
-//!
 //! Kafka guards against a marker between the answer and the append. Here none can come between them: the node appends when it
 //! receives the answer, and handles effects after answers.
 
-use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use milepost_coordinator::Refusal;
-use milepost_model::{Instant, Now, PartitionIndex, ProducerIdentity};
+use milepost_model::{Instant, PartitionIndex, ProducerIdentity};
 use milepost_transactions::{
     AddPartitions, PartitionToAdd, Reply, Request, TransactionError, TransactionVersion, VerifyPartitions,
 };
 use milepost_wire::RequestBody;
 
-use super::request::{ConnectionId, Context, Handled, HeldFrame};
-use super::transactions::TransactionResult;
-use super::{Node, Phase};
 use crate::access::TransactionalIdPermit;
+use crate::node::{Node, Phase};
+use crate::request::{Context, Handled};
+use crate::schedule::coordinators::TransactionResult;
+use crate::schedule::parked::{Purpose, Wait, WaitFor, Wake};
 
 /// How long a request waits for the markers of the producer's last transaction
 /// (`add.partitions.to.txn.retry.backoff.max.ms` in Kafka).
@@ -54,46 +51,25 @@ impl ToVerify {
         let transactional_id = transactional_id.id().to_owned();
         Self { transactional_id, producer, verification, partitions }
     }
-}
 
-/// Continues a request with the results of its verification.
-type Resume = Box<dyn FnOnce(&mut Node, Context<'_>, RequestBody<'_>, &Verdicts) -> Handled>;
-
-/// A request that waits for its verification.
-pub(crate) struct HeldRequest {
-    request: HeldFrame,
-    asked: ToVerify,
-    /// `None` once the request has continued.
-    resume: Cell<Option<Resume>>,
-    /// When it stops waiting for an earlier transaction.
-    give_up_at: Instant,
-}
-
-/// Requests whose producer's last transaction is not complete, by their deadlines. At most one for each connection.
-#[derive(Default)]
-pub(crate) struct HeldRequests(BTreeMap<(Instant, ConnectionId), Rc<HeldRequest>>);
-
-impl HeldRequests {
-    fn add(&mut self, held: Rc<HeldRequest>) {
-        self.0.insert((held.give_up_at, held.request.key.connection), held);
-    }
-
-    pub(super) fn next_deadline(&self) -> Option<Instant> {
-        self.0.values().next().map(|held| held.give_up_at)
-    }
-
-    /// Takes the first request whose time is up.
-    pub(super) fn take_expired(&mut self, now: Instant) -> Option<Rc<HeldRequest>> {
-        let first = self.0.first_entry().filter(|first| first.get().give_up_at <= now)?;
-        Some(first.remove())
-    }
-
-    pub(super) fn take_all(&mut self) -> Vec<Rc<HeldRequest>> {
-        std::mem::take(&mut self.0).into_values().collect()
-    }
-
-    fn take(&mut self, is_wanted: impl Fn(&HeldRequest) -> bool) -> Vec<Rc<HeldRequest>> {
-        self.0.extract_if(.., |_, held| is_wanted(held)).map(|(_, held)| held).collect()
+    fn request(&self) -> Request<'_> {
+        let Self { transactional_id, producer, verification, partitions } = self;
+        let (transactional_id, producer) = (transactional_id.as_str(), *producer);
+        let partitions = partitions
+            .iter()
+            .map(|(topic, partition)| PartitionToAdd { topic, partition: *partition })
+            .collect();
+        match verification {
+            Verification::Add => Request::AddPartitions(AddPartitions {
+                transactional_id,
+                producer,
+                version: TransactionVersion::V2,
+                partitions,
+            }),
+            Verification::Verify => {
+                Request::VerifyPartitions(VerifyPartitions { transactional_id, producer, partitions })
+            }
+        }
     }
 }
 
@@ -118,82 +94,74 @@ impl Verdicts {
     }
 }
 
-impl Node {
-    /// Holds a request until the coordinator has verified its partitions, and continues it with `resume`. The client may have lost its
-    /// permissions meanwhile.
-    pub(crate) fn hold(
-        &mut self,
-        context: Context<'_>,
-        asked: ToVerify,
-        resume: impl FnOnce(&mut Self, Context<'_>, RequestBody<'_>, &Verdicts) -> Handled + 'static,
-    ) {
-        self.connections.get_mut().hold(context.key.connection);
-        let held = HeldRequest {
-            request: HeldFrame::new(context),
-            asked,
-            resume: Cell::new(Some(Box::new(resume))),
-            give_up_at: context.now.monotonic.plus_ms(CONCURRENT_MAX_MS),
-        };
-        self.verify(context.now, Rc::new(held));
-    }
+/// Continues a request with the results of its verification.
+type Verified = Box<dyn FnOnce(&mut Node, Context<'_>, RequestBody<'_>, &Verdicts) -> Handled>;
 
-    fn verify(&mut self, now: Now, held: Rc<HeldRequest>) {
-        let asked = Rc::clone(&held);
-        let ToVerify { transactional_id, producer, verification, partitions } = &asked.asked;
-        let (transactional_id, producer) = (transactional_id.as_str(), *producer);
-        let partitions = partitions
-            .iter()
-            .map(|(topic, partition)| PartitionToAdd { topic, partition: *partition })
-            .collect();
-        let request = match verification {
-            Verification::Add => Request::AddPartitions(AddPartitions {
-                transactional_id,
-                producer,
-                version: TransactionVersion::V2,
-                partitions,
-            }),
-            Verification::Verify => {
-                Request::VerifyPartitions(VerifyPartitions { transactional_id, producer, partitions })
-            }
-        };
-        self.ask_transactions_internally(now, transactional_id, request, |node, now, result| {
-            node.verified(now, held, result);
+/// A verification in progress.
+struct Verifying {
+    asked: Rc<ToVerify>,
+    /// When it stops waiting for an earlier transaction.
+    deadline: Instant,
+    resume: Verified,
+}
+
+/// Parks a request until the coordinator has verified its partitions. The client may have lost its permissions by then.
+pub(crate) fn verify_partitions(
+    node: &mut Node,
+    context: Context<'_>,
+    asked: ToVerify,
+    resume: impl FnOnce(&mut Node, Context<'_>, RequestBody<'_>, &Verdicts) -> Handled + 'static,
+) {
+    let deadline = context.now.monotonic.plus_ms(CONCURRENT_MAX_MS);
+    Verifying { asked: Rc::new(asked), deadline, resume: Box::new(resume) }.ask(node, context);
+}
+
+impl Verifying {
+    fn ask(self, node: &mut Node, context: Context<'_>) {
+        let asked = Rc::clone(&self.asked);
+        let wait = Wait::new(WaitFor::Answers, Purpose::DetachedWrite);
+        let parked = node.park(context, wait, |node, context, wake| {
+            let Wake::Transaction(result) = wake else { unreachable!("only the answer wakes it") };
+            self.note_answer(node, context, result)
         });
+        let Some(id) = parked else { return };
+        node.ask_transactions_internally(
+            context.now,
+            &asked.transactional_id,
+            asked.request(),
+            move |node, now, result| {
+                node.wake(now, id, Wake::Transaction(result));
+            },
+        );
     }
 
-    /// The coordinator has answered, and the request continues. A request that adds partitions may have to wait for the markers of the
-    /// last transaction, which are usually written soon.
-    fn verified(&mut self, now: Now, held: Rc<HeldRequest>, result: TransactionResult) {
+    /// A request that adds partitions may have to wait for the markers of the last transaction, which are usually written soon.
+    fn note_answer(self, node: &mut Node, context: Context<'_>, result: TransactionResult) -> Handled {
         let is_concurrent =
             matches!(result, Ok(Reply::AddPartitions(Err(TransactionError::ConcurrentTransactions))));
-        let waits_on = is_concurrent && now.monotonic < held.give_up_at && self.phase == Phase::Running;
-        match &mut self.ownership {
-            Some(owned) if waits_on => owned.waits.held.add(held),
-            _ => self.resume(now, &held, result),
+        let may_wait =
+            context.now.monotonic < self.deadline && node.phase == Phase::Running && node.is_owner();
+        if !(is_concurrent && may_wait) {
+            return self.finish(node, context, result);
         }
+        let event = WaitFor::Markers(self.asked.transactional_id.clone());
+        node.park(
+            context,
+            Wait::new(event, Purpose::DetachedWrite).until(self.deadline),
+            |node, context, wake| {
+                if let Wake::Ended(_) = wake {
+                    return self.finish(node, context, result);
+                }
+                self.ask(node, context);
+                Ok(())
+            },
+        );
+        Ok(())
     }
 
-    fn resume(&mut self, now: Now, held: &HeldRequest, result: TransactionResult) {
-        let Some(resume) = held.resume.take() else { return };
-        let verdicts = verdicts(&held.asked, result);
-        let connection = held.request.key.connection;
-        self.connections.get_mut().resume(connection);
-        let decoded = held.request.decode(now);
-        let handled = decoded.and_then(|(context, body)| resume(self, context, body, &verdicts));
-        self.handled_later(connection, handled);
-    }
-
-    /// The last transaction of this transactional id is complete: verifies the requests that waited for that.
-    pub(super) fn verify_held(&mut self, now: Now, transactional_id: &str) {
-        let Some(owned) = &mut self.ownership else { return };
-        for held in owned.waits.held.take(|held| held.asked.transactional_id == transactional_id) {
-            self.verify(now, held);
-        }
-    }
-
-    /// Continues a request whose producer's last transaction did not complete in time.
-    pub(super) fn give_up_held(&mut self, now: Now, held: &HeldRequest) {
-        self.resume(now, held, Ok(Reply::AddPartitions(Err(TransactionError::ConcurrentTransactions))));
+    fn finish(self, node: &mut Node, context: Context<'_>, result: TransactionResult) -> Handled {
+        let (context, body) = context.decode()?;
+        (self.resume)(node, context, body, &verdicts(&self.asked, result))
     }
 }
 

@@ -3,9 +3,14 @@
 //! This module only computes for how long a client must wait. `node::throttling` tells the client and lets it wait. Without limits,
 //! nothing is measured.
 
+pub(crate) mod charges;
 mod entity;
 mod limits;
 mod meter;
+
+pub(crate) use entity::{EntityType, read_entity};
+pub(crate) use limits::Quota;
+pub use meter::Meter;
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -15,13 +20,9 @@ use hashbrown::HashMap;
 use milepost_metadata::ClientQuotas;
 use milepost_model::{Instant, KeyedHash};
 
-pub(crate) use entity::{EntityType, read_entity};
-pub(crate) use limits::Quota;
+use crate::request::ConnectionId;
 use limits::{Limit, Limits};
-pub use meter::Meter;
 use meter::{Metered, Meters};
-
-use crate::node::ConnectionId;
 
 /// The longest delay because of the time of requests, in milliseconds, as in Kafka.
 const REQUEST_TIME_DELAY_MAX_MS: u64 = 1_000;

@@ -1,6 +1,6 @@
 //! Regular expressions that the node leaves to other threads.
 
-use milepost_node::PatternJob;
+use milepost_node::{Job, Lane};
 use milepost_shared_store::StoreFaults;
 use milepost_wire::ErrorCode;
 use milepost_wire::messages::consumer_group_heartbeat::{
@@ -11,7 +11,7 @@ use milepost_wire::messages::list_transactions::{ListTransactionsRequest, ListTr
 
 use crate::node::consumer_groups::{beat, joining, staying};
 use crate::node::far_store::FarStore;
-use crate::node::harness::{Broker, Client};
+use crate::node::harness::{Broker, Client, Hurried};
 use crate::node::transacting::{init, with_transactions};
 
 const COSTLY: &str = r"\pL{6}";
@@ -48,21 +48,19 @@ fn code(broker: &mut Broker, client: Client) -> Option<ErrorCode> {
     Some(broker.answer(client)?.read::<ConsumerGroupHeartbeatResponse<'_>>().error_code)
 }
 
-fn take_job(broker: &mut Broker) -> PatternJob {
-    broker.node().take_pattern_job().expect("a job")
+fn take_job(broker: &mut Broker) -> Job {
+    broker.take_job(|lane| lane == Lane::Patterns).expect("a job")
 }
 
 /// Runs a job for a turn of one name, and hands it in.
-fn finish(broker: &mut Broker, mut job: PatternJob) {
-    job.run(&mut || false);
-    let now = broker.now();
-    broker.node().finish_pattern_job(now, job);
-    broker.settle();
+fn finish(broker: &mut Broker, mut job: Job) {
+    job.run(&Hurried::default());
+    broker.finish_job(job);
 }
 
 /// Returns whether there was a job.
 fn take_turn(broker: &mut Broker) -> bool {
-    broker.node().take_pattern_job().map(|job| finish(broker, job)).is_some()
+    broker.take_job(|lane| lane == Lane::Patterns).map(|job| finish(broker, job)).is_some()
 }
 
 fn group_count(broker: &mut Broker) -> usize {

@@ -74,7 +74,7 @@ fn a_login_from_an_earlier_owner_does_not_outlast_its_user() {
     let resumed = |broker: &mut Broker| {
         [&moved, &of_old_version, &with_plain].map(|login| {
             let id = broker.node().connect(Session::default());
-            broker.node().resume_login(now, id, login.clone());
+            broker.notify(milepost_node::Event::LoginMoved(id, login.clone()));
             broker.node().is_logged_in(id)
         })
     };

@@ -2,6 +2,7 @@
 //! must keep: frames whole, correlation ids in the order of the requests.
 
 mod cluster;
+mod jobs;
 mod requests;
 mod restarts;
 
@@ -13,14 +14,14 @@ use milepost_config::log_settings;
 use milepost_config::random::Random;
 use milepost_config::{BrokerSettings, Loader};
 use milepost_engine::{Engine, MemoryDisk, MemoryEngine, Space};
-use milepost_login::{TokenError, TokenUser};
 use milepost_model::{Instant, Now, Timestamp};
 use milepost_node::audit::AuditBatch;
 use milepost_node::{
-    Admission, BatchChecks, ConnectionId, Counters, Metrics, Node, Phase, Principal, Session, TokenCheck,
+    Admission, ConnectionId, Counters, Event, Job, Metrics, Node, Phase, Principal, Session,
 };
 use milepost_wire::{ApiKey, Request, Response, decode_response, encode_request};
 
+pub(crate) use jobs::Hurried;
 pub(crate) use requests::{batch, batch_with, numbered_batch, produce_request};
 
 /// The wall clock at the start.
@@ -96,7 +97,11 @@ pub(crate) struct Broker {
     starts: u64,
     lines: BTreeMap<ConnectionId, Line>,
     main: Option<Client>,
-    holds_checks: bool,
+    holds_jobs: bool,
+    /// Taken from the node, and not by the test.
+    jobs: Vec<Job>,
+    /// For the next server of a cluster.
+    pub(crate) store_fingerprint: u64,
     /// Whether the newest records stay in memory for readers.
     has_tail: bool,
     /// The storage has news for the node.
@@ -148,7 +153,9 @@ impl Broker {
             starts: 0,
             lines: BTreeMap::new(),
             main: None,
-            holds_checks: false,
+            holds_jobs: false,
+            jobs: Vec::new(),
+            store_fingerprint: 0,
             has_tail,
             is_woken: Arc::default(),
         }
@@ -175,6 +182,7 @@ impl Broker {
         let node = self.node.insert(node);
         node.set_waker(Arc::new(move || is_woken.store(true, Ordering::Relaxed)));
         self.lines.clear();
+        self.jobs.clear();
         self.main = Some(self.connect());
     }
 
@@ -333,7 +341,7 @@ impl Broker {
         let now = self.now;
         for _ in 0..STEPS_MAX {
             self.is_woken.store(false, Ordering::Relaxed);
-            let goes_on = self.node().step(now, &|| now.monotonic, &mut |_| {}) | self.run_checks();
+            let goes_on = self.node().step(now, &|| now.monotonic, &mut |_| {}) | self.run_jobs();
             self.collect();
             if !self.read_on() && !goes_on && !self.is_woken.load(Ordering::Relaxed) {
                 return;
@@ -354,7 +362,7 @@ impl Broker {
     /// One step, whatever it says.
     pub(crate) fn step(&mut self) -> bool {
         let now = self.now;
-        let goes_on = self.node().step(now, &|| now.monotonic, &mut |_| {}) | self.run_checks();
+        let goes_on = self.node().step(now, &|| now.monotonic, &mut |_| {}) | self.run_jobs();
         self.collect();
         goes_on
     }
@@ -367,38 +375,13 @@ impl Broker {
         parts
     }
 
-    /// Runs the long checks of batches, unless the test does ([`Broker::take_checks`]).
-    fn run_checks(&mut self) -> bool {
+    pub(crate) fn notify(&mut self, event: impl Into<Event>) {
         let now = self.now;
-        !self.holds_checks && self.node().run_checks(now)
+        self.node().notify(now, event);
     }
 
-    /// From now on nobody runs the long checks of batches but the test.
-    pub(crate) fn hold_checks(&mut self) {
-        self.holds_checks = true;
-    }
-
-    /// The tokens that the node wants to have checked.
-    pub(crate) fn take_token_checks(&mut self) -> Vec<TokenCheck> {
-        self.node().take_token_checks()
-    }
-
-    pub(crate) fn finish_token_check(&mut self, client: Client, checked: Result<TokenUser, TokenError>) {
-        let now = self.now;
-        self.node().finish_token_check(now, client.0, checked);
-        self.settle();
-    }
-
-    /// The checks that the node has asked for since the last call.
-    pub(crate) fn take_checks(&mut self) -> Vec<BatchChecks> {
-        self.node().take_checks()
-    }
-
-    /// Gives back checks that were run.
-    pub(crate) fn finish_checks(&mut self, checks: BatchChecks) {
-        let now = self.now;
-        self.node().finish_checks(now, checks);
-        self.settle();
+    pub(crate) fn resign(&mut self, successor: &str) {
+        self.notify(Event::Resign { successor: Some(successor.to_owned()) });
     }
 
     fn collect(&mut self) {
@@ -473,7 +456,7 @@ impl Broker {
 
     /// Somebody asks for metrics.
     pub(crate) fn collect_metrics(&mut self) {
-        self.node().collect_metrics();
+        self.notify(Event::MetricsWanted);
     }
 
     pub(crate) fn take_metrics(&mut self) -> Option<Metrics> {

@@ -3,7 +3,7 @@
 use milepost_batch::{BatchBuilder, BatchOptions, BatchView, Codec};
 use milepost_engine::Pace;
 use milepost_model::Offset;
-use milepost_node::{BatchChecks, Phase};
+use milepost_node::{Job, Lane, Phase};
 use milepost_wire::messages::api_versions::ApiVersionsRequest;
 use milepost_wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use milepost_wire::messages::delete_topics::DeleteTopicsRequest;
@@ -29,12 +29,14 @@ fn compressed(record_bytes: usize) -> Vec<u8> {
 }
 
 /// Runs the checks to their end, as a thread would.
-fn run(mut checks: BatchChecks) -> BatchChecks {
-    while !checks.run() {}
+fn run(mut checks: Job) -> Job {
+    while !checks.is_finished() {
+        checks.run(&milepost_model::Instant(0));
+    }
     checks
 }
 
-fn only(mut all: Vec<BatchChecks>) -> BatchChecks {
+fn only(mut all: Vec<Job>) -> Job {
     assert_eq!(all.len(), 1, "one request waits for its checks");
     all.remove(0)
 }
@@ -66,7 +68,7 @@ fn produce_behind<'a, R: Request<'a>>(broker: &mut Broker, topic: &str, version:
     broker.ask_on(other, 0, &ApiVersionsRequest::default());
 
     let checks = run(only(broker.take_checks()));
-    broker.finish_checks(checks);
+    broker.finish_job(checks);
     assert_eq!(produced(broker, client), [Ok(0)]);
     assert!(broker.accepts_more(client));
 }
@@ -97,10 +99,10 @@ fn a_check_by_settings_that_changed_meanwhile_is_run_again_elsewhere() {
     broker.send(client, 9, &produce_request("t", 0, &large));
     let earlier = run(only(broker.take_checks()));
     assert_eq!(change(&mut broker, "t", &[("cleanup.policy", SET, Some("compact"))]), ErrorCode::None);
-    broker.finish_checks(earlier);
+    broker.finish_job(earlier);
     assert!(broker.answer(client).is_none());
     let checks = run(only(broker.take_checks()));
-    broker.finish_checks(checks);
+    broker.finish_job(checks);
     assert_eq!(produced(&mut broker, client), [Err(ErrorCode::InvalidRecord)], "its record has no key");
 }
 
@@ -117,10 +119,10 @@ fn a_topic_that_is_deleted_between_two_steps_does_not_hold_up_the_answer() {
     broker.send(client, 9, &request);
     let earlier = run(only(broker.take_checks()));
     assert_eq!(change(&mut broker, "t", &[("max.message.bytes", SET, Some("4000000"))]), ErrorCode::None);
-    broker.finish_checks(earlier);
+    broker.finish_job(earlier);
     let checks = run(only(broker.take_checks()));
     broker.ask(1, &DeleteTopicsRequest { topic_names: vec!["gone"], ..DeleteTopicsRequest::default() });
-    broker.finish_checks(checks);
+    broker.finish_job(checks);
     assert_eq!(produced(&mut broker, client), [Err(ErrorCode::RequestTimedOut), Ok(0)]);
 }
 
@@ -144,7 +146,7 @@ fn the_node_opens_only_some_of_many_batches_whatever_they_contain() {
         request.topic_data[0].partition_data = vec![data; count];
         broker.send(client, 9, &request);
         let checks = run(only(broker.take_checks()));
-        broker.finish_checks(checks);
+        broker.finish_job(checks);
         assert_eq!(produced(&mut broker, client).last(), Some(&result));
     }
 }
@@ -169,7 +171,7 @@ fn a_request_whose_open_batches_would_fill_the_memory_is_written_in_steps() {
         broker.settle();
         assert!(broker.answer(client).is_none(), "{step}");
         let checks = run(only(broker.take_checks()));
-        broker.finish_checks(checks);
+        broker.finish_job(checks);
     }
     assert_eq!(produced(&mut broker, client), [Ok(0); 4]);
     assert!(broker.take_checks().is_empty());
@@ -201,7 +203,7 @@ fn a_stop_does_not_wait_for_checks() {
     let checks = only(broker.take_checks());
     broker.stop();
     assert_eq!(produced(&mut broker, client), [Err(ErrorCode::KafkaStorageError)], "clients try again");
-    broker.finish_checks(run(checks));
+    broker.finish_job(run(checks));
     assert_eq!(broker.phase(), Phase::Stopped);
 }
 
@@ -215,7 +217,7 @@ fn produce_and_leave(acks: i16, takes_checks_first: bool) -> Result<i64, ErrorCo
     let mut checks = if takes_checks_first { broker.take_checks() } else { Vec::new() };
     broker.disconnect(client);
     checks.extend(broker.take_checks());
-    checks.into_iter().for_each(|checks| broker.finish_checks(run(checks)));
+    checks.into_iter().for_each(|checks| broker.finish_job(run(checks)));
     broker.produce("t", 0, &batch(&["next"]))
 }
 
@@ -242,7 +244,7 @@ fn requests_share_the_time_that_the_node_has_for_small_batches() {
     broker.step();
     broker.send(clients[2], 9, &request);
     assert!(broker.take_checks().is_empty());
-    broker.finish_checks(checks);
+    broker.finish_job(checks);
     assert_eq!(clients.map(|client| produced(&mut broker, client)), [[Ok(0)], [Ok(2)], [Ok(1)]]);
 }
 
@@ -279,7 +281,7 @@ fn a_large_batch_of_a_transaction_is_opened_before_its_partition_is_verified() {
     broker.settle();
     assert!(broker.answer(client).is_none());
     let checks = run(only(broker.take_checks()));
-    broker.finish_checks(checks);
+    broker.finish_job(checks);
     assert_eq!(produced(&mut broker, client), [Ok(0)]);
     end(&mut broker, 5, producer, true).expect("it ends");
     assert_eq!(committed_values(&mut broker, 0), [value]);
@@ -302,11 +304,9 @@ fn the_node_leaves_the_compaction_of_a_large_batch_to_its_driver() {
     };
     broker.hold_checks();
     broker.pass_ms(60_000);
-    let mut job = broker.node().take_cleaning_job().expect("a job");
+    let job = broker.take_job(|lane| lane == Lane::Cleaning).expect("a job");
     assert_eq!(first_offset(&mut broker), Offset(0));
-    job.run();
-    broker.node().finish_cleaning_job(job);
-    broker.settle();
+    broker.finish_job(run(job));
     // This step finds the checkpoint durable.
     broker.step();
     assert_eq!(first_offset(&mut broker), Offset(1));

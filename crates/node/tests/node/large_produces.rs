@@ -143,14 +143,14 @@ fn each_turn_adds_or_finds_its_partitions_in_the_transaction() {
 fn a_stop_completes_the_request_and_the_end_of_the_ownership_refuses_it() {
     for resigns in [false, true] {
         let mut broker = started();
-        let (client, now) = (broker.main(), broker.now());
+        let client = broker.main();
         broker.send(client, 9, &to_each("t", PARTITIONS, &batch(&[&value()])));
         // It takes every other turn, and nothing waits for the disk after those.
         let (other, names) = (broker.connect(), vec!["g"; 20_000]);
         broker.send(other, 5, &DescribeGroupsRequest { groups: names, ..Default::default() });
         broker.step();
         if resigns {
-            broker.node().resign(now, Some("other"));
+            broker.resign("other");
         } else {
             broker.stop();
         }

@@ -282,10 +282,9 @@ fn with_token(
     broker.send(client, 2, &SaslAuthenticateRequest { auth_bytes: SecretBytes(message) });
     broker.settle();
     assert!(broker.answer(client).is_none() && !broker.accepts_more(client), "the token is not checked yet");
-    let checks = broker.take_token_checks();
-    assert_eq!((checks.len(), checks[0].token.expose()), (1, b"a.b.c".as_slice()));
     let expires = broker.now().wall.plus_ms(lasts_ms);
-    broker.finish_token_check(client, Ok(TokenUser { name: name.to_owned(), expires }));
+    let tokens = broker.finish_token_check(client, Ok(TokenUser { name: name.to_owned(), expires }));
+    assert_eq!(tokens, [b"a.b.c"]);
     let frame = broker.answer(client).expect("an answer");
     let response: SaslAuthenticateResponse<'_> = frame.read();
     let SaslAuthenticateResponse { error_code, session_lifetime_ms, .. } = response;
@@ -352,8 +351,7 @@ fn a_client_that_leaves_while_its_token_is_checked_is_forgotten() {
     let message = b"n,,\x01auth=Bearer a.b.c\x01\x01";
     broker.send(client, 2, &SaslAuthenticateRequest { auth_bytes: SecretBytes(message) });
     broker.disconnect(client);
-    assert!(broker.take_token_checks().is_empty());
-    broker.finish_token_check(client, Err(TokenError::Expired));
+    assert!(broker.finish_token_check(client, Err(TokenError::Expired)).is_empty());
     assert_eq!(broker.counters().logins, LoginCounts::default());
 }
 

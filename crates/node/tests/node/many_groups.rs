@@ -1,5 +1,6 @@
 //! Listings, descriptions, offsets and deletions of very many groups: each step adds only a part to the response.
 
+use milepost_node::ClusterEvent;
 use milepost_node::Principal;
 use milepost_shared_store::StoreFaults;
 use milepost_wire::messages::consumer_group_describe::{
@@ -173,11 +174,11 @@ fn a_stop_and_the_end_of_an_ownership_answer_unfinished_requests() {
     let names = names(2 * SOME);
     for resigns in [false, true] {
         let mut broker = filled(Broker::start(&[]), &names);
-        let (listing, describing, now) = (paused_listing(&mut broker), broker.main(), broker.now());
+        let (listing, describing) = (paused_listing(&mut broker), broker.main());
         broker.send(describing, 5, &describe(&names));
         broker.step();
         if resigns {
-            broker.node().resign(now, Some("other"));
+            broker.resign("other");
         } else {
             broker.begin_stop();
         }
@@ -272,7 +273,7 @@ fn a_turn_counts_the_partitions_of_groups_and_never_splits_one() {
 #[test]
 fn offsets_of_several_turns_wait_for_their_proof_also_while_the_store_is_down() {
     let mut far = FarStore::start(1, StoreFaults::default());
-    far.brokers[0].node().join_cluster(me(2));
+    far.brokers[0].notify(ClusterEvent::Joined { me: me(2), store_fingerprint: 0 });
     create_topic(&mut far, "t");
     far.store.configure(StoreFaults { refused_percent: 100, ..StoreFaults::default() });
     far.pass_ms(20_000);
@@ -315,7 +316,7 @@ fn a_hand_over_does_not_wait_for_the_rest_of_a_deletion() {
     let mut broker = filled(Broker::start(&[]), &names);
     let client = broker.main();
     broker.send(client, 2, &delete(&names));
-    broker.node().pause();
+    broker.notify(milepost_node::Event::Pause);
     broker.settle();
     assert!(broker.node().is_settled());
     let results = deleted(&broker.answer(client).unwrap());
@@ -351,12 +352,12 @@ fn a_stop_and_the_end_of_an_ownership_answer_unfinished_fetches_and_deletions() 
     let names = names(SOME);
     for resigns in [false, true] {
         let mut broker = filled(Broker::start(&[]), &names);
-        let (fetching, deleting, now) = (broker.connect(), broker.connect(), broker.now());
+        let (fetching, deleting) = (broker.connect(), broker.connect());
         broker.send(fetching, 8, &fetch_offsets(&names));
         broker.send(deleting, 2, &delete(&names));
         broker.step();
         if resigns {
-            broker.node().resign(now, Some("other"));
+            broker.resign("other");
         } else {
             broker.begin_stop();
         }

@@ -1,6 +1,7 @@
 //! The node as a server of a cluster: hand-overs, shared settings, format levels, and a store that is down.
 
 use milepost_engine::Pace;
+use milepost_node::ClusterEvent;
 use milepost_node::{Server, ServerState};
 use milepost_shared_store::StoreFaults;
 use milepost_wire::ErrorCode;
@@ -71,15 +72,14 @@ fn an_owner_that_hands_over_answers_all_begun_requests_without_errors() {
     broker.send(reader, 11, &fetch(0, 60_000));
     broker.disk.set_pace(Pace::Held);
     broker.send(writer, 8, &commit("g", 7));
-    broker.node().pause();
+    broker.notify(milepost_node::Event::Pause);
     broker.settle();
     assert!(!broker.node().is_settled() && !broker.accepts_more(writer));
     broker.disk.set_pace(Pace::AtOnce);
     broker.disk.complete();
     broker.settle();
     assert!(broker.node().is_settled());
-    let now = broker.now();
-    broker.node().resign(now, Some("s2"));
+    broker.resign("s2");
     broker.settle();
     assert_eq!(commit_code(&broker.answer(writer).unwrap()), ErrorCode::None);
     assert_eq!(fetch_code(&broker.answer(reader).unwrap()), ErrorCode::None);
@@ -90,7 +90,7 @@ fn an_owner_that_hands_over_answers_all_begun_requests_without_errors() {
 fn standbys_are_replicas_and_the_warm_ones_are_in_sync() {
     let mut broker = founded(2, &[]);
     let others = [(3, ServerState::Warm), (2, ServerState::Cold), (4, ServerState::Absent)];
-    broker.node().set_other_servers(others.map(|(id, state)| server(id, state, None)).into());
+    broker.notify(ClusterEvent::OtherServers(others.map(|(id, state)| server(id, state, None)).into()));
     let frame = broker.ask(12, &MetadataRequest { topics: None, ..MetadataRequest::default() });
     let partition = &frame.read::<MetadataResponse<'_>>().topics[0].partitions[0];
     assert_eq!(
@@ -171,10 +171,10 @@ fn a_new_server_writes_its_records_only_after_the_raise() {
     for (state, level, why) in
         [(ServerState::Warm, Some(1), "s2 understands only"), (ServerState::Absent, None, "s2 is absent")]
     {
-        broker.node().set_other_servers(vec![server(2, state, level)]);
+        broker.notify(ClusterEvent::OtherServers(vec![server(2, state, level)]));
         assert!(upgrade(&mut broker, 2).unwrap().contains(why));
     }
-    broker.node().set_other_servers(vec![server(2, ServerState::Warm, Some(2))]);
+    broker.notify(ClusterEvent::OtherServers(vec![server(2, ServerState::Warm, Some(2))]));
     assert_eq!(upgrade(&mut broker, 2), None);
     assert!(upgrade(&mut broker, 1).unwrap().contains("cannot be lowered"));
     assert!(upgrade(&mut broker, 3).unwrap().contains("s1 understands only"));
@@ -202,7 +202,7 @@ fn commit_as(far: &mut FarStore, (group, member_id, epoch): (&str, &str, i32), o
 fn a_store_that_is_down_for_ten_minutes_costs_no_session_and_no_offset() {
     let healthy = StoreFaults::default();
     let mut far = FarStore::start(1, healthy);
-    far.brokers[0].node().join_cluster(me(2));
+    far.brokers[0].notify(ClusterEvent::Joined { me: me(2), store_fingerprint: 0 });
     create_topic(&mut far, "t");
     let (busy, silent) = (joined(&mut far, "busy"), joined(&mut far, "silent"));
     let epoch =

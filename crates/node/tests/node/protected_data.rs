@@ -70,9 +70,15 @@ fn a_server_on_the_loopback_address_warns() {
 #[test]
 fn a_server_without_the_authorizer_does_not_lead_a_cluster_with_acls() {
     let mut broker = founded(2, &[AUTHORIZER, SUPERUSERS]);
-    assert_eq!(broker.node().required_protection(), Protection::default());
+    assert_eq!(
+        broker.node().cluster_status(milepost_model::Instant(0)).required_protection,
+        Protection::default()
+    );
     add_acl(&mut broker);
-    assert_eq!(broker.node().required_protection(), Protection { authorizer: true, logins: false });
+    assert_eq!(
+        broker.node().cluster_status(milepost_model::Instant(0)).required_protection,
+        Protection { authorizer: true, logins: false }
+    );
     for settings in [&[][..], &["milepost.security.ignore=acls"]] {
         let why = broker.replace_with(me(2), settings).unwrap_err();
         assert!(why.contains("set authorizer.class.name=") && !why.contains("ignore"), "{why}");
@@ -84,16 +90,28 @@ fn a_server_without_the_authorizer_does_not_lead_a_cluster_with_acls() {
 fn a_cluster_needs_logins_from_the_first_owner_that_has_them_until_its_last_user_is_deleted() {
     let mut broker = founded(2, &[]);
     add_user(&mut broker);
-    assert_eq!(broker.node().required_protection(), Protection::default());
+    assert_eq!(
+        broker.node().cluster_status(milepost_model::Instant(0)).required_protection,
+        Protection::default()
+    );
     assert_eq!(broker.replace_with(me(2), &[]), Ok(()));
     assert_eq!(broker.replace_with(me(2), &LOGINS), Ok(()));
-    assert_eq!(broker.node().required_protection(), Protection { authorizer: false, logins: true });
+    assert_eq!(
+        broker.node().cluster_status(milepost_model::Instant(0)).required_protection,
+        Protection { authorizer: false, logins: true }
+    );
     assert!(broker.replace_with(me(2), &[]).unwrap_err().contains("the data has users"));
 
     assert_eq!(broker.replace_with(me(2), &[&LOGINS[..], &[AUTHORIZER, SUPERUSERS]].concat()), Ok(()));
-    assert_eq!(broker.node().required_protection(), Protection { authorizer: true, logins: true });
+    assert_eq!(
+        broker.node().cluster_status(milepost_model::Instant(0)).required_protection,
+        Protection { authorizer: true, logins: true }
+    );
     let admin = log_in(&mut broker);
     delete(&mut broker, admin, "bob", 1);
-    assert_eq!(broker.node().required_protection(), Protection::default());
+    assert_eq!(
+        broker.node().cluster_status(milepost_model::Instant(0)).required_protection,
+        Protection::default()
+    );
     assert_eq!(broker.replace_with(me(2), &[]), Ok(()));
 }

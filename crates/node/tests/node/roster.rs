@@ -1,6 +1,7 @@
 //! What clients are told of the other servers of a cluster: absent and forgotten ones, and those that forward requests.
 
 use milepost_config::Endpoint;
+use milepost_node::ClusterEvent;
 use milepost_node::{OtherBroker, Server, ServerState, Succession};
 use milepost_wire::ErrorCode;
 use milepost_wire::messages::alter_cluster::{AlterClusterRequest, AlterClusterResponse, FORGET, UPGRADE};
@@ -34,8 +35,8 @@ fn tell(broker: &mut Broker, others: &[Server], port: u16) {
         let address = Endpoint { host: server.name.clone(), port };
         OtherBroker { id: server.id, addresses: vec![("PLAINTEXT".to_owned(), address)] }
     });
-    broker.node().set_other_brokers(running.collect());
-    broker.node().set_other_servers(others.to_vec());
+    broker.notify(ClusterEvent::OtherBrokers(running.collect()));
+    broker.notify(ClusterEvent::OtherServers(others.to_vec()));
     broker.settle();
 }
 
@@ -51,7 +52,10 @@ fn with_three_servers(settings: &[&str]) -> Broker {
 fn fail_over(broker: &mut Broker, settings: &[&str]) {
     let owner = Server { state: ServerState::Owner, ..warm(2) };
     broker.replace_with(owner, &[&["node.id=2"], settings].concat()).expect("the successor starts");
-    broker.node().set_succession(Succession { predecessor: Some("s1".to_owned()), ..Succession::default() });
+    broker.notify(ClusterEvent::Succession(Succession {
+        predecessor: Some("s1".to_owned()),
+        ..Succession::default()
+    }));
     tell(broker, &[absent(1), absent(3)], 9092);
 }
 
@@ -127,8 +131,8 @@ fn an_absent_server_is_listed_with_its_last_address_for_twenty_minutes() {
 #[test]
 fn a_restored_cluster_sends_no_client_to_the_original() {
     let mut broker = with_three_servers(&[]);
+    broker.store_fingerprint = 7;
     fail_over(&mut broker, &[]);
-    broker.node().set_store_fingerprint(7);
     assert_eq!(for_producers(&mut broker), [2]);
 }
 

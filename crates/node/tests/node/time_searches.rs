@@ -55,8 +55,10 @@ fn finish(broker: &mut Broker, client: Client) -> (usize, Vec<Result<i64, ErrorC
     broker.settle();
     while let Some(mut checks) = broker.take_checks().pop() {
         assert!(broker.answer(client).is_none() && !broker.accepts_more(client));
-        while !checks.run() {}
-        broker.finish_checks(checks);
+        while !checks.is_finished() {
+            checks.run(&broker.now().monotonic);
+        }
+        broker.finish_job(checks);
         turns += 1;
     }
     let frame = broker.answer(client).expect("all batches are searched");
@@ -168,9 +170,9 @@ fn a_step_searches_a_bounded_number_of_partitions() {
 #[test]
 fn the_end_of_the_ownership_refuses_the_partitions_of_later_turns() {
     let mut broker = with_batch(500, &batch_at(Codec::None, 1, &[10, 20]));
-    let (client, now) = (broker.main(), broker.now());
+    let client = broker.main();
     broker.send(client, 7, &list(500, START_MS + 20));
-    broker.node().resign(now, Some("other"));
+    broker.resign("other");
     let (_, offsets) = finish(&mut broker, client);
     assert_eq!([offsets[0], offsets[499]], [Ok(1), Err(ErrorCode::NotLeaderOrFollower)]);
 }

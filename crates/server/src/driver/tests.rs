@@ -138,7 +138,7 @@ fn one_other_thread_compiles_costly_regular_expressions() {
         let joined = async {
             while groups() < 3 {
                 deliver(&shared);
-                assert_eq!(shared.pattern_jobs.get(), 1);
+                assert!(shared.node.borrow_mut().take_job().is_none(), "one expression at a time");
                 shared.work.notified().await;
                 settle(&shared);
             }

@@ -355,7 +355,7 @@ impl World {
     /// Lets the node work, and adds its file system operations to the trace. Returns whether another step would do more.
     pub(crate) fn step(&mut self) -> bool {
         let now = self.now_of(Server::Owner);
-        let goes_on = self.node().step(now, &|| now.monotonic, &mut |_| {}) | self.node().run_checks(now);
+        let goes_on = self.node().step_inline(now);
         self.storage.note(&mut self.trace);
         goes_on
     }

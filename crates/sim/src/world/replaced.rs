@@ -59,8 +59,7 @@ impl World {
     pub(crate) fn step_replaced(&mut self) {
         let now = self.now_of(Server::Replaced);
         if let Some(node) = &mut self.replaced {
-            node.step(now, &|| now.monotonic, &mut |_| {});
-            node.run_checks(now);
+            node.step_inline(now);
         }
     }
 

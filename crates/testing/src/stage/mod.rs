@@ -174,7 +174,8 @@ impl Stage {
             let addresses =
                 vec![(listener.name.clone(), Endpoint { port: self.second_port, ..first.clone() })];
             let second = OtherBroker { id: self.second_broker_id(), addresses };
-            self.broker.node.set_other_brokers(vec![second]);
+            let now = self.broker.now();
+            self.broker.node.notify(now, milepost_node::ClusterEvent::OtherBrokers(vec![second]));
         }
     }
 }

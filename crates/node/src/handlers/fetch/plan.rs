@@ -3,12 +3,13 @@
 use milepost_log::IsolationLevel;
 use milepost_model::{Instant, TopicId, TopicPartition};
 use milepost_wire::ErrorCode;
-use milepost_wire::messages::fetch::{FetchPartition, FetchRequest};
+use milepost_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse};
 
 use super::super::Context;
 use crate::access::PermittedTopic;
 use crate::fetch_sessions::{SessionId, SessionPartition, TopicKey, TopicKeys, Update, Updated};
-use crate::node::{Node, RequestKey};
+use crate::node::Node;
+use crate::request::RequestKey;
 
 /// The first version that names topics by id.
 const TOPIC_IDS_FROM: i16 = 13;
@@ -80,7 +81,9 @@ impl FetchPlan {
     /// thousands of them. The session cannot change meanwhile: another request in it ends this one.
     pub(super) fn add_session(&mut self, node: &Node, key: &RequestKey) {
         if let Some(id) = self.continues().filter(|_| self.topics.is_empty()) {
-            let topics = group_by_topic(node.fetch_session_partitions(id));
+            let topics = group_by_topic(
+                node.fetch_sessions().into_iter().flat_map(|sessions| sessions.partitions(id)),
+            );
             self.topics = topics.into_iter().map(|topic| plan_topic(node, key, self.reader, topic)).collect();
         }
     }
@@ -111,7 +114,8 @@ pub(super) fn plan(
     };
     let (asked_at, reader) = (context.now.monotonic, reader(request));
     let id = SessionId(request.session_id);
-    let is_own = node.is_own_fetch_session(context.key, id);
+    let is_own =
+        node.fetch_sessions().is_some_and(|sessions| sessions.is_of(id, &context.key.session.principal));
     let (session, topics) = match request.session_epoch {
         full @ (FULL_EPOCH | SESSIONLESS_EPOCH) => {
             if is_own {
@@ -156,18 +160,33 @@ fn reader(request: &FetchRequest<'_>) -> Reader {
 }
 
 fn continue_session(node: &mut Node, now: Instant, update: &Update<'_>) -> Result<PlanSession, ErrorCode> {
-    let session = match node.update_fetch_session(now, update)? {
+    let session = match node.fetch_sessions_mut()?.update(now, update)? {
         Updated::Continues => PlanSession::Continues { id: update.id, epoch: update.epoch },
         Updated::Closed => PlanSession::None,
     };
     // The session has continued without the fetch that still waits in it.
-    super::answer_overtaken(node, update.id);
+    answer_overtaken(node, update.id);
     Ok(session)
 }
 
 fn close(node: &mut Node, id: SessionId) {
-    node.close_fetch_session(id);
-    super::answer_overtaken(node, id);
+    if let Ok(sessions) = node.fetch_sessions_mut() {
+        sessions.remove(id);
+    }
+    answer_overtaken(node, id);
+}
+
+/// Refuses the fetch that waits in a session which has continued without it, or was closed.
+fn answer_overtaken(node: &mut Node, id: SessionId) {
+    if let Some(wait) = node.fetch_waits().take_session(id) {
+        node.release_fetch(&wait);
+        refuse_session(node, &wait.key, id.0, ErrorCode::InvalidFetchSessionEpoch);
+    }
+}
+
+/// Responds with an error of the session alone.
+pub(super) fn refuse_session(node: &mut Node, key: &RequestKey, session_id: i32, error_code: ErrorCode) {
+    node.respond(key, &FetchResponse { error_code, session_id, ..FetchResponse::default() });
 }
 
 /// A topic, and what the fetch asks for of its partitions.
@@ -215,7 +234,7 @@ pub(super) fn find_topic<'k>(
         }
     };
     match topic {
-        TopicKey::Name(name) => node.topic(access.topic(name)?),
-        TopicKey::Id(id) => node.topic_with(access, *id),
+        TopicKey::Name(name) => node.metadata().topic(access.topic(name)?),
+        TopicKey::Id(id) => node.metadata().topic_by_id(access, *id),
     }
 }

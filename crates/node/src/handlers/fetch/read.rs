@@ -11,7 +11,9 @@ use super::plan::{FetchPlan, PartitionPlan, find_topic};
 use crate::access::PermittedPartition;
 use crate::errors;
 use crate::fetch_sessions::Seen;
-use crate::node::{Node, RequestKey, WaitPolicy};
+use crate::node::Node;
+use crate::request::RequestKey;
+use crate::schedule::fetches::WaitPolicy;
 
 /// The most that is read at once, unless a single batch is larger. Clients ask for as much of a partition by default.
 const PIECE_BYTES: usize = 1 << 20;
@@ -281,8 +283,8 @@ fn read_one(
     isolation: IsolationLevel,
     wanted: Option<Wanted>,
 ) -> Result<(Answer, Bytes), ErrorCode> {
-    let log = node.log(partition)?;
-    errors::check_leader_epoch(asked.current_leader_epoch, node.leader_epoch())?;
+    let log = node.partitions().log(partition)?;
+    errors::check_leader_epoch(asked.current_leader_epoch, node.partitions().leader_epoch())?;
     let visible = Visible::of(log, isolation);
     let mut answer = Answer {
         error: ErrorCode::None,
@@ -332,7 +334,7 @@ fn read_piece(
     // A batch that is larger than a piece may still fit the response.
     let piece_first = if max_bytes > PIECE_BYTES { FirstBatch::AlwaysWhole } else { first };
     let piece_max_bytes = max_bytes.min(PIECE_BYTES);
-    let piece = node.read(partition, from, piece_max_bytes, piece_first, isolation)?;
+    let piece = node.records().read(partition, from, piece_max_bytes, piece_first, isolation)?;
     let Some(end) = end_of(&piece) else { return Ok(Bytes::new()) };
     node.spend_fetch_budget(match source {
         Source::Memory => piece.len() / 2,
@@ -344,7 +346,7 @@ fn read_piece(
         return Ok(Bytes::new());
     }
     if isolation == IsolationLevel::ReadCommitted {
-        answer.aborted = Some(node.aborted_transactions(partition, from, end)?);
+        answer.aborted = Some(node.records().aborted_transactions(partition, from, end)?);
     }
     (answer.bytes, answer.end) = (piece.len(), Some(end));
     Ok(piece)

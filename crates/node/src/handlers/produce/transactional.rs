@@ -9,10 +9,12 @@ use milepost_transactions::TransactionError;
 use milepost_wire::ErrorCode;
 use milepost_wire::messages::produce::ProduceRequest;
 
-use super::super::Context;
+use super::targets::{ADMIN_CLIENT_ID, batches, resolve};
 use crate::access::{PermittedPartition, TransactionalIdPermit};
 use crate::errors::{self, Refusal};
-use crate::node::{Node, ToVerify, Unverified, Verification};
+use crate::node::Node;
+use crate::node::verification::{ToVerify, Unverified, Verification};
+use crate::request::Context;
 
 /// The first version that knows TRANSACTION_ABORTABLE.
 const ABORTABLE_FROM: i16 = 11;
@@ -45,7 +47,7 @@ pub(super) fn to_verify(
     let mut producer: Option<ProducerIdentity> = None;
     let mut transactional_id = None;
     let mut partitions = Vec::new();
-    for (topic, data) in super::batches(request).skip(from) {
+    for (topic, data) in batches(request).skip(from) {
         let Some(named) = transactional_producer(data.records) else { continue };
         if producer.is_none() {
             transactional_id = Some(permit(node, context, request)?);
@@ -55,9 +57,9 @@ pub(super) fn to_verify(
         }
         producer = Some(named);
         // `write` refuses the batches that cannot be written.
-        let Ok((topic, partition)) = super::resolve(node, context, topic, data.index) else { continue };
-        let is_refused = topic.is_internal && context.client_id != super::ADMIN_CLIENT_ID;
-        let log = node.log(&partition);
+        let Ok((topic, partition)) = resolve(node, context, topic, data.index) else { continue };
+        let is_refused = topic.is_internal && context.client_id != ADMIN_CLIENT_ID;
+        let log = node.partitions().log(&partition);
         if !is_refused && log.is_ok_and(|log| log.ongoing_transaction(named).is_none()) {
             partitions.push((topic.name.clone(), PartitionIndex(data.index)));
         }
@@ -110,7 +112,9 @@ pub(super) fn check_first_sequence(
     batch: &BatchView<'_>,
 ) -> Result<(), Refusal> {
     let is_checked = version >= ADDING_FROM && batch.is_transactional();
-    let (Some(producer), Ok(log)) = (batch.producer(), node.log(partition)) else { return Ok(()) };
+    let (Some(producer), Ok(log)) = (batch.producer(), node.partitions().log(partition)) else {
+        return Ok(());
+    };
     if is_checked && batch.base_sequence() != Some(0) && !log.knows_producer(producer.id) {
         return Err(ErrorCode::OutOfOrderSequenceNumber.into());
     }

@@ -2,7 +2,7 @@
 
 use milepost_config::log_settings;
 use milepost_engine::MemoryEngine;
-use milepost_node::{Node, Server};
+use milepost_node::{ClusterEvent, Node, Server};
 
 use super::{Broker, Bytes};
 
@@ -35,10 +35,12 @@ impl Broker {
         let settings = Self::new(settings, true).settings;
         let logs = log_settings(&settings);
         let mut node = Node::new(settings, logs, Box::new(Bytes(self.starts)));
-        node.join_cluster(me);
+        node.notify(self.now, ClusterEvent::Joined { me, store_fingerprint: self.store_fingerprint });
         let acquired =
             node.acquire(MemoryEngine::open(&self.disk).expect("nobody else has the disk"), self.now);
-        acquired.map_err(|_| node.expulsion().expect("it does not try again").to_owned())?;
+        acquired.map_err(|_| {
+            node.cluster_status(self.now.monotonic).expulsion.expect("it does not try again").to_owned()
+        })?;
         self.adopt(node);
         Ok(())
     }

@@ -122,7 +122,7 @@ impl Broker {
 
     /// Tells the node to stop and lets it do so.
     pub(crate) fn stop(&mut self) {
-        self.node().begin_stop();
+        self.notify(milepost_node::Event::Stop);
         for _ in 0..STEPS_MAX {
             self.step();
             if self.phase() == Phase::Stopped {
@@ -134,7 +134,7 @@ impl Broker {
     }
 
     pub(crate) fn begin_stop(&mut self) {
-        self.node().begin_stop();
+        self.notify(milepost_node::Event::Stop);
     }
 
     /// Starts again with another setting; why it does not, if so.

@@ -1,0 +1,184 @@
+//! Who has written the records of `__consumer_offsets` that the recorder has not read yet.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
+use std::rc::Rc;
+
+use milepost_batch::BatchView;
+use milepost_history::{Actor, Cause, RecordId};
+use milepost_metadata::MetadataImage;
+use milepost_model::{Instant, Offset, PartitionIndex, ProducerId};
+use milepost_wire::ApiKey;
+
+use super::recent::COMMAND_LINE;
+use crate::access::Session;
+use crate::audit::cut;
+use crate::request::RequestKey;
+
+/// The most requests that are kept, 3 MB. The events of further ones name nobody.
+const REQUESTS_MAX: usize = 65_536;
+/// With this many, the recorder reads at once.
+const REQUESTS_URGENT: usize = REQUESTS_MAX / 8;
+/// An empty queue keeps the memory of this many requests.
+const IDLE_REQUESTS_MAX: usize = 1_024;
+/// The most open transactions whose client is kept.
+const TRANSACTIONS_MAX: usize = 16_384;
+/// The most deleted topics that are kept, and for how long, in milliseconds. That matters only if their names are used again.
+const DELETED_MAX: usize = 1_000;
+const DELETED_MS: u64 = 60_000;
+
+#[derive(Clone)]
+pub(super) struct Client {
+    session: Rc<Session>,
+    id: Rc<str>,
+}
+
+impl Client {
+    #[inline]
+    pub(super) fn of(key: &RequestKey) -> Self {
+        Self { session: Rc::clone(&key.session), id: Rc::clone(&key.client_id) }
+    }
+
+    /// Whether a request may be from the same program. A consumer has several connections.
+    pub(super) fn has_sent(&self, key: &RequestKey) -> bool {
+        self.id == key.client_id
+            && self.session.host == key.session.host
+            && self.session.principal == key.session.principal
+    }
+
+    /// Whether it has the default client id of our command line, or of Java's admin client, which Kafka's tools use.
+    #[inline]
+    fn is_tool(&self) -> bool {
+        *self.id == *COMMAND_LINE || self.id.starts_with("adminclient-")
+    }
+
+    pub(super) fn actor(&self) -> Actor {
+        Actor {
+            principal: Some(cut(self.session.principal.as_str()).into_owned()),
+            client_id: self.id.to_string(),
+            host: self.session.host.clone(),
+        }
+    }
+}
+
+struct Source {
+    /// From here on, a record without a request is the server's own.
+    complete_from: Offset,
+    requests: VecDeque<(Range<Offset>, Client)>,
+    /// The end of the last records of a tool.
+    tools_until: Offset,
+}
+
+impl Source {
+    fn client_of(&self, offset: Offset) -> Option<&Client> {
+        let (offsets, client) =
+            self.requests.get(self.requests.partition_point(|(of, _)| of.end <= offset))?;
+        offsets.contains(&offset).then_some(client)
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Causes {
+    sources: Vec<Source>,
+    requests: usize,
+    transactions: BTreeMap<(PartitionIndex, ProducerId), Client>,
+    /// The last marker, and the client whose commits it settles.
+    marker: Option<(RecordId, Option<Client>)>,
+    deleted: VecDeque<(String, Instant)>,
+}
+
+impl Causes {
+    /// `next_offsets`: those of the first records that this will be told of, in each partition.
+    pub(super) fn new(next_offsets: impl Iterator<Item = Offset>) -> Self {
+        let sources = next_offsets.map(|complete_from| Source {
+            complete_from,
+            requests: VecDeque::new(),
+            tools_until: complete_from,
+        });
+        Self { sources: sources.collect(), ..Self::default() }
+    }
+
+    /// A request has written records. Returns whether they should be read as soon as they are durable.
+    #[inline]
+    pub(super) fn note(&mut self, key: &RequestKey, source: PartitionIndex, offsets: Range<Offset>) -> bool {
+        let Some(source) = self.sources.get_mut(index(source)) else { return false };
+        // A shard that is loaded again has lost its last records.
+        while source.requests.pop_back_if(|(last, _)| last.end > offsets.start).is_some() {
+            self.requests -= 1;
+        }
+        if self.requests < REQUESTS_MAX {
+            let client = Client::of(key);
+            if client.is_tool() {
+                source.tools_until = offsets.end;
+            }
+            source.requests.push_back((offsets, client));
+            self.requests += 1;
+        } else {
+            source.complete_from = offsets.end;
+        }
+        // A consumer may return right after a deletion.
+        self.requests >= REQUESTS_URGENT || matches!(key.api, ApiKey::DeleteGroups | ApiKey::OffsetDelete)
+    }
+
+    /// The recorder takes this batch of a transaction next. Its commits count at the marker.
+    pub(super) fn note_transactional(&mut self, source: PartitionIndex, batch: &BatchView<'_>) {
+        let Some(producer) = batch.producer() else { return };
+        let offset = batch.base_offset();
+        if batch.is_control() {
+            let client = self.transactions.remove(&(source, producer.id));
+            self.marker = Some((RecordId { source, offset }, client));
+        } else if let Some(client) = self.sources.get(index(source)).and_then(|all| all.client_of(offset))
+            && self.transactions.len() < TRANSACTIONS_MAX
+        {
+            self.transactions.insert((source, producer.id), client.clone());
+        }
+    }
+
+    pub(super) fn note_topic_deleted(&mut self, name: &str, now: Instant) {
+        self.deleted.push_back((name.to_owned(), now));
+        self.deleted.drain(..self.deleted.len().saturating_sub(DELETED_MAX));
+    }
+
+    pub(super) fn forget_before(&mut self, source: PartitionIndex, next: Offset) {
+        let Some(Source { requests, .. }) = self.sources.get_mut(index(source)) else { return };
+        self.requests -= requests.drain(..requests.partition_point(|(offsets, _)| offsets.end <= next)).len();
+        if requests.is_empty() {
+            requests.shrink_to(IDLE_REQUESTS_MAX);
+        }
+    }
+
+    #[inline]
+    pub(super) fn is_by_tool(&self, record: RecordId) -> bool {
+        let source =
+            self.sources.get(index(record.source)).filter(|source| record.offset < source.tools_until);
+        source.and_then(|source| source.client_of(record.offset)).is_some_and(Client::is_tool)
+    }
+
+    /// What has caused a record about this topic.
+    pub(super) fn of(
+        &self,
+        record: RecordId,
+        topic: &str,
+        image: &MetadataImage,
+        now: Instant,
+    ) -> Option<Cause> {
+        let source = self.sources.get(index(record.source))?;
+        let of_marker = self.marker.as_ref().filter(|(marker, _)| *marker == record);
+        if let Some(client) = of_marker.map_or_else(|| source.client_of(record.offset), |(_, of)| of.as_ref())
+        {
+            return Some(Cause::Client(client.actor()));
+        }
+        let mut lately = self.deleted.iter().rev().take_while(|(_, at)| now.ms_since(*at) < DELETED_MS);
+        let is_deleted = image.topic(topic).is_none() || lately.any(|(name, _)| name == topic);
+        (record.offset >= source.complete_from).then_some(if is_deleted {
+            Cause::TopicDeleted
+        } else {
+            Cause::Expiry
+        })
+    }
+}
+
+#[inline]
+fn index(source: PartitionIndex) -> usize {
+    source.0.unsigned_abs() as usize
+}

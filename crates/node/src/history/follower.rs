@@ -1,0 +1,274 @@
+//! The state of the history, and its steps.
+
+use milepost_config::HistorySettings;
+use milepost_coordinator::Coordinators;
+use milepost_groups::Groups;
+use milepost_history::{Settings, Tier};
+use milepost_log::{LogSet, PartitionConfig, PartitionLog, Progress, Space};
+use milepost_metadata::{HISTORY_FROM_LEVEL, HISTORY_TOPIC};
+use milepost_model::{Budget, Instant, Now, Offset, PartitionIndex};
+
+use super::inputs::Sources;
+use super::lines;
+use crate::audit::notices::Notice;
+use crate::history::inputs::{Known, RETRY_MS};
+use crate::history::recording::Recording;
+use crate::history::restoring::Restoring;
+use crate::history::witness::Notes;
+use crate::history_logs::{self, Unread};
+use crate::request::RequestKey;
+
+/// How long new records wait until they are read, in milliseconds. Many at once cost less.
+const FOLLOW_MS: u64 = 100;
+
+/// How long a stop waits for the last samples, in milliseconds.
+const STOP_MS: u64 = 3_000;
+
+/// From this delay on, the history gets as much time as work that clients wait for, in milliseconds.
+const LATE_MS: u64 = 1_000;
+
+/// The recent events get the memory of the history divided by this number.
+const RECENT_PARTS: usize = 4;
+
+pub(super) enum State {
+    /// For the id of a new cluster, or for the format level.
+    Waiting,
+    Off,
+    Restoring(Box<Restoring>),
+    Recording(Box<Recording>),
+    /// Where and what. Nothing is written or deleted any more.
+    Damaged(String),
+}
+
+/// The history of one ownership.
+pub(crate) struct History {
+    pub(super) state: State,
+    pub(super) sources: Sources,
+    seed: u128,
+    /// The settings that the logs have.
+    settings: Option<HistorySettings>,
+    pub(super) notes: Notes,
+    /// When [`History::step`] has something to do.
+    due: Option<Instant>,
+    /// When the budget of the last step ended, if it was too small.
+    work_left_at: Option<Instant>,
+    /// The next durable records are read at once.
+    is_urgent: bool,
+    /// Since when a durable record is not in the durable history.
+    behind_since: Option<Instant>,
+    /// When a stop waits no longer.
+    stop_by: Option<Instant>,
+    has_stopped: bool,
+}
+
+impl History {
+    /// `seed` is a secret. Call [`History::adjust`] before the logs are cleaned or written.
+    pub(crate) fn new(groups: &Coordinators<Groups>, seed: u128) -> Self {
+        Self {
+            state: State::Waiting,
+            sources: Sources { topic: groups.topic(), count: groups.partition_count() },
+            seed,
+            settings: None,
+            notes: Notes::default(),
+            due: None,
+            work_left_at: None,
+            is_urgent: false,
+            behind_since: None,
+            stop_by: None,
+            has_stopped: false,
+        }
+    }
+
+    /// Follows the settings and the metadata: gives the logs their retention, and begins to record when it may.
+    pub(crate) fn adjust(&mut self, logs: &mut LogSet, known: Known<'_>, now: Now) {
+        let settings = known.settings.history;
+        let before = self.settings.replace(settings);
+        for tier in Tier::ALL.into_iter().filter(|_| before != Some(settings)) {
+            let id = history_logs::partition(tier);
+            if before.is_none() && settings.max_bytes == 0 && logs.log(id).is_some() {
+                tracing::warn!("deleting {}: milepost.history.max.bytes is 0", history_logs::directory(tier));
+                logs.delete_partition(id);
+            } else if !matches!(self.state, State::Damaged(_)) {
+                logs.configure(id, history_logs::KIND, history_logs::config(tier, &settings));
+            }
+        }
+        if !matches!(self.state, State::Waiting) || self.has_stopped {
+            return;
+        }
+        let has_level = !known.is_in_cluster || known.image.format_level() >= HISTORY_FROM_LEVEL;
+        match known.image.cluster_id() {
+            _ if !settings.is_enabled => self.state = State::Off,
+            Some(cluster_id) if has_level => self.begin(logs, known, cluster_id, now),
+            _ => {}
+        }
+    }
+
+    fn begin(&mut self, logs: &mut LogSet, known: Known<'_>, cluster_id: &str, now: Now) {
+        let memory_bytes = known.settings.memory.history_bytes;
+        let settings = Settings {
+            sample_interval_ms: known.settings.history.sample_interval_ms,
+            memory_bytes_max: memory_bytes - memory_bytes / RECENT_PARTS,
+            planted: known.settings.history.planted,
+            ..Settings::new(cluster_id, self.seed)
+        };
+        let next_offsets = self.sources.all().map(|id| {
+            let of_log = logs.log(id).map(PartitionLog::log_end_offset);
+            known.groups.next_offset(id.partition).or(of_log).unwrap_or_default()
+        });
+        self.notes = Notes::new(next_offsets, memory_bytes / RECENT_PARTS, now.wall);
+        self.sources.all().for_each(|id| logs.keep_uncleaned(id, Some(Offset::ZERO)));
+        self.state = State::Restoring(Box::new(Restoring::new(settings, self.sources.ends(logs))));
+        (self.due, self.behind_since) = (Some(now.monotonic), Some(now.monotonic));
+    }
+
+    pub(super) fn is_running(&self) -> bool {
+        matches!(self.state, State::Restoring(_) | State::Recording(_)) && !self.has_stopped
+    }
+
+    /// A request has written these records.
+    #[inline]
+    pub(crate) fn note_request(
+        &mut self,
+        key: &RequestKey,
+        source: PartitionIndex,
+        offsets: std::ops::Range<Offset>,
+    ) {
+        if self.is_running() && !offsets.is_empty() {
+            self.is_urgent |= self.notes.causes.note(key, source, offsets);
+        }
+    }
+
+    pub(crate) fn note_topic_deleted(&mut self, name: &str, now: Now) {
+        self.notes.causes.note_topic_deleted(name, now.monotonic);
+    }
+
+    /// Records have become durable, or have been downloaded.
+    #[inline]
+    pub(crate) fn note_progress(&mut self, progress: &Progress, now: Instant) {
+        for id in &progress.advanced {
+            if id.topic == self.sources.topic {
+                let at = if std::mem::take(&mut self.is_urgent) { now } else { now.plus_ms(FOLLOW_MS) };
+                self.follow_at(at, now);
+            } else if id.topic == HISTORY_TOPIC {
+                self.wake_at(now);
+            }
+        }
+        if !progress.downloaded.is_empty() {
+            self.wake_at(now);
+        }
+    }
+
+    #[inline]
+    pub(super) fn follow_at(&mut self, at: Instant, now: Instant) {
+        if let State::Recording(recording) = &mut self.state
+            && recording.follow_by(at)
+        {
+            self.behind_since.get_or_insert(now);
+            self.wake_at(at);
+        }
+    }
+
+    pub(super) fn wake_at(&mut self, at: Instant) {
+        if self.is_running() {
+            self.due = Instant::earliest(&[self.due, Some(at)]);
+        }
+    }
+
+    /// When [`History::step`] has something to do.
+    pub(crate) fn next_deadline(&self) -> Option<Instant> {
+        self.due
+    }
+
+    pub(crate) fn is_due(&self, now: Instant) -> bool {
+        self.due.is_some_and(|due| due <= now)
+    }
+
+    /// Leaves what is due to a later step.
+    pub(crate) fn postpone(&mut self, now: Instant) {
+        self.due = Some(now.plus_ms(FOLLOW_MS));
+    }
+
+    /// Does a part of what is due.
+    pub(crate) fn step(
+        &mut self,
+        logs: &mut LogSet,
+        known: Known<'_>,
+        now: Now,
+        clock: &dyn Fn() -> Instant,
+    ) {
+        let waited_us = self.work_left_at.map_or(0, |left_at| now.monotonic.us_since(left_at));
+        let mut budget = if self.behind_ms(now.monotonic) >= LATE_MS {
+            Budget::of_step(clock, waited_us)
+        } else {
+            Budget::of_background(clock, waited_us)
+        };
+        self.due = match self.work(logs, known, now, &mut budget) {
+            Ok(_) if budget.has_left_work() => Some(now.monotonic),
+            Ok(due) => due,
+            Err(Unread::Downloading) => Some(now.monotonic.plus_ms(RETRY_MS)),
+            Err(Unread::Failed(why)) => {
+                known.audit.log(Notice::new("the history of positions waits".to_owned(), why).warning());
+                Some(now.monotonic.plus_ms(RETRY_MS))
+            }
+            Err(Unread::Damaged(why)) => return self.halt(logs, why),
+        };
+        self.work_left_at = budget.work_left_at();
+    }
+
+    /// Returns when there is more to do, if the budget was enough.
+    fn work(
+        &mut self,
+        logs: &mut LogSet,
+        known: Known<'_>,
+        now: Now,
+        budget: &mut Budget<'_>,
+    ) -> Result<Option<Instant>, Unread> {
+        if let State::Restoring(restoring) = &mut self.state {
+            let Some(recorder) = restoring.step(logs, &mut self.notes.recent, now, budget)? else {
+                return Ok(Some(now.monotonic));
+            };
+            self.state = State::Recording(Box::new(Recording::new(recorder, self.sources, now)));
+        }
+        let State::Recording(recording) = &mut self.state else { return Ok(None) };
+        let due = recording.step(logs, &mut self.notes.witness(known, now), budget);
+        self.behind_since = recording.behind_since(self.behind_since);
+        due
+    }
+
+    pub(super) fn behind_ms(&self, now: Instant) -> u64 {
+        self.behind_since.map_or(0, |since| now.ms_since(since))
+    }
+
+    /// Stops for good, and leaves the logs as they are.
+    pub(super) fn halt(&mut self, logs: &mut LogSet, why: String) {
+        tracing::error!("{}", lines::of_damage(&why));
+        self.sources.all().for_each(|id| logs.keep_uncleaned(id, None));
+        for tier in Tier::ALL {
+            logs.configure(history_logs::partition(tier), history_logs::KIND, PartitionConfig::default());
+        }
+        (self.state, self.notes) = (State::Damaged(why), Notes::default());
+        (self.due, self.behind_since) = (None, None);
+    }
+
+    /// The node stops, and writes no further commit. Returns whether the history has all of them, or waits no longer. Otherwise the next
+    /// start would read the last ones again, and compaction may have removed some of those.
+    pub(crate) fn finish(&mut self, logs: &LogSet, now: Instant) -> bool {
+        if let (State::Recording(recording), false) = (&mut self.state, self.has_stopped) {
+            let stop_by = *self.stop_by.get_or_insert_with(|| {
+                recording.sample_now(now);
+                self.due = Some(now);
+                now.plus_ms(STOP_MS)
+            });
+            if !recording.is_idle() && now < stop_by && logs.space() == Space::Ready {
+                return false;
+            }
+        }
+        (self.has_stopped, self.due) = (true, None);
+        true
+    }
+
+    /// The parts that take long to drop.
+    pub(crate) fn into_large_parts(self) -> impl Send + 'static {
+        (self.state, self.notes.recent)
+    }
+}
