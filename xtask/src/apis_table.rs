@@ -1,5 +1,5 @@
 //! The last column of the table of APIs in `docs/compatibility.md`: which clients used each API in the stories, in
-//! which versions. A test of `broker` compares the other columns with the code.
+//! which versions. A test of `node` compares the other columns with the code.
 //!
 //! Some requests depend on timing, such as a second FindCoordinator, and so may their version. The table may therefore lack
 //! something that one run of the stories saw, or name a version that only another run saw. It may not name a client that

@@ -1,7 +1,6 @@
 //! The files of these crates do not depend on each other in circles, so that each can be understood after those that it uses.
 //!
-//! A file may use what the modules around it define: `node/markers.rs` adds methods to the `Node` of `node/mod.rs`, which uses the types
-//! of `node/markers.rs`. Names that a module only re-exports count as those of the file that defines them.
+//! Names that a module only re-exports count as those of the file that defines them, and so do the methods of `Node`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -9,7 +8,11 @@ use std::path::Path;
 
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
 
-const CRATES: &[&str] = &[
+/// Crates without any circle.
+const CRATES: &[&str] = &["node"];
+
+/// Crates whose files may use the types of the modules around them, which use those files in turn.
+const CRATES_WITH_SHARED_PARENTS: &[&str] = &[
     "access",
     "config",
     "data-folder",
@@ -22,12 +25,14 @@ const CRATES: &[&str] = &[
     "metadata",
     "metrics",
     "model",
-    "node",
     "records",
     "server",
     "settings",
     "transactions",
 ];
+
+/// A driver can learn this many.
+const PUBLIC_NODE_METHODS_MAX: usize = 45;
 
 /// The names from the root of the crate to a module or an item.
 type Names = Vec<String>;
@@ -83,6 +88,10 @@ fn add_paths(code: TokenStream, imports: &mut Vec<(Names, String)>, paths: &mut 
                 };
                 next += tokens[next..].iter().position(is_end).map_or(0, |end| end + 1);
             }
+            // A visibility uses nothing.
+            TokenTree::Ident(word) if word == "pub" => {
+                next += usize::from(matches!(tokens.get(next), Some(TokenTree::Group(_))));
+            }
             TokenTree::Ident(word) if word == "use" => {
                 let end = (next..tokens.len()).find(|index| is(*index, ";")).unwrap_or(tokens.len());
                 add_imports(&tokens[next..end], &[], imports);
@@ -95,7 +104,7 @@ fn add_paths(code: TokenStream, imports: &mut Vec<(Names, String)>, paths: &mut 
                     names.push(name.to_string());
                     next += 3;
                 }
-                paths.push(names);
+                paths.extend((names.len() > 1).then_some(names));
             }
             TokenTree::Group(group) => add_paths(group.stream(), imports, paths),
             TokenTree::Ident(_) | TokenTree::Punct(_) | TokenTree::Literal(_) => {}
@@ -103,18 +112,56 @@ fn add_paths(code: TokenStream, imports: &mut Vec<(Names, String)>, paths: &mut 
     }
 }
 
+/// Whether a use of an enclosing module is a dependency.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Parents {
+    Count,
+    AreShared,
+}
+
+/// The methods in the blocks `impl Node` of formatted code, and whether each is public.
+fn node_methods(text: &str) -> Vec<(String, bool)> {
+    let blocks = text.split("\nimpl Node {").skip(1).filter_map(|rest| rest.split("\n}").next());
+    let method = |line: &str| {
+        let (before, after) =
+            line.strip_prefix("    ").filter(|line| line.starts_with(['p', 'f']))?.split_once("fn ")?;
+        Some((after.split(['(', '<']).next()?.to_owned(), before == "pub "))
+    };
+    blocks.flat_map(str::lines).filter_map(method).collect()
+}
+
+/// The methods that code outside of tests calls on a `node`, or on `self` within `impl Node`.
+fn called_node_methods(text: &str) -> BTreeSet<String> {
+    let lines = text.split("#[cfg(test)]\nmod tests {").take(1).flat_map(str::lines);
+    let code: String = lines.map(str::trim).filter(|line| !line.starts_with("//")).collect();
+    let receivers = ["node.", "self."].into_iter().take(if text.contains("\nimpl Node {") { 2 } else { 1 });
+    let calls = receivers.flat_map(|receiver| code.split(receiver).skip(1));
+    calls.filter_map(|rest| rest.split_once('(')).map(|(name, _)| name.to_owned()).collect()
+}
+
 impl Modules {
     fn read(folder: &Path) -> Self {
         let mut files = BTreeMap::new();
         add_files(folder, &[], &mut files);
         let known: BTreeSet<Names> = files.keys().cloned().collect();
+        let methods: Vec<(Names, String)> = files
+            .iter()
+            .flat_map(|(file, text)| node_methods(text).into_iter().map(|(name, _)| (file.clone(), name)))
+            .collect();
         let modules = files.into_iter().map(|(names, text)| {
+            let called = called_node_methods(&text);
+            let callees =
+                methods.iter().filter(|(_, name)| called.contains(name)).map(|(file, _)| file.clone());
             let code = text.parse().expect("source can be read as Rust");
             let (mut imports, mut paths) = (Vec::new(), Vec::new());
             add_paths(code, &mut imports, &mut paths);
             let absolute = |path: &Names| absolute(&known, &names, path);
-            let uses =
-                paths.iter().chain(imports.iter().map(|(path, _)| path)).filter_map(absolute).collect();
+            let uses = paths
+                .iter()
+                .chain(imports.iter().map(|(path, _)| path))
+                .filter_map(absolute)
+                .chain(callees)
+                .collect();
             let imports = imports.iter().filter_map(|(path, name)| Some((name.clone(), absolute(path)?)));
             let module = Module { imports: imports.collect(), uses };
             (names, module)
@@ -133,16 +180,16 @@ impl Modules {
         }
     }
 
-    /// The files that a file uses, without the modules around it.
-    fn used_by(&self, file: &Names) -> BTreeSet<Names> {
+    /// The other files that a file uses.
+    fn used_by(&self, file: &Names, parents: Parents) -> BTreeSet<Names> {
         let uses = self.0[file].uses.iter().map(|path| self.definer(path));
-        uses.filter(|used| !file.starts_with(used)).collect()
+        uses.filter(|used| used != file && (parents == Parents::Count || !file.starts_with(used))).collect()
     }
 
     /// The files that use each other, directly or not.
-    fn in_circles(&self) -> Vec<String> {
+    fn in_circles(&self, parents: Parents) -> Vec<String> {
         let direct: BTreeMap<&Names, BTreeSet<Names>> =
-            self.0.keys().map(|file| (file, self.used_by(file))).collect();
+            self.0.keys().map(|file| (file, self.used_by(file, parents))).collect();
         let reaches_itself = |file: &Names| {
             let (mut seen, mut open) = (BTreeSet::new(), vec![file]);
             while let Some(next) = open.pop() {
@@ -192,9 +239,12 @@ fn absolute(known: &BTreeSet<Names>, module: &Names, path: &Names) -> Option<Nam
 #[test]
 fn files_do_not_depend_on_each_other_in_circles() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("xtask lies in the workspace");
-    for name in CRATES {
+    let strict = CRATES.iter().map(|name| (name, Parents::Count));
+    for (name, parents) in
+        strict.chain(CRATES_WITH_SHARED_PARENTS.iter().map(|name| (name, Parents::AreShared)))
+    {
         let modules = Modules::read(&root.join("crates").join(name).join("src"));
-        let circles = modules.in_circles();
+        let circles = modules.in_circles(parents);
         assert!(circles.is_empty(), "these files of {name} use each other: {circles:#?}");
     }
 }
@@ -206,9 +256,30 @@ fn a_circle_is_found_through_a_name_that_its_parent_re_exports() {
     write("lib.rs", "mod a; mod b; pub use b::B; pub struct Whole(a::A);");
     write("a.rs", "use crate::B; pub struct A(B);");
     write("b.rs", "pub struct B; impl B { fn of(_: super::Whole) {} }");
-    assert_eq!(Modules::read(folder.path()).in_circles(), Vec::<String>::new());
+    assert_eq!(Modules::read(folder.path()).in_circles(Parents::AreShared), Vec::<String>::new());
     write("b.rs", "pub struct B; fn f(_: super::a::A) {}");
-    assert_eq!(Modules::read(folder.path()).in_circles(), ["a", "b"]);
+    assert_eq!(Modules::read(folder.path()).in_circles(Parents::AreShared), ["a", "b"]);
     write("b.rs", "pub struct B; #[cfg(test)] mod tests { fn f(_: crate::a::A) {} }");
-    assert_eq!(Modules::read(folder.path()).in_circles(), Vec::<String>::new());
+    assert_eq!(Modules::read(folder.path()).in_circles(Parents::AreShared), Vec::<String>::new());
+}
+
+#[test]
+fn a_circle_is_found_through_a_parent_and_through_methods_of_the_node() {
+    let folder = tempfile::tempdir().expect("there is room");
+    let write = |name: &str, text: &str| fs::write(folder.path().join(name), text).expect("there is room");
+    write("lib.rs", "mod a; mod b; use a::A; pub struct Node(A);");
+    write("a.rs", "pub struct A; fn f(_: super::Node) {}");
+    assert_eq!(Modules::read(folder.path()).in_circles(Parents::Count), ["", "a"]);
+    write("a.rs", "\nimpl Node {\n    fn ask(&self) { self.answer() }\n}");
+    write("b.rs", "\nimpl Node {\n    pub fn answer(&self) { self.ask() }\n}");
+    assert_eq!(Modules::read(folder.path()).in_circles(Parents::Count), ["a", "b"]);
+}
+
+#[test]
+fn the_node_has_few_public_methods() {
+    let mut files = BTreeMap::new();
+    add_files(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../crates/node/src"), &[], &mut files);
+    let public: Vec<_> =
+        files.values().flat_map(|text| node_methods(text)).filter(|(_, is_public)| *is_public).collect();
+    assert!((1..=PUBLIC_NODE_METHODS_MAX).contains(&public.len()), "{public:?}");
 }

@@ -3,7 +3,7 @@
 //! [`Acls`] holds the rules and finds those that concern a client and a resource. [`Authorizer`] knows the settings (superusers,
 //! resources without rules) and decides. The results are those of Kafka's `StandardAuthorizer`.
 //!
-//! The crate does no I/O and never looks whether a resource exists. `metadata` keeps the ACLs as records, and `broker` asks for
+//! The crate does no I/O and never looks whether a resource exists. `metadata` keeps the ACLs as records, and `node` asks for
 //! decisions.
 
 mod acl;

@@ -1,6 +1,6 @@
 //! Copies the data folder of a server or the store of a cluster, which may be running, to a new data folder.
 //!
-//! The copy gets its name when it is complete. `storage` decides what belongs to it, in the module `copy` of its local engine.
+//! The copy gets its name when it is complete. `engine` decides what belongs to it, in the module `copy` of its local engine.
 
 use std::fs;
 use std::io;

@@ -150,13 +150,13 @@ fn offsets_are_not_unknown_while_their_coordinator_loads() {
 #[test]
 fn listings_are_whole_or_refused() {
     let (mut broker, _) = loading();
-    let client = broker.main();
-    broker.send(client, 5, &ListGroupsRequest::default());
+    let (client, lister) = (broker.main(), broker.connect());
+    broker.send(lister, 5, &ListGroupsRequest::default());
     broker.send(client, 5, &DescribeGroupsRequest { groups: vec!["live"], ..Default::default() });
     broker.send(client, 2, &DeleteGroupsRequest { groups_names: vec!["g"] });
     broker.settle();
+    let frame = broker.answer(lister).expect("an answer");
     let mut next = || broker.answer(client).expect("an answer");
-    let frame = next();
     let listed = frame.read::<ListGroupsResponse<'_>>();
     assert_eq!((listed.error_code, listed.groups.len()), (LOADING, 0));
     let frame = next();

@@ -79,9 +79,7 @@ fn largest_step_bytes(broker: &mut Broker) -> u64 {
 fn paused_listing(broker: &mut Broker) -> Client {
     let client = broker.connect();
     broker.send(client, 5, &ListGroupsRequest::default());
-    while broker.accepts_more(client) {
-        assert!(broker.step(), "the listing ended without a pause");
-    }
+    assert!(broker.step() && !broker.accepts_more(client), "the listing ended without a pause");
     client
 }
 

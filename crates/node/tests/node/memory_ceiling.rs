@@ -157,7 +157,7 @@ fn a_full_server_refuses_what_is_new_and_accepts_it_after_deletions() {
         broker.pass_ms(60_000);
         assert!(broker.counters().stored.total_bytes() < 100_000);
     });
-    let lines: Vec<_> = log.lines().filter(|line| line.contains("stored_state")).collect();
+    let lines: Vec<_> = log.lines().filter(|line| line.contains("owner::memory")).collect();
     let [full, topic, free] = lines[..] else { panic!("{lines:#?}") };
     assert!(topic.contains("refused partitions"), "{topic}");
     assert!(full.contains("WARN") && full.contains("raise milepost.memory.max.bytes"), "{full}");
