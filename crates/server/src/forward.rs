@@ -276,7 +276,7 @@ impl Visit {
             let mut node = shared.node.borrow_mut();
             // A client whose login the node does not accept is disconnected at its next request.
             moved.into_iter().for_each(|login| {
-                node.notify(shared.clock.now(), milepost_node::Event::LoginMoved(sender.id(), login))
+                node.notify(shared.clock.now(), milepost_node::Event::LoginMoved(sender.id(), login));
             });
             sender.note_login(&node);
         }

@@ -134,7 +134,7 @@ impl Membership {
             ClusterEvent::Leaving => self.is_leaving = true,
             ClusterEvent::Expelled(why) => self.expulsion = Some(why),
             ClusterEvent::HandOverEnded(result) => {
-                self.hand_over = result.err().map_or(HandOver::None, HandOver::Failed)
+                self.hand_over = result.err().map_or(HandOver::None, HandOver::Failed);
             }
         }
     }

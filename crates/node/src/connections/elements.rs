@@ -71,7 +71,7 @@ impl Elements {
         key: &RequestKey,
         response: &impl EndsWithArray<'a>,
     ) -> Result<[Vec<u8>; 2], EncodeError> {
-        self.failure.clone().map_or(Ok(()), Err)?;
+        self.failure.map_or(Ok(()), Err)?;
         encode_around_elements(response, self.count, self.bytes.len(), key.version, key.correlation_id)
     }
 

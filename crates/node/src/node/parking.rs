@@ -1,7 +1,7 @@
 //! Parks requests, and gives turns to those with very many groups, records or searches.
 //!
-//! Only a handler and a parked request have a [`Context`], and a turn needs one. So a request that has let go of its connection cannot
-//! take another turn, in which a later request could have overtaken it.
+//! A turn needs a [`Context`], which the node gives only to a handler and to a parked request. A request that has let go of its connection
+//! gets none, because a later request could have overtaken it.
 
 use milepost_model::{Instant, Now};
 

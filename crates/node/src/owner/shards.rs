@@ -248,7 +248,7 @@ impl Shards {
     pub(crate) fn finish_load_job(&mut self, result: LoadJobResult) {
         match &mut self.transactions {
             Some(transactions) if transactions.topic() == result.partition().topic => {
-                transactions.finish_load_job(result)
+                transactions.finish_load_job(result);
             }
             _ => self.groups.finish_load_job(result),
         }

@@ -96,7 +96,7 @@ pub(crate) enum Work {
     Cleaning(CleaningJob),
     Load(LoadJob),
     Loaded(LoadJobResult),
-    Disposal(Option<Box<dyn Send>>),
+    Disposal(Vec<Box<dyn Send>>),
 }
 
 impl Work {
@@ -172,10 +172,10 @@ impl Job {
             Work::Scan(_, scan) => scan.run(&mut goes_on),
             Work::Token(_, token, checked) => *checked = Some(worker.check_token(token)),
             Work::Cleaning(job) => job.run(),
-            Work::Disposal(state) => *state = None,
+            Work::Disposal(state) => state.clear(),
             Work::Loaded(_) => {}
             Work::Load(_) => {
-                if let Work::Load(job) = std::mem::replace(&mut self.work, Work::Disposal(None)) {
+                if let Work::Load(job) = std::mem::replace(&mut self.work, Work::Disposal(Vec::new())) {
                     self.work = Work::Loaded(job.run());
                 }
             }

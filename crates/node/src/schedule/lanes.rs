@@ -58,7 +58,11 @@ impl Jobs {
 
     /// Lets another thread drop this. Coordinators with millions of entries take seconds.
     pub(crate) fn dispose(&mut self, state: impl Send + 'static) {
-        self.add(Work::Disposal(Some(Box::new(state))), None);
+        // One job takes all that has gathered, so the lane keeps up with any number of steps.
+        match self.queues[Lane::Disposal as usize].waiting.back_mut() {
+            Some(Job { work: Work::Disposal(all), .. }) => all.push(Box::new(state)),
+            _ => _ = self.add(Work::Disposal(vec![Box::new(state)]), None),
+        }
     }
 
     fn push(&mut self, job: Job) {
@@ -121,19 +125,20 @@ impl Jobs {
     /// Takes the waiting jobs that `finished` answers too. The members of a group often start together, with the same expression.
     pub(crate) fn take_same(&mut self, finished: &Job) -> Vec<Job> {
         let Work::Comparison(finished) = &finished.work else { return Vec::new() };
-        self.remove(|job| {
+        let adopts = |job: &mut Job| {
             if let Work::Comparison(waiting) = &mut job.work { waiting.adopt(finished) } else { false }
-        })
+        };
+        std::iter::from_fn(|| self.remove_first(adopts)).collect()
     }
 
     /// Drops a job unless the driver has it.
     pub(crate) fn cancel(&mut self, id: JobId) {
-        drop(self.remove(|job| job.id == id));
+        drop(self.remove_first(|job| job.id == id));
     }
 
     /// A client has disconnected. The jobs that it leaves must not delay those of others.
     pub(crate) fn abandon(&mut self, client: ConnectionId) {
-        for job in self.remove(|job| job.client == Some(client)) {
+        if let Some(job) = self.remove_first(|job| job.client == Some(client)) {
             self.queue_again(job, true);
         }
     }
@@ -143,19 +148,13 @@ impl Jobs {
         self.next = 0;
     }
 
-    fn remove(&mut self, mut is_wanted: impl FnMut(&mut Job) -> bool) -> Vec<Job> {
-        let mut removed = Vec::new();
-        for Queue { waiting, .. } in &mut self.queues {
-            for mut job in std::mem::take(waiting) {
-                if is_wanted(&mut job) {
-                    removed.push(job);
-                } else {
-                    waiting.push_back(job);
-                }
-            }
-        }
-        self.waiting -= removed.len();
-        removed
+    fn remove_first(&mut self, is_wanted: impl Fn(&mut Job) -> bool) -> Option<Job> {
+        let job = self.queues.iter_mut().find_map(|Queue { waiting, .. }| {
+            let index = waiting.iter_mut().position(&is_wanted)?;
+            waiting.remove(index)
+        })?;
+        self.waiting -= 1;
+        Some(job)
     }
 }
 
@@ -190,6 +189,17 @@ mod tests {
             jobs.queue_again(job, false);
         }
         assert_eq!(places(&take_all(&mut jobs)), [(4, Lane::Batches), (0, Lane::Batches)]);
+    }
+
+    #[test]
+    fn one_job_drops_all_that_has_gathered_while_the_lane_was_busy() {
+        let (mut jobs, state) = (Jobs::default(), Arc::new(()));
+        jobs.dispose(());
+        let first = jobs.take().unwrap();
+        (0..1_000).for_each(|_| jobs.dispose(Arc::clone(&state)));
+        jobs.note_returned(&first);
+        jobs.take().unwrap().run(&milepost_model::Instant(0));
+        assert_eq!(Arc::strong_count(&state), 1);
     }
 
     #[test]

@@ -135,9 +135,10 @@ pub(super) fn begin_waiting(node: &mut Node, now: Now) -> bool {
 
 /// Handles a request whose proof of ownership has failed again, as a node that does not own the journal.
 pub(super) fn refuse_unproven(node: &mut Node, now: Now, request: &HeldFrame) {
-    let owned = node.ownership.take();
+    // The fetches that wait belong to the ownership, and must not be answered now.
+    let owned = (node.ownership.take(), std::mem::take(&mut node.fetch_waits));
     begin_again(node, now, request);
-    node.ownership = owned;
+    (node.ownership, node.fetch_waits) = owned;
 }
 
 fn begin_again(node: &mut Node, now: Now, request: &HeldFrame) {

@@ -127,7 +127,7 @@ impl Node {
     }
 
     /// A client disconnected. What has reached a log or a coordinator still takes effect, and its answer is dropped. So is a request that
-    /// waits for a turn, a job or a load, except a DeleteGroups and a Produce with `acks=0`.
+    /// waits for a turn, a job or a load, except a DeleteGroups and a Produce with `acks=0` that have begun.
     pub fn disconnect(&mut self, id: ConnectionId) {
         self.connections.get_mut().disconnect(id);
         self.drop_parked(id);

@@ -73,7 +73,7 @@ fn end_all(node: &mut Node, now: Now, why: GivenUp) -> bool {
         let has_ended = end_each(node, disk, |node, wait| refuse_durable(node, now, wait, why))
             | end_each(node, groups, |node, (asker, results)| node.finish_group_wait(now, asker, results))
             | end_each(node, transactions, |node, (asker, results)| {
-                node.finish_transaction_wait(now, asker, results)
+                node.finish_transaction_wait(now, asker, results);
             })
             | answer_fetches(node);
         if has_ended {

@@ -73,7 +73,7 @@ pub(super) fn apply(node: &mut Node, now: Now, event: Event) {
         }
         Event::LoginMoved(id, login) => node.logins().resume_login(now, id, login),
         Event::Certificate { listener, peer, result } => {
-            node.logins().note_certificate(listener, peer, result.as_ref().map_err(String::as_str))
+            node.logins().note_certificate(listener, peer, result.as_ref().map_err(String::as_str));
         }
         Event::Notice(notice) => node.audit.log(notice),
     }
