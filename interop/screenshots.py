@@ -48,7 +48,7 @@ def main() -> None:
                     each_view(page, arguments.path)
                 else:
                     page.emulate_media(color_scheme="dark")
-                    page.set_viewport_size({"width": 1320, "height": 700})
+                    page.set_viewport_size({"width": 1320, "height": 690})
                     page.screenshot(path=arguments.path)
         finally:
             demo.terminate()

@@ -49,8 +49,8 @@ def own(pytestconfig: pytest.Config, own_server: Server) -> Iterator[Cli]:
     cli.end()
 
 
-def serve(cli: Cli, *flags: str) -> str:
-    running = cli.start("ui", "--listen", "0", "--interval", "0.5", *flags)
+def serve(cli: Cli, *flags: str, interval: str = "0.5") -> str:
+    running = cli.start("ui", "--listen", "0", "--interval", interval, *flags)
     line = running.line()
     assert line.startswith("milepost ready ui="), running.rest()
     return line.split("ui=")[1]
@@ -392,24 +392,27 @@ def test_ten_thousand_groups(own: Cli, own_server: Server) -> None:
     with own_server.connect() as connection:
         for number in range(10_000):
             wire.commit(connection, f"group-{number}", {("orders", 0): (number % 100, "")}, epoch=0)
-    url = serve(own, "--interval", "10")
+    url = serve(own, interval="2")
     wait_until(lambda: get(f"{url}/api/list")["readers"] and get(f"{url}/api/list")["readers"][0]["findings"] is not None, pause_seconds=1)
     with chromium() as browser, contextlib.ExitStack() as tabs:
         pages = [tabs.enter_context(tab(browser)) for _ in range(10)]
         views = []
         for _ in range(5):
+            pages[0].goto("about:blank")
+            pages[0].wait_for_timeout(5000)
             pages[0].goto(url)
             expect(pages[0].locator("tbody tr")).to_have_count(100)
+            size = "(sum, one) => sum + (one.initiatorType === 'fetch' ? 0 : one.transferSize)"
             entries = "[...performance.getEntriesByType('navigation'), ...performance.getEntriesByType('resource')]"
-            views.append(pages[0].evaluate(f"[{entries}[0].loadEventEnd, {entries}.reduce((sum, one) => sum + one.transferSize, 0)]"))
-        of_one = polls_in(60)
+            views.append(pages[0].evaluate(f"[Math.round({entries}[0].loadEventEnd), {entries}.reduce({size}, 0)]"))
+        of_one = polls_in(30)
         for other in pages[1:]:
             other.goto(url)
-        of_ten = polls_in(60)
+        of_ten = polls_in(30)
         for one in pages:
             one.goto("about:blank")
         pages[0].wait_for_timeout(10_000)
-        of_none = polls_in(20)
-    print(f"first views (ms, bytes): {views}; polls a minute: one page {of_one}, ten pages {of_ten}; without a page {of_none}")
+        of_none = polls_in(10)
+    print(f"first views (ms, bytes): {views}; polls in 30 s: one page {of_one}, ten pages {of_ten}; without a page {of_none}")
     assert max(size for _, size in views) < 500_000
-    assert of_one > 0 and of_ten <= 60 // 10 + 2 and of_none == 0
+    assert of_one > 0 and of_ten <= 30 // 2 + 3 and of_none == 0

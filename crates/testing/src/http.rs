@@ -4,6 +4,7 @@
 
 use hyper::header::{CONNECTION, CONTENT_TYPE, HeaderValue, ORIGIN};
 use hyper::http::request::Parts;
+use hyper::http::uri::PathAndQuery;
 use hyper::{Method, Response, StatusCode};
 use serde_json::{Map, Value, from_value, json};
 
@@ -44,7 +45,7 @@ pub(crate) fn read(head: &Parts, body: &[u8]) -> Result<Command, Refusal> {
     if head.method != Method::POST {
         return Err(Refusal(StatusCode::METHOD_NOT_ALLOWED, "use POST".to_owned()));
     }
-    command(head.uri.path_and_query().map_or("", |path| path.as_str()), body)
+    command(head.uri.path_and_query().map_or("", PathAndQuery::as_str), body)
 }
 
 fn command(path: &str, body: &[u8]) -> Result<Command, Refusal> {

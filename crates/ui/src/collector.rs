@@ -15,7 +15,7 @@ const DETAILS_MAX: usize = 64;
 /// The most plans that wait for an answer. Each has a thread and a connection.
 const PLANS_MAX: usize = 16;
 /// How long a view waits for fresh values, so that it appears within a second.
-const WAIT: Duration = Duration::from_millis(600);
+const WAIT: Duration = Duration::from_millis(400);
 /// `doctor` reads `__consumer_offsets`, so it runs for at most a fiftieth of the time.
 const CHECKS: Pace = Pace { interval: Duration::from_secs(15), rest: 50, wait: WAIT };
 const DETAILS: Pace = Pace { interval: Duration::from_secs(5), rest: 10, wait: WAIT };

@@ -77,6 +77,11 @@ impl<'a> Line<'a> {
         if self.expiry == When::Unknown { self.row.loss } else { self.row.loss.min(self.expiry) }
     }
 
+    /// Whether a lane may lose records before that.
+    pub(crate) fn may_be_sooner(&self) -> bool {
+        self.row.loss == When::Unknown || self.row.lanes.iter().any(|lane| lane.loss == When::Unknown)
+    }
+
     fn is_at_risk(&self, now_ms: i64) -> bool {
         !self.is_losing() && self.trouble() <= When::At(now_ms + RISK_MS)
     }

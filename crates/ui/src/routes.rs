@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::header::{COOKIE, HeaderName, HeaderValue, LOCATION, SET_COOKIE};
+use hyper::http::uri::PathAndQuery;
 use hyper::{Method, Request, StatusCode};
 use maud::Markup;
 use serde::Deserialize;
@@ -149,7 +150,7 @@ impl Site {
             } else if status == StatusCode::UNAUTHORIZED {
                 let next = request.uri().path_and_query().filter(|_| request.method() == Method::GET);
                 let frame = Frame { user: None, ..frame };
-                self.html(status, views::login(&frame, next.map_or("/", |next| next.as_str()), None))
+                self.html(status, views::login(&frame, next.map_or("/", PathAndQuery::as_str), None))
             } else {
                 self.html(status, views::refusal(&frame, &why))
             }
@@ -193,7 +194,9 @@ impl Site {
             }
             (true, "/apply") => self.apply(collector, &parse(request.body())?, frame),
             (true, "/logout") => {
-                self.session_id(request).inspect(|id| self.sessions.end(id));
+                if let Some(id) = self.session_id(request) {
+                    self.sessions.end(id);
+                }
                 Ok(self.with_cookie(redirect("./"), "", Duration::ZERO))
             }
             (false, path) if path.starts_with("/api/") => {
@@ -261,14 +264,15 @@ impl Site {
         let row = poll.value.iter().flat_map(|poll| &poll.rows).find(|row| row.name == key.name);
         // Only Kafka shows records without a change to the reader.
         let lanes = row.filter(|_| place.system == "kafka").into_iter().flat_map(|row| &row.lanes);
-        let lane = query
-            .lane
-            .clone()
-            .or_else(|| lanes.filter(|lane| lane.position.is_some()).map(|lane| lane.name.clone()).next());
-        let peek = |lane: String| {
-            Ok((collector.document(&key, Document::Peek(Some(lane.clone())), Asker::View)?, lane))
+        let lane = lanes
+            .filter(|lane| lane.position.is_some())
+            .min_by_key(|lane| query.lane.as_ref() != Some(&lane.name));
+        let records = match lane.map(|lane| lane.name.clone()) {
+            Some(lane) => {
+                Some((collector.document(&key, Document::Peek(Some(lane.clone())), Asker::View)?, lane))
+            }
+            None => None,
         };
-        let records = lane.map(peek).transpose().map_err(|problem: Problem| Refusal::from(problem))?;
         Ok(Detail { key, place, poll, story: story.get(), records })
     }
 

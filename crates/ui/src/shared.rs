@@ -45,12 +45,15 @@ struct State<T> {
     running_since: Option<Instant>,
     /// A change has happened since the last refresh began.
     is_outdated: bool,
+    /// The last refresh took longer than requests wait, so they do not wait for the next.
+    is_slow: bool,
 }
 
 impl<T: Send + Sync + 'static> Shared<T> {
     pub(crate) fn new(pace: Pace) -> Arc<Self> {
         let seen = Seen { value: None, time_ms: 0, problem: None };
-        let state = State { seen, due: Instant::now(), running_since: None, is_outdated: true };
+        let state =
+            State { seen, due: Instant::now(), running_since: None, is_outdated: true, is_slow: false };
         Arc::new(Self { pace, state: Mutex::new(state), ended: Condvar::new() })
     }
 
@@ -80,14 +83,17 @@ impl<T: Send + Sync + 'static> Shared<T> {
             // Its time was spent waiting, so it says nothing about load.
             Err(problem) => (state.seen.problem, state.due) = (Some(problem), from + self.pace.interval),
         }
-        state.running_since = None;
+        (state.running_since, state.is_slow) = (None, begun.elapsed() > self.pace.wait);
         self.ended.notify_all();
     }
 
     /// The value, after a short wait for a refresh that runs.
     pub(crate) fn get(&self) -> Seen<T> {
         let state = lock(&self.state);
-        let left = state.running_since.map(|since| self.pace.wait.saturating_sub(since.elapsed()));
+        let left = state
+            .running_since
+            .filter(|_| !state.is_slow)
+            .map(|since| self.pace.wait.saturating_sub(since.elapsed()));
         let waited = self
             .ended
             .wait_timeout_while(state, left.unwrap_or_default(), |state| state.running_since.is_some());

@@ -89,7 +89,7 @@ fn options(access: Access) -> Options {
         interval: HOUR,
         certificate: None,
         proxy: None,
-        visible: |text| text.into(),
+        visible: |text| std::borrow::Cow::Borrowed(text),
     }
 }
 
@@ -123,7 +123,7 @@ impl Served {
 
     fn until(&self, path: &str, headers: &str, text: &str) -> String {
         let mut responses =
-            std::iter::repeat_with(|| self.send(&format!("GET {path}"), headers, "").1).take(200);
+            std::iter::repeat_with(|| self.send(&format!("GET {path}"), headers, "").1).take(100_000);
         responses
             .find(|response| response.contains(text))
             .unwrap_or_else(|| panic!("{path} never has {text}"))

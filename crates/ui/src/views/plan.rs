@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use serde::Deserialize as _;
 
-use super::{Frame, Motion, command, crumbs, figure, words};
+use super::{Frame, Motion, command, crumbs, figure, reader, words};
 use crate::documents::{Measure, Partition, Plan, Position, Step};
 use crate::model::Key;
 use crate::query::Query;
@@ -30,7 +30,7 @@ pub(crate) fn planned(
             }
         } } }
         @if let Some(error) = &change.error { p.notice.bad role="alert" { (error) } }
-        (body(change).1)
+        @if change.document.is_some() { (body(change).1) } @else { (reader::target(key, &[], wish)) }
         div.actions {
             @if let Some(id) = id {
                 form method="post" action="apply" { input type="hidden" name="plan" value=(id); button.primary { "Apply this plan" } }
@@ -129,7 +129,7 @@ fn partition(one: &Partition) -> Markup {
             td.number { (offset(one.old_offset)) }
             td.number { (offset(one.new_offset)) }
             td {
-                (effect(&one.change, one.records.filter(|records| *records > 0).map(words::number)))
+                (effect(&one.change, one.records.filter(|records| *records > 0).map(words::number).as_deref()))
                 (result(one.result.as_deref()))
             }
             td.detail {
@@ -150,7 +150,7 @@ fn step(one: &Step) -> Markup {
             th scope="row" { (one.lane) }
             td.number { (position(&one.from)) }
             td.number { (position(&one.to)) }
-            td { (effect(&one.effect, one.amount.as_ref().map(measure))) (result(one.result.as_deref())) }
+            td { (effect(&one.effect, one.amount.as_ref().map(measure).as_deref())) (result(one.result.as_deref())) }
             td.detail { @if let Some(deletes) = &one.deletes { "the system may then delete " (measure(deletes)) } }
         }
     }
@@ -166,7 +166,7 @@ fn measure(measure: &Measure) -> String {
     format!("{bound}{} {}", words::amount(measure.amount, &measure.unit), unit.unwrap_or_default())
 }
 
-fn effect(word: &str, amount: Option<String>) -> Markup {
+fn effect(word: &str, amount: Option<&str>) -> Markup {
     html! { span.chip.critical[matches!(word, "skips" | "deletes")] { (word) @if let Some(amount) = amount { " " (amount) } } }
 }
 

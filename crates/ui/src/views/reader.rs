@@ -5,6 +5,7 @@ use serde::Deserialize as _;
 use serde_json::Value;
 
 use super::{Frame, Motion, band, chart, command, crumbs, figure, words};
+use crate::Wish;
 use crate::documents::{Peek, Record};
 use crate::listing::{Line, urgency};
 use crate::model::{Finding, Key, Lag, Lane, Place, Poll, Row, Story, When};
@@ -57,7 +58,7 @@ pub(crate) fn page(frame: &Frame<'_>, detail: &Detail, query: &Query) -> Markup 
         }
         div.columns {
             div { (history(frame, detail, row, query)) (records(detail)) }
-            div { (findings(detail)) (target(key, row)) @if let Some(row) = row { (members(row)) } }
+            div { @if row.is_some() || poll.value.is_none() { (findings(detail)) } (target(key, row.map_or(&[], |row| &row.lanes), &Wish::default())) @if let Some(row) = row { (members(row)) } }
         }
         footer {
             span.keys { kbd { "Esc" } " back" }
@@ -253,15 +254,17 @@ fn record(record: &Record) -> Markup {
     }
 }
 
-fn target(key: &Key, row: Option<&Row>) -> Markup {
+/// The form that leads to a plan, filled with an earlier wish.
+pub(super) fn target(key: &Key, lanes: &[Lane], wish: &Wish) -> Markup {
     html! {
         section.card {
             header { h2 { "Move" } }
             form.target method="post" action=(Query::of(key).link("plan")) {
-                label { "Target" input name="to" required placeholder="@-1h" autocomplete="off" autocapitalize="none" aria-describedby="targets"; }
+                label { "Target" input name="to" value=[&wish.target] required placeholder="@-1h" autocomplete="off" autocapitalize="none" aria-describedby="targets"; }
                 label { "Where" select name="lane" {
                     option value="" { "everywhere" }
-                    @for lane in row.iter().flat_map(|row| &row.lanes).take(ROWS_MAX) { option { (lane.name) } }
+                    @if let Some(lane) = &wish.lane { option value=(lane) selected { (lane) } }
+                    @for lane in lanes.iter().take(ROWS_MAX) { option value=(lane.name) { (lane.name) } }
                 } }
                 button { "Show the plan" }
                 p #targets .soft {

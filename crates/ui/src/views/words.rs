@@ -149,6 +149,11 @@ pub(super) fn trouble(line: &Line<'_>, now_ms: i64) -> (Markup, &'static str) {
     match trouble {
         When::At(ms) => {
             let what = if trouble == line.row.loss { "retention reaches it" } else { "its position expires" };
+            let time = if line.may_be_sooner() && ms - now_ms >= 1000 {
+                html! { "within " (span(ms - now_ms)) }
+            } else {
+                time
+            };
             (html! { span.warn[ms - now_ms < 86_400_000] title=(what) { (time) } }, what)
         }
         When::Unknown => (time, "the facts do not tell yet"),

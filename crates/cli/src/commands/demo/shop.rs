@@ -44,7 +44,7 @@ const ORDERS: Topic =
 const CLICKS: Topic =
     Topic { name: "clicks", partitions: 3, rate: 12.0, retention_minutes: 20, age_minutes: 18 };
 const PAYMENTS: Topic =
-    Topic { name: "payments", partitions: 2, rate: 4.0, retention_minutes: 7 * 24 * 60, age_minutes: 20 };
+    Topic { name: "payments", partitions: 2, rate: 4.0, retention_minutes: 3 * 24 * 60, age_minutes: 20 };
 
 /// A group, its topic, the part of the log that it has read, and its speed as a multiple of the topic's; 0 if it has stopped.
 const GROUPS: [(&str, &Topic, f64, f64); 9] = [
@@ -163,10 +163,7 @@ fn place_groups(cluster: &mut Cluster) -> Result<(), Failure> {
             (part - (1.0 - part) * 0.06 * f64::from(one.partition.0)) * topic.backlog() as f64
         };
         let metadata = if name == "image-resizer" { &holes } else { "" };
-        let offsets = topic
-            .partitions()
-            .map(|one| (at(offset(&one) as i64, metadata), one))
-            .map(|(offset, one)| (one, offset));
+        let offsets = topic.partitions().map(|one| (one.clone(), at(offset(&one) as i64, metadata)));
         groups::alter(cluster, name, &offsets.collect())?.into_values().try_for_each(|altered| altered)?;
     }
     Ok(groups::set_retention(cluster, "monthly-report", Some(Retention::Minutes(150)))?)

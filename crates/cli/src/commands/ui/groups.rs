@@ -1,5 +1,6 @@
 //! Polls the groups of a Kafka cluster, as `group watch` does, and adds when retention reaches each of them.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -47,6 +48,8 @@ struct Watching {
     last: Timestamp,
     watched: Watched,
     times: RecordTimes,
+    /// See [`unread_share`].
+    shares: BTreeMap<String, u64>,
 }
 
 impl GroupPoller {
@@ -71,6 +74,7 @@ impl GroupPoller {
                     last: clock::now(),
                     watched: Watched::default(),
                     times: RecordTimes::watching(),
+                    shares: BTreeMap::new(),
                 },
             );
         let poll = self.read(&mut cluster, &mut watching, only).map_err(problem)?;
@@ -98,6 +102,8 @@ impl GroupPoller {
             poll.problems.push(format!("the page shows the first {READERS_MAX} of {} groups", names.len()));
             names.truncate(READERS_MAX);
         }
+        // A poll looks up the age of only some records, so it begins with the groups that are nearest to retention.
+        names.sort_by_cached_key(|name| Reverse(watching.shares.get(*name).copied()));
         watching.times.begin_refresh(clock::now());
         for part in names.chunks(GROUPS_AT_ONCE) {
             let at = watching.begun.elapsed();
@@ -112,6 +118,7 @@ impl GroupPoller {
         }
         let coverage = if listed.refused.is_empty() { Coverage::Whole } else { Coverage::Partial };
         watching.watched.end_look(coverage);
+        watching.shares = poll.rows.iter().map(|row| (row.name.clone(), unread_share(row))).collect();
         Ok(poll)
     }
 
@@ -234,6 +241,15 @@ impl GroupPoller {
         };
         lane
     }
+}
+
+/// The largest unread part of a log with retention, in thousandths.
+fn unread_share(row: &Row) -> u64 {
+    let share = |lane: &Lane| {
+        let size = lane.end.as_ref()?.number?.checked_sub(lane.start.as_ref()?.number?)?;
+        lane.lag.amount()?.saturating_mul(1000).checked_div(size)
+    };
+    row.lanes.iter().filter(|lane| lane.has_retention).filter_map(share).max().unwrap_or(0)
 }
 
 /// The forecast of `group forecast`, with the present rates in place of the recorded ones.
