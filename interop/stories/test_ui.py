@@ -1,4 +1,4 @@
-"""The web page in a real Chromium: on our server, on a real Kafka, and on NATS."""
+"""The web page in a real Chromium: on our server, on a real Kafka, on NATS and on PostgreSQL."""
 
 import contextlib
 import json
@@ -23,6 +23,7 @@ from harness.patience import PATIENCE_SECONDS, wait_until
 from harness.secured import AUTHORITY, FIXTURES, Secured
 from harness.server import Server, free_port
 from harness.systems import nats
+from harness.systems.postgres import SlotRig, postgres
 
 pytestmark = [pytest.mark.skipif(not CHROMIUM, reason="no Chromium on this machine"), pytest.mark.own_binary]
 
@@ -355,6 +356,36 @@ def test_the_page_of_a_server_has_its_users_rights_and_audit_log(
 def is_closed(port: int) -> bool:
     with socket.socket() as probe:
         return probe.connect_ex(("127.0.0.1", port)) != 0
+
+
+@pytest.mark.full_tier_only
+def test_a_recorded_slot_of_a_profile_goes_back_to_a_point_of_its_chart(page: Page, own: Cli, own_server: Server) -> None:
+    fill(own_server, "orders", 10, audit=3)
+    with postgres() as database:
+        rig = SlotRig(database.start(), "billing")
+        rig.produce(50)
+        config = pathlib.Path(own.folder.name, "milepost", "config.toml")
+        config.parent.mkdir()
+        config.write_text(f'[profiles.shop]\nbootstrap.servers = "{own_server.bootstrap}"\naddresses = ["{rig.parent}"]\n')
+        own.start("record", rig.parent, "--poll-interval", "1", "--sample-interval", "1")
+        page.goto(serve(own, "--allow-changes", "--profile", "shop"))
+        expect(page.locator("tbody th a")).to_have_count(2)
+        expect(line(page, "billing/billing").locator(".lag")).to_contain_text("KiB")
+        page.screenshot(path="/tmp/ui-shots/pg-list.png")  # TEMP
+        page.get_by_role("link", name="billing/billing").click()
+        expect(page.locator(".column[href]").first).to_be_attached()
+        earlier, before = page.locator(".column[href]").first.get_attribute("href"), database.slot("billing", "confirmed_flush_lsn")
+        plan(page, "latest")
+        expect(page.locator("main")).to_contain_text("keeper")
+        page.screenshot(path="/tmp/ui-shots/pg-plan.png")  # TEMP
+        apply(page)
+        assert database.slot("billing", "confirmed_flush_lsn") != before
+        page.get_by_role("link", name="Back to the reader").click()  # TEMP
+        page.wait_for_timeout(7000)  # TEMP
+        page.screenshot(path="/tmp/ui-shots/pg-reader.png")  # TEMP
+        page.goto(urllib.parse.urljoin(page.url, earlier))
+        apply(page)
+        assert database.slot("billing", "confirmed_flush_lsn") == before
 
 
 @pytest.mark.full_tier_only

@@ -1,4 +1,4 @@
-/* global document, localStorage, location, history, matchMedia, getSelection, DOMParser, Element */
+/* global document, location, history, matchMedia, getSelection, DOMParser, Element */
 /* global HTMLElement, HTMLAnchorElement, HTMLButtonElement, HTMLInputElement */
 // Keeps a view up to date, and adds keys, local times and the theme. Every view also works without it.
 "use strict";

@@ -79,7 +79,7 @@ fn figures(frame: &Frame<'_>, line: &Line<'_>) -> Markup {
     let (row, (trouble, what)) = (line.row, words::trouble(line, frame.now_ms));
     let unit =
         Some(unit(Some(row))).filter(|unit| !matches!(*unit, "bytes" | "milliseconds")).unwrap_or_default();
-    let expiry = html! { @match line.expiry { When::At(ms) => (words::time(ms)), When::Never => "not as things are", When::Unknown => {} } };
+    let expiry = html! { @match line.expiry { When::At(ms) => (words::time(ms)), When::Never => "while things stay as they are", When::Unknown => {} } };
     html! {
         dl.figures {
             (figure("Trouble", &trouble, &html! { (what) }))
@@ -164,7 +164,7 @@ fn findings(detail: &Detail) -> Markup {
         section.card #findings {
             header { h2 { "Findings" } }
             (lacking(&detail.story))
-            @if all.is_some_and(<[Finding]>::is_empty) { p.empty { "doctor finds nothing wrong." } }
+            @if all.is_some_and(<[Finding]>::is_empty) { p.empty { "doctor has no findings." } }
             @for alike in all.unwrap_or_default().chunk_by(|one, next| one.rule == next.rule && one.fix == next.fix).take(ROWS_MAX) {
                 @let first = &alike[0];
                 article.found {

@@ -66,19 +66,21 @@ impl Trails {
         self.0.keys().cloned().collect()
     }
 
-    /// Adds the polls that are newer than the history. A history without lags gives way to them where both have samples.
+    /// Adds the polls that are newer than the history. A history without lags gives way to them where both have samples, and a poll that
+    /// found a recorded position leads back to it.
     pub(super) fn add_to(&self, story: &mut Story, name: &str) {
         let dots = self.0.get(name).into_iter().flat_map(|trail| &trail.dots);
-        if let Some(first) = dots.clone().next() {
-            story.samples.retain(|sample| sample.time_ms < first.time_ms || sample.lag.is_some());
-        }
+        let (first_ms, recorded) =
+            (dots.clone().next().map_or(i64::MAX, |dot| dot.time_ms), story.samples.clone());
+        story.samples.retain(|sample| sample.time_ms < first_ms || sample.lag.is_some());
         let last_ms = story.samples.last().map(|sample| sample.time_ms);
-        let sample = |dot: &Dot| Sample {
-            time_ms: dot.time_ms,
-            position: dot.sums.0,
-            end: dot.sums.1,
-            lag: dot.lag,
-            target: None,
+        let sample = |dot: &Dot| {
+            let same = recorded
+                .iter()
+                .rfind(|one| one.time_ms <= dot.time_ms)
+                .filter(|one| one.position == dot.sums.0);
+            let target = same.and_then(|one| one.target.clone());
+            Sample { time_ms: dot.time_ms, position: dot.sums.0, end: dot.sums.1, lag: dot.lag, target }
         };
         story.samples.extend(dots.filter(|dot| Some(dot.time_ms) > last_ms).map(sample));
     }
