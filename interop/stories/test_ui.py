@@ -275,6 +275,8 @@ def test_hostile_names_stay_text(page: Page, own: Cli, own_server: Server) -> No
 
 def test_each_view_of_the_demo_is_accessible(page: Page, own: Cli) -> None:
     def check() -> None:
+        # The script does not refresh a hidden page, so axe sees one state.
+        page.evaluate("void Object.defineProperty(document, 'hidden', {value: true})")
         for look in looks(page):
             # Widths change the structure, and themes the contrasts.
             if look in ("390-dark", "820-light", "1440-light", "1440-dark"):
@@ -284,11 +286,9 @@ def test_each_view_of_the_demo_is_accessible(page: Page, own: Cli) -> None:
     url = demo.line().split("ui=")[1]
     page.goto(f"{url}/reader?name=invoices")
     expect(page.locator(".lanes rect.skipped")).to_have_count(4)
-    page.get_by_role("button", name="Pause").click()
     check()
     page.goto(url)
     expect(line(page, "warehouse-export").locator(".trouble")).to_have_text(re.compile("in .*|any time now|records lost"))
-    page.get_by_role("button", name="Pause").click()
     check()
     page.goto(f"{url}/reader?name=image-resizer")
     expect(page.locator(".lanes rect.done")).to_have_count(12)
@@ -359,7 +359,7 @@ def is_closed(port: int) -> bool:
 
 
 @pytest.mark.full_tier_only
-def test_a_recorded_slot_of_a_profile_goes_back_to_a_point_of_its_chart(page: Page, own: Cli, own_server: Server) -> None:
+def test_a_recorded_slot_of_a_profile_moves_and_goes_back_with_its_keeper(page: Page, own: Cli, own_server: Server) -> None:
     fill(own_server, "orders", 10, audit=3)
     with postgres() as database:
         rig = SlotRig(database.start(), "billing")
@@ -371,21 +371,35 @@ def test_a_recorded_slot_of_a_profile_goes_back_to_a_point_of_its_chart(page: Pa
         page.goto(serve(own, "--allow-changes", "--profile", "shop"))
         expect(page.locator("tbody th a")).to_have_count(2)
         expect(line(page, "billing/billing").locator(".lag")).to_contain_text("KiB")
-        page.screenshot(path="/tmp/ui-shots/pg-list.png")  # TEMP
         page.get_by_role("link", name="billing/billing").click()
         expect(page.locator(".column[href]").first).to_be_attached()
         earlier, before = page.locator(".column[href]").first.get_attribute("href"), database.slot("billing", "confirmed_flush_lsn")
         plan(page, "latest")
         expect(page.locator("main")).to_contain_text("keeper")
-        page.screenshot(path="/tmp/ui-shots/pg-plan.png")  # TEMP
         apply(page)
         assert database.slot("billing", "confirmed_flush_lsn") != before
-        page.get_by_role("link", name="Back to the reader").click()  # TEMP
-        page.wait_for_timeout(7000)  # TEMP
-        page.screenshot(path="/tmp/ui-shots/pg-reader.png")  # TEMP
+        page.get_by_role("link", name="Undo").click()
+        undo = page.url
+        # A recorded position has no keeper, and PostgreSQL cannot move a slot back without one.
         page.goto(urllib.parse.urljoin(page.url, earlier))
+        expect(page.get_by_role("alert")).to_contain_text("billing")
+        page.goto(undo)
         apply(page)
         assert database.slot("billing", "confirmed_flush_lsn") == before
+
+
+@pytest.mark.full_tier_only
+def test_a_move_that_recreates_a_reader_needs_its_own_consent(own: Cli, tmp_path: pathlib.Path) -> None:
+    with nats.Server(nats.OLD, tmp_path) as server:
+        with nats.Client(server) as client:
+            client.stream("ORDERS")
+            nats.Consumer(client, "ORDERS").produce(5)
+        with chromium() as browser, tab(browser) as page:
+            page.goto(serve(own, "--allow-changes", server.address) + "/plan?name=ORDERS/billing&to=latest")
+            expect(page.get_by_role("alert")).to_contain_text("--recreate")
+            expect(page.get_by_role("button", name="Apply this plan")).to_have_count(0)
+            page.get_by_role("link", name="Accept that, and plan again").click()
+            apply(page)
 
 
 @pytest.mark.full_tier_only

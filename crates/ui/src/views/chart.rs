@@ -99,7 +99,7 @@ fn panel(title: &Markup, (low, high): (u64, u64), unit: &str, content: &Markup) 
     html! {
         div.panel {
             h3 { (title) }
-            div.scale { span { (words::amount(high, unit)) } span { (words::amount(low, unit)) } }
+            div.scale { span { @if low > 0 { "+" } (words::short(high - low, unit)) } span { (words::short(low, unit)) } }
             svg viewBox="0 0 100 100" preserveAspectRatio="none" aria-hidden="true" { path.grid d="M0 0h100M0 50h100M0 100h100" {} (content) }
         }
     }

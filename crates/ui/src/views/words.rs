@@ -55,6 +55,17 @@ pub(super) fn amount(amount: u64, unit: &str) -> String {
     }
 }
 
+/// As [`amount`], short enough for the axis of a chart.
+pub(super) fn short(count: u64, unit: &str) -> String {
+    let scale = [(15, "P"), (12, "T"), (9, "G"), (6, "M")]
+        .into_iter()
+        .find(|(digits, _)| count >= 10_u64.pow(*digits));
+    match scale.filter(|_| !matches!(unit, "bytes" | "milliseconds")) {
+        Some((digits, name)) => format!("{:.1} {name}", count as f64 / 10_u64.pow(digits) as f64),
+        None => amount(count, unit),
+    }
+}
+
 /// The first letter in upper case, unless the text begins with a name.
 pub(super) fn sentence(text: &str) -> String {
     let first = text.split(' ').next().unwrap_or_default();
