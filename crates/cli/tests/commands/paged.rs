@@ -59,6 +59,8 @@ fn the_people_in_a_file_log_in() {
     assert_eq!(status("GET /api/list", ""), "401");
     assert_eq!(status("POST /login", "user=ann&password="), "401");
     assert_eq!(status("POST /login", "user=ann&password=p%C3%A4ss+word"), "303");
+    page.signal("TERM");
+    page.end().ok();
 }
 
 #[test]
@@ -99,6 +101,8 @@ fn among_many_moving_groups_the_one_nearest_to_retention_gets_its_time() {
             serde_json::from_str(response.split_once("\r\n\r\n").unwrap().1).unwrap();
         round > 2 && list["readers"][0]["time_lag_ms"].is_number()
     });
+    page.signal("TERM");
+    page.end().ok();
 }
 
 #[test]
