@@ -19,8 +19,19 @@ JUDGE = pathlib.Path(__file__).parents[1] / "java" / "JudgeSettings.java"
 # As in the judge.
 BROKER = {"listeners": "PLAINTEXT://127.0.0.1:9092,CONTROLLER://127.0.0.1:9093", "controller.listener.names": "CONTROLLER"}
 # Settings that the server reads, and that `serve --settings` does not list.
-INDIRECT = """broker.id compression.type log.cleaner.enable log.retention.hours log.retention.minutes log.roll.hours min.insync.replicas
-process.roles remote.log.storage.system.enable transaction.state.log.load.buffer.size unclean.leader.election.enable""".split()
+INDIRECT = [
+    "broker.id",
+    "compression.type",
+    "log.cleaner.enable",
+    "log.retention.hours",
+    "log.retention.minutes",
+    "log.roll.hours",
+    "min.insync.replicas",
+    "process.roles",
+    "remote.log.storage.system.enable",
+    "transaction.state.log.load.buffer.size",
+    "unclean.leader.election.enable",
+]
 MORE = [
     "advertised.listeners=PLAINTEXT://:9092",
     "advertised.listeners=plaintext://localhost:9092, CONTROLLER://localhost:9093",
@@ -38,9 +49,13 @@ MORE = [
 # What Kafka accepts and the server refuses, as patterns for NAME=VALUE.
 REFUSED = {
     "tiered storage promises another copy": r"remote\.log\.storage\.system\.enable=True",
-    "a class would decide who gets in": r"(sasl\.server\.callback\.handler|sasl\.oauthbearer\.jwt\.validator|ssl\.engine\.factory)\.class=java.*",
+    "a class would decide who gets in": (
+        r"(sasl\.server\.callback\.handler|sasl\.oauthbearer\.jwt\.validator|ssl\.engine\.factory)\.class=java.*"
+    ),
     "no topic could be created": r"default\.replication\.factor=(0|-.)",
-    "no member could join: the minimum would exceed the maximum": r"group\.(max\.session\.timeout\.ms=-?.|min\.session\.timeout\.ms=2147483647)",
+    "no member could join: the minimum would exceed the maximum": (
+        r"group\.(max\.session\.timeout\.ms=-?.|min\.session\.timeout\.ms=2147483647)"
+    ),
 }
 # The server refuses the first of these settings of topics, and accepts the others because its releases do.
 OTHER_VERDICTS = {"remote.storage.enable=True", "compression.gzip.level=0", "max.decompressed.message.bytes=2147483647"}

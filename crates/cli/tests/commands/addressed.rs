@@ -150,6 +150,8 @@ fn a_profile_names_a_pipeline_and_an_unreachable_part_hides_nothing() {
     eventually("both parts show", || {
         series(&port, &["kafka_consumergroup_lag_sum", "milepost_address_up"]) == expected
     });
+    exporter.signal("TERM");
+    assert_eq!(exporter.end().code, 0);
 }
 
 #[test]

@@ -205,7 +205,7 @@ fn read(address: &Address, group: &str, topic: &Topic, speed: f64, stop: &Stop) 
                 fetched = positions;
             }
             GroupEvent::Records(polled) => {
-                fetched.extend(polled.fetched.iter().map(|one| (one.partition().clone(), one.next_offset())))
+                fetched.extend(polled.fetched.iter().map(|one| (one.partition().clone(), one.next_offset())));
             }
             _ => continue,
         }

@@ -59,9 +59,12 @@ fn of_file(path: &Path, source: Arc<dyn Source>) -> Result<LogIn, Failure> {
     }))
 }
 
+/// A password, and the source that was opened with it.
+type SharedSource = (String, Weak<dyn Source>);
+
 /// Sessions with the same name and password share a source, and no others do.
 fn of_cluster(setup: Arc<Setup>, mechanisms: Vec<String>) -> LogIn {
-    let known: Mutex<BTreeMap<String, (String, Weak<dyn Source>)>> = Mutex::default();
+    let known: Mutex<BTreeMap<String, SharedSource>> = Mutex::default();
     Box::new(move |name, password| {
         let principal =
             try_each(&setup, &mechanisms, &User { name: name.to_owned(), password: password.to_owned() })?;

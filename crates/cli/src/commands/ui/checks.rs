@@ -27,7 +27,7 @@ pub(super) fn of_groups(checked: &Checked) -> Checks {
     for (found, fix) in &checked.findings {
         match &found.subject.group {
             Some(group) => {
-                checks.readers.entry(group.clone()).or_default().findings.push(finding(found, fix))
+                checks.readers.entry(group.clone()).or_default().findings.push(finding(found, fix));
             }
             None => checks.general.push(finding(found, fix)),
         }
