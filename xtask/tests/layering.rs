@@ -198,6 +198,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "shared-store",
             "engine-shared",
             "log",
+            "login",
             "config",
             "node",
         ],

@@ -66,7 +66,13 @@ pub enum FarJournalBug {
 impl PlantedBug {
     /// Whether only runs on a store far away can have this bug.
     pub(crate) fn is_far_away(self) -> bool {
-        matches!(self, Self::FarJournal(_) | Self::Store(_) | Self::Log(LogBug::StoredTimeIgnored))
+        matches!(
+            self,
+            Self::FarJournal(_)
+                | Self::Store(_)
+                | Self::Log(LogBug::StoredTimeIgnored)
+                | Self::Broker(BrokerBug::JobAfterTakeover)
+        )
     }
 
     pub(crate) fn plant_in_system(self, system: &SimulatedFileSystem) {

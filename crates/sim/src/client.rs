@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use milepost_node::ConnectionId;
 
 use crate::check::{Checked, promise};
-use crate::oracle::{BatchId, Ends, EntryId, OffsetKey, OffsetsFloor, PartitionKey, SettingsChange};
+use crate::oracle::{BatchId, Ends, EntryId, OffsetKey, OffsetsFloor, PartitionKey, Search, SettingsChange};
 use crate::world::{Beat, Claim, LogEnd, Position, Sent};
 
 /// The most requests that a simulated client has in flight.
@@ -31,8 +31,7 @@ pub(crate) enum Asked {
     },
     Produce {
         producer: Option<usize>,
-        partition: PartitionKey,
-        batch: BatchId,
+        batches: Vec<(PartitionKey, BatchId)>,
     },
     Fetch {
         position: Position,
@@ -42,6 +41,10 @@ pub(crate) enum Asked {
         partition: PartitionKey,
         end: LogEnd,
         floor: Ends,
+    },
+    /// ListOffsets by time.
+    Search {
+        searches: Vec<Search>,
     },
     DeleteRecords {
         partition: PartitionKey,
@@ -56,6 +59,7 @@ pub(crate) enum Asked {
         by: Committer,
     },
     OffsetFetch {
+        groups: Vec<usize>,
         keys: Vec<(OffsetKey, Option<usize>)>,
     },
     TransactionalOffsetFetch {
@@ -66,8 +70,23 @@ pub(crate) enum Asked {
     OffsetDelete {
         deletions: Vec<Deletion>,
     },
-    DeleteGroup {
-        deletions: Vec<Deletion>,
+    DeleteGroups {
+        groups: Vec<(usize, Vec<Deletion>)>,
+    },
+    DescribeGroups {
+        groups: Vec<usize>,
+    },
+    ListGroups,
+    Handshake,
+    Token {
+        is_valid: bool,
+    },
+    /// A Produce with `acks=0`.
+    Nothing,
+    /// A heartbeat with a regular expression.
+    Subscribe {
+        pattern: usize,
+        epoch: i32,
     },
     Join {
         member: usize,
@@ -136,6 +155,7 @@ pub(crate) enum Server {
 /// A request without its answer.
 #[derive(Clone, Debug)]
 pub(crate) struct Pending {
+    pub(crate) client: usize,
     pub(crate) correlation_id: i32,
     pub(crate) version: i16,
     /// What its server was when the request was sent.
@@ -150,6 +170,8 @@ pub(crate) struct Client {
     pub(crate) server: Server,
     next_correlation_id: i32,
     pending: VecDeque<Pending>,
+    /// The frames of the last requests, which are still in the socket because the server does not read from it.
+    pub(crate) unread: VecDeque<Vec<u8>>,
     input: Vec<u8>,
 }
 
@@ -165,6 +187,13 @@ impl Client {
         self.connection = None;
         self.input.clear();
         self.pending.clear();
+        self.unread.clear();
+    }
+
+    /// Gives up the requests that the server has not read.
+    pub(crate) fn withdraw_unread(&mut self) {
+        self.pending.truncate(self.pending.len() - self.unread.len());
+        self.unread.clear();
     }
 
     pub(crate) fn in_flight(&self) -> usize {
@@ -176,10 +205,10 @@ impl Client {
     }
 
     /// Notes a request that is about to be sent, and returns its correlation id.
-    pub(crate) fn asks(&mut self, version: i16, asked: Asked) -> i32 {
+    pub(crate) fn asks(&mut self, client: usize, version: i16, asked: Asked) -> i32 {
         self.next_correlation_id += 1;
         let correlation_id = self.next_correlation_id;
-        self.pending.push_back(Pending { correlation_id, version, sent_to: self.server, asked });
+        self.pending.push_back(Pending { client, correlation_id, version, sent_to: self.server, asked });
         correlation_id
     }
 

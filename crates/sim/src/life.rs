@@ -16,7 +16,7 @@ use crate::servers::{NEVER_MS, Servers};
 use crate::slow::slowed;
 use crate::storage::Storage;
 use crate::verify::Completion;
-use crate::world::{CALM_STEPS_MAX, World};
+use crate::world::{CALM_STEPS_MAX, Process, World};
 
 /// How often the power may fail during one start.
 const STARTS_MAX: usize = 20;
@@ -183,7 +183,7 @@ impl Run {
                     self.world.counts.batches_restored += report.batches_restored;
                     self.world.counts.torn_tails += u64::from(report.torn_tail.is_some());
                     promise!(report.offline.is_empty(), "partitions are offline: {:?}", report.offline);
-                    self.world.node = Some(node);
+                    self.world.owner = Some(Process::new(node));
                     // Otherwise empty groups would expire, which the model does not know.
                     if self.sets_clock && report.partitions == 0 {
                         self.world.set_wall_clock();
@@ -239,7 +239,9 @@ impl Run {
         let mut left = if dice.schedule.chance(12) { 1500 } else { 50 + dice.schedule.below(250) };
         // How often clients act, the node works, and clients read answers, each time that time passes.
         let [acts, steps, collects] = dice.schedule.pick(&[[7, 2, 2], [30, 2, 1], [4, 6, 6], [12, 12, 1]]);
-        self.world.favours_consumers = dice.schedule.chance(4);
+        // A bug of the groups needs no other clients, and so takes fewer seeds to find.
+        self.world.favours_consumers =
+            dice.schedule.chance(4) || matches!(self.bug, Some(PlantedBug::Groups(_)));
         let full_at = (self.fills_disk && dice.faults.chance(2)).then(|| dice.faults.below(left));
         while left > 0 {
             left -= 1;
@@ -299,7 +301,7 @@ impl Run {
             self.world.set_wall_clock();
         }
         let now = self.world.now();
-        let deadline = self.world.node.as_ref().and_then(Node::next_deadline);
+        let deadline = self.world.node().next_deadline();
         let to_deadline = deadline.map_or(0, |deadline| deadline.ms_since(now.monotonic) + 1);
         let ms = if self.world.dice.schedule.chance(15) {
             PAUSE_MS
@@ -312,9 +314,8 @@ impl Run {
     }
 
     fn is_running(&mut self) -> Checked<bool> {
-        let phase = self.world.node.as_ref().map(Node::phase);
-        match phase {
-            Some(Phase::Failed(reason)) => {
+        match self.world.node().phase() {
+            Phase::Failed(reason) => {
                 promise!(self.has_fault, "the node failed on a disk that works: {reason}");
                 Ok(false)
             }
@@ -349,12 +350,10 @@ impl Run {
             self.world.calm_down()?;
         }
         self.world.note(|| "a graceful stop".to_owned());
-        let now = self.world.now();
-        self.world.node.as_mut().expect("it runs").notify(now, milepost_node::Event::Stop);
+        self.world.begin_stop();
         for _ in 0..CALM_STEPS_MAX {
             self.world.step();
-            let phase = self.world.node.as_ref().map(Node::phase);
-            if phase == Some(Phase::Stopped) {
+            if self.world.node().phase() == Phase::Stopped {
                 self.world.collect()?;
                 let owed = self.world.unanswered();
                 promise!(owed.is_empty(), "the node stopped and did not answer {owed:?}");
@@ -387,7 +386,7 @@ impl Run {
         let replayed = (report.rounds_replayed, report.batches_restored);
         promise!(replayed == (0, 0), "{replayed:?} rounds and batches are replayed after a stop");
         promise!(report.torn_tail.is_none(), "a torn tail after a stop: {:?}", report.torn_tail);
-        self.world.node = Some(node);
+        self.world.owner = Some(Process::new(node));
         self.world.connect_all();
         promise!(
             self.world.verify_after_start()? == Completion::Complete,

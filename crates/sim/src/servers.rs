@@ -1,7 +1,7 @@
 //! The settings of the simulated servers.
 
 use milepost_config::log_settings;
-use milepost_config::{BrokerSettings, Loader};
+use milepost_config::{BrokerSettings, ListenerId, Loader, TurnSizes};
 use milepost_engine::Engine;
 use milepost_log::{LogSettings, RecoveryReport};
 use milepost_model::Now;
@@ -14,6 +14,9 @@ use crate::world::{CONSUMER_TIMEOUT_MS, guards_commits};
 
 /// An interval that never ends within a run.
 pub(crate) const NEVER_MS: u64 = 1_000_000_000;
+
+/// The listener on which clients log in with a token.
+pub(crate) const SASL_LISTENER: ListenerId = ListenerId(1);
 
 /// The settings of every server of a run. They are small, so that much happens within a short life.
 pub(crate) struct Servers {
@@ -28,6 +31,7 @@ impl Servers {
         let mut settings = broker_settings(dice, expiry_interval_ms)?;
         settings.history.sample_interval_ms = Rng::new(seed, "history").pick(&[100, 1_000, 60_000]);
         settings.groups.guards_commits = guards_commits(seed);
+        settings.turns = turn_sizes(seed);
         let logs = LogSettings {
             checkpoint_journal_bytes: dice.pick(&[2000, 8000, 30_000]),
             max_round_bytes: dice.pick(&[1500, 20_000, 4 << 20]),
@@ -57,10 +61,23 @@ impl Servers {
     }
 }
 
+/// Turns of one to three items. In half of the runs the node opens no batch itself, so small ones become jobs too.
+fn turn_sizes(seed: u64) -> TurnSizes {
+    let mut dice = Rng::new(seed, "turns");
+    let sizes = TurnSizes::of_items(1 + dice.index(3));
+    TurnSizes { inline_batches_ns: dice.pick(&[0, sizes.inline_batches_ns]), ..sizes }
+}
+
 fn broker_settings(dice: &mut Rng, expiry_interval_ms: u64) -> Checked<BrokerSettings> {
     let roll_ms = dice.pick(&["100", "1000", "604800000"]);
     let assignment_interval_ms = dice.pick(&[0, 300]);
     let flags = [
+        "listeners=PLAINTEXT://localhost:9092,SASL_PLAINTEXT://localhost:9093".to_owned(),
+        "sasl.enabled.mechanisms=OAUTHBEARER".to_owned(),
+        // The node fetches nothing; the simulated threads check the tokens.
+        "sasl.oauthbearer.jwks.endpoint.url=https://localhost/keys".to_owned(),
+        "sasl.oauthbearer.expected.issuer=https://localhost".to_owned(),
+        "sasl.oauthbearer.expected.audience=kafka".to_owned(),
         "offsets.topic.num.partitions=3".to_owned(),
         "transaction.state.log.num.partitions=3".to_owned(),
         "transaction.abort.timed.out.transaction.cleanup.interval.ms=100".to_owned(),

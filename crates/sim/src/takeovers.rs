@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use milepost_engine::Engine;
 use milepost_log::RecoveryReport;
-use milepost_node::Node;
 use milepost_shared_store::{Key, Objects, SimulatedStore, StoreFaults};
 
 use crate::bugs::PlantedBug;
@@ -19,7 +18,7 @@ use crate::run::Report;
 use crate::servers::{NEVER_MS, Servers};
 use crate::storage::Storage;
 use crate::verify::Completion;
-use crate::world::{Successor, World};
+use crate::world::{Process, Successor, World};
 
 /// How long the store usually takes for a request.
 const REQUEST_TIME: Duration = Duration::from_millis(50);
@@ -101,10 +100,11 @@ impl Run {
         for _ in 0..2 + self.world.dice.faults.below(3) {
             self.serve_clients()?;
             self.perhaps_pause()?;
+            self.world.pause_with_jobs_out()?;
             let takeover = self.world.dice.faults.pick(&[
                 Takeover::AfterKill,
                 Takeover::ByNewServer,
-                Takeover::ByNewServer,
+                Takeover::ByReplacedServer,
                 Takeover::ByReplacedServer,
             ]);
             self.take_over(if self.cluster.is_alone() { Takeover::AfterKill } else { takeover })?;
@@ -146,25 +146,25 @@ impl Run {
                 if !is_first {
                     self.world.move_owner(Successor::Any);
                 }
-                self.world.node = Some(self.start()?);
+                self.world.owner = Some(self.start()?);
                 // The clock of the first owner counts as steady at once, so empty groups would expire.
                 if is_first && self.world.has_own_clocks() {
                     self.world.set_clock_of_owner();
                 }
                 self.world.connect_all();
             }
-            (Takeover::ByReplacedServer, Some(mut node)) => {
+            (Takeover::ByReplacedServer, Some(mut process)) => {
                 self.world.move_owner(Successor::Replaced);
                 let engine = self.open()?;
                 let report =
-                    node.acquire(engine, self.world.now_of(Server::Owner)).map_err(does_not_start)?;
+                    process.node.acquire(engine, self.world.now_of(Server::Owner)).map_err(does_not_start)?;
                 self.check_start(&report)?;
-                self.world.take_over(node);
+                self.world.take_over(process);
             }
             (Takeover::ByNewServer | Takeover::ByReplacedServer, _) => {
                 self.world.move_owner(Successor::NotTheOwner);
-                let node = self.start()?;
-                self.world.take_over(node);
+                let process = self.start()?;
+                self.world.take_over(process);
             }
         }
         // Meanwhile the replaced server is paused.
@@ -186,12 +186,12 @@ impl Run {
         })
     }
 
-    fn start(&mut self) -> Checked<Node> {
+    fn start(&mut self) -> Checked<Process> {
         let engine = self.open()?;
         let started = self.servers.start(engine, self.starts, self.world.now_of(Server::Owner));
         let (node, report) = started.map_err(does_not_start)?;
         self.check_start(&report)?;
-        Ok(node)
+        Ok(Process::new(node))
     }
 
     fn check_start(&mut self, report: &RecoveryReport) -> Checked {

@@ -38,6 +38,7 @@ macro_rules! or_interrupted {
 impl World {
     /// Reads everything from a node that has just started, and compares it with the model.
     pub(crate) fn verify_after_start(&mut self) -> Checked<Completion> {
+        self.operator.forget_orphaned_deletions();
         or_interrupted!(self.load());
         self.ask_metadata(VERIFIER)?;
         or_interrupted!(self.wait_for_answers());

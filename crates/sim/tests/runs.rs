@@ -88,7 +88,7 @@ fn nothing_acknowledged_is_lost_and_nothing_half_is_there() {
     let count = seeds.len() as u64;
     let acknowledged = batches.min(commits);
     assert!(count == 1 || acknowledged > 10 * count, "{batches} batches, {commits} commits");
-    assert!(count < ORDINARY_SEEDS || counts.all_happened(), "{counts:?}");
+    assert!(count < ORDINARY_SEEDS || counts.missed().is_empty(), "never happened: {:?}", counts.missed());
 }
 
 /// Fails unless the bug breaks the promise whose violation has these words. A panic or another violation does not count: it would not show
@@ -221,6 +221,16 @@ fn generations_that_return_after_a_downgrade_are_noticed() {
 #[test]
 fn a_change_of_settings_that_resets_others_is_noticed() {
     assert_noticed(PlantedBug::Broker(BrokerBug::OtherSettingReset), "after a start, and not one of");
+}
+
+#[test]
+fn a_turn_without_a_hold_is_noticed() {
+    assert_noticed(PlantedBug::Broker(BrokerBug::TurnWithoutHold), "on the same connection");
+}
+
+#[test]
+fn a_result_of_a_job_from_before_a_takeover_is_noticed() {
+    assert_noticed(PlantedBug::Broker(BrokerBug::JobAfterTakeover), "the answer does not fit its request");
 }
 
 #[test]

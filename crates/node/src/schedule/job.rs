@@ -183,10 +183,6 @@ impl Job {
         self.run_us = worker.now().us_since(started);
     }
 
-    pub(crate) fn id(&self) -> JobId {
-        self.id
-    }
-
     pub(crate) fn run_us(&self) -> u64 {
         self.run_us
     }

@@ -24,6 +24,8 @@ struct Queue {
 #[derive(Default)]
 pub(crate) struct Jobs {
     next: u64,
+    /// 0 without a planted bug.
+    confused_through: u64,
     queues: [Queue; Lane::ALL.len()],
     /// The length of all queues. It is nearly always 0.
     waiting: usize,
@@ -144,8 +146,17 @@ impl Jobs {
     }
 
     /// Plants the bug that a result of an earlier ownership reaches a request of the next one.
-    pub(crate) fn reuse_ids(&mut self) {
-        self.next = 0;
+    pub(crate) fn confuse_earlier_jobs(&mut self) {
+        self.confused_through = self.next;
+    }
+
+    /// The id under which a request waits for this job. The planted bug takes that of the next request in the lane.
+    pub(crate) fn awaited_as(&self, job: &Job) -> JobId {
+        if job.id.0 > self.confused_through {
+            return job.id;
+        }
+        let mut waiting = self.queues[job.lane as usize].waiting.iter();
+        waiting.find(|next| next.client.is_some()).map_or(job.id, |next| next.id)
     }
 
     fn remove_first(&mut self, is_wanted: impl Fn(&mut Job) -> bool) -> Option<Job> {

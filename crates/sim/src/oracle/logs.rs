@@ -3,6 +3,8 @@
 //! Every record contains the number of its batch, its position in the batch, and the number of records in the batch. So the model
 //! recognises incomplete batches, batches that were written twice, and records that no client sent.
 
+mod times;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_batch::{BatchView, ControlType};
@@ -10,6 +12,8 @@ use milepost_model::TransactionEnd;
 
 use crate::check::{Checked, Violation, promise};
 use crate::oracle::TransactionNumber;
+
+pub(crate) use times::Search;
 
 /// Records have one of this many keys.
 const KEYS: u64 = 5;
@@ -52,6 +56,8 @@ enum Standing {
 struct SentBatch {
     partition: PartitionKey,
     values: Vec<Vec<u8>>,
+    /// One for each time that it was sent.
+    first_timestamps_ms: Vec<i64>,
     sender: Sender,
     standing: Standing,
 }
@@ -144,7 +150,16 @@ impl Logs {
             value
         };
         let values = (0..).zip(fillers).map(value).collect();
-        self.sent.insert(id, SentBatch { partition, values, sender, standing: Standing::Sent });
+        self.sent.insert(
+            id,
+            SentBatch {
+                partition,
+                values,
+                first_timestamps_ms: Vec::new(),
+                sender,
+                standing: Standing::Sent,
+            },
+        );
         id
     }
 

@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 use crate::check::{Checked, promise};
 
 pub(crate) use generations::Generations;
-pub(crate) use logs::{BatchId, Cleanup, Ends, Entry, Logs, PartitionKey, Sender};
+pub(crate) use logs::{BatchId, Cleanup, Ends, Entry, Logs, PartitionKey, Search, Sender};
 pub(crate) use offsets::{EntryId, OffsetKey, Offsets};
 pub(crate) use reading::AbortedRecords;
 pub(crate) use settings::{Settings, SettingsChange};

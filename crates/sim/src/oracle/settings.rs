@@ -23,6 +23,11 @@ impl Settings {
         Self(values.iter().map(|(name, value)| (*name, vec![Some(*value)])).collect())
     }
 
+    /// Whether a setting may have this value now.
+    pub(crate) fn may_be(&self, name: &str, value: &str) -> bool {
+        self.0.get(name).is_some_and(|possible| possible.contains(&Some(value)))
+    }
+
     pub(crate) fn sent(&mut self, change: &SettingsChange) {
         self.0.entry(change.name).or_insert_with(|| vec![None]).push(Some(change.value));
     }

@@ -72,6 +72,11 @@ impl Topics {
         self.all.iter().rposition(|topic| topic.name == name && topic.fate != Fate::Gone)
     }
 
+    /// Whether a client has ever asked for a topic with this name.
+    pub(crate) fn was_used(&self, name: &str) -> bool {
+        self.all.iter().any(|topic| topic.name == name)
+    }
+
     pub(crate) fn creation_sent(&mut self, name: &str, partitions: i32, settings: Settings) -> usize {
         let (name, id, fate) = (name.to_owned(), TopicId::ZERO, Fate::Creating);
         self.all.push(Topic { name, id, partitions, growing: None, is_late: false, fate, settings });

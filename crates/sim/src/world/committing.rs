@@ -10,7 +10,8 @@ use milepost_wire::messages::offset_delete::{
     OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic, OffsetDeleteResponse,
 };
 
-use super::{COMMITTERS, Claim, FIRST_COMMITTER, FIRST_TRANSACTIONAL_GROUP, PLAIN_GROUPS, World, group_name};
+use super::operator::one_for_each;
+use super::{COMMITTERS, Claim, FIRST_COMMITTER, FIRST_OPERATED_GROUP, PLAIN_GROUPS, World, group_name};
 use crate::check::{Checked, Violation, promise};
 use crate::client::{Asked, Committer, Deletion};
 use crate::oracle::{EntryId, Fate, OffsetKey};
@@ -39,7 +40,7 @@ impl World {
             return Ok(());
         }
         let group = if self.dice.content.chance(8) {
-            self.dice.content.index(FIRST_TRANSACTIONAL_GROUP)
+            self.dice.content.index(FIRST_OPERATED_GROUP)
         } else {
             self.dice.content.index(PLAIN_GROUPS)
         };
@@ -102,6 +103,7 @@ impl World {
         promise!(codes.len() == entries.len(), "{} partitions were committed: {response:?}", entries.len());
         for ((entry, claim), code) in entries.iter().zip(claims).zip(&codes) {
             self.committed_one(*entry, *claim, by, *code)?;
+            self.note_commit(*entry, *code);
         }
         if let Committer::Member { member, generation, .. } = by
             && !codes.contains(&ErrorCode::None)
@@ -140,7 +142,8 @@ impl World {
             }
             ErrorCode::InvalidCommitOffsetSize => self.claim_refused(by, key.partition, claim)?,
             ErrorCode::UnknownMemberId => {
-                let may = by != Committer::Outsider || key.group >= PLAIN_GROUPS;
+                let may =
+                    by != Committer::Outsider || (PLAIN_GROUPS..FIRST_OPERATED_GROUP).contains(&key.group);
                 promise!(may, "{key:?}: {code} in a group without members");
             }
             ErrorCode::IllegalGeneration
@@ -163,20 +166,27 @@ impl World {
             return Ok(());
         }
         let group = self.dice.content.index(PLAIN_GROUPS);
-        let group_id = group_name(group);
         if self.dice.content.chance(4) {
-            let deletions =
-                self.oracle.offsets.keys_of(group).into_iter().map(|key| self.deletion(key)).collect();
-            let request = DeleteGroupsRequest { groups_names: vec![&group_id] };
-            return self.send(client, 2, &request, Asked::DeleteGroup { deletions });
+            return self.delete_groups(client, &[group]);
         }
         let Some(partition) = self.some_partition() else { return Ok(()) };
         let deletions = vec![self.deletion(OffsetKey { group, partition })];
         let name = self.oracle.topics.get(partition.topic).name.clone();
         let partitions = vec![OffsetDeleteRequestPartition { partition_index: partition.index }];
         let topics = vec![OffsetDeleteRequestTopic { name: &name, partitions }];
-        let request = OffsetDeleteRequest { group_id: &group_id, topics };
+        let request = OffsetDeleteRequest { group_id: &group_name(group), topics };
         self.send(client, 0, &request, Asked::OffsetDelete { deletions })
+    }
+
+    pub(super) fn delete_groups(&mut self, client: usize, groups: &[usize]) -> Checked {
+        let names: Vec<_> = groups.iter().copied().map(group_name).collect();
+        let request = DeleteGroupsRequest { groups_names: names.iter().map(String::as_str).collect() };
+        let with_deletions = |group: &usize| {
+            let keys = self.oracle.offsets.keys_of(*group);
+            (*group, keys.into_iter().map(|key| self.deletion(key)).collect())
+        };
+        let groups = groups.iter().map(with_deletions).collect();
+        self.send(client, 2, &request, Asked::DeleteGroups { groups })
     }
 
     fn deletion(&mut self, key: OffsetKey) -> Deletion {
@@ -197,14 +207,18 @@ impl World {
         self.deletions_answered(deletions, code)
     }
 
-    pub(super) fn group_deleted(
+    pub(super) fn groups_deleted(
         &mut self,
-        deletions: &[Deletion],
+        groups: &[(usize, Vec<Deletion>)],
         response: &DeleteGroupsResponse<'_>,
     ) -> Checked {
-        let code = response.results.first().map(|result| result.error_code);
-        let code = code.ok_or_else(|| Violation::new(format!("one group was deleted: {response:?}")))?;
-        self.deletions_answered(deletions, code)
+        let numbers: Vec<_> = groups.iter().map(|(group, _)| *group).collect();
+        let results = one_for_each(&numbers, &response.results, |result| result.group_id)?;
+        for ((group, result), (_, deletions)) in results.into_iter().zip(groups) {
+            self.deletions_answered(deletions, result.error_code)?;
+            self.note_deletion(group, result.error_code)?;
+        }
+        Ok(())
     }
 
     fn deletions_answered(&mut self, deletions: &[Deletion], code: ErrorCode) -> Checked {

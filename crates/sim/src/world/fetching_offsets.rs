@@ -10,6 +10,7 @@ use milepost_wire::messages::offset_fetch::{
 };
 
 use super::committing::metadata_of;
+use super::operator::one_for_each;
 use super::{ALL_GROUPS, COMMITTERS, FIRST_COMMITTER, FIRST_TRANSACTIONAL_GROUP, World, group_name};
 use crate::check::{Checked, promise};
 use crate::client::Asked;
@@ -54,17 +55,14 @@ impl World {
     ) -> Checked {
         let existing = self.oracle.topics.existing();
         let topics: Vec<_> = existing.iter().map(|topic| self.oracle.topics.get(*topic).clone()).collect();
-        let partitions = existing.iter().zip(&topics).flat_map(|(topic, known)| {
-            (0..known.partitions).map(|index| PartitionKey { topic: *topic, index })
-        });
-        let keys: Vec<_> = partitions.map(|partition| OffsetKey { group, partition }).collect();
+        let keys = self.existing_keys(group);
         let asked = if group >= FIRST_TRANSACTIONAL_GROUP {
             let oracle = &self.oracle;
             let floor = oracle.transactional_offsets.floor(group, stability, &oracle.transactions);
             Asked::TransactionalOffsetFetch { group, keys, floor }
         } else {
             let with_floor = |key| (key, self.oracle.offsets.floor(key));
-            Asked::OffsetFetch { keys: keys.into_iter().map(with_floor).collect() }
+            Asked::OffsetFetch { groups: vec![group], keys: keys.into_iter().map(with_floor).collect() }
         };
         let require_stable = stability == Stability::Required;
         if question == Question::Old {
@@ -72,6 +70,33 @@ impl World {
         } else {
             self.ask_new(client, group, question, &topics, require_stable, asked)
         }
+    }
+
+    /// The keys of a group in every partition that exists.
+    fn existing_keys(&self, group: usize) -> Vec<OffsetKey> {
+        let topics = &self.oracle.topics;
+        let partitions =
+            |topic| (0..topics.get(topic).partitions).map(move |index| PartitionKey { topic, index });
+        topics
+            .existing()
+            .into_iter()
+            .flat_map(partitions)
+            .map(|partition| OffsetKey { group, partition })
+            .collect()
+    }
+
+    /// Asks for all offsets of several groups without transactions.
+    pub(super) fn ask_offsets_of_groups(&mut self, client: usize, groups: &[usize]) -> Checked {
+        let keys = groups.iter().flat_map(|group| self.existing_keys(*group));
+        let keys = keys.map(|key| (key, self.oracle.offsets.floor(key))).collect();
+        let names: Vec<_> = groups.iter().copied().map(group_name).collect();
+        let all_of = names.iter().map(|group_id| OffsetFetchRequestGroup {
+            group_id,
+            topics: None,
+            ..OffsetFetchRequestGroup::default()
+        });
+        let request = OffsetFetchRequest { groups: all_of.collect(), ..OffsetFetchRequest::default() };
+        self.send(client, 9, &request, Asked::OffsetFetch { groups: groups.to_vec(), keys })
     }
 
     fn ask_old(
@@ -122,6 +147,25 @@ impl World {
     }
 
     pub(super) fn offsets_fetched(
+        &mut self,
+        groups: &[usize],
+        keys: &[(OffsetKey, Option<usize>)],
+        response: &OffsetFetchResponse<'_>,
+    ) -> Checked {
+        // Old versions have no list of groups.
+        if groups.len() == 1 {
+            return self.offsets_of_one_fetched(keys, response);
+        }
+        for (group, result) in one_for_each(groups, &response.groups, |result| result.group_id)? {
+            let keys: Vec<_> = keys.iter().filter(|(key, _)| key.group == group).copied().collect();
+            let alone =
+                OffsetFetchResponse { groups: vec![result.clone()], ..OffsetFetchResponse::default() };
+            self.offsets_of_one_fetched(&keys, &alone)?;
+        }
+        Ok(())
+    }
+
+    fn offsets_of_one_fetched(
         &mut self,
         keys: &[(OffsetKey, Option<usize>)],
         response: &OffsetFetchResponse<'_>,

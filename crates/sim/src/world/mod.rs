@@ -1,30 +1,36 @@
 //! The clients and the clocks around a node, and the choice of what happens next.
 
 mod committing;
+mod connections;
 mod consumers;
 mod fetching_offsets;
 mod history;
+mod jobs;
 mod machines;
 mod members;
+mod operator;
 mod producing;
 mod reading;
 mod replaced;
+mod searching;
+mod subscriber;
 mod topics;
 mod transacting;
 mod trimming;
+mod visitor;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use milepost_model::{Instant, Now, Timestamp};
-use milepost_node::{Admission, ConnectionId, Node, Session};
+use milepost_node::Node;
 use milepost_wire::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatResponse;
 use milepost_wire::messages::leave_group::LeaveGroupResponse;
-use milepost_wire::{ErrorCode, Request, Response, decode_response, encode_request};
+use milepost_wire::{ErrorCode, Response, decode_response};
 
-use crate::check::{Checked, Violation, promise};
-use crate::client::{Asked, Client, IN_FLIGHT, Pending, Server};
+use crate::check::{Checked, Violation};
+use crate::client::{Asked, Client, Pending, Server};
 use crate::counts::Counts;
-use crate::oracle::Oracle;
+use crate::oracle::{Oracle, PartitionKey};
 use crate::rng::Rng;
 use crate::storage::Storage;
 use crate::trace::Trace;
@@ -32,9 +38,12 @@ use consumers::Protocol;
 use fetching_offsets::FetchedOffsets;
 use history::HistoryPages;
 use machines::Machines;
+use operator::Operator;
+use subscriber::Subscriber;
 
 pub(crate) use consumers::{Beat, CONSUMER_TIMEOUT_MS, Claim, Consumer};
 pub(crate) use fetching_offsets::Question;
+pub(crate) use jobs::Process;
 pub(crate) use machines::Successor;
 pub(crate) use members::Member;
 pub(crate) use producing::Producer;
@@ -55,9 +64,12 @@ pub(crate) const PLAIN_GROUPS: usize = 3;
 pub(crate) const MEMBER_GROUPS: usize = 2;
 /// The group whose members change their protocol.
 const MIGRATING_GROUP: usize = PLAIN_GROUPS + MEMBER_GROUPS;
+/// The groups of the operator: more than fit into a turn.
+const FIRST_OPERATED_GROUP: usize = MIGRATING_GROUP + 1;
+const OPERATED_GROUPS: usize = 4;
 /// The first group whose offsets are committed by transactions, those of one transactional id.
-pub(crate) const FIRST_TRANSACTIONAL_GROUP: usize = MIGRATING_GROUP + 1;
-/// Groups of all three kinds.
+pub(crate) const FIRST_TRANSACTIONAL_GROUP: usize = FIRST_OPERATED_GROUP + OPERATED_GROUPS;
+/// Groups of all these kinds.
 pub(crate) const ALL_GROUPS: usize = FIRST_TRANSACTIONAL_GROUP + 2;
 /// The transactional id of each transactional producer. The first two compete for one.
 const TRANSACTIONAL_IDS: [usize; 3] = [0, 0, 1];
@@ -78,6 +90,8 @@ pub(crate) struct Dice {
     pub(crate) faults: Rng,
     /// When the wall clock is set, and how far.
     pub(crate) clock: Rng,
+    /// When jobs return.
+    pub(crate) jobs: Rng,
 }
 
 /// The servers, their clients, and the model.
@@ -85,15 +99,17 @@ pub(crate) struct World {
     pub(crate) dice: Dice,
     pub(crate) storage: Storage,
     /// The server that owns the data.
-    pub(crate) node: Option<Node>,
+    pub(crate) owner: Option<Process>,
     /// The server that owned the data before, while it still runs.
-    replaced: Option<Node>,
+    replaced: Option<Process>,
     /// The number of topics that were ever created when the present owner took over.
     topics_at_takeover: usize,
     pub(crate) oracle: Oracle,
     pub(crate) trace: Trace,
     /// Whether storage may fail now: the power is off, or a fault was injected.
     pub(crate) storage_may_fail: bool,
+    /// Whether the owner stops gracefully. It then refuses the batches that still wait for a job.
+    is_stopping: bool,
     pub(crate) reading: Reading,
     pub(crate) listed: Option<Listing>,
     /// How many transactions ended and lack markers, by the last ListTransactions.
@@ -116,6 +132,10 @@ pub(crate) struct World {
     members: Vec<Member>,
     transactors: Vec<Transactor>,
     consumers: Vec<Consumer>,
+    pub(crate) operator: Operator,
+    subscriber: Subscriber,
+    /// The offset of the last acknowledged batch of each plain producer, by client and partition.
+    last_produced: BTreeMap<(usize, PartitionKey), i64>,
     /// The protocol of the migrating group, by the last join.
     migrating_protocol: Protocol,
     /// Whether the consumers do most of what happens, so that their group can become stable between two changes of its protocol.
@@ -129,7 +149,10 @@ pub(crate) struct World {
 pub(crate) const VERIFIER: usize = 0;
 const ADMIN: usize = 1;
 const READER: usize = 2;
-const FIRST_PLAIN_PRODUCER: usize = 3;
+const OPERATOR: usize = 3;
+const SUBSCRIBER: usize = 4;
+const VISITOR: usize = 5;
+const FIRST_PLAIN_PRODUCER: usize = 6;
 const FIRST_PRODUCER: usize = FIRST_PLAIN_PRODUCER + PRODUCERS;
 const FIRST_COMMITTER: usize = FIRST_PRODUCER + PRODUCERS;
 const FIRST_TRANSACTOR: usize = FIRST_COMMITTER + COMMITTERS;
@@ -149,6 +172,7 @@ impl World {
             content: Rng::new(seed, "content"),
             faults: Rng::new(seed, "faults"),
             clock: Rng::new(seed, "clock"),
+            jobs: Rng::new(seed, "jobs"),
         };
         let member = |at: usize| {
             let group = PLAIN_GROUPS + at / MEMBERS_PER_GROUP;
@@ -159,17 +183,18 @@ impl World {
         Self {
             dice,
             storage,
-            node: None,
+            owner: None,
             replaced: None,
             topics_at_takeover: 0,
             oracle: Oracle::default(),
             trace: Trace::new(),
             storage_may_fail: false,
+            is_stopping: false,
             reading: Reading::default(),
             listed: None,
             fetched_offsets: Vec::new(),
             ending_transactions: None,
-            disturbances: vec![0; FIRST_TRANSACTIONAL_GROUP],
+            disturbances: vec![0; FIRST_OPERATED_GROUP],
             counts: Counts::default(),
             has_large_records: true,
             history: HistoryPages::default(),
@@ -182,6 +207,9 @@ impl World {
             members: (0..MEMBER_GROUPS * MEMBERS_PER_GROUP).map(member).collect(),
             transactors: TRANSACTIONAL_IDS.iter().enumerate().map(transactor).collect(),
             consumers: (0..CONSUMERS).map(|at| Consumer::new(FIRST_CONSUMER + at)).collect(),
+            operator: Operator::default(),
+            subscriber: Subscriber::default(),
+            last_produced: BTreeMap::new(),
             migrating_protocol: Protocol::Classic,
             favours_consumers: false,
             guards_commits: guards_commits(seed),
@@ -243,17 +271,17 @@ impl World {
         violation
     }
 
-    fn node(&mut self) -> &mut Node {
-        self.node.as_mut().expect("the node runs while clients act")
+    /// The node of the owner.
+    pub(crate) fn node(&mut self) -> &mut Node {
+        &mut self.process(Server::Owner).node
     }
 
-    /// The server that a client is connected to.
-    fn server_of(&mut self, client: usize) -> &mut Node {
-        let node = match self.clients[client].server {
-            Server::Owner => &mut self.node,
+    fn process(&mut self, server: Server) -> &mut Process {
+        let process = match server {
+            Server::Owner => &mut self.owner,
             Server::Replaced => &mut self.replaced,
         };
-        node.as_mut().expect("clients are connected to servers that run")
+        process.as_mut().expect("only servers that run have clients and take steps")
     }
 
     /// Whether the power is still on.
@@ -261,131 +289,15 @@ impl World {
         self.storage.has_power()
     }
 
-    /// Every client connects.
-    pub(crate) fn connect_all(&mut self) {
-        for client in 0..self.clients.len() {
-            let connection = self.node().connect(session(client));
-            self.clients[client].connected(connection);
-        }
-    }
-
-    /// All servers are gone. Requests without an answer have an unknown outcome.
-    pub(crate) fn disconnect_all(&mut self) {
-        (self.node, self.replaced) = (None, None);
-        self.note_silent_members();
-        (0..self.clients.len()).for_each(|client| self.disconnected(client));
-    }
-
-    /// A client has lost its connection.
-    fn disconnected(&mut self, client: usize) {
-        self.clients[client].disconnected();
-        self.member_disconnected(client);
-        self.producer_disconnected(client);
-        self.transactor_disconnected(client);
-        self.consumer_disconnected(client);
-    }
-
-    /// A client closes its connection and connects to the owner. Its server still carries out the requests that have begun.
-    fn reconnect(&mut self, client: usize) {
-        let former = self.connection(client);
-        self.server_of(client).disconnect(former);
-        self.disconnected(client);
-        let connection = self.node().connect(session(client));
-        self.clients[client].connected(connection);
-    }
-
-    /// The connection of some client breaks.
-    fn hang_up(&mut self) {
-        let client = READER + self.dice.content.index(CLIENTS - READER);
-        self.note(|| format!("client {client} hangs up"));
-        self.reconnect(client);
-    }
-
-    pub(crate) fn in_flight(&self, client: usize) -> usize {
-        self.clients[client].in_flight()
-    }
-
-    /// All requests without an answer.
-    pub(crate) fn unanswered(&self) -> Vec<&Pending> {
-        self.clients.iter().flat_map(Client::pending).collect()
-    }
-
-    /// Whether a request is unanswered that only waits for the disk.
-    pub(crate) fn waits_for_storage(&self) -> bool {
-        self.clients[..FIRST_MEMBER].iter().any(|client| client.in_flight() > 0)
-    }
-
-    fn connection(&self, client: usize) -> ConnectionId {
-        self.clients[client].connection.expect("clients are connected while the node runs")
-    }
-
-    /// Whether this client may send another request now.
-    pub(crate) fn may_send(&mut self, client: usize) -> bool {
-        let connection = self.connection(client);
-        self.clients[client].in_flight() < IN_FLIGHT && self.server_of(client).accepts(connection, 0)
-    }
-
-    /// Sends a request. Call [`World::may_send`] first.
-    pub(crate) fn send<'a, R: Request<'a>>(
-        &mut self,
-        client: usize,
-        version: i16,
-        request: &R,
-        asked: Asked,
-    ) -> Checked {
-        let server = self.clients[client].server;
-        match server {
-            Server::Owner => self.member_sends(client),
-            Server::Replaced => self.sent_too_late(&asked),
-        }
-        let now = self.now_of(server);
-        let name = format!("client-{client}");
-        self.note(|| format!("at {} µs {name} asks the {server:?} {asked:?}", now.monotonic.0));
-        let correlation_id = self.clients[client].asks(version, asked);
-        let mut frame = Vec::new();
-        encode_request(&mut frame, request, version, correlation_id, Some(&name))
-            .map_err(|error| Violation::new(format!("the request cannot be written: {error}")))?;
-        self.trace.bytes(&frame);
-        let connection = self.connection(client);
-        let admission = self.server_of(client).admit(now, connection, &frame[4..]);
-        promise!(admission == Admission::Admitted, "{name} is cut off: {admission:?}");
-        Ok(())
-    }
-
     /// Lets the node work, and adds its file system operations to the trace. Returns whether another step would do more.
     pub(crate) fn step(&mut self) -> bool {
-        let now = self.now_of(Server::Owner);
-        let goes_on = self.node().step_inline(now);
+        let goes_on = self.work(Server::Owner);
         self.storage.note(&mut self.trace);
         goes_on
     }
 
     pub(crate) fn note_files(&mut self) {
         self.storage.note_files(&mut self.trace);
-    }
-
-    /// Lets the clients of the owner read its answers.
-    pub(crate) fn collect(&mut self) -> Checked {
-        for connection in self.node().take_with_output() {
-            let Some(client) = self.receive(Server::Owner, connection)? else { continue };
-            while let Some((pending, frame)) = self.clients[client].next_answer()? {
-                self.answered(&pending, &frame)?;
-            }
-        }
-        Ok(())
-    }
-
-    /// A client reads the output of its connection. Returns the client; `None` if it has closed the connection.
-    fn receive(&mut self, server: Server, connection: ConnectionId) -> Checked<Option<usize>> {
-        let is_its = |client: &Client| client.server == server && client.connection == Some(connection);
-        let Some(client) = self.clients.iter().position(is_its) else { return Ok(None) };
-        let node = self.server_of(client);
-        promise!(!node.is_closing(connection), "the connection of client {client} is closed");
-        let mut output = Vec::new();
-        node.take_output(connection, &mut output);
-        self.trace.bytes(&output);
-        self.clients[client].received(&output);
-        Ok(Some(client))
     }
 
     /// While no client sends more, the servers answer everything.
@@ -414,13 +326,14 @@ impl World {
                 self.topic_grown(*topic, *partitions, &read(pending, frame)?)
             }
             Asked::ProducerId { producer } => self.producer_id_given(*producer, &read(pending, frame)?),
-            Asked::Produce { producer, partition, batch } => {
-                self.produced(*producer, *partition, *batch, &read(pending, frame)?)
+            Asked::Produce { producer, batches } => {
+                self.produced(pending.client, *producer, batches, &read(pending, frame)?)
             }
             Asked::Fetch { position, floor } => self.fetched(*position, *floor, &read(pending, frame)?),
             Asked::ListOffsets { partition, end, floor } => {
                 self.end_listed(*partition, *end, *floor, &read(pending, frame)?)
             }
+            Asked::Search { searches } => self.searched(searches, &read(pending, frame)?),
             Asked::DeleteRecords { partition, offset } => {
                 self.records_deleted(*partition, *offset, &read(pending, frame)?)
             }
@@ -429,7 +342,7 @@ impl World {
             Asked::Commit { entries, claims, by } => {
                 self.committed(entries, claims, *by, &read(pending, frame)?)
             }
-            Asked::OffsetFetch { keys } => self.offsets_fetched(keys, &read(pending, frame)?),
+            Asked::OffsetFetch { groups, keys } => self.offsets_fetched(groups, keys, &read(pending, frame)?),
             Asked::TransactionalOffsetFetch { group, keys, floor } => {
                 self.transactional_offsets_fetched(*group, keys, *floor, &read(pending, frame)?)
             }
@@ -448,7 +361,13 @@ impl World {
             Asked::History => self.history_answered(&read(pending, frame)?),
             Asked::ListTransactions => self.transactions_listed(&read(pending, frame)?),
             Asked::OffsetDelete { deletions } => self.offsets_deleted(deletions, &read(pending, frame)?),
-            Asked::DeleteGroup { deletions } => self.group_deleted(deletions, &read(pending, frame)?),
+            Asked::DeleteGroups { groups } => self.groups_deleted(groups, &read(pending, frame)?),
+            Asked::DescribeGroups { groups } => self.groups_described(groups, &read(pending, frame)?),
+            Asked::Handshake => Self::handshake_answered(&read(pending, frame)?),
+            Asked::Token { is_valid } => self.token_answered(*is_valid, &read(pending, frame)?),
+            Asked::Nothing => Err(Violation::new("a Produce with acks=0 is answered".to_owned())),
+            Asked::ListGroups => self.groups_listed(&read(pending, frame)?),
+            Asked::Subscribe { pattern, epoch } => self.subscribed(*pattern, *epoch, &read(pending, frame)?),
             Asked::Join { member, floor } => self.joined(*member, *floor, &read(pending, frame)?),
             Asked::Sync { member, generation } => self.synced(*member, *generation, &read(pending, frame)?),
             Asked::Heartbeat { member, expected } => {
@@ -463,7 +382,7 @@ impl World {
         if self.favours_consumers && !self.dice.schedule.chance(4) {
             return self.act_as_consumer();
         }
-        match self.dice.schedule.below(38) {
+        match self.dice.schedule.below(46) {
             20 if self.dice.schedule.chance(6) => {
                 self.hang_up();
                 Ok(())
@@ -480,13 +399,22 @@ impl World {
             29..=35 => self.act_as_consumer(),
             36 => self.delete_records(),
             37 => self.change_settings(),
+            38..=39 => self.act_as_operator(),
+            40..=41 => self.search_by_time(),
+            42..=43 => self.act_as_subscriber(),
+            45 if self.dice.schedule.chance(3) => self.produce_and_leave(),
+            45 => self.log_in(),
+            44 => {
+                self.hang_up_while_held();
+                Ok(())
+            }
             _ => self.act_as_member(),
         }
     }
 
-    /// Whether this is an error that failing storage causes, and storage may fail now.
+    /// Whether this is an error that failing storage causes, and storage may fail now or the server stops.
     fn may_fail_with(&self, code: ErrorCode) -> bool {
-        code == ErrorCode::KafkaStorageError && self.storage_may_fail
+        code == ErrorCode::KafkaStorageError && (self.storage_may_fail || self.is_stopping)
     }
 
     /// Whether the log may be missing because its topic was created on a full disk.
@@ -516,9 +444,4 @@ fn read<'a, R: Response<'a>>(pending: &Pending, frame: &'a [u8]) -> Checked<R> {
 /// The name of a group.
 pub(crate) fn group_name(group: usize) -> String {
     format!("group-{group}")
-}
-
-/// How a client is connected.
-fn session(client: usize) -> Session {
-    Session { host: format!("/10.0.0.{client}"), ..Session::default() }
 }

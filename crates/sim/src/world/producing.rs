@@ -7,7 +7,7 @@ use milepost_model::{Offset, ProducerEpoch, ProducerId, ProducerIdentity, TopicI
 use milepost_wire::ErrorCode;
 use milepost_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use milepost_wire::messages::produce::{
-    PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
+    PartitionProduceData, PartitionProduceResponse, ProduceRequest, ProduceResponse, TopicProduceData,
 };
 
 use super::{FIRST_PLAIN_PRODUCER, PRODUCERS, World};
@@ -17,9 +17,14 @@ use crate::oracle::{BatchId, Fate, Logs, PartitionKey, Sender};
 
 /// A record larger than a journal file of the simulated engine.
 const LARGE_RECORD_BYTES: usize = 40_000;
+/// A record that compresses to about a kilobyte, and takes so long to open that the cleaner leaves it to a job. A topic that compresses it
+/// again with gzip needs a whole run of a job for it.
+const BULKY_RECORD_BYTES: usize = 220_000;
 const PRODUCE_TIMEOUT_MS: i32 = 2000;
 /// Kafka's limit for idempotent producers: as many batches as the broker remembers.
 const UNACKNOWLEDGED_MAX: usize = 5;
+/// The most batches in a request.
+const BATCHES_MAX: u64 = 5;
 /// The first version of Produce with topic ids.
 const TOPIC_IDS_FROM: i16 = 13;
 
@@ -54,14 +59,28 @@ impl Producer {
     pub(super) fn new(client: usize) -> Self {
         Self { client, identity: None, lanes: BTreeMap::new() }
     }
+
+    fn part(&self, partition: PartitionKey, batch: BatchId, sequence: i32) -> Part {
+        let options = BatchOptions {
+            producer: self.identity,
+            base_sequence: Some(sequence),
+            ..BatchOptions::default()
+        };
+        Part { partition, batch, options }
+    }
 }
 
-/// A Produce request with one batch.
-pub(super) struct Produce {
+/// A batch in a Produce request.
+pub(super) struct Part {
     pub(super) partition: PartitionKey,
     pub(super) batch: BatchId,
     /// Without the codec, which depends on the batch.
     pub(super) options: BatchOptions,
+}
+
+/// A Produce request.
+pub(super) struct Produce {
+    pub(super) parts: Vec<Part>,
     pub(super) transactional_id: Option<String>,
     pub(super) version: i16,
     pub(super) acks: i16,
@@ -91,10 +110,39 @@ impl World {
         if !self.may_send(client) {
             return Ok(());
         }
-        let Some(partition) = self.some_partition() else { return Ok(()) };
-        let fillers = self.fillers();
-        let batch = self.oracle.logs.new_batch(partition, Sender::Plain, &fillers);
-        self.send_batch(client, None, partition, batch)
+        let parts = self.plain_parts();
+        self.send_batches(client, None, parts)
+    }
+
+    fn plain_parts(&mut self) -> Vec<Part> {
+        let mut parts = Vec::new();
+        for partition in self.partitions_of_request() {
+            let is_gzip = self.oracle.topics.get(partition.topic).settings.may_be("compression.type", "gzip");
+            let is_bulky = self.dice.content.chance(if is_gzip { 5 } else { 100 });
+            let fillers = if is_bulky { vec![BULKY_RECORD_BYTES] } else { self.fillers() };
+            let batch = self.oracle.logs.new_batch(partition, Sender::Plain, &fillers);
+            parts.push(Part { partition, batch, options: BatchOptions::default() });
+        }
+        parts
+    }
+
+    /// A producer that wants no answer sends its batches, and disconnects at once.
+    pub(super) fn produce_and_leave(&mut self) -> Checked {
+        let client = FIRST_PLAIN_PRODUCER + self.dice.content.index(PRODUCERS);
+        self.reconnect(client);
+        let parts = self.plain_parts();
+        if !parts.is_empty() && self.may_send(client) {
+            let produce = Produce { parts, transactional_id: None, version: TOPIC_IDS_FROM, acks: 0 };
+            self.send_produce(client, &produce, Asked::Nothing)?;
+            self.reconnect(client);
+        }
+        Ok(())
+    }
+
+    /// Mostly one, so that not every request takes turns.
+    fn partitions_of_request(&mut self) -> Vec<PartitionKey> {
+        let max = self.dice.content.pick(&[1, 1, BATCHES_MAX]);
+        self.some_partitions(max)
     }
 
     pub(super) fn produce_idempotent(&mut self) -> Checked {
@@ -106,14 +154,22 @@ impl World {
         if self.producers[producer].identity.is_none() {
             return self.ask_producer_id(producer);
         }
-        let Some(partition) = self.some_partition() else { return Ok(()) };
-        let lane = self.producers[producer].lanes.entry(partition).or_default();
-        if lane.unacknowledged.iter().any(|waiting| !waiting.is_in_flight) {
-            return self.send_again(producer, partition);
+        let mut parts = Vec::new();
+        for partition in self.partitions_of_request() {
+            let lane = self.producers[producer].lanes.entry(partition).or_default();
+            if lane.unacknowledged.iter().any(|waiting| !waiting.is_in_flight) {
+                self.send_batches(client, Some(producer), parts)?;
+                return self.send_again(producer, partition);
+            }
+            if lane.unacknowledged.len() < UNACKNOWLEDGED_MAX {
+                parts.push(self.next_numbered(producer, partition));
+            }
         }
-        if lane.unacknowledged.len() >= UNACKNOWLEDGED_MAX {
-            return Ok(());
-        }
+        self.send_batches(client, Some(producer), parts)
+    }
+
+    /// A new batch of an idempotent producer.
+    fn next_numbered(&mut self, producer: usize, partition: PartitionKey) -> Part {
         let fillers = self.fillers();
         let batch = self.oracle.logs.new_batch(partition, Sender::Idempotent, &fillers);
         let lane = self.producers[producer].lanes.entry(partition).or_default();
@@ -125,7 +181,7 @@ impl World {
             is_in_flight: true,
             is_repeated: false,
         });
-        self.send_batch(client, Some((producer, sequence)), partition, batch)
+        self.producers[producer].part(partition, batch, sequence)
     }
 
     /// Sends all unacknowledged batches again, in order, once none of them is in flight.
@@ -143,7 +199,8 @@ impl World {
         let again: Vec<_> =
             lane.unacknowledged.iter().map(|waiting| (waiting.batch, waiting.sequence)).collect();
         for (batch, sequence) in again {
-            self.send_batch(client, Some((producer, sequence)), partition, batch)?;
+            let part = self.producers[producer].part(partition, batch, sequence);
+            self.send_batches(client, Some(producer), vec![part])?;
         }
         Ok(())
     }
@@ -174,68 +231,98 @@ impl World {
         }
     }
 
-    fn send_batch(
-        &mut self,
-        client: usize,
-        numbered: Option<(usize, i32)>,
-        partition: PartitionKey,
-        batch: BatchId,
-    ) -> Checked {
-        let producer = numbered.map(|(producer, _)| producer);
-        let options = BatchOptions {
-            producer: producer.and_then(|producer| self.producers[producer].identity),
-            base_sequence: numbered.map(|(_, sequence)| sequence),
-            ..BatchOptions::default()
-        };
+    /// Sends one request, unless there is no batch.
+    fn send_batches(&mut self, client: usize, producer: Option<usize>, parts: Vec<Part>) -> Checked {
+        if parts.is_empty() {
+            return Ok(());
+        }
         let version = self.dice.content.pick(&[9, TOPIC_IDS_FROM]);
-        let acks = if numbered.is_some() { -1 } else { self.dice.content.pick(&[-1, 1]) };
-        let produce = Produce { partition, batch, options, transactional_id: None, version, acks };
-        self.send_produce(client, &produce, Asked::Produce { producer, partition, batch })
+        let acks = if producer.is_some() { -1 } else { self.dice.content.pick(&[-1, 1]) };
+        let batches = parts.iter().map(|part| (part.partition, part.batch)).collect();
+        let produce = Produce { parts, transactional_id: None, version, acks };
+        self.send_produce(client, &produce, Asked::Produce { producer, batches })
     }
 
-    /// The batch as bytes. Its records are the same each time it is sent.
-    fn batch_bytes(&self, produce: &Produce) -> Vec<u8> {
-        let codec = [Codec::None, Codec::None, Codec::Lz4, Codec::Snappy][(produce.batch.0 % 4) as usize];
-        let mut builder = BatchBuilder::new(BatchOptions { codec, ..produce.options });
-        let at = self.now().wall;
-        let key = Logs::key(produce.batch);
-        for value in self.oracle.logs.values(produce.batch) {
-            builder.append(at, Some(&key), Some(value), &[]).expect("small records fit");
+    /// The batch as bytes. Its keys and values are the same each time it is sent.
+    fn batch_bytes(&mut self, part: &Part) -> Vec<u8> {
+        let codecs: &[Codec] = if self.oracle.logs.values(part.batch)[0].len() >= BULKY_RECORD_BYTES {
+            &[Codec::Gzip, Codec::Lz4, Codec::Lz4]
+        } else {
+            &[Codec::None, Codec::None, Codec::Lz4, Codec::Snappy]
+        };
+        let codec = codecs[part.batch.0 as usize % codecs.len()];
+        let mut builder = BatchBuilder::new(BatchOptions { codec, ..part.options });
+        let (first, key) = (self.now().wall, Logs::key(part.batch));
+        self.oracle.logs.stamp(part.batch, first.0);
+        for (place, value) in (0..).zip(self.oracle.logs.values(part.batch)) {
+            builder.append(first.plus_ms(place), Some(&key), Some(value), &[]).expect("small records fit");
         }
         builder.build(Offset::ZERO)
     }
 
+    /// The parts are in the order of their partitions.
     pub(super) fn send_produce(&mut self, client: usize, produce: &Produce, asked: Asked) -> Checked {
-        let bytes = self.batch_bytes(produce);
-        let topic = self.oracle.topics.get(produce.partition.topic).clone();
-        let data = PartitionProduceData { index: produce.partition.index, records: Some(&bytes) };
+        let batches: Vec<_> =
+            produce.parts.iter().map(|part| (part.partition, self.batch_bytes(part))).collect();
+        let by_topic = batches.chunk_by(|(one, _), (next, _)| one.topic == next.topic);
+        let topics: Vec<_> =
+            by_topic.map(|batches| (self.oracle.topics.get(batches[0].0.topic).clone(), batches)).collect();
         let by_name = produce.version < TOPIC_IDS_FROM;
-        let topic_data = TopicProduceData {
+        let topic_data = topics.iter().map(|(topic, batches)| TopicProduceData {
             name: if by_name { &topic.name } else { "" },
             topic_id: if by_name { TopicId::ZERO } else { topic.id },
-            partition_data: vec![data],
-        };
+            partition_data: batches
+                .iter()
+                .map(|(partition, bytes)| PartitionProduceData {
+                    index: partition.index,
+                    records: Some(bytes),
+                })
+                .collect(),
+        });
         let request = ProduceRequest {
             transactional_id: produce.transactional_id.as_deref(),
             acks: produce.acks,
             timeout_ms: PRODUCE_TIMEOUT_MS,
-            topic_data: vec![topic_data],
+            topic_data: topic_data.collect(),
         };
         self.send(client, produce.version, &request, asked)
     }
 
     pub(super) fn produced(
         &mut self,
+        client: usize,
         producer: Option<usize>,
-        partition: PartitionKey,
-        batch: BatchId,
+        batches: &[(PartitionKey, BatchId)],
         response: &ProduceResponse<'_>,
     ) -> Checked {
         let results: Vec<_> =
             response.responses.iter().flat_map(|topic| &topic.partition_responses).collect();
-        let [result] = results.as_slice() else {
-            return Err(Violation::new(format!("one batch was sent: {response:?}")));
-        };
+        let indexes = results.iter().map(|result| result.index);
+        promise!(
+            indexes.eq(batches.iter().map(|(partition, _)| partition.index)),
+            "{batches:?} were sent: {response:?}"
+        );
+        for (&(partition, batch), result) in batches.iter().zip(results) {
+            self.produced_one(producer, partition, batch, result)?;
+            // Without sequence numbers, only the connection keeps the order.
+            if producer.is_none() && result.error_code == ErrorCode::None {
+                let before = self.last_produced.insert((client, partition), result.base_offset);
+                promise!(
+                    before < Some(result.base_offset),
+                    "{batch:?} of {partition:?} has overtaken the batch at {before:?} on the same connection"
+                );
+            }
+        }
+        Ok(())
+    }
+
+    fn produced_one(
+        &mut self,
+        producer: Option<usize>,
+        partition: PartitionKey,
+        batch: BatchId,
+        result: &PartitionProduceResponse<'_>,
+    ) -> Checked {
         let (code, base_offset) = (result.error_code, result.base_offset);
         self.note(|| format!("{batch:?} of {partition:?}: {code} at {base_offset}"));
         let is_first = producer.is_none_or(|producer| self.is_first(producer, partition, batch));

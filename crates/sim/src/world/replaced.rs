@@ -3,16 +3,17 @@
 //! Its clients stay connected until it refuses a request. It may still answer what it received in time, if that became durable
 //! before the takeover. Later requests must not be acknowledged, and committed offsets must not come from its memory.
 
-use milepost_node::Node;
 use milepost_wire::ErrorCode;
 use milepost_wire::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatResponse;
 use milepost_wire::messages::delete_groups::DeleteGroupsResponse;
+use milepost_wire::messages::describe_groups::DescribeGroupsResponse;
 use milepost_wire::messages::fetch::FetchResponse;
 use milepost_wire::messages::find_coordinator::FindCoordinatorResponse;
 use milepost_wire::messages::heartbeat::HeartbeatResponse;
 use milepost_wire::messages::init_producer_id::InitProducerIdResponse;
 use milepost_wire::messages::join_group::JoinGroupResponse;
 use milepost_wire::messages::leave_group::LeaveGroupResponse;
+use milepost_wire::messages::list_groups::ListGroupsResponse;
 use milepost_wire::messages::list_offsets::ListOffsetsResponse;
 use milepost_wire::messages::offset_commit::OffsetCommitResponse;
 use milepost_wire::messages::offset_delete::OffsetDeleteResponse;
@@ -21,7 +22,7 @@ use milepost_wire::messages::produce::ProduceResponse;
 use milepost_wire::messages::sync_group::SyncGroupResponse;
 
 use super::reading::aborted_records;
-use super::{ADMIN, Position, VERIFIER, World, read};
+use super::{ADMIN, Position, Process, VERIFIER, World, read};
 use crate::check::{Checked, promise};
 use crate::client::{Asked, Pending, Server};
 
@@ -36,9 +37,9 @@ enum Next {
 impl World {
     /// Another server owns the data from now on. The clients stay connected to the earlier owner, except the verifier and the
     /// administrator.
-    pub(crate) fn take_over(&mut self, owner: Node) {
+    pub(crate) fn take_over(&mut self, owner: Process) {
         drop(self.leave_replaced());
-        self.replaced = self.node.replace(owner);
+        self.replaced = self.owner.replace(owner);
         self.topics_at_takeover = self.oracle.topics.count();
         self.clients.iter_mut().for_each(|client| client.server = Server::Replaced);
         [VERIFIER, ADMIN].into_iter().for_each(|client| self.reconnect(client));
@@ -46,7 +47,7 @@ impl World {
     }
 
     /// All clients connect to the owner. Returns the replaced server, if one still runs.
-    pub(crate) fn leave_replaced(&mut self) -> Option<Node> {
+    pub(crate) fn leave_replaced(&mut self) -> Option<Process> {
         for client in 0..self.clients.len() {
             if self.clients[client].server == Server::Replaced {
                 self.reconnect(client);
@@ -57,29 +58,35 @@ impl World {
 
     /// Lets the replaced server work, if there is one.
     pub(crate) fn step_replaced(&mut self) {
-        let now = self.now_of(Server::Replaced);
-        if let Some(node) = &mut self.replaced {
-            node.step_inline(now);
+        if self.replaced.is_some() {
+            self.work(Server::Replaced);
         }
     }
 
     /// A request is about to be sent to a replaced server: nothing that it asks for may ever happen.
     pub(super) fn sent_too_late(&mut self, asked: &Asked) {
         match asked {
-            Asked::Produce { batch, .. } => self.oracle.logs.refused(*batch),
+            Asked::Produce { batches, .. } => {
+                batches.iter().for_each(|(_, batch)| self.oracle.logs.refused(*batch))
+            }
             Asked::Commit { entries, .. } => {
                 entries.iter().for_each(|entry| self.oracle.offsets.refused(*entry));
             }
-            Asked::OffsetDelete { deletions } | Asked::DeleteGroup { deletions } => {
+            Asked::OffsetDelete { deletions } => {
                 deletions.iter().for_each(|(entry, _)| self.oracle.offsets.refused(*entry));
+            }
+            Asked::DeleteGroups { groups } => {
+                let deletions = groups.iter().flat_map(|(_, deletions)| deletions);
+                deletions.for_each(|(entry, _)| self.oracle.offsets.refused(*entry));
             }
             _ => {}
         }
     }
 
-    /// Lets the clients of the replaced server read its answers.
+    /// Lets the replaced server read further requests, and its clients read its answers.
     pub(crate) fn collect_from_replaced(&mut self) -> Checked {
-        let ready = self.replaced.as_mut().map(Node::take_with_output);
+        self.deliver_all(Server::Replaced)?;
+        let ready = self.replaced.as_mut().map(|process| process.node.take_with_output());
         for connection in ready.into_iter().flatten() {
             let Some(client) = self.receive(Server::Replaced, connection)? else { continue };
             let mut next = Next::Stays;
@@ -107,7 +114,14 @@ impl World {
             (Asked::Fetch { position, .. }, _) => {
                 self.fetched_from_replaced(*position, &read(pending, frame)?)
             }
-            (Asked::FindCoordinator { .. } | Asked::ProducerId { .. }, _) | (_, Server::Owner) => {
+            (
+                Asked::FindCoordinator { .. }
+                | Asked::ProducerId { .. }
+                | Asked::Handshake
+                | Asked::Token { .. },
+                _,
+            )
+            | (_, Server::Owner) => {
                 self.counts.replaced_answers += 1;
                 self.answered(pending, frame)?;
                 Ok(Next::Stays)
@@ -124,6 +138,9 @@ impl World {
             (
                 Asked::Commit { .. }
                 | Asked::ListOffsets { .. }
+                | Asked::Search { .. }
+                | Asked::DescribeGroups { .. }
+                | Asked::ListGroups
                 | Asked::OffsetFetch { .. }
                 | Asked::TransactionalOffsetFetch { .. }
                 | Asked::Identity { .. },
@@ -180,7 +197,7 @@ fn codes(pending: &Pending, frame: &[u8]) -> Checked<Vec<ErrorCode>> {
             let response: FetchResponse<'_> = read(pending, frame)?;
             response.responses.iter().flat_map(|topic| &topic.partitions).map(|it| it.error_code).collect()
         }
-        Asked::ListOffsets { .. } => {
+        Asked::ListOffsets { .. } | Asked::Search { .. } => {
             let response: ListOffsetsResponse<'_> = read(pending, frame)?;
             response.topics.iter().flat_map(|topic| &topic.partitions).map(|it| it.error_code).collect()
         }
@@ -190,9 +207,14 @@ fn codes(pending: &Pending, frame: &[u8]) -> Checked<Vec<ErrorCode>> {
         }
         Asked::OffsetFetch { .. } | Asked::TransactionalOffsetFetch { .. } => {
             let response: OffsetFetchResponse<'_> = read(pending, frame)?;
-            vec![response.groups.first().map_or(response.error_code, |group| group.error_code)]
+            let of_groups: Vec<_> = response.groups.iter().map(|group| group.error_code).collect();
+            if of_groups.is_empty() { vec![response.error_code] } else { of_groups }
         }
-        Asked::DeleteGroup { .. } => {
+        Asked::DescribeGroups { .. } => {
+            let response: DescribeGroupsResponse<'_> = read(pending, frame)?;
+            response.groups.iter().map(|group| group.error_code).collect()
+        }
+        Asked::DeleteGroups { .. } => {
             let response: DeleteGroupsResponse<'_> = read(pending, frame)?;
             response.results.iter().map(|result| result.error_code).collect()
         }
@@ -200,6 +222,7 @@ fn codes(pending: &Pending, frame: &[u8]) -> Checked<Vec<ErrorCode>> {
             let response: FindCoordinatorResponse<'_> = read(pending, frame)?;
             response.coordinators.iter().map(|coordinator| coordinator.error_code).collect()
         }
+        Asked::ListGroups => vec![read::<ListGroupsResponse<'_>>(pending, frame)?.error_code],
         Asked::Transact(sent) => sent.codes(pending, frame)?,
         Asked::Membership(beat) => vec![beat.code(pending, frame)?],
         Asked::OffsetDelete { .. } => vec![read::<OffsetDeleteResponse<'_>>(pending, frame)?.error_code],
@@ -212,9 +235,11 @@ fn codes(pending: &Pending, frame: &[u8]) -> Checked<Vec<ErrorCode>> {
         Asked::Leave { .. } | Asked::ConsumerLeaves { is_classic: true } => {
             vec![read::<LeaveGroupResponse<'_>>(pending, frame)?.error_code]
         }
-        Asked::ConsumerLeaves { is_classic: false } => {
+        Asked::ConsumerLeaves { is_classic: false } | Asked::Subscribe { .. } => {
             vec![read::<ConsumerGroupHeartbeatResponse<'_>>(pending, frame)?.error_code]
         }
+        // A login needs no ownership.
+        Asked::Handshake | Asked::Token { .. } | Asked::Nothing => Vec::new(),
         // The verifier and the administrator are always connected to the owner.
         Asked::Metadata
         | Asked::CreateTopic { .. }

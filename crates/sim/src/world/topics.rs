@@ -11,7 +11,7 @@ use milepost_wire::messages::create_topics::{
 use milepost_wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse};
 use milepost_wire::messages::metadata::{MetadataRequest, MetadataResponse};
 
-use super::{ADMIN, World};
+use super::{ADMIN, FIRST_COMMITTER, FIRST_MEMBER, FIRST_PLAIN_PRODUCER, FIRST_TRANSACTOR, World};
 use crate::check::{Checked, Violation, promise};
 use crate::client::Asked;
 use crate::oracle::{Fate, PartitionKey, Settings};
@@ -56,6 +56,8 @@ impl World {
         }
         let name = format!("{TOPIC_PREFIX}{}", self.dice.content.below(NAMES));
         match self.oracle.topics.live(&name) {
+            // A batch that waits, and names its topic, would rightly be written to the new one.
+            None if self.oracle.topics.was_used(&name) && self.has_waiting_producer() => Ok(()),
             None => self.create_topic(&name),
             Some(topic) if self.oracle.topics.fate(topic) == Fate::Exists => {
                 match self.dice.content.below(12) {
@@ -68,13 +70,23 @@ impl World {
         }
     }
 
+    fn has_waiting_producer(&mut self) -> bool {
+        let mut producers = (FIRST_PLAIN_PRODUCER..FIRST_COMMITTER).chain(FIRST_TRANSACTOR..FIRST_MEMBER);
+        producers.any(|client| self.is_held(client) || !self.clients[client].unread.is_empty())
+    }
+
     fn create_topic(&mut self, name: &str) -> Checked {
         let count = 1 + self.dice.content.below(PARTITIONS_MAX);
         let partitions = i32::try_from(count).expect("a few");
         // With small values, segments roll and indexes grow within a short life.
         let segment_ms = self.dice.content.pick(&["20", "200", "604800000"]);
         let index_interval_bytes = self.dice.content.pick(&["0", "200", "4096"]);
-        let settings = [("segment.ms", segment_ms), ("index.interval.bytes", index_interval_bytes)];
+        let compression = if self.dice.content.chance(12) { "gzip" } else { "producer" };
+        let settings = [
+            ("segment.ms", segment_ms),
+            ("index.interval.bytes", index_interval_bytes),
+            ("compression.type", compression),
+        ];
         let config = |(name, value)| CreatableTopicConfig { name, value: Some(value) };
         let creatable = CreatableTopic {
             name,

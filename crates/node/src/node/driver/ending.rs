@@ -144,7 +144,7 @@ fn drop_ownership(node: &mut Node, now: Now) {
     node.fetch_waits = FetchWaits::default();
     node.jobs.dispose((earlier, logs, metadata, shards, history.into_large_parts()));
     if node.settings().planted.is(PlantedBug::JobAfterTakeover) {
-        node.jobs.reuse_ids();
+        node.jobs.confuse_earlier_jobs();
     }
 }
 

@@ -58,7 +58,7 @@ pub(super) fn finish(node: &mut Node, now: Now, job: Job) {
 }
 
 fn waiting_for(node: &Node, job: &Job) -> Option<ParkId> {
-    node.parked.waiting_for(WaitFor::Job(job.id())).next()
+    node.parked.waiting_for(WaitFor::Job(node.jobs.awaited_as(job))).next()
 }
 
 /// Each part ignores the results that it did not ask for, such as those of an earlier ownership.

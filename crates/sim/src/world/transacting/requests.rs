@@ -18,7 +18,7 @@ use crate::client::Asked;
 use crate::oracle::{PartitionKey, PendingId};
 use crate::world::World;
 use crate::world::committing::metadata_of;
-use crate::world::producing::Produce;
+use crate::world::producing::{Part, Produce};
 
 /// FindCoordinator: the key is a transactional id.
 const TRANSACTION: i8 = 1;
@@ -83,9 +83,7 @@ impl World {
                     ..BatchOptions::default()
                 };
                 let produce = Produce {
-                    partition: *partition,
-                    batch: *batch,
-                    options,
+                    parts: vec![Part { partition: *partition, batch: *batch, options }],
                     transactional_id: Some(self.transactors[index].name()),
                     version: self.dice.content.pick(&versions),
                     acks: -1,
