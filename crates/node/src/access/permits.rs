@@ -36,12 +36,19 @@ impl<'k> TopicPermit<'k> {
 #[derive(Clone, Debug)]
 pub(crate) struct PermittedTopic<'k> {
     topic: Arc<Topic>,
+    /// The error for a partition that it does not have.
+    missing: ErrorCode,
     request: PhantomData<&'k ()>,
 }
 
 impl<'k> PermittedTopic<'k> {
     pub(super) fn new(topic: Arc<Topic>) -> Self {
-        Self { topic, request: PhantomData }
+        Self { topic, missing: ErrorCode::UnknownTopicOrPartition, request: PhantomData }
+    }
+
+    /// Sets the error for a partition that it does not have.
+    pub(crate) fn with_missing(self, missing: ErrorCode) -> Self {
+        Self { missing, ..self }
     }
 
     /// The topic, for a response that is sent later.
@@ -52,9 +59,9 @@ impl<'k> PermittedTopic<'k> {
     /// One of its partitions.
     ///
     /// # Errors
-    /// UNKNOWN_TOPIC_OR_PARTITION.
+    /// UNKNOWN_TOPIC_OR_PARTITION; NOT_LEADER_OR_FOLLOWER without an ownership.
     pub(crate) fn partition(&self, index: i32) -> Result<PermittedPartition<'k>, ErrorCode> {
-        let id = topics::partition(&self.topic, index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        let id = topics::partition(&self.topic, index).ok_or(self.missing)?;
         Ok(PermittedPartition { id, request: PhantomData })
     }
 }

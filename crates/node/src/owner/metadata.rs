@@ -53,7 +53,8 @@ impl<'a> MetadataView<'a> {
     /// UNKNOWN_TOPIC_OR_PARTITION.
     pub(crate) fn topic<'k>(self, permit: TopicPermit<'k>) -> Result<PermittedTopic<'k>, ErrorCode> {
         let found = self.image.topic(permit.name());
-        found.map(|topic| permit.found(topic)).ok_or(self.missing(ErrorCode::UnknownTopicOrPartition))
+        let missing = self.missing(ErrorCode::UnknownTopicOrPartition);
+        found.map(|topic| permit.found(topic).with_missing(missing)).ok_or(missing)
     }
 
     /// A topic by its id. The client needs the right to use the topic's name.
@@ -66,10 +67,10 @@ impl<'a> MetadataView<'a> {
         id: TopicId,
     ) -> Result<PermittedTopic<'k>, ErrorCode> {
         let found = self.image.topic_by_id(id).ok_or(self.missing(ErrorCode::UnknownTopicId))?;
-        access.found_topic(found)
+        Ok(access.found_topic(found)?.with_missing(self.missing(ErrorCode::UnknownTopicOrPartition)))
     }
 
-    /// The error for a topic that this node does not know. Without an ownership, the owner may have created it.
+    /// The error for a topic or partition that this node does not know. Without an ownership, the owner may have created it.
     fn missing(self, code: ErrorCode) -> ErrorCode {
         if self.log.is_some() { code } else { ErrorCode::NotLeaderOrFollower }
     }

@@ -169,10 +169,11 @@ fn refuses_with_the_codes_of_a_former_owner(far: &mut FarStore) {
     assert_eq!(offset_or_code(&far.ask(0, 5, &committed("g"))), Err(ErrorCode::NotCoordinator));
     assert_eq!(fetch_code(&far.ask(0, 11, &fetch(0, 500))), ErrorCode::NotLeaderOrFollower);
     let bytes = batch(&["late"]);
-    assert_eq!(
-        produce_code(&far.ask(0, 9, &produce_request("t", 0, &bytes))),
-        ErrorCode::NotLeaderOrFollower
-    );
+    // The new owner may have added the second partition.
+    for partition in [0, 1] {
+        let frame = far.ask(0, 9, &produce_request("t", partition, &bytes));
+        assert_eq!(produce_code(&frame), ErrorCode::NotLeaderOrFollower);
+    }
 }
 
 /// As on a machine that takes the journal over from another one: no segment file is local.
