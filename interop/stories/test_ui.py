@@ -337,6 +337,10 @@ def test_the_page_of_a_server_has_its_users_rights_and_audit_log(
     plan(page, "1")
     apply(page)
     wait_until(lambda: re.search(r"User:ann .*OffsetCommit group billing: orders-0 4 -> 1", audit.read_text()))
+    undo = page.get_by_role("link", name="Undo").get_attribute("href") or ""
+    page.get_by_role("link", name="Undo").click()
+    apply(page)
+    assert committed(server, "billing") == 4
     page.goto(url)
     expect(page.locator("tbody th")).to_have_text(["billing"])
     page.goto(f"{url}/reader?name=payroll")
@@ -349,6 +353,10 @@ def test_the_page_of_a_server_has_its_users_rights_and_audit_log(
     plan(page, "1")
     apply(page, "The plan was not applied")
     assert committed(server, "payroll") == 7
+    page.goto(f"{url}/{undo.replace('name=billing', 'name=payroll')}")
+    expect(page.locator("main")).to_contain_text("offsets that you may not see")
+    page.goto(f"{url}/plan?name=billing&event=1")
+    expect(page.locator("main")).to_contain_text("GROUP_AUTHORIZATION_FAILED")
     server.kill()
     wait_until(lambda: is_closed(port), "the page outlived its server")
 

@@ -132,6 +132,10 @@ impl Site {
             (Door::Locked(log_in), _) if path == "/login" && request.method() == Method::POST => {
                 self.log_in(log_in, request, &frame)
             }
+            // The form has relative addresses, so it works only at the top.
+            (Door::Locked(_), None) if path.rfind('/') != Some(0) && !path.starts_with("/api/") => {
+                Err(not_found(path))
+            }
             (Door::Locked(_), None) => Err(Refusal(StatusCode::UNAUTHORIZED, "log in first".to_owned())),
             (Door::Open(collector), _) | (_, Some(sessions::Session { collector, .. })) => {
                 self.route(request, collector, &frame)
@@ -193,6 +197,7 @@ impl Site {
                 Ok(redirect(&Query::of_wish(&key(collector, &query)?, wish).link("plan")))
             }
             (true, "/apply") => self.apply(collector, &parse(request.body())?, frame),
+            (false, "/login") => Ok(redirect("./")),
             (true, "/logout") => {
                 if let Some(id) = self.session_id(request) {
                     self.sessions.end(id);

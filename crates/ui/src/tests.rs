@@ -245,6 +245,7 @@ fn each_login_sees_and_applies_only_its_own() {
     assert_eq!(page.post("/login", "", "user=ann&password=wrong").0, 401);
     assert_eq!(ann.polls.load(Ordering::SeqCst), 0);
     let (as_ann, as_bob) = (page.log_in("ann"), page.log_in("bob"));
+    assert_eq!([page.send("GET /a/b", "", "").0, page.send("GET /login", &as_ann, "").0], [404, 303]);
     page.until("/", &as_ann, "of-ann");
     assert!(!page.until("/", &as_bob, "of-bob").contains("of-ann"));
     assert_eq!(page.post("/apply", &as_bob, &page.plan(&as_ann)).0, 409);

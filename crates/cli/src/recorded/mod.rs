@@ -18,10 +18,10 @@ use milepost_client::{ClientError, Cluster};
 use milepost_history::{History, Reader};
 use milepost_model::Timestamp;
 
-use crate::clock;
 use crate::cluster_flags::ClusterFlags;
 use crate::failure::Failure;
 use crate::progress::Progress;
+use crate::{clock, embedded};
 pub(crate) use flags::{RecordedFlags, default_folder};
 
 /// A recorder that has written nothing for this long has stopped.
@@ -133,6 +133,15 @@ impl Loading<'_> {
         }
         let mut all = Vec::new();
         for location in locations {
+            // A folder knows no rights, and has the topics that this person may not see too.
+            if matches!(location, Location::Folder(_)) && embedded::identity().login.is_some() {
+                if is_named {
+                    self.note(
+                        "a page with --login reads no history from a folder; record into a topic".to_owned(),
+                    );
+                }
+                continue;
+            }
             match location.open(self.cluster) {
                 Ok(logs) => match logs.and_then(|logs| Some((kept::last_written(&*logs)?, logs))) {
                     Some((last_written, logs)) => all.push(Kept { location, logs, last_written }),

@@ -5,7 +5,10 @@ use std::ffi::OsString;
 use std::io::{self, BufRead as _, BufReader};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, ChildStdin, Command, Stdio};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::{self, JoinHandle};
 
 use clap::Args;
 use milepost_config::Listener;
@@ -48,7 +51,10 @@ pub(in crate::commands) struct PageFlags {
 
 /// A running page. It ends when this is dropped, or when this process ends in any way.
 pub(in crate::commands) struct Beside {
-    child: Child,
+    /// The page ends when this is closed.
+    input: Option<ChildStdin>,
+    is_ending: Arc<AtomicBool>,
+    waiter: Option<JoinHandle<()>>,
     pub(in crate::commands) url: String,
 }
 
@@ -128,20 +134,19 @@ impl PageFlags {
         }
         // The server has its own history. In a process group of its own, the page does not get the server's Ctrl-C.
         command.env_remove(crate::cluster_flags::RECORDED_VARIABLE).process_group(0);
-        let child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().map_err(failed)?;
-        let (mut page, mut ready) = (Beside { child, url: String::new() }, String::new());
-        page.child
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().map_err(failed)?;
+        let mut ready = String::new();
+        child
             .stdout
             .take()
             .map(|stdout| BufReader::new(stdout).read_line(&mut ready))
             .transpose()
             .map_err(failed)?;
         if let Some(url) = ready.trim().strip_prefix("milepost ready ui=") {
-            url.clone_into(&mut page.url);
-            return Ok(Some(page));
+            return Beside::watching(child, url).map(Some).map_err(failed);
         }
         // The child has said why.
-        let code = page.child.wait().map_err(failed)?.code().and_then(|code| u8::try_from(code).ok());
+        let code = child.wait().map_err(failed)?.code().and_then(|code| u8::try_from(code).ok());
         let why = "the page did not start".to_owned();
         Err(if code.map(Into::into) == Some(exit_code::bad_configuration()) {
             Failure::Usage(why)
@@ -157,6 +162,19 @@ fn mechanisms(listener: &Listener) -> Vec<&'static str> {
 }
 
 impl Beside {
+    /// Logs it if the page ends before its server.
+    fn watching(mut child: Child, url: &str) -> io::Result<Self> {
+        let (input, is_ending) = (child.stdin.take(), Arc::new(AtomicBool::new(false)));
+        let is_expected = Arc::clone(&is_ending);
+        let waiter = thread::Builder::new().name("page".to_owned()).spawn(move || {
+            let end = child.wait().map_or_else(|error| error.to_string(), |status| status.to_string());
+            if !is_expected.load(Ordering::Relaxed) {
+                tracing::error!("the web page has ended ({end}); run `milepost ui`, or restart the server");
+            }
+        })?;
+        Ok(Self { input, is_ending, waiter: Some(waiter), url: url.to_owned() })
+    }
+
     /// Its part of the line that says that a server is ready.
     pub(in crate::commands) fn words(page: Option<&Self>) -> String {
         page.map(|page| format!(" ui={}", page.url)).unwrap_or_default()
@@ -165,7 +183,10 @@ impl Beside {
 
 impl Drop for Beside {
     fn drop(&mut self) {
-        // This closes its standard input first. An error means that it has already ended.
-        let _ = self.child.wait();
+        self.is_ending.store(true, Ordering::Relaxed);
+        self.input = None;
+        if let Some(waiter) = self.waiter.take() {
+            waiter.join().expect("a panic ends the program");
+        }
     }
 }

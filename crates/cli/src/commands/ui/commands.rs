@@ -246,6 +246,7 @@ fn line_of(principal: &Principal, subject: &Subject<'_>, wish: &Wish) -> Result<
             if is_group && wish.lane.is_none() { line.with("--all-topics", None) } else { line }
         }
         (None, Some(event), None) => Line::new("group undo", &[name], flags).with("--event", Some(event)),
+        (None, None, Some(snapshot)) if !principal.may_restore(snapshot) => return Err(others(snapshot)),
         (None, None, Some(snapshot)) => {
             let loaded = principal.setup.store.store().map_err(problem)?.load(snapshot);
             // The command would take the name of a group for that of a reader in any other system.

@@ -26,7 +26,7 @@ const EVENTS_MAX: usize = 100;
 /// How long it reads `__consumer_offsets` if no history is current.
 const OFFSETS_LOG_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The facts of a group. A history in a folder knows no rights, so the cluster must first show the group.
+/// The facts of a group. A kept history knows no rights, so the cluster must first show the group.
 pub(super) fn visible_group(cluster: &mut Cluster, name: &str) -> Result<GroupFacts, Problem> {
     let group = gather::group(cluster, name).map_err(problem)?;
     group.unknown.clone().map_or(Ok(group), |why| Err(problem(why)))

@@ -1,5 +1,6 @@
 //! What the page may see, and the rights of one principal to it. Nothing in a request can lead it to another server or to a file.
 
+use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -28,6 +29,8 @@ use crate::recorded::RecordedFlags;
 const POLL_TIMEOUT: Duration = Duration::from_secs(5);
 /// One check covers all systems but Kafka, because rules compare them. It serves those that ask within this time.
 const SHARED_CHECK: Duration = Duration::from_secs(4);
+/// How many of their latest changes a person with a login can undo.
+const OWN_SNAPSHOTS_MAX: usize = 1_000;
 /// Reads have a client id of their own, so that quotas and the verdict of `milepost test` can tell them from those of commands.
 const CLIENT_ID: &str = "milepost-ui";
 
@@ -145,6 +148,8 @@ pub(super) struct Principal {
     pollers: Vec<Mutex<Poller>>,
     trails: Vec<Mutex<Trails>>,
     readers_checked: Mutex<Option<(Instant, Arc<Checked>)>>,
+    /// The snapshots that its own changes have saved, the latest last.
+    snapshots: Arc<Mutex<VecDeque<String>>>,
 }
 
 pub(super) fn problem(failure: impl Into<Failure>) -> Problem {
@@ -167,7 +172,36 @@ impl Principal {
             Origin::Other(_) => Mutex::new(Poller::Readers(ReaderPoller::default())),
         };
         let (pollers, trails) = setup.origins.iter().map(|origin| (poller(origin), Mutex::default())).unzip();
-        Self { setup, login, pollers, trails, readers_checked: Mutex::default() }
+        Self { setup, login, pollers, trails, readers_checked: Mutex::default(), snapshots: Arc::default() }
+    }
+
+    /// Snapshots know no rights, so a person with a login gets only their own.
+    pub(super) fn may_restore(&self, snapshot: &str) -> bool {
+        self.login.is_none() || lock(&self.snapshots).iter().any(|own| own == snapshot)
+    }
+
+    /// Lets a change note its snapshot.
+    fn remembering(&self, apply: Apply) -> Apply {
+        let snapshots = Arc::clone(&self.snapshots);
+        Box::new(move || {
+            let change = apply();
+            let mut snapshots = lock(&snapshots);
+            snapshots
+                .extend(change.document.as_ref().and_then(|it| it["snapshot"].as_str()).map(str::to_owned));
+            if snapshots.len() > OWN_SNAPSHOTS_MAX {
+                snapshots.pop_front();
+            }
+            change
+        })
+    }
+
+    /// As [`Principal::subject`], if the cluster shows the group to this login.
+    fn visible_subject(&self, key: &Key) -> Result<Subject<'_>, Problem> {
+        let subject = self.subject(key)?;
+        if subject.address.is_none() && self.login.is_some() {
+            past::visible_group(&mut self.connect(key.source)?, &key.name)?;
+        }
+        Ok(subject)
     }
 
     /// The identity for all but changes.
@@ -268,15 +302,13 @@ impl Source for Principal {
     }
 
     fn document(&self, key: &Key, document: &Document) -> Result<Value, Problem> {
-        let subject = self.subject(key)?;
-        if subject.address.is_none() && self.login.is_some() {
-            past::visible_group(&mut self.connect(key.source)?, &key.name)?;
-        }
-        commands::document(self, &subject, document)
+        commands::document(self, &self.visible_subject(key)?, document)
     }
 
     fn plan(&self, key: &Key, wish: &Wish, may_apply: bool) -> (Change, Option<Apply>) {
-        let planned = self.subject(key).and_then(|subject| commands::plan(self, &subject, wish, may_apply));
+        let planned =
+            self.visible_subject(key).and_then(|subject| commands::plan(self, &subject, wish, may_apply));
+        let planned = planned.map(|(change, apply)| (change, apply.map(|apply| self.remembering(apply))));
         planned.unwrap_or_else(|problem| (Change { error: Some(problem.words), ..Change::default() }, None))
     }
 }
