@@ -79,7 +79,8 @@ fn largest_step_bytes(broker: &mut Broker) -> u64 {
 fn paused_listing(broker: &mut Broker) -> Client {
     let client = broker.connect();
     broker.send(client, 5, &ListGroupsRequest::default());
-    assert!(broker.step() && !broker.accepts_more(client), "the listing ended without a pause");
+    let has_had_turn = (0..100).any(|_| broker.step_parts().contains(&"a part of a large request"));
+    assert!(has_had_turn && !broker.accepts_more(client), "the listing ended without a pause");
     client
 }
 

@@ -166,7 +166,7 @@ impl World {
                 ErrorCode::None => self.check_presence("DescribeGroups", group, true)?,
                 ErrorCode::GroupIdNotFound => self.check_presence("DescribeGroups", group, false)?,
                 code => {
-                    promise!(Self::is_coordinator_trouble(code), "group {group} cannot be described: {code}")
+                    promise!(Self::is_coordinator_trouble(code), "group {group} cannot be described: {code}");
                 }
             }
             promise!(described.members.is_empty(), "group {group} has members: {described:?}");

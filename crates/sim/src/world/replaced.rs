@@ -67,7 +67,7 @@ impl World {
     pub(super) fn sent_too_late(&mut self, asked: &Asked) {
         match asked {
             Asked::Produce { batches, .. } => {
-                batches.iter().for_each(|(_, batch)| self.oracle.logs.refused(*batch))
+                batches.iter().for_each(|(_, batch)| self.oracle.logs.refused(*batch));
             }
             Asked::Commit { entries, .. } => {
                 entries.iter().for_each(|entry| self.oracle.offsets.refused(*entry));
