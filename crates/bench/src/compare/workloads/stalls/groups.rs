@@ -9,7 +9,7 @@ use milepost_wire::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponse,
 };
 
-use super::{Stalling, TARGET, expect_successes};
+use super::{EXTREME_TARGET, Stalling, TARGET, expect_successes};
 use crate::client::Client;
 use crate::cluster;
 use crate::commits::Shape;
@@ -31,7 +31,7 @@ const COSTLY_EXPRESSION: &str = r"\pL{60}";
 pub(crate) const LIST: Workload = Workload {
     name: "stall-list-groups",
     description: "A client lists a million groups, while another one sends a small request every millisecond.",
-    target: TARGET,
+    target: EXTREME_TARGET,
     rounds: Rounds::Cold,
     prepare: list,
 };
@@ -53,6 +53,7 @@ pub(crate) const OFFSETS: Workload = Workload {
 pub(crate) const EXPRESSION: Workload = Workload {
     name: "stall-regex",
     description: "The same with a member that subscribes to a costly regular expression.",
+    target: TARGET,
     prepare: |server, _| subscribe(server),
     ..LIST
 };
