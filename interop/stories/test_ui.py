@@ -2,9 +2,11 @@
 
 import contextlib
 import json
+import os
 import pathlib
 import re
 import shlex
+import signal
 import socket
 import time
 import urllib.parse
@@ -20,7 +22,7 @@ from harness.beside import Brokers
 from harness.browser import CHROMIUM, barriers, chromium, looks, tab
 from harness.cli import Cli
 from harness.patience import PATIENCE_SECONDS, wait_until
-from harness.secured import AUTHORITY, FIXTURES, Secured
+from harness.secured import AUTHORITY, FIXTURES, PLAIN_PASSWORD, Secured
 from harness.server import Server, free_port
 from harness.systems import nats
 from harness.systems.postgres import SlotRig, postgres
@@ -101,6 +103,12 @@ def apply(page: Page, result: str = "The plan was applied") -> None:
     page.get_by_role("button", name="Apply this plan").click()
     page.wait_for_url("**/apply")
     assert page.locator("h1").inner_text() == result, page.locator("main").inner_text()
+
+
+def log_in(page: Page, user: str, password: str) -> None:
+    page.get_by_label("User name").fill(user)
+    page.get_by_label("Password").fill(password)
+    page.get_by_role("button", name="Log in").click()
 
 
 def find_a_skip_go_back_and_undo(page: Page, cli: Cli, server: Server) -> None:
@@ -302,11 +310,6 @@ def test_each_view_of_the_demo_is_accessible(page: Page, own: Cli) -> None:
 def test_the_page_of_a_server_has_its_users_rights_and_audit_log(
     page: Page, pytestconfig: pytest.Config, new_server: Any, tmp_path: pathlib.Path
 ) -> None:
-    def log_in(user: str, password: str) -> None:
-        page.get_by_label("User name").fill(user)
-        page.get_by_label("Password").fill(password)
-        page.get_by_role("button", name="Log in").click()
-
     trust, audit, port = tmp_path / "trust.properties", tmp_path / "audit.log", free_port()
     trust.write_text(f"security.protocol=SASL_SSL\nssl.ca.location={AUTHORITY}\n")
     flags = ["--ui", str(port), "--ui-allow-changes", "--ui-client-config", str(trust)]
@@ -330,10 +333,10 @@ def test_the_page_of_a_server_has_its_users_rights_and_audit_log(
     url = f"https://127.0.0.1:{port}"
     assert server.ready_line.endswith(f" ui={url}\n")
     page.goto(f"{url}/reader?name=billing")
-    log_in("ann", "wrong")
+    log_in(page, "ann", "wrong")
     expect(page.get_by_role("alert")).to_have_text("The name or the password is wrong")
     assert barriers(page) == []
-    log_in("ann", "secret")
+    log_in(page, "ann", "secret")
     plan(page, "1")
     apply(page)
     wait_until(lambda: re.search(r"User:ann .*OffsetCommit group billing: orders-0 4 -> 1", audit.read_text()))
@@ -346,7 +349,7 @@ def test_the_page_of_a_server_has_its_users_rights_and_audit_log(
     page.goto(f"{url}/reader?name=payroll")
     expect(page.locator("#history")).to_contain_text("GROUP_AUTHORIZATION_FAILED")
     page.get_by_role("button", name="Log out").click()
-    log_in("bob", "secret")
+    log_in(page, "bob", "secret")
     expect(page.locator("tbody th")).to_have_text(["payroll"])
     page.get_by_role("link", name="payroll").click()
     expect(page.locator("#records")).to_contain_text("TOPIC_AUTHORIZATION_FAILED")
@@ -359,6 +362,31 @@ def test_the_page_of_a_server_has_its_users_rights_and_audit_log(
     expect(page.locator("main")).to_contain_text("GROUP_AUTHORIZATION_FAILED")
     server.kill()
     wait_until(lambda: is_closed(port), "the page outlived its server")
+
+
+def test_a_login_gets_no_history_from_a_folder(page: Page, pytestconfig: pytest.Config, new_server: Any, tmp_path: pathlib.Path) -> None:
+    secured, trust = Secured(new_server, tmp_path), tmp_path / "trust.properties"
+    trust.write_text(f"security.protocol=SASL_SSL\nssl.ca.location={AUTHORITY}\n")
+    fill(secured.server, "orders", 10, billing=4)
+    cli = Cli(pytestconfig.getoption("--cli"), secured.server)
+    try:
+        flags = ["--bootstrap", secured.bootstrap, "--client-config", str(trust), "--recorded", str(tmp_path / "history")]
+        page.goto(serve(cli, "--login=PLAIN", *flags) + "/reader?name=billing")
+        log_in(page, "alice", PLAIN_PASSWORD)
+        expect(page.locator("#history")).to_contain_text("reads no history from a folder")
+    finally:
+        cli.end()
+
+
+def test_a_server_outlives_its_page_and_says_so(new_server: Any) -> None:
+    server = new_server(flags=["--ui", "0"])
+    server.start()
+    tasks = pathlib.Path(f"/proc/{server.process.pid}/task")
+    [child] = [pid for children in tasks.glob("*/children") for pid in children.read_text().split()]
+    os.kill(int(child), signal.SIGKILL)
+    wait_until(lambda: "the web page has ended" in server.whole_log())
+    fill(server, "orders", 10, billing=4)
+    assert committed(server, "billing") == 4
 
 
 def is_closed(port: int) -> bool:
