@@ -130,6 +130,8 @@ pub struct Lane {
     pub lag: Vec<Measure>,
     /// The limits that would cost the reader something.
     pub margins: Vec<Margin>,
+    /// Whether a limit that this look has not measured may cost it records.
+    pub has_unknown_margin: bool,
     /// The bytes that the system keeps because of this position.
     pub kept_bytes: Option<u64>,
     /// The system's own fields.
@@ -149,6 +151,7 @@ impl Lane {
             standing: Standing::Unchecked,
             lag: Vec::new(),
             margins: Vec::new(),
+            has_unknown_margin: false,
             kept_bytes: None,
             native: Native::default(),
         }

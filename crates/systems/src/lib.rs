@@ -24,7 +24,7 @@ mod system;
 mod zookeeper;
 
 pub use context::{ConnectKafka, Context};
-pub use system::{Opened, System};
+pub use system::{Moves, Opened, System};
 
 /// The systems of this build.
 pub const SYSTEMS: &[&System] = &[

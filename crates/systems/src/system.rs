@@ -8,6 +8,15 @@ use crate::{Context, SYSTEMS};
 /// An adapter, or why the settings allow none.
 pub type Opened = Result<Box<dyn Adapter>, Problem>;
 
+/// How the readers of a system get other positions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Moves {
+    /// By `group reset`. The words name its targets for people, each between backticks.
+    Reset(&'static str),
+    /// The positions are offsets of a Kafka cluster. milepost only reads them, and `group copy` writes them into a group.
+    Copy,
+}
+
 /// A system.
 #[derive(Debug)]
 pub struct System {
@@ -25,6 +34,8 @@ pub struct System {
     pub settings: &'static [&'static str],
     /// Its rules, the shared ones included.
     pub rules: &'static [Rule],
+    /// How its readers move.
+    pub moves: Moves,
     /// Makes an adapter for an address that [`System::check`] accepts. It reads settings and files, but connects to nothing.
     pub open: fn(&Address, &Context) -> Opened,
 }

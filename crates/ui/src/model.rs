@@ -11,6 +11,8 @@ pub struct Place {
     pub address: String,
     /// Its system, such as `kafka`.
     pub system: &'static str,
+    /// The targets of a move in words, each between backticks; `None` if milepost only reads its positions.
+    pub targets: Option<&'static str>,
 }
 
 /// Names a reader.

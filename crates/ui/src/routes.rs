@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use crate::collector::{Asker, Board, Collector};
 use crate::guard::Guard;
 use crate::listing::{Line, Listing};
-use crate::model::Key;
+use crate::model::{Key, Place};
 use crate::query::Query;
 use crate::sessions::{self, Sessions, secret};
 use crate::views::reader::Detail;
@@ -189,7 +189,14 @@ impl Site {
                 let (change, apply) = collector.source.plan(&key, &wish, self.allows_changes);
                 let id = secret()?;
                 let id = apply.map(|apply| collector.keep_plan(id.clone(), key.clone(), apply)).map(|()| id);
-                view(views::plan::planned(frame, &key, &wish, &change, id.as_deref()))
+                view(views::plan::planned(
+                    frame,
+                    place(collector, key.source)?,
+                    &key,
+                    &wish,
+                    &change,
+                    id.as_deref(),
+                ))
             }
             // The name stays in the address of the form, because a browser would change its line ends in a field.
             (true, "/plan") => {
@@ -262,7 +269,7 @@ impl Site {
 
     fn detail(&self, collector: &Collector, query: &Query) -> Result<Detail, Refusal> {
         let key = key(collector, query)?;
-        let place = collector.place(key.source).cloned().ok_or_else(|| not_found("that source"))?;
+        let place = place(collector, key.source)?.clone();
         let story = collector.story(&key, query.span.unwrap_or_default().ms())?;
         let poll = collector.refresh_poll(key.source).get();
         self.check_login(poll.problem.as_ref())?;
@@ -346,9 +353,13 @@ fn list_document(boards: &[Board], query: &Query) -> Value {
     json!({ "version": 1, "sources": sources, "matching": listing.matching, "page": listing.page, "readers": readers })
 }
 
+fn place(collector: &Collector, source: usize) -> Result<&Place, Refusal> {
+    collector.place(source).ok_or_else(|| not_found(&format!("source={source}")))
+}
+
 fn key(collector: &Collector, query: &Query) -> Result<Key, Refusal> {
     let source = query.source.unwrap_or(0);
-    collector.place(source).ok_or_else(|| not_found(&format!("source={source}")))?;
+    place(collector, source)?;
     let name = query.name.clone().ok_or_else(|| {
         Refusal(StatusCode::BAD_REQUEST, "the address names no reader; add name=NAME".to_owned())
     })?;

@@ -26,7 +26,7 @@ struct Counting {
 }
 
 fn place() -> Place {
-    Place { address: "brokers".to_owned(), system: "kafka" }
+    Place { address: "brokers".to_owned(), system: "kafka", targets: Some("`latest`") }
 }
 
 fn row(name: &str, loss: When) -> Row {

@@ -3,9 +3,12 @@
 import abc
 import contextlib
 import dataclasses
+import html
 import json
 import re
 import shlex
+import time
+import urllib.parse
 import urllib.request
 from typing import Any
 
@@ -16,6 +19,8 @@ from harness.server import free_port
 RECORDS = 10
 READ = 4
 SKIPPED_TO = 8
+# An adapter may repeat an answer, to stay within the limits of its service.
+ANSWER_AGE_MS_MAX = 60_000
 
 
 class Rig(abc.ABC):
@@ -110,6 +115,26 @@ class Suite:
         exporter.stop()
         assert self.position() == lane["position"]
 
+    def page(self) -> None:
+        """The web page lists the reader, shows its position, and offers a move if the system has one."""
+        [lane] = self.reader()["lanes"]
+        page = self.cli.start("ui", self.rig.address, "--listen", "0", "--interval", "0.5")
+        url = page.line().split("ui=")[1]
+
+        def checked_rows() -> list[dict[str, Any]]:
+            return [one for one in json.loads(scraped(f"{url}/api/list") or "")["readers"] if one["findings"] is not None]
+
+        [row] = wait_until(checked_rows, "the page lists no checked reader", 0.2)
+        view = f"{url}/reader?{urllib.parse.urlencode({'name': row['name']})}"
+        text = html.unescape(wait_until(lambda: scraped(view), "the page has no view of the reader"))
+        assert lane["position"]["text"] in text and ("Show the plan" in text) == isinstance(self.rig, MovableRig), text
+        # A reader that stands still meets a limit of time when the clock says so.
+        lefts = [one["left"] for one in lane["margins"] if one["loses"] == "records"]
+        if lefts_ms := [left["amount"] for left in lefts if left["unit"] == "milliseconds"]:
+            loss_ms = wait_until(lambda: checked_rows()[0]["loss"].get("time_ms"), "the page foresees no loss", 0.2)
+            assert loss_ms < time.time() * 1000 + min(lefts_ms) + ANSWER_AGE_MS_MAX
+        assert page.stop().code == 0
+
     def errors(self) -> None:
         """An absent reader and an unreachable server are errors with their own codes, and hide nothing else."""
         assert self.cli.run("group", "describe", self.rig.absent).code == 1
@@ -166,6 +191,7 @@ class Suite:
         rig.produce(RECORDS)
         assert rig.consume(READ) == list(range(1, READ + 1))
         self.looks()
+        self.page()
         self.errors()
         self.cli.run("group", "snapshot", "create", rig.address, "--name", "conformance").ok()
         assert self.cli.run("group", "snapshot", "diff", "conformance", "--format", "json").json()["differences"] == []

@@ -20,7 +20,7 @@ use connectors::{Connector, Offsets};
 use requests::Worker;
 use topic::Topic;
 
-use crate::{Context, Opened, System, rest};
+use crate::{Context, Moves, Opened, System, rest};
 
 pub(crate) const SYSTEM: System = System {
     name: "connect",
@@ -33,6 +33,7 @@ pub(crate) const SYSTEM: System = System {
     },
     settings: rest::SETTINGS,
     rules: rules::ALL,
+    moves: Moves::Reset("`snapshot:NAME`, or `position@-1h` for where it was an hour ago"),
     open,
 };
 

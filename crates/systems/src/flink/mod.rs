@@ -14,7 +14,7 @@ use milepost_positions::rules::shared;
 use milepost_positions::{Adapter, Address, Effort, Listing, Native, Problem};
 
 use crate::kafka::{commits, logs};
-use crate::{Context, Opened, System};
+use crate::{Context, Moves, Opened, System};
 
 pub(crate) const SYSTEM: System = System {
     name: "flink",
@@ -32,6 +32,7 @@ pub(crate) const SYSTEM: System = System {
         rules::TWO_STORES_DIFFER,
         rules::GROUP_IS_COPY,
     ],
+    moves: Moves::Copy,
     open,
 };
 

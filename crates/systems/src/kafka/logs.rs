@@ -66,6 +66,7 @@ pub(super) fn set_log(lane: &mut Lane, log: Result<&LogFacts, &Reason>) {
         _ if offset < start => (Standing::BelowStart(Some(distance(start))), vec![distance(end)]),
         _ => (Standing::Within, vec![distance(end)]),
     };
+    lane.has_unknown_margin = lane.standing == Standing::Within && lane.has_lag();
 }
 
 /// Adds the ends, the standing and the lag to all lanes, and for a thorough look the margins. `cluster` keeps the connection between
@@ -110,29 +111,30 @@ fn add_ends(listing: &mut Listing, cluster: &mut Cluster) -> Result<(), ClientEr
 
 fn add_margins(listing: &mut Listing, cluster: &mut Cluster, now: Timestamp) -> Result<(), ClientError> {
     let mut waiting: BTreeMap<TopicPartition, BTreeSet<Offset>> = BTreeMap::new();
-    for (partition, lane) in
-        lanes(listing).filter(|(_, lane)| lane.standing == Standing::Within && lane.has_lag())
-    {
+    for (partition, lane) in lanes(listing).filter(|(_, lane)| lane.has_unknown_margin) {
         waiting.entry(partition).or_default().extend(offset_of(&lane.position));
     }
     let names: BTreeSet<&str> = waiting.keys().map(|partition| &*partition.topic).collect();
     let settings = topics::settings_of_topics(cluster, &Vec::from_iter(names))?;
     let nexts = stamps::next_at_each(cluster, waiting)?;
     for (partition, lane) in lanes(listing) {
-        let margin = || {
-            let settings = settings.get(&*partition.topic)?.as_ref().ok()?;
-            settings.get("cleanup.policy").filter(|policy| policy.contains("delete"))?;
-            let limit: u64 = settings.get("retention.ms")?.parse().ok()?;
-            let Next::Record(next) = nexts.get(&(partition.clone(), offset_of(&lane.position)?))? else {
-                return None;
-            };
-            let age_ms = u64::try_from(now.0.saturating_sub(next.timestamp?.0)).unwrap_or(0);
+        let Some(Ok(settings)) = settings.get(&*partition.topic) else { continue };
+        let deletes = settings.get("cleanup.policy").is_some_and(|policy| policy.contains("delete"));
+        let limit = settings.get("retention.ms").and_then(|ms| ms.parse::<u64>().ok()).filter(|_| deletes);
+        let Some(limit) = limit else {
+            lane.has_unknown_margin = false;
+            continue;
+        };
+        let next = offset_of(&lane.position).and_then(|offset| nexts.get(&(partition, offset)));
+        if let Some(Next::Record(next)) = next
+            && let Some(written) = next.timestamp
+        {
+            let age_ms = u64::try_from(now.0.saturating_sub(written.0)).unwrap_or(0);
             // Kafka deletes whole segments, so a record may stay longer.
             let left = Measure::at_least(limit.saturating_sub(age_ms), Unit::Milliseconds);
-            Some(Margin { loses: Loss::Records, left, limit, setting: "retention.ms" })
-        };
-        let margin = margin();
-        lane.margins.extend(margin);
+            lane.margins.push(Margin { loses: Loss::Records, left, limit, setting: "retention.ms" });
+            lane.has_unknown_margin = false;
+        }
     }
     let refused = settings.into_values().filter_map(Result::err).next();
     let unread =

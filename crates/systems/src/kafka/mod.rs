@@ -19,7 +19,7 @@ use milepost_positions::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::{Context, Opened, System};
+use crate::{Context, Moves, Opened, System};
 
 /// Kafka. `doctor` applies its own rules to a cluster, which are more than these.
 pub const SYSTEM: System = System {
@@ -30,6 +30,9 @@ pub const SYSTEM: System = System {
     options: &[],
     settings: &[],
     rules: &[shared::BELOW_LOG_START, shared::BEYOND_LOG_END],
+    moves: Moves::Reset(
+        "`earliest`, `latest`, `-100`, an offset, `@-1h` for the records of an hour ago, or `position@-1h` for where it was then",
+    ),
     open,
 };
 

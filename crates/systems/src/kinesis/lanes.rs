@@ -188,7 +188,10 @@ impl Track {
                     facts.next_sequence_number = Some(boundary.sequence.clone());
                 }
                 Next::Nothing => lane.lag = vec![time(0)],
-                Next::NotReached(ms) => lane.lag = vec![Measure::at_most(*ms, Unit::Milliseconds)],
+                Next::NotReached(ms) => {
+                    lane.lag = vec![Measure::at_most(*ms, Unit::Milliseconds)];
+                    lane.has_unknown_margin = true;
+                }
                 Next::Refused(_) => {}
             }
         }

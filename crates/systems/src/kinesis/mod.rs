@@ -31,7 +31,7 @@ use self::checkpoint::Boundary;
 use self::lanes::{Streams, Track};
 use self::stream::{Cursor, Stream};
 use self::table::Lease;
-use crate::{Context, System};
+use crate::{Context, Moves, System};
 
 pub(crate) const SYSTEM: System = System {
     name: "kinesis",
@@ -49,6 +49,9 @@ pub(crate) const SYSTEM: System = System {
         "session-token",
     ],
     rules: rules::RULES,
+    moves: Moves::Reset(
+        "`earliest`, `latest`, `-100`, a sequence number, `@-1h` for the records of an hour ago, or `position@-1h` for where it was then",
+    ),
     open: |address, context| Ok(Box::new(Kcl::new(address, context, Arc::new(Aws::new(address, context)?))?)),
 };
 

@@ -16,7 +16,7 @@ use milepost_positions::rules::shared;
 use milepost_positions::{Adapter, Address, Effort, Listing, Plan, Problem, Reader, Target};
 
 use self::api::Api;
-use crate::{Context, Opened, System};
+use crate::{Context, Moves, Opened, System};
 
 /// NATS's own scheme `tls` is missing, because Kafka's listeners are often called so.
 pub(crate) const SYSTEM: System = System {
@@ -49,6 +49,9 @@ pub(crate) const SYSTEM: System = System {
         rules::TOO_MANY_OPEN,
         rules::NOBODY_KEEPS_RECORDS,
     ],
+    moves: Moves::Reset(
+        "`earliest`, `latest`, `-100`, a sequence, `@-1h` for the messages of an hour ago, or `position@-1h` for where it was then",
+    ),
     open,
 };
 

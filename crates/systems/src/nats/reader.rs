@@ -186,6 +186,7 @@ pub(super) fn reader(
         standing: standing(&stream.config, &log, consumer),
         lag: vec![Measure::exact(lag, Unit::Messages)],
         margins,
+        has_unknown_margin: lag > 0 && stream.config.max_age > 0 && unread.is_none(),
         kept_bytes: keeps_all.then_some(stream.state.bytes),
         native: Native::of(&log),
         ..Lane::new(stream.name(), Position::At(before(next(consumer))))

@@ -15,7 +15,7 @@ use plan::Way;
 use requests::Database;
 pub(crate) use slots::{ServerFacts, Slot};
 
-use crate::{Context, Opened, System};
+use crate::{Context, Moves, Opened, System};
 
 /// The first ones are libpq's. None of them is secret.
 const OPTIONS: &[&str] = &[
@@ -47,6 +47,7 @@ pub(crate) const SYSTEM: System = System {
     options: OPTIONS,
     settings: &["user", "password", "passfile", "sslmode", "sslrootcert", "sslcert", "sslkey"],
     rules: rules::ALL,
+    moves: Moves::Reset("`latest`, or a later LSN such as `0/1BDE280`"),
     open,
 };
 

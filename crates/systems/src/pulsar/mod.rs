@@ -22,7 +22,7 @@ use self::ledgers::Boundary;
 use self::look::Remembered;
 use self::readers::Facts;
 use crate::rest::{self, Rest};
-use crate::{Context, Opened, System};
+use crate::{Context, Moves, Opened, System};
 
 /// The last two schemes are those of the binary protocol. They are here so that their error can say what to use.
 pub(crate) const SYSTEM: System = System {
@@ -33,6 +33,9 @@ pub(crate) const SYSTEM: System = System {
     options: &rest::OPTIONS,
     settings: rest::SETTINGS,
     rules: rules::RULES,
+    moves: Moves::Reset(
+        "`earliest`, `latest`, `-100`, `LEDGER:ENTRY`, `@-1h` for the messages of an hour ago, or `position@-1h` for where it was then",
+    ),
     open,
 };
 

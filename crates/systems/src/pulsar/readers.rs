@@ -232,6 +232,7 @@ fn lane(
         standing: Standing::Within,
         lag: lag.into_iter().filter_map(|(amount, unit)| Some(Measure::exact(amount?, unit))).collect(),
         margins: policies.map(|policies| margins(stats, policies, now)).unwrap_or_default(),
+        has_unknown_margin: stats.msg_backlog > 0 && policies.is_none(),
         kept_bytes: u64::try_from(stats.backlog_size).ok(),
         native: Native::of(&facts),
         ..without_cursor

@@ -11,7 +11,7 @@ use milepost_positions::{Adapter, Address, Effort, Listing, Native, Problem};
 use self::nodes::{Ensemble, Login};
 use self::reader::Facts;
 use crate::kafka::{commits, logs};
-use crate::{Context, Opened, System};
+use crate::{Context, Moves, Opened, System};
 
 const DEFAULT_PORT: u16 = 2181;
 const PASSWORD_VARIABLE: &str = "ZOOKEEPER_PASSWORD";
@@ -32,6 +32,7 @@ pub(crate) const SYSTEM: System = System {
         rules::NOT_MIGRATED,
         rules::TWO_STORES_DIFFER,
     ],
+    moves: Moves::Copy,
     open,
 };
 

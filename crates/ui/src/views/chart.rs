@@ -72,8 +72,8 @@ pub(super) fn chart(key: &Key, samples: &[Sample], events: &[Event], unit: &str)
     };
     let time = Scale { low: first.time_ms as f64, high: last.time_ms as f64 };
     let places = || samples.iter().flat_map(|one| [one.position, one.end]).flatten();
-    let places = (places().min().unwrap_or(0), places().max().unwrap_or(0));
-    let lags = (0, samples.iter().filter_map(|one| one.lag).max().unwrap_or(0).max(1));
+    let places = places().min().zip(places().max());
+    let lags = samples.iter().filter_map(|one| one.lag).max().map(|most| (0, most.max(1)));
     let series = |(low, high): (u64, u64), value: fn(&Sample) -> Option<u64>| {
         // Large positions would lose their differences as floating-point numbers.
         let scale = Scale { low: 0.0, high: (high - low) as f64 };
@@ -83,23 +83,31 @@ pub(super) fn chart(key: &Key, samples: &[Sample], events: &[Event], unit: &str)
                 .map(|one| Some((time.of(one.time_ms as f64), scale.of((value(one)? - low) as f64)))),
         )
     };
-    let (lag, area) = series(lags, |one| one.lag);
-    let position = html! { path.end d=(series(places, |one| one.end).0) {} path.line d=(series(places, |one| one.position).0) {} };
     html! {
         div.chart {
-            (panel(&html! { "Position" span.soft { " · dashed: end of the log" } }, places, "", &position))
-            (panel(&html! { "Lag" }, lags, unit, &html! { path.area d=(area) {} path.line d=(lag) {} }))
+            @if let Some(places) = places {
+                @let lines = html! { path.end d=(series(places, |one| one.end).0) {} path.line d=(series(places, |one| one.position).0) {} };
+                (panel(&html! { "Position" span.soft { " · dashed: end of the log" } }, Some(places), "", &lines))
+            }
+            @if let Some(lags) = lags {
+                @let (line, area) = series(lags, |one| one.lag);
+                (panel(&html! { "Lag" }, Some(lags), unit, &html! { path.area d=(area) {} path.line d=(line) {} }))
+            } @else if places.is_none() {
+                (panel(&html! { "Events" span.soft { " · the positions and the lag are not numbers" } }, None, "", &html! {}))
+            }
             svg.over aria-hidden="true" { (marks(events, time)) (columns(key, samples, time, unit)) }
         }
         div.axis { (words::time(first.time_ms)) (words::time(first.time_ms.midpoint(last.time_ms))) (words::time(last.time_ms)) }
     }
 }
 
-fn panel(title: &Markup, (low, high): (u64, u64), unit: &str, content: &Markup) -> Markup {
+fn panel(title: &Markup, range: Option<(u64, u64)>, unit: &str, content: &Markup) -> Markup {
     html! {
         div.panel {
             h3 { (title) }
-            div.scale { span { @if low > 0 { "+" } (words::short(high - low, unit)) } span { (words::short(low, unit)) } }
+            div.scale { @if let Some((low, high)) = range {
+                span { @if low > 0 { "+" } (words::short(high - low, unit)) } span { (words::short(low, unit)) }
+            } }
             svg viewBox="0 0 100 100" preserveAspectRatio="none" aria-hidden="true" { path.grid d="M0 0h100M0 50h100M0 100h100" {} (content) }
         }
     }
@@ -148,5 +156,23 @@ fn columns(key: &Key, samples: &[Sample], time: Scale, unit: &str) -> Markup {
                 }
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_known_values_get_a_scale() {
+        let scales = |position, lag| {
+            let sample = |time_ms| Sample { time_ms, position, lag, ..Sample::default() };
+            let markup = chart(&Key { source: 0, name: String::new() }, &[sample(0), sample(1)], &[], "");
+            markup.into_string().matches(r#"class="scale"><span>"#).count()
+        };
+        assert_eq!(
+            [scales(Some(4), Some(0)), scales(None, Some(0)), scales(Some(4), None), scales(None, None)],
+            [2, 1, 1, 0]
+        );
     }
 }

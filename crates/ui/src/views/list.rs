@@ -161,7 +161,8 @@ fn line(frame: &Frame<'_>, line: &Line<'_>, boards: &[Board]) -> Markup {
             th.name scope="row" {
                 div {
                     (words::mark(line.health(now_ms)))
-                    a href=(link) title=(name) { (name) }
+                    @if boards[line.source].place.system == "kafka" { a href=(link) title=(name) { (name) } }
+                    @else { a.path href=(link) title=(name) { span dir="ltr" { (name) } } }
                     @if boards.len() > 1 { span.tag { (boards[line.source].place.system) } }
                 }
             }

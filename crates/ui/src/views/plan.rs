@@ -5,13 +5,14 @@ use serde::Deserialize as _;
 
 use super::{Frame, Motion, command, crumbs, figure, reader, words};
 use crate::documents::{Measure, Partition, Plan, Position, Step};
-use crate::model::Key;
+use crate::model::{Key, Place};
 use crate::query::Query;
 use crate::{Change, Wish};
 
 /// `id` is that of a plan which can be applied.
 pub(crate) fn planned(
     frame: &Frame<'_>,
+    place: &Place,
     key: &Key,
     wish: &Wish,
     change: &Change,
@@ -30,7 +31,7 @@ pub(crate) fn planned(
             }
         } } }
         @if let Some(error) = &change.error { p.notice.bad role="alert" { (error) } }
-        @if change.document.is_some() { (body(change).1) } @else { (reader::target(key, &[], wish)) }
+        @if change.document.is_some() { (body(change).1) } @else { (reader::target(place, key, &[], wish)) }
         div.actions {
             @if let Some(id) = id {
                 form method="post" action="apply" { input type="hidden" name="plan" value=(id); button.primary { "Apply this plan" } }
@@ -40,7 +41,7 @@ pub(crate) fn planned(
             a.button href=(Query::of(key).link("reader")) { "Cancel" }
             p.soft {
                 @if id.is_some() { "milepost saves a snapshot first, and refuses the plan if a position has moved since." }
-                @else if !frame.allows_changes { "This page is read-only. Run the command, or start the page with --allow-changes." }
+                @else if !frame.allows_changes && change.error.is_none() { "This page is read-only. Run the command, or start the page with --allow-changes." }
             }
         }
     };

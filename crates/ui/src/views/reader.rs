@@ -58,7 +58,7 @@ pub(crate) fn page(frame: &Frame<'_>, detail: &Detail, query: &Query) -> Markup 
         }
         div.columns {
             div { (history(frame, detail, row, query)) (records(detail)) }
-            div { @if row.is_some() || poll.value.is_none() { (findings(detail)) } (target(key, row.map_or(&[], |row| &row.lanes), &Wish::default())) @if let Some(row) = row { (members(row)) } }
+            div { @if row.is_some() || poll.value.is_none() { (findings(detail)) } (target(&detail.place, key, row.map_or(&[], |row| &row.lanes), &Wish::default())) @if let Some(row) = row { (members(row)) } }
         }
         footer {
             span.keys { kbd { "Esc" } " back" }
@@ -205,7 +205,7 @@ fn history(frame: &Frame<'_>, detail: &Detail, row: Option<&Row>, query: &Query)
                     }
                 } } }
                 p.notes {
-                    @for note in story.notes.iter().take(ROWS_MAX) { (words::sentence(note)) ". " }
+                    @for note in story.notes.iter().take(ROWS_MAX) { (words::with_code(&words::sentence(note))) ". " }
                     "History and findings are " (words::span(frame.now_ms - detail.story.time_ms)) " old."
                 }
             }
@@ -255,22 +255,27 @@ fn record(record: &Record) -> Markup {
 }
 
 /// The form that leads to a plan, filled with an earlier wish.
-pub(super) fn target(key: &Key, lanes: &[Lane], wish: &Wish) -> Markup {
+pub(super) fn target(place: &Place, key: &Key, lanes: &[Lane], wish: &Wish) -> Markup {
+    let Some(targets) = place.targets else {
+        return html! {
+            section.card {
+                header { h2 { "Move" } }
+                p.empty { "milepost only reads these positions. " code { "milepost group copy" } " copies them into a Kafka group." }
+            }
+        };
+    };
     html! {
         section.card {
             header { h2 { "Move" } }
             form.target method="post" action=(Query::of(key).link("plan")) {
-                label { "Target" input name="to" value=[&wish.target] required placeholder="@-1h" autocomplete="off" autocapitalize="none" aria-describedby="targets"; }
+                label { "Target" input name="to" value=[&wish.target] required placeholder=[targets.split('`').nth(1)] autocomplete="off" autocapitalize="none" aria-describedby="targets"; }
                 label { "Where" select name="lane" {
                     option value="" { "everywhere" }
                     @if let Some(lane) = &wish.lane { option value=(lane) selected { (lane) } }
                     @for lane in lanes.iter().take(ROWS_MAX) { option value=(lane.name) { (lane.name) } }
                 } }
                 button { "Show the plan" }
-                p #targets .soft {
-                    code { "earliest" } ", " code { "latest" } ", " code { "-100" } ", an offset, " code { "@-1h" }
-                    " for the records of an hour ago, or " code { "position@-1h" } " for where it was then."
-                }
+                p #targets .soft { (words::with_code(targets)) "." }
             }
         }
     }

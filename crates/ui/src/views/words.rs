@@ -75,6 +75,14 @@ pub(super) fn sentence(text: &str) -> String {
     text[..1].to_ascii_uppercase() + &text[1..]
 }
 
+/// Shows what stands between backticks as code.
+pub(super) fn with_code(text: &str) -> Markup {
+    if text.matches('`').count() % 2 == 1 {
+        return html! { (text) };
+    }
+    html! { @for (index, part) in text.split('`').enumerate() { @if index % 2 == 1 { code { (part) } } @else { (part) } } }
+}
+
 /// In UTC. The script changes it to the reader's time zone.
 pub(super) fn time(ms: i64) -> Markup {
     match jiff::Timestamp::from_millisecond(ms) {

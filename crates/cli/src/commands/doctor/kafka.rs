@@ -64,6 +64,7 @@ pub(super) fn examine_cluster(scope: &Scope<'_>) -> Result<Examined, Failure> {
             .find(|name| checkup.absent.contains(*name))
             .map(|name| Reason::no_such_group(name)),
         checked: checkup.facts.groups.len(),
+        readers: Vec::new(),
         facts: checkup.facts,
     })
 }

@@ -76,6 +76,8 @@ struct Examined {
     /// Why a named group or reader is not there.
     missed: Option<Reason>,
     checked: usize,
+    /// The readers that were checked in systems other than Kafka.
+    readers: Vec<milepost_positions::Address>,
     facts: milepost_doctor::Facts,
 }
 

@@ -16,6 +16,8 @@ pub(in crate::commands) struct Checked {
     pub(in crate::commands) unseen: Vec<Reason>,
     /// What the command has said on standard error.
     pub(in crate::commands) notes: Vec<String>,
+    /// The readers in systems other than Kafka.
+    pub(in crate::commands) readers: Vec<milepost_positions::Address>,
     /// Only for a Kafka cluster.
     pub(in crate::commands) facts: Facts,
 }
@@ -43,6 +45,7 @@ impl Doctor {
             findings: found.into_iter().zip(fixes).collect(),
             unseen: examined.unseen,
             notes: Vec::new(),
+            readers: examined.readers,
             facts: examined.facts,
         }
     }

@@ -101,7 +101,8 @@ pub(super) fn examine_readers(doctor: &Doctor, pipeline: &Pipeline) -> Result<Ex
     let (taken, hidden): (Vec<_>, Vec<_>) =
         look.readers().map(|(_, reader)| reader).partition(|reader| doctor.filter.takes_reader(reader));
     let hidden: BTreeSet<String> = hidden.iter().map(|reader| reader.address.to_string()).collect();
-    examined.checked = taken.iter().filter(|reader| !is_kafka(&reader.address)).count();
+    examined.readers = taken.iter().map(|one| one.address.clone()).filter(|one| !is_kafka(one)).collect();
+    examined.checked = examined.readers.len();
     let mut seen = BTreeSet::new();
     examined.found.retain(|one| {
         one.subject.group.as_ref().is_none_or(|reader| !hidden.contains(reader))

@@ -35,16 +35,15 @@ pub(super) fn of_groups(checked: &Checked) -> Checks {
     checks
 }
 
-/// Those below one address. `names` are its readers, which have no findings unless `doctor` names them.
-pub(super) fn of_readers(checked: &Checked, base: &Address, names: Vec<String>) -> Checks {
+/// Those below one address.
+pub(super) fn of_readers(checked: &Checked, base: &Address) -> Checks {
     let mut checks = without_findings(checked);
-    checks.readers.extend(names.into_iter().map(|name| (name, Check::default())));
+    let is_shown = |address: &Address| address.is_within(base) || base.is_within(address);
+    let readers = checked.readers.iter().filter(|address| is_shown(address));
+    checks.readers.extend(readers.map(|address| (name_of(address), Check::default())));
     for (found, fix) in &checked.findings {
         let address = found.subject.group.as_deref().and_then(|address| Address::parse(address).ok());
-        let Some(address) = address.filter(|address| address.is_within(base) || base.is_within(address))
-        else {
-            continue;
-        };
+        let Some(address) = address.filter(is_shown) else { continue };
         if System::of(&address).is_ok_and(|system| system.names_one(&address)) {
             checks.readers.entry(name_of(&address)).or_default().findings.push(finding(found, fix));
         } else {

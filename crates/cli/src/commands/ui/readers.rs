@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use milepost_admin::watch::CatchUp;
 use milepost_positions::{
-    self as model, Activity, Effort, Holes, Known, Loss, Margin, Place, Position, Quality, Reader, Standing,
-    Unit, keeper,
+    self as model, Activity, Address, Effort, Holes, Known, Loss, Margin, Place, Position, Quality, Reader,
+    Standing, Unit, keeper,
 };
+use milepost_systems::{Moves, System};
 use milepost_ui::Problem;
 use milepost_ui::model::{Bound, Lag, Lane, Member, Point, Poll, Row, When};
 
@@ -29,9 +30,16 @@ pub(super) struct ReaderPoller {
 }
 
 impl ReaderPoller {
-    pub(super) fn poll(&mut self, open: impl FnOnce() -> Result<Looker, Failure>) -> Result<Poll, Problem> {
+    pub(super) fn poll(
+        &mut self,
+        address: &Address,
+        open: impl FnOnce() -> Result<Looker, Failure>,
+    ) -> Result<Poll, Problem> {
         let mut looker = self.looker.take().map_or_else(open, Ok).map_err(problem)?;
-        let mut look = looker.look(Effort::Routine).map_err(problem)?;
+        // For offsets that another system keeps, only a thorough look asks Kafka how near retention is. Such readers are few.
+        let has_offsets = System::of(address).is_ok_and(|system| system.moves == Moves::Copy);
+        let mut look =
+            looker.look(if has_offsets { Effort::Thorough } else { Effort::Routine }).map_err(problem)?;
         if let Some((_, why)) = look.failed.pop() {
             return Err(Problem::new(why.words));
         }
@@ -174,24 +182,26 @@ fn reaches(
     now_ms: i64,
 ) -> When {
     let after = |ms: f64| When::At(now_ms.saturating_add(ms as i64));
+    let before = earlier.and_then(|earlier| Some((earlier.reader.lane(&lane.name)?, earlier.ms)));
+    // A program that reads nothing still keeps its position alive, but not the records.
+    let has_stalled = loss == Loss::Records && before.is_some_and(|(then, _)| then.position == lane.position);
+    let stands = has_stalled || matches!(reader.activity, Activity::Idle | Activity::SeemsIdle);
     let of_margin = |margin: &Margin| {
         let left = margin.left.amount;
-        if left == 0 || (margin.left.unit == Unit::Milliseconds && reader.activity == Activity::Idle) {
+        if left == 0 || (margin.left.unit == Unit::Milliseconds && stands) {
             return after(left as f64);
         }
         let is_same = |other: &&Margin| (other.loses, other.setting) == (loss, margin.setting);
-        let then = earlier.and_then(|earlier| {
-            Some((earlier.reader.lane(&lane.name)?.margins.iter().find(is_same)?, earlier.ms))
-        });
+        let then = before.and_then(|(then, ms)| Some((then.margins.iter().find(is_same)?, ms)));
         match then.map(|(then, ms)| (then.left.amount.saturating_sub(left), ms)) {
             None => When::Unknown,
             Some((0, _)) => When::Never,
             Some((used, ms)) => after(left as f64 / used as f64 * ms as f64),
         }
     };
-    let is_blind = loss == Loss::Records && lane.lag.is_empty() && lane.position != Position::Finished;
-    let first = lane.margins.iter().filter(|margin| margin.loses == loss).map(of_margin).min();
-    first.unwrap_or(if is_blind { When::Unknown } else { When::Never })
+    let is_blind = lane.has_unknown_margin || (lane.lag.is_empty() && lane.position != Position::Finished);
+    let otherwise = if loss == Loss::Records && is_blind { When::Unknown } else { When::Never };
+    lane.margins.iter().filter(|margin| margin.loses == loss).map(of_margin).fold(otherwise, When::min)
 }
 
 fn behind(measure: &model::Measure) -> Lag {
@@ -205,7 +215,7 @@ fn behind(measure: &model::Measure) -> Lag {
 
 #[cfg(test)]
 mod tests {
-    use milepost_positions::{Address, Measure, Side};
+    use milepost_positions::{Measure, Side};
     use milepost_ui::model::CatchUp;
 
     use super::*;
@@ -238,7 +248,25 @@ mod tests {
 
     #[test]
     fn time_runs_out_for_an_idle_reader_at_the_first_look() {
-        let idle = reader(Activity::Idle, (100, 0), Measure::exact(5000, Unit::Milliseconds));
-        assert_eq!(row(&idle, None, 1000).loss, When::At(6000));
+        for activity in [Activity::Idle, Activity::SeemsIdle] {
+            let idle = reader(activity, (100, 0), Measure::exact(5000, Unit::Milliseconds));
+            assert_eq!(row(&idle, None, 1000).loss, When::At(6000));
+        }
+    }
+
+    #[test]
+    fn time_runs_out_for_a_stalled_reader_also_if_its_system_repeats_an_answer() {
+        let stalled =
+            reader(Activity::Active(String::new()), (100, 0), Measure::exact(5000, Unit::Milliseconds));
+        assert_eq!(row(&stalled, Some(Earlier { reader: &stalled, ms: 2000 }), 1000).loss, When::At(6000));
+    }
+
+    #[test]
+    fn a_limit_that_was_not_measured_leaves_the_loss_unknown() {
+        let mut steady = reader(Activity::Idle, (100, 0), Measure::exact(500, Unit::Messages));
+        let loss = |one: &Reader| row(one, Some(Earlier { reader: one, ms: 2000 }), 0).loss;
+        assert_eq!(loss(&steady), When::Never);
+        steady.lanes[0].has_unknown_margin = true;
+        assert_eq!(loss(&steady), When::Unknown);
     }
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use milepost_client::{ClientError, Cluster, Login, Stop};
 use milepost_positions::Address;
-use milepost_systems::System;
+use milepost_systems::{Moves, System, kafka};
 use milepost_ui::model::{Checks, Key, Place, Poll, Story};
 use milepost_ui::{Apply, Change, Document, Problem, Source, Wish};
 use percent_encoding::percent_decode_str;
@@ -57,6 +57,14 @@ pub(super) struct Setup {
     pub(super) store: StoreFlags,
 }
 
+fn place(address: String, system: &System) -> Place {
+    let targets = match system.moves {
+        Moves::Reset(targets) => Some(targets),
+        Moves::Copy => None,
+    };
+    Place { address, system: system.name, targets }
+}
+
 impl Setup {
     pub(super) fn of(ui: &Ui) -> Result<Self, Failure> {
         if let Some(name) = ui.addresses.iter().find(|name| !name.contains("://")) {
@@ -79,7 +87,7 @@ impl Setup {
         let add_kafka = |flags: &ClusterFlags, group: Option<String>, places: &mut Vec<Place>| {
             let brokers = flags.named_brokers()?.unwrap_or_else(|| DEFAULT_BOOTSTRAP.to_owned());
             let address = group.iter().fold(brokers.clone(), |address, group| format!("{address}/{group}"));
-            places.push(Place { address, system: "kafka" });
+            places.push(place(address, &kafka::SYSTEM));
             Ok::<_, Failure>(Origin::Kafka { flags: flags.pinned(brokers), group })
         };
         match &pipeline {
@@ -89,8 +97,7 @@ impl Setup {
                     origins.push(if is_kafka(address) {
                         add_kafka(&pipeline.kafka_flags(address), address.path.first().cloned(), &mut places)?
                     } else {
-                        places
-                            .push(Place { address: address.to_string(), system: System::of(address)?.name });
+                        places.push(place(address.to_string(), System::of(address)?));
                         Origin::Other(address.clone())
                     });
                 }
@@ -268,7 +275,7 @@ impl Source for Principal {
                 poller.poll(|| self.connect(source), group.as_deref())?
             }
             (Poller::Readers(poller), Origin::Other(address)) => {
-                poller.poll(|| Looker::new(&self.setup.only(address)?))?
+                poller.poll(address, || Looker::new(&self.setup.only(address)?))?
             }
             _ => unreachable!("each poller was made for its origin"),
         };
@@ -281,9 +288,7 @@ impl Source for Principal {
             Origin::Kafka { flags, group } => {
                 Ok(checks::of_groups(&commands::check_cluster(self, flags, group.as_deref())?))
             }
-            Origin::Other(base) => {
-                Ok(checks::of_readers(&*self.check_readers()?, base, lock(&self.trails[source]).names()))
-            }
+            Origin::Other(base) => Ok(checks::of_readers(&*self.check_readers()?, base)),
         }
     }
 

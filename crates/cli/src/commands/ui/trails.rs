@@ -62,10 +62,6 @@ impl Trails {
         }
     }
 
-    pub(super) fn names(&self) -> Vec<String> {
-        self.0.keys().cloned().collect()
-    }
-
     /// Adds the polls that are newer than the history. A history without lags gives way to them where both have samples, and a poll that
     /// found a recorded position leads back to it.
     pub(super) fn add_to(&self, story: &mut Story, name: &str) {
