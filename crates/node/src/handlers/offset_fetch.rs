@@ -267,14 +267,21 @@ fn asked_groups(version: i16, request: &OffsetFetchRequest<'_>) -> Vec<AskedGrou
             topics.iter().map(|one| topic(one.name, one.topic_id, &one.partition_indexes)).collect()
         }),
     };
-    // All offsets of a group only once, so that a short request cannot ask for them a million times.
-    let mut seen = BTreeSet::new();
-    request
-        .groups
-        .iter()
-        .filter(|group| group.topics.is_some() || seen.insert(group.group_id))
-        .map(group)
-        .collect()
+    let repeated = repeated(&request.groups);
+    let mut groups = Vec::with_capacity(request.groups.len() - repeated.len());
+    let asked = request.groups.iter().enumerate().filter(|(index, _)| !repeated.contains(index));
+    groups.extend(asked.map(|(_, one)| group(one)));
+    groups
+}
+
+/// The indexes of the entries that ask again for all offsets of a group. They get no answer, so that a short request cannot ask for those
+/// offsets a million times.
+fn repeated(groups: &[OffsetFetchRequestGroup<'_>]) -> BTreeSet<usize> {
+    let of_all = groups.iter().enumerate().filter(|(_, group)| group.topics.is_none());
+    // Other clients wait during this step, and sorting is faster than a set.
+    let mut names: Vec<_> = of_all.map(|(index, group)| (group.group_id, index)).collect();
+    names.sort_unstable();
+    names.windows(2).filter(|pair| pair[0].0 == pair[1].0).map(|pair| pair[1].1).collect()
 }
 
 fn found_groups(node: &Node, key: &RequestKey, asked: &Asked, results: GroupResults) -> Vec<Found> {

@@ -275,7 +275,8 @@ fn several_groups_and_everything_of_a_group() {
         ..OffsetFetchRequestGroup::default()
     };
     for version in 8..=10 {
-        let groups = vec![all("a"), named.clone(), all("missing")];
+        // Only the first entry that asks for everything of a group gets an answer.
+        let groups = vec![all("a"), named.clone(), all("missing"), all("a"), all("missing"), all("a")];
         let frame = broker.ask(version, &OffsetFetchRequest { groups, ..OffsetFetchRequest::default() });
         let response: OffsetFetchResponse<'_> = frame.read();
         let found: Vec<_> = response
