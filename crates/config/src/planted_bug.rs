@@ -9,6 +9,8 @@ pub enum PlantedBug {
     TurnWithoutHold,
     /// The result of a job of an earlier ownership reaches a request of the present one.
     JobAfterTakeover,
+    /// Producer ids continue at the last block that the data knows, also after a restore.
+    ProducerIdsRepeated,
 }
 
 /// The planted bug of a node.

@@ -3,10 +3,11 @@
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::UNIX_EPOCH;
 
 use milepost_engine::{
     AcquireError, Engine, LocalEngine, LocalSettings, LossPolicy, Mismatch, RealFileSystem, UnchangedFolder,
-    grow_descriptor_table, make_private, raise_open_files_max,
+    grow_descriptor_table, make_private, raise_open_files_max, restore_epoch,
 };
 use milepost_log::read_covered;
 
@@ -85,7 +86,9 @@ pub fn unwritten(path: &Path, scratch: File) -> Result<Unwritten, AcquireError> 
 /// [`AcquireError`].
 pub fn open(folder: &DataFolder) -> Result<Engine, AcquireError> {
     let loss = if folder.accept_loss { LossPolicy::Accept } else { LossPolicy::Refuse };
+    let wall_ms = UNIX_EPOCH.elapsed().ok().and_then(|time| i64::try_from(time.as_millis()).ok());
     let settings = LocalSettings {
+        restore_epoch: wall_ms.map_or(0, restore_epoch),
         durability: folder.durability,
         flush: folder.flush,
         loss,

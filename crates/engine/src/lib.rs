@@ -39,7 +39,7 @@ pub use journal::{
 };
 pub use local::{
     Copied, CopyError, Covered, DocumentReader, Durability, EngineState, FlushMode, LocalEngine,
-    LocalSettings, LossPolicy, MAX_OPEN_FILES, Mismatch, NewFolder, ReadCovered, ReadFiles,
+    LocalSettings, LossPolicy, MAX_OPEN_FILES, Mismatch, NewFolder, ReadCovered, ReadFiles, restore_epoch,
 };
 pub use memory::{FileAccesses, MemoryDisk, MemoryEngine, Pace};
 pub use ownership::{OwnershipProof, ProofNumber, ProofRequest};

@@ -49,6 +49,7 @@ mod write_queue;
 mod writer;
 
 pub use contents::Mismatch;
+pub use continuity::restore_epoch;
 pub use copy::{Copied, CopyError, DocumentReader, ReadFiles};
 pub use new_folder::{EngineState, NewFolder};
 pub use settings::{Covered, Durability, FlushMode, LocalSettings, LossPolicy, MAX_OPEN_FILES, ReadCovered};
@@ -120,6 +121,19 @@ impl LocalEngine {
         tell: &mut dyn FnMut(Copied),
     ) -> Result<Copied, CopyError> {
         copy::copy(from, to, reader, tell)
+    }
+
+    /// [`LocalEngine::copy`] from a simulated disk.
+    ///
+    /// # Errors
+    /// [`CopyError`].
+    #[cfg(feature = "simulated")]
+    pub fn copy_simulated(
+        from: &crate::SimulatedFileSystem,
+        to: &Arc<dyn FileSystem>,
+        reader: DocumentReader,
+    ) -> Result<Copied, CopyError> {
+        copy::copy(from, to, reader, &mut |_| ())
     }
 
     /// Opens a data folder: locks it, reads the journal, and starts a new journal file with the next epoch. A backup must be complete,

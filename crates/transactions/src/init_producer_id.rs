@@ -6,6 +6,7 @@ use milepost_model::{ProducerEpoch, ProducerIdentity, Room, Ticket, TransactionE
 
 use crate::decision::Decision;
 use crate::hard::HardTransaction;
+use crate::producer_ids::may_have_lost_epochs;
 use crate::record::{bumped, is_exhausted};
 use crate::request::{InitProducerId, OpenTransaction, TwoPhaseCommit};
 use crate::transition::{EpochRule, check_markers_written, check_name, next_update, prepare};
@@ -125,7 +126,8 @@ fn restart(
     let used_epoch = request.current.map(|current| current.epoch);
     let last_epoch = decision.soft.last_epoch(hard.id(), current);
     let (producer, last_epoch) = if used_epoch.is_none_or(|used| used == current.epoch) {
-        let producer = if is_exhausted(current.epoch) {
+        let may_be_taken = may_have_lost_epochs(current.id, decision.coordinator_epoch);
+        let producer = if is_exhausted(current.epoch) || may_be_taken {
             let id = request.fresh_producer_id.ok_or(TransactionError::ProducerIdRequired)?;
             ProducerIdentity { id, epoch: FIRST_EPOCH }
         } else {

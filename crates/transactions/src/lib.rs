@@ -27,6 +27,7 @@ mod error;
 mod hard;
 mod init_producer_id;
 mod markers;
+mod producer_ids;
 mod record;
 mod reply;
 mod request;
@@ -38,6 +39,7 @@ mod transition;
 pub use counts::TransactionCounts;
 pub use effect::{Effect, WriteMarkers};
 pub use error::TransactionError;
+pub use producer_ids::first_producer_id;
 pub use record::{Record, Transaction, TransactionPartition, TransactionState, TransactionVersion};
 pub use reply::{DescribedTransaction, ListedTransaction, Reply};
 pub use request::{

@@ -6,7 +6,7 @@ use std::fs::File;
 use std::path::Path;
 use std::sync::Arc;
 
-use milepost_engine::{LocalEngine, LossPolicy, UnchangedFolder, WholeCheckpoint};
+use milepost_engine::{LocalEngine, LossPolicy, UnchangedFolder, WholeCheckpoint, restore_epoch};
 use milepost_log::{LogSet, LogSettings, read_covered, read_files};
 use milepost_metadata::{METADATA_DIRECTORY, MetadataLog};
 use milepost_model::Now;
@@ -92,6 +92,7 @@ fn start_and_stop(
     let document = engine.checkpoint.ok_or("it has no data")?;
     let (covered, files) =
         read_covered(&document).zip(read_files(&document)).ok_or("its checkpoint cannot be read")?;
-    let epoch = engine.journal.epoch();
+    // An earlier import of the same folder has used the epochs that follow its own.
+    let epoch = engine.journal.epoch().max(restore_epoch(now.wall.0));
     Ok((found, WholeCheckpoint { document, covered: covered.round, epoch, files, segments: engine.segments }))
 }

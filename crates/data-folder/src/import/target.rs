@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use milepost_batch::{BatchBuilder, BatchOptions, BatchView, Retained, retain_records, stamp};
-use milepost_engine::{FlushMode, LocalEngine, LocalSettings};
+use milepost_engine::{FlushMode, LocalEngine, LocalSettings, restore_epoch};
 use milepost_log::{
     AppendOrigin, FirstBatch, IsolationLevel, LogKind, LogSet, PartitionConfig, read_covered,
 };
@@ -56,7 +56,9 @@ pub(super) fn write(
 ) -> Result<(), ImportError> {
     let ImportContext { clock, random, tell } = context;
     let highest_epoch = survey.highest_epoch.and_then(|epoch| u32::try_from(epoch.0).ok());
-    let mut target = Target::open(folder, highest_epoch.unwrap_or(0), settings, clock)?;
+    // Clients may have seen epochs that wrote nothing, and those of an earlier import.
+    let highest_epoch = highest_epoch.unwrap_or(0).max(restore_epoch(clock().wall.0));
+    let mut target = Target::open(folder, highest_epoch, settings, clock)?;
     let topics = topics(source, settings, random);
     let mut progress = Progress { stage: Stage::Writing, partitions: 0, of: survey.partitions, bytes: 0 };
     for (from, topic) in source.all().zip(&topics) {

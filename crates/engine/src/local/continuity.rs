@@ -16,6 +16,19 @@ use crate::{AcquireError, RoundNumber};
 /// checkpoint, and clients ignore an epoch that is lower than one they have seen.
 pub(super) const SKIPPED_EPOCHS: u32 = 1000;
 
+/// The time of epoch 0 in [`restore_epoch`]: the start of 2025, in milliseconds since the Unix epoch.
+const RESTORE_EPOCHS_FROM_MS: i64 = 1_735_689_600_000;
+/// The highest epoch that a clock can ask for, in 2088. Epochs have 31 bits, and a wrong clock must not use them up.
+const RESTORE_EPOCH_MAX: u32 = 2_000_000_000;
+
+/// The lowest epoch for data that goes back at this time, in milliseconds since the Unix epoch. It rises by one a second: a backup does
+/// not know which epochs an earlier restore has used, so only the clock can put the later one above them. 0 if the clock is absurd.
+#[must_use]
+pub fn restore_epoch(wall_ms: i64) -> u32 {
+    let seconds = wall_ms.saturating_sub(RESTORE_EPOCHS_FROM_MS) / 1000;
+    u32::try_from(seconds).ok().filter(|epoch| *epoch <= RESTORE_EPOCH_MAX).unwrap_or(0)
+}
+
 /// Refuses a journal that does not continue the checkpoint. If the loss is accepted, the engine starts from the
 /// checkpoint alone, and the journal continues above it.
 pub(super) fn check(

@@ -9,6 +9,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
+use super::continuity::SKIPPED_EPOCHS;
 use super::core::LiveFile;
 use super::frame::{
     FORMAT_VERSION, FRAME_ALIGNMENT_BYTES, FileHeader, FileIdentity, Filled, FrameHeader, HEADER_BLOCK_BYTES,
@@ -53,6 +54,8 @@ pub(super) struct Recovered {
     pub(super) last_round: u64,
     pub(super) chain: u32,
     pub(super) highest_epoch: u32,
+    /// Whether the journal ends as that of a backup: with a file that skips epochs and has no round. Old backups have no other mark.
+    pub(super) is_backup: bool,
     pub(super) highest_number: u64,
     pub(super) files: Vec<LiveFile>,
     pub(super) spares: Vec<Spare>,
@@ -92,6 +95,7 @@ pub(super) fn recover(system: &dyn FileSystem, loss: LossPolicy) -> Result<Recov
     };
     reader.find_files()?;
     reader.read_files()?;
+    reader.recovered.is_backup = reader.ends_as_backup();
     let Reader { frames, mut recovered, .. } = reader;
     recovered.unproven = frames.into();
     Ok(recovered)
@@ -196,6 +200,13 @@ impl Reader<'_> {
         let next_round = RoundNumber(self.recovered.last_round + 1);
         self.recovered.begins_at = rounds.next().map_or(next_round, RoundPlace::number);
         Ok(())
+    }
+
+    fn ends_as_backup(&self) -> bool {
+        let mut headers = self.found.iter().rev().filter_map(|file| file.header).map(|(header, _)| header);
+        let (Some(last), Some(before)) = (headers.next(), headers.next()) else { return false };
+        last.epoch.saturating_sub(before.epoch) >= SKIPPED_EPOCHS
+            && last.first_round > self.recovered.last_round
     }
 
     /// Whether a file continues the rounds that were read so far.

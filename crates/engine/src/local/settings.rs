@@ -76,6 +76,9 @@ pub struct LocalSettings {
     pub open_files: Option<usize>,
     /// The lowest epoch of this start. Data that was imported has epochs of its own, which must be lower.
     pub least_epoch: u32,
+    /// The lowest epoch of this start if the data may have gone back: the folder is a backup, or a loss is accepted.
+    /// See [`restore_epoch`](crate::restore_epoch).
+    pub restore_epoch: u32,
     /// Reads how far a checkpoint document reaches, to check that the journal continues it. Without it there is no
     /// check.
     pub read_covered: Option<ReadCovered>,
@@ -94,6 +97,7 @@ impl Default for LocalSettings {
             write_queue_bytes: 0,
             open_files: None,
             least_epoch: 0,
+            restore_epoch: 0,
             read_covered: None,
         }
     }

@@ -8,6 +8,7 @@ use super::frame::{FileHeader, FileIdentity, FramePlace, HEADER_BLOCK_BYTES, enc
 use super::names::{JOURNAL, JournalName};
 use super::recovery::Recovered;
 use super::settings::Durability;
+use super::settings::LossPolicy;
 use super::space::Spare;
 use crate::file_system::{FileHandle, write_all};
 use crate::{Entry, RoundNumber};
@@ -38,6 +39,8 @@ impl Writer {
         // A file with a damaged header may have had a higher epoch.
         let epoch =
             recovered.highest_epoch + 1 + u32::try_from(recovered.unreadable.len()).unwrap_or(u32::MAX >> 1);
+        let may_have_gone_back = recovered.is_backup || core.settings.loss == LossPolicy::Accept;
+        let epoch = if may_have_gone_back { epoch.max(core.settings.restore_epoch) } else { epoch };
         let header = FileHeader {
             number: recovered.highest_number + 1,
             epoch: epoch.max(core.settings.least_epoch),

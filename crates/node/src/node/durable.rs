@@ -6,7 +6,6 @@ use milepost_wire::ErrorCode;
 
 use crate::errors::Refusal;
 use crate::node::Node;
-use crate::owner::producer_ids::BLOCK_LENGTH;
 use crate::request::{Context, DISK_WAIT_MS, RequestKey};
 use crate::schedule::disk::{DurableWait, Edge, GivenUp, RefusalScope};
 
@@ -181,8 +180,8 @@ impl Node {
     /// Reserves the next block. Returns the position of the record; `None` if nothing can be written now.
     fn reserve_producer_ids(&mut self, now: Now) -> Option<Offset> {
         let owned = self.ownership.as_mut()?;
-        let next = owned.metadata.next_unproposed_producer_id().0 + BLOCK_LENGTH;
-        let record = MetadataRecord::ProducerIdBlock { next_producer_id: ProducerId(next) };
+        let next_producer_id = owned.producer_ids.next_end(owned.metadata.next_unproposed_producer_id());
+        let record = MetadataRecord::ProducerIdBlock { next_producer_id };
         match owned.metadata.propose(&mut owned.logs, vec![record], now) {
             Ok(position) => {
                 owned.producer_ids.begin_reserving(position);

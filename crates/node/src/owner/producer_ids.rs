@@ -1,15 +1,21 @@
 //! Producer ids: handed out from blocks that the metadata log reserved, so that none is ever given twice.
 //!
-//! A block is durable before its first id leaves; what a crash leaves unused of it is lost, never reused.
+//! A block is durable before its first id leaves; what a crash leaves unused of it is lost, never reused. A restore forgets blocks, so
+//! each ownership also begins at an id of its own.
 
-use milepost_model::{Offset, ProducerId};
+use std::hash::BuildHasher;
+
+use milepost_model::{KeyedHash, LeaderEpoch, Offset, ProducerId};
+use milepost_transactions::first_producer_id;
 
 /// Ids in a block, as in Kafka.
-pub(crate) const BLOCK_LENGTH: i64 = 1000;
+const BLOCK_LENGTH: i64 = 1000;
 
 /// The ids that may be handed out now.
 #[derive(Debug, Default)]
 pub(crate) struct ProducerIds {
+    /// No block of this ownership begins below this id.
+    first: i64,
     next: i64,
     end: i64,
     /// The metadata record that the next block waits for.
@@ -17,6 +23,17 @@ pub(crate) struct ProducerIds {
 }
 
 impl ProducerIds {
+    /// The ids of an ownership with this epoch and this random secret.
+    pub(crate) fn new(epoch: LeaderEpoch, hash_key: u128) -> Self {
+        let random = KeyedHash::new(hash_key).hash_one("producer ids");
+        Self { first: first_producer_id(epoch, random).0, ..Self::default() }
+    }
+
+    /// The end of the next block, if the blocks in the metadata end at `reserved`.
+    pub(crate) fn next_end(&self, reserved: ProducerId) -> ProducerId {
+        ProducerId(reserved.0.max(self.first) + BLOCK_LENGTH)
+    }
+
     /// The next id, if the block has one.
     pub(crate) fn take(&mut self) -> Option<ProducerId> {
         (self.next < self.end).then(|| {
@@ -57,5 +74,13 @@ mod tests {
         let given: Vec<i64> = std::iter::from_fn(|| ids.take()).map(|id| id.0).collect();
         assert_eq!(given, (2000..3000).collect::<Vec<_>>());
         assert_eq!(ids.reserving(), None);
+    }
+
+    #[test]
+    fn two_copies_of_one_folder_give_other_ids() {
+        let [one, other] = [1, 2].map(|key| ProducerIds::new(LeaderEpoch(5), key).next_end(ProducerId(3000)));
+        assert!(one.0.abs_diff(other.0) > 1_000_000, "{one:?}, {other:?}");
+        let imported = ProducerId(1 << 60);
+        assert_eq!(ProducerIds::new(LeaderEpoch(5), 1).next_end(imported).0, imported.0 + BLOCK_LENGTH);
     }
 }

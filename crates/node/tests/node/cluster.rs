@@ -241,10 +241,11 @@ fn producer_ids_are_given_in_order_and_never_twice() {
     for version in all_versions(ApiKey::InitProducerId) {
         given.push(producer_id(&mut broker, version));
     }
-    assert_eq!(given, (0..6).collect::<Vec<_>>());
+    assert_eq!(given, (given[0]..given[0] + 6).collect::<Vec<_>>());
     broker.crash();
-    assert_eq!(producer_id(&mut broker, 5), 1000, "what a crash left of a block is lost, not reused");
-    for expected in 1001..2003 {
+    let first = producer_id(&mut broker, 5);
+    assert_eq!(first >> 32, (given[0] >> 32) + 1, "each leader epoch has its own ids");
+    for expected in first + 1..first + 1003 {
         assert_eq!(producer_id(&mut broker, 5), expected);
     }
 }
@@ -266,7 +267,7 @@ fn many_producers_wait_for_one_block() {
         }
     }
     given.sort_unstable();
-    assert_eq!(given, (0..1500).collect::<Vec<_>>());
+    assert_eq!(given, (given[0]..given[0] + 1500).collect::<Vec<_>>());
 }
 
 #[test]
@@ -286,7 +287,11 @@ fn what_init_producer_id_refuses() {
         assert_eq!((response.producer_id, response.producer_epoch), (-1, -1));
     }
     // With both given and no transactional id they are not looked at.
+    let next = producer_id(&mut broker, 5) + 1;
     let frame = broker.ask(5, &InitProducerIdRequest { producer_id: 99, producer_epoch: 3, ..base });
     let response: InitProducerIdResponse = frame.read();
-    assert_eq!((response.error_code, response.producer_id, response.producer_epoch), (ErrorCode::None, 0, 0));
+    assert_eq!(
+        (response.error_code, response.producer_id, response.producer_epoch),
+        (ErrorCode::None, next, 0)
+    );
 }

@@ -126,3 +126,28 @@ fn folders_that_differ_only_in_case_are_not_copied_into_one() {
         assert!(refused.to_string().contains("Orders-0 and orders-0 would be one folder"), "{refused}");
     }
 }
+
+#[test]
+fn only_data_that_goes_back_takes_the_epoch_of_the_clock() {
+    let start = |system: &SimulatedFileSystem, loss, restore_epoch| {
+        let settings = LocalSettings { loss, restore_epoch, ..LocalSettings::small() };
+        let mut engine = open_with(system, settings).unwrap();
+        commit(&mut *engine.journal, vec![entry(1, 1, b"later")]);
+        engine.journal.epoch()
+    };
+    for backup in backups() {
+        let without_list = backup.copy();
+        contents::restore(&without_list, LossPolicy::Refuse).unwrap();
+        assert_eq!(start(&without_list, LossPolicy::Refuse, 4000), 4000);
+        assert_eq!(start(&backup.copy(), LossPolicy::Refuse, 7), 1002, "the clock is behind");
+        assert_eq!(start(&backup, LossPolicy::Refuse, 5000), 5000);
+        assert_eq!(start(&backup, LossPolicy::Refuse, 9000), 5001, "an ordinary start");
+        assert_eq!(start(&backup, LossPolicy::Accept, 9000), 9000);
+    }
+}
+
+#[test]
+fn an_absurd_clock_asks_for_no_epoch() {
+    assert_eq!(restore_epoch(1_735_689_660_999), 60);
+    assert_eq!([i64::MIN, 0, 4_000_000_000_000, i64::MAX].map(restore_epoch), [0; 4]);
+}

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::sync::Arc;
 
 use milepost_config::random::{self, Random};
-use milepost_config::{BrokerSettings, Source, broker_setting};
+use milepost_config::{BrokerSettings, PlantedBug, Source, broker_setting};
 use milepost_log::LogSettings;
 use milepost_metadata::{FirstRecords, MetadataImage, MetadataLog, ProposeError, Topic, new_offsets_topic};
 use milepost_model::{Budget, KeyedHash, Now};
@@ -133,6 +133,11 @@ fn lead(node: &mut Node, opened: OpenedLogs, now: Now) -> Result<(), StartError>
     // Once the shards are loaded, they remove offsets of deleted topics that a crash left behind.
     let deleted = metadata.take_deleted_before().into();
     shards.groups_mut().on_topics_deleted(&mut logs, now, &deleted, &mut Budget::default());
+    let producer_ids = if settings.planted.is(PlantedBug::ProducerIdsRepeated) {
+        ProducerIds::default()
+    } else {
+        ProducerIds::new(logs.leader_epoch(), hash_key)
+    };
     let mut owned = Ownership {
         logs,
         round_times: RoundTimes::default(),
@@ -141,7 +146,7 @@ fn lead(node: &mut Node, opened: OpenedLogs, now: Now) -> Result<(), StartError>
         shards,
         markers: MarkerWrites::default(),
         fetch_sessions: FetchSessions::new(settings.fetch_sessions_max, settings.memory.fetch_sessions_bytes),
-        producer_ids: ProducerIds::default(),
+        producer_ids,
         topic_logs,
         awaits_users: false,
         load_waits_until: None,
