@@ -23,6 +23,8 @@ pub enum PlantedBug {
     NoSync,
     /// The disk ignores syncs of folders.
     NoDirectorySync,
+    /// The leader epoch of a restored backup depends only on the backup.
+    RestoreEpochsRepeated,
     /// The node has a bug of its own.
     Broker(BrokerBug),
     /// The coordinators of groups have a bug of their own.

@@ -5,6 +5,8 @@
 //! the data is in a simulated store far away, and one to five nodes take over from each other. A model of what was acknowledged
 //! (`oracle`) checks every answer. The same seed gives the same run, to the byte.
 //!
+//! [`run_restores`] plays a seed in which older backups are restored while the clients live on.
+//!
 //! No crate depends on this one. It must never look inside the node: it knows what clients know, and the data folder.
 
 mod bugs;
@@ -15,6 +17,7 @@ mod counts;
 mod life;
 mod lines;
 mod oracle;
+mod restores;
 mod rng;
 mod run;
 mod servers;
@@ -32,4 +35,5 @@ pub use milepost_config::PlantedBug as BrokerBug;
 pub use milepost_groups::PlantedBug as GroupBug;
 pub use milepost_history::PlantedBug as HistoryBug;
 pub use milepost_log::PlantedBug as LogBug;
+pub use restores::run_restores;
 pub use run::{Report, run};

@@ -9,7 +9,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Instant;
 
 use milepost_sim::{
-    BrokerBug, Counts, FarJournalBug, GroupBug, HistoryBug, LogBug, PlantedBug, Report, StoreBug, run,
+    BrokerBug, Counts, FarJournalBug, GroupBug, HistoryBug, LogBug, PlantedBug, Report, StoreBug, Violation,
+    run, run_restores,
 };
 
 /// Seeds of a full run, and of an ordinary one.
@@ -18,19 +19,22 @@ const ORDINARY_SEEDS: u64 = 150;
 /// Within how many seeds each planted bug must be noticed.
 const BUG_SEEDS: u64 = 60;
 
+/// Seeds with restores in an ordinary run. A full run has [`FULL_SEEDS`].
+const RESTORE_SEEDS: u64 = 30;
+
 /// Seeds that are played twice.
 const TRACED_SEEDS: std::ops::Range<u64> = 7..12;
 
 /// Seeds that failed once, one in a line, with the reason after `#`.
 const ONCE_FAILED: &str = include_str!("../seeds.txt");
 
-fn seeds() -> Vec<u64> {
+fn seeds(ordinary: u64) -> Vec<u64> {
     let number = |name: &str| env::var(name).ok().map(|text| text.parse::<u64>().expect("a number"));
     if let Some(seed) = number("SIM_SEED") {
         return vec![seed];
     }
     let is_full = env::var("TEST_TIER").is_ok_and(|tier| tier == "full");
-    let count = number("SIM_SEEDS").unwrap_or(if is_full { FULL_SEEDS } else { ORDINARY_SEEDS });
+    let count = number("SIM_SEEDS").unwrap_or(if is_full { FULL_SEEDS } else { ordinary });
     once_failed().into_iter().chain(0..count).collect()
 }
 
@@ -53,7 +57,7 @@ fn play(seed: u64, bug: Option<PlantedBug>) -> Result<Report, String> {
 
 #[test]
 fn nothing_acknowledged_is_lost_and_nothing_half_is_there() {
-    let seeds = seeds();
+    let seeds = seeds(ORDINARY_SEEDS);
     let began = Instant::now();
     let mut simulated_ms = 0;
     let mut batches = 0;
@@ -94,6 +98,14 @@ fn nothing_acknowledged_is_lost_and_nothing_half_is_there() {
 /// Fails unless the bug breaks the promise whose violation has these words. A panic or another violation does not count: it would not show
 /// that the model checks this promise.
 fn assert_noticed(bug: PlantedBug, words: &str) {
+    assert_noticed_by(run, bug, words);
+}
+
+fn assert_noticed_by<T>(
+    run: fn(u64, Option<PlantedBug>) -> Result<T, Violation>,
+    bug: PlantedBug,
+    words: &str,
+) {
     let mut others = Vec::new();
     for seed in 0..BUG_SEEDS {
         match catch_unwind(|| run(seed, Some(bug))) {
@@ -236,6 +248,27 @@ fn a_result_of_a_job_from_before_a_takeover_is_noticed() {
 #[test]
 fn a_history_that_resumes_beyond_its_samples_is_noticed() {
     assert_noticed(PlantedBug::History(HistoryBug::ResumedAtLastEvent), "was deleted, and the history has 0");
+}
+
+#[test]
+fn clients_live_on_through_restores_of_older_backups() {
+    for seed in seeds(RESTORE_SEEDS) {
+        if let Err(violation) = run_restores(seed, None) {
+            panic!(
+                "replay it with\n  SIM_SEED={seed} cargo test -p milepost-sim --test runs clients_live\n{violation}"
+            );
+        }
+    }
+}
+
+#[test]
+fn records_that_a_restored_server_takes_for_duplicates_are_noticed() {
+    assert_noticed_by(run_restores, PlantedBug::Broker(BrokerBug::ProducerIdsRepeated), "and is not there");
+}
+
+#[test]
+fn leader_epochs_that_a_second_restore_repeats_are_noticed() {
+    assert_noticed_by(run_restores, PlantedBug::RestoreEpochsRepeated, "and clients have seen");
 }
 
 #[test]

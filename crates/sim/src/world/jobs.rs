@@ -45,7 +45,7 @@ enum Due {
 }
 
 /// A thread whose clock stands still.
-struct Thread(Now);
+pub(crate) struct Thread(pub(crate) Now);
 
 impl Worker for Thread {
     fn now(&self) -> Instant {

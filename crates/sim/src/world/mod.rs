@@ -43,7 +43,7 @@ use subscriber::Subscriber;
 
 pub(crate) use consumers::{Beat, CONSUMER_TIMEOUT_MS, Claim, Consumer};
 pub(crate) use fetching_offsets::Question;
-pub(crate) use jobs::Process;
+pub(crate) use jobs::{Process, Thread};
 pub(crate) use machines::Successor;
 pub(crate) use members::Member;
 pub(crate) use producing::Producer;
@@ -52,7 +52,7 @@ pub(crate) use topics::Listing;
 pub(crate) use transacting::{Sent, Transactor};
 
 /// The wall clock at the start of every run, in milliseconds since the Unix epoch.
-const START_MS: i64 = 1_750_000_000_000;
+pub(crate) const START_MS: i64 = 1_750_000_000_000;
 /// How many of the last events a violation contains.
 const EVENTS_MAX: usize = 300;
 /// Steps within which a node must have stopped, or have answered everything when no client sends more.
@@ -423,7 +423,7 @@ impl World {
     }
 
     /// Whether a coordinator answers this while it loads, waits too long for the disk, or has lost its log.
-    fn is_coordinator_trouble(code: ErrorCode) -> bool {
+    pub(crate) fn is_coordinator_trouble(code: ErrorCode) -> bool {
         matches!(
             code,
             ErrorCode::CoordinatorLoadInProgress
