@@ -119,7 +119,8 @@ def silent_loss(cli: Cli, debezium: Debezium) -> None:
     debezium.insert(8, 9)
     undo = move(cli, debezium.slot, "latest")
     assert findings(cli, *pipeline)["slot-ahead-of-reader"]["severity"] == "critical"
-    cli.run(*undo).ok()
+    [undone] = cli.run(*undo, "--format", "json").json()["readers"]
+    cli.run(*shlex.split(undone["staying_keeper"]["release"])[1:]).ok()
     assert findings(cli, *pipeline) == {}
 
     database.sql(f"select pg_replication_slot_advance('{debezium.name}', pg_current_wal_lsn())", database=debezium.name)

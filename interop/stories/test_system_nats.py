@@ -12,7 +12,6 @@ import uuid
 from collections.abc import Iterator
 from typing import Any
 
-import nats.errors
 import nkeys
 import pytest
 
@@ -21,7 +20,7 @@ from harness.patience import wait_until
 from harness.secured import AUTHORITY, FIXTURES
 from harness.server import free_port
 from harness.systems.conformance import Suite, conform
-from harness.systems.nats import OLD, SECOND_NS, Client, Consumer, Key, Server, current, operator_mode
+from harness.systems.nats import OLD, SECOND_NS, Client, Consumer, Key, Server, cluster, current, operator_mode
 
 pytestmark = [pytest.mark.slow, pytest.mark.own_binary]
 
@@ -65,7 +64,7 @@ def findings(cli: Cli, address: str) -> set[tuple[str, str, str]]:
 def test_the_adapter_conforms(cli: Cli, js: Client, retention: str) -> None:
     js.stream("ORDERS", retention=retention)
     consumer = Consumer(js, "ORDERS", filter_subject="ORDERS.*")
-    consumer.has_keeper = retention == "interest"
+    consumer.has_keeper = consumer.keeper_stays = retention == "interest"
     conform(cli, consumer)
 
 
@@ -104,9 +103,10 @@ def test_a_keeper_holds_what_an_interest_stream_would_delete(cli: Cli, js: Clien
     moved = move(cli, consumer, "latest")
     assert (moved["undo"], consumer.state()["messages"]) == ("exact", 10), moved
     cli.run(*moved["undo_command"]).ok()
-    assert (consumer.state()["messages"], consumer.state()["consumer_count"]) == (10, 1)
+    assert (consumer.state()["messages"], consumer.state()["consumer_count"]) == (10, 2)
+    consumer = filled(js, 10, {"retention": "interest"}, "OTHER")
     moved = move(cli, consumer, "8")
-    [keeper] = [one["address"] for one in Suite(cli, consumer).listed() if one["is_keeper"]]
+    [keeper] = Suite(cli, consumer).keepers()
     cli.run("group", "delete", keeper, "--yes").ok()
     wait_until(lambda: consumer.state()["messages"] == 3, "the skipped messages stayed")
     ran = cli.run("group", "reset", consumer.address, "1", "--yes")
@@ -302,24 +302,10 @@ def test_a_push_consumer_moves_only_without_its_subscriber(cli: Cli, js: Client)
 
 @pytest.mark.full_tier_only
 def test_a_cluster_moves_consumers_and_deletes_what_a_work_queue_skips(cli: Cli, tmp_path: pathlib.Path) -> None:
-    routes = [f"127.0.0.1:{free_port()}" for _ in range(3)]
-    with contextlib.ExitStack() as stack:
-        cluster = {"name": "three", "routes": [f"nats-route://{route}" for route in routes]}
-        servers = [
-            stack.enter_context(Server(current(), tmp_path, server_name=f"n{index}", cluster=cluster | {"listen": route}))
-            for index, route in enumerate(routes)
-        ]
-        js = stack.enter_context(Client(servers[0]))
-
-        def answers(call: str, body: object = None) -> bool:
-            with contextlib.suppress(nats.errors.Error):
-                return "error" not in js.ask(f"$JS.API.{call}", body, 2)
-            return False
-
-        wait_until(lambda: answers("STREAM.CREATE.READY", {"name": "READY", "num_replicas": 3}), "the cluster did not form", 0.5)
+    with cluster(tmp_path, 3) as (_, js):
         js.stream("ORDERS", retention="interest", num_replicas=3)
         consumer = Consumer(js, "ORDERS")
-        consumer.has_keeper = True
+        consumer.has_keeper = consumer.keeper_stays = True
         conform(cli, consumer)
         queue = filled(js, 10, {"retention": "workqueue", "num_replicas": 3}, "QUEUE")
         assert "--irreversible" in refusal(cli, queue, "6")

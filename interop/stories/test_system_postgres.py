@@ -36,6 +36,11 @@ def skip_all(cli: Cli, rig: SlotRig) -> list[str]:
     return shlex.split(cli.run("group", "reset", rig.address, "latest", "--yes", "--format", "json").json()["undo"])[1:]
 
 
+def undone(cli: Cli, undo: list[str]) -> list[str]:
+    """Runs the undo, and returns the arguments that release its keeper."""
+    return shlex.split(cli.run(*undo, "--format", "json").json()["readers"][0]["staying_keeper"]["release"])[1:]
+
+
 def keepers(database: Postgres) -> list[str]:
     return database.sql("select database || '/' || slot_name from pg_replication_slots where slot_name like 'milepost%'").split()
 
@@ -53,9 +58,9 @@ def test_an_undo_needs_its_keeper_and_survives_an_interruption(cli: Cli, databas
 
     # This is all that an undo has done if it ends between its two statements.
     database.sql("select pg_drop_replication_slot('billing')")
-    cli.run(*undo).ok()
-    assert (database.slot("billing", "database"), keepers(database)) == ("billing", [])
-    assert rig.consume(2) == [1, 2]
+    release = undone(cli, undo)
+    assert database.slot("billing", "database") == "billing" and rig.consume(2) == [1, 2]
+    cli.run(*release).ok()
 
     # The application was quicker, and has created its slot again.
     undo = skip_all(cli, rig)
@@ -63,8 +68,9 @@ def test_an_undo_needs_its_keeper_and_survives_an_interruption(cli: Cli, databas
     database.sql("select pg_drop_replication_slot('billing')", again, database="billing")
     with rig.reading():
         assert "stop it first" in cli.run(*undo).err
-    cli.run(*undo).ok()
+    release = undone(cli, undo)
     assert rig.consume(1) == [3]
+    cli.run(*release).ok()
 
     rig.produce(1)
     undo = skip_all(cli, rig)

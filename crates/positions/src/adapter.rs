@@ -18,6 +18,11 @@ pub enum Effort {
 ///
 /// A move is: [`Adapter::read`], [`Adapter::plan`], [`Plan::check`], the question, another read, the snapshot, [`Adapter::keep`],
 /// [`Adapter::apply`], and a last read that decides whether it worked. The address then names exactly one reader.
+///
+/// Three rules hold for each move:
+/// - Keep the last copy of a record until the reader is known to have it ([`Plan::keeper_stays`]).
+/// - Prove that a reader can be created before deleting it.
+/// - Name everything that goes in the plan ([`crate::Step::deletes`]). Where that is unknown, the undo is not exact.
 pub trait Adapter: Send {
     /// Reads the readers at or below the address. After an error, a later call connects again.
     ///
@@ -35,12 +40,12 @@ pub trait Adapter: Send {
         Err(read_only())
     }
 
-    /// Creates a reader with this name beside the given one, at its positions, so that the system keeps the data. It is called if the
+    /// Creates a reader with this name beside the given one, so that the system keeps the data. It is called if the
     /// plan has a [`Plan::keeper`].
     ///
     /// # Errors
     /// If the keeper is not known to exist in all lanes.
-    fn keep(&mut self, _reader: &Reader, _name: &str) -> Result<(), Problem> {
+    fn keep(&mut self, _reader: &Reader, _plan: &Plan, _name: &str) -> Result<(), Problem> {
         Err(read_only())
     }
 
@@ -55,7 +60,7 @@ pub trait Adapter: Send {
     /// Deletes the keeper that the address names.
     ///
     /// # Errors
-    /// If it may still exist. [`crate::Cause::NotFound`] if it did not.
+    /// If it may still exist, or a reader is known to need it. [`crate::Cause::NotFound`] if it did not.
     fn release(&mut self) -> Result<(), Problem> {
         Err(Problem::other("milepost makes no keepers in this system"))
     }

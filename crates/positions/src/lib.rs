@@ -22,7 +22,7 @@ pub use adapter::{Adapter, Effort};
 pub use address::Address;
 pub use measure::{Measure, Quality, Unit};
 pub use place::{Place, Position, Side, Start};
-pub use plan::{Consent, Effect, Plan, Step, Target, Undo};
+pub use plan::{Consent, Effect, Plan, Room, Step, Target, Undo};
 pub use problem::{Cause, Problem};
 pub use reader::{Activity, Holes, Known, Lane, Listing, Loss, Margin, Native, Reader, Standing};
 pub use saved::{Difference, Saved, SavedLane, differences};

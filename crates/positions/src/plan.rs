@@ -1,6 +1,7 @@
 //! Moves: their targets, their plans, and the checks that all systems share.
 
 use std::cmp::Ordering;
+use std::collections::BTreeMap;
 
 use milepost_model::Timestamp;
 
@@ -78,6 +79,17 @@ pub enum Undo {
     Impossible(String),
 }
 
+/// A limit on the number of readers, which keepers count for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Room {
+    /// What the limit belongs to, such as a server or a stream.
+    pub scope: String,
+    /// The system's name for the limit.
+    pub setting: &'static str,
+    /// How many more keepers it allows.
+    pub free: u64,
+}
+
 /// The move of one reader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plan {
@@ -85,8 +97,13 @@ pub struct Plan {
     pub steps: Vec<Step>,
     /// Whether it can be taken back.
     pub undo: Undo,
-    /// If the undo needs a keeper: what that costs while it exists, such as "it holds all WAL from 0/1BDE088 on".
+    /// If the move needs a keeper: what that costs while it exists, such as "it holds all WAL from 0/1BDE088 on".
     pub keeper: Option<String>,
+    /// The limit that this keeper counts for, if it is known.
+    pub room: Option<Room>,
+    /// If the keeper of the restored positions may have the last copy of records: why, what it costs, and when it can go.
+    /// Otherwise the restore releases it.
+    pub keeper_stays: Option<String>,
     /// If the reader must be deleted and created with another configuration: why, and what that changes.
     pub recreates: Option<String>,
     /// What else the user should know.
@@ -106,7 +123,33 @@ impl Plan {
     /// A plan without a keeper or notes.
     #[must_use]
     pub const fn new(steps: Vec<Step>, undo: Undo) -> Self {
-        Self { steps, undo, keeper: None, recreates: None, notes: Vec::new() }
+        Self { steps, undo, keeper: None, room: None, keeper_stays: None, recreates: None, notes: Vec::new() }
+    }
+
+    /// Notes something that the undo does not bring back.
+    pub fn limit_undo(&mut self, words: String) {
+        match &mut self.undo {
+            Undo::Exact => self.undo = Undo::Partial(words),
+            Undo::Partial(earlier) => *earlier = format!("{earlier}; {words}"),
+            Undo::Impossible(_) => {}
+        }
+    }
+
+    /// Refuses the plans of one command if their keepers do not fit together.
+    ///
+    /// # Errors
+    /// The first limit that is too low.
+    pub fn check_room<'a>(plans: impl IntoIterator<Item = &'a Self>) -> Result<(), Problem> {
+        let mut needed: BTreeMap<&str, (u64, &Room)> = BTreeMap::new();
+        for room in plans.into_iter().filter(|plan| plan.keeper.is_some()).flat_map(|plan| &plan.room) {
+            needed.entry(&room.scope).or_insert((0, room)).0 += 1;
+        }
+        match needed.into_values().find(|(count, room)| *count > room.free) {
+            None => Ok(()),
+            Some((count, Room { scope, setting, free })) => Err(Problem::other(format!(
+                "these moves need {count} keepers, but {setting} of {scope} leaves room for {free}; raise it, or move fewer readers"
+            ))),
+        }
     }
 
     /// The steps that write something.
@@ -284,6 +327,18 @@ mod tests {
         assert_eq!(unkept.check(&reader(), Consent { irreversible: true, recreate: false }), Ok(()));
         let recreating = Plan { recreates: Some(String::new()), ..to(7) };
         assert!(recreating.check(&reader(), Consent { irreversible: true, recreate: false }).is_err());
+    }
+
+    #[test]
+    fn the_keepers_of_one_command_share_a_limit() {
+        let on = |scope: &str| Plan {
+            keeper: Some(String::new()),
+            room: Some(Room { scope: scope.to_owned(), setting: "max", free: 1 }),
+            ..to(7)
+        };
+        assert_eq!(Plan::check_room(&[on("a"), on("b"), on("a").without_snapshot()]), Ok(()));
+        let refusal = Plan::check_room(&[on("a"), on("b"), on("b")]).unwrap_err();
+        assert!(refusal.words.contains("need 2 keepers, but max of b leaves room for 1"), "{refusal}");
     }
 
     #[test]

@@ -60,6 +60,12 @@ class MovableRig(Rig):
     undo = "exact"
     # Whether it needs a keeper.
     has_keeper = False
+    # Whether that keeper outlasts the undo, because the reader is not known to hold its records.
+    keeper_stays = False
+
+    def without_room(self) -> contextlib.AbstractContextManager[object] | None:
+        """The server refuses each further reader. None if it has no such limit."""
+        return None
 
     @abc.abstractmethod
     def target(self, record: int) -> str:
@@ -154,6 +160,10 @@ class Suite:
         with rig.reading():
             ran = self.cli.run("group", "reset", rig.address, rig.target(SKIPPED_TO), "--yes", "--irreversible")
             assert ran.code == 1 and "stop it first" in ran.err, ran
+        if rig.has_keeper and (full := rig.without_room()):
+            with full:
+                ran = self.cli.run("group", "reset", rig.address, rig.target(SKIPPED_TO), "--yes")
+                assert ran.code == 1 and "the undo is impossible" in ran.out, f"it must know that it can build before it destroys: {ran}"
         assert self.position() == before
 
     def moves(self, rig: MovableRig) -> None:
@@ -167,6 +177,7 @@ class Suite:
         [plan] = self.cli.run(*reset, "--dry-run").json()["readers"]
         assert (plan["undo"], plan["keeper"] is not None) == (rig.undo, rig.has_keeper), plan
         assert plan["steps"][0]["effect"] in ("skips", "changes") and self.position() == before, plan
+        assert plan["steps"][0]["deletes"] or not rig.has_keeper, f"the plan must name what goes: {plan}"
         moved = self.cli.run(*reset, "--yes").json()
         [step] = moved["readers"][0]["steps"]
         assert (step["result"], step["to"]) == ("ok", self.position()), moved
@@ -174,10 +185,21 @@ class Suite:
         assert any(one["rule"] == "forgotten-keeper" for one in self.findings()) == rig.has_keeper
         assert rig.consume(RECORDS - SKIPPED_TO + 1) == list(range(SKIPPED_TO, RECORDS + 1))
         if rig.undo != "impossible":
-            self.cli.run(*shlex.split(moved["undo"])[1:]).ok()
-            assert self.position() == before
-            assert not [one for one in self.listed() if one["is_keeper"]]
-            assert rig.consume(RECORDS - READ) == list(range(READ + 1, RECORDS + 1))
+            self.undoes(rig, shlex.split(moved["undo"])[1:], before)
+
+    def undoes(self, rig: MovableRig, undo: list[str], before: object) -> None:
+        """The last copy stays until the reader has the records, and the undo tells how to release it."""
+        said = self.cli.run(*undo).ok()
+        assert self.position() == before
+        assert len(self.keepers()) == rig.keeper_stays, said
+        assert rig.consume(RECORDS - READ) == list(range(READ + 1, RECORDS + 1))
+        if rig.keeper_stays:
+            [release] = re.findall(r"to release it: milepost (.*)", said)
+            self.cli.run(*shlex.split(release)).ok()
+            assert not self.keepers()
+
+    def keepers(self) -> list[str]:
+        return [one["address"] for one in self.listed() if one["is_keeper"]]
 
     def records(self) -> None:
         recorder = self.cli.start("record", self.rig.address, "--poll-interval", "1", "--sample-interval", "1")

@@ -13,6 +13,7 @@ from collections.abc import Collection, Iterator
 from typing import Any
 
 import nats
+import nats.errors
 import nkeys
 
 from harness.patience import PATIENCE_SECONDS, wait_until
@@ -53,6 +54,11 @@ class Server:
         self.process.kill()
         self.process.wait()
 
+    def restart(self) -> None:
+        self.process.terminate()
+        self.process.wait()
+        self.__enter__()
+
     def listens(self) -> bool:
         assert self.process.poll() is None, f"nats-server has ended; see {self.folder}"
         with socket.socket() as probe:
@@ -67,6 +73,11 @@ class Client:
         self.runner = asyncio.Runner()
         self.run = self.runner.run
         self.connection = self.run(nats.connect(server.address, allow_reconnect=False, connect_timeout=PATIENCE_SECONDS, **login))
+
+    def reconnect(self) -> None:
+        """To a server without a login."""
+        self.run(self.connection.close())
+        self.connection = self.run(nats.connect(self.address, allow_reconnect=False, connect_timeout=PATIENCE_SECONDS))
 
     def __enter__(self) -> "Client":
         return self
@@ -84,8 +95,29 @@ class Client:
         assert "error" not in answer, answer
         return answer
 
+    def answers(self, call: str, body: object = None) -> bool:
+        with contextlib.suppress(nats.errors.Error):
+            return "error" not in self.ask(f"$JS.API.{call}", body, 2)
+        return False
+
     def stream(self, name: str, **config: Any) -> None:
         self.api(f"STREAM.CREATE.{name}", {"name": name, "subjects": [f"{name}.*"], **config})
+
+    def update_stream(self, name: str, **changes: Any) -> None:
+        self.api(f"STREAM.UPDATE.{name}", self.api(f"STREAM.INFO.{name}")["config"] | changes)
+
+
+@contextlib.contextmanager
+def cluster(folder: pathlib.Path, size: int) -> Iterator[tuple[list[Server], Client]]:
+    """Servers that accept streams, and a client of the first. A single server forms no cluster."""
+    routes = [f"127.0.0.1:{free_port()}" for _ in range(size)]
+    shared = {"name": "all", "routes": [f"nats-route://{route}" for route in routes]}
+    nodes: list[dict[str, Any]] = [{"server_name": f"n{index}", "cluster": shared | {"listen": one}} for index, one in enumerate(routes)]
+    with contextlib.ExitStack() as stack:
+        servers = [stack.enter_context(Server(current(), folder, **(node if size > 1 else {}))) for node in nodes]
+        client = stack.enter_context(Client(servers[0]))
+        wait_until(lambda: client.answers("STREAM.CREATE.READY", {"name": "READY", "num_replicas": size}), "the cluster did not form", 0.5)
+        yield servers, client
 
 
 class Consumer(MovableRig):
@@ -111,10 +143,13 @@ class Consumer(MovableRig):
         return dict(self.client.api(f"STREAM.INFO.{self.stream}")["state"])
 
     def produce(self, count: int, subjects: str = "a") -> None:
-        """The last tokens of the subjects are these letters in turn."""
-        for index in range(count):
-            answer = self.client.ask(f"{self.stream}.{subjects[index % len(subjects)]}", "record")
-            assert "seq" in answer, answer
+        self.publish(count, subjects)
+
+    def publish(self, count: int, subjects: str = "a") -> list[int]:
+        """The last tokens of the subjects are these letters in turn. Returns the sequences."""
+        answers = [self.client.ask(f"{self.stream}.{subjects[index % len(subjects)]}", "record") for index in range(count)]
+        assert not any("error" in answer for answer in answers), answers
+        return [answer["seq"] for answer in answers]
 
     def consume(self, count: int, leave_open: Collection[int] = ()) -> list[int]:
         """The sequence of a message is its number."""
@@ -142,6 +177,12 @@ class Consumer(MovableRig):
 
     def beyond_end(self) -> str:
         return "100"
+
+    @contextlib.contextmanager
+    def without_room(self) -> Iterator[None]:
+        self.client.update_stream(self.stream, max_consumers=1)
+        yield
+        self.client.update_stream(self.stream, max_consumers=-1)
 
     @contextlib.contextmanager
     def reading(self) -> Iterator[None]:

@@ -83,7 +83,8 @@ class SlotRig(MovableRig):
     """A slot in a database of the same name. Each record is a transaction with one row."""
 
     system = "postgres"
-    has_keeper = True
+    undo = "partial"
+    has_keeper = keeper_stays = True
 
     def __init__(self, server: Postgres, name: str) -> None:
         self.server, self.name = server, name
@@ -120,6 +121,13 @@ class SlotRig(MovableRig):
 
     def beyond_end(self) -> str:
         return "FF/0"
+
+    @contextlib.contextmanager
+    def without_room(self, free: int = 0) -> Iterator[None]:
+        count = f"current_setting('max_replication_slots')::int - (select count(*) from pg_replication_slots) - {free}"
+        self.server.sql(f"select pg_create_physical_replication_slot('filler' || n) from generate_series(1, {count}) n")
+        yield
+        self.server.sql("select pg_drop_replication_slot(slot_name) from pg_replication_slots where slot_name like 'filler%'")
 
     @contextlib.contextmanager
     def reading(self) -> Iterator[None]:

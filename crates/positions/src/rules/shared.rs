@@ -185,7 +185,7 @@ pub const HOLDS_STORAGE: Rule = Rule {
     },
 };
 
-/// Any keeper.
+/// Any keeper. It is a warning once the keeper is old, large, or near a limit.
 pub const FORGOTTEN_KEEPER: Rule = Rule {
     id: "forgotten-keeper",
     is_loss: false,
@@ -194,13 +194,20 @@ pub const FORGOTTEN_KEEPER: Rule = Rule {
         let hit = |reader: &Reader| {
             let age_ms =
                 u64::try_from(survey.now.0.saturating_sub(keeper::made(&reader.address)?.0)).unwrap_or(0);
-            let severity = if age_ms > KEEPER_AGE_MS_MAX { Severity::Warning } else { Severity::Notice };
             let kept = reader.lanes.iter().map(|lane| lane.kept_bytes).sum::<Option<u64>>();
+            let near = reader.lanes.iter().find_map(|lane| {
+                small_margin(lane, Loss::Records).or_else(|| small_margin(lane, Loss::Position))
+            });
+            let is_urgent = age_ms > KEEPER_AGE_MS_MAX || kept >= Some(KEPT_BYTES_WARNING) || near.is_some();
+            let severity = if is_urgent { Severity::Warning } else { Severity::Notice };
             let kept = kept.map_or_else(String::new, |kept| {
                 format!(", and it holds {}", Measure::exact(kept, Unit::Bytes))
             });
-            let says =
-                format!("milepost made this keeper {} ago{kept}", Measure::exact(age_ms, Unit::Milliseconds));
+            let near = near.map_or_else(String::new, |Margin { left, setting, .. }| {
+                format!("; {left} left until {setting} deletes what it holds")
+            });
+            let age = Measure::exact(age_ms, Unit::Milliseconds);
+            let says = format!("milepost made this keeper {age} ago{kept}{near}");
             let alarm = Alarm::command(severity, says, "group delete", &[&reader.address.to_string()]);
             Some(Hit { address: reader.address.clone(), lane: None, alarm })
         };
@@ -292,14 +299,17 @@ mod tests {
     }
 
     #[test]
-    fn a_keeper_has_only_its_own_finding() {
-        let made = |time| {
+    fn a_keeper_has_only_its_own_finding_which_grows_with_its_age_its_size_and_a_near_limit() {
+        let made = |time, kept, left| {
             found(|reader| {
                 reader.address = reader.address.sibling(&keeper::name(time, 0));
-                reader.lanes[0].kept_bytes = Some(1 << 30);
+                (reader.lanes[0].kept_bytes, reader.lanes[0].margins) =
+                    (Some(kept), margin(Loss::Records, left));
             })
         };
-        assert_eq!(made(NOW), [("forgotten-keeper", Severity::Notice)]);
-        assert_eq!(made(Timestamp(0)), [("forgotten-keeper", Severity::Warning)]);
+        assert_eq!(made(NOW, 1 << 29, 26), [("forgotten-keeper", Severity::Notice)]);
+        for urgent in [made(Timestamp(0), 1, 26), made(NOW, 1 << 30, 26), made(NOW, 1, 25)] {
+            assert_eq!(urgent, [("forgotten-keeper", Severity::Warning)]);
+        }
     }
 }

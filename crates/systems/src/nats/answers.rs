@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use milepost_model::Timestamp;
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 
 /// A time in RFC 3339.
 #[derive(Clone, Copy, Debug, Deserialize)]
@@ -96,6 +97,7 @@ pub(super) struct StreamConfig {
     pub subjects: Vec<String>,
     pub retention: Retention,
     pub discard: String,
+    pub max_consumers: i64,
     pub max_age: i64,
     pub max_msgs: i64,
     pub max_bytes: i64,
@@ -119,6 +121,8 @@ pub(super) struct StreamState {
     pub first_seq: u64,
     pub first_ts: Time,
     pub last_seq: u64,
+    #[serde(default)]
+    pub consumer_count: u64,
 }
 
 #[derive(Debug, Deserialize)]
@@ -151,7 +155,7 @@ pub(super) struct Progress {
     pub last_active: Option<Time>,
 }
 
-/// The part of a consumer's configuration that decides which messages it gets, and how. It has no free text.
+/// A consumer's whole configuration. The named fields decide which messages it gets, and how.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Delivery {
@@ -187,6 +191,9 @@ pub(super) struct Delivery {
     pub flow_control: bool,
     #[serde(skip_serializing_if = "is_unset")]
     pub headers_only: bool,
+    /// All other fields, also those of later servers. Snapshots of earlier releases have none.
+    #[serde(flatten)]
+    pub others: Map<String, Value>,
 }
 
 fn is_unset<T: Default + PartialEq>(value: &T) -> bool {
@@ -201,6 +208,10 @@ impl Delivery {
             ("", several) => several.iter().map(String::as_str).collect(),
             (one, _) => vec![one],
         }
+    }
+
+    pub(super) fn leaves_out_superseded(&self) -> bool {
+        self.deliver_policy == "last_per_subject"
     }
 
     pub(super) fn is_push(&self) -> bool {

@@ -27,6 +27,8 @@ const NO_SUCH_CONSUMER: u32 = 10014;
 const NO_SUCH_MESSAGE: u32 = 10037;
 const ACCOUNT_WITHOUT_JETSTREAM: u32 = 10039;
 const NO_SUCH_STREAM: u32 = 10059;
+/// A work queue allows one consumer for each subject.
+const OVERLAPS_IN_WORK_QUEUE: [u32; 2] = [10099, 10100];
 
 /// The entries of a list in the order of their names, and why some may be missing.
 pub(super) type Listed<T> = (Vec<T>, Vec<Problem>);
@@ -140,7 +142,9 @@ impl Api {
         let (mut offset, mut overlaps, mut is_whole) = (0, false, false);
         for _ in 0..PAGES_MAX {
             let page: Page<T> = self.ask(call, &json!({ "offset": offset }))?;
-            let items = page.items.unwrap_or_default();
+            let mut items = page.items.unwrap_or_default();
+            // An offline consumer is among the missing, and also has an entry without a name or a position.
+            items.retain(|item| !item.name().is_empty());
             let count = items.len() + page.missing.len();
             let joins =
                 |first: &T| all.last_key_value().is_some_and(|(last, _)| first.name() <= last.as_str());
@@ -214,6 +218,22 @@ impl Api {
         self.ask::<IgnoredAny>(&format!("CONSUMER.CREATE.{stream}.{name}"), &body).map(drop)
     }
 
+    pub(super) fn update(&mut self, stream: &str, name: &str, config: &Value) -> Result<(), Problem> {
+        let body = json!({ "stream_name": stream, "action": "update", "config": config });
+        self.ask::<IgnoredAny>(&format!("CONSUMER.CREATE.{stream}.{name}"), &body).map(drop)
+    }
+
+    /// Creates a consumer and deletes it again. A work queue refuses the twin of a consumer, but only after its other checks.
+    pub(super) fn try_out(&mut self, stream: &str, name: &str, config: &Value) -> Result<(), Problem> {
+        let call = format!("CONSUMER.CREATE.{stream}.{name}");
+        let body = json!({ "stream_name": stream, "action": "create", "config": config });
+        match self.try_ask::<IgnoredAny>(&call, &body)? {
+            Ok(_) => if_found(self.delete(stream, name)).map(drop),
+            Err(refusal) if OVERLAPS_IN_WORK_QUEUE.contains(&refusal.err_code) => Ok(()),
+            Err(refusal) => Err(refused(&call, &refusal)),
+        }
+    }
+
     /// Checks the right to create a consumer with an empty request, which a server answers with an error.
     pub(super) fn may_create(&mut self, stream: &str, name: &str) -> Result<(), Problem> {
         self.exchange(&format!("CONSUMER.CREATE.{stream}.{name}"), &Value::Null).map(drop)
@@ -221,6 +241,14 @@ impl Api {
 
     pub(super) fn delete(&mut self, stream: &str, name: &str) -> Result<(), Problem> {
         self.ask::<IgnoredAny>(&format!("CONSUMER.DELETE.{stream}.{name}"), &Value::Null).map(drop)
+    }
+}
+
+/// `None` if the stream or the consumer does not exist.
+pub(super) fn if_found<T>(answer: Result<T, Problem>) -> Result<Option<T>, Problem> {
+    match answer {
+        Err(problem) if problem.cause == Cause::NotFound => Ok(None),
+        answer => answer.map(Some),
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod answers;
 mod api;
+mod keepers;
 mod login;
 mod look;
 mod moves;
@@ -44,7 +45,7 @@ pub(crate) const SYSTEM: System = System {
         shared::NEAR_EXPIRY,
         shared::UNMOVED_BETWEEN_LOOKS,
         shared::HOLDS_STORAGE,
-        shared::FORGOTTEN_KEEPER,
+        keepers::FORGOTTEN_KEEPER,
         rules::GIVES_UP_ON_RECORDS,
         rules::TOO_MANY_OPEN,
         rules::NOBODY_KEEPS_RECORDS,
@@ -99,8 +100,8 @@ impl Adapter for Nats {
         self.connected(|api| moves::plan(api, reader, target))
     }
 
-    fn keep(&mut self, reader: &Reader, name: &str) -> Result<(), Problem> {
-        self.connected(|api| moves::keep(api, reader, name))
+    fn keep(&mut self, reader: &Reader, plan: &Plan, name: &str) -> Result<(), Problem> {
+        self.connected(|api| moves::keep(api, reader, plan, name))
     }
 
     fn apply(&mut self, reader: &Reader, target: &Target, plan: &Plan) -> Result<(), Problem> {
@@ -111,6 +112,6 @@ impl Adapter for Nats {
     fn release(&mut self) -> Result<(), Problem> {
         let address = self.address.clone();
         let (stream, name) = moves::names(&address);
-        self.connected(|api| api.delete(stream, name))
+        self.connected(|api| keepers::release(api, stream, name))
     }
 }

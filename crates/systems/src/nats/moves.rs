@@ -1,12 +1,13 @@
 //! The requests that plan and make a move.
 
 use milepost_model::Timestamp;
-use milepost_positions::{Address, Plan, Problem, Reader, Saved, Target, keeper};
+use milepost_positions::{Address, Plan, Position, Problem, Reader, Saved, Target, keeper};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::answers::{Delivery, Retention, Time};
+use super::answers::{Consumer, Delivery, Retention, Time};
 use super::api::Api;
+use super::keepers::{self, Mark};
 use super::plan::{self, Move};
 use super::reader::{Facts, Log, next_of};
 use super::seek;
@@ -42,6 +43,9 @@ fn saved_facts(target: &Target) -> Option<Facts> {
 
 pub(super) fn plan(api: &mut Api, reader: &Reader, target: &Target) -> Result<Plan, Problem> {
     let (stream, _) = names(&reader.address);
+    if let Some(Position::Unknown(why)) = reader.lanes.first().map(|lane| &lane.position) {
+        return Err(Problem::other(format!("the position is unknown, so a move could not be undone: {why}")));
+    }
     let mut notes = Vec::new();
     let mut plan = match found(reader) {
         Some((facts, log, from)) => {
@@ -68,8 +72,11 @@ pub(super) fn plan(api: &mut Api, reader: &Reader, target: &Target) -> Result<Pl
             plan::creation(stream, &log, &facts.config, existing(&log, next, &mut notes))?
         }
     };
-    if plan.keeper.is_some() {
-        plan::limit_keeper(&mut plan, api.stream(stream)?.config.consumer_limits.inactive_threshold);
+    if let Target::Saved(saved) = target {
+        keepers::plan_saved(api, stream, reader.native.get().as_ref(), saved, &mut plan)?;
+    }
+    if plan.keeper.is_some() || plan.recreates.is_some() {
+        keepers::fit(&mut plan, &reader.address, &api.stream(stream)?)?;
     }
     if saved_facts(target).is_some_and(|then| then.done_above_floor_max > 0) && !plan.is_void() {
         notes.push(
@@ -106,7 +113,15 @@ fn resolve(
                 "invalid target {text:?}: expected the sequence of a message, from 1 on"
             ))
         }),
-        Target::Since(time) => seek::since(log, *time, &mut |seq| api.message(stream, seq, &[">"])),
+        Target::Since(time) => {
+            let to = seek::since(log, *time, &mut |seq| api.message(stream, seq, &[">"]))?;
+            if to == log.start() && to > 1 {
+                notes.push(format!(
+                    "the messages before {to} are gone, and some of them may have been of that time or later"
+                ));
+            }
+            Ok(to)
+        }
         Target::Shift(count) => {
             let filters = config.filters();
             let to = seek::shifted(log, from, *count, &mut |seq| api.message(stream, seq, &filters))?;
@@ -132,9 +147,14 @@ fn lowest(api: &mut Api, stream: &str, config: &Delivery, log: &Log) -> Result<u
     }
 }
 
-pub(super) fn keep(api: &mut Api, reader: &Reader, name: &str) -> Result<(), Problem> {
-    let (facts, _, next) = found(reader).ok_or_else(gone)?;
-    api.create(names(&reader.address).0, name, &plan::keeper(name, &facts.config, next))
+pub(super) fn keep(api: &mut Api, reader: &Reader, plan: &Plan, name: &str) -> Result<(), Problem> {
+    let ((facts, log, from), (stream, consumer)) = (found(reader).ok_or_else(gone)?, names(&reader.address));
+    let to = plan.changes().find_map(|step| next_of(&step.to)).unwrap_or(from);
+    let mut config = keepers::config(name, &facts.config, keepers::start(&facts, &log, from, to));
+    if keepers::is_exposed(&log, plan) {
+        Mark { consumer: consumer.to_owned(), until: from }.write(&mut config);
+    }
+    api.create(stream, name, &config)
 }
 
 pub(super) fn apply(
@@ -147,68 +167,72 @@ pub(super) fn apply(
     let (stream, name) = names(&reader.address);
     let Some(to) = plan.changes().find_map(|step| next_of(&step.to)) else { return Ok(()) };
     match found(reader) {
-        Some(_) if plan.recreates.is_none() => api.reset(stream, name, to),
-        Some((facts, log, _)) if log.retention == Retention::Interest => {
-            // While the consumer is gone, the stream would delete its messages. The index is none that a command uses.
-            let bridge = keeper::name(now, usize::from(u16::MAX));
-            api.may_create(stream, name)?;
-            api.create(stream, &bridge, &plan::keeper(&bridge, &facts.config, to))?;
-            recreate(api, (stream, name), &facts.config, &log, to)
-                .and_then(|()| api.delete(stream, &bridge))
-                .map_err(|problem| Problem {
-                    words: format!("{problem}; the keeper {bridge} still holds the messages"),
-                    ..problem
-                })
+        Some((_, log, from)) if plan.recreates.is_none() => {
+            if let (Target::Saved(Saved { keeper: Some(keeper), .. }), Some(_)) = (target, &plan.keeper_stays)
+                && keepers::is_exposed(&log, plan)
+            {
+                keepers::mark(api, stream, keeper, Mark { consumer: name.to_owned(), until: from })?;
+            }
+            api.reset(stream, name, to)
         }
-        Some((facts, log, _)) => {
-            api.may_create(stream, name)?;
-            recreate(api, (stream, name), &facts.config, &log, to)
+        // The index is none that a command uses.
+        Some((_, log, _)) => {
+            recreate(api, (stream, name), &keeper::name(now, usize::from(u16::MAX)), &log, to)
         }
         None => {
             let config = saved_facts(target).ok_or_else(gone)?.config;
             let log = Log::of(&api.stream(stream)?, &config);
-            create(
-                api,
-                (stream, name),
-                json!(config),
-                plan::keeps_policy(&config, &log, to).then_some(&log),
-                to,
-            )
+            create(api, (stream, name), &config, &log, to)
         }
     }
 }
 
-/// No signal interrupts it, because the whole configuration exists only here between the two requests.
+/// No signal interrupts it. `spare` names the consumers that exist only meanwhile.
 fn recreate(
     api: &mut Api,
     (stream, name): (&str, &str),
-    config: &Delivery,
+    spare: &str,
     log: &Log,
     to: u64,
 ) -> Result<(), Problem> {
-    #[derive(Deserialize)]
-    struct Whole {
-        config: Value,
+    let config = api.consumer::<Consumer>(stream, name)?.config;
+    api.may_create(stream, name)?;
+    api.try_out(stream, spare, &new_config(spare, &config, log, to)).map_err(|problem| {
+        problem.about("the consumer stays as it is, because a trial of its new configuration failed")
+    })?;
+    let replace = |api: &mut Api| {
+        api.delete(stream, name)?;
+        create(api, (stream, name), &config, log, to).map_err(|problem| {
+            problem.about("the consumer was deleted, and a restore of its snapshot creates it again")
+        })
+    };
+    if log.retention != Retention::Interest {
+        return replace(api);
     }
-    let whole = api.consumer::<Whole>(stream, name)?.config;
-    api.delete(stream, name)?;
-    create(api, (stream, name), whole, plan::keeps_policy(config, log, to).then_some(log), to).map_err(
-        |problem| problem.about("the consumer was deleted, and a restore of its snapshot creates it again"),
-    )
+    // While the consumer is gone, the stream would delete its messages.
+    api.create(stream, spare, &keepers::config(spare, &config, to))?;
+    replace(api).and_then(|()| api.delete(stream, spare)).map_err(|problem| Problem {
+        words: format!("{problem}; the keeper {spare} still holds the messages"),
+        ..problem
+    })
 }
 
-/// With `from_start_of`, the start policy stays.
+fn new_config(name: &str, old: &Delivery, log: &Log, to: u64) -> Value {
+    let mut config = json!(old);
+    config["name"] = json!(name);
+    if !old.durable_name.is_empty() {
+        config["durable_name"] = json!(name);
+    }
+    if plan::keeps_policy(old, log, to) { config } else { plan::starting_at(config, to) }
+}
+
 fn create(
     api: &mut Api,
     (stream, name): (&str, &str),
-    mut config: Value,
-    from_start_of: Option<&Log>,
+    old: &Delivery,
+    log: &Log,
     to: u64,
 ) -> Result<(), Problem> {
-    if let Some(fields) = config.as_object_mut() {
-        fields.insert("name".to_owned(), json!(name));
-    }
-    let Some(log) = from_start_of else { return api.create(stream, name, &plan::starting_at(config, to)) };
-    api.create(stream, name, &config)?;
-    if to > log.start() { api.reset(stream, name, to) } else { Ok(()) }
+    api.create(stream, name, &new_config(name, old, log, to))?;
+    if plan::keeps_policy(old, log, to) && to > log.start() { api.reset(stream, name, to) } else { Ok(()) }
 }

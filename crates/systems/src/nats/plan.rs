@@ -3,7 +3,8 @@
 use milepost_positions::{Effect, Measure, Plan, Position, Problem, Step, Undo, Unit};
 use serde_json::{Value, json};
 
-use super::answers::{Delivery, Retention, limit_ms};
+use super::answers::{Delivery, Retention};
+use super::keepers;
 use super::reader::{Facts, Log, before};
 
 /// A move of a consumer that exists.
@@ -25,8 +26,11 @@ impl Move<'_> {
         let (from, to) = (Position::At(before(self.from)), Position::At(before(self.to)));
         let mut step = Step::new(self.stream, &from, to, Some(self.distance()));
         let done = self.done_from(self.from);
-        if step.effect == Effect::Nothing && !self.is_restore && done.amount > 0 {
-            step.effect = Effect::Replays(Some(done));
+        // A reset to the present position frees the open messages.
+        let repeated =
+            if done.amount > 0 { done } else { Measure::exact(self.facts.num_ack_pending, Unit::Messages) };
+        if step.effect == Effect::Nothing && !self.is_restore && repeated.amount > 0 {
+            step.effect = Effect::Replays(Some(repeated));
         }
         let mut plan = Plan::new(vec![step], Undo::Exact);
         if plan.is_void() {
@@ -39,6 +43,11 @@ impl Move<'_> {
             ));
         }
         let mut lost = Vec::new();
+        if self.facts.config.leaves_out_superseded() {
+            let words = "the consumer then also gets the messages that last_per_subject has left out";
+            plan.notes.push(format!("{words}, from {} on", self.to));
+            lost.push(words.to_owned());
+        }
         if done.amount > 0 {
             lost.push(format!("{done} that the consumer has acknowledged above its floor will come again"));
         }
@@ -61,33 +70,49 @@ impl Move<'_> {
         Ok(plan)
     }
 
-    /// What the stream does with the messages that are skipped or wanted again.
+    /// What the stream does with the messages that are skipped, given up, or wanted again.
     fn add_retention(&self, plan: &mut Plan) {
         let skipped = Some(self.distance()).filter(|skipped| self.to > self.from && skipped.amount > 0);
-        match (self.log.retention, skipped) {
-            (Retention::Interest, Some(_)) => {
-                plan.steps[0].deletes = skipped;
-                let from = self.from.max(self.log.start());
-                plan.keeper =
-                    Some(format!("it holds the consumer's messages from {from} on, and all that arrive"));
+        let given_up = keepers::given_up(self.facts, self.log, self.to);
+        let deletes = skipped.zip(given_up).and_then(|(one, other)| one.with(other)).or(skipped).or(given_up);
+        match self.log.retention {
+            Retention::Limits => return,
+            Retention::Interest => {
+                plan.steps[0].deletes = deletes;
+                let is_exposed = keepers::is_exposed(self.log, plan);
+                if is_exposed {
+                    plan.notes.push(keepers::exposure(self.from));
+                }
+                if deletes.is_some() || is_exposed {
+                    plan.keeper = Some(keepers::cost(
+                        self.log,
+                        keepers::start(self.facts, self.log, self.from, self.to),
+                    ));
+                }
+                if let Some(given_up) = given_up {
+                    plan.limit_undo(format!(
+                        "the consumer forgets {given_up} that it has given up, which then exist only as long as the keeper"
+                    ));
+                }
             }
             // A cluster checks its work queues every few minutes and at each election.
-            (Retention::Workqueue, Some(_)) if self.log.is_clustered => {
-                plan.steps[0].deletes = skipped;
-                let why = "in a cluster, a work queue deletes the skipped messages, and it allows no keeper";
-                plan.undo = Undo::Impossible(why.to_owned());
+            Retention::Workqueue if self.log.is_clustered && deletes.is_some() => {
+                plan.steps[0].deletes = deletes;
+                let which = if given_up.is_some() { "skipped and given-up" } else { "skipped" };
+                plan.undo = Undo::Impossible(format!(
+                    "in a cluster, a work queue deletes the {which} messages, and it allows no keeper"
+                ));
             }
-            (Retention::Workqueue, Some(_)) => {
+            Retention::Workqueue if skipped.is_some() => {
                 plan.notes
                     .push("the skipped messages stay in the work queue, where nothing reads them".to_owned());
             }
-            (Retention::Interest | Retention::Workqueue, None) if self.log.gaps() > 0 => {
-                plan.notes.push(
-                    "the stream has deleted messages that no consumer needed; those do not come again"
-                        .to_owned(),
-                );
-            }
-            _ => {}
+            Retention::Workqueue => {}
+        }
+        if skipped.is_none() && self.log.gaps() > 0 {
+            plan.notes.push(
+                "the stream has deleted messages that no consumer needed; those do not come again".to_owned(),
+            );
         }
     }
 
@@ -106,7 +131,8 @@ impl Move<'_> {
     }
 
     fn messages(&self, amount: u64, is_exact: bool) -> Measure {
-        let measure = if is_exact && self.log.is_dense() { Measure::exact } else { Measure::at_most };
+        let is_dense = self.log.is_dense() && !self.facts.config.leaves_out_superseded();
+        let measure = if is_exact && is_dense { Measure::exact } else { Measure::at_most };
         measure(amount, Unit::Messages)
     }
 
@@ -142,8 +168,10 @@ pub(super) fn creation(stream: &str, log: &Log, config: &Delivery, to: u64) -> R
     let undo = Undo::Impossible("it creates the consumer, and milepost deletes none".to_owned());
     let mut plan = Plan::new(vec![step], undo);
     plan.recreates = policy_change(config, log, to)?.map(|change| format!("the consumer is gone; {change}"));
-    plan.notes
-        .push("the consumer gets its saved settings of delivery, and the defaults for all others".to_owned());
+    plan.notes.push(match config.others.is_empty() {
+        true => "the snapshot has only the consumer's main settings; all others, such as replay_policy, priority_groups and metadata, get their defaults",
+        false => "the consumer gets all its saved settings",
+    }.to_owned());
     Ok(plan)
 }
 
@@ -172,29 +200,4 @@ pub(super) fn starting_at(mut config: Value, next: u64) -> Value {
         fields.insert("opt_start_seq".to_owned(), json!(next));
     }
     config
-}
-
-/// The configuration of a keeper for the messages of a consumer.
-pub(super) fn keeper(name: &str, of: &Delivery, next: u64) -> Value {
-    let config = Delivery {
-        durable_name: name.to_owned(),
-        ack_policy: "explicit".to_owned(),
-        filter_subject: of.filter_subject.clone(),
-        filter_subjects: of.filter_subjects.clone(),
-        ..Delivery::default()
-    };
-    starting_at(json!(config), next)
-}
-
-/// Each consumer inherits the `inactive_threshold` of its stream, and nobody reads a keeper.
-pub(super) fn limit_keeper(plan: &mut Plan, inactive_threshold_ns: i64) {
-    let Some(ms) = limit_ms(inactive_threshold_ns) else { return };
-    let span = Measure::exact(ms, Unit::Milliseconds);
-    let words = format!(
-        "the stream's consumer_limits delete the keeper after {span}, and the skipped messages with it"
-    );
-    plan.undo = Undo::Partial(match &plan.undo {
-        Undo::Partial(more) => format!("{more}, and {words}"),
-        _ => words,
-    });
 }

@@ -7,7 +7,9 @@ use milepost_positions::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::answers::{Consumer, Delivery, Message, Named, Retention, Stream, StreamConfig, limit, limit_ms};
+use super::answers::{
+    Consumer, Delivery, Message, Named, Retention, Stream, StreamConfig, Time, limit, limit_ms,
+};
 
 /// A client counts as working on open messages for `ack_wait`, but no longer than this.
 const WORKING_MS_MAX: u64 = 30_000;
@@ -35,7 +37,7 @@ impl Facts {
     pub(super) fn of(consumer: &Consumer) -> Self {
         let Consumer { ack_floor, delivered, num_ack_pending, .. } = consumer;
         let mut span = (delivered.stream_seq.saturating_add(1)).saturating_sub(next(consumer));
-        if ack_floor.stream_seq > 0 {
+        if ack_floor.stream_seq > 0 || has_own_start(&consumer.config) {
             span = span.min(delivered.consumer_seq.saturating_sub(ack_floor.consumer_seq));
         }
         Self {
@@ -48,6 +50,12 @@ impl Facts {
             acknowledged_ms: ack_floor.last_active.unwrap_or(consumer.created).0.0,
             config: consumer.config.clone(),
         }
+    }
+
+    /// The most messages that it has given up. The server counts them together with the open ones that it has delivered again.
+    pub(super) fn given_up_max(&self) -> u64 {
+        let gives_up = self.config.max_deliver > 0 || self.num_redelivered > self.num_ack_pending;
+        if gives_up { self.num_redelivered } else { 0 }
     }
 }
 
@@ -63,6 +71,33 @@ pub(super) struct Log {
     pub is_clustered: bool,
     /// The version of the server that has the stream, which may be another than the connected one. Before 2.11 there is none.
     pub server_version: Option<String>,
+    /// The nearest limit at which the stream refuses new messages.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub capacity: Option<Capacity>,
+}
+
+/// A limit of a stream with `discard: new`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Capacity {
+    pub setting: String,
+    pub limit: u64,
+    pub used: u64,
+}
+
+impl Capacity {
+    fn of(Stream { config, state, .. }: &Stream) -> Option<Self> {
+        [("max_msgs", config.max_msgs, state.messages), ("max_bytes", config.max_bytes, state.bytes)]
+            .into_iter()
+            .filter(|_| config.discard == "new")
+            .filter_map(|(setting, most, used)| {
+                Some(Self { limit: limit(most)?, setting: setting.to_owned(), used })
+            })
+            .max_by_key(Self::percent)
+    }
+
+    pub(super) fn percent(&self) -> u64 {
+        self.used.saturating_mul(100) / self.limit.max(1)
+    }
 }
 
 impl Log {
@@ -75,6 +110,7 @@ impl Log {
             is_filtered: is_filtered(&stream.config, config),
             is_clustered: stream.cluster.name.is_some(),
             server_version: stream.config.metadata.get("_nats.ver").cloned(),
+            capacity: Capacity::of(stream),
         }
     }
 
@@ -136,6 +172,33 @@ pub(super) fn next(consumer: &Consumer) -> u64 {
     }
 }
 
+/// Whether the server has chosen its first message, and does not tell which.
+fn has_own_start(config: &Delivery) -> bool {
+    !["all", "by_start_sequence"].contains(&config.deliver_policy.as_str())
+}
+
+/// While its first message is open, an old server or a new leader shows the floor 0 for a consumer that began later.
+fn position(stream: &Stream, log: &Log, consumer: &Consumer) -> Position {
+    let Consumer { config, delivered, num_ack_pending: open, .. } = consumer;
+    let began = match config.deliver_policy.as_str() {
+        "new" => Some(consumer.created),
+        _ => Time::try_from(config.opt_start_time.clone()).ok(),
+    };
+    let is_from_oldest = began.is_some_and(|began| began.0 < stream.state.first_ts.0);
+    if *open == 0 || consumer.ack_floor.stream_seq > 0 || !has_own_start(config) || is_from_oldest {
+        return Position::At(before(next(consumer)));
+    }
+    let first = delivered.stream_seq.saturating_add(1).saturating_sub(*open);
+    let is_unbroken = log.is_dense() && !config.leaves_out_superseded() && *open == delivered.consumer_seq;
+    if is_unbroken || first <= log.start() {
+        return Position::At(before(first.max(1)));
+    }
+    Position::Unknown(format!(
+        "the server does not tell where a consumer with deliver_policy {} began until its first message is acknowledged or terminated",
+        config.deliver_policy
+    ))
+}
+
 /// The place before this sequence, written as a floor.
 pub(super) fn before(next: u64) -> Place {
     Place::new(next.saturating_sub(1).to_string(), Side::After, [next])
@@ -189,7 +252,7 @@ pub(super) fn reader(
         has_unknown_margin: lag > 0 && stream.config.max_age > 0 && unread.is_none(),
         kept_bytes: keeps_all.then_some(stream.state.bytes),
         native: Native::of(&log),
-        ..Lane::new(stream.name(), Position::At(before(next(consumer))))
+        ..Lane::new(stream.name(), position(stream, &log, consumer))
     };
     let address = address.with_path([stream.name(), consumer.name()]);
     Reader { address, activity, lanes: vec![lane], native: Native::of(&Facts::of(consumer)) }

@@ -73,8 +73,8 @@ impl Adapter for Postgres {
         Ok(plan)
     }
 
-    fn keep(&mut self, reader: &Reader, name: &str) -> Result<(), Problem> {
-        let copied = self.database.copy(reader.address.name(), name)?;
+    fn keep(&mut self, reader: &Reader, _: &Plan, name: &str) -> Result<(), Problem> {
+        let copied = self.database.copy(reader.address.name(), name, None)?;
         if Lsn::of_reader(reader) == Some(copied) {
             return Ok(());
         }
@@ -91,10 +91,12 @@ impl Adapter for Postgres {
                 // Nothing brings a dropped slot back, and the keeper may have become invalid during the question.
                 let look = self.database.look()?;
                 plan::plan(&look, reader, target)?;
-                if look.slot(&reader.address).is_some() {
+                let present = look.slot(&reader.address);
+                if present.is_some() {
                     self.database.drop_slot(slot)?;
                 }
-                self.database.copy(&keeper, slot).map(drop).map_err(|problem| {
+                let plugin = present.and_then(|present| present.plugin.as_deref());
+                self.database.copy(&keeper, slot, plugin).map(drop).map_err(|problem| {
                     let words = format!(
                         "the slot is dropped, but {keeper} still has its position; run this command again: {problem}"
                     );

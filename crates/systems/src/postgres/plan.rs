@@ -1,6 +1,8 @@
 //! Moves. A slot only advances; it goes back by being replaced with its keeper, a copy from before the move.
 
-use milepost_positions::{Effect, Plan, Position, Problem, Reader, Saved, Step, Target, Undo};
+use milepost_positions::{
+    Effect, Loss, Margin, Measure, Plan, Position, Problem, Reader, Room, Saved, Step, Target, Undo,
+};
 
 use super::Lsn;
 use super::slots::{LANE, Look, Slot};
@@ -18,6 +20,29 @@ pub(super) enum Way {
 }
 
 pub(super) fn plan(look: &Look, reader: &Reader, target: &Target) -> Result<(Plan, Way), Problem> {
+    let (mut plan, way) = plan_slot(look, reader, target)?;
+    // A reader stores its own position before it confirms it, so not even an unchanged slot proves that the reader has not run.
+    if let Target::Saved(saved) = target
+        && let Ok(keeper) = keeper(look, reader, saved, destination(look, target)?)
+    {
+        plan.keeper_stays = keeper.confirmed_flush_lsn.map(|at| {
+            format!(
+                "a reader with a position of its own skips the changes again if it has run since the move. Before you start it, set that \
+                 position to {at}: for a subscription with pg_replication_origin_advance on the subscriber, for Debezium in the \
+                 connector's offset. The reader then gets everything from there again. Release the keeper when the changes have arrived; until then {}",
+                cost(keeper)
+            )
+        });
+    }
+    Ok((plan, way))
+}
+
+fn cost(keeper: &Slot) -> String {
+    let start = keeper.restart_lsn.map_or_else(String::new, |start| format!(" from {start} on"));
+    format!("it takes a slot, and holds all WAL{start} and old rows of the catalogs")
+}
+
+fn plan_slot(look: &Look, reader: &Reader, target: &Target) -> Result<(Plan, Way), Problem> {
     let (to, slot) = (destination(look, target)?, look.slot(&reader.address));
     let from = reader.lane(LANE).map_or(&Position::Never, |lane| &lane.position);
     let step = Step::new(LANE, from, Position::At(to.place()), Lsn::of(from).map(|from| from.distance(to)));
@@ -68,22 +93,31 @@ fn forward(look: &Look, slot: &Slot, step: Step) -> Result<Plan, Problem> {
     let deletes = if let Effect::Skips(amount) = step.effect { amount } else { None };
     let mut plan = Plan::new(vec![Step { deletes, ..step }], Undo::Exact);
     plan.notes.push("a crash before the server's next checkpoint can take the slot back".to_owned());
+    let (free, margins) =
+        (settings.max_replication_slots.saturating_sub(look.slots.len()), look.margins(slot));
     if version < COPIES_FROM_VERSION {
         plan.undo = Undo::Impossible("PostgreSQL 11 cannot copy a slot".to_owned());
-    } else if look.slots.len() >= settings.max_replication_slots {
+    } else if free == 0 {
         let count = settings.max_replication_slots;
         plan.undo = Undo::Impossible(format!("max_replication_slots ({count}) leaves no slot for a keeper"));
+    } else if slot.safe_wal_size.is_some_and(|left| left <= 0) {
+        let why =
+            "the slot has reached max_slot_wal_keep_size, so the next checkpoint can invalidate a keeper";
+        plan.undo = Undo::Impossible(why.to_owned());
     } else {
-        let start = slot.restart_lsn.map_or_else(String::new, |start| format!(" from {start} on"));
-        plan.keeper = Some(format!("it takes a slot, and holds all WAL{start} and old rows of the catalogs"));
-        plan.undo = lost_in_copy(slot).map_or(Undo::Exact, Undo::Partial);
-        let limits = [
-            settings.kept_bytes_max().map(|_| "max_slot_wal_keep_size"),
-            settings.idle_ms_max().map(|_| "idle_replication_slot_timeout"),
-        ];
-        let note =
-            |limit| format!("{limit} also applies to the keeper, and ends the undo when it is reached");
-        plan.notes.extend(limits.into_iter().flatten().map(note));
+        plan.keeper = Some(cost(slot));
+        let scope = format!("{}:{}", look.host.0, look.host.1);
+        plan.room = Some(Room { scope, setting: "max_replication_slots", free: free as u64 });
+        plan.limit_undo(
+            "it takes back only the slot, and not the position that a subscription or Debezium stores itself once it runs"
+                .to_owned(),
+        );
+        lost_in_copy(slot).into_iter().for_each(|lost| plan.limit_undo(lost));
+        for Margin { left, limit, setting, loses } in margins {
+            // The keeper is new, so its idle time starts at 0.
+            let left = if loses == Loss::Position { Measure::exact(limit, left.unit) } else { left };
+            plan.limit_undo(format!("{setting} ends the keeper, and with it the undo, after {left}"));
+        }
     }
     Ok(plan)
 }
@@ -121,5 +155,10 @@ fn from_keeper(slot: Option<&Slot>, keeper: &Slot, mut step: Step) -> Plan {
     let mut plan = Plan::new(vec![step], undo);
     plan.notes.push(format!("milepost {verb} as a copy of {}", keeper.slot_name));
     plan.notes.extend(slot.and_then(lost_in_copy));
+    if let Some((now, then)) = slot.and_then(|slot| slot.plugin.as_ref()).zip(keeper.plugin.as_ref())
+        && now != then
+    {
+        plan.notes.push(format!("the slot keeps its plugin {now}, although it had {then} before the move"));
+    }
     plan
 }

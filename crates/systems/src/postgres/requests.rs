@@ -39,6 +39,8 @@ const IDENTIFIER: &str = "select system_identifier::text from pg_control_system(
 const ADVANCE: &str = "select end_lsn::text from pg_replication_slot_advance($1::name, $2::pg_lsn)";
 const COPY: &str =
     "select to_json(lsn)::text from pg_copy_logical_replication_slot($1::name, $2::name, false)";
+const COPY_WITH_PLUGIN: &str =
+    "select to_json(lsn)::text from pg_copy_logical_replication_slot($1::name, $2::name, false, $3::name)";
 const DROP: &str = "select pg_drop_replication_slot($1::name)::text";
 
 /// The database of an address. A copy of a slot belongs to the database of the connection, so that must be the slot's own.
@@ -97,8 +99,12 @@ impl Database {
     }
 
     /// Returns the position of the copy.
-    pub(super) fn copy(&mut self, slot: &str, name: &str) -> Result<Lsn, Problem> {
-        self.json(COPY, &[slot, name]).map_err(with_right)
+    pub(super) fn copy(&mut self, slot: &str, name: &str, plugin: Option<&str>) -> Result<Lsn, Problem> {
+        match plugin {
+            Some(plugin) => self.json(COPY_WITH_PLUGIN, &[slot, name, plugin]),
+            None => self.json(COPY, &[slot, name]),
+        }
+        .map_err(with_right)
     }
 
     pub(super) fn drop_slot(&mut self, slot: &str) -> Result<(), Problem> {

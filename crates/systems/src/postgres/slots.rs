@@ -160,7 +160,7 @@ impl Look {
         lane
     }
 
-    fn margins(&self, slot: &Slot) -> Vec<Margin> {
+    pub(super) fn margins(&self, slot: &Slot) -> Vec<Margin> {
         let settings = &self.server.settings;
         let size = slot.safe_wal_size.zip(settings.kept_bytes_max()).map(|(left, limit)| Margin {
             loses: Loss::Records,

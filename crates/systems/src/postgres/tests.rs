@@ -161,8 +161,23 @@ fn a_slot_that_no_standby_has_is_found() {
 fn the_undo_of_a_move_depends_on_the_version_the_free_slots_and_the_slot() {
     let to_end = |server, slot| planned(&look(&server, &[slot]), &Target::Latest);
     let (plan, way) = to_end(json!({}), json!({})).unwrap();
-    assert_eq!((plan.undo, plan.keeper.is_some(), way), (Undo::Exact, true, Way::Advance(Lsn(0x192_1E88))));
-    assert!(matches!(to_end(json!({}), json!({"failover": true})).unwrap().0.undo, Undo::Partial(_)));
+    assert_eq!(
+        (plan.keeper.is_some(), plan.room.unwrap().free, way),
+        (true, 9, Way::Advance(Lsn(0x192_1E88)))
+    );
+    let limited = json!({"settings": {"max_replication_slots": 10, "max_slot_wal_keep_size": 1}});
+    for (slot, lost) in [
+        (json!({}), "a subscription or Debezium"),
+        (json!({"failover": true}), "without failover"),
+        (
+            json!({"safe_wal_size": 512}),
+            "max_slot_wal_keep_size ends the keeper, and with it the undo, after 512 bytes",
+        ),
+    ] {
+        let undo = to_end(limited.clone(), slot).unwrap().0.undo;
+        assert!(matches!(&undo, Undo::Partial(words) if words.contains(lost)), "{undo:?}");
+    }
+    assert!(matches!(to_end(limited, json!({"safe_wal_size": 0})).unwrap().0.undo, Undo::Impossible(_)));
     for server in [json!({"version": 110_022}), json!({"settings": {"max_replication_slots": 1}})] {
         let (plan, _) = to_end(server, json!({})).unwrap();
         assert!(matches!((plan.undo, plan.keeper), (Undo::Impossible(_), None)));
@@ -191,6 +206,15 @@ fn only_a_usable_keeper_takes_a_slot_back() {
     }
     let typed = planned(&look(&json!({}), &[moved]), &Target::Place("0/19208E8".to_owned()));
     assert!(typed.unwrap_err().words.contains("cannot move it back"));
+}
+
+#[test]
+fn the_keeper_stays_after_an_undo_and_after_its_repetition() {
+    for slot in [json!({"confirmed_flush_lsn": "0/1921E88"}), json!({})] {
+        let (plan, _) = planned(&look(&json!({}), &[slot, json!({"slot_name": KEEPER})]), &undo()).unwrap();
+        assert!(plan.keeper_stays.unwrap().contains("position to 0/19208E8"));
+    }
+    assert_eq!(planned(&look(&json!({}), &[json!({})]), &undo()).unwrap().0.keeper_stays, None);
 }
 
 #[test]

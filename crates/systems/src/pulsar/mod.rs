@@ -112,7 +112,7 @@ impl Adapter for Pulsar {
         plan::plan(reader, target, &topics[0], &since)
     }
 
-    fn keep(&mut self, reader: &Reader, name: &str) -> Result<(), Problem> {
+    fn keep(&mut self, reader: &Reader, _: &Plan, name: &str) -> Result<(), Problem> {
         let topic = topic_of(&reader.address)?;
         for (index, lane) in reader.lanes.iter().enumerate() {
             let Some(at) = boundary(&lane.position) else { continue };

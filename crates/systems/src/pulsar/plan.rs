@@ -74,6 +74,12 @@ pub(super) fn plan(
     if !lost.is_empty() {
         plan.undo = Undo::Partial(lost.join("; "));
     }
+    let expiry = topic.policies.as_ref().ok().and_then(|policies| policies.subscription_expiration_minutes);
+    if let Some(minutes) = expiry.filter(|_| plan.keeper.is_some()) {
+        plan.limit_undo(format!(
+            "subscriptionExpirationTime ends the keeper, and with it the undo, after {minutes} min"
+        ));
+    }
     if reader.activity == Activity::Absent {
         plan.notes
             .push("the subscription does not exist; milepost creates it, without properties".to_owned());

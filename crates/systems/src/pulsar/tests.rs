@@ -335,7 +335,7 @@ fn a_signal_ends_a_move_and_a_failure_leaves_no_part_of_a_keeper() {
     let server = Server::new();
     let (mut adapter, reader) = (server.open("t/n/o/s"), server.reader());
     server.set(&format!("/o-partition-1/subscription/{KEEPER}"), &[], json!(404));
-    assert!(adapter.keep(&reader, KEEPER).is_err());
+    assert!(adapter.keep(&reader, &Plan::new(Vec::new(), Undo::Exact), KEEPER).is_err());
     let methods = server.changes().into_iter().map(|line| line.split_once("/sub").unwrap().0.to_owned());
     let expected =
         ["PUT /o-partition-0", "PUT /o-partition-1", "DELETE /o-partition-0", "DELETE /o-partition-1"];

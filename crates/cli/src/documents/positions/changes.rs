@@ -1,6 +1,6 @@
 //! The plan of a move by address, and its result.
 
-use milepost_positions::{self as model, Address, Effect, Plan, Undo};
+use milepost_positions::{self as model, Address, Effect, Plan, Target, Undo};
 use serde::Serialize;
 
 use super::{Measure, Position};
@@ -34,6 +34,10 @@ pub(crate) struct Move {
     undo_detail: Option<String>,
     /// The keeper that holds the data for the undo; null if none is needed.
     pub(crate) keeper: Option<Keeper>,
+    /// The keeper of the restored positions, if it stays because it may have the last copy of records; otherwise null.
+    pub(crate) staying_keeper: Option<Keeper>,
+    #[serde(skip)]
+    is_restore: bool,
     /// Why the reader is deleted and created again; null if it is not.
     recreates: Option<String>,
     /// What else to know.
@@ -107,7 +111,7 @@ impl Moves {
 }
 
 impl Move {
-    pub(crate) fn new(address: &Address, plan: &Plan) -> Self {
+    pub(crate) fn new(address: &Address, target: &Target, plan: &Plan) -> Self {
         let (undo, undo_detail) = match &plan.undo {
             Undo::Exact => ("exact", None),
             Undo::Partial(words) => ("partial", Some(words.clone())),
@@ -118,6 +122,8 @@ impl Move {
             undo,
             undo_detail,
             keeper: plan.keeper.clone().map(|cost| Keeper { cost, release: None }),
+            staying_keeper: plan.keeper_stays.clone().map(|cost| Keeper { cost, release: None }),
+            is_restore: matches!(target, Target::Saved(_)),
             recreates: plan.recreates.clone(),
             notes: plan.notes.clone(),
             steps: plan.steps.iter().map(|step| Step::new(address, step)).collect(),
@@ -127,13 +133,17 @@ impl Move {
     /// The sentences below the table of a plan.
     pub(crate) fn sentences(&self) -> Vec<String> {
         let mut sentences = self.notes.clone();
+        sentences.extend(
+            self.staying_keeper.iter().map(|keeper| format!("the old keeper stays: {}", keeper.cost)),
+        );
         if self.steps.iter().any(|step| step.effect != "nothing") {
             sentences.extend(self.recreates.clone());
             sentences.extend(
                 self.keeper.iter().map(|keeper| format!("milepost first makes a keeper: {}", keeper.cost)),
             );
             let detail = self.undo_detail.as_ref().map_or_else(String::new, |detail| format!(": {detail}"));
-            sentences.push(format!("the undo is {}{detail}", self.undo));
+            let which = if self.is_restore { " of this restore" } else { "" };
+            sentences.push(format!("the undo{which} is {}{detail}", self.undo));
         }
         sentences
     }

@@ -1,13 +1,13 @@
 //! Targets and plans.
 
 use milepost_model::Timestamp;
-use milepost_positions::{Effect, Measure, Plan, Problem, Undo, Unit};
+use milepost_positions::{Address, Effect, Measure, Plan, Problem, Undo, Unit};
 use serde_json::{Value, json};
 
 use super::super::answers::{Message, Time};
-use super::super::plan::{self, Move};
+use super::super::plan::Move;
 use super::super::reader::{Facts, Log, next_of};
-use super::super::seek;
+use super::super::{keepers, seek};
 use super::readers::read;
 use super::{SECOND_NS, done};
 
@@ -48,12 +48,61 @@ fn the_retention_decides_about_the_undo() {
     };
     assert_eq!(with("limits", None, 8), (None, false, true));
     assert_eq!(with("interest", None, 8), (exact(4), true, true));
-    assert_eq!(with("interest", None, 1), (None, false, true));
+    assert_eq!(with("interest", None, 1), (None, true, true));
     assert_eq!(with("workqueue", None, 8), (None, false, true));
     assert_eq!(with("workqueue", Some("c"), 8), (exact(4), false, false));
-    let mut plan = Plan::new(Vec::new(), Undo::Exact);
-    plan::limit_keeper(&mut plan, 60 * SECOND_NS);
-    assert!(matches!(plan.undo, Undo::Partial(words) if words.contains("after 1.0 min")));
+}
+
+#[test]
+fn a_plan_names_the_messages_that_were_given_up() {
+    let failing = done(7, &json!({ "config": { "max_deliver": 2 }, "num_redelivered": 2 }));
+    let on = |retention: &str, to| {
+        planned(&json!({ "config": { "retention": retention }, "cluster": { "name": "c" } }), &failing, to)
+            .unwrap()
+    };
+    for (to, deletes) in [(9, 3), (6, 2)] {
+        let plan = on("interest", to);
+        assert_eq!(plan.steps[0].deletes, Some(Measure::at_most(deletes, Unit::Messages)));
+        assert!(plan.keeper.unwrap().contains("from 1 on") && matches!(plan.undo, Undo::Partial(_)));
+        assert!(matches!(on("workqueue", to).undo, Undo::Impossible(_)));
+    }
+    assert_eq!([on("workqueue", 1).undo, on("limits", 9).undo], [Undo::Exact, Undo::Exact]);
+}
+
+#[test]
+fn a_plan_heeds_the_limits_of_the_stream() {
+    let fitted = |config: Value, policy: &str, to| {
+        let stream = json!({ "config": super::merged(json!({ "retention": "interest" }), &config), "state": { "consumer_count": 1 } });
+        let mut plan = planned(&stream, &done(3, &json!({ "config": { "deliver_policy": policy } })), to)?;
+        let stream = serde_json::from_value(super::stream(&stream)).unwrap();
+        keepers::fit(&mut plan, &Address::parse("nats://h/A/c").unwrap(), &stream).map(|()| plan)
+    };
+    let most = |count: u64| json!({ "max_consumers": count });
+    assert_eq!(fitted(most(2), "all", 8).unwrap().room.unwrap().free, 1);
+    for plan in [fitted(most(1), "all", 8), fitted(most(2), "new", 8)].map(Result::unwrap) {
+        assert!(matches!((plan.undo, plan.keeper), (Undo::Impossible(_), None)));
+    }
+    assert!(fitted(most(1), "all", 2).unwrap_err().words.contains("after a move back"));
+    assert!(fitted(most(1), "new", 8).unwrap_err().words.contains("a trial"));
+    let brief = fitted(json!({ "consumer_limits": { "inactive_threshold": 60 * SECOND_NS } }), "all", 8);
+    assert!(matches!(brief.unwrap().undo, Undo::Partial(words) if words.contains("after 1.0 min")));
+    let small = fitted(json!({ "discard": "new", "max_msgs": 30 }), "all", 8).unwrap();
+    assert!(small.keeper.unwrap().contains("producers fail when the stream reaches max_msgs (20 of 30"));
+}
+
+#[test]
+fn a_move_to_the_present_position_frees_open_messages() {
+    let blocked = json!({ "num_ack_pending": 7 });
+    assert_eq!(planned(&json!({}), &blocked, 4).unwrap().steps[0].effect, Effect::Replays(exact(7)));
+}
+
+#[test]
+fn a_plan_names_the_superseded_messages_that_come() {
+    let plan =
+        planned(&json!({}), &done(3, &json!({ "config": { "deliver_policy": "last_per_subject" } })), 6)
+            .unwrap();
+    assert_eq!(plan.steps[0].effect, Effect::Skips(Some(Measure::at_most(2, Unit::Messages))));
+    assert!(plan.notes[0].contains("last_per_subject has left out, from 6 on"));
 }
 
 #[test]

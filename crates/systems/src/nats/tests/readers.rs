@@ -46,6 +46,41 @@ fn the_floor_0_of_an_old_server_is_no_position_and_no_loss() {
 }
 
 #[test]
+fn the_floor_0_of_a_consumer_that_began_later_is_its_first_message_or_unknown() {
+    let with = |policy: &str, created: &str, deliveries: u64, open: u64| {
+        let changes = json!({
+            "created": created, "config": { "deliver_policy": policy }, "num_ack_pending": open,
+            "ack_floor": { "consumer_seq": 0, "stream_seq": 0 }, "delivered": { "consumer_seq": deliveries, "stream_seq": 18 }
+        });
+        read(&json!({}), &changes).lanes[0].position.to_string()
+    };
+    let (earlier, later) = ("2026-01-01T00:00:00Z", "2027-01-01T00:00:00Z");
+    assert_eq!(with("new", later, 2, 2), "after 16");
+    assert_eq!([with("new", later, 3, 1), with("last_per_subject", later, 2, 2)], ["unknown"; 2]);
+    assert_eq!(
+        [with("new", earlier, 18, 1), with("all", later, 18, 1), with("last", later, 30, 18)],
+        ["after 0"; 3]
+    );
+}
+
+#[test]
+fn a_keeper_gets_urgent_before_it_stops_the_producers() {
+    let with = |most: u64| {
+        let stream = json!({ "config": { "retention": "interest", "discard": "new", "max_msgs": most } });
+        findings(&stream, &done(0, &json!({ "name": milepost_positions::keeper::name(NOW, 0) })))
+    };
+    let expected =
+        [Severity::Notice, Severity::Warning, Severity::Critical].map(|one| vec![("forgotten-keeper", one)]);
+    assert_eq!([27, 26, 22].map(with), expected);
+}
+
+#[test]
+fn settings_of_later_servers_are_saved() {
+    let saved = read(&json!({}), &json!({ "config": { "not_invented_yet": [1] } })).native.json();
+    assert_eq!(saved["config"]["not_invented_yet"], json!([1]));
+}
+
+#[test]
 fn a_loss_is_certain_unless_a_filter_leaves_messages_out() {
     let limited = json!({ "config": { "max_msgs": 100 }, "state": { "first_seq": 11, "messages": 10 } });
     let with =

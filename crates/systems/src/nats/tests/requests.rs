@@ -70,6 +70,18 @@ fn a_list_that_is_short_or_endless_says_so() {
 }
 
 #[test]
+fn an_offline_consumer_is_missing_and_has_no_row() {
+    let mock = Mock::new(|call, _| match call {
+        "STREAM.INFO.A" => long_stream(0),
+        _ => Reply::Json(
+            json!({ "total": 1, "consumers": [consumer(&json!({ "name": "" }))], "missing": ["c"] }),
+        ),
+    });
+    let listing = look(&mock, "/A");
+    assert_eq!((listing.readers.len(), listing.missing.len()), (0, 1));
+}
+
+#[test]
 fn one_stream_hides_no_other() {
     let mock = Mock::new(|call, body| match call {
         "STREAM.LIST" => {

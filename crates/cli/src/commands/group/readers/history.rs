@@ -52,8 +52,8 @@ impl OwnMove {
         id_of(&format!("{} {}", self.snapshot, self.before.address.key()))
     }
 
-    /// Those of the readers below an address, the oldest first.
-    fn all(store: &Store, address: &Address) -> Result<Vec<Self>, Failure> {
+    /// Those of some readers, the oldest first.
+    fn all(store: &Store, takes: &dyn Fn(&Address) -> bool) -> Result<Vec<Self>, Failure> {
         let mut moves = Vec::new();
         for name in store.names().map_err(|error| Failure::Failed(error.to_string()))? {
             let Some(time) =
@@ -66,7 +66,7 @@ impl OwnMove {
                     let readers = snapshot
                         .readers
                         .into_iter()
-                        .filter(|saved| !saved.is_unmoved && saved.address.is_within(address));
+                        .filter(|saved| !saved.is_unmoved && takes(&saved.address));
                     moves.extend(readers.map(|before| Self { snapshot: name.clone(), time, before }));
                 }
                 Err(error) => say(&format!("skipped a snapshot: {error}")),
@@ -98,10 +98,20 @@ pub(in crate::commands) struct Sources<'a> {
 
 impl Sources<'_> {
     fn events(&self, address: &Address, since: Option<Timestamp>) -> Result<Known, Failure> {
+        self.events_with(address, since, &|moved| moved.is_within(address))
+    }
+
+    /// `takes` chooses the readers of milepost's own moves.
+    fn events_with(
+        &self,
+        address: &Address,
+        since: Option<Timestamp>,
+        takes: &dyn Fn(&Address) -> bool,
+    ) -> Result<Known, Failure> {
         let mut past = open(address, self.recorded, self.cluster)?;
         let mut notes = past.as_mut().map(|past| past.events(since)).transpose()?.unwrap_or_default();
         let mut moves =
-            self.store.as_ref().map(|store| OwnMove::all(store, address)).transpose()?.unwrap_or_default();
+            self.store.as_ref().map(|store| OwnMove::all(store, takes)).transpose()?.unwrap_or_default();
         notes.retain(|note| since.is_none_or(|since| note.time_ms >= since.0));
         moves.retain(|one| since.is_none_or(|since| one.time >= since));
         Ok((past, notes, moves))
@@ -188,7 +198,20 @@ impl Sources<'_> {
         id: Option<&str>,
         is_unasked: bool,
     ) -> Result<Saved, Failure> {
-        let (_, notes, moves) = self.events(address, None)?;
+        let system = |address: &Address| System::of(address).ok().map(|system| system.name);
+        let is_namesake = |moved: &Address| moved.path == address.path && system(moved) == system(address);
+        let (_, notes, mut moves) = self.events_with(address, None, &is_namesake)?;
+        // Another host may be a node of the same cluster, or a copy with the same source. Only the user can tell.
+        if id.is_none() {
+            if let Some(last) = moves.last().filter(|last| !last.before.address.is_same(address)) {
+                say(&format!(
+                    "milepost last moved a reader of this name as {}; if that is the same one, add --event {}",
+                    last.before.address,
+                    last.id()
+                ));
+            }
+            moves.retain(|one| one.before.address.is_same(address));
+        }
         let mut events: Vec<(i64, String, &str, Saved)> = Vec::new();
         for note in &notes {
             let What::Change { kind: Change::Rewind | Change::Removal, previous_ms, before, .. } = &note.what

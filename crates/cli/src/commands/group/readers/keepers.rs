@@ -55,7 +55,9 @@ pub(in crate::commands::group) fn run(
         if !flags.yes {
             let keepers = few(document.keepers.iter().map(|keeper| keeper.address.as_str()));
             confirm::ask(
-                &format!("Release {keepers}? Its move can then no longer be undone."),
+                &format!(
+                    "Release {keepers}? Its move can then no longer be undone, and the records that only it holds are deleted."
+                ),
                 "nothing was deleted",
                 &pipeline.stop,
             )?;

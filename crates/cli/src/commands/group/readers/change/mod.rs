@@ -8,7 +8,7 @@ use milepost_positions::{
 };
 use milepost_systems::System;
 
-use super::{Lanes, MoveFlags};
+use super::{Lanes, MoveFlags, keepers};
 use crate::commands::group::change::ChangeFlags;
 use crate::documents::positions::changes::{self as documents, Moves};
 use crate::failure::{Failure, say, say_above};
@@ -73,6 +73,14 @@ struct Planned {
     keeper: Option<String>,
 }
 
+impl Planned {
+    /// The keeper of the positions that it restores.
+    fn saved_keeper(&self) -> Option<Address> {
+        let Target::Saved(saved) = &self.target else { return None };
+        Some(saved.address.sibling(saved.keeper.as_ref()?))
+    }
+}
+
 /// Refuses an address that names several readers.
 pub(in crate::commands::group) fn check_one(address: &Address) -> Result<(), Failure> {
     let system = System::of(address)?;
@@ -109,12 +117,12 @@ impl Change<'_> {
     ) -> Result<(), Failure> {
         self.report.check_columns(COLUMNS)?;
         let mut all = self.plan_all(wanted)?;
-        let mut document =
-            Moves::new(all.iter().map(|one| documents::Move::new(&one.reader.address, &one.plan)).collect());
+        let mut document = Moves::new(all.iter().map(|one| self.document(one)).collect());
         let refusal = |one: &Planned| {
             one.plan.check(&one.reader, self.consent()).err().map(|why| why.about(&one.reader.address))
         };
-        let refusals: Vec<Problem> = all.iter().filter_map(refusal).collect();
+        let mut refusals: Vec<Problem> = all.iter().filter_map(refusal).collect();
+        refusals.extend(Plan::check_room(all.iter().map(|one| &one.plan)).err());
         let is_void = all.iter().all(|one| one.plan.is_void());
         if embedded::is_active() {
             embedded::show_plan(&document, None)?;
@@ -141,6 +149,14 @@ impl Change<'_> {
             self.release_used(&all)?;
         }
         Failure::of_problems(shortfalls)
+    }
+
+    fn document(&self, one: &Planned) -> documents::Move {
+        let mut shown = documents::Move::new(&one.reader.address, &one.target, &one.plan);
+        if let Some(keeper) = &mut shown.staying_keeper {
+            keeper.release = one.saved_keeper().map(|address| keepers::command(&address, self.pipeline));
+        }
+        shown
     }
 
     /// The snapshot of a pipeline may have readers that milepost only reads. They do not keep the others from being restored.

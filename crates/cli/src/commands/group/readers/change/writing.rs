@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use milepost_admin::snapshot::{self, Header, Snapshot};
 use milepost_client::Stop;
-use milepost_positions::{Cause, Effect, Effort, Problem, Saved, Target, Undo, keeper};
+use milepost_positions::{Cause, Effect, Effort, Problem, Saved, Undo, keeper};
 
 use super::{COLUMNS, Change, Planned, changed, read};
 use crate::commands::group::readers::{Lanes, keepers};
@@ -14,17 +14,18 @@ use crate::report::IfEmpty;
 use crate::visible::visible;
 use crate::{clock, output, quote};
 
+fn is_unmoved(one: &documents::Move) -> bool {
+    one.steps.iter().all(|step| matches!(step.result, None | Some("unmoved")))
+}
+
 impl Change<'_> {
     pub(super) fn write(&self, all: &mut [Planned], document: &mut Moves) -> Result<(), Failure> {
         let targets = self.save(all, document)?;
         let mut problems = Vec::new();
         for (one, shown) in all.iter_mut().zip(&mut document.readers).filter(|(one, _)| !one.plan.is_void()) {
             if problems.is_empty() && !self.pipeline.stop.is_set() {
-                problems
-                    .extend(self.apply(one, shown).err().map(|problem| problem.about(&one.reader.address)));
-                problems.extend(
-                    self.read_back(one, shown).err().map(|problem| problem.about(&one.reader.address)),
-                );
+                let found = self.move_one(one, shown);
+                problems.extend(found.into_iter().map(|problem| problem.about(&one.reader.address)));
             }
         }
         let is_done = document.steps().all(|step| step.effect == "nothing" || step.result == Some("ok"));
@@ -112,11 +113,8 @@ impl Change<'_> {
     /// Notes in the snapshot which readers have not moved, so that the history and `group undo` do not count them.
     fn mark_unmoved(&self, document: &Moves) -> Result<(), Failure> {
         let Some(name) = &document.snapshot else { return Ok(()) };
-        let is_unmoved = |one: &&documents::Move| {
-            one.steps.iter().all(|step| matches!(step.result, None | Some("unmoved")))
-        };
         let unmoved: BTreeSet<&str> =
-            document.readers.iter().filter(is_unmoved).map(|one| one.address.as_str()).collect();
+            document.readers.iter().filter(|one| is_unmoved(one)).map(|one| one.address.as_str()).collect();
         let store = self.flags.store().store()?;
         let marked = store.load(name).and_then(|mut snapshot| {
             snapshot
@@ -147,20 +145,38 @@ impl Change<'_> {
         Ok(())
     }
 
-    fn apply(&self, one: &mut Planned, shown: &mut documents::Move) -> Result<(), Problem> {
+    fn move_one(&self, one: &mut Planned, shown: &mut documents::Move) -> Vec<Problem> {
+        let kept = self.keep(one, shown);
+        let applied =
+            kept.is_ok().then(|| one.adapter.apply(&one.reader, &one.target, &one.plan).err()).flatten();
+        let unread = self.read_back(one, shown).err();
+        // A request without an answer may still take effect, so only a refusal shows that the keeper protects nothing.
+        let is_refused = applied.as_ref().is_some_and(|problem| problem.cause != Cause::Unreachable)
+            && !self.pipeline.stop.is_set()
+            && is_unmoved(shown);
+        let unreleased = one.keeper.as_ref().filter(|_| is_refused).and_then(|name| {
+            let address = one.reader.address.sibling(name);
+            let released = keepers::release(self.pipeline, &address);
+            released.map(|()| say(&format!("released the keeper {address}"))).err()
+        });
+        let unreleased = unreleased.map(|problem| problem.about("the keeper remains"));
+        [kept.err(), applied, unread, unreleased].into_iter().flatten().collect()
+    }
+
+    fn keep(&self, one: &mut Planned, shown: &mut documents::Move) -> Result<(), Problem> {
         if let (Some(name), Some(keeper)) = (&one.keeper, &mut shown.keeper) {
             let release = keepers::command(&one.reader.address.sibling(name), self.pipeline);
             self.tell(&format!("release the keeper when you no longer need the undo: {release}"))
                 .map_err(Failure::into_problem)?;
             keeper.release = Some(release);
-            one.adapter.keep(&one.reader, name).map_err(|problem| Problem {
+            one.adapter.keep(&one.reader, &one.plan, name).map_err(|problem| Problem {
                 words: format!(
                     "cannot make the keeper: {problem}; --no-snapshot --irreversible moves without one"
                 ),
                 ..problem
             })?;
         }
-        one.adapter.apply(&one.reader, &one.target, &one.plan)
+        Ok(())
     }
 
     /// Only this decides what a move has done. It also runs after a signal.
@@ -184,12 +200,16 @@ impl Change<'_> {
         now.map(drop).map_err(|problem| problem.about("cannot read the positions back"))
     }
 
-    /// Releases the keepers of restored positions: the readers hold their data themselves again.
+    /// Releases the keepers of restored positions, if the readers are known to hold their data themselves again.
     pub(super) fn release_used(&self, all: &[Planned]) -> Result<(), Failure> {
         let is_whole = Lanes { names: &self.moves.lanes, topics: self.topics }.is_all();
         for one in all.iter().filter(|_| is_whole) {
-            let Target::Saved(Saved { keeper: Some(name), address, .. }) = &one.target else { continue };
-            let address = address.sibling(name);
+            let Some(address) = one.saved_keeper() else { continue };
+            if one.plan.keeper_stays.is_some() {
+                let command = keepers::command(&address, self.pipeline);
+                self.tell(&format!("the old keeper stays, and can fill the disk; to release it: {command}"))?;
+                continue;
+            }
             match keepers::release(self.pipeline, &address) {
                 Ok(()) => self.tell(&format!("released the keeper {address}"))?,
                 Err(problem) if problem.cause == Cause::NotFound => {}

@@ -1,0 +1,253 @@
+"""Moves in NATS JetStream, judged by the messages that the consumer gets in the end."""
+
+import json
+import os
+import pathlib
+import random
+import re
+import shlex
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+
+from harness.cli import Cli
+from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.record_check import RecordCheck, UpTo
+from harness.systems.conformance import Suite
+from harness.systems.nats import OLD, SECOND_NS, Client, Consumer, Server, cluster, current
+
+pytestmark = [pytest.mark.slow, pytest.mark.own_binary]
+
+BRIEF_WAIT_NS = SECOND_NS // 10
+# When a consumer is deleted in a stream that spans more sequences than this, the server runs its periodic clean-up at once.
+CLEAN_UP_SPAN = 100_000
+# The server drops what exceeds its queue.
+BURST = 5000
+# The variable SEQUENCES sets the number of random sequences.
+SEEDS = range(int(os.environ.get("SEQUENCES", "1")))
+ROUNDS = 3
+
+
+@pytest.fixture
+def js(tmp_path: pathlib.Path) -> Iterator[Client]:
+    with Server(current(), tmp_path) as server, Client(server) as client:
+        yield client
+
+
+def printed(command: str) -> list[str]:
+    return shlex.split(command)[1:]
+
+
+def reset(cli: Cli, consumer: Consumer, *arguments: str) -> Any:
+    return cli.run("group", "reset", consumer.address, *arguments, "--yes", "--format", "json").json()
+
+
+def read_on(consumer: Consumer, check: RecordCheck) -> None:
+    check.wrote(consumer.publish(1))
+    check.processed(consumer.consume(consumer.info()["num_pending"]))
+
+
+def widen(js: Client, stream: str) -> None:
+    """Uses up sequences with messages that nobody wants."""
+
+    async def burst() -> None:
+        for _ in range(BURST):
+            await js.connection.publish(f"{stream}.x")
+        await js.connection.flush(PATIENCE_SECONDS)
+
+    while js.ask(f"{stream}.x")["seq"] < CLEAN_UP_SPAN + BURST:
+        js.run(burst())
+
+
+@pytest.mark.parametrize("way_back", ["undo", pytest.param("reset", marks=pytest.mark.full_tier_only)])
+def test_a_move_back_on_an_interest_stream_survives_the_clean_up(cli, js, way_back):
+    js.stream("ORDERS", retention="interest", storage="memory")
+    consumer, check = Consumer(js, "ORDERS", filter_subject="ORDERS.a"), RecordCheck()
+    Consumer(js, "ORDERS", "other", filter_subjects=["ORDERS.a", "ORDERS.b"]).produce(1, "b")
+    check.wrote(consumer.publish(8))
+    widen(js, "ORDERS")
+    moved = reset(cli, consumer, "latest")
+    if way_back == "undo":
+        for _ in range(2):
+            cli.run(*printed(moved["undo"])).ok()
+    else:
+        cli.run(*printed(moved["readers"][0]["keeper"]["release"])).ok()
+        reset(cli, consumer, "2")
+    keepers = Suite(cli, consumer).keepers()
+    for keeper in keepers:
+        ran = cli.run("group", "delete", keeper, "--yes")
+        assert ran.code == 1 and "billing has moved back" in ran.err, ran
+        assert "billing has moved back" in cli.run("doctor", consumer.parent).out
+
+    def clean_up_and_read_on():
+        js.api("CONSUMER.DELETE.ORDERS.other")
+        wait_until(lambda: consumer.state()["first_seq"] > 1, "the server did not clean up")
+        read_on(consumer, check)
+
+    check.judge(clean_up_and_read_on)
+    cli.run("group", "delete", *keepers, "--yes").ok()
+
+
+def test_a_move_keeps_and_names_the_messages_that_were_given_up(cli, js):
+    js.stream("ORDERS", retention="interest")
+    consumer, check = Consumer(js, "ORDERS", max_deliver=2), RecordCheck()
+    check.wrote(consumer.publish(7))
+    check.processed(set(consumer.consume(7, leave_open=(2, 3))) - {2, 3})
+    consumer.declare(max_deliver=2, ack_wait=BRIEF_WAIT_NS)
+    assert sorted(consumer.consume(1, leave_open=(2, 3)) + consumer.consume(1, leave_open=(2, 3))) == [2, 3]
+
+    def has_given_up():
+        """The server gives up when it looks for the next message to deliver."""
+        js.run(js.connection.request("$JS.API.CONSUMER.MSG.NEXT.ORDERS.billing", b'{"no_wait": true}', PATIENCE_SECONDS))
+        return consumer.info()["num_ack_pending"] == 0
+
+    wait_until(has_given_up, "the server did not give up")
+    consumer.declare(max_deliver=2, ack_wait=PATIENCE_SECONDS * SECOND_NS)
+    check.wrote(consumer.publish(2))
+    moved = reset(cli, consumer, "+1")
+    [undone] = cli.run(*printed(moved["undo"]), "--format", "json").json()["readers"]
+
+    def handle_dead_letters_and_read_on():
+        check.processed(seq for seq in (2, 3) if "message" in js.ask("$JS.API.STREAM.MSG.GET.ORDERS", {"seq": seq}))
+        read_on(consumer, check)
+
+    check.judge(handle_dead_letters_and_read_on)
+    [plan] = moved["readers"]
+    assert (plan["undo"], plan["steps"][0]["deletes"]["amount"]) == ("partial", 3), plan
+    assert "had given up" in undone["staying_keeper"]["cost"], undone
+
+
+@pytest.mark.skipif(OLD is None, reason="no nats-server on this machine")
+def test_a_consumer_that_cannot_be_created_again_is_not_deleted(cli, tmp_path):
+    with Server(str(OLD), tmp_path) as server, Client(server) as js:
+        js.stream("ORDERS", retention="interest", subjects=["ORDERS.a", "ORDERS.b"])
+        consumer, check = Consumer(js, "ORDERS", filter_subject="ORDERS.a"), RecordCheck()
+        check.wrote(consumer.publish(3))
+        js.stream("LIMITS", subjects=["LIMITS.a", "LIMITS.b"])
+        filtered = Consumer(js, "LIMITS", filter_subject="LIMITS.a")
+        filtered.produce(3)
+        js.update_stream("LIMITS", subjects=["LIMITS.b"])
+        ran = cli.run("group", "reset", filtered.address, "2", "--recreate", "--yes")
+        assert ran.code == 1 and "10093" in ran.err and filtered.consume(3) == [1, 2, 3], ran
+
+        js.stream("QUEUE", retention="workqueue")
+        queue = Consumer(js, "QUEUE")
+        queue.produce(2)
+        queue.consume(2, leave_open=(1,))
+        queue.declare(ack_wait=BRIEF_WAIT_NS)
+        wait_until(lambda: Suite(cli, queue).reader()["activity"] == "seems-idle", "the open message stayed a sign of a client")
+        reset(cli, queue, "earliest", "--recreate")
+        assert queue.consume(1) == [1]
+        cli.run(*printed(reset(cli, consumer, "3", "--recreate")["undo"])).ok()
+        check.judge(lambda: read_on(consumer, check))
+
+
+def test_known_limits_stop_a_command_before_it_changes_anything(cli, js):
+    js.stream("ORDERS", retention="interest")
+    one, other, check = Consumer(js, "ORDERS", deliver_policy="new"), Consumer(js, "ORDERS", "other"), RecordCheck()
+    third = Consumer(js, "ORDERS", "third")
+    check.wrote(one.publish(3))
+    js.update_stream("ORDERS", max_consumers=4)
+    ran = cli.run("group", "reset", other.address, third.address, "latest", "--yes")
+    assert ran.code == 1 and "need 2 keepers" in ran.err and other.info()["num_pending"] == 3, ran
+    js.update_stream("ORDERS", max_consumers=1)
+    ran = cli.run("group", "reset", one.address, "2", "--recreate", "--irreversible", "--yes")
+    assert ran.code == 1 and "max_consumers (1)" in ran.err, ran
+    check.judge(lambda: read_on(one, check))
+
+
+def test_a_refused_move_leaves_no_keeper(cli, tmp_path):
+    viewer = {"user": "viewer", "password": "x", "permissions": {"publish": {"deny": "$JS.API.CONSUMER.RESET.>"}}}
+    users = [{"user": "ops", "password": "x"}, viewer]
+    with Server(current(), tmp_path, authorization={"users": users}) as server, Client(server, user="ops", password="x") as js:
+        js.stream("ORDERS", retention="interest")
+        consumer, check = Consumer(js, "ORDERS"), RecordCheck()
+        check.wrote(consumer.publish(3))
+        cli.environment.update(NATS_USER="viewer", NATS_PASSWORD="x")
+        ran = cli.run("group", "reset", consumer.address, "latest", "--yes")
+        assert ran.code != 0 and "nothing was moved" in ran.err and consumer.state()["consumer_count"] == 1, ran
+        check.judge(lambda: read_on(consumer, check))
+
+
+def test_an_undo_through_another_host_names_the_move(cli, js):
+    js.stream("ORDERS")
+    consumer, check = Consumer(js, "ORDERS"), RecordCheck()
+    check.wrote(consumer.publish(3))
+    reset(cli, consumer, "latest")
+    undo = ("group", "undo", consumer.address.replace("127.0.0.1", "localhost"), "--yes")
+    ran = cli.run(*undo)
+    assert ran.code == 1 and consumer.address in ran.err, ran
+    cli.run(*undo, "--event", *re.findall(r"--event (\w+)", ran.err)).ok()
+    check.judge(lambda: read_on(consumer, check))
+
+
+def test_a_deleted_consumer_comes_back_with_all_its_settings(cli, js):
+    js.stream("ORDERS")
+    settings = {"priority_groups": ["a"], "priority_policy": "pinned_client", "replay_policy": "original", "max_waiting": 7}
+    consumer = Consumer(js, "ORDERS", **settings, max_batch=9, pause_until="2200-01-01T00:00:00Z", metadata={"team": "a"})
+    check, config = RecordCheck(), consumer.info()["config"]
+    check.wrote(consumer.publish(3))
+    cli.run("group", "snapshot", "create", consumer.address, "--name", "all").ok()
+    js.api("CONSUMER.DELETE.ORDERS.billing")
+    cli.run("group", "snapshot", "restore", "all", "--yes", "--irreversible").ok()
+    assert consumer.info()["config"] == config
+    js.api("CONSUMER.PAUSE.ORDERS.billing", {})
+    consumer.declare(replay_policy="original", max_waiting=7)
+    check.judge(lambda: read_on(consumer, check))
+
+
+def is_whole(js: Client, size: int) -> bool:
+    """The stream and the consumer each have a leader, and all other servers follow it."""
+    for call in ("STREAM.INFO.ORDERS", "CONSUMER.INFO.ORDERS.billing"):
+        if not js.answers(call):
+            return False
+        if sum(one["current"] for one in js.api(call).get("cluster", {}).get("replicas", [])) < size - 1:
+            return False
+    return js.answers("STREAM.CREATE.READY", {"name": "READY", "num_replicas": size})
+
+
+def replays(document: Any) -> int:
+    """The most messages that come again, by the step and by the notes."""
+    [plan] = document["readers"]
+    [step] = plan["steps"]
+    noted = re.findall(r"(\d+) messages? will come again", " ".join(plan["notes"]))
+    return sum(map(int, noted)) + (int(step["amount"]["amount"]) if step["effect"] == "replays" else 0)
+
+
+@pytest.mark.full_tier_only
+@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize(("retention", "size"), [("limits", 1), ("interest", 1), ("workqueue", 1), ("limits", 3), ("interest", 3)])
+def test_random_moves_that_are_undone_skip_nothing(cli, tmp_path, retention, size, seed):
+    dice, check, claimed = random.Random(f"{retention} {size} {seed}"), RecordCheck(), 0
+    with cluster(tmp_path, size) as (servers, js):
+        js.stream("ORDERS", retention=retention, num_replicas=size)
+        consumer = Consumer(js, "ORDERS", ack_wait=PATIENCE_SECONDS * SECOND_NS)
+
+        def read(holes=()):
+            if count := dice.randint(0, consumer.info()["num_pending"]):
+                check.processed(seq for seq in consumer.consume(count, holes) if seq not in holes)
+
+        for _ in range(ROUNDS):
+            check.wrote(consumer.publish(dice.randint(2, 8)))
+            read(holes=dice.sample(check.written, dice.randint(0, 2)))
+            consumer.declare(ack_wait=BRIEF_WAIT_NS)
+            wait_until(lambda: Suite(cli, consumer).reader()["activity"] == "seems-idle", "the holes stayed a sign of a client")
+            moved = reset(cli, consumer, dice.choice(["earliest", "latest", "+1", "+3", "-1", "-3"]))
+            consumer.declare(ack_wait=PATIENCE_SECONDS * SECOND_NS)
+            claimed += replays(moved)
+            check.wrote(consumer.publish(dice.randint(0, 3)))
+            read()
+            if dice.random() < 0.3:
+                dice.choice(servers).restart()
+                js.reconnect()
+                wait_until(lambda: is_whole(js, size), "the consumer did not come back", 0.2)
+            if moved["undo"]:
+                ran = cli.run(*printed(moved["undo"]), "--format", "json")
+                # Messages that the consumer has processed meanwhile may be gone, and milepost cannot tell those from lost ones.
+                assert ran.code == 0 or (retention != "limits" and "cannot go back" in ran.err), ran
+                claimed += replays(json.loads(ran.out))
+            # A user may try to release each keeper at once.
+            for keeper in Suite(cli, consumer).keepers():
+                cli.run("group", "delete", keeper, "--yes")
+        check.judge(lambda: read_on(consumer, check), replays=UpTo(claimed))

@@ -1,0 +1,159 @@
+"""Moves of PostgreSQL's slots, judged by the rows that their readers get in the end."""
+
+import os
+import random
+import re
+import shlex
+from collections.abc import Iterator
+
+import pytest
+
+from harness.database import programs
+from harness.patience import wait_until
+from harness.record_check import RecordCheck
+from harness.systems.postgres import Postgres, SlotRig, postgres
+
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(programs() is None, reason="no PostgreSQL on this machine")]
+
+# The variable SEQUENCES sets the number of random sequences.
+SEEDS = range(int(os.environ.get("SEQUENCES", "1")))
+ROUNDS = 3
+
+
+@pytest.fixture
+def database() -> Iterator[Postgres]:
+    with postgres() as one:
+        one.append("postgresql.conf", "wal_retrieve_retry_interval=50ms", "wal_receiver_status_interval=1s")
+        yield one.start()
+
+
+def printed(command: str) -> list[str]:
+    return shlex.split(command)[1:]
+
+
+class Subscription:
+    """It copies a table into another database of the same server, and runs only in `catch_up`."""
+
+    def __init__(self, server: Postgres) -> None:
+        self.server, self.check = server, RecordCheck()
+        self.address = f"{server.server}/postgres/copy"
+        table = "create table records (number int)"
+        slot = "select pg_create_logical_replication_slot('copy', 'pgoutput')"
+        server.sql("create database copy", table, "create publication records for table records", slot)
+        source = f"host=127.0.0.1 port={server.port} user=milepost dbname=postgres"
+        options = "create_slot = false, enabled = false, copy_data = false, synchronous_commit = on"
+        server.sql(table, f"create subscription copy connection '{source}' publication records with ({options})", database="copy")
+
+    def insert(self, count: int) -> None:
+        numbers = range(len(self.check.written) + 1, len(self.check.written) + count + 1)
+        self.server.sql(*(f"insert into records values ({number})" for number in numbers))
+        self.check.wrote(numbers)
+
+    def catch_up(self) -> list[int]:
+        """Inserts one more row, and returns the rows that have arrived up to it."""
+        server = self.server
+        self.insert(1)
+        end = server.sql("select pg_current_wal_flush_lsn()")
+        server.sql("alter subscription copy enable", database="copy")
+        wait_until(lambda: server.slot("copy", f"confirmed_flush_lsn >= '{end}'") == "t", "the subscription did not catch up")
+        server.sql("alter subscription copy disable", database="copy")
+        workers = "select count(*) from pg_stat_activity where backend_type ~ 'walsender|logical replication.*worker'"
+        wait_until(lambda: server.sql(workers) == "0", "the subscription did not stop")
+        return self.check.processed(map(int, server.sql("delete from records returning number", database="copy").split()))
+
+    def go_back(self, advice: str) -> None:
+        [lsn] = re.findall(r"position to (\S+):", advice)
+        self.server.sql(f"select pg_replication_origin_advance('pg_' || oid, '{lsn}') from pg_subscription", database="copy")
+
+
+def test_the_keeper_has_the_rows_that_a_subscription_skips_again_after_the_undo(cli, database):
+    copy = Subscription(database)
+    assert copy.catch_up() == [1]
+    copy.insert(2)
+    moved = cli.run("group", "reset", copy.address, "latest", "--yes", "--format", "json").json()
+    assert copy.catch_up() == [4]
+    cli.run(*printed(moved["undo"])).ok()
+    # The user has not followed the advice, and gets another chance.
+    assert copy.catch_up() == [5]
+    keeper = cli.run(*printed(moved["undo"]), "--format", "json").json()["readers"][0]["staying_keeper"]
+    copy.go_back(keeper["cost"])
+    copy.check.judge(copy.catch_up, replays=frozenset({4, 5}))
+    assert "subscription" in moved["readers"][0]["undo_detail"]
+    cli.run(*printed(keeper["release"])).ok()
+
+
+def test_keepers_are_counted_for_the_whole_command_and_a_new_plugin_stays(cli, database):
+    rig, check = SlotRig(database, "billing"), RecordCheck()
+    database.sql("select pg_create_logical_replication_slot('other', 'pgoutput')", database="billing")
+    rig.produce(2)
+    other = f"{rig.parent}/other"
+    with rig.without_room(free=1):
+        ran = cli.run("group", "reset", rig.address, other, "latest", "--yes")
+        assert ran.code == 1 and "need 2 keepers" in ran.err and database.slot("billing", "confirmed_flush_lsn") == rig.target(1), ran
+    undo = cli.run("group", "reset", other, "latest", "--yes", "--format", "json").json()["undo"]
+    again = "select pg_create_logical_replication_slot('other', 'test_decoding')"
+    database.sql("select pg_drop_replication_slot('other')", again, database="billing")
+    assert "keeps its plugin test_decoding" in cli.run(*printed(undo)).ok()
+    check.wrote([1, 2])
+
+    def read_on():
+        rig.produce(1)
+        check.wrote([3])
+        changes = database.sql("select data from pg_logical_slot_get_changes('other', null, null)", database="billing")
+        check.processed(map(int, re.findall(r"number\[integer\]:(\d+)", changes)))
+
+    check.judge(read_on)
+
+
+@pytest.mark.full_tier_only
+@pytest.mark.parametrize("seed", SEEDS)
+def test_random_moves_of_a_subscription_that_are_undone_skip_nothing(cli, database, seed):
+    dice, copy, replays = random.Random(seed), Subscription(database), 0
+    for _ in range(ROUNDS):
+        copy.insert(dice.randint(1, 4))
+        moved = cli.run("group", "reset", copy.address, "latest", "--yes", "--format", "json").json()
+        read_meanwhile = copy.catch_up() if dice.random() < 0.6 else []
+        if dice.random() < 0.3:
+            database.sql("checkpoint")
+            database.end()
+            database.start()
+        keeper = cli.run(*printed(moved["undo"]), "--format", "json").json()["readers"][0]["staying_keeper"]
+        if read_meanwhile:
+            copy.go_back(keeper["cost"])
+        replays += len(read_meanwhile)
+        copy.catch_up()
+        cli.run(*printed(keeper["release"])).ok()
+    copy.check.judge(copy.catch_up, replays=replays)
+
+
+@pytest.mark.full_tier_only
+@pytest.mark.parametrize("seed", SEEDS)
+def test_random_moves_of_pg_recvlogical_that_are_undone_skip_nothing(cli, database, seed):
+    dice, rig, check, replays = random.Random(seed), SlotRig(database, "billing"), RecordCheck(), 0
+    position = 0
+
+    def write(count):
+        rig.produce(count)
+        check.wrote(range(len(check.written) + 1, len(check.written) + count + 1))
+
+    def read(count):
+        return len(check.processed(rig.consume(count))) if count else 0
+
+    for _ in range(ROUNDS):
+        write(dice.randint(2, 5))
+        position += read(dice.randrange(len(check.written) - position))
+        to = dice.randint(position + 1, len(check.written))
+        undo = cli.run("group", "reset", rig.address, rig.target(to + 1), "--yes", "--format", "json").json()["undo"]
+        replays += read(dice.randint(0, len(check.written) - to))
+        if dice.random() < 0.3:
+            database.sql("checkpoint")
+            database.end()
+            database.start()
+        keeper = cli.run(*printed(undo), "--format", "json").json()["readers"][0]["staying_keeper"]
+        cli.run(*printed(keeper["release"])).ok()
+
+    def read_on():
+        write(1)
+        read(len(check.written) - position)
+
+    check.judge(read_on, replays=replays)
