@@ -1,6 +1,7 @@
 //! A client that keeps its connections for further requests.
 
 use std::fmt;
+use std::io::ErrorKind;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -17,6 +18,12 @@ use crate::{Authorities, HttpError, proxy, shown};
 
 /// The unused connections that a client keeps to one host, so that this many threads need no new ones.
 const IDLE_CONNECTIONS_MAX: usize = 8;
+const CUT_OFF: [ErrorKind; 4] = [
+    ErrorKind::UnexpectedEof,
+    ErrorKind::ConnectionReset,
+    ErrorKind::ConnectionAborted,
+    ErrorKind::BrokenPipe,
+];
 
 /// Whom a client trusts, and who it is.
 #[derive(Clone, Debug, Default)]
@@ -89,9 +96,11 @@ impl Client {
         headers: &[(&str, &str)],
         body: Option<&[u8]>,
     ) -> Result<Response, HttpError> {
-        let unreachable = |why: String| HttpError::Unreachable { url: shown(url), why };
+        let unreachable =
+            |why: String, is_cut_off| HttpError::Unreachable { url: shown(url), why, is_cut_off };
         let failed = |error: Error| {
-            unreachable(match error {
+            let is_cut_off = matches!(&error, Error::Io(error) if CUT_OFF.contains(&error.kind()));
+            let why = match error {
                 Error::Io(error) => error.to_string(),
                 Error::Timeout(_) => format!("no answer within {:?}", self.timeout),
                 Error::BodyExceedsLimit(_) => {
@@ -100,10 +109,12 @@ impl Client {
                 // Its message would repeat the whole address.
                 Error::BadUri(_) => "expected http://HOST or https://HOST".to_owned(),
                 other => other.to_string(),
-            })
+            };
+            unreachable(why, is_cut_off)
         };
         let uri = http::Uri::try_from(url).map_err(|error| failed(http::Error::from(error).into()))?;
-        let proxy = proxy::choose(&uri, |name| std::env::var(name).ok()).map_err(unreachable)?;
+        let proxy =
+            proxy::choose(&uri, |name| std::env::var(name).ok()).map_err(|why| unreachable(why, false))?;
         let agent = self.agent(uri.scheme_str() == Some("https"))?;
         let built = http::Request::builder().method(method).uri(uri);
         let built = headers.iter().fold(built, |built, (name, value)| built.header(*name, *value));

@@ -62,6 +62,8 @@ pub enum HttpError {
         url: String,
         /// The reason.
         why: String,
+        /// Whether a connection was made, and ended before the whole answer. The service may have got the request.
+        is_cut_off: bool,
     },
     /// The service refused the request.
     #[error("{url} answered with the status {status}")]
@@ -73,6 +75,14 @@ pub enum HttpError {
         /// The beginning of the answer.
         answer: Vec<u8>,
     },
+}
+
+impl HttpError {
+    /// Whether a connection ended before the whole answer, which a second attempt often mends.
+    #[must_use]
+    pub const fn is_cut_off(&self) -> bool {
+        matches!(self, Self::Unreachable { is_cut_off: true, .. })
+    }
 }
 
 /// Sends a request and returns the answer. All of it takes no longer than `timeout`.

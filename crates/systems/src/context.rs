@@ -24,7 +24,7 @@ pub struct Context {
     pub settings: BTreeMap<String, String>,
     /// The environment variables.
     pub variables: BTreeMap<String, String>,
-    /// The longest time for one request.
+    /// The longest time for one request, and the time in which it is repeated.
     pub timeout: Duration,
     /// Set by a signal.
     pub stop: Stop,

@@ -19,6 +19,14 @@ mod postgres;
 mod pulsar;
 #[cfg(any(feature = "connect", feature = "pulsar"))]
 mod rest;
+#[cfg(any(
+    feature = "kinesis",
+    feature = "nats",
+    feature = "postgres",
+    feature = "pulsar",
+    feature = "zookeeper"
+))]
+mod retry;
 mod system;
 #[cfg(feature = "zookeeper")]
 mod zookeeper;

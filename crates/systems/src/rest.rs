@@ -15,6 +15,7 @@ use serde_json::Value;
 
 use self::login::Login;
 use crate::Context;
+use crate::retry::{Attempt, Retries};
 
 /// The options of such an address. `redirects` has further hosts, separated by commas, that may get the login.
 pub(crate) const OPTIONS: [&str; 4] = ["ca", "cert", "key", "redirects"];
@@ -28,6 +29,20 @@ const REDIRECTS_MAX: usize = 5;
 const REASON_CHARS_MAX: usize = 300;
 /// The statuses of a proxy without its server, and of a server that starts or stops.
 const UNAVAILABLE: [u16; 3] = [502, 503, 504];
+const TOO_MANY_REQUESTS: u16 = 429;
+
+/// Why there is no answer.
+struct Failure {
+    problem: Problem,
+    /// Whether that can pass in a moment. The server may have carried the request out.
+    is_transient: bool,
+}
+
+impl From<Problem> for Failure {
+    fn from(problem: Problem) -> Self {
+        Self { problem, is_transient: false }
+    }
+}
 
 /// The HTTP interface of a system.
 pub(crate) struct Rest {
@@ -40,6 +55,9 @@ pub(crate) struct Rest {
     /// The hosts that may get the login, if there is one. An entry without a port covers all ports.
     trusted: Option<Vec<String>>,
     login: Login,
+    retries: Retries,
+    /// The system's own status for a request that it has not carried out, but may accept soon.
+    pub(crate) busy_status: Option<u16>,
 }
 
 impl Rest {
@@ -77,6 +95,8 @@ impl Rest {
             hosts,
             current: AtomicUsize::new(0),
             login,
+            retries: Retries::new(context),
+            busy_status: None,
         })
     }
 
@@ -85,9 +105,9 @@ impl Rest {
         self.ask("GET", path)
     }
 
-    /// Sends a request without a content, and reads its answer. An empty answer counts as `null`.
+    /// Sends a request that changes nothing, and reads its answer. An empty answer counts as `null`.
     pub(crate) fn ask<T: DeserializeOwned>(&self, method: &str, path: &str) -> Result<T, Problem> {
-        let body = success(method, path, self.send(method, path, None)?)?;
+        let body = success(method, path, self.send(method, path, None, true)?)?;
         // The parser's message could quote a secret in the answer.
         serde_json::from_slice(if body.is_empty() { b"null" } else { &body }).map_err(|error| {
             let (line, column) = (error.line(), error.column());
@@ -97,16 +117,39 @@ impl Rest {
         })
     }
 
-    /// Sends a request that changes something, once.
+    /// Sends a request that changes something. It is repeated only if the server has refused it.
     pub(crate) fn change(&self, method: &str, path: &str, body: Option<&Value>) -> Result<(), Problem> {
-        success(method, path, self.send(method, path, body)?).map(drop)
+        success(method, path, self.send(method, path, body, false)?).map(drop)
     }
 
-    /// Sends a request, and follows its redirects. Any other status is an answer.
-    pub(crate) fn send(&self, method: &str, path: &str, body: Option<&Value>) -> Result<Response, Problem> {
+    fn send(
+        &self,
+        method: &str,
+        path: &str,
+        body: Option<&Value>,
+        is_read: bool,
+    ) -> Result<Response, Problem> {
         let body = body.map(|body| body.to_string().into_bytes());
+        self.retries.run(|| {
+            let answer = self.send_once(method, path, body.as_deref());
+            let may_repeat = match &answer {
+                Ok(Response { status, .. })
+                    if *status == TOO_MANY_REQUESTS || Some(*status) == self.busy_status =>
+                {
+                    true
+                }
+                // A proxy also answers like this if it has lost its server after the request.
+                Ok(Response { status, .. }) => is_read && UNAVAILABLE.contains(status),
+                Err(failure) => is_read && failure.is_transient,
+            };
+            Attempt::again_if(may_repeat, answer.map_err(|failure| failure.problem))
+        })
+    }
+
+    /// Sends a request to the first host that answers, and follows its redirects. Any other status is an answer.
+    fn send_once(&self, method: &str, path: &str, body: Option<&[u8]>) -> Result<Response, Failure> {
         let (first, count) = (self.current.load(Ordering::Relaxed), self.hosts.len());
-        let mut failures = Vec::new();
+        let (mut failures, mut is_transient) = (Vec::new(), false);
         for tried in 0..count {
             let (index, is_last) = ((first + tried) % count, tried + 1 == count);
             let url = format!("{}://{}{path}", self.scheme, self.hosts[index]);
@@ -114,23 +157,27 @@ impl Rest {
             let is_probe = method != "GET" && !is_last;
             let answer = match is_probe {
                 true => self.exchange("GET", &url, None),
-                false => self.follow(method, url.clone(), body.as_deref()),
+                false => self.follow(method, url.clone(), body),
             };
             match answer {
-                Err(problem) if problem.cause == Cause::Unreachable => failures.push(problem.words),
+                Err(failure) if failure.problem.cause == Cause::Unreachable => {
+                    is_transient |= failure.is_transient;
+                    failures.push(failure.problem.words);
+                }
                 Ok(Response { status, .. }) if !is_last && UNAVAILABLE.contains(&status) => {
+                    is_transient = true;
                     failures.push(format!("{} answered with the status {status}", self.hosts[index]));
                 }
                 answer => {
                     self.current.store(index, Ordering::Relaxed);
-                    return if is_probe { self.follow(method, url, body.as_deref()) } else { answer };
+                    return if is_probe { self.follow(method, url, body) } else { answer };
                 }
             }
         }
-        Err(Problem::unreachable(failures.join("; ")))
+        Err(Failure { problem: Problem::unreachable(failures.join("; ")), is_transient })
     }
 
-    fn follow(&self, method: &str, mut url: String, body: Option<&[u8]>) -> Result<Response, Problem> {
+    fn follow(&self, method: &str, mut url: String, body: Option<&[u8]>) -> Result<Response, Failure> {
         for _ in 0..=REDIRECTS_MAX {
             let response = self.exchange(method, &url, body)?;
             match response.header("location").filter(|_| matches!(response.status, 307 | 308)) {
@@ -138,18 +185,19 @@ impl Rest {
                 None => return Ok(response),
             }
         }
-        Err(Problem::other(format!("the server redirected a request more than {REDIRECTS_MAX} times")))
+        Err(Problem::other(format!("the server redirected a request more than {REDIRECTS_MAX} times")).into())
     }
 
-    fn exchange(&self, method: &str, url: &str, body: Option<&[u8]>) -> Result<Response, Problem> {
+    fn exchange(&self, method: &str, url: &str, body: Option<&[u8]>) -> Result<Response, Failure> {
         let send = |authorization: Option<&str>| {
             let mut headers = vec![("accept", "application/json"), ("content-type", "application/json")];
             headers.extend(authorization.map(|value| ("authorization", value)));
             self.client.send(method, url, &headers, body).map_err(|error| match error {
-                HttpError::Authorities(_) => Problem::invalid(error.to_string()),
-                HttpError::Unreachable { .. } | HttpError::Refused { .. } => {
-                    Problem::unreachable(error.to_string())
-                }
+                HttpError::Authorities(_) => Problem::invalid(error.to_string()).into(),
+                HttpError::Unreachable { .. } | HttpError::Refused { .. } => Failure {
+                    problem: Problem::unreachable(error.to_string()),
+                    is_transient: error.is_cut_off(),
+                },
             })
         };
         let used = self.login.header();

@@ -14,6 +14,8 @@ use crate::rest::Rest;
 pub(super) const DEFAULT_PORT: u16 = 8083;
 /// Each connector costs a request.
 const CONNECTORS_MAX: usize = 10_000;
+/// The status of a worker during a rebalance, or while it has not read the newest configuration.
+const CONFLICT: u16 = 409;
 const READS_FROM_VERSION: (u32, u32) = (3, 5);
 const WRITES_FROM_VERSION: (u32, u32) = (3, 6);
 
@@ -38,7 +40,9 @@ pub(super) struct Worker(Rest);
 
 impl Worker {
     pub(super) fn new(address: &Address, context: &Context) -> Result<Self, Problem> {
-        Rest::new(address, context, DEFAULT_PORT, "CONNECT").map(Self)
+        let mut rest = Rest::new(address, context, DEFAULT_PORT, "CONNECT")?;
+        rest.busy_status = Some(CONFLICT);
+        Ok(Self(rest))
     }
 
     pub(super) fn about(&self) -> Result<About, Problem> {

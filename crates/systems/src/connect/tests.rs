@@ -268,7 +268,19 @@ fn read(path: &str, answers: Vec<(&'static str, u16, Value)>) -> Result<Listing,
         }
     });
     let address = Address::parse(&format!("connect+http://127.0.0.1:{}/{path}", worker.port)).unwrap();
-    open(&address, &Context::default())?.read(Effort::Thorough)
+    open(&address, &crate::retry::tests::without_retries())?.read(Effort::Thorough)
+}
+
+#[test]
+fn reads_and_writes_outlast_a_rebalance() {
+    let mock = Mock::with_statuses(&[409, 200, 409, 200], r#"{"offsets":[]}"#);
+    let address = Address::parse(&format!("connect+http://127.0.0.1:{}", mock.port)).unwrap();
+    let worker = Worker::new(&address, &Context::default()).unwrap();
+    assert_eq!((worker.offsets("pg"), worker.write("pg", &json!({}))), (Ok(Offsets::new()), Ok(())));
+    assert_eq!(
+        mock.lines(),
+        ["GET", "GET", "PATCH", "PATCH"].map(|method| format!("{method} /connectors/pg/offsets"))
+    );
 }
 
 #[test]

@@ -6,18 +6,16 @@ use std::time::{Duration, Instant, SystemTime};
 
 use milepost_aws::{Keys, Scope, Search};
 use milepost_client::{Lease, Renewed};
-use milepost_http::{Client, Response};
+use milepost_http::{Client, HttpError, Response};
 use milepost_positions::{Address, Cause, Problem};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::Context;
+use crate::retry::{Attempt, Retries};
 
 /// GetRecords returns up to 10 MiB, in Base64.
 const ANSWER_BYTES_MAX: u64 = 16 << 20;
-const ATTEMPTS_MAX: u32 = 5;
-/// It doubles with each attempt.
-const BACK_OFF: Duration = Duration::from_millis(200);
 /// All readers of a shard share five reads a second. This process takes at most two.
 pub(super) const READ_INTERVAL: Duration = Duration::from_millis(500);
 const CALLS_AT_ONCE: usize = 16;
@@ -30,6 +28,7 @@ const THROTTLED: [&str; 5] = [
     "RequestLimitExceeded",
     "KMSThrottlingException",
 ];
+const TRANSIENT_STATUSES: [u16; 5] = [429, 500, 502, 503, 504];
 const WRONG_KEYS: [&str; 3] =
     ["ExpiredTokenException", "UnrecognizedClientException", "InvalidSignatureException"];
 
@@ -121,6 +120,7 @@ pub(super) struct Aws {
     dynamo_db: String,
     keys: Renewed<Keys>,
     timeout: Duration,
+    retries: Retries,
 }
 
 impl Aws {
@@ -159,10 +159,11 @@ impl Aws {
                 Ok(Lease { lasts: value.lasts(), value })
             }),
             timeout: context.timeout,
+            retries: Retries::new(context),
         })
     }
 
-    fn send_once(&self, call: Call<'_>, body: &[u8]) -> Result<Response, Problem> {
+    fn send_once(&self, call: Call<'_>, body: &[u8]) -> Result<Result<Response, HttpError>, Problem> {
         let (service, url, version, prefix) = match call {
             Call::DynamoDb(_) => ("dynamodb", &self.dynamo_db, "1.0", "DynamoDB_20120810"),
             Call::Kinesis(_) | Call::Read(_) => ("kinesis", &self.kinesis, "1.1", "Kinesis_20131202"),
@@ -177,9 +178,7 @@ impl Aws {
         let scope = Scope { service, region: &self.region, time: SystemTime::now() };
         let signature = keys.sign_post(scope, url, &headers, body).map_err(Problem::invalid)?;
         headers.extend(signature.iter().map(|(name, value)| (name.as_str(), value.as_str())));
-        self.client
-            .send("POST", url, &headers, Some(body))
-            .map_err(|error| Problem::unreachable(error.to_string()))
+        Ok(self.client.send("POST", url, &headers, Some(body)))
     }
 }
 
@@ -187,25 +186,22 @@ impl Service for Aws {
     /// A repeated change does no harm, because each has a condition that only holds once.
     fn send(&self, call: Call<'_>, request: &Value) -> Result<Vec<u8>, Failure> {
         let body = request.to_string();
-        let mut attempts = 0;
-        loop {
-            let response = self.send_once(call, body.as_bytes())?;
-            if response.status == 200 {
-                return Ok(response.body);
+        self.retries.run(|| match self.send_once(call, body.as_bytes()) {
+            Ok(Ok(response)) if response.status == 200 => Attempt::Done(Ok(response.body)),
+            Ok(Ok(response)) => {
+                let failure = failure(call.action(), &response);
+                if WRONG_KEYS.contains(&failure.kind.as_str()) {
+                    self.keys.forget();
+                }
+                let is_transient = THROTTLED.contains(&failure.kind.as_str())
+                    || TRANSIENT_STATUSES.contains(&response.status);
+                Attempt::again_if(is_transient, Err(failure))
             }
-            let failure = failure(call.action(), &response);
-            if WRONG_KEYS.contains(&failure.kind.as_str()) {
-                self.keys.forget();
+            Ok(Err(error)) => {
+                Attempt::again_if(error.is_cut_off(), Err(Problem::unreachable(error.to_string()).into()))
             }
-            let passes = THROTTLED.contains(&failure.kind.as_str())
-                || response.status == 429
-                || response.status >= 500;
-            attempts += 1;
-            if !passes || attempts == ATTEMPTS_MAX {
-                return Err(failure);
-            }
-            std::thread::sleep(BACK_OFF * (1 << (attempts - 1)));
-        }
+            Err(problem) => Attempt::Done(Err(problem.into())),
+        })
     }
 }
 
@@ -263,7 +259,7 @@ pub(super) fn failure(action: &str, response: &Response) -> Failure {
     {
         Problem::denied(format!("{words}; check the keys and their rights"))
     } else if THROTTLED.contains(&kind) {
-        Problem::other(format!("{words}; try again when the application leaves more capacity"))
+        Problem::other(format!("{words}; try again with a longer --timeout, or when there is more capacity"))
     } else if kind == "ResourceNotFoundException" {
         Problem::not_found(words)
     } else {

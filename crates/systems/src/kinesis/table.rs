@@ -138,9 +138,22 @@ pub(super) fn write(service: &dyn Service, table: &str, lease: &Lease, to: &Posi
     });
     match service.send(Call::DynamoDb("UpdateItem"), &request) {
         Ok(_) => Ok(()),
-        Err(failure) if failure.kind == "ConditionalCheckFailedException" => Err(Problem::other(
-            "its lease has changed since it was read; stop the application, and try again",
-        )),
+        Err(failure) if failure.kind == "ConditionalCheckFailedException" => {
+            // An attempt whose answer was lost may have made the change.
+            let written = Lease {
+                key: lease.key.clone(),
+                position: checkpoint::position(&checkpoint, sub_sequence),
+                counter: lease.counter.saturating_add(1),
+                owner: None,
+                pending: None,
+            };
+            match leases(service, table)?.contains(&written) {
+                true => Ok(()),
+                false => Err(Problem::other(
+                    "its lease has changed since it was read; stop the application, and try again",
+                )),
+            }
+        }
         Err(failure) => Err(failure.problem),
     }
 }

@@ -14,6 +14,7 @@ use tokio::sync::mpsc;
 use super::answers::{Consumer, Message, Named, Page, Refusal, Stream};
 use super::login;
 use crate::Context;
+use crate::retry::{Attempt, Retries};
 
 const DEFAULT_PORT: u16 = 4222;
 /// The most pages of one list, which then has about 250,000 entries.
@@ -23,6 +24,8 @@ const PAGE_OVERLAP: usize = 8;
 /// The first event ends a request, so later ones may be dropped.
 const EVENTS_MAX: usize = 16;
 
+/// JetStream refuses all requests while it elects a leader.
+const TEMPORARILY_UNAVAILABLE: u32 = 10008;
 const NO_SUCH_CONSUMER: u32 = 10014;
 const NO_SUCH_MESSAGE: u32 = 10037;
 const ACCOUNT_WITHOUT_JETSTREAM: u32 = 10039;
@@ -40,6 +43,7 @@ pub(super) struct Api {
     runtime: Runtime,
     prefix: String,
     timeout: Duration,
+    retries: Retries,
     /// Whether the server has ended the connection.
     pub is_closed: bool,
 }
@@ -70,7 +74,15 @@ impl Api {
             }
         };
         let prefix = address.option("domain").map_or("$JS.API".to_owned(), |name| format!("$JS.{name}.API"));
-        Ok(Self { client, events, runtime, prefix, timeout: context.timeout, is_closed: false })
+        Ok(Self {
+            client,
+            events,
+            runtime,
+            prefix,
+            timeout: context.timeout,
+            retries: Retries::new(context),
+            is_closed: false,
+        })
     }
 
     /// The server reports a missing right beside the request, which itself would only time out.
@@ -116,6 +128,20 @@ impl Api {
     }
 
     fn try_ask<T: DeserializeOwned>(
+        &mut self,
+        call: &str,
+        body: &Value,
+    ) -> Result<Result<T, Refusal>, Problem> {
+        self.retries.clone().run(|| {
+            let answer = self.ask_once(call, body);
+            Attempt::again_if(
+                matches!(&answer, Ok(Err(refusal)) if refusal.err_code == TEMPORARILY_UNAVAILABLE),
+                answer,
+            )
+        })
+    }
+
+    fn ask_once<T: DeserializeOwned>(
         &mut self,
         call: &str,
         body: &Value,

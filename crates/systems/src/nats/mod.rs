@@ -17,6 +17,7 @@ use milepost_positions::rules::shared;
 use milepost_positions::{Adapter, Address, Effort, Listing, Plan, Problem, Reader, Target};
 
 use self::api::Api;
+use crate::retry::{Attempt, Retries};
 use crate::{Context, Moves, Opened, System};
 
 /// NATS's own scheme `tls` is missing, because Kafka's listeners are often called so.
@@ -89,11 +90,13 @@ impl Adapter for Nats {
     fn read(&mut self, effort: Effort) -> Result<Listing, Problem> {
         let (address, context) = (self.address.clone(), self.context.clone());
         // Nothing answers the server's pings between two looks, so it may have closed an older connection.
-        let (is_older, mut is_closed) = (self.api.is_some(), false);
-        let listing = self.connected(|api| {
-            look::read(api, &address, &context, effort).inspect_err(|_| is_closed = api.is_closed)
-        });
-        if is_older && is_closed { self.read(effort) } else { listing }
+        Retries::new(&context).run(|| {
+            let mut is_closed = false;
+            let listing = self.connected(|api| {
+                look::read(api, &address, &context, effort).inspect_err(|_| is_closed = api.is_closed)
+            });
+            Attempt::again_if(is_closed, listing)
+        })
     }
 
     fn plan(&mut self, reader: &Reader, target: &Target) -> Result<Plan, Problem> {

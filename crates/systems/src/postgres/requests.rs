@@ -10,6 +10,7 @@ use tokio_postgres::types::{ToSql, Type};
 use super::slots::{Look, Server};
 use super::{ALIAS, Lsn};
 use crate::Context;
+use crate::retry::{Attempt, Retries};
 
 /// The first version with today's names for the functions about the WAL.
 const VERSION_MIN: u32 = 100_000;
@@ -48,6 +49,9 @@ pub(super) struct Database {
     access: PostgresAccess,
     runtime: Runtime,
     connection: Option<PostgresConnection>,
+    retries: Retries,
+    /// Whether the last statement has lost its connection.
+    is_cut_off: bool,
 }
 
 impl Database {
@@ -67,10 +71,17 @@ impl Database {
         })?;
         let runtime = Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(|error| Problem::other(format!("cannot start a runtime: {error}")))?;
-        Ok(Self { access, runtime, connection: None })
+        Ok(Self { access, runtime, connection: None, retries: Retries::new(context), is_cut_off: false })
     }
 
     pub(super) fn look(&mut self) -> Result<Look, Problem> {
+        self.retries.clone().run(|| {
+            let look = self.look_once();
+            Attempt::again_if(look.is_err() && self.is_cut_off, look)
+        })
+    }
+
+    fn look_once(&mut self) -> Result<Look, Problem> {
         // Between two looks, the server may have ended the connection.
         let was_connected = self.connection.is_some();
         let version = match self.json::<u32>(VERSION, &[]) {
@@ -119,6 +130,7 @@ impl Database {
 
     /// The only value of the only row.
     fn text(&mut self, sql: &str, values: &[&str]) -> Result<String, Problem> {
+        self.is_cut_off = false;
         let connection = match self.connection.take() {
             Some(connection) => connection,
             None => self.runtime.block_on(self.access.connect()).map_err(problem)?,
@@ -126,7 +138,8 @@ impl Database {
         let values: Vec<_> = values.iter().map(|value| (value as &(dyn ToSql + Sync), Type::TEXT)).collect();
         let request = async { connection.client.query_typed_one(sql, &values).await?.try_get(0) };
         let answer = self.runtime.block_on(connection.answer(request)).map_err(problem);
-        if answer.as_ref().is_err_and(|problem| problem.cause == Cause::Unreachable) {
+        self.is_cut_off = answer.as_ref().is_err_and(|problem| problem.cause == Cause::Unreachable);
+        if self.is_cut_off {
             self.runtime.block_on(connection.close());
         } else {
             self.connection = Some(connection);
@@ -164,5 +177,35 @@ fn with_right(problem: Problem) -> Problem {
     match problem.cause {
         Cause::Denied => Problem::denied(format!("{problem}; use a role with the attribute REPLICATION")),
         _ => problem,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{Read as _, Write as _};
+    use std::net::TcpListener;
+
+    use super::*;
+
+    /// Two connections end at their first statement. The third is refused, which ends the attempts.
+    #[test]
+    fn a_look_is_repeated_after_a_lost_connection() {
+        const READY: &[u8] = b"R\0\0\0\x08\0\0\0\0Z\0\0\0\x05I";
+        const REFUSED: &[u8] = b"E\0\0\0\x17SFATAL\0C28P01\0Mno\0\0";
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = format!("postgres://u@{}/d?sslmode=disable", listener.local_addr().unwrap());
+        std::thread::spawn(move || {
+            for (answer, mut socket) in [READY, READY, REFUSED].into_iter().zip(listener.incoming().flatten())
+            {
+                let mut length = [0; 4];
+                socket.read_exact(&mut length).unwrap();
+                socket.read_exact(&mut vec![0; u32::from_be_bytes(length) as usize - 4]).unwrap();
+                socket.write_all(answer).unwrap();
+                socket.read_exact(&mut [0]).ok();
+            }
+        });
+        let mut database = Database::new(&Address::parse(&address).unwrap(), &Context::default()).unwrap();
+        let problem = database.look().err().unwrap();
+        assert_eq!(problem.cause, Cause::Denied, "{problem}");
     }
 }

@@ -27,6 +27,15 @@ impl Mock {
         Self::with_tls(None, respond)
     }
 
+    /// Answers with one status after the other. 0 only closes the connection.
+    pub(crate) fn with_statuses(statuses: &'static [u16], body: &'static str) -> Self {
+        let statuses = Mutex::new(statuses.iter());
+        Self::new(move |_| match statuses.lock().unwrap().next().unwrap() {
+            0 => String::new(),
+            status => answer(*status, body),
+        })
+    }
+
     pub(crate) fn with_tls(
         tls: Option<Arc<ServerConfig>>,
         respond: impl Fn(&Request) -> String + Send + 'static,

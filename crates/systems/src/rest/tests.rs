@@ -9,6 +9,7 @@ use serde_json::json;
 
 use super::mock::{Mock, answer};
 use super::*;
+use crate::retry::tests::without_retries;
 
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../client/tests/fixtures");
 const TOKEN: (&str, &str) = ("token", "hunter2");
@@ -17,7 +18,7 @@ const TOKEN: (&str, &str) = ("token", "hunter2");
 fn open(address: &str, values: &[(&str, &str)]) -> Result<Rest, Problem> {
     let values = values.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
     let (variables, settings) = values.partition(|(name, _)| name.starts_with("X_"));
-    let context = Context { settings, variables, ..Context::default() };
+    let context = Context { settings, variables, ..without_retries() };
     Rest::new(&Address::parse(address).unwrap(), &context, 1, "X")
 }
 
@@ -152,6 +153,29 @@ fn a_change_without_an_answer_is_not_sent_again() {
     let problem = to(&[&dead, &dying, &good], &[]).change("POST", "/a", Some(&json!(1))).unwrap_err();
     assert_eq!(problem.cause, Cause::Unreachable);
     assert_eq!([&dead, &dying, &good].map(Mock::lines), [&["GET /a"][..], &["GET /a", "POST /a"], &[]]);
+}
+
+fn with_retries(mock: &Mock) -> Rest {
+    Rest { retries: Retries::new(&Context::default()), ..to(&[mock], &[]) }
+}
+
+#[test]
+fn a_read_is_repeated_while_its_failure_can_pass() {
+    let mock = Mock::with_statuses(&[0, 503, 429, 200, 500, 409], "1");
+    let rest = with_retries(&mock);
+    assert_eq!(rest.get("/a"), Ok(1));
+    assert!(failure(&rest).words.contains("status 500") && failure(&rest).words.contains("status 409"));
+}
+
+#[test]
+fn a_change_is_repeated_only_after_a_clear_refusal() {
+    for (statuses, is_done) in
+        [(&[429, 200][..], true), (&[0], false), (&[503], false), (&[504], false), (&[409], false)]
+    {
+        let mock = Mock::with_statuses(statuses, "");
+        let changed = with_retries(&mock).change("POST", "/a", Some(&json!(1)));
+        assert_eq!((changed.is_ok(), mock.lines().len()), (is_done, statuses.len()), "{statuses:?}");
+    }
 }
 
 #[test]

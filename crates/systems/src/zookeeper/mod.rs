@@ -11,6 +11,7 @@ use milepost_positions::{Adapter, Address, Effort, Listing, Native, Problem};
 use self::nodes::{Ensemble, Login};
 use self::reader::Facts;
 use crate::kafka::{commits, logs};
+use crate::retry::Retries;
 use crate::{Context, Moves, Opened, System};
 
 const DEFAULT_PORT: u16 = 2181;
@@ -51,6 +52,7 @@ fn open(address: &Address, context: &Context) -> Opened {
         root: chroot.chain(["consumers"]).flat_map(|name| ["/", name]).collect(),
         login: login(address, context)?,
         timeout: context.timeout,
+        retries: Retries::new(context),
     };
     Ok(Box::new(ZooKeeper { address: address.clone(), context: context.clone(), ensemble, cluster: None }))
 }
@@ -96,7 +98,8 @@ impl Adapter for ZooKeeper {
 
 #[cfg(test)]
 mod tests {
-    use std::net::TcpListener;
+    use std::io::{Read as _, Write as _};
+    use std::net::{TcpListener, TcpStream};
     use std::time::Duration;
 
     use milepost_positions::Cause;
@@ -117,6 +120,41 @@ mod tests {
         let problem = problem(&format!("zookeeper://{host}/billing"));
         assert_eq!(problem.cause, Cause::Unreachable, "{problem}");
         assert!(problem.words.contains(&host.to_string()), "{problem}");
+    }
+
+    /// Opens a session. Then it ends the connection at the first request, or says of each node that it does not exist.
+    fn serve(mut socket: TcpStream, is_cut_off: bool) -> std::io::Result<()> {
+        const PING: [u8; 4] = (-2_i32).to_be_bytes();
+        const NO_NODE: i32 = -101;
+        let session =
+            [&[0; 4][..], &60_000_i32.to_be_bytes(), &[1; 8], &16_i32.to_be_bytes(), &[0; 17]].concat();
+        let mut session = Some(session);
+        loop {
+            let mut length = [0; 4];
+            socket.read_exact(&mut length)?;
+            let mut request = vec![0; u32::from_be_bytes(length) as usize];
+            socket.read_exact(&mut request)?;
+            let answer = match session.take() {
+                Some(session) => session,
+                None if request.starts_with(&PING) => [&PING[..], &[0; 12]].concat(),
+                None if is_cut_off => return Ok(()),
+                None => [&request[..4], &[0; 8], &NO_NODE.to_be_bytes()].concat(),
+            };
+            socket.write_all(&[&(answer.len() as u32).to_be_bytes()[..], &answer].concat())?;
+        }
+    }
+
+    #[test]
+    fn a_look_is_repeated_after_a_lost_connection() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = Address::parse(&format!("zookeeper://{}/g", listener.local_addr().unwrap())).unwrap();
+        std::thread::spawn(move || {
+            for (index, socket) in listener.incoming().flatten().enumerate() {
+                std::thread::spawn(move || serve(socket, index == 0));
+            }
+        });
+        let problem = open(&address, &Context::default()).unwrap().read(Effort::Routine).unwrap_err();
+        assert_eq!(problem.cause, Cause::NotFound, "{problem}");
     }
 
     #[test]

@@ -9,6 +9,8 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use milepost_positions::{Cause, Problem};
 use zookeeper_client::{Client, Error, SaslOptions};
 
+use crate::retry::{Attempt, Retries};
+
 /// The most nodes in one look.
 const NODES_MAX: usize = 1_000_000;
 /// The product of these two stays below 1,000, the open requests at which a server slows all its clients down.
@@ -34,6 +36,7 @@ pub(super) struct Ensemble {
     pub(super) root: String,
     pub(super) login: Login,
     pub(super) timeout: Duration,
+    pub(super) retries: Retries,
 }
 
 /// The nodes of a group.
@@ -56,22 +59,27 @@ impl Ensemble {
     pub(super) fn groups(&self, only: Option<&str>) -> Result<Vec<Group>, Problem> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(|error| Problem::other(format!("cannot start a runtime: {error}")))?;
-        let groups = runtime.block_on(async {
-            let session = Session { ensemble: self, client: self.connect().await?, nodes: Cell::new(0) };
-            let groups = session.groups(only).await;
-            let mut states = session.client.state_watcher();
-            drop(session);
-            let closed = async {
-                while !states.peek_state().is_terminated() {
-                    states.changed().await;
-                }
-            };
-            let _ = tokio::time::timeout(CLOSE_TIMEOUT, closed).await;
-            groups
-        });
+        let groups = self.retries.run(|| runtime.block_on(self.look(only)));
         // A lookup of a host name may still block a thread.
         runtime.shutdown_background();
         groups
+    }
+
+    async fn look(&self, only: Option<&str>) -> Attempt<Result<Vec<Group>, Problem>> {
+        let session = match self.connect().await {
+            Ok(client) => Session { ensemble: self, client, nodes: Cell::new(0) },
+            Err(problem) => return Attempt::Done(Err(problem)),
+        };
+        let groups = session.groups(only).await;
+        let mut states = session.client.state_watcher();
+        drop(session);
+        let closed = async {
+            while !states.peek_state().is_terminated() {
+                states.changed().await;
+            }
+        };
+        let _ = tokio::time::timeout(CLOSE_TIMEOUT, closed).await;
+        Attempt::again_if(groups.as_ref().is_err_and(|problem| problem.cause == Cause::Unreachable), groups)
     }
 
     async fn connect(&self) -> Result<Client, Problem> {

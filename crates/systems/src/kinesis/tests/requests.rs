@@ -2,13 +2,14 @@ use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpListener;
 use std::time::{Duration, Instant};
 
-use milepost_positions::{Adapter, Cause, Problem};
+use milepost_positions::{Adapter, Cause, Problem, Target};
 use serde_json::json;
 
 use super::*;
 use crate::kinesis::api::{READ_INTERVAL, endpoint};
 
-/// A server that gives each request, with its action, to `answer`. Returns an address and a context with keys.
+/// A server that gives each request, with its action, to `answer`. The status 0 closes the connection. Returns an address
+/// and a context with keys.
 fn serve(mut answer: impl FnMut(&str, &str) -> (u16, String) + Send + 'static) -> (Address, Context) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address =
@@ -21,6 +22,9 @@ fn serve(mut answer: impl FnMut(&str, &str) -> (u16, String) + Send + 'static) -
             let (length, target) = (header("content-length: ").parse().unwrap(), header("x-amz-target: "));
             stream.by_ref().take(length).read_to_string(&mut request).unwrap();
             let (status, body) = answer(target.split_once('.').unwrap().1, &request);
+            if status == 0 {
+                continue;
+            }
             let head =
                 format!("HTTP/1.1 {status} X\r\ncontent-length: {}\r\nconnection: close\r\n\r\n", body.len());
             // The client hangs up on an answer that is too large or too late.
@@ -34,7 +38,10 @@ fn serve(mut answer: impl FnMut(&str, &str) -> (u16, String) + Send + 'static) -
 
 fn of_fake(fake: &Fake, action: &str, request: &str) -> (u16, String) {
     let body = serde_json::from_str(request.split_once("\r\n\r\n").unwrap().1).unwrap();
-    (200, fake.state().answer(action, &body).unwrap().to_string())
+    match fake.state().answer(action, &body) {
+        Ok(answer) => (200, answer.to_string()),
+        Err(kind) => (400, json!({"__type": kind}).to_string()),
+    }
 }
 
 fn opened((address, context): &(Address, Context)) -> Box<dyn Adapter> {
@@ -59,9 +66,24 @@ fn a_throttled_call_is_repeated_after_a_growing_pause() {
     let begun = Instant::now();
     assert!(opened(&server).read(Effort::Routine).unwrap().readers[0].lanes[0].has_lag());
     assert!(begun.elapsed() >= Duration::from_millis(600));
-    assert!(
-        problem(400, json!({"__type": "ThrottlingException"}).to_string()).words.contains("more capacity")
-    );
+    let throttling = serve(|_, _| (400, json!({"__type": "ThrottlingException"}).to_string()));
+    throttling.1.stop.set();
+    assert!(opened(&throttling).read(Effort::Routine).unwrap_err().words.contains("a longer --timeout"));
+}
+
+#[test]
+fn a_move_outlasts_lost_answers() {
+    let (fake, mut lost) = (ten_records(), vec!["UpdateItem", "Scan"]);
+    let served = fake.clone();
+    let mut kcl = opened(&serve(move |action, request| {
+        let (status, body) = of_fake(&served, action, request);
+        (lost.pop_if(|next| *next == action).map_or(status, |_| 0), body)
+    }));
+    let before = kcl.read(Effort::BeforeMove).unwrap().readers.remove(0);
+    let plan = kcl.plan(&before, &Target::Earliest).unwrap();
+    assert_eq!((kcl.apply(&before, &Target::Earliest, &plan), fake.count("UpdateItem")), (Ok(()), 2));
+    let row = fake.state().rows[&shard(0)].clone();
+    assert_eq!((&row["checkpoint"]["S"], &row["leaseCounter"]["N"]), (&json!("TRIM_HORIZON"), &json!("5")));
 }
 
 #[test]

@@ -10,6 +10,7 @@ use super::super::look::ROUTINE_LOOKUPS_MAX;
 use super::mock::{Mock, Reply};
 use super::{SECOND_NS, TIME, consumer, done, stream};
 use crate::Context;
+use crate::retry::tests::without_retries;
 
 /// The page at the asked offset of the consumers with these numbers. Each is at its own position.
 fn page(numbers: std::ops::Range<u64>, body: &Value) -> Reply {
@@ -107,7 +108,8 @@ fn a_look_gives_up_when_no_stream_answers() {
             _ => json!({ "error": { "code": 503, "err_code": 10008 } }),
         })
     });
-    assert!(look(&mock, "").missing[3].words.contains("from S3 on were not read"));
+    let listing = mock.open("", &without_retries()).read(Effort::Routine).unwrap();
+    assert!(listing.missing[3].words.contains("from S3 on were not read"));
     assert_eq!(mock.calls().len(), 4);
 }
 
@@ -121,15 +123,14 @@ fn silence_and_nonsense_are_named() {
 }
 
 #[test]
-fn a_look_replaces_a_closed_connection_once() {
-    let mut replies = [true, false, true, false, false].into_iter();
-    let mock = Mock::new(move |_, _| match replies.next() {
-        Some(true) => Reply::Json(json!({ "total": 0, "streams": null })),
-        _ => Reply::Close,
-    });
+fn a_look_outlasts_closed_connections_and_an_election() {
+    let empty = || Reply::Json(json!({ "total": 0, "streams": null }));
+    let electing = Reply::Json(json!({ "error": { "code": 503, "err_code": 10008 } }));
+    let mut replies = [empty(), Reply::Close, Reply::Close, electing, empty()].into_iter();
+    let mock = Mock::new(move |_, _| replies.next().unwrap());
     let mut adapter = mock.open("", &Context::default());
-    let results = [(); 3].map(|()| adapter.read(Effort::Routine).is_ok());
-    assert_eq!((results, mock.calls().len()), ([true, true, false], 5));
+    let results = [(); 2].map(|()| adapter.read(Effort::Routine).is_ok());
+    assert_eq!((results, mock.calls().len()), ([true, true], 5));
 }
 
 #[test]

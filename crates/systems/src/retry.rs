@@ -1,0 +1,115 @@
+//! The one policy of retries for all adapters.
+//!
+//! A request is repeated if its failure can pass and a second request does no harm: it reads, its condition holds only once, or the
+//! server has clearly refused it. A server that accepts no connection fails at once, because its address is usually wrong.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use milepost_client::Stop;
+
+use crate::Context;
+
+/// The pause doubles after each attempt.
+const PAUSE_MIN: Duration = Duration::from_millis(200);
+const PAUSE_MAX: Duration = Duration::from_secs(2);
+/// How soon a pause notices a signal.
+const SIGNAL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The outcome of one attempt.
+pub(crate) enum Attempt<T> {
+    Done(T),
+    /// It is the result only if no time is left for another attempt.
+    Again(T),
+}
+
+impl<T> Attempt<T> {
+    pub(crate) const fn again_if(may_repeat: bool, outcome: T) -> Self {
+        if may_repeat { Self::Again(outcome) } else { Self::Done(outcome) }
+    }
+}
+
+/// The retries of the requests to one server.
+#[derive(Clone)]
+pub(crate) struct Retries {
+    timeout: Duration,
+    stop: Stop,
+    /// Whether the last request has used up its time. Otherwise each of a thousand readers would cost a timeout.
+    has_given_up: Arc<AtomicBool>,
+}
+
+impl Retries {
+    pub(crate) fn new(context: &Context) -> Self {
+        Self { timeout: context.timeout, stop: context.stop.clone(), has_given_up: Arc::default() }
+    }
+
+    /// Makes at least one attempt, and begins no further one after the timeout or a signal.
+    pub(crate) fn run<T>(&self, mut attempt: impl FnMut() -> Attempt<T>) -> T {
+        let (begun, mut pause) = (Instant::now(), PAUSE_MIN);
+        let is_hopeless = self.has_given_up.load(Ordering::Relaxed);
+        loop {
+            let outcome = match attempt() {
+                Attempt::Again(outcome) => outcome,
+                Attempt::Done(outcome) => {
+                    self.has_given_up.store(false, Ordering::Relaxed);
+                    return outcome;
+                }
+            };
+            if is_hopeless || begun.elapsed() + pause >= self.timeout || !self.wait(pause) {
+                self.has_given_up.store(true, Ordering::Relaxed);
+                return outcome;
+            }
+            pause = PAUSE_MAX.min(pause * 2);
+        }
+    }
+
+    /// Returns `false` as soon as there is a signal.
+    pub(crate) fn wait(&self, time: Duration) -> bool {
+        let begun = Instant::now();
+        while !self.stop.is_set() {
+            match time.checked_sub(begun.elapsed()) {
+                Some(left) => std::thread::sleep(left.min(SIGNAL_INTERVAL)),
+                None => return true,
+            }
+        }
+        false
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+
+    /// A context in which each request has one attempt, however slow the machine is.
+    pub(crate) fn without_retries() -> Context {
+        let context = Context::default();
+        context.stop.set();
+        context
+    }
+
+    /// The attempts of a request that fails this often.
+    fn attempts(retries: &Retries, failures: u32) -> u32 {
+        let mut count = 0;
+        retries.run(|| {
+            count += 1;
+            Attempt::again_if(count <= failures, count)
+        })
+    }
+
+    #[test]
+    fn attempts_end_with_a_result_the_timeout_or_a_signal() {
+        let within = |timeout| Retries::new(&Context { timeout, ..Context::default() });
+        assert_eq!(attempts(&within(Duration::MAX), 2), 3);
+        assert!(attempts(&within(PAUSE_MIN * 2), u32::MAX) <= 2);
+        assert_eq!(attempts(&Retries::new(&without_retries()), u32::MAX), 1);
+    }
+
+    #[test]
+    fn a_failure_that_lasts_costs_one_timeout_for_all_requests() {
+        let mut retries = Retries::new(&Context { timeout: Duration::ZERO, ..Context::default() });
+        assert_eq!(attempts(&retries, 1), 1);
+        retries.timeout = Duration::MAX;
+        assert_eq!([1, 1, 0, 1].map(|failures| attempts(&retries, failures)), [1, 1, 1, 2]);
+    }
+}
