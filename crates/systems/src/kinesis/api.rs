@@ -18,6 +18,9 @@ use crate::retry::{Attempt, Retries};
 const ANSWER_BYTES_MAX: u64 = 16 << 20;
 /// All readers of a shard share five reads a second. This process takes at most two.
 pub(super) const READ_INTERVAL: Duration = Duration::from_millis(500);
+/// A shard gives 2 MiB a second, and refuses reads until a large one is paid off. An answer is a third larger than its data, which
+/// leaves a margin.
+const ANSWER_BYTES_PER_SECOND: f64 = (2 << 20) as f64;
 const CALLS_AT_ONCE: usize = 16;
 /// How much of a server's explanation an error repeats.
 const REASON_CHARS_MAX: usize = 400;
@@ -169,8 +172,9 @@ impl Aws {
             Call::Kinesis(_) | Call::Read(_) => ("kinesis", &self.kinesis, "1.1", "Kinesis_20131202"),
         };
         let keys = self.keys.get(self.timeout).map_err(Problem::denied)?;
-        if let Call::Read(shard) = call {
-            wait_for_turn(format!("{url} {shard}"));
+        let shard = if let Call::Read(shard) = call { Some(format!("{url} {shard}")) } else { None };
+        if let Some(shard) = &shard {
+            self.retries.wait(take_turn(shard));
         }
         let (content, target) =
             (format!("application/x-amz-json-{version}"), format!("{prefix}.{}", call.action()));
@@ -178,7 +182,11 @@ impl Aws {
         let scope = Scope { service, region: &self.region, time: SystemTime::now() };
         let signature = keys.sign_post(scope, url, &headers, body).map_err(Problem::invalid)?;
         headers.extend(signature.iter().map(|(name, value)| (name.as_str(), value.as_str())));
-        Ok(self.client.send("POST", url, &headers, Some(body)))
+        let answer = self.client.send("POST", url, &headers, Some(body));
+        if let (Some(shard), Ok(response)) = (shard, &answer) {
+            pay_for(shard, response.body.len());
+        }
+        Ok(answer)
     }
 }
 
@@ -205,14 +213,21 @@ impl Service for Aws {
     }
 }
 
-fn wait_for_turn(shard: String) {
+/// The time until the shard may be read.
+fn take_turn(shard: &str) -> Duration {
     let now = Instant::now();
     let mut next_reads = NEXT_READS.lock().unwrap_or_else(PoisonError::into_inner);
     next_reads.retain(|_, next| *next > now);
-    let next = next_reads.entry(shard).or_insert(now);
-    let turn = std::mem::replace(next, *next + READ_INTERVAL);
-    drop(next_reads);
-    std::thread::sleep(turn - now);
+    let next = next_reads.entry(shard.to_owned()).or_insert(now);
+    std::mem::replace(next, *next + READ_INTERVAL) - now
+}
+
+/// Puts the next read off until the shard has regained the capacity that an answer took.
+fn pay_for(shard: String, answer_bytes: usize) {
+    let paid = Instant::now() + Duration::from_secs_f64(answer_bytes as f64 / ANSWER_BYTES_PER_SECOND);
+    let mut next_reads = NEXT_READS.lock().unwrap_or_else(PoisonError::into_inner);
+    let next = next_reads.entry(shard).or_insert(paid);
+    *next = paid.max(*next);
 }
 
 pub(super) fn endpoint(

@@ -16,7 +16,7 @@ use super::search::Search;
 use super::stream::Cursor;
 use crate::Context;
 
-/// The reads of one shard for one plan. They take a minute.
+/// The reads with records of one shard for one plan. They take a minute, or longer if the records are large.
 const READS_MAX: u32 = 120;
 const CREATE_LEASES: &str =
     "let the application start once so that it creates its leases, stop it, and restore again";
@@ -185,7 +185,7 @@ impl<'a> Planner<'a> {
 
     fn search(&self, track: &'a Track, shard: &'a str) -> Search<'a> {
         let stream = track.stream_name.as_deref().unwrap_or_default();
-        Search { cursor: Cursor::new(self.service, stream, shard, READS_MAX), stop: &self.context.stop }
+        Search::new(Cursor::new(self.service, stream, shard, READS_MAX), &self.context.stop)
     }
 
     fn goal(&self, track: &'a Track, target: &Target) -> Result<Goal, Problem> {

@@ -4,6 +4,7 @@ use milepost_client::Stop;
 use milepost_model::Timestamp;
 use milepost_positions::Problem;
 
+use super::api::Failure;
 use super::checkpoint::{Boundary, Record};
 use super::stream::Cursor;
 
@@ -14,28 +15,70 @@ const COUNT_RECORDS: usize = 1000;
 const SHORT_MS: i64 = 1000;
 /// By how much the span before a checkpoint grows, until it has enough messages.
 const WIDENING: i64 = 8;
+/// The reads without records that do not count against the cursor's limit. They take ten minutes. A quiet day can need hundreds.
+const EMPTY_READS_MAX: u32 = 1200;
 
 /// A boundary, and the arrival of its record.
 pub(super) type Found = (Boundary, Timestamp);
 
-pub(super) struct Search<'a> {
-    pub(super) cursor: Cursor<'a>,
-    pub(super) stop: &'a Stop,
+/// The end of a shard in which a search has found no record. Kinesis needs many reads to cross it, so that is done once.
+#[derive(Clone, Copy)]
+struct Silence {
+    since: Timestamp,
+    /// How far behind the first read in it ended. A later read that is less behind has reached it, whatever the clock of this machine says.
+    behind_ms: u64,
 }
 
-impl Search<'_> {
-    /// The next records; none only at the end.
+pub(super) struct Search<'a> {
+    pub(super) cursor: Cursor<'a>,
+    stop: &'a Stop,
+    empty_reads_left: u32,
+    silence: Option<Silence>,
+    /// Where the first read since the last jump to a time ended.
+    first_behind_ms: Option<u64>,
+}
+
+impl<'a> Search<'a> {
+    pub(super) const fn new(cursor: Cursor<'a>, stop: &'a Stop) -> Self {
+        Self { cursor, stop, empty_reads_left: EMPTY_READS_MAX, silence: None, first_behind_ms: None }
+    }
+
+    /// The next records; none only at the end, which the silence is a part of.
     fn more(&mut self, limit: usize) -> Result<Vec<Record>, Problem> {
         while !self.cursor.is_at_end {
             if self.stop.is_set() {
                 return Err(Problem::other("interrupted"));
             }
-            let records = self.cursor.read(limit)?;
+            let mut records = self.cursor.read(limit)?;
+            self.first_behind_ms.get_or_insert(self.cursor.behind_ms);
+            if records.is_empty() && self.empty_reads_left > 0 {
+                self.empty_reads_left -= 1;
+                self.cursor.reads_left += 1;
+            }
+            if let Some(Silence { since, behind_ms }) = self.silence {
+                self.cursor.is_at_end |= records.is_empty() && self.cursor.behind_ms < behind_ms;
+                // They have arrived during the search, so a move must not skip them.
+                if let Some(first_new) = records.iter().position(|record| record.arrival > since) {
+                    records.truncate(first_new);
+                    self.cursor.is_at_end = true;
+                }
+            }
             if !records.is_empty() {
                 return Ok(records);
             }
         }
         Ok(Vec::new())
+    }
+
+    /// The last of the first `limit` records since a time. If there are none, the silence begins there.
+    fn sample(&mut self, time: Timestamp, limit: usize) -> Result<Option<Record>, Failure> {
+        self.cursor.go_to_time(time)?;
+        self.first_behind_ms = None;
+        let record = self.more(limit)?.pop();
+        if record.is_none() {
+            self.silence = Some(Silence { since: time, behind_ms: self.first_behind_ms.unwrap_or(0) });
+        }
+        Ok(record)
     }
 
     /// The record of a boundary, or else the next one that exists.
@@ -45,8 +88,7 @@ impl Search<'_> {
     }
 
     pub(super) fn record_since(&mut self, time: Timestamp) -> Result<Option<Record>, Problem> {
-        self.cursor.go_to_time(time)?;
-        Ok(self.more(1)?.pop())
+        Ok(self.sample(time, 1)?)
     }
 
     /// The boundary after the newest record, if there is one at or after `from`. It halves the time in which that record can be.
@@ -54,14 +96,14 @@ impl Search<'_> {
         self.cursor.go_to(from)?;
         let Some(mut newest) = self.more(SAMPLE_RECORDS)?.pop() else { return Ok(None) };
         let mut is_last = self.cursor.is_at_end;
+        let (mut low, mut high) = (newest.arrival.0, self.silence.map_or(now, |silence| silence.since).0);
         // Most streams have a record in the last second.
-        let (mut low, mut high, mut time) = (newest.arrival.0, now.0, now.0 - SHORT_MS);
+        let mut time = high - SHORT_MS;
         while !is_last && high.saturating_sub(low) > SHORT_MS {
-            let sample = match self.cursor.go_to_time(Timestamp(time)) {
+            let sample = match self.sample(Timestamp(time), SAMPLE_RECORDS) {
                 // The clock of this machine is ahead, and Kinesis refuses a time in its future.
                 Err(failure) if failure.kind == "InvalidArgumentException" => None,
-                Err(failure) => return Err(failure.problem),
-                Ok(()) => self.more(SAMPLE_RECORDS)?.pop(),
+                sample => sample?,
             };
             match sample {
                 Some(record) => {
@@ -92,7 +134,9 @@ impl Search<'_> {
         self.cursor.go_to(from)?;
         let (mut reached, mut left) = (None, count);
         while left > 0 && !self.cursor.is_at_end {
-            for record in self.more(COUNT_RECORDS)? {
+            // The first record may be done already.
+            let wanted = usize::try_from(left).map_or(COUNT_RECORDS, |left| left.min(COUNT_RECORDS - 1) + 1);
+            for record in self.more(wanted)? {
                 let done = record.done_at(from);
                 let taken = left.min(record.messages - done);
                 if taken > 0 {

@@ -32,6 +32,8 @@ pub(super) struct Shard {
     pub(super) expired: usize,
     /// The empty answers that an iterator gives before it shows the end.
     pub(super) quiet_reads: usize,
+    /// The longest time that one read crosses, if that has a limit.
+    pub(super) stride_ms: Option<i64>,
 }
 
 #[derive(Default)]
@@ -183,11 +185,16 @@ impl State {
             }
             _ => 0,
         };
-        Ok(json!({"ShardIterator": json!([number, index, one.quiet_reads]).to_string()}))
+        let time = match (request["Timestamp"].as_f64(), one.records.get(index)) {
+            (Some(time), _) => (time * 1000.0).round() as i64,
+            (_, Some((arrival, _))) if request["StartingSequenceNumber"].is_string() => *arrival,
+            _ => self.created,
+        };
+        Ok(json!({"ShardIterator": json!([number, index, one.quiet_reads, time]).to_string()}))
     }
 
     fn records(&self, request: &Value) -> Value {
-        let [number, index, quiet]: [usize; 3] =
+        let (number, index, quiet, time): (usize, usize, usize, i64) =
             serde_json::from_str(request["ShardIterator"].as_str().unwrap()).unwrap();
         let one = &self.shards[&number];
         let index = index.max(one.expired);
@@ -197,13 +204,15 @@ impl State {
             json!({"SequenceNumber": sequence(index + 1), "ApproximateArrivalTimestamp": *arrival as f64 / 1000.0, "Data": data})
         };
         let limit = request["Limit"].as_u64().unwrap() as usize;
-        let records: Vec<Value> =
-            one.records.iter().enumerate().skip(index).take(limit).map(record).collect();
+        let reach = one.stride_ms.map_or(i64::MAX, |stride| time + stride);
+        let reached =
+            one.records.iter().enumerate().skip(index).take_while(|(_, (arrival, _))| *arrival <= reach);
+        let records: Vec<Value> = reached.take(limit).map(record).collect();
         let (index, quiet) = (index + records.len(), quiet.saturating_sub(usize::from(records.is_empty())));
-        let behind =
-            one.records.get(index).map_or(quiet as i64 * HOUR, |(arrival, _)| (self.now - arrival).max(0));
-        let next =
-            (index < one.records.len() || !one.is_closed).then(|| json!([number, index, quiet]).to_string());
+        let time = one.records.get(index).map_or(reach, |(arrival, _)| reach.min(*arrival));
+        let behind = (self.now - time).max(if index < one.records.len() { 0 } else { quiet as i64 * HOUR });
+        let next = (index < one.records.len() || !one.is_closed)
+            .then(|| json!([number, index, quiet, time]).to_string());
         json!({"Records": records, "NextShardIterator": next, "MillisBehindLatest": behind})
     }
 }

@@ -3,6 +3,8 @@ use milepost_positions::{Cause, Effect, Measure, Plan, Problem, Saved, Target, U
 use serde_json::json;
 
 use super::*;
+use crate::kinesis::search::Search;
+use crate::kinesis::stream::Cursor;
 
 fn planned(fake: &Fake, target: &Target) -> Result<(Kcl, Reader, Plan), Problem> {
     let mut kcl = open(fake, APP);
@@ -87,13 +89,43 @@ fn the_end_of_a_long_backlog_is_found_with_few_reads() {
 }
 
 #[test]
+fn a_long_silence_is_crossed_once() {
+    const STRIDE_MS: i64 = HOUR / 4;
+    for (quiet_hours, since_hours) in [(3, None), (6, Some(1)), (23, Some(22)), (100, None)] {
+        // The clock of Kinesis may differ from that of this machine.
+        for skew_ms in [0, -HOUR / 2, HOUR / 2] {
+            let fake = ten_records();
+            fake.state().now += skew_ms;
+            let burst = |hours: i64| (0..500).rev().map(move |index| hours * HOUR + index * 10);
+            fake.shard(0, None, burst(quiet_hours + 2).chain(burst(quiet_hours)));
+            fake.change(0, |one| one.stride_ms = Some(STRIDE_MS));
+            let target = since_hours.map_or(Target::Latest, |hours| ago(&fake, hours * HOUR));
+            let (.., plan) = planned(&fake, &target).unwrap();
+            assert_eq!(plan.steps[0].to.to_string(), format!("after {}", sequence(1000)));
+            let (reads, once) = (fake.count("GetRecords") as i64, (quiet_hours + 2) * HOUR / STRIDE_MS);
+            assert!(reads <= once + 50, "{reads} reads for {quiet_hours} hours");
+        }
+    }
+}
+
+#[test]
+fn a_record_that_arrives_during_the_search_for_a_time_is_not_skipped() {
+    let (fake, stop) = (ten_records(), Context::default().stop);
+    let (now, name) = (Timestamp(fake.state().now), shard(0));
+    let mut search = Search::new(Cursor::new(&fake, "orders", &name, 100), &stop);
+    assert_eq!(search.record_since(now.plus_ms(-1000)), Ok(None));
+    fake.change(0, |one| one.records.push((now.0, 1)));
+    assert_eq!(search.end(None, now).unwrap().unwrap().0.sequence, sequence(10));
+}
+
+#[test]
 fn latest_is_never_written_and_a_search_is_bounded() {
     let fake = Fake::new();
     fake.shard(0, None, []);
     fake.lease(&shard(0), "LATEST");
     assert!(refusal(&fake, &Target::Shift(1)).words.contains("cannot count from LATEST"));
     assert_eq!(goes_to(&fake, &Target::Latest), "TRIM_HORIZON");
-    fake.change(0, |one| one.quiet_reads = 1000);
+    fake.change(0, |one| one.quiet_reads = 2000);
     assert!(refusal(&fake, &Target::Latest).words.contains("too many reads"));
 }
 

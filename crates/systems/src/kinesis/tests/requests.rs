@@ -6,7 +6,7 @@ use milepost_positions::{Adapter, Cause, Problem, Target};
 use serde_json::json;
 
 use super::*;
-use crate::kinesis::api::{READ_INTERVAL, endpoint};
+use crate::kinesis::api::{Aws, Call, READ_INTERVAL, Service as _, endpoint};
 
 /// A server that gives each request, with its action, to `answer`. The status 0 closes the connection. Returns an address
 /// and a context with keys.
@@ -100,6 +100,21 @@ fn many_looks_stay_within_the_limit_of_a_shard() {
         opened(&server).read(Effort::Routine).unwrap();
     }
     assert!(fake.count("GetRecords") >= 4 && begun.elapsed() >= READ_INTERVAL * 3);
+}
+
+#[test]
+fn a_large_read_is_paid_off_before_the_next_one() {
+    let (sender, times) = std::sync::mpsc::channel();
+    let (address, context) = serve(move |_, _| {
+        sender.send(Instant::now()).unwrap();
+        (200, " ".repeat(4 << 20))
+    });
+    let aws = Aws::new(&address, &context).unwrap();
+    let [first, second] = [(); 2].map(|()| {
+        aws.send(Call::Read("large"), &json!({})).unwrap();
+        times.recv().unwrap()
+    });
+    assert!(second - first >= Duration::from_secs(2));
 }
 
 #[test]
