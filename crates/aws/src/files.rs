@@ -6,18 +6,21 @@ use std::path::PathBuf;
 
 use aws_runtime::env_config::file::{EnvConfigFileKind, EnvConfigFiles};
 
-use crate::variable;
+use crate::Variables;
 
 const FILE_BYTES_MAX: u64 = 16 << 20;
 
-pub(crate) fn read() -> Result<EnvConfigFiles, String> {
+pub(crate) fn read(variable: Variables<'_>) -> Result<EnvConfigFiles, String> {
     Ok(EnvConfigFiles::builder()
-        .with_contents(EnvConfigFileKind::Config, text("AWS_CONFIG_FILE", "config")?)
-        .with_contents(EnvConfigFileKind::Credentials, text("AWS_SHARED_CREDENTIALS_FILE", "credentials")?)
+        .with_contents(EnvConfigFileKind::Config, text(variable, "AWS_CONFIG_FILE", "config")?)
+        .with_contents(
+            EnvConfigFileKind::Credentials,
+            text(variable, "AWS_SHARED_CREDENTIALS_FILE", "credentials")?,
+        )
         .build())
 }
 
-fn text(own_variable: &str, name: &str) -> Result<String, String> {
+fn text(variable: Variables<'_>, own_variable: &str, name: &str) -> Result<String, String> {
     let path = variable(own_variable).unwrap_or_else(|| format!("~/.aws/{name}"));
     let path = match (path.strip_prefix("~/"), variable("HOME")) {
         (Some(rest), Some(home)) => PathBuf::from(home).join(rest),

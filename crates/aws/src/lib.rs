@@ -3,14 +3,19 @@
 //! A [`Search`] looks for [`Keys`] where AWS's own tools do. They sign requests, and the login to Amazon MSK. Each call blocks, and no
 //! error contains a secret.
 
+mod endpoints;
 mod files;
 mod keys;
 mod msk;
 mod search;
 mod transport;
 
+pub use endpoints::Endpoints;
 pub use keys::{Keys, Scope};
 pub use search::Search;
+
+/// Gives the value of an environment variable, unless it is empty.
+pub type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 /// A variable of the environment, unless it is empty.
 fn variable(name: &str) -> Option<String> {

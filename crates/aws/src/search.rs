@@ -63,7 +63,7 @@ impl Search {
     async fn find(&self, timeout: Duration) -> Result<Keys, String> {
         let named = self.profile.clone().or_else(|| variable("AWS_PROFILE"));
         let name = named.as_deref().unwrap_or("default");
-        let files = files::read()?;
+        let files = files::read(&variable)?;
         let (fs, env) = (Fs::real(), Env::real());
         let profiles = aws_config::profile::load(&fs, &env, &files, Some(name.to_owned().into()));
         let profiles = profiles.await.map_err(|error| format!("a file in ~/.aws: {}", explain(&error)));

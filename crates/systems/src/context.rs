@@ -12,7 +12,7 @@ use milepost_model::Timestamp;
 use milepost_positions::{Address, Problem};
 
 /// The largest file with a token, a key or certificates.
-const FILE_BYTES_MAX: u64 = 1 << 20;
+const FILE_BYTES_MAX: u64 = 16 << 20;
 
 /// Connects to these brokers; without any, to the cluster that the user has named elsewhere. `None` if there is none.
 pub type ConnectKafka = dyn Fn(Option<&str>) -> Result<Option<Cluster>, Problem> + Send + Sync;
@@ -115,5 +115,23 @@ impl Context {
     /// If it cannot be reached.
     pub fn kafka(&self, address: &Address) -> Result<Option<Cluster>, Problem> {
         (self.connect_kafka)(address.option("bootstrap"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_may_have_the_documented_size() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let settings = [("ca".to_owned(), file.path().display().to_string())].into();
+        let (context, address) =
+            (Context { settings, ..Context::default() }, Address::parse("x://h").unwrap());
+        let is_read = |size| {
+            file.as_file().set_len(size).unwrap();
+            context.file(&address, "ca", None).is_ok()
+        };
+        assert_eq!([16 << 20, (16 << 20) + 1].map(is_read), [true, false]);
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
-use milepost_aws::{Keys, Scope, Search};
+use milepost_aws::{Endpoints, Keys, Scope, Search};
 use milepost_client::{Lease, Renewed};
 use milepost_http::{Client, HttpError, Response};
 use milepost_positions::{Address, Cause, Problem};
@@ -154,8 +154,8 @@ impl Aws {
         };
         Ok(Self {
             client: Client::new(tls, context.timeout, ANSWER_BYTES_MAX),
-            kinesis: endpoint(address, context, "kinesis", "AWS_ENDPOINT_URL_KINESIS")?,
-            dynamo_db: endpoint(address, context, "dynamodb", "AWS_ENDPOINT_URL_DYNAMODB")?,
+            kinesis: endpoint(address, context, "kinesis")?,
+            dynamo_db: endpoint(address, context, "dynamodb")?,
             region,
             keys: Renewed::new(move |timeout| {
                 let value = own.clone().map_or_else(|| search.keys(timeout), Ok)?;
@@ -230,25 +230,21 @@ fn pay_for(shard: String, answer_bytes: usize) {
     *next = paid.max(*next);
 }
 
-pub(super) fn endpoint(
-    address: &Address,
-    context: &Context,
-    service: &str,
-    variable: &str,
-) -> Result<String, Problem> {
-    let ignores = context
-        .variable("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS")
-        .is_some_and(|value| value.eq_ignore_ascii_case("true"));
-    let configured =
-        || context.variable(variable).or_else(|| context.variable("AWS_ENDPOINT_URL")).filter(|_| !ignores);
-    let Some(url) = context.value(address, "endpoint", None).or_else(configured) else {
-        let region = address.hosts.to_ascii_lowercase();
-        let country = if region.starts_with("cn-") { ".cn" } else { "" };
-        return Ok(format!("https://{service}.{region}.amazonaws.com{country}/"));
+pub(super) fn endpoint(address: &Address, context: &Context, service: &str) -> Result<String, Problem> {
+    let variable = |name: &str| context.variable(name).map(str::to_owned);
+    let url = match context.value(address, "endpoint", None) {
+        Some(url) => url.to_owned(),
+        None => Endpoints::read(context.value(address, "profile", None), &variable)
+            .map_err(|why| {
+                Problem::invalid(format!(
+                    "cannot find the endpoint of {service}: {why}; correct the file, or add &endpoint=URL"
+                ))
+            })?
+            .url(service, &address.hosts.to_ascii_lowercase()),
     };
     match url.split_once("://") {
         Some(("http" | "https", rest)) if !rest.is_empty() && !rest.contains(['@', '?', '#', ' ']) => {
-            Ok(if rest.contains('/') { url.to_owned() } else { format!("{url}/") })
+            Ok(if rest.contains('/') { url.clone() } else { format!("{url}/") })
         }
         _ => Err(Problem::invalid(format!(
             "the endpoint of {service} is invalid; expected http://HOST:PORT or https://HOST, without a login"

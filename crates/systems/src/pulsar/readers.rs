@@ -45,6 +45,8 @@ pub(super) struct Partition {
     pub(super) source: Option<String>,
     /// Whether it has got a message since the broker loaded it.
     pub(super) is_written: bool,
+    /// Whether it has Pulsar's own subscription, which keeps each message until it is compacted.
+    pub(super) is_compacted: bool,
     /// Whether the subscriptions tell the age of their backlog.
     pub(super) is_timed: bool,
     /// The messages in the backlog of the one subscription that the address names, if they were counted.
@@ -64,6 +66,7 @@ impl Partition {
             |field: &str| Problem::other(format!("internalStats has {field} in an unknown notation"));
         let end =
             Boundary::after(&internal.last_confirmed_entry).ok_or_else(|| strange("lastConfirmedEntry"))?;
+        let is_compacted = stats.subscriptions.contains_key(COMPACTION);
         stats.subscriptions.retain(|name, one| one.is_durable != Some(false) && name != COMPACTION);
         let mut cursors = BTreeMap::new();
         for (name, cursor) in internal.cursors {
@@ -87,6 +90,7 @@ impl Partition {
             cursors,
             source: positive(stats.topic_creation_time_stamp).map(|time| format!("created at {time}")),
             is_written: stats.msg_in_counter > 0,
+            is_compacted,
             is_timed,
             messages: None,
             unseen: None,
@@ -127,7 +131,7 @@ pub(super) struct LaneFacts {
 /// The own fields of a listing.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Unkept {
-    /// The paths of the topics that got messages, and have neither a subscription nor retention.
+    /// The paths of the topics that got messages, and have no subscription, compaction or retention.
     pub(super) unkept_topics: Vec<[String; 3]>,
 }
 
@@ -138,7 +142,7 @@ impl Unkept {
                 && topic
                     .partitions
                     .iter()
-                    .all(|(_, one)| one.as_ref().is_ok_and(|one| one.cursors.is_empty()))
+                    .all(|(_, one)| one.as_ref().is_ok_and(|one| one.cursors.is_empty() && !one.is_compacted))
                 && topic.seen().any(|(_, partition)| partition.is_written)
         };
         let path = |topic: &Topic| topic.name.parts().map(str::to_owned);

@@ -362,6 +362,11 @@ fn losses_and_their_approach_are_found() {
     let unkept = [("nobody-keeps-records", Severity::Warning)];
     assert_eq!(Server::new().unsubscribe(1).findings(), unkept);
     assert_eq!(Server::new().unsubscribe(0).unsubscribe(1).findings(), unkept);
+    let compacted = Server::new();
+    for path in ["/o-partition-0/stats", "/o-partition-1/stats"] {
+        compacted.set(path, &["subscriptions"], json!({ "__compaction": { "isDurable": true } }));
+    }
+    assert_eq!(compacted.findings(), []);
 }
 
 #[test]

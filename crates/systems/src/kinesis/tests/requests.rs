@@ -150,30 +150,21 @@ fn the_endpoint_comes_from_the_address_the_variables_or_the_region() {
     let chosen = |address: &str, count: usize| {
         let all = [
             ("AWS_ENDPOINT_URL", "http://all"),
-            ("OWN", "https://own/"),
+            ("AWS_ENDPOINT_URL_KINESIS", "https://own/"),
             ("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "true"),
         ];
         let variables =
             all[..count].iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-        endpoint(
-            &Address::parse(address).unwrap(),
-            &Context { variables, ..Context::default() },
-            "kinesis",
-            "OWN",
-        )
-        .unwrap()
+        endpoint(&Address::parse(address).unwrap(), &Context { variables, ..Context::default() }, "kinesis")
+            .unwrap()
     };
     let usual = "https://kinesis.eu-west-1.amazonaws.com/";
     assert_eq!([0, 1, 2, 3].map(|count| chosen(APP, count)), [usual, "http://all/", "https://own/", usual]);
     assert_eq!(chosen("kcl://cn-north-1", 0), "https://kinesis.cn-north-1.amazonaws.com.cn/");
     assert_eq!(chosen("kcl://a-1?endpoint=http://mine:1", 2), "http://mine:1/");
-    let variables = [("OWN".to_owned(), "http://u:hidden@h".to_owned())].into();
-    let with_login = endpoint(
-        &Address::parse(APP).unwrap(),
-        &Context { variables, ..Context::default() },
-        "kinesis",
-        "OWN",
-    );
+    let variables = [("AWS_ENDPOINT_URL".to_owned(), "http://u:hidden@h".to_owned())].into();
+    let with_login =
+        endpoint(&Address::parse(APP).unwrap(), &Context { variables, ..Context::default() }, "kinesis");
     assert!(!with_login.unwrap_err().words.contains("hidden"));
     for wrong in ["localhost:4566/t", "/t", "a-1/t?endpoint=mine", "a-1?stream=s", "a-1/t?failover=0"] {
         let problem = (SYSTEM.open)(&Address::parse(&format!("kcl://{wrong}")).unwrap(), &Context::default())
@@ -181,4 +172,43 @@ fn the_endpoint_comes_from_the_address_the_variables_or_the_region() {
             .unwrap();
         assert!(problem.cause == Cause::Invalid, "{problem}");
     }
+}
+
+/// Nothing is sent.
+#[test]
+fn a_profile_of_aws_names_the_endpoint_or_asks_for_fips() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let config = "[profile local]\nendpoint_url = http://all\nservices = mine\n\
+                  [services mine]\nkinesis =\n  endpoint_url = http://own\n\
+                  [profile strict]\nuse_fips_endpoint = true\nendpoint_url = http://all\nignore_configured_endpoint_urls = true\n";
+    std::fs::write(&file, config).unwrap();
+    let chosen = |address: &str, service, variable: &[(&str, &str)]| {
+        let variables = variable.iter().copied().chain([("AWS_CONFIG_FILE", file.path().to_str().unwrap())]);
+        let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+        endpoint(
+            &Address::parse(&format!("kcl://{address}")).unwrap(),
+            &Context { variables, ..Context::default() },
+            service,
+        )
+    };
+    let fips = [("AWS_USE_FIPS_ENDPOINT", "true")];
+    for (address, service, variable, url) in [
+        ("a-1?profile=local", "kinesis", &[][..], "http://own/"),
+        ("a-1", "dynamodb", &[("AWS_PROFILE", "local")], "http://all/"),
+        ("a-1?profile=local", "kinesis", &[("AWS_ENDPOINT_URL", "http://set")], "http://set/"),
+        ("a-1?profile=strict", "kinesis", &[], "https://kinesis-fips.a-1.amazonaws.com/"),
+        (
+            "a-1?profile=strict",
+            "kinesis",
+            &[("AWS_USE_FIPS_ENDPOINT", "false")],
+            "https://kinesis.a-1.amazonaws.com/",
+        ),
+        ("a-1", "dynamodb", &fips, "https://dynamodb-fips.a-1.amazonaws.com/"),
+        ("us-gov-west-1", "kinesis", &fips, "https://kinesis.us-gov-west-1.amazonaws.com/"),
+    ] {
+        assert_eq!(chosen(address, service, variable).as_deref(), Ok(url), "{address} {variable:?}");
+    }
+    std::fs::write(&file, "[profile").unwrap();
+    assert_eq!(chosen("a-1", "kinesis", &[]).unwrap_err().cause, Cause::Invalid);
+    assert_eq!(chosen("a-1?endpoint=http://mine", "kinesis", &[]).as_deref(), Ok("http://mine/"));
 }
