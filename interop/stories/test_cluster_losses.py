@@ -95,7 +95,7 @@ def test_one_lost_round_is_refused_and_costs_only_its_own_record(scene, tmp_path
     with scene.server.connect() as connection:
         assert wire.committed(connection, "billing", "orders") == 30
     history = scene.stores.run("group", "history", "billing", "-b", scene.server.bootstrap, "--format", "json").json()
-    assert (len(history["events"]), [gap["reason"] for gap in history["gaps"]]) == (1, ["unreadable"])
+    assert (len(history["events"]), [gap["reason"] for gap in history["gaps"]]) == (1, ["replaced"])
 
 
 def test_no_loss_is_accepted_while_an_owner_can_still_save_the_data(scene):

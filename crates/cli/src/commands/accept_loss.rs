@@ -8,12 +8,14 @@ use milepost_admin::counted;
 use milepost_client::Stop;
 use milepost_cluster::{Connect, running_owner};
 use milepost_config::Loader;
+use milepost_data_folder::check::Severity;
 use milepost_data_folder::import::{Damaged, Salvaged, read_covered, read_data_folder, salvage};
 use milepost_engine_shared::{ImportError, Remains, VolumeSettings, find_missing};
 use milepost_server::SystemClock;
 use milepost_store_backends::RemoteStore;
 
 use super::backup::{scratch, store};
+use super::check::check_store;
 use super::import::{attempt, failed, show, show_upload};
 use crate::cluster_flags::Format;
 use crate::documents::cluster::ClusterAcceptLoss as Report;
@@ -43,21 +45,36 @@ pub(crate) struct AcceptLoss {
 
 pub(crate) fn run(flags: &AcceptLoss) -> Result<(), Failure> {
     let remote = store(&flags.store)?;
-    let report = match find_missing(&mut *remote.connect()).map_err(failed)? {
+    let missing = match find_missing(&mut *remote.connect()).map_err(failed)? {
+        None => find_damage(&remote)?,
+        missing => missing,
+    };
+    let report = match missing {
         None => Report::without_loss(flags.dry_run),
         Some(missing) => accept(flags, &remote, &missing)?,
     };
     match flags.format {
         Format::Json => output::print_json(&report),
-        Format::Text if report.missing.is_none() => {
-            output::print("the store has every object that the cluster needs; nothing was changed\n")
-        }
+        Format::Text if report.missing.is_none() => output::print(
+            "the store has every object that the cluster needs, and none is damaged; nothing was changed\n",
+        ),
         Format::Text if flags.dry_run => output::print(&format!("{}nothing was changed\n", losses(&report))),
         Format::Text => output::print(&format!(
             "{}accepted the loss; start the servers, restart the clients, and run milepost doctor\n",
             losses(&report)
         )),
     }
+}
+
+/// The first damaged file in a store that has all its objects. Only a check of all data finds it.
+fn find_damage(remote: &RemoteStore) -> Result<Option<String>, Failure> {
+    // The exit code of a check that was not possible belongs to `check`.
+    let checked = check_store(remote).map_err(|failure| match failure {
+        Failure::NotChecked(reason) => failed(reason),
+        other => other,
+    })?;
+    let damage = checked.findings.into_iter().find(|finding| finding.rule.severity == Severity::Damage);
+    Ok(damage.map(|finding| finding.file.unwrap_or(finding.says)))
 }
 
 fn accept(flags: &AcceptLoss, remote: &RemoteStore, missing: &str) -> Result<Report, Failure> {
@@ -151,9 +168,20 @@ fn losses(report: &Report) -> String {
             "lost: the settings of the topic {topic}; it keeps all records until you change retention.ms"
         ));
     }
+    for topic in &report.deleted_topics {
+        lines.push(format!("lost: the deletion of the topic {topic}; it is deleted again, and a later topic of that name stays"));
+    }
+    for one in &report.aborted_transactions {
+        let offsets = range("offset", one.first.to_string(), one.last.to_string());
+        let owner = one.transactional_id.clone().unwrap_or_else(|| format!("producer {}", one.producer_id));
+        lines.push(format!(
+            "aborted: the transaction of {owner} at {offsets} of {}-{}; no log knows its outcome",
+            one.topic, one.partition
+        ));
+    }
     if !report.lost_rounds.is_empty() {
         lines.push(
-            "a partition without a later write may have lost its last records too; nothing shows that"
+            "a partition without a later write may have lost further records at its end, which no group has committed"
                 .to_owned(),
         );
     }
@@ -163,7 +191,7 @@ fn losses(report: &Report) -> String {
 fn meaning(topic: &str) -> &'static str {
     match topic {
         "__consumer_offsets" => "; groups may have gone back to earlier committed offsets",
-        "__transaction_state" => "; transactions may hang",
+        "__transaction_state" => "; restart the transactional producers",
         "__milepost_metadata" => "; check the topics, settings, users and ACLs that were changed last",
         "__milepost_history_events" => "; the history of positions lacks some events",
         _ => "",

@@ -8,6 +8,7 @@ use milepost_data_folder::backup::{BackupError, Source, backup};
 use milepost_data_folder::check::{Checked, check};
 use milepost_engine_shared::{export, find_missing};
 use milepost_server::SystemClock;
+use milepost_store_backends::RemoteStore;
 
 use super::backup::{scratch, store};
 use crate::documents::check::{Check as Document, Finding, Severity};
@@ -47,25 +48,33 @@ pub(crate) struct Check {
 
 pub(crate) fn run(arguments: &Check) -> Result<(), Failure> {
     arguments.report.check_columns(COLUMNS)?;
-    let Some(address) = &arguments.store else { return check_folder(&arguments.data_dir, arguments) };
-    let not_checked = |error: &dyn std::fmt::Display| Failure::NotChecked(error.to_string());
+    let Some(address) = &arguments.store else { return show(&check_folder(&arguments.data_dir)?, arguments) };
     let store = store(address)?;
     if let Some(missing) = find_missing(&mut *store.connect()).map_err(|error| not_checked(&error))? {
         return Err(Failure::Failed(format!(
             "the store is damaged: {missing} is missing or damaged; milepost cluster accept-loss --dry-run reports what is lost"
         )));
     }
+    show(&check_store(&store)?, arguments)
+}
+
+fn not_checked(error: &dyn std::fmt::Display) -> Failure {
+    Failure::NotChecked(error.to_string())
+}
+
+/// Checks a copy of a store that has all its objects.
+pub(super) fn check_store(store: &RemoteStore) -> Result<Checked, Failure> {
     let folder = tempfile::TempDir::with_prefix("milepost-check-").map_err(|error| not_checked(&error))?;
     let (copy, from) =
         (folder.path().join("copy"), Source::Store(&|to, tell| export(&mut *store.connect(), to, tell)));
     match backup(from, &copy, &scratch()?, SystemClock::default().now(), &mut |_| {}) {
-        Ok(_) => check_folder(&copy, arguments),
+        Ok(_) => check_folder(&copy),
         Err(BackupError::Damaged(damage)) => Err(Failure::Failed(format!("the store is damaged: {damage}"))),
         Err(error) => Err(not_checked(&error)),
     }
 }
 
-fn check_folder(folder: &Path, arguments: &Check) -> Result<(), Failure> {
+fn check_folder(folder: &Path) -> Result<Checked, Failure> {
     let mut meter = Meter::default();
     let checked = check(folder, scratch()?, SystemClock::default().now(), &mut |progress| {
         let (done, of, bytes) = (progress.partitions, progress.of, progress.bytes);
@@ -75,14 +84,17 @@ fn check_folder(folder: &Path, arguments: &Check) -> Result<(), Failure> {
         }
     });
     meter.end();
-    let checked = checked.map_err(|error| Failure::NotChecked(error.to_string()))?;
-    let document = Document::new(&checked);
+    checked.map_err(|error| not_checked(&error))
+}
+
+fn show(checked: &Checked, arguments: &Check) -> Result<(), Failure> {
+    let document = Document::new(checked);
     if arguments.report.is_for_any_words() {
         output::print(&text(&document.findings, Palette::of_stdout()))?;
     } else {
         arguments.report.show(&document, COLUMNS, &document.findings, IfEmpty::Reported)?;
     }
-    conclusion(&checked, if arguments.store.is_some() { "store" } else { "data folder" }, &arguments.report)
+    conclusion(checked, if arguments.store.is_some() { "store" } else { "data folder" }, &arguments.report)
 }
 
 fn conclusion(checked: &Checked, place: &str, report: &ReportFlags) -> Result<(), Failure> {

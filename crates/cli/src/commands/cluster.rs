@@ -43,7 +43,7 @@ pub(crate) enum Command {
     /// Go on without what the store has lost
     ///
     /// Servers refuse a store that lacks an object. This command keeps every batch that is still whole, reports what is gone, and lets the
-    /// servers start again. Stop them first. It copies all data through a temporary folder (TMPDIR), and changes nothing in a sound store.
+    /// servers start again. Stop them first. It copies all data through a temporary folder (TMPDIR), also to find damage, and changes nothing in a sound store.
     AcceptLoss(AcceptLoss),
 }
 

@@ -110,10 +110,32 @@ pub(crate) struct ClusterAcceptLoss {
     pub(crate) lost_rounds: Vec<LostRounds>,
     /// Keys of the objects with parts of segment files that are gone.
     pub(crate) lost_segment_objects: Vec<String>,
-    /// Gaps in the logs, those of internal topics included. What a log has lost at its end leaves no gap.
+    /// Gaps in the logs, those of internal topics included. What a log has lost at its end leaves a gap only as far as a group has committed.
     pub(crate) lost_offsets: Vec<LostOffsets>,
     /// Topics whose settings are gone, but not their records.
     pub(crate) recreated_topics: Vec<String>,
+    /// Topics that were deleted again, because other records prove their lost deletion. A later topic of the same name stays.
+    pub(crate) deleted_topics: Vec<String>,
+    /// Transactions that were aborted because no log knows their outcome, one entry for each partition.
+    pub(crate) aborted_transactions: Vec<AbortedTransaction>,
+}
+
+/// The part of a transaction in one partition.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct AbortedTransaction {
+    /// Its transactional id; null if that is lost too.
+    pub(crate) transactional_id: Option<String>,
+    /// Id of its producer.
+    pub(crate) producer_id: i64,
+    /// Name of the topic.
+    pub(crate) topic: String,
+    /// Number of the partition.
+    pub(crate) partition: i32,
+    /// Offset of its first record.
+    pub(crate) first: i64,
+    /// Offset of its last record. Records of other producers may lie between them.
+    pub(crate) last: i64,
 }
 
 /// Rounds that follow each other.
@@ -154,12 +176,22 @@ impl ClusterAcceptLoss {
             first: lost.offsets.start.0,
             last: lost.offsets.end.0 - 1,
         });
+        let aborted = salvaged.aborted.into_iter().map(|one| AbortedTransaction {
+            transactional_id: one.transactional_id,
+            producer_id: one.producer_id.0,
+            topic: one.topic,
+            partition: one.partition,
+            first: one.offsets.start.0,
+            last: one.offsets.end.0 - 1,
+        });
         Self {
             missing: Some(missing.to_owned()),
             lost_rounds: rounds.collect(),
             lost_segment_objects: remains.lost_parts.clone(),
             lost_offsets: offsets.collect(),
             recreated_topics: salvaged.recreated,
+            deleted_topics: salvaged.deleted,
+            aborted_transactions: aborted.collect(),
             ..Self::without_loss(dry_run)
         }
     }

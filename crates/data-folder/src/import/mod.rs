@@ -24,7 +24,7 @@ pub use batches::{Batches, TornEnd};
 pub use data_folder::{is_data_folder, read_data_folder};
 pub use error::ImportError;
 pub use milepost_log::read_covered;
-pub use salvage::{Damaged, LostOffsets, ReadFile, Salvaged, salvage};
+pub use salvage::{AbortedTransaction, Damaged, LostOffsets, ReadFile, Salvaged, salvage};
 pub use source::is_brokers_folder;
 
 use milepost_config::BrokerSettings;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use milepost_engine::{FileName, RecoveredRound};
+use milepost_engine::{FileName, RecoveredRound, RoundNumber};
 use milepost_model::{Offset, Timestamp, TopicPartition};
 
 use super::document::Document;
@@ -23,8 +23,10 @@ pub struct PartitionRemains {
     pub files: Vec<FileName>,
     /// The end of these batches.
     pub checkpoint_end: Offset,
-    /// The batches since then, one or more in each piece.
-    pub journal: Vec<Bytes>,
+    /// The batches since then, one or more in each piece, with their rounds.
+    pub journal: Vec<(RoundNumber, Bytes)>,
+    /// Whether the journal deletes the partition. Nothing else remains of it then.
+    pub is_deleted: bool,
 }
 
 /// The partitions after these rounds, which follow the checkpoint.
@@ -46,6 +48,7 @@ pub fn read_remains(
             log_start: image.log_start,
             checkpoint_end: image.end_offset,
             journal: Vec::new(),
+            is_deleted: false,
         };
         partitions.insert(image.id, remains);
     }
@@ -56,10 +59,13 @@ pub fn read_remains(
             .map_err(|malformed| OpenError::Entry { round, reason: malformed.0 })?;
         let id = partition_of(entry.stream);
         let partition: &mut PartitionRemains = partitions.entry(id).or_default();
+        partition.is_deleted = false;
         match decoded {
             JournalEntry::CreatePartition { directory, .. } => partition.directory = Some(directory),
-            JournalEntry::DeletePartition => _ = partitions.remove(&id),
-            JournalEntry::Data(batches) => partition.journal.push(batches),
+            JournalEntry::DeletePartition => {
+                *partition = PartitionRemains { is_deleted: true, ..PartitionRemains::default() }
+            }
+            JournalEntry::Data(batches) => partition.journal.push((round, batches)),
             JournalEntry::LogStart(offset) => partition.log_start = partition.log_start.max(offset),
             JournalEntry::RemoveSegments(segments) => {
                 let removed = partition
