@@ -41,6 +41,7 @@ pub mod start;
 mod stop;
 mod topic_partition;
 pub mod topics;
+pub mod transactions;
 mod transport;
 pub mod users;
 mod verifier;

@@ -43,8 +43,6 @@ pub struct Subject {
 pub enum Fix {
     /// With this command of milepost.
     Milepost(Command),
-    /// With this command of Kafka's tools, without the flag for the cluster.
-    Kafka(Vec<String>),
     /// With these steps, because no command can do it.
     ByHand(String),
 }

@@ -5,6 +5,7 @@ use milepost_admin::time::write_time;
 use milepost_client::{ClientError, Cluster, servers};
 use milepost_model::Timestamp;
 
+use super::abort_hanging::{self, AbortHanging};
 use super::accept_loss::{self, AcceptLoss};
 use super::brokers;
 use crate::cluster_flags::{ClusterFlags, Format};
@@ -24,6 +25,11 @@ use crate::{confirm, output, table};
 pub(crate) enum Command {
     /// List the brokers of any Kafka cluster
     Brokers(brokers::Brokers),
+    /// Abort transactions that hang, in any Kafka cluster
+    ///
+    /// A transaction hangs if it is open in a partition, and its coordinator does not have it there. Nothing else ends it, and consumers with
+    /// isolation.level=read_committed cannot pass it. An abort cannot be undone.
+    AbortHanging(AbortHanging),
     /// Show the servers, the owner of the journal and the last takeovers
     ///
     /// A warm server can take over at once, and a cold one after it has read from the store. An absent one has no link to the owner.
@@ -133,6 +139,7 @@ const NO_STANDBY: &str = "warning: the database has no synchronous standby, so a
 pub(crate) fn run(command: &Command) -> Result<(), Failure> {
     match command {
         Command::Brokers(flags) => brokers::run(flags),
+        Command::AbortHanging(flags) => abort_hanging::run(flags),
         Command::Status(flags) => status(flags),
         Command::HandOver(flags) => hand_over(flags),
         Command::Upgrade(flags) => upgrade(flags),

@@ -1,5 +1,6 @@
 //! One file or folder per command.
 
+mod abort_hanging;
 pub(crate) mod accept_loss;
 pub(crate) mod acl;
 pub(crate) mod backup;

@@ -2,6 +2,7 @@
 
 use milepost_admin::plan::settings::Change;
 use milepost_client::acls::{Acl, PatternType, Permission, ResourceType};
+use milepost_client::transactions::OpenTransaction;
 use serde::Serialize;
 
 /// The plan of a change, and its result.
@@ -16,6 +17,34 @@ pub(crate) struct Altered<Row> {
     pub(crate) written: bool,
     /// Command line that undoes the changes; null if nothing was written, or no command can.
     pub(crate) undo: Option<String>,
+}
+
+/// A transaction that is open in a partition, and that no coordinator will end.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct HangingTransaction {
+    /// Name of the topic.
+    pub(crate) topic: String,
+    /// Number of the partition.
+    pub(crate) partition: i32,
+    /// Offset of its first record.
+    pub(crate) first_offset: i64,
+    /// Id of its producer.
+    pub(crate) producer_id: i64,
+    /// Timestamp of its last record, in milliseconds since 1970.
+    pub(crate) last_timestamp: i64,
+}
+
+impl From<&OpenTransaction> for HangingTransaction {
+    fn from(open: &OpenTransaction) -> Self {
+        Self {
+            topic: open.partition.topic.to_string(),
+            partition: open.partition.partition.0,
+            first_offset: open.first_offset.0,
+            producer_id: open.producer.id.0,
+            last_timestamp: open.last_timestamp.0,
+        }
+    }
 }
 
 /// The users of SCRAM.

@@ -116,6 +116,7 @@ fn all() -> Vec<Described> {
         described::<administration::AclList>(&["acl list"], Form::Document),
         described::<Altered<administration::Rule>>(&["acl create", "acl delete"], Form::Document),
         described::<administration::BrokerList>(&["cluster brokers"], Form::Document),
+        described::<Altered<administration::HangingTransaction>>(&["cluster abort-hanging"], Form::Document),
         described::<records::Record>(&["consume"], Form::Lines),
         described::<records::Produce>(&["produce"], Form::Document),
         described::<import::Import>(&["import"], Form::Document),

@@ -148,7 +148,7 @@ fn lose_rounds(seed: u64, checkpoint_after: Option<usize>, lengths: &[usize]) {
     assert!(numbers.len() > 15, "{numbers:?}");
     let first = usize::from(history.document.is_none());
     for run in lengths.iter().flat_map(|length| numbers[first..].windows(*length)) {
-        println!("seed {seed}, lost rounds {run:?}");
+        eprintln!("seed {seed}, lost rounds {run:?}");
         let lost = run.iter().copied().collect();
         let mut outcome = salvaged(&history, &lost, &mut |name| Ok(vec![Some(history.files[name].clone())]));
         outcome.check_topics(&history, &lost);
@@ -183,7 +183,7 @@ fn a_marker_that_a_segment_has_lost_comes_back() {
         let pieces = vec![Some(bytes.slice(..at)), None, Some(bytes.slice(at + batch.size_bytes()..))];
         at += batch.size_bytes();
         if batch.is_control() {
-            println!("lost offset {} of {}", batch.base_offset(), place(OUTPUT, 0));
+            eprintln!("lost offset {} of {}", batch.base_offset(), place(OUTPUT, 0));
             let mut read = |name: &FileName| {
                 Ok(if name == file { pieces.clone() } else { vec![Some(history.files[name].clone())] })
             };

@@ -2,7 +2,7 @@
 
 use super::{Hit, Rule};
 use crate::facts::{Facts, GroupFacts, PartitionFacts, Position};
-use crate::finding::{Fix, Severity};
+use crate::finding::{Command, Fix, Severity};
 
 pub(super) const RULE: Rule = Rule {
     id: "pending-transaction",
@@ -19,7 +19,7 @@ fn hit(_: &GroupFacts, one: &PartitionFacts) -> Option<(String, Fix)> {
     if one.position != Position::Pending {
         return None;
     }
-    let fix = Fix::Kafka(["kafka-transactions", "find-hanging"].map(str::to_owned).to_vec());
+    let fix = Fix::Milepost(Command::new("cluster abort-hanging", &[]).of_topic("__consumer_offsets"));
     Some((format!("an open transaction has a pending offset for {}", one.name()), fix))
 }
 

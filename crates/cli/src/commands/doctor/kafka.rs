@@ -57,7 +57,6 @@ pub(super) fn examine_cluster(scope: &Scope<'_>) -> Result<Examined, Failure> {
     Ok(Examined {
         found: examine(&checkup.facts),
         flags: scope.cluster.words(),
-        address: checkup.facts.cluster.address.clone(),
         unseen: checkup.unseen(),
         missed: groups
             .iter()

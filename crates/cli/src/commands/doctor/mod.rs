@@ -15,7 +15,7 @@ use crate::cluster_flags::{ClusterFlags, parse_seconds, parse_seconds_or_none};
 use crate::documents::doctor as documents;
 use crate::failure::{Failure, say};
 use crate::palette::Tone;
-use crate::quote::{self, quoted};
+use crate::quote;
 use crate::recorded::RecordedFlags;
 use crate::report::{IfEmpty, ReportFlags};
 use crate::table::{Cell, Column};
@@ -69,9 +69,8 @@ pub(crate) struct Doctor {
 #[derive(Default)]
 struct Examined {
     found: Vec<Finding>,
-    /// The flags for the commands that solve them, and the address for Kafka's tools.
+    /// The flags for the commands that solve them.
     flags: String,
-    address: String,
     unseen: Vec<Reason>,
     /// Why a named group or reader is not there.
     missed: Option<Reason>,
@@ -169,14 +168,12 @@ const COLUMNS: &[Column<documents::Finding>] = &[
 
 /// The fix as a command line, or in words.
 fn fix(doctor: &Doctor, part: &Examined, fix: &Fix) -> String {
-    let typed = |words: &[String]| words.iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ");
     let words: Vec<&String> = match fix {
         Fix::Milepost(command) => command
             .operands
             .iter()
             .chain(command.flags.iter().filter_map(|(_, value)| value.as_ref()))
             .collect(),
-        Fix::Kafka(words) => words.iter().collect(),
         Fix::ByHand(_) => Vec::new(),
     };
     if !words.into_iter().all(|word| quote::can_be_passed(word)) {
@@ -196,7 +193,6 @@ fn fix(doctor: &Doctor, part: &Examined, fix: &Fix) -> String {
             flags += &part.flags;
             quote::command(command.name, command.operands.iter().map(String::as_str), &flags)
         }
-        Fix::Kafka(words) => format!("{} --bootstrap-server {}", typed(words), quoted(&part.address)),
         Fix::ByHand(words) => words.clone(),
     }
 }

@@ -1,0 +1,177 @@
+//! Hanging transactions: those that are open in a partition, while no coordinator will end them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use milepost_model::{Offset, PartitionIndex, ProducerEpoch, ProducerId, ProducerIdentity, Timestamp};
+use milepost_wire::messages::describe_producers::{
+    DescribeProducersRequest, DescribeProducersResponse, ProducerState, TopicRequest,
+};
+use milepost_wire::messages::describe_transactions::{
+    DescribeTransactionsRequest, DescribeTransactionsResponse,
+};
+use milepost_wire::messages::list_transactions::{ListTransactionsRequest, ListTransactionsResponse};
+use milepost_wire::messages::write_txn_markers::{
+    WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
+};
+use milepost_wire::{ApiKey, ErrorCode};
+
+use crate::cluster::{Cluster, Target};
+use crate::connection::Connection;
+use crate::deadline::Deadline;
+use crate::error::ClientError;
+use crate::leaders::each_partition;
+use crate::topic_partition::{TopicPartition, by_topic};
+
+/// The number of partitions in one request.
+const PARTITIONS_A_REQUEST: usize = 2000;
+
+/// A transaction that is open in a partition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OpenTransaction {
+    /// The partition.
+    pub partition: TopicPartition,
+    /// Its producer.
+    pub producer: ProducerIdentity,
+    /// The offset of its first record.
+    pub first_offset: Offset,
+    /// The timestamp of its last record.
+    pub last_timestamp: Timestamp,
+    coordinator_epoch: i32,
+}
+
+impl OpenTransaction {
+    fn new(partition: &TopicPartition, state: &ProducerState) -> Option<Self> {
+        let epoch = ProducerEpoch(i16::try_from(state.producer_epoch).ok()?);
+        (state.current_txn_start_offset >= 0).then(|| Self {
+            partition: partition.clone(),
+            producer: ProducerIdentity { id: ProducerId(state.producer_id), epoch },
+            first_offset: Offset(state.current_txn_start_offset),
+            last_timestamp: Timestamp(state.last_timestamp),
+            // It is −1 before the producer's first marker.
+            coordinator_epoch: state.coordinator_epoch.max(0),
+        })
+    }
+}
+
+/// The open transactions in these partitions.
+///
+/// # Errors
+/// If the cluster refuses a partition, or does not answer.
+pub fn open(
+    cluster: &mut Cluster,
+    partitions: impl IntoIterator<Item = TopicPartition>,
+) -> Result<Vec<OpenTransaction>, ClientError> {
+    let asked: BTreeMap<_, ()> = partitions.into_iter().map(|one| (one, ())).collect();
+    let found = each_partition(cluster, &asked, |connection, of_it, deadline, found| {
+        let version = connection.version(ApiKey::DescribeProducers)?;
+        let requests = of_it.chunks(PARTITIONS_A_REQUEST).map(|part| {
+            let topics = by_topic(part.iter().copied()).into_iter().map(|(name, partitions)| TopicRequest {
+                name,
+                partition_indexes: partitions.iter().map(|(index, _)| index.0).collect(),
+            });
+            DescribeProducersRequest { topics: topics.collect() }
+        });
+        connection.pipeline(requests, version, deadline, |answer| {
+            let answer: DescribeProducersResponse<'_> = answer.decode()?;
+            for topic in &answer.topics {
+                for one in &topic.partitions {
+                    let place = TopicPartition::new(topic.name, PartitionIndex(one.partition_index));
+                    let outcome = match one.error_code {
+                        ErrorCode::None => {
+                            let states = one.active_producers.iter();
+                            Ok(Vec::from_iter(states.filter_map(|state| OpenTransaction::new(&place, state))))
+                        }
+                        code => Err(ClientError::refused(place.to_string(), code, one.error_message)),
+                    };
+                    found.insert(place, outcome);
+                }
+            }
+            Ok(())
+        })
+    })?;
+    Ok(found.into_values().collect::<Result<Vec<_>, _>>()?.concat())
+}
+
+/// Those of these transactions that hang. A coordinator hides a transactional id that the user may not describe, so its transaction counts
+/// as hanging.
+///
+/// # Errors
+/// If a broker refuses, or does not answer.
+pub fn hanging(
+    cluster: &mut Cluster,
+    mut among: Vec<OpenTransaction>,
+) -> Result<Vec<OpenTransaction>, ClientError> {
+    if among.is_empty() {
+        return Ok(among);
+    }
+    let (deadline, producers) =
+        (cluster.deadline(), BTreeSet::from_iter(among.iter().map(|one| one.producer.id.0)));
+    for broker in cluster.metadata(Some(&[]))?.brokers {
+        let known = cluster.with(Target::Broker(&broker.address), deadline, |connection| {
+            coordinated(connection, &producers, deadline)
+        })?;
+        among.retain(|one| !known.contains(&(one.producer.id, one.partition.clone())));
+    }
+    // One that has ended meanwhile is unknown to its coordinator too.
+    let still_open = open(cluster, among.iter().map(|one| one.partition.clone()))?;
+    among.retain(|one| still_open.contains(one));
+    Ok(among)
+}
+
+/// The partitions in which the coordinators of a broker will end the transactions of these producers.
+fn coordinated(
+    connection: &mut Connection,
+    producers: &BTreeSet<i64>,
+    deadline: Deadline,
+) -> Result<BTreeSet<(ProducerId, TopicPartition)>, ClientError> {
+    let producer_id_filters = producers.iter().copied().collect();
+    let request = ListTransactionsRequest { producer_id_filters, ..ListTransactionsRequest::default() };
+    let version = connection.version(ApiKey::ListTransactions)?;
+    let listed: ListTransactionsResponse<'_> = connection.call(&request, version, deadline)?.decode()?;
+    ClientError::of_code("cannot list the transactions", listed.error_code, None)?;
+    let ids: Vec<_> = listed.transaction_states.iter().map(|one| one.transactional_id.to_owned()).collect();
+    let request = DescribeTransactionsRequest { transactional_ids: ids.iter().map(String::as_str).collect() };
+    let version = connection.version(ApiKey::DescribeTransactions)?;
+    let described: DescribeTransactionsResponse<'_> =
+        connection.call(&request, version, deadline)?.decode()?;
+    let mut known = BTreeSet::new();
+    for one in &described.transaction_states {
+        ClientError::of_code("cannot describe a transaction", one.error_code, None)?;
+        for topic in &one.topics {
+            let place = |index: &i32| TopicPartition::new(topic.topic, PartitionIndex(*index));
+            known.extend(topic.partitions.iter().map(|index| (ProducerId(one.producer_id), place(index))));
+        }
+    }
+    Ok(known)
+}
+
+/// Aborts a transaction in its partition.
+///
+/// # Errors
+/// If the cluster refuses, or does not answer.
+pub fn abort(cluster: &mut Cluster, transaction: &OpenTransaction) -> Result<(), ClientError> {
+    let OpenTransaction { partition, producer, coordinator_epoch, .. } = transaction;
+    let asked = BTreeMap::from([(partition.clone(), ())]);
+    let found = each_partition(cluster, &asked, |connection, _, deadline, found| {
+        let topic =
+            WritableTxnMarkerTopic { name: &partition.topic, partition_indexes: vec![partition.partition.0] };
+        let marker = WritableTxnMarker {
+            producer_id: producer.id.0,
+            producer_epoch: producer.epoch.0,
+            transaction_result: false,
+            topics: vec![topic],
+            coordinator_epoch: *coordinator_epoch,
+            transaction_version: 0,
+        };
+        let (request, version) =
+            (WriteTxnMarkersRequest { markers: vec![marker] }, connection.version(ApiKey::WriteTxnMarkers)?);
+        let answer: WriteTxnMarkersResponse<'_> = connection.call(&request, version, deadline)?.decode()?;
+        for one in answer.markers.iter().flat_map(|marker| &marker.topics).flat_map(|topic| &topic.partitions)
+        {
+            let what = format!("cannot abort the transaction in {partition}");
+            found.insert(partition.clone(), ClientError::of_code(&what, one.error_code, None));
+        }
+        Ok(())
+    })?;
+    found.into_values().collect()
+}
