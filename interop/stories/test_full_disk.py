@@ -1,13 +1,15 @@
 """A full disk: the server refuses writes with Kafka's error codes, does everything else, and recovers without a restart."""
 
+import contextlib
 import os
 import shutil
 import subprocess
 import tempfile
+import time
 
 import pytest
 
-from harness import batches, wire
+from harness import batches, database, wire
 from harness.member import OUTLASTS_THE_STORY_MS
 from harness.patience import wait_until
 
@@ -151,3 +153,67 @@ def test_filled_by_the_server_itself(server, small_disk, name):
     os.remove(filler)
     load.until_taken()
     check_nothing_is_lost(server, load)
+
+
+def test_a_start_on_a_full_disk_says_so(server, small_disk):
+    assert server.stop() == 0
+    fill(small_disk, leave_bytes=4 * MIB)
+    server.start()
+    assert "the disk is full" in server.whole_log()
+
+
+@pytest.fixture
+def store():
+    if not database.programs():
+        pytest.skip("PostgreSQL is not installed")
+    with tempfile.TemporaryDirectory(prefix="story-") as folder:
+        os.chmod(folder, 0o755)
+        one = database.Database(folder).start()
+        yield f"postgres://milepost@127.0.0.1:{one.port}/postgres"
+        one.end()
+
+
+def test_an_owner_evicts_from_its_cache_and_then_hands_over(small_disk, store, new_server, name):
+    settings = {"milepost.checkpoint.journal.bytes": str(MIB), "offsets.topic.num.partitions": "1"}
+    owner, other = (new_server(settings=settings, flags=("--store", store, "--node", node)) for node in "ab")
+    owner.data = os.path.join(small_disk, "cache")
+    owner.join()
+    acknowledged = {}
+
+    def produce():
+        batch = batches.batch([os.urandom(500_000)])
+        try:
+            with owner.connect() as connection:
+                error, offset = wire.produce(connection, name, 0, batch)
+        except (OSError, wire.Closed):
+            return False
+        if error == wire.NO_ERROR:
+            acknowledged[offset] = batch[-100:]
+        return error == wire.NO_ERROR
+
+    with owner.connect() as connection:
+        assert wire.create_topic(connection, name) == wire.NO_ERROR
+    fill(small_disk, leave_bytes=8 * MIB)
+    for _ in range(40):
+        wait_until(produce, "the owner does not evict")
+
+    def is_refused():
+        with open(os.path.join(small_disk, "more"), "ab", buffering=0) as file, contextlib.suppress(OSError):
+            while file.write(b"\xff" * MIB):
+                pass
+        # An accepted request might wait for space, so this one does not wait for its answer.
+        with owner.connect() as connection:
+            connection.send(wire.PRODUCE, 5, wire.produce_body(name, 0, batches.batch([os.urandom(500_000)])))
+            time.sleep(0.2)
+        return "the disk is full" in owner.whole_log()
+
+    wait_until(is_refused, "the owner does not say that its disk is full")
+    other.join()
+    wait_until(lambda: "this server owns the journal now" in other.whole_log(), "the owner does not hand over")
+
+    def has(offset):
+        with contextlib.suppress(OSError, wire.Closed), other.connect() as connection:
+            return acknowledged[offset] in (wire.fetch(connection, name, 0, offset)[2] or b"")
+
+    for offset in acknowledged:
+        wait_until(lambda offset=offset: has(offset), f"the record {offset} is lost")

@@ -308,8 +308,12 @@ pub fn receive_any(bytes: &[u8]) {
     let watchers =
         all(bytes).filter_map(|hello| if let Hello::Watch(one) = hello { Some(one) } else { None });
     let members: Vec<_> = watchers.chain(all(bytes).flat_map(|beat: messages::Beat| beat.line)).collect();
-    let report =
-        all(bytes).last().unwrap_or(messages::Report { is_warm: true, is_leaving: false, probed: 0 });
+    let report = all(bytes).last().unwrap_or(messages::Report {
+        is_warm: true,
+        is_leaving: false,
+        probed: 0,
+        lacks_space: false,
+    });
     let mut state = State::default();
     for (link, member) in (0..).zip(&members) {
         assert_eq!(Member::decode(&member.encode()).as_ref(), Some(member));

@@ -56,6 +56,9 @@ pub(crate) struct Report {
     pub(crate) is_leaving: bool,
     /// The number of the last test in which it could write to the store; 0 for none.
     pub(crate) probed: u64,
+    /// Whether the disk of its cache was nearly full in that test.
+    #[serde(default)]
+    pub(crate) lacks_space: bool,
 }
 
 /// A client, as the server that accepted its connection knows it.

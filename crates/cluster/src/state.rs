@@ -20,6 +20,8 @@ pub struct Standby {
     pub is_warm: bool,
     /// Whether it has written to the store since [`Cluster::begin_probe`](crate::Cluster::begin_probe).
     pub reaches_store: bool,
+    /// Whether it found the disk of its cache nearly full then.
+    pub lacks_space: bool,
 }
 
 /// How the journal came to this server.
@@ -130,7 +132,13 @@ impl State {
             let is_fit = self.required.objection(member.lacking).is_none();
             if is_new && is_fit && self.format_level.is_none_or(|level| level <= member.format_level_max) {
                 let reaches_store = self.is_probing && report.probed == self.probes;
-                line.push(Standby { member: member.clone(), is_warm: report.is_warm, reaches_store });
+                let lacks_space = reaches_store && report.lacks_space;
+                line.push(Standby {
+                    member: member.clone(),
+                    is_warm: report.is_warm,
+                    reaches_store,
+                    lacks_space,
+                });
             }
         }
         line.sort_by_key(|one| (!one.is_warm, one.member.id < me.id, one.member.id));

@@ -162,7 +162,7 @@ fn a_slow_link_hears_of_a_hand_over_that_is_complete() {
     a.hand_over(c.me());
     wait_for_turn(&a);
     wait_until("the new owner", || a.view().owner.is_some());
-    slow.send(&Report { is_warm: true, is_leaving: false, probed: 0 }).unwrap();
+    slow.send(&Report { is_warm: true, is_leaving: false, probed: 0, lacks_space: false }).unwrap();
     assert!(slow.receive::<messages::Beat>().unwrap().is_handing_over);
     let (_, first) = watch::open(&b.0, a.me(), &Hello::Watch(b.me().clone())).unwrap();
     assert!(!first.is_handing_over, "a new link waits for the next takeover of this server");
@@ -174,7 +174,11 @@ fn warm_servers_come_first_then_the_ids_after_the_owner_and_none_that_leaves() {
     let member = |id: i32| Member { id, name: id.to_string(), ..me.clone() };
     let mut state = State::default();
     for (link, id) in (0..).zip([1, 4, 9, 5, 2]) {
-        state.note_report(link, &member(id), Report { is_warm: id != 4, is_leaving: id == 5, probed: 0 });
+        state.note_report(
+            link,
+            &member(id),
+            Report { is_warm: id != 4, is_leaving: id == 5, probed: 0, lacks_space: false },
+        );
     }
     assert_eq!(state.line(&member(3)), [9, 1, 2, 4].map(member));
 }

@@ -2,10 +2,11 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use milepost_engine::{FileSystem as _, RealFileSystem};
 use milepost_engine_shared::JournalEnd;
 
 use crate::channel::Channel;
@@ -19,6 +20,8 @@ const TAKEOVER_TIME: Duration = Duration::from_secs(2);
 /// How often a closed link is opened again, and the pause in between. A process that ends closes its port a moment after its links.
 const ATTEMPTS: usize = 5;
 const ATTEMPT_PAUSE: Duration = Duration::from_millis(5);
+/// The free space that a successor needs for the journal that it replays, and for the records until its next checkpoint.
+const SPACE_BYTES_MIN: u64 = 64 << 20;
 
 /// Why a server is not watched any more.
 #[derive(Debug)]
@@ -44,12 +47,21 @@ pub(crate) struct Watch<'a> {
     /// A process with the name of this one that did not answer.
     namesake: Option<Run>,
     probed: Arc<AtomicU64>,
+    lacks_space: Arc<AtomicBool>,
     probe: Option<JoinHandle<()>>,
 }
 
 impl<'a> Watch<'a> {
     pub(crate) fn new(shared: &'a Shared, member: &'a Member) -> Self {
-        Self { shared, member, line: None, namesake: None, probed: Arc::default(), probe: None }
+        Self {
+            shared,
+            member,
+            line: None,
+            namesake: None,
+            probed: Arc::default(),
+            lacks_space: Arc::default(),
+            probe: None,
+        }
     }
 
     /// Keeps a link as long as the server owns the journal. It has the time `grace` to begin its takeover.
@@ -96,9 +108,10 @@ impl<'a> Watch<'a> {
                 self.begin_probe(number)?;
             }
             let (is_warm, probed) =
-                (self.shared.state().is_warm.load(Ordering::Relaxed), self.probed.load(Ordering::Relaxed));
+                (self.shared.state().is_warm.load(Ordering::Relaxed), self.probed.load(Ordering::Acquire));
             let is_leaving = self.shared.state().stands_aside();
-            channel.send(&Report { is_warm, is_leaving, probed })?;
+            let lacks_space = self.lacks_space.load(Ordering::Relaxed);
+            channel.send(&Report { is_warm, is_leaving, probed, lacks_space })?;
             beat = channel.receive()?;
         }
     }
@@ -128,13 +141,20 @@ impl<'a> Watch<'a> {
         if is_idle && self.probed.load(Ordering::Relaxed) != number {
             let (mut store, probed) = ((self.shared.connect)(), Arc::clone(&self.probed));
             let (litter, identity) = (self.shared.litter.clone(), Arc::clone(&self.shared.identity));
+            let (disk, lacks_space) =
+                (RealFileSystem::new(&self.shared.cache_folder), Arc::clone(&self.lacks_space));
             // A successor that is told the end of the journal does not look at the store again.
-            let probe =
-                move || match identity.confirm(&mut *store).and_then(|()| knock::probe(&mut *store, &litter))
-                {
-                    Ok(()) => probed.store(number, Ordering::Relaxed),
-                    Err(failure) => tracing::debug!("cannot write to the store: {failure}"),
-                };
+            let probe = move || match identity
+                .confirm(&mut *store)
+                .and_then(|()| knock::probe(&mut *store, &litter))
+            {
+                Ok(()) => {
+                    lacks_space
+                        .store(disk.free_bytes().is_ok_and(|free| free < SPACE_BYTES_MIN), Ordering::Relaxed);
+                    probed.store(number, Ordering::Release);
+                }
+                Err(failure) => tracing::debug!("cannot write to the store: {failure}"),
+            };
             self.probe = Some(thread::Builder::new().name("milepost-probe".into()).spawn(probe)?);
         }
         Ok(())

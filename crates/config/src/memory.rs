@@ -19,6 +19,9 @@ const FETCH_SESSIONS_BYTES: usize = 64 << 20;
 /// The memory of the history of positions is that of the state divided by this number, up to the second one.
 const HISTORY_PARTS: usize = 8;
 const HISTORY_BYTES: usize = 512 << 20;
+/// A server of a cluster keeps objects of the store in what the buffers leave, divided by this number, up to the second one.
+const STORE_OBJECTS_PARTS: usize = 4;
+const STORE_OBJECTS_BYTES: usize = 64 << 20;
 
 /// The most memory that each part of the server takes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -33,6 +36,8 @@ pub struct MemoryLimits {
     pub acls_bytes: usize,
     /// The newest records, for consumers at the end of a partition.
     pub recent_records_bytes: usize,
+    /// The last objects that the owner of a cluster has written; 0 for a single server.
+    pub store_objects_bytes: usize,
     /// The history of positions; 0 if it is turned off.
     pub history_bytes: usize,
     /// Groups, offsets, topics, producers and transactional ids; `None` without a ceiling.
@@ -45,7 +50,7 @@ impl MemoryLimits {
     /// What messages call [`MemoryLimits::one_request_bytes`].
     pub const ONE_REQUEST: &str = "a quarter of milepost.memory.max.bytes";
 
-    /// Reads the limits out of checked values. The state and its history get at least a quarter of the ceiling, whatever the other settings are.
+    /// Reads the limits out of checked values. The state, its history and the objects of a store get at least a quarter of the ceiling, whatever the other settings are.
     pub(super) fn read(values: &Values) -> Self {
         // The last quarter of the machine is for what is not counted: the program, connections, indexes, and gaps in the heap.
         let of_machine = values.machine_bytes.map(|bytes| (bytes / 4 * 3).max(CEILING_BYTES_MIN));
@@ -57,8 +62,11 @@ impl MemoryLimits {
         let share = |bytes: usize| (bytes as u128 * ceiling.min(needed) as u128 / needed as u128) as usize;
         let buffers = Self::buffers(values, share);
         let rest_bytes = ceiling.saturating_sub(buffers.buffers_bytes()).max(ceiling / 4);
+        let store_objects_bytes = buffers.store_objects_bytes.min(rest_bytes / STORE_OBJECTS_PARTS);
+        let rest_bytes = rest_bytes - store_objects_bytes;
         let history_bytes = buffers.history_bytes.min(rest_bytes / HISTORY_PARTS);
         Self {
+            store_objects_bytes,
             history_bytes,
             state_bytes: Some(rest_bytes - history_bytes),
             one_request_bytes: Some(ceiling / 4),
@@ -75,6 +83,7 @@ impl MemoryLimits {
         let has_history = values.get(broker_setting("milepost.history.enable")).0.trim() == "true";
         Self {
             history_bytes: if has_history { HISTORY_BYTES } else { 0 },
+            store_objects_bytes: if values.is_in_cluster { STORE_OBJECTS_BYTES } else { 0 },
             requests_bytes: setting(REQUESTS),
             cleaner_bytes: setting(CLEANER),
             fetch_sessions_bytes: share(FETCH_SESSIONS_BYTES),
@@ -85,7 +94,7 @@ impl MemoryLimits {
         }
     }
 
-    /// The names and limits of all parts but the state and its history.
+    /// The names and limits of all parts but the state, its history and the objects of a store.
     pub fn of_buffers(&self) -> [(&'static str, usize); 5] {
         [
             ("requests", self.requests_bytes),
@@ -201,6 +210,19 @@ mod tests {
         assert_eq!((small.buffers_bytes(), small.state_bytes), (194 * MIB, Some(194 * MIB / 8 * 7)));
         let set = limits(None, &[(CEILING, 388), (REQUESTS, 200)]).unwrap();
         assert_eq!((set.requests_bytes, set.state_bytes), (200 * MIB, Some(122 * MIB / 8 * 7)));
+    }
+
+    #[test]
+    fn the_objects_of_a_cluster_count_against_the_ceiling() {
+        for (ceiling_mib, objects_mib) in [(388, 48), (4_096, 64)] {
+            let mut values = Values::default();
+            values.is_in_cluster = true;
+            values.set(broker_setting(CEILING), "", (ceiling_mib * MIB).to_string(), Source::Flag);
+            let limits = MemoryLimits::read(&values);
+            assert_eq!(limits.store_objects_bytes / MIB, objects_mib);
+            let rest = limits.store_objects_bytes + limits.history_bytes + limits.state_bytes.unwrap();
+            assert_eq!(limits.buffers_bytes() + rest, ceiling_mib * MIB);
+        }
     }
 
     #[test]

@@ -123,6 +123,12 @@ impl BrokerSettings {
         self.values.set(broker_setting("node.id"), "", id.to_string(), Source::Flag);
     }
 
+    /// Divides the memory as a server of a cluster needs it.
+    pub fn set_in_cluster(&mut self) {
+        self.values.is_in_cluster = true;
+        self.memory = MemoryLimits::read(&self.values);
+    }
+
     /// Reads the typed settings out of checked values.
     ///
     /// # Errors

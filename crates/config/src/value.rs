@@ -40,6 +40,8 @@ pub struct Values {
     changed: Changes,
     /// The memory that the process may use, if it is known.
     pub(super) machine_bytes: Option<usize>,
+    /// Whether the server keeps its data in a shared store.
+    pub(super) is_in_cluster: bool,
     /// The providers of placeholders.
     pub(super) providers: Providers,
     /// The settings that had a placeholder in their value for all listeners.

@@ -17,11 +17,11 @@ pub(crate) enum Invalid {
     Version(u8),
 }
 
-/// Appends the checksum.
+/// Appends the checksum, and frees the spare capacity, because an owner keeps its objects for a while.
 pub(crate) fn finish(mut out: Vec<u8>) -> Bytes {
     let crc = crc32c::crc32c(&out);
     out.put_u32_le(crc);
-    out.into()
+    out.into_boxed_slice().into()
 }
 
 /// A version of the formats of journal objects and manifests. Both are always read.

@@ -99,8 +99,8 @@ impl Journal for VolumeJournal {
     }
 
     fn space(&mut self) -> Space {
-        // The store has no end. A full cache is reported by the segment files.
-        Space::Ready
+        // The store has no end. Only the disk of the cache can be full.
+        locked(&self.0).space
     }
 
     fn trim(&mut self, below: RoundNumber) {

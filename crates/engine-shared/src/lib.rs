@@ -49,6 +49,9 @@ use journal::{JournalCore, VolumeJournal};
 /// The largest number of rounds in flight. A successor reads this many objects at the end of a volume to find the seal.
 pub const ROUNDS_IN_FLIGHT_MAX: usize = 16;
 
+/// The memory for the last objects of an owner has the size of at least this many parts.
+const RECENT_PARTS: usize = 8;
+
 /// How a server uses the store. Sizes are in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct VolumeSettings {
@@ -62,6 +65,10 @@ pub struct VolumeSettings {
     pub part_bytes: usize,
     /// The size of the local cache. Data that is not uploaded yet can exceed it.
     pub cache_bytes_max: u64,
+    /// The memory for the last objects of an owner, which it writes again if the store loses them. Rounds and checkpoints get half each.
+    pub recent_bytes_max: usize,
+    /// The memory for a standby's copies of the journal. A takeover reads the rest from the store.
+    pub copies_bytes_max: usize,
     /// The bug that a test has planted.
     #[cfg(test)]
     pub(crate) bug: Option<Bug>,
@@ -90,6 +97,18 @@ pub(crate) enum Bug {
 }
 
 impl VolumeSettings {
+    /// These settings with at most this much memory for the last objects of an owner, and for the copies of a standby. Parts shrink too, so
+    /// that several of them fit.
+    #[must_use]
+    pub fn within_memory(self, recent_bytes: usize, copies_bytes: usize) -> Self {
+        Self {
+            part_bytes: self.part_bytes.min(recent_bytes / RECENT_PARTS).max(1),
+            recent_bytes_max: self.recent_bytes_max.min(recent_bytes),
+            copies_bytes_max: self.copies_bytes_max.min(copies_bytes),
+            ..self
+        }
+    }
+
     #[cfg(test)]
     fn has_bug(&self, bug: Bug) -> bool {
         self.bug == Some(bug)
@@ -104,6 +123,8 @@ impl Default for VolumeSettings {
             volume_rounds_max: 10_000,
             part_bytes: 8 << 20,
             cache_bytes_max: 10 << 30,
+            recent_bytes_max: 64 << 20,
+            copies_bytes_max: 256 << 20,
             #[cfg(test)]
             bug: None,
         }

@@ -81,7 +81,8 @@ impl Standby {
     #[must_use]
     pub fn new(cache: Box<dyn SegmentStore>, settings: VolumeSettings) -> Self {
         let files = Mutex::new(Some(FileCopies::new(cache, settings.cache_bytes_max)));
-        Self { settings, position: Mutex::default(), objects: Mutex::default(), files }
+        let objects = Mutex::new(ObjectCopies::new(settings.copies_bytes_max));
+        Self { settings, position: Mutex::default(), objects, files }
     }
 
     /// Copies the new objects of the journal, and some of the segment files that are missing. Waits for the store, and changes nothing in it.

@@ -9,9 +9,11 @@ use milepost_shared_store::{SimulatedStore, StoreFaults};
 use super::*;
 
 mod erasure;
+mod full_cache;
 mod histories;
 mod leftovers;
 mod losses;
+mod memory;
 mod model;
 mod moving;
 mod standbys;
@@ -78,7 +80,7 @@ mod troubled {
             volume_rounds_max: 7,
             part_bytes: 100,
             cache_bytes_max: 1,
-            bug: None,
+            ..VolumeSettings::default()
         };
         Clocked::new(StoreFaults::many(), settings)
     }

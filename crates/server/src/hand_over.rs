@@ -1,4 +1,4 @@
-//! Gives the journal to another server: on request, at a stop, and if only this server cannot reach the store.
+//! Gives the journal to another server: on request, at a stop, and if only this server cannot reach the store or has a full disk.
 //!
 //! The successor first shows that it can write to the store. Then the node admits nothing, answers the requests that it has begun, and
 //! ends its ownership. The successor takes over as after a failure, so safety does not depend on this file.
@@ -19,15 +19,18 @@ const TICK: Duration = Duration::from_millis(250);
 const STAGE_FAILOVERS: u32 = 3;
 /// After this many failover times without the store, the owner looks for a server that reaches it.
 const STORE_FAILOVERS: u32 = 2;
+/// After this many failover times with a full disk, the owner looks for a server with space. A running checkpoint may free some before.
+const DISK_FAILOVERS: u32 = 2;
 
 /// Runs until the server stops.
 pub(super) async fn run(shared: Rc<Shared>, clustered: Rc<Clustered>) {
     let owner = Owner { shared: &shared, clustered: &clustered };
-    let mut last_linked = None;
+    let (mut last_linked, mut full_since) = (None, None);
     while !clustered.must_leave.get() {
         if owner.has_standbys() {
             last_linked = Some(Instant::now());
         }
+        full_since = owner.is_disk_full().then(|| full_since.unwrap_or_else(Instant::now));
         let wanted = || shared.node.borrow().cluster_status(shared.clock.monotonic()).wanted_successor;
         if let Some(id) = wanted() {
             let result = owner.hand_over(|standby| standby.member.id == id).await;
@@ -39,6 +42,11 @@ pub(super) async fn run(shared: Rc<Shared>, clustered: Rc<Clustered>) {
             shared.notify(Event::Resign { successor: None });
         } else if owner.lacks_store() {
             owner.escape().await;
+        } else if full_since
+            .take_if(|at| at.elapsed() > clustered.cluster.failover_time() * DISK_FAILOVERS)
+            .is_some()
+        {
+            owner.escape_full_disk().await;
         }
         if !owner.within(TICK, || clustered.must_leave.get() || wanted().is_some()).await {
             shared.work.notify_one();
@@ -85,6 +93,10 @@ impl Owner<'_> {
         )
     }
 
+    fn is_disk_full(&self) -> bool {
+        self.shared.node.borrow().cluster_status(self.shared.clock.monotonic()).is_disk_full
+    }
+
     fn lacks_store(&self) -> bool {
         self.store_silence() > self.clustered.cluster.failover_time() * STORE_FAILOVERS
     }
@@ -111,7 +123,8 @@ impl Owner<'_> {
     async fn hand_over(&self, fits: impl Fn(&Standby) -> bool) -> Result<(), &'static str> {
         let successor = self.find_successor(fits).await.ok_or("no successor could write to the store")?;
         tracing::info!("new requests wait for a hand-over");
-        if !self.settle().await {
+        // Requests that wait for space would never settle. They were not acknowledged, so their clients try again.
+        if !self.settle().await && !self.is_disk_full() {
             self.shared.notify(Event::Resume);
             return Err("the store did not confirm the last writes of the owner");
         }
@@ -140,6 +153,18 @@ impl Owner<'_> {
         let store_timeout = self.clustered.cluster.failover_time() * STORE_FAILOVERS;
         if !self.within(store_timeout, || !self.lacks_store()).await {
             tracing::warn!("this server cannot reach the store, but the server {} can", successor.name);
+            self.give_to(&successor);
+        }
+    }
+
+    /// Hands over if another server has space. If none has, this one still serves reads and heartbeats.
+    async fn escape_full_disk(&self) {
+        let Some(successor) = self.find_successor(|standby| !standby.lacks_space).await else { return };
+        if self.is_disk_full() {
+            tracing::warn!(
+                "the disk of this server is full, but that of the server {} is not",
+                successor.name
+            );
             self.give_to(&successor);
         }
     }

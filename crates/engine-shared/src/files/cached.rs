@@ -91,9 +91,9 @@ impl CachedFile {
         self.length - self.written_from + (self.blocks.len() as u64 * BLOCK_BYTES).min(self.written_from)
     }
 
-    /// The cache has nothing of it any more.
-    pub(super) fn forget_cached(&mut self) {
-        self.written_from = self.length;
+    /// Its file in the cache is gone. The bytes before `end` must be downloaded again.
+    pub(super) fn forget_cached(&mut self, end: u64) {
+        self.written_from = end;
         self.blocks.clear();
         self.cache = None;
     }

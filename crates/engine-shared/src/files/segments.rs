@@ -21,6 +21,8 @@ use crate::keys::{self, ObjectRef};
 use crate::requests::REMEDY;
 use crate::{VolumeSettings, locked};
 
+mod room;
+
 /// An extent at the end of a file is uploaded again together with new bytes, if it is not longer than them and than this. So a file that
 /// grows slowly has few extents.
 const MERGED_BYTES_MAX: u64 = 1 << 20;
@@ -64,6 +66,13 @@ struct State {
     leftovers: Leftovers,
     /// The volume with which the ownership began, and the number of objects since.
     last_object: ObjectRef,
+    tail: Option<room::Tail>,
+    /// The size of the write that failed, while the disk is full.
+    lacking_bytes: Option<usize>,
+    /// Whether the log says that the disk is too small.
+    has_warned: bool,
+    /// Whether a checkpoint reads the cache.
+    is_uploading: bool,
     uses: u64,
     generations: u64,
 }
@@ -91,6 +100,10 @@ impl StoreSegments {
             to_delete: VecDeque::new(),
             leftovers: Leftovers::default(),
             last_object: ObjectRef { volume, count: 0 },
+            tail: None,
+            lacking_bytes: None,
+            has_warned: false,
+            is_uploading: false,
             uses: 0,
             generations: 0,
         };
@@ -155,6 +168,7 @@ impl StoreSegments {
         let Some(upload) = self.upload.take() else { return };
         let (changed, moves, manifest) = upload.finish();
         let state = self.state.get_mut();
+        state.is_uploading = false;
         for Changed { name, generation, stored, .. } in changed {
             if let Some(file) = state.files.get_mut(&name).filter(|file| file.generation == generation) {
                 // Bytes that were written over since then are not in the store.
@@ -223,6 +237,13 @@ impl State {
         Ok(cache)
     }
 
+    fn write_cached(&mut self, name: &FileName, at: u64, bytes: &[u8]) -> Result<(), StoreError> {
+        self.with_room(bytes.len(), |state| {
+            let cache = state.cache_file(name)?;
+            state.cache.write(cache, at, bytes)
+        })
+    }
+
     /// Takes the answers of the store. A reader that only repeats its read gets its download too.
     fn receive(&mut self) {
         for ended in self.store.take_ended() {
@@ -252,8 +273,7 @@ impl State {
             return;
         }
         self.downloaded_bytes += bytes.len() as u64;
-        let written = self.cache_file(file).and_then(|cache| self.cache.write(cache, *at, bytes));
-        if written.is_err() {
+        if self.write_cached(file, *at, bytes).is_err() {
             // The next read finds the blocks missing and begins again.
             self.downloads.fail(file);
         }
@@ -270,6 +290,9 @@ impl State {
         let Some(file) = self.files.get(name).filter(|file| file.generation == *generation) else {
             return Ok(None);
         };
+        if let Some(bytes) = self.in_tail(name, at, length as usize) {
+            return Ok(Some(bytes.to_vec()));
+        }
         let missing = |reason: String| StoreError::Missing { file: name.clone(), reason };
         let cache = file.cache.ok_or_else(|| missing("the cache does not have the file".to_owned()))?;
         let mut bytes = vec![0; length as usize];
@@ -290,37 +313,12 @@ impl State {
             self.deleting.insert(id, key);
         }
     }
-
-    /// Removes the least recently used files from the cache, as long as it is too large. Only files that the store has can go.
-    fn evict(&mut self, bytes_max: u64) {
-        self.downloaded_bytes = 0;
-        let mut bytes: u64 = self.files.values().map(CachedFile::cached_bytes).sum();
-        if bytes <= bytes_max {
-            return;
-        }
-        let evictable = |(name, file): &(&FileName, &CachedFile)| {
-            file.cache.is_some() && file.is_stored() && !self.downloads.protects(name)
-        };
-        let mut by_use: Vec<_> =
-            self.files.iter().filter(evictable).map(|(name, file)| (file.used_at, name.clone())).collect();
-        by_use.sort_unstable();
-        for (_, name) in by_use {
-            let Some(file) = self.files.get_mut(&name).filter(|_| bytes > bytes_max) else { return };
-            bytes -= file.cached_bytes().min(bytes);
-            if let Some(cache) = file.cache {
-                self.cache.close(cache);
-            }
-            file.forget_cached();
-            // If this fails, the file only takes space until it is used again.
-            let _removed = self.cache.remove(&name);
-        }
-    }
 }
 
 impl SegmentStore for StoreSegments {
     fn create(&mut self, name: &FileName) -> Result<FileId, StoreError> {
         let state = self.state.get_mut();
-        let cache = state.cache.create(name)?;
+        let cache = state.with_room(0, |state| state.cache.create(name))?;
         state.generations += 1;
         let file = CachedFile::created(state.generations, cache);
         if let Some(before) = state.files.insert(name.clone(), file) {
@@ -347,8 +345,7 @@ impl SegmentStore for StoreSegments {
     fn write(&mut self, file: FileId, at: u64, bytes: &[u8]) -> Result<(), StoreError> {
         let name = self.name(file).clone();
         let state = self.state.get_mut();
-        let cache = state.cache_file(&name)?;
-        state.cache.write(cache, at, bytes)?;
+        state.write_cached(&name, at, bytes)?;
         if let Some(file) = state.files.get_mut(&name) {
             file.note_written(&(at..at + bytes.len() as u64));
         }
@@ -371,6 +368,10 @@ impl SegmentStore for StoreSegments {
             return Err(StoreError::NotLocal(download));
         }
         let count = usize::try_from(part.end - part.start).unwrap_or(into.len());
+        if let Some(bytes) = state.in_tail(name, at, count) {
+            into[..count].copy_from_slice(bytes);
+            return Ok(count);
+        }
         let cache = state.cache_file(name)?;
         state.cache.read(cache, at, &mut into[..count])
     }
@@ -390,6 +391,7 @@ impl SegmentStore for StoreSegments {
         if state.downloaded_bytes > self.settings.cache_bytes_max / MEASUREMENTS_PER_CACHE {
             state.evict(self.settings.cache_bytes_max);
         }
+        state.look_for_space();
         std::mem::take(&mut state.ended)
     }
 
@@ -400,6 +402,7 @@ impl SegmentStore for StoreSegments {
     fn remove(&mut self, name: &FileName) -> Result<(), StoreError> {
         let state = self.state.get_mut();
         let Some(file) = state.files.remove(name) else { return Ok(()) };
+        state.tail.take_if(|tail| tail.name == *name);
         self.removed.files.insert(name.clone());
         if let Some(cache) = file.cache {
             state.cache.close(cache);
@@ -447,6 +450,7 @@ impl SegmentStore for StoreSegments {
         });
         let changed = changed.collect();
         let first = new_object(&mut state.last_object);
+        state.is_uploading = true;
         drop(state);
         let (removed, version) = (std::mem::take(&mut self.removed), locked(&self.core).version());
         self.upload = Some(Upload::new(changed, removed, document, version, self.settings.part_bytes, first));
@@ -466,6 +470,7 @@ impl SegmentStore for StoreSegments {
                 // The next checkpoint must leave these files out too.
                 let Removed { files, directories } =
                     self.upload.take().map(Upload::cancel).unwrap_or_default();
+                self.state.get_mut().is_uploading = false;
                 self.removed.files.extend(files);
                 self.removed.directories.extend(directories);
                 return CheckpointState::Failed(error.to_string());

@@ -232,7 +232,7 @@ impl Upload {
 
     fn store_part(&mut self, store: &mut dyn Store, next: ObjectRef) {
         let (object, bytes) = std::mem::replace(&mut self.part, (next, Vec::new()));
-        self.create(store, keys::part(object), bytes.into());
+        self.create(store, keys::part(object), bytes.into_boxed_slice().into());
     }
 
     fn create(&mut self, store: &mut dyn Store, key: Key, bytes: Bytes) {

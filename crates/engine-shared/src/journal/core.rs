@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use milepost_engine::{Entry, JournalState, ProofNumber, RoundNumber, Waker};
+use milepost_engine::{Entry, JournalState, ProofNumber, RoundNumber, Space, Waker};
 use milepost_shared_store::{Ended, Key, Reply, Request, RequestId, Store};
 
 use super::proofs::Proofs;
@@ -98,6 +98,8 @@ pub(crate) struct JournalCore {
     /// The last failure, until a request succeeds.
     delay: Option<String>,
     is_fenced: bool,
+    /// Whether the cache has space for the segments of further rounds.
+    pub(crate) space: Space,
 }
 
 impl JournalCore {
@@ -118,8 +120,13 @@ impl JournalCore {
             proven: ProofNumber::default(),
         };
         parts.extend(taken.checkpoint.map(keys::manifest));
-        let verification =
-            Verification::new(settled, &opening_of(contender, &taken), taken.predecessor, parts);
+        let verification = Verification::new(
+            settled,
+            &opening_of(contender, &taken),
+            taken.predecessor,
+            parts,
+            settings.recent_bytes_max,
+        );
         let trimming = Trimming::new(taken.closed, taken.trimmed_below);
         let mut core = Self {
             store,
@@ -150,6 +157,7 @@ impl JournalCore {
             untrimmed_bytes: 0,
             delay: None,
             is_fenced: false,
+            space: Space::Ready,
         };
         for round in &taken.rounds {
             if let milepost_engine::FoundRound::Intact(round) = round {

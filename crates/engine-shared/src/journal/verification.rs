@@ -102,6 +102,8 @@ pub(super) struct Verification {
     recent_journal: Recent,
     /// Apart from the rounds, so that a large checkpoint does not push them out.
     recent_uploads: Recent,
+    /// The trim after which both were last reduced to what a successor needs.
+    reduced_at: RoundNumber,
     /// The objects since the last verification began, and the one before them.
     unverified: Vec<Key>,
     /// The manifests and parts that the owner has not given up.
@@ -124,6 +126,7 @@ impl Verification {
         opening: &Object,
         predecessor: Option<u128>,
         checkpoint_objects: BTreeSet<Key>,
+        recent_bytes_max: usize,
     ) -> Self {
         let mut verification = Self {
             attempt: opening.attempt,
@@ -131,8 +134,9 @@ impl Verification {
             predecessor,
             confirmed: settled,
             connections: 0,
-            recent_journal: Recent::default(),
-            recent_uploads: Recent::default(),
+            recent_journal: Recent::new(recent_bytes_max / 2),
+            recent_uploads: Recent::new(recent_bytes_max / 2),
+            reduced_at: settled.trimmed_below,
             unverified: Vec::new(),
             checkpoint_objects,
             doubtful: BTreeSet::new(),
@@ -241,6 +245,12 @@ impl Verification {
         let is_verified = store.connections_opened() == self.connections;
         if is_verified && self.suspicion.is_none() {
             self.confirmed = written;
+        }
+        if std::mem::replace(&mut self.reduced_at, written.trimmed_below) != written.trimmed_below {
+            // Only needed objects are written again, and no other object becomes needed later.
+            let needed = self.needed(&written, trimming);
+            self.recent_journal.keep(&needed);
+            self.recent_uploads.keep(&needed);
         }
         if self.run.is_none() {
             if !is_verified {

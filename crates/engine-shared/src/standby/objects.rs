@@ -9,19 +9,20 @@ use milepost_shared_store::{Ended, Key, Reply, Request, RequestId, Store, Waker}
 
 use crate::{codec, locked};
 
-/// The size of all copies. The journal since a checkpoint is far smaller, unless checkpoints fail. A takeover reads the rest from the store.
-const COPIES_BYTES_MAX: usize = 256 << 20;
-
 /// Objects that the store has shown.
-#[derive(Default)]
 pub(super) struct ObjectCopies {
     objects: BTreeMap<Key, Bytes>,
     size_bytes: usize,
+    bytes_max: usize,
 }
 
 impl ObjectCopies {
+    pub(super) fn new(bytes_max: usize) -> Self {
+        Self { objects: BTreeMap::new(), size_bytes: 0, bytes_max }
+    }
+
     fn add(&mut self, key: Key, bytes: Bytes) {
-        if self.size_bytes + bytes.len() <= COPIES_BYTES_MAX && !self.objects.contains_key(&key) {
+        if self.size_bytes + bytes.len() <= self.bytes_max && !self.objects.contains_key(&key) {
             self.size_bytes += bytes.len();
             self.objects.insert(key, bytes);
         }

@@ -11,8 +11,8 @@ mod spelling;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use milepost_engine::{Engine, FileName, Replay, TornTail};
-use milepost_model::{Budget, ClockWatch, Now, TopicPartition};
+use milepost_engine::{Engine, FileName, Replay, Space, TornTail};
+use milepost_model::{Budget, CLOCK_SETTLES_MS, ClockWatch, Now, TopicPartition};
 
 use super::checkpoint::Checkpointing;
 use super::document::{Document, files_of};
@@ -108,6 +108,12 @@ impl LogSet {
         if report.rounds_replayed > 0 || may_miss_timestamps {
             set.begin_checkpoint();
             set.collect_content(&mut Budget::default());
+        }
+        if set.rounds.space == Space::Full {
+            tracing::warn!(
+                minutes = CLOCK_SETTLES_MS / 60_000,
+                "the disk is full: rejecting writes until there is free space. After a start, nothing is deleted by age for a while"
+            );
         }
         Ok((set, report))
     }

@@ -22,7 +22,7 @@ impl SkippedSweeps {
         if skipped > self.0 {
             tracing::info!(
                 coordinators = skipped - self.0,
-                "not expiring {what} yet: the server has just started, or the wall clock has just been changed"
+                "the server has just started, or the wall clock has just been changed: {what}"
             );
             self.0 = skipped;
         }
@@ -149,7 +149,7 @@ impl Shards {
         if is_due(&self.groups, now) {
             self.groups.on_deadline(logs, now, budget);
             self.may_have_scans = true;
-            self.skipped_offset_sweeps.log(self.groups.counts().skipped_sweeps, "offsets");
+            self.skipped_offset_sweeps.log(self.groups.counts().skipped_sweeps, "offsets do not expire yet");
         }
     }
 
@@ -160,7 +160,8 @@ impl Shards {
         {
             transactions.on_deadline(logs, now, budget);
             let skipped = transactions.counts().skipped_sweeps;
-            self.skipped_transaction_sweeps.log(skipped, "transactions or transactional ids");
+            let what = "transactional ids do not expire yet; open transactions time out again within seconds";
+            self.skipped_transaction_sweeps.log(skipped, what);
         }
     }
 

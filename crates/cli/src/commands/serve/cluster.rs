@@ -80,6 +80,13 @@ pub(super) fn join(
     let addresses: Vec<Address> = advertised.collect();
     let first = bound.listeners().first().map(|listener| listener.address.host.clone());
     let protection = settings.protection();
+    settings.set_in_cluster();
+    // A standby has no state, so its copies can take that memory.
+    let volumes = VolumeSettings { cache_bytes_max: settings.store_cache_bytes, ..VolumeSettings::default() }
+        .within_memory(
+            settings.memory.store_objects_bytes,
+            settings.memory.state_bytes.unwrap_or(usize::MAX),
+        );
     let joined = JoinSettings {
         name: serve.cluster.node.clone().unwrap_or_default(),
         cluster_id: settings.cluster_id.clone(),
@@ -93,7 +100,7 @@ pub(super) fn join(
         advertised_host: addresses.first().map(|address| address.host.clone()).or(first).unwrap_or_default(),
         addresses,
         cache_folder: serve.data_dir.clone(),
-        volumes: VolumeSettings { cache_bytes_max: settings.store_cache_bytes, ..VolumeSettings::default() },
+        volumes,
     };
     let join = move || Cluster::join(Arc::new(move || remote.connect()), joined);
     let Some(cluster) = bound.unless_stopped(join) else { return Ok(None) };

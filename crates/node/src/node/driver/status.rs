@@ -1,6 +1,7 @@
 //! What a driver reads of the node for load balancers, metrics and the other servers.
 
 use milepost_config::Protection;
+use milepost_log::Space;
 use milepost_model::Instant;
 
 use crate::metrics::counters::{Counters, StorageState};
@@ -24,6 +25,8 @@ pub struct ClusterStatus<'a> {
     pub wanted_successor: Option<i32>,
     /// How long the owner has been waiting for its last check of the store, in milliseconds.
     pub store_silence_ms: u64,
+    /// Whether the owner refuses writes because its disk is full.
+    pub is_disk_full: bool,
     /// Why the server must end, because it cannot be part of its cluster.
     pub expulsion: Option<&'a str>,
 }
@@ -42,6 +45,7 @@ pub(super) fn of_cluster(node: &Node, now: Instant) -> ClusterStatus<'_> {
         },
         wanted_successor: node.membership.wanted_successor(),
         store_silence_ms: node.membership.store_silence_ms(node.logs(), now),
+        is_disk_full: node.logs().is_some_and(|logs| logs.space() == Space::Full),
         expulsion: node.membership.expulsion(),
     }
 }

@@ -1,0 +1,173 @@
+//! An owner whose cache has a small disk.
+
+use std::collections::BTreeMap;
+
+use milepost_engine::conformance::name;
+use milepost_engine::{Device, FileId, FileName, Space, StoreError, Waker};
+
+use super::standbys::{checkpoint, read};
+use super::*;
+
+const MIB: usize = 1 << 20;
+const STEP: usize = MIB / 4;
+
+/// Counts only written bytes, like a file system with sparse files. It does not tell its free space.
+#[derive(Default)]
+struct Disk {
+    capacity_bytes: usize,
+    used: BTreeMap<FileName, usize>,
+    /// Another program takes all space as soon as a file is removed.
+    is_contested: bool,
+}
+
+struct Cache {
+    disk: Arc<Mutex<Disk>>,
+    inner: Box<dyn SegmentStore>,
+    names: BTreeMap<FileId, FileName>,
+}
+
+impl SegmentStore for Cache {
+    fn create(&mut self, name: &FileName) -> Result<FileId, StoreError> {
+        self.inner.create(name).inspect(|file| _ = self.names.insert(*file, name.clone()))
+    }
+
+    fn write(&mut self, file: FileId, at: u64, bytes: &[u8]) -> Result<(), StoreError> {
+        let mut disk = locked(&self.disk);
+        if disk.used.values().sum::<usize>() + bytes.len() > disk.capacity_bytes {
+            return Err(StoreError::Full);
+        }
+        *disk.used.entry(self.names[&file].clone()).or_default() += bytes.len();
+        self.inner.write(file, at, bytes)
+    }
+
+    fn remove(&mut self, name: &FileName) -> Result<(), StoreError> {
+        let mut disk = locked(&self.disk);
+        disk.used.remove(name);
+        if disk.is_contested {
+            disk.capacity_bytes = 0;
+        }
+        self.inner.remove(name)
+    }
+
+    fn open(&mut self, name: &FileName, length_bytes: u64) -> Result<FileId, StoreError> {
+        self.inner.open(name, length_bytes)
+    }
+
+    fn read(&self, file: FileId, at: u64, into: &mut [u8]) -> Result<usize, StoreError> {
+        self.inner.read(file, at, into)
+    }
+
+    fn close(&mut self, file: FileId) {
+        self.inner.close(file);
+    }
+
+    fn remove_directory(&mut self, directory: &str) -> Result<(), StoreError> {
+        self.inner.remove_directory(directory)
+    }
+
+    fn list(&self) -> Result<Vec<FileName>, StoreError> {
+        self.inner.list()
+    }
+
+    fn begin_checkpoint(&mut self, files: &[FileId], document: Vec<u8>) {
+        self.inner.begin_checkpoint(files, document);
+    }
+
+    fn poll_checkpoint(&mut self) -> CheckpointState {
+        self.inner.poll_checkpoint()
+    }
+
+    fn release_reserve(&mut self) {
+        self.inner.release_reserve();
+    }
+
+    fn device(&self) -> Device {
+        self.inner.device()
+    }
+
+    fn set_waker(&mut self, waker: Waker) {
+        self.inner.set_waker(waker);
+    }
+}
+
+fn owner_with(capacity_bytes: usize) -> (Clocked, Engine, Arc<Mutex<Disk>>) {
+    let storage = Clocked::new(StoreFaults::default(), VolumeSettings::default());
+    let disk = Arc::new(Mutex::new(Disk { capacity_bytes, ..Disk::default() }));
+    let inner = MemoryEngine::open(&MemoryDisk::new()).unwrap().segments;
+    let cache = Box::new(Cache { disk: Arc::clone(&disk), inner, names: BTreeMap::new() });
+    let contender = Contender { node: "a".to_owned(), about: Bytes::new(), attempt: 1_000 };
+    let owner = take_over(&|| storage.store.connect(), cache, &contender, storage.settings).unwrap();
+    (storage, owner, disk)
+}
+
+fn content(steps: u8) -> Vec<u8> {
+    (1..=steps).map(|step| vec![step; STEP]).collect::<Vec<_>>().concat()
+}
+
+fn space(owner: &mut Engine) -> Space {
+    owner.segments.take_downloaded();
+    owner.journal.space()
+}
+
+/// The file grows during each checkpoint, so the store never has all of it.
+#[test]
+fn a_file_grows_beyond_the_disk_and_stays_readable() {
+    for steps_per_checkpoint in [2, 3, 4] {
+        let (mut storage, mut owner, _) = owner_with(3 * MIB);
+        let (log, all) = (name("t-0", "0.log"), content(48));
+        let file = owner.segments.create(&log).unwrap();
+        for (step, bytes) in all.chunks(STEP).enumerate() {
+            let checkpoints = step % steps_per_checkpoint == 0;
+            if checkpoints {
+                owner.segments.begin_checkpoint(&[file], Vec::new());
+            }
+            owner.segments.write(file, (step * STEP) as u64, bytes).unwrap();
+            while checkpoints && owner.segments.poll_checkpoint() != CheckpointState::Done {
+                storage.pass_time();
+            }
+            assert_eq!(space(&mut owner), Space::Ready);
+        }
+        let mut found = vec![0; STEP];
+        for (step, bytes) in all.chunks(STEP).enumerate() {
+            let is_local = (0..100).any(|_| {
+                storage.pass_time();
+                owner.segments.read(file, (step * STEP) as u64, &mut found).is_ok()
+            });
+            assert!(is_local && found == bytes, "step {step}");
+        }
+        checkpoint(&mut storage, &mut owner, &[file]);
+        let mut successor = storage.open().unwrap();
+        assert!(read(&mut storage, &mut successor, &log, all.len()) == all);
+    }
+}
+
+#[test]
+fn a_disk_without_anything_to_evict_is_full_until_it_has_space() {
+    let (_storage, mut owner, disk) = owner_with(STEP);
+    let file = owner.segments.create(&name("t-0", "0.log")).unwrap();
+    owner.segments.write(file, 0, &content(1)).unwrap();
+    assert!(matches!(owner.segments.write(file, STEP as u64, b"more"), Err(StoreError::Full)));
+    assert_eq!(space(&mut owner), Space::Full);
+    locked(&disk).capacity_bytes = 2 * MIB;
+    assert_eq!(space(&mut owner), Space::Ready);
+    owner.segments.write(file, STEP as u64, b"more").unwrap();
+}
+
+#[test]
+fn bytes_that_the_store_lacks_survive_if_another_program_takes_the_evicted_space() {
+    let (mut storage, mut owner, disk) = owner_with(3 * STEP);
+    let (log, all) = (name("t-0", "0.log"), content(3));
+    let file = owner.segments.create(&log).unwrap();
+    owner.segments.write(file, 0, &all[..2 * STEP]).unwrap();
+    checkpoint(&mut storage, &mut owner, &[file]);
+    owner.segments.write(file, 2 * STEP as u64, &all[2 * STEP..]).unwrap();
+    locked(&disk).is_contested = true;
+    assert!(matches!(owner.segments.write(file, 3 * STEP as u64, b"more"), Err(StoreError::Full)));
+    assert_eq!(space(&mut owner), Space::Full);
+    let mut found = vec![0; STEP];
+    assert_eq!(owner.segments.read(file, 2 * STEP as u64, &mut found).unwrap(), STEP);
+    assert!(found == all[2 * STEP..]);
+    checkpoint(&mut storage, &mut owner, &[file]);
+    let mut successor = storage.open().unwrap();
+    assert!(read(&mut storage, &mut successor, &log, all.len()) == all);
+}
