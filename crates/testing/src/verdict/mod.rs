@@ -79,7 +79,7 @@ pub struct Question {
     pub wait_ms: u64,
     /// Findings that do not fail the verdict.
     pub allow: Vec<Kind>,
-    /// Findings that fail it, even if they are allowed.
+    /// Findings that fail it, even if they are allowed. [`Kind::WentBack`] includes [`Kind::Rewound`] here.
     pub forbid: Vec<Kind>,
 }
 
@@ -115,7 +115,10 @@ impl Question {
     }
 
     fn fails(&self, kind: Kind, by_default: bool) -> bool {
-        self.forbid.contains(&kind) || (by_default && !self.allow.contains(&kind))
+        // Released tests forbid every lower commit with `went_back`.
+        let is_forbidden =
+            self.forbid.contains(&kind) || (kind == Kind::Rewound && self.forbid.contains(&Kind::WentBack));
+        is_forbidden || (by_default && !self.allow.contains(&kind))
     }
 }
 

@@ -345,3 +345,17 @@ fn a_start_at_the_end_is_a_mistake_only_if_the_client_asked_for_nothing_else() {
         assert_eq!(story.says("began_at_end"), mistake.is_some());
     }
 }
+
+#[test]
+fn forbidding_went_back_forbids_every_lower_commit() {
+    let mut story = Story::new();
+    story.ledger.note_disturbance("a move of the coordinator");
+    [10, 3, 10].into_iter().for_each(|offset| story.commit(offset));
+    let failures = |question: Question| {
+        let test = Circumstances { injected: &[], is_playing: false, time: Time::Up };
+        let findings = judge(&story.ledger, &mut Log(10), test, &question).unwrap().findings;
+        Vec::from_iter(findings.iter().filter(|one| one.fails).map(|one| one.kind))
+    };
+    assert_eq!(failures(Question::default()), []);
+    assert_eq!(failures(Question::default().forbid(Kind::WentBack)), [Kind::Rewound]);
+}
