@@ -1,8 +1,9 @@
 """Lets a released program write the data that crates/cli/tests/commands/released_data.rs opens.
 
-    PYTHONPATH=interop python tests/released/make_data.py PROGRAM FOLDER [--basic]
+    PYTHONPATH=interop python tests/released/make_data.py PROGRAM FOLDER [--basic | --no-history]
 
 It needs confluent-kafka. --basic leaves out what 28f9633 did not have: ACLs, users, quotas, changed settings of the server, and backups.
+--no-history leaves out what 34f7b88d did not have either: the history, a recorder, and snapshots of addresses.
 """
 
 import os
@@ -12,6 +13,7 @@ import subprocess
 import sys
 import tarfile
 import tempfile
+import time
 from collections.abc import Mapping
 from concurrent.futures import Future
 from pathlib import Path
@@ -125,13 +127,38 @@ def protect(server: Server) -> None:
     set_config(server, admin.ResourceType.BROKER, "1", "message.max.bytes", "2000000")
 
 
+def history(server: Server, target: Path, work: Path) -> None:
+    """The group `retired` starts at 1, moves to 4 and is deleted. The server and a recorder both see that."""
+    folder = work / "recorded"
+    command = [server.program, "record", "--bootstrap", server.address, "--recorded", str(folder), "--sample-interval", "1s"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as recorder:
+        assert recorder.stdout
+        for kind, words in [
+            ("start", ["create", "retired", "1", "--topic", "orders:0"]),
+            ("reset", ["reset", "retired", "4", "--topic", "orders:0"]),
+            ("deletion", ["delete", "retired"]),
+        ]:
+            server.run("group", *words, "--yes", "--snapshots", str(work / "snapshots"))
+            next(line for line in recorder.stdout if f"retired {kind}" in line)
+            # Each position gets into a sample, and each event has a time of its own.
+            time.sleep(3)
+        recorder.terminate()
+    pack(folder, target)
+    address = f"kafka://{server.address}/billing"
+    snapshot = ["group", "snapshot", "create", address, "--name", "address", "--snapshots", str(work / "snapshots")]
+    subprocess.run([server.program, *snapshot], check=True)
+    shutil.copyfile(work / "snapshots" / "address.jsonl", target / "snapshot-kafka.jsonl")
+
+
 def pack(folder: Path, target: Path) -> None:
     with tarfile.open(target / f"{folder.name}.tar.gz", "w:gz", format=tarfile.GNU_FORMAT) as archive:
         archive.add(folder, ".")
 
 
-def main(program: str, target: Path, work: Path, is_basic: bool) -> None:
+def main(program: str, target: Path, work: Path, is_basic: bool, has_history: bool) -> None:
     settings = SETTINGS if is_basic else SETTINGS + AUTHORIZER
+    if has_history:
+        settings = [*settings, "milepost.history.sample.interval.ms=1000"]
     killed, stopped, backup = work / "folder-killed", work / "folder", work / "backup"
     server = Server(program, killed, settings)
     topics(server)
@@ -150,6 +177,8 @@ def main(program: str, target: Path, work: Path, is_basic: bool) -> None:
     server.run("group", "snapshot", "create", "billing", "--name", "released", "--snapshots", str(work / "snapshots"))
     shutil.copyfile(work / "snapshots" / "released.jsonl", target / "snapshot.jsonl")
     (target / "export.jsonl").write_text(server.run("group", "export", "billing"))
+    if has_history:
+        history(server, target, work)
     if not is_basic:
         protect(server)
         subprocess.run([program, "backup", "--data-dir", str(killed), str(backup)], check=True)
@@ -168,4 +197,4 @@ def main(program: str, target: Path, work: Path, is_basic: bool) -> None:
 
 
 if __name__ == "__main__":
-    main(sys.argv[1], Path(sys.argv[2]), Path(tempfile.mkdtemp()), "--basic" in sys.argv[3:])
+    main(sys.argv[1], Path(sys.argv[2]), Path(tempfile.mkdtemp()), "--basic" in sys.argv[3:], not sys.argv[3:])

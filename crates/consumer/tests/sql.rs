@@ -126,3 +126,13 @@ fn a_start_at_the_end_is_stored_so_that_a_restart_skips_nothing() {
     database.run_to(&start(&kafka, Options::new(Start::Latest)), 7);
     assert_eq!(database.orders(), [5, 6]);
 }
+
+#[test]
+fn a_table_of_66985419_keeps_its_position() {
+    let mut database = Database(Connection::open_in_memory().unwrap());
+    database.0.execute_batch(include_str!("../../../tests/released/66985419/consumer-table.sql")).unwrap();
+    database.0.execute_batch(&format!("{CREATE_TABLE}; CREATE TABLE orders (number INTEGER)")).unwrap();
+    let kafka = Kafka::with_records(10);
+    database.run_to(&start(&kafka, options()), 10);
+    assert_eq!(database.orders(), [7, 8, 9]);
+}

@@ -3,6 +3,9 @@
 #[path = "../../../tests/released/34f7b88d/library.rs"]
 #[allow(clippy::all, clippy::pedantic, reason = "the program is frozen")]
 mod api_of_34f7b88d;
+#[path = "../../../tests/released/66985419/library.rs"]
+#[allow(clippy::all, clippy::pedantic, reason = "the program is frozen")]
+mod api_of_66985419;
 
 use std::process::Command;
 use std::time::{Duration, Instant};

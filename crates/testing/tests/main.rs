@@ -4,6 +4,9 @@
 #[path = "../../../tests/released/34f7b88d/testing.rs"]
 #[allow(clippy::all, clippy::pedantic, reason = "the program is frozen")]
 mod api_of_34f7b88d;
+#[path = "../../../tests/released/66985419/testing.rs"]
+#[allow(clippy::all, clippy::pedantic, reason = "the program is frozen")]
+mod api_of_66985419;
 mod control_port;
 mod server;
 mod sweep;

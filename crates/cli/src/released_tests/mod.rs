@@ -125,5 +125,18 @@ fn metrics_keep_their_types_and_labels() {
 fn the_ids_of_rules_stay() {
     let of_doctor = milepost_doctor::RULES.iter().map(|rule| format!("doctor {}", rule.id));
     let of_check = milepost_data_folder::check::RULES.iter().map(|rule| format!("check {}", rule.id));
-    check("rules.txt", &of_doctor.chain(of_check).map(|rule| (rule, Vec::new())).collect());
+    let of_systems = (milepost_systems::SYSTEMS.iter())
+        .flat_map(|system| system.rules.iter().map(|rule| format!("doctor {} {}", system.name, rule.id)));
+    check("rules.txt", &of_doctor.chain(of_check).chain(of_systems).map(|rule| (rule, Vec::new())).collect());
+}
+
+#[test]
+fn addresses_keep_their_schemes_options_and_settings() {
+    let facts = |system: &&milepost_systems::System| {
+        let kinds = [("scheme", system.schemes), ("option", system.options), ("setting", system.settings)];
+        let facts =
+            kinds.iter().flat_map(|(kind, names)| names.iter().map(move |name| format!("{kind} {name}")));
+        (system.name.to_owned(), facts.collect())
+    };
+    check("addresses.txt", &milepost_systems::SYSTEMS.iter().map(facts).collect());
 }

@@ -43,14 +43,22 @@ fn environment_variables_stay() {
         "crates/cli/src",
         "crates/http/src",
         "crates/store-backends/src",
+        "crates/systems/src",
         "crates/testing/src",
         "crates/aws/src",
         "crates/aws/tests/keys.rs",
     ];
-    let form = "(?:AWS_|AZURE_|IDENTITY_|KAFKA_|MILEPOST_|PG|XDG_)[A-Z0-9_]+|HOME|NO_COLOR|TERM";
+    let form =
+        "(?:AWS_|AZURE_|IDENTITY_|KAFKA_|MILEPOST_|NATS_|PG|PULSAR_|XDG_)[A-Z0-9_]+|HOME|NO_COLOR|TERM";
     // This one is a mechanism of SASL.
     let names = literals(&paths, form).into_iter().filter(|name| name != "AWS_MSK_IAM");
     check("variables.txt", &names.map(|name| (name, Vec::new())).collect());
+}
+
+#[test]
+fn the_metrics_of_the_exporter_stay() {
+    let names = literals(&["crates/cli/src/commands/exporter"], "(?:milepost|kafka)_[a-z_]+");
+    check("exporter-metrics.txt", &names.into_iter().map(|name| (name, Vec::new())).collect());
 }
 
 #[test]
@@ -83,7 +91,7 @@ fn exhaustive_types(source: &str) -> BTreeSet<String> {
 #[test]
 fn new_public_types_of_the_libraries_are_non_exhaustive() {
     let mut today = Facts::new();
-    for library in ["milepost", "testing"] {
+    for library in ["consumer", "milepost", "testing"] {
         let own = source(format!("crates/{library}/src"));
         let mut types = exhaustive_types(&own);
         for export in matches(&own, "^pub use milepost_([^;]+);") {

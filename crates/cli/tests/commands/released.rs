@@ -20,6 +20,8 @@ const REPORTS: &[&str] = &[
     "group describe billing",
     "group describe billing --by group",
     "group describe billing --by topic",
+    "group forecast billing",
+    "group history billing",
     "group list",
     "group list --lag",
     "group members billing",
@@ -33,6 +35,23 @@ const REPORTS: &[&str] = &[
     "offsets history --group billing",
     "topic describe orders",
     "topic list",
+];
+
+/// The same for addresses. `ADDRESS` stands for that of a group.
+const REPORTS_OF_ADDRESSES: &[&str] =
+    &["doctor ADDRESS", "group describe ADDRESS", "group list ADDRESS", "group reset ADDRESS 1 --dry-run"];
+
+/// Requests to the page. The fields of the documents of commands are in `json.txt`.
+const PAGE: &[&str] = &[
+    "/",
+    "/reader?source=0&name=billing&span=1h",
+    "/plan?name=billing&to=latest",
+    "/api/describe?name=billing",
+    "/api/members?name=billing",
+    "/api/history?name=billing",
+    "/api/forecast?name=billing",
+    "/api/peek?name=billing",
+    "/api/doctor?name=billing",
 ];
 
 /// Requests to a server of `milepost test`, with all their fields. Each may depend on those before it.
@@ -77,9 +96,10 @@ fn columns_keep_their_places_in_csv() {
     server.run(&["group", "snapshot", "create", "billing", "--name", "first"]).ok();
     let [data, backup] = ["data", "backup"].map(|name| server.folder.path().join(name).display().to_string());
     server.run(&["backup", "--data-dir", &data, &backup]).ok();
-    let mut today: Facts = REPORTS
-        .iter()
-        .map(|command| ((*command).to_owned(), headings(&server, &command.replace("BACKUP", &backup), &[])))
+    let address = format!("kafka://{}/billing", server.bootstrap);
+    let filled = |command: &str| command.replace("BACKUP", &backup).replace("ADDRESS", &address);
+    let mut today: Facts = (REPORTS.iter().chain(REPORTS_OF_ADDRESSES))
+        .map(|command| ((*command).to_owned(), headings(&server, &filled(command), &[])))
         .collect();
     // Without a cluster, only this error lists the columns.
     let refused = server.run(&["cluster", "status", "--columns", "?"]).stderr;
@@ -109,7 +129,10 @@ fn the_names_of_columns_in_28f9633_select_columns() {
 /// The status of the response, and the paths and types of its JSON fields.
 fn request(address: &str, method: &str, path: &str, body: &str) -> Vec<String> {
     let mut stream = TcpStream::connect(address).unwrap();
-    let head = format!("{method} {path} HTTP/1.1\r\nConnection: close\r\nContent-Length: {}", body.len());
+    let head = format!(
+        "{method} {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\nContent-Length: {}",
+        body.len()
+    );
     stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).unwrap();
     let mut response = String::new();
     stream.read_to_string(&mut response).unwrap();
@@ -173,4 +196,31 @@ fn http_routes_keep_their_requests_and_answers() {
     drop(tested.child.stdin.take());
     tested.end().ok();
     record::check("routes.txt", &today);
+}
+
+#[test]
+fn the_page_keeps_its_routes_and_fields() {
+    let server = server();
+    let mut page = server.spawn(&["ui", "--listen", "0", "--interval", "0.1"]);
+    let address = word(&page.line(), "ui=http://");
+    let mut today = Facts::new();
+    for path in PAGE {
+        eventually(path, || request(&address, "GET", path, "")[0] == "200");
+        today.insert(format!("GET {path}"), vec!["200".to_owned()]);
+    }
+    // Some fields have a value only after several polls.
+    let released = record::released("page.txt");
+    for path in
+        ["/api/list?q=bill&show=behind&sort=lag&reverse=true&page=1", "/api/plan?name=billing&to=latest"]
+    {
+        let subject = format!("GET {path}");
+        eventually(&format!("{subject} has the fields in page.txt"), || {
+            let fields = today.entry(subject.clone()).or_default();
+            *fields = request(&address, "GET", path, "");
+            released.get(&subject).into_iter().flatten().all(|field| fields.contains(field))
+        });
+    }
+    page.signal("TERM");
+    page.end().ok();
+    record::check("page.txt", &today);
 }

@@ -1,5 +1,6 @@
 //! The folders, backups, snapshots and exports of releases open whole. `tests/released/make_data.py` says what they contain.
 
+use std::path::Path;
 use std::process::Command;
 
 use milepost_client::{Address, Cluster, Options, Target};
@@ -22,6 +23,8 @@ use crate::commands::support::{Server, eventually, run_alone};
 /// Nothing expires, however old the data is and however slow the test.
 const SETTINGS: &[&str] = &[
     "log.retention.ms=-1",
+    "milepost.history.retention.ms=4000000000000",
+    "milepost.history.fine.retention.ms=4000000000000",
     "offsets.retention.minutes=2147483647",
     "transaction.abort.timed.out.transaction.cleanup.interval.ms=2147483647",
     "transaction.remove.expired.transaction.cleanup.interval.ms=2147483647",
@@ -40,12 +43,15 @@ fn start(folder: tempfile::TempDir, more: &[&str]) -> Server {
     Server::start_with(folder, &flags)
 }
 
+fn unpack(release: &str, archive: &str, into: &Path) {
+    std::fs::create_dir(into).unwrap();
+    let archive = releases().join(release).join(format!("{archive}.tar.gz"));
+    assert!(Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(into).status().unwrap().success());
+}
+
 fn open(release: &str, archive: &str) -> Server {
     let folder = tempfile::tempdir().unwrap();
-    let data = folder.path().join("data");
-    std::fs::create_dir(&data).unwrap();
-    let archive = releases().join(release).join(format!("{archive}.tar.gz"));
-    assert!(Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(data).status().unwrap().success());
+    unpack(release, archive, &folder.path().join("data"));
     run_alone(&["check", "data"], folder.path()).ok();
     start(folder, &[])
 }
@@ -219,8 +225,51 @@ fn folders_and_backups_of_34f7b88d_open_whole() {
 }
 
 #[test]
+fn folders_and_backups_of_66985419_open_whole() {
+    for archive in ["folder", "folder-killed", "backup"] {
+        check_protection(opens_whole("66985419", archive));
+    }
+}
+
+/// The history has all events of the deleted group `retired`, and brings it back.
+fn check_history(server: &Server, flags: &str) {
+    let events =
+        rows(server, &format!("group history retired --since 2020-01-01T00:00:00Z{flags}"), "WHAT,ID");
+    let events =
+        Vec::from_iter(events.iter().map(|row| row.split_once(',').unwrap()).filter(|row| row.1 != "-"));
+    assert_eq!(Vec::from_iter(events.iter().map(|row| row.0)), ["start", "reset", "deletion"]);
+    let undo = format!("group undo retired --yes --event {}{flags}", events[2].1);
+    server.run(&Vec::from_iter(undo.split(' '))).ok();
+    assert_eq!(offsets(server, "retired"), ["0,4,1,"]);
+}
+
+#[test]
+fn histories_of_66985419_open_whole() {
+    for archive in ["folder", "folder-killed", "backup"] {
+        check_history(&open("66985419", archive), "");
+    }
+    let server = open("66985419", "folder");
+    let recorded = server.folder.path().join("recorded");
+    unpack("66985419", "recorded", &recorded);
+    check_history(&server, &format!(" --recorded {}", recorded.display()));
+}
+
+#[test]
+fn a_snapshot_of_an_address_is_restored() {
+    let server = open("66985419", "folder");
+    let saved = std::fs::read_to_string(releases().join("66985419/snapshot-kafka.jsonl")).unwrap();
+    let (old_bootstrap, _) = saved.split_once("kafka://").unwrap().1.split_once('/').unwrap();
+    let snapshots = server.folder.path().join("snapshots");
+    std::fs::create_dir(&snapshots).unwrap();
+    std::fs::write(snapshots.join("address.jsonl"), saved.replace(old_bootstrap, &server.bootstrap)).unwrap();
+    server.run(&["group", "delete", "billing", "--yes"]).ok();
+    server.run(&["group", "snapshot", "restore", "address", "--yes"]).ok();
+    assert_eq!(offsets(&server, "billing"), BILLING);
+}
+
+#[test]
 fn snapshots_and_exports_are_restored() {
-    for release in ["28f9633", "34f7b88d"] {
+    for release in ["28f9633", "34f7b88d", "66985419"] {
         let server = open(release, "folder");
         let (files, snapshots) = (releases().join(release), server.folder.path().join("snapshots"));
         std::fs::create_dir(&snapshots).unwrap();

@@ -1,0 +1,85 @@
+"""Lets a released program write the data that interop/stories/test_released_stores.py and test_released_addresses.py open.
+
+    PYTHONPATH=interop python tests/released/make_shared_data.py PROGRAM FOLDER LEVEL...
+
+It needs the packages of interop/requirements.txt, PostgreSQL and Go.
+"""
+
+import gzip
+import os
+import shutil
+import subprocess
+import sys
+import tarfile
+import tempfile
+import time
+from pathlib import Path
+
+from harness.systems import nats
+from harness.systems.postgres import SlotRig, postgres
+
+
+def run(program: str, *words: str, stdin: str = "") -> None:
+    subprocess.run([program, *words], input=stdin, text=True, check=True)
+
+
+def store(program: str, target: Path, level: str) -> None:
+    """Two owners each write ten records and an offset, and are killed."""
+    with postgres() as database, tempfile.TemporaryDirectory() as work:
+        database.append("postgresql.conf", "fsync=on")
+        database.start()
+        for turn, offset in enumerate(["7", "17"]):
+            flags = ["--store", f"{database.server}/postgres", "--node", "a", "--max-format-level", level, "--data-dir", f"{work}/{turn}"]
+            command = [program, "serve", "--listen", "127.0.0.1:0", "--set", "offsets.topic.num.partitions=1", "--set", "log.retention.ms=-1"]
+            with subprocess.Popen([*command, *flags], stdout=subprocess.PIPE, text=True) as server:
+                assert server.stdout
+                to = ["--bootstrap", server.stdout.readline().split("listen=")[1].split()[0], "--timeout", "60s"]
+                if turn == 0:
+                    run(program, "topic", "create", "orders", "--partitions", "1", "--config", "retention.ms=-1", *to)
+                run(program, "produce", "orders", *to, stdin="".join(f"order-{10 * turn + number}\n" for number in range(10)))
+                run(program, "group", "reset" if turn else "create", "billing", offset, "--topic", "orders", "--yes", *to)
+                server.kill()
+        dump = subprocess.run([*database.command("pg_dump", "postgres"), "--no-owner"], stdout=subprocess.PIPE, check=True).stdout
+    # Older versions of psql do not know these commands.
+    lines = [line for line in dump.splitlines(keepends=True) if not line.startswith((b"\\restrict", b"\\unrestrict"))]
+    (target / f"store-level-{level}.sql.gz").write_bytes(gzip.compress(b"".join(lines)))
+
+
+def snapshot(program: str, target: Path, address: str, system: str) -> None:
+    with tempfile.TemporaryDirectory() as folder:
+        run(program, "group", "snapshot", "create", address, "--name", "released", "--snapshots", folder)
+        shutil.copyfile(Path(folder, "released.jsonl"), target / f"snapshot-{system}.jsonl")
+
+
+def addresses(program: str, target: Path, work: Path) -> None:
+    """A consumer of NATS has finished four of ten messages. A recorder then sees it go back to the second."""
+    with nats.Server(nats.current(), work) as server, nats.Client(server) as client:
+        client.stream("ORDERS")
+        consumer = nats.Consumer(client, "ORDERS", filter_subject="ORDERS.*", max_deliver=7)
+        consumer.produce(10)
+        consumer.consume(4)
+        snapshot(program, target, consumer.address, "nats")
+        flags = ["--recorded", str(work / "recorded"), "--poll-interval", "1s", "--sample-interval", "1s"]
+        with subprocess.Popen([program, "record", server.address, *flags]) as recorder:
+            time.sleep(5)
+            run(program, "group", "reset", consumer.address, "2", "--yes")
+            time.sleep(5)
+            recorder.terminate()
+        with tarfile.open(target / "recorded-nats.tar.gz", "w:gz", format=tarfile.GNU_FORMAT) as archive:
+            archive.add(work / "recorded", ".")
+    with postgres() as database:
+        slot = SlotRig(database.start(), "billing")
+        slot.produce(3)
+        snapshot(program, target, slot.address, "postgres")
+
+
+def main(program: str, target: Path, levels: list[str]) -> None:
+    with tempfile.TemporaryDirectory() as work:
+        os.environ["XDG_DATA_HOME"] = work
+        for level in levels:
+            store(program, target, level)
+        addresses(program, target, Path(work))
+
+
+if __name__ == "__main__":
+    main(sys.argv[1], Path(sys.argv[2]), sys.argv[3:])
