@@ -21,13 +21,15 @@ def test_key_stores_are_read_and_an_expired_certificate_is_reported(
 ) -> None:
     port = free_port()
     settings = {
-        "listeners": f"GOOD://localhost:{port},OLD://localhost:{free_port()}",
-        "listener.security.protocol.map": "GOOD:SSL,OLD:SSL",
+        "listeners": f"GOOD://localhost:{port},OLD://localhost:{free_port()},EARLY://localhost:{free_port()}",
+        "listener.security.protocol.map": "GOOD:SSL,OLD:SSL,EARLY:SSL",
         "listener.name.good.ssl.keystore.location": f"{FILES}/keytool.jks",
         "listener.name.good.ssl.keystore.type": "JKS",
         "listener.name.good.ssl.keystore.password": "store-secret",
         "listener.name.old.ssl.keystore.key": f"{FILES}/key-aes.pem",
         "listener.name.old.ssl.keystore.certificate.chain": f"{FILES}/expired.pem",
+        "listener.name.early.ssl.keystore.key": f"{FILES}/key-aes.pem",
+        "listener.name.early.ssl.keystore.certificate.chain": f"{FILES}/not-yet-valid.pem",
         "ssl.key.password": "key-secret",
         "ssl.client.auth": "required",
         **TRUST,
@@ -35,17 +37,13 @@ def test_key_stores_are_read_and_an_expired_certificate_is_reported(
     server = new_server(settings, ["--metrics", "0"])
     server.start()
 
-    # The certificate in this store has X.509 version 1.
-    client = {
-        "security.protocol": "SSL",
-        "ssl.keystore.location": f"{FILES}/openssl-legacy.p12",
-        "ssl.keystore.password": "store-secret",
-        **TRUST,
-    }
-    file = tmp_path / "client.properties"
-    file.write_text("".join(f"{name}={value}\n" for name, value in client.items()))
     cli = Cli(pytestconfig.getoption("--cli"), server)
-    cli.run("topic", "list", "--bootstrap", f"localhost:{port}", "--client-config", str(file)).ok()
+    # The certificate in these stores has X.509 version 1. The first of two keys is from another authority.
+    for store in ("openssl-legacy.p12", "bouncy-castle.p12", "two-keys.jks", "two-keys.p12"):
+        client = {"security.protocol": "SSL", "ssl.keystore.location": f"{FILES}/{store}", "ssl.keystore.password": "store-secret", **TRUST}
+        file = tmp_path / "client.properties"
+        file.write_text("".join(f"{name}={value}\n" for name, value in client.items()))
+        cli.run("topic", "list", "--bootstrap", f"localhost:{port}", "--client-config", str(file)).ok()
 
     address = server.ready_line.split("metrics=")[1].strip()
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -55,6 +53,7 @@ def test_key_stores_are_read_and_an_expired_certificate_is_reported(
     assert old < 0 < good
     log = server.whole_log()
     assert "the certificate of the listener OLD expired at" in log
+    assert "the certificate of the listener EARLY is not valid before 2120" in log
     assert "listener GOOD expired" not in log
     assert "-secret" not in log
     assert server.stop() == 0

@@ -211,6 +211,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "batch",
             "records",
             "login",
+            "keys",
             "groups",
             "metrics",
             "engine",

@@ -19,6 +19,7 @@ use crate::options::Options;
 use crate::sasl;
 use crate::stop::Stop;
 use crate::transport::{Transport, disliked, is_pause};
+use crate::verifier::in_words;
 use crate::versions::Versions;
 
 /// The maximum size of an answer. Kafka's own clients accept up to 50 MiB of records, and always a whole first batch.
@@ -352,7 +353,9 @@ impl Connection {
     }
 
     fn broken(&self, source: io::Error) -> ClientError {
-        disliked(&self.address, &source)
-            .unwrap_or_else(|| ClientError::Broken { address: self.address.clone(), source: source.into() })
+        disliked(&self.address, &source).unwrap_or_else(|| ClientError::Broken {
+            address: self.address.clone(),
+            source: in_words(source).into(),
+        })
     }
 }

@@ -97,8 +97,8 @@ pub enum NameCheck {
 pub struct TlsOptions {
     /// The trusted authorities.
     pub roots: Roots,
-    /// The certificate and key of the client, as the text of PEM files, for brokers that require them.
-    pub identity: Option<(Vec<u8>, Vec<u8>)>,
+    /// The certificates and keys of the client, as the text of PEM files. It shows the one that fits the broker.
+    pub identities: Vec<(Vec<u8>, Vec<u8>)>,
     /// Whether the host name is checked.
     pub name_check: NameCheck,
 }
@@ -124,11 +124,12 @@ impl Tls {
             NameCheck::Required => Verification::Full(roots),
             NameCheck::Skipped => Verification::Authority(roots),
         };
-        let identity = options.identity.as_ref().map(|(certificates, key)| {
+        let identities = options.identities.iter().map(|(certificates, key)| {
             certified_key(pem::certificates(certificates)?, &pem::private_key(key)?)
         });
-        let identity = identity.transpose().map_err(|error: KeyError| ClientError::Tls(error.to_string()))?;
-        Ok(Self(Arc::new(client_config(verification, identity))))
+        let identities: Result<Vec<_>, KeyError> = identities.collect();
+        let identities = identities.map_err(|error| ClientError::Tls(error.to_string()))?;
+        Ok(Self(Arc::new(client_config(verification, identities))))
     }
 
     pub(crate) fn config(&self) -> Arc<ClientConfig> {

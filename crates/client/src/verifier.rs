@@ -5,11 +5,17 @@ use std::io;
 use rustls::pki_types::UnixTime;
 use rustls::{CertificateError, Error as TlsError};
 
-/// Adds an explanation to a handshake error if the broker's certificate is the reason.
+/// Adds an explanation to an error of TLS if a certificate is the likely reason.
 pub(crate) fn in_words(error: io::Error) -> io::Error {
-    let Some(TlsError::InvalidCertificate(why)) = error.get_ref().and_then(|inner| inner.downcast_ref())
-    else {
-        return error;
+    let why = match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+        Some(TlsError::InvalidCertificate(why)) => why,
+        // Some versions of Java encrypt their refusal with the wrong key.
+        Some(TlsError::DecryptError) => {
+            let words = "cannot decrypt the broker's message; probably it requires a client certificate that it trusts, so check \
+                         ssl.certificate.location and ssl.key.location, or ssl.keystore.location";
+            return io::Error::new(error.kind(), words);
+        }
+        _ => return error,
     };
     let words = match why {
         CertificateError::UnknownIssuer => {
@@ -87,5 +93,11 @@ mod tests {
             let error = io::Error::other(TlsError::InvalidCertificate(why));
             assert!(in_words(error).to_string().contains(words), "{words}");
         }
+    }
+
+    #[test]
+    fn a_message_that_cannot_be_decrypted_points_to_the_client_certificate() {
+        let error = io::Error::new(io::ErrorKind::InvalidData, TlsError::DecryptError);
+        assert!(in_words(error).to_string().contains("requires a client certificate"));
     }
 }

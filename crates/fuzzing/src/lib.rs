@@ -12,6 +12,7 @@ mod http_request;
 #[path = "../../cli/src/json_input.rs"]
 mod json_input;
 mod kafka_folder;
+mod key_stores;
 mod link_messages;
 mod log;
 mod login;
@@ -52,7 +53,7 @@ pub struct Memory {
 }
 
 /// All targets.
-pub const TARGETS: [Target; 19] = [
+pub const TARGETS: [Target; 20] = [
     record_batches::TARGET,
     records::TARGET,
     log::CHECKPOINT,
@@ -72,6 +73,7 @@ pub const TARGETS: [Target; 19] = [
     shared_store::TARGET,
     link_messages::TARGET,
     flink_metadata::TARGET,
+    key_stores::TARGET,
 ];
 
 /// Parses an input with the target of this name.

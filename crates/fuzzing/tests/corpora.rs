@@ -139,6 +139,11 @@ fn flink_metadata() {
 }
 
 #[test]
+fn key_stores() {
+    play_corpus("key_stores");
+}
+
+#[test]
 fn link_messages() {
     play_corpus("link_messages");
 }

@@ -9,6 +9,7 @@ use sha1::Sha1;
 use sha2::digest::Digest;
 use sha2::digest::block_api::BlockSizeUser;
 
+use crate::ber;
 use crate::element::{exactly, identifier};
 use crate::error::KeyError;
 
@@ -101,7 +102,7 @@ pub(crate) fn decrypt(algorithm: &[u8], data: &[u8], password: &str) -> Result<O
         _ => return Err(unsupported()),
     };
     // One in 256 wrong passwords gives valid padding.
-    Ok(plain.filter(|plain| parts(plain).is_some()))
+    Ok(plain.and_then(|plain| ber::whole(&plain)).filter(|plain| parts(plain).is_some()))
 }
 
 fn is_bounded(parameters: &pbes2::Parameters) -> bool {

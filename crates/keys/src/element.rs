@@ -4,6 +4,8 @@ use der::asn1::{AnyRef, ObjectIdentifier};
 use der::{Decode as _, Encode as _, Tag};
 use milepost_login::parts;
 
+pub(crate) const SEQUENCE: u8 = 0x30;
+
 /// The elements within an element, if there are exactly `N`.
 pub(crate) fn exactly<const N: usize>(element: &[u8]) -> Option<[&[u8]; N]> {
     parts(element)?.try_into().ok()

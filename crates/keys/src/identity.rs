@@ -1,19 +1,20 @@
 //! One's own certificate with its key.
 
-use std::fmt;
-use std::time::SystemTime;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
 
 use der::asn1::{GeneralizedTime, UtcTime};
 use der::{DateTime, Decode as _};
 use milepost_login::{Field, content, field, parts};
+use rustls::SignatureScheme;
+use rustls::client::ResolvesClientCert;
 use rustls::crypto::ring::sign::any_supported_type;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 
-use crate::element::{exactly, tagged};
+use crate::element::{SEQUENCE, exactly, tagged};
 use crate::error::KeyError;
 
-const SEQUENCE: u8 = 0x30;
 /// The tag of the public key in a private key of SEC1.
 const PUBLIC_KEY: u8 = 0xa1;
 
@@ -42,29 +43,75 @@ fn with_public_key(key: &PrivateKeyDer<'_>, certified: &[u8]) -> Option<PrivateK
     Some(PrivateKeyDer::Sec1(tagged(SEQUENCE, &fields)?.into()))
 }
 
-/// The last moment at which a certificate is valid.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Expiry(DateTime);
+/// The certificates of a client, of which it shows one.
+#[derive(Debug)]
+pub(crate) struct ClientCertificates(pub(crate) Vec<Arc<CertifiedKey>>);
 
-impl Expiry {
+impl ResolvesClientCert for ClientCertificates {
+    /// Prefers one from an authority that the server names. Some servers trust more than they name.
+    fn resolve(&self, authorities: &[&[u8]], schemes: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
+        let is_named = |certificate: &CertificateDer<'_>| {
+            field(certificate, Field::Issuer).is_some_and(|name| authorities.contains(&name))
+        };
+        let rank = |one: &&Arc<CertifiedKey>| {
+            (one.key.choose_scheme(schemes).is_none(), !one.cert.iter().any(is_named))
+        };
+        self.0.iter().min_by_key(rank).cloned()
+    }
+
+    fn has_certs(&self) -> bool {
+        !self.0.is_empty()
+    }
+}
+
+/// The first and the last moment at which a certificate is valid.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Validity {
+    start: DateTime,
+    end: DateTime,
+}
+
+impl Validity {
     /// `None` if the bytes are not a certificate.
     #[must_use]
     pub fn of(certificate: &[u8]) -> Option<Self> {
-        let [_start, end] = exactly(field(certificate, Field::Validity)?)?;
-        let short = UtcTime::from_der(end).map(|time| time.to_date_time());
-        short.or_else(|_| GeneralizedTime::from_der(end).map(|time| time.to_date_time())).ok().map(Self)
+        let [start, end] = exactly(field(certificate, Field::Validity)?)?.map(|bytes| {
+            let short = UtcTime::from_der(bytes).map(|time| time.to_date_time());
+            short.or_else(|_| GeneralizedTime::from_der(bytes).map(|time| time.to_date_time())).ok()
+        });
+        // The parser knows no time before 1970, which some tools write for "always".
+        let start = start.or_else(|| DateTime::from_unix_duration(Duration::ZERO).ok())?;
+        Some(Self { start, end: end? })
     }
 
     /// The time left, which is negative after the expiry.
     #[must_use]
     pub fn remaining_seconds(self, now: SystemTime) -> i64 {
-        let now = now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs();
-        self.0.unix_duration().as_secs().cast_signed().saturating_sub_unsigned(now)
+        seconds_until(self.end, now)
+    }
+
+    /// Why peers refuse the certificate at this time, if they do.
+    #[must_use]
+    pub fn invalid_at(self, now: SystemTime) -> Option<Invalid> {
+        if self.remaining_seconds(now) < 0 {
+            return Some(Invalid::Expired(self.end));
+        }
+        (seconds_until(self.start, now) > 0).then_some(Invalid::NotYet(self.start))
     }
 }
 
-impl fmt::Display for Expiry {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
+fn seconds_until(time: DateTime, now: SystemTime) -> i64 {
+    let now = now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs();
+    time.unix_duration().as_secs().cast_signed().saturating_sub_unsigned(now)
+}
+
+/// A certificate outside its [`Validity`]. The text follows the certificate's name in a sentence.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Invalid {
+    /// Its time has not come.
+    #[error("is not valid before {0}")]
+    NotYet(DateTime),
+    /// Its time is over.
+    #[error("expired at {0}")]
+    Expired(DateTime),
 }

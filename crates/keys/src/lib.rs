@@ -5,6 +5,7 @@
 //!
 //! Only [`authorities_at`] and [`system_authorities`] touch files.
 
+mod ber;
 mod cipher;
 mod element;
 mod encrypted_pem;
@@ -19,6 +20,8 @@ mod verify;
 
 pub use error::KeyError;
 pub use folder::{authorities_at, system_authorities};
-pub use identity::{Expiry, certified_key};
-pub use load::{Passwords, authorities, certificates_as_pem, chain, key_as_pem, private_key};
+pub use identity::{Invalid, Validity, certified_key};
+pub use load::{
+    Identity, Passwords, authorities, certificates_as_pem, chain, identities, key_as_pem, private_key,
+};
 pub use verify::{ClientVerifier, Verification, client_config};

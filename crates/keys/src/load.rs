@@ -6,8 +6,11 @@ use milepost_login::pem::{self, PemError, Section};
 use milepost_login::{certificate_subject, parts};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
+use crate::cipher::decrypt_key;
+use crate::element::{SEQUENCE, exactly};
 use crate::error::KeyError;
-use crate::store::Store;
+use crate::identity::certified_key;
+use crate::store::{Entry, Store};
 use crate::{encrypted_pem, jks, pkcs12};
 
 const JCEKS_MAGIC: [u8; 4] = [0xce; 4];
@@ -20,6 +23,15 @@ pub struct Passwords<'a> {
     /// Decrypts the key. Without it, the password of the store does.
     pub key: &'a str,
 }
+
+impl Passwords<'_> {
+    fn of_key(&self) -> &str {
+        if self.key.is_empty() { self.store } else { self.key }
+    }
+}
+
+/// A chain of certificates with its private key.
+pub type Identity = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);
 
 enum Content {
     Store(Store),
@@ -76,12 +88,12 @@ pub fn chain(bytes: &[u8], password: &str) -> Result<Vec<CertificateDer<'static>
 /// # Errors
 /// [`KeyError`].
 pub fn private_key(bytes: &[u8], passwords: Passwords<'_>) -> Result<PrivateKeyDer<'static>, KeyError> {
-    let password = if passwords.key.is_empty() { passwords.store } else { passwords.key };
+    let password = passwords.of_key();
     let key = match open(bytes, passwords.store)? {
-        Content::Store(store) => {
-            let entry = store.identity()?;
-            // keytool ignores -keypass for PKCS12, and librdkafka ignores ssl.key.password for it.
-            (entry.decrypt)(&entry.key, password).or_else(|_| (entry.decrypt)(&entry.key, passwords.store))?
+        Content::Store(store) => return key_of(&store.identity()?, passwords),
+        // An encrypted key begins with its algorithm, and a plain one with a version.
+        Content::Der if exactly(bytes).is_some_and(|[first, _]| first.starts_with(&[SEQUENCE])) => {
+            decrypt_key(bytes, password)?
         }
         Content::Der => bytes.to_vec(),
         Content::Pem(sections) => {
@@ -91,7 +103,38 @@ pub fn private_key(bytes: &[u8], passwords: Passwords<'_>) -> Result<PrivateKeyD
             }
         }
     };
+    parse_key(key)
+}
+
+fn key_of(entry: &Entry, passwords: Passwords<'_>) -> Result<PrivateKeyDer<'static>, KeyError> {
+    let decrypt = |password| (entry.decrypt)(&entry.key, password);
+    // keytool ignores -keypass for PKCS12, and librdkafka ignores ssl.key.password for it.
+    parse_key(decrypt(passwords.of_key()).or_else(|_| decrypt(passwords.store))?)
+}
+
+fn parse_key(key: Vec<u8>) -> Result<PrivateKeyDer<'static>, KeyError> {
     PrivateKeyDer::try_from(key).map_err(|why| PemError::Key(why.to_owned()).into())
+}
+
+/// The usable keys in a file with their certificates, at least one. Only a store can have several.
+///
+/// # Errors
+/// Why the first key cannot be used, if none can.
+pub fn identities(bytes: &[u8], passwords: Passwords<'_>) -> Result<Vec<Identity>, KeyError> {
+    let Content::Store(store) = open(bytes, passwords.store)? else {
+        return Ok(vec![(chain(bytes, passwords.store)?, private_key(bytes, passwords)?)]);
+    };
+    let read = |entry: &Entry| {
+        let chain: Vec<CertificateDer<'static>> = entry.chain.iter().cloned().map(Into::into).collect();
+        let key = key_of(entry, passwords)?;
+        Ok((certified_key(chain, &key)?.cert, key))
+    };
+    let entries = store.entries.iter().filter(|entry| !entry.chain.is_empty());
+    let all: Vec<Result<Identity, KeyError>> = entries.map(read).collect();
+    if all.iter().any(Result::is_ok) {
+        return Ok(all.into_iter().flatten().collect());
+    }
+    Err(all.into_iter().find_map(Result::err).unwrap_or(KeyError::NoKey))
 }
 
 /// Certificates as PEM, for the interfaces that take this form.

@@ -1,12 +1,13 @@
-//! Stores of PKCS12 (RFC 7292), as keytool and OpenSSL write them.
+//! Stores of PKCS12 (RFC 7292), as keytool, OpenSSL and Bouncy Castle write them.
 
 use hmac::{KeyInit as _, Mac as _, SimpleHmac};
 use milepost_login::{Field, content, field, parts};
 use sha2::digest::Digest;
 use sha2::digest::block_api::BlockSizeUser;
 
+use crate::ber;
 use crate::cipher::{Derivation, Purpose, decrypt, decrypt_key};
-use crate::element::{exactly, identifier};
+use crate::element::{SEQUENCE, exactly, identifier};
 use crate::error::KeyError;
 use crate::store::{Decrypt, Entry, Store};
 
@@ -34,17 +35,20 @@ struct Bag {
 }
 
 pub(crate) fn is_store(bytes: &[u8]) -> bool {
-    parts(bytes).is_some_and(|parts| parts.first() == Some(&VERSION))
+    ber::header(bytes).is_some_and(|(tag, _, rest)| tag == SEQUENCE && rest.starts_with(VERSION))
 }
 
 pub(crate) fn open(bytes: &[u8], password: &str) -> Result<Store, KeyError> {
-    let fields = parts(bytes).ok_or(DAMAGED)?;
+    // Java ignores what follows the store, such as a line end.
+    let (whole, _rest) = ber::first(bytes).ok_or(DAMAGED)?;
+    let fields = parts(&whole).ok_or(DAMAGED)?;
     let safes = fields.get(1).and_then(|safes| content(typed(safes)?.1)).ok_or(DAMAGED)?;
     if let Some(mac) = fields.get(2) {
         check_mac(mac, safes, password)?;
     }
     let mut bags = Vec::new();
-    for safe in parts(safes).ok_or(DAMAGED)? {
+    let safes = ber::whole(safes).ok_or(DAMAGED)?;
+    for safe in parts(&safes).ok_or(DAMAGED)? {
         let plain = plain(safe, password)?;
         for element in parts(&plain).ok_or(DAMAGED)? {
             bags.push(bag(element).ok_or(DAMAGED)?);
@@ -91,11 +95,12 @@ fn mac_fits<D: Digest + BlockSizeUser>(derivation: &Derivation<'_>, data: &[u8],
 fn plain(safe: &[u8], password: &str) -> Result<Vec<u8>, KeyError> {
     let (kind, value) = typed(safe).ok_or(DAMAGED)?;
     match kind.as_str() {
-        DATA => content(value).map(<[u8]>::to_vec).ok_or(DAMAGED),
+        DATA => content(value).and_then(ber::whole).ok_or(DAMAGED),
         ENCRYPTED_DATA => {
             let [_type, algorithm, data] =
                 parts(value).and_then(|all| exactly(all.get(1)?)).ok_or(DAMAGED)?;
-            decrypt(algorithm, content(data).ok_or(DAMAGED)?, password)?.ok_or(KeyError::StorePassword)
+            decrypt(algorithm, &ber::implicit_octets(data).ok_or(DAMAGED)?, password)?
+                .ok_or(KeyError::StorePassword)
         }
         _ => Err(KeyError::Unsupported(format!("the content {kind}"))),
     }

@@ -12,12 +12,14 @@ use rustls::crypto::{WebPkiSupportedAlgorithms, ring, verify_tls12_signature, ve
 use rustls::pki_types::{CertificateDer, ServerName, SignatureVerificationAlgorithm, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{ParsedCertificate, VerifierBuilderError, WebPkiClientVerifier};
-use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::sign::CertifiedKey;
 use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, DistinguishedName, Error, OtherError,
     RootCertStore, SignatureScheme,
 };
 use webpki::{EndEntityCert, KeyUsage};
+
+use crate::identity::ClientCertificates;
 
 type Algorithms<'a> = &'a [&'a dyn SignatureVerificationAlgorithm];
 
@@ -67,9 +69,12 @@ pub enum Verification {
     Full(RootCertStore),
 }
 
-/// The settings of a client.
+/// The settings of a client. Of several identities it shows the first one from an authority that the server names.
 #[must_use]
-pub fn client_config(verification: Verification, identity: Option<CertifiedKey>) -> ClientConfig {
+pub fn client_config(
+    verification: Verification,
+    identities: impl IntoIterator<Item = CertifiedKey>,
+) -> ClientConfig {
     let provider = Arc::new(ring::default_provider());
     let verifier = ServerVerifier { verification, algorithms: provider.signature_verification_algorithms };
     let builder = ClientConfig::builder_with_provider(provider)
@@ -77,10 +82,9 @@ pub fn client_config(verification: Verification, identity: Option<CertifiedKey>)
         .expect("ring has suites for every version")
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier));
-    match identity {
-        Some(key) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(key))),
-        None => builder.with_no_client_auth(),
-    }
+    builder.with_client_cert_resolver(Arc::new(ClientCertificates(
+        identities.into_iter().map(Arc::new).collect(),
+    )))
 }
 
 #[derive(Debug)]

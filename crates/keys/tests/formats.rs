@@ -4,12 +4,12 @@ use std::fs;
 use std::path::Path;
 
 use milepost_keys::{
-    ClientVerifier, Expiry, KeyError, Passwords, authorities, authorities_at, certificates_as_pem,
-    certified_key, chain, key_as_pem, private_key,
+    ClientVerifier, KeyError, Passwords, Validity, Verification, authorities, authorities_at,
+    certificates_as_pem, certified_key, chain, client_config, identities, key_as_pem, private_key,
 };
-use rustls::RootCertStore;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::ClientCertVerifier as _;
+use rustls::{RootCertStore, SignatureScheme};
 
 const STORE: &str = "store-secret";
 const KEY: &str = "key-secret";
@@ -33,6 +33,7 @@ fn a_key_store_gives_its_key_and_its_chain() {
     for (name, store, key) in [
         ("keytool.jks", STORE, KEY),
         ("openssl.p12", STORE, ""),
+        ("bouncy-castle.p12", STORE, ""),
         ("openssl-legacy.p12", STORE, "unused"),
         ("openssl-no-password.p12", "", ""),
         ("openssl-plain.p12", "", ""),
@@ -43,6 +44,45 @@ fn a_key_store_gives_its_key_and_its_chain() {
     for name in ["keytool-ec.p12", "keytool-legacy-rsa.p12"] {
         assert_eq!(identity(&file(name), STORE, "").map(|chain| chain.len()), Ok(1), "{name}");
     }
+}
+
+#[test]
+fn bytes_after_a_store_of_pkcs12_are_ignored() {
+    for name in ["openssl.p12", "bouncy-castle.p12"] {
+        let longer = [file(name), b"\r\n".to_vec()].concat();
+        assert_eq!(identity(&longer, STORE, "").map(|chain| chain.len()), Ok(2), "{name}");
+    }
+}
+
+#[test]
+fn of_two_keys_a_client_shows_the_one_from_the_authority_of_the_server() {
+    let mut roots = RootCertStore::empty();
+    roots.add(certificate("ca.pem")).expect("an authority");
+    let subjects = roots.subjects();
+    for name in ["two-keys.jks", "two-keys.p12"] {
+        let found = identities(&file(name), Passwords { store: STORE, key: "" }).expect("two keys");
+        let keys = found.into_iter().map(|(chain, key)| certified_key(chain, &key).expect("a pair"));
+        let resolver = client_config(Verification::Nothing, keys).client_auth_cert_resolver;
+        let shown = |authorities: &[&[u8]]| {
+            resolver.resolve(authorities, &[SignatureScheme::ECDSA_NISTP256_SHA256]).expect("a key").cert[0]
+                .clone()
+        };
+        assert_eq!(shown(&[subjects[0].as_ref()]), certificate("version-1.pem"), "{name}");
+        assert_ne!(shown(&[]), certificate("version-1.pem"), "{name}: the other key comes first");
+    }
+}
+
+#[test]
+fn a_certificate_with_the_uses_of_openssl_is_read_unless_it_is_rejected() {
+    assert_eq!(authorities(&file("ca-trusted.pem"), ""), Ok(vec![certificate("ca.pem")]));
+    assert!(authorities(&file("ca-rejected.pem"), "").is_err_and(|why| why.to_string().contains("rejected")));
+}
+
+#[test]
+fn an_encrypted_key_may_be_der() {
+    let read = |key| private_key(&file("key-aes.der"), Passwords { store: "", key });
+    assert!(certified_key(vec![certificate("version-1.pem")], &read(KEY).expect("a key")).is_ok());
+    assert_eq!(read("wrong"), Err(KeyError::KeyPassword));
 }
 
 #[test]
@@ -151,7 +191,20 @@ fn a_converted_client_certificate_passes_all_other_checks() {
 #[test]
 fn the_time_left_is_negative_after_the_expiry() {
     let remaining = |name| {
-        Expiry::of(&certificate(name)).expect("a date").remaining_seconds(std::time::SystemTime::now())
+        Validity::of(&certificate(name)).expect("a date").remaining_seconds(std::time::SystemTime::now())
     };
     assert!(remaining("expired.pem") < 0 && remaining("version-1.pem") > 50 * 365 * 86400);
+}
+
+#[test]
+fn a_certificate_is_invalid_before_its_start_and_after_its_end() {
+    let validity = Validity::of(&certificate("not-yet-valid.pem")).expect("two dates");
+    let at = |seconds| {
+        let time = std::time::UNIX_EPOCH + std::time::Duration::from_secs(seconds);
+        validity.invalid_at(time).map(|why| why.to_string())
+    };
+    let (start, end) = (4_733_510_400, 4_922_899_200);
+    assert_eq!(at(start - 1).as_deref(), Some("is not valid before 2120-01-01T00:00:00Z"));
+    assert_eq!((at(start), at(end)), (None, None));
+    assert_eq!(at(end + 1).as_deref(), Some("expired at 2126-01-01T00:00:00Z"));
 }

@@ -1,5 +1,6 @@
 //! Certificates and keys in PEM. In settings the text may be on one line with blanks instead of line ends, as Kafka accepts it.
 
+use der::{Reader as _, SliceReader};
 use rustls_pki_types::pem::PemObject as _;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 
@@ -32,9 +33,25 @@ pub fn certificates(text: &[u8]) -> Result<Vec<CertificateDer<'static>>, PemErro
     let read: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&blocks(text)?).collect();
     match read {
         Ok(found) if found.is_empty() => Err(PemError::NoCertificate),
-        Ok(found) => Ok(found),
+        Ok(found) => found.into_iter().map(without_uses).collect(),
         Err(error) => Err(PemError::Certificate(error.to_string())),
     }
+}
+
+/// In a `TRUSTED CERTIFICATE`, OpenSSL appends the uses for which it trusts or rejects the certificate.
+fn without_uses(block: CertificateDer<'static>) -> Result<CertificateDer<'static>, PemError> {
+    /// The tag of the list of rejected uses.
+    const REJECTED: u8 = 0xa0;
+    let Ok(certificate) = SliceReader::new(&block).and_then(|mut reader| reader.tlv_bytes()) else {
+        return Ok(block);
+    };
+    let uses = crate::parts(&block[certificate.len()..]).unwrap_or_default();
+    if uses.iter().any(|part| part.starts_with(&[REJECTED])) {
+        let why =
+            "OpenSSL has marked one as rejected; remove it, or clear the mark with `openssl x509 -clrreject`";
+        return Err(PemError::Certificate(why.to_owned()));
+    }
+    Ok(certificate.to_vec().into())
 }
 
 /// The first private key in a text.
@@ -90,6 +107,7 @@ pub fn sections(text: &[u8]) -> Result<Vec<Section>, PemError> {
 fn blocks(text: &[u8]) -> Result<Vec<u8>, PemError> {
     let mut blocks = String::new();
     for Section { label, body } in sections(text)?.into_iter().filter(|section| !section.is_encrypted()) {
+        let label = label.strip_prefix("TRUSTED ").unwrap_or(&label);
         let body: String = body.split_whitespace().collect();
         blocks += &format!("{BEGIN}{label}{DASHES}\n{body}\n{END}{label}{DASHES}\n");
     }

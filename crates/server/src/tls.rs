@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use milepost_keys::{ClientVerifier, Expiry, KeyError, Passwords};
+use milepost_keys::{ClientVerifier, Invalid, KeyError, Passwords, Validity};
 use milepost_login::certificate_subject;
 use milepost_model::Secret;
 use rustls::crypto::ring;
@@ -34,8 +34,10 @@ type Stamp = Option<(u64, u64, i64, i64)>;
 pub(super) struct Tls {
     settings: Arc<TlsSettings>,
     config: RefCell<Arc<ServerConfig>>,
-    expiry: Cell<Expiry>,
+    validity: Cell<Validity>,
     stamps: Cell<[Stamp; 3]>,
+    /// The files whose refusal is in the log already.
+    refused: Cell<Option<[Stamp; 3]>>,
 }
 
 impl Tls {
@@ -45,18 +47,19 @@ impl Tls {
     /// What is wrong with them, for people.
     pub(super) fn new(settings: &TlsSettings) -> Result<Self, String> {
         let stamps = stamps(settings);
-        let (config, expiry) = configure(settings)?;
+        let (config, validity) = configure(settings)?;
         Ok(Self {
             settings: Arc::new(settings.clone()),
             config: RefCell::new(Arc::new(config)),
-            expiry: Cell::new(expiry),
+            validity: Cell::new(validity),
             stamps: Cell::new(stamps),
+            refused: Cell::new(None),
         })
     }
 
     /// The time until the server's certificate expires. It is negative afterwards.
     pub(super) fn remaining_seconds(&self) -> i64 {
-        self.expiry.get().remaining_seconds(SystemTime::now())
+        self.validity.get().remaining_seconds(SystemTime::now())
     }
 
     /// The server's side of a new connection.
@@ -84,12 +87,17 @@ impl Tls {
     pub(super) async fn follow_files(self: Rc<Self>, listener: String) {
         let mut reported = None;
         loop {
-            let expiry = self.expiry.get();
-            if self.remaining_seconds() < 0 && reported.replace(expiry) != Some(expiry) {
+            let invalid = self.invalid();
+            if let Some(why) = invalid.filter(|_| reported != invalid) {
+                let remedy = match why {
+                    Invalid::NotYet(_) => "check the clock, or replace it",
+                    Invalid::Expired(_) => "replace it",
+                };
                 tracing::warn!(
-                    "the certificate of the listener {listener} expired at {expiry}, and clients refuse it; replace it"
+                    "the certificate of the listener {listener} {why}, and clients refuse it; {remedy}"
                 );
             }
+            reported = invalid;
             tokio::time::sleep(CHECK_INTERVAL).await;
             let (settings, known) = (Arc::clone(&self.settings), self.stamps.get());
             match tokio::task::spawn_blocking(move || renewed(&settings, known)).await {
@@ -101,29 +109,38 @@ impl Tls {
         }
     }
 
+    fn invalid(&self) -> Option<Invalid> {
+        self.validity.get().invalid_at(SystemTime::now())
+    }
+
     fn take_renewed(&self, listener: &str, renewed: Option<Renewed>) {
         let Some((stamps, config)) = renewed else { return };
-        self.stamps.set(stamps);
-        match config {
-            Ok((_, expiry))
-                if expiry.remaining_seconds(SystemTime::now()) < 0 && self.remaining_seconds() >= 0 =>
-            {
-                tracing::error!(
-                    "the listener {listener} keeps its old certificates: the new one expired at {expiry}"
-                );
+        let known = self.stamps.replace(stamps);
+        let (config, validity) = match config {
+            Ok(read) => read,
+            Err(why) => return tracing::error!("the listener {listener} keeps its old certificates: {why}"),
+        };
+        match validity.invalid_at(SystemTime::now()).filter(|_| self.invalid().is_none()) {
+            Some(why) => {
+                // Its time will come, so the next check reads the files again.
+                if matches!(why, Invalid::NotYet(_)) {
+                    self.stamps.set(known);
+                }
+                if self.refused.replace(Some(stamps)) != Some(stamps) {
+                    tracing::error!("the listener {listener} keeps its old certificates: the new one {why}");
+                }
             }
-            Ok((config, expiry)) => {
-                self.expiry.set(expiry);
+            None => {
+                self.validity.set(validity);
                 self.config.replace(Arc::new(config));
                 tracing::info!("the listener {listener} uses renewed certificates for new connections");
             }
-            Err(why) => tracing::error!("the listener {listener} keeps its old certificates: {why}"),
         }
     }
 }
 
 /// Files that have changed, and the configuration with them.
-type Renewed = ([Stamp; 3], Result<(ServerConfig, Expiry), String>);
+type Renewed = ([Stamp; 3], Result<(ServerConfig, Validity), String>);
 
 /// The configuration with the present files, if one of them has changed.
 fn renewed(settings: &TlsSettings, known: [Stamp; 3]) -> Option<Renewed> {
@@ -155,18 +172,18 @@ fn stamp(path: &Path) -> Stamp {
     Some((file.ino(), file.size(), file.mtime(), file.mtime_nsec()))
 }
 
-/// The configuration, and when its certificate expires.
-fn configure(settings: &TlsSettings) -> Result<(ServerConfig, Expiry), String> {
+/// The configuration, and when its certificate is valid.
+fn configure(settings: &TlsSettings) -> Result<(ServerConfig, Validity), String> {
     let builder = builder(settings)?;
     let identity = identity(settings)?;
-    let expiry = identity.cert.first().and_then(|own| Expiry::of(own));
-    let expiry = expiry.ok_or("cannot read when the certificate expires; create it again")?;
+    let validity = identity.cert.first().and_then(|own| Validity::of(own));
+    let validity = validity.ok_or("cannot read when the certificate expires; create it again")?;
     let identity = Arc::new(SingleCertAndKey::from(identity));
     let Some(trusted) = trusted(settings) else {
         let mut config = builder.with_no_client_auth().with_cert_resolver(identity);
         // Clients that come back need no new signature. The server keeps nothing for them.
         config.ticketer = ring::Ticketer::new().map_err(|error| error.to_string())?;
-        return Ok((config, expiry));
+        return Ok((config, validity));
     };
     let mut roots = RootCertStore::empty();
     for certificate in authorities(trusted, &settings.truststore_password)? {
@@ -181,7 +198,7 @@ fn configure(settings: &TlsSettings) -> Result<(ServerConfig, Expiry), String> {
     // Every connection shows its certificate again, so one that has expired or is no longer trusted ends there.
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
-    Ok((config, expiry))
+    Ok((config, validity))
 }
 
 /// Chooses the versions and the cipher suites.

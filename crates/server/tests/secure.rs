@@ -98,8 +98,12 @@ fn serve(keys: String) -> Ports {
 fn tls(identity: Option<(&str, &str)>) -> Tls {
     let read = |name: &str| std::fs::read(format!("{FIXTURES}/{name}")).expect("the fixture exists");
     let identity = identity.map(|(certificate, key)| (read(certificate), read(key)));
-    Tls::new(&TlsOptions { roots: Roots::Pem(read("ca.pem")), identity, ..TlsOptions::default() })
-        .expect("certificates")
+    Tls::new(&TlsOptions {
+        roots: Roots::Pem(read("ca.pem")),
+        identities: Vec::from_iter(identity),
+        ..TlsOptions::default()
+    })
+    .expect("certificates")
 }
 
 fn connect(port: u16, security: Security) -> Result<Connection, ClientError> {

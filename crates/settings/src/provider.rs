@@ -95,8 +95,9 @@ impl<'a> Provider<'a> {
                 Err(format!("{key:?} is not the name of a file; put its folder into the path"))
             }
             (Class::Directory, _) => {
-                // Editors and `echo` end a file with a line break, which nobody means as a part of a password.
-                Ok(read(&self.allowed(path)?.join(key))?.trim_end_matches(['\r', '\n']).to_owned())
+                // Editors add a byte order mark or a line break, which nobody means as a part of a password.
+                let text = read(&self.allowed(path)?.join(key))?;
+                Ok(text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']).to_owned())
             }
         }
     }

@@ -127,3 +127,10 @@ fn messages_get_the_placeholder_instead_of_the_value() {
     );
     assert!(!format!("{providers:?}").contains("isy"));
 }
+
+#[test]
+fn a_byte_order_mark_is_no_part_of_a_password() {
+    let (folder, path) = folder();
+    std::fs::write(folder.path().join("marked"), "\u{feff}secret\r\n").unwrap();
+    assert_eq!(providers(&[]).resolve(&format!("${{dir:{path}:marked}}")).as_deref(), Ok("secret"));
+}

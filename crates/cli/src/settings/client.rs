@@ -140,7 +140,7 @@ fn tls(settings: &Properties) -> Result<Tls, String> {
     let inline = ["ssl.ca.pem", "ssl.truststore.certificates"];
     let trusted = authorities(settings, &inline, &["ssl.ca.location", TRUSTSTORE])?;
     let roots = trusted.map_or(Roots::System, Roots::Pem);
-    let identity = identity(settings)?;
+    let identities = identities(settings)?;
     let name_check = match settings.get("ssl.endpoint.identification.algorithm").map(String::as_str) {
         None | Some("https" | "HTTPS") => NameCheck::Required,
         Some("" | "none") => NameCheck::Skipped,
@@ -150,7 +150,7 @@ fn tls(settings: &Properties) -> Result<Tls, String> {
             ));
         }
     };
-    Tls::new(&TlsOptions { roots, identity, name_check }).map_err(|error| error.to_string())
+    Tls::new(&TlsOptions { roots, identities, name_check }).map_err(|error| error.to_string())
 }
 
 /// The trusted certificates as PEM: from the first setting that has their text, or that names their file or folder. `None` stands for
@@ -175,24 +175,29 @@ pub(super) fn authorities(
 /// The client's certificates and its key, as PEM without encryption.
 type Identity = (Vec<u8>, Vec<u8>);
 
-fn identity(settings: &Properties) -> Result<Option<Identity>, String> {
+fn identities(settings: &Properties) -> Result<Vec<Identity>, String> {
     let inline = ["ssl.certificate.pem", "ssl.keystore.certificate.chain"];
     let certificates = input(settings, &inline, "ssl.certificate.location")?;
     let key = input(settings, &["ssl.key.pem", "ssl.keystore.key"], "ssl.key.location")?;
-    let (certificates, key) = match (certificates, key) {
-        (Some(certificates), Some(key)) => (certificates, key),
+    let (store, of_key) = (password(settings, KEYSTORE_PASSWORD), password(settings, "ssl.key.password"));
+    let passwords = Passwords { store: &store, key: &of_key };
+    let found = match (certificates, key) {
+        (Some(certificates), Some(key)) => vec![(
+            milepost_keys::chain(&certificates.bytes, &store).map_err(|error| certificates.refuse(&error))?,
+            milepost_keys::private_key(&key.bytes, passwords).map_err(|error| key.refuse(&error))?,
+        )],
         (None, None) => match input(settings, &[], KEYSTORE)? {
-            Some(both) => (both.clone(), both),
-            None => return Ok(None),
+            Some(file) => {
+                milepost_keys::identities(&file.bytes, passwords).map_err(|error| file.refuse(&error))?
+            }
+            None => Vec::new(),
         },
         _ => return Err("the client's certificate or its private key is not set; set both".to_owned()),
     };
-    let (store, of_key) = (password(settings, KEYSTORE_PASSWORD), password(settings, "ssl.key.password"));
-    let chain =
-        milepost_keys::chain(&certificates.bytes, &store).map_err(|error| certificates.refuse(&error))?;
-    let passwords = Passwords { store: &store, key: &of_key };
-    let key = milepost_keys::private_key(&key.bytes, passwords).map_err(|error| key.refuse(&error))?;
-    Ok(Some((milepost_keys::certificates_as_pem(&chain), milepost_keys::key_as_pem(&key))))
+    let as_pem = |(chain, key): &milepost_keys::Identity| {
+        (milepost_keys::certificates_as_pem(chain), milepost_keys::key_as_pem(key))
+    };
+    Ok(found.iter().map(as_pem).collect())
 }
 
 fn password(settings: &Properties, name: &str) -> String {
@@ -200,7 +205,6 @@ fn password(settings: &Properties, name: &str) -> String {
 }
 
 /// The content of a setting or a file.
-#[derive(Clone)]
 struct Input {
     /// The name of the setting, or the path.
     origin: String,

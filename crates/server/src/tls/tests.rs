@@ -192,7 +192,7 @@ fn a_client_certificate_of_version_1_is_accepted_with_a_trust_store_of_java() {
 }
 
 #[test]
-fn an_expired_certificate_does_not_replace_a_valid_one() {
+fn an_invalid_certificate_does_not_replace_a_valid_one() {
     let folder = TempDir::new().unwrap();
     let path = folder.path().join("tls.crt");
     let place = |name| {
@@ -209,6 +209,15 @@ fn an_expired_certificate_does_not_replace_a_valid_one() {
         tls.take_renewed("L", Some(renewed(&settings, tls.stamps.get()).unwrap()));
         assert!(tls.remaining_seconds() > 0, "after {name}");
     }
+    place("not-yet-valid.pem");
+    for _ in 0..2 {
+        let read =
+            renewed(&settings, tls.stamps.get()).expect("each check reads it, until its time has come");
+        assert!(read.1.is_ok());
+        tls.take_renewed("L", Some(read));
+        assert_eq!(tls.invalid(), None);
+    }
+    assert!(matches!(Tls::new(&settings).unwrap().invalid(), Some(Invalid::NotYet(_))));
 }
 
 #[test]
