@@ -200,6 +200,8 @@ pub enum GapReason {
     Memory,
     /// A recorder that polls did not run, or got no answer.
     NotPolled,
+    /// Chunks of events are damaged or lost. A reader finds that; no log stores it.
+    Damaged,
 }
 
 impl GapReason {
@@ -213,6 +215,7 @@ impl GapReason {
             Self::NoisyGroup => "noisy-group",
             Self::Memory => "memory",
             Self::NotPolled => "not-polled",
+            Self::Damaged => "damaged",
         }
     }
 }

@@ -17,6 +17,7 @@ pub mod settled;
 mod tier;
 
 pub use event::{Actor, Event, EventId, EventKind, Gap, GapReason, Move, Resumed};
+pub use format::damage::Damage;
 pub use format::notes::{NOTE_BYTES_MAX, for_each_note, seal_notes};
 pub use format::{CHUNK_BYTES_MAX, Chunk, ChunkHeader, Filter, FormatError, HEADER_BYTES, extract};
 pub use planted_bug::PlantedBug;

@@ -94,6 +94,11 @@ impl Membership {
 }
 
 impl Series {
+    /// Whether its group has neither offsets nor a state.
+    pub(crate) fn is_gone(&self) -> bool {
+        self.lists.is_empty() && self.membership.members() == Members::Never
+    }
+
     /// The index of a list, or where it belongs.
     #[inline]
     pub(crate) fn find(&self, name: &str) -> Result<usize, usize> {

@@ -4,6 +4,7 @@
 mod crashes;
 mod events;
 mod format;
+mod losses;
 mod rig;
 mod samples;
 mod skips;

@@ -241,8 +241,12 @@ impl Rig {
     /// Replaces the recorder by one that knows only the stored chunks.
     pub(crate) fn restart(&mut self) {
         self.starts += 1;
+        self.restart_with(settings(self.starts));
+    }
+
+    pub(crate) fn restart_with(&mut self, settings: Settings) {
         let newest = self.stored.iter().rfind(|chunk| chunk.tier == Tier::Coarse).map(|chunk| chunk.written);
-        let mut restore = Restore::new(settings(self.starts), newest);
+        let mut restore = Restore::new(settings, newest);
         for tier in Tier::ALL {
             let from = restore.from(tier);
             for chunk in self.stored.iter().filter(|chunk| chunk.tier == tier && chunk.written >= from) {

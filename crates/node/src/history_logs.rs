@@ -3,7 +3,7 @@
 
 use milepost_batch::{BatchBuilder, BatchOptions, BatchView};
 use milepost_config::HistorySettings;
-use milepost_history::{Chunk, FormatError, Tier};
+use milepost_history::{Chunk, ChunkHeader, Damage, FormatError, Tier};
 use milepost_log::{
     AppendError, AppendOrigin, CleanupPolicy, FirstBatch, IsolationLevel, LogKind, LogSet, PartitionConfig,
     ReadError,
@@ -18,6 +18,8 @@ const SEGMENTS: u8 = 8;
 const SEGMENT_BYTES_MAX: u64 = 64 << 20;
 /// About how many bytes are read at once.
 const READ_BYTES: usize = 64 << 10;
+/// The search for the end of damage passes over one more offset after each this many failures, so that a lost segment takes few reads.
+const MISSES_PER_STRIDE: i64 = 64;
 
 /// Why chunks cannot be read.
 #[derive(Debug)]
@@ -26,7 +28,7 @@ pub enum Unread {
     Downloading,
     /// The storage has failed, and may work again.
     Failed(String),
-    /// Where and what.
+    /// The whole log is unusable: where and why. Single chunks that are damaged are no error.
     Damaged(String),
 }
 
@@ -86,15 +88,17 @@ pub fn batch_of(chunk: &Chunk) -> Vec<u8> {
     builder.build(Offset::ZERO)
 }
 
-/// Appends a chunk, and returns its offset. The first one creates the log, so a server without groups has none.
+/// Appends a chunk, and returns its offset. The first one creates the log, so a server without groups has none. With
+/// `begins_segment`, readers find it whatever the last segment contains.
 pub fn append(
     logs: &mut LogSet,
     chunk: &Chunk,
     settings: &HistorySettings,
+    begins_segment: bool,
     now: Now,
 ) -> Result<Offset, AppendError> {
     let (batch, mut config) = (batch_of(chunk), config(chunk.tier, settings));
-    config.segment_bytes = config.segment_bytes.max(batch.len() as u64);
+    config.segment_bytes = if begins_segment { 0 } else { config.segment_bytes }.max(batch.len() as u64);
     logs.create_partition(partition(chunk.tier), &directory(chunk.tier), KIND, config)?;
     Ok(logs.append(partition(chunk.tier), &batch, AppendOrigin::Coordinator, now)?.last_offset)
 }
@@ -108,17 +112,22 @@ pub fn offsets(logs: &LogSet, tier: Tier) -> Result<std::ops::Range<Offset>, Unr
     }
 }
 
-/// The offset of the first chunk that was written at this time or later.
+/// The offset of the first chunk that was written at this time or later. If damage hides that, the start of the log.
 pub fn offset_at(logs: &mut LogSet, tier: Tier, time: Timestamp) -> Result<Offset, Unread> {
     let all = offsets(logs, tier)?;
     if all.is_empty() || time <= Timestamp(0) {
         return Ok(all.start);
     }
-    let found = logs.offset_for_timestamp(partition(tier), time);
-    Ok(found.map_err(|error| Unread::of_read(tier, error))?.map_or(all.end, |(offset, ..)| offset))
+    match logs.offset_for_timestamp(partition(tier), time) {
+        Ok(None) => Ok(all.end),
+        Ok(Some((offset, ..))) if all.contains(&offset) => Ok(offset),
+        Ok(Some(_)) | Err(ReadError::Corrupt { .. }) => Ok(all.start),
+        Err(error) => Err(Unread::of_read(tier, error)),
+    }
 }
 
-/// Passes the chunks from `next` on to `visit` while that returns true, and moves `next` behind them. Returns whether the log has ended.
+/// Passes the chunks from `next` on to `visit` while that returns true, and moves `next` behind them. Chunks that are damaged or lost
+/// come as the stand-in for [`Damage`]. Returns whether the log has ended.
 pub fn read(
     logs: &mut LogSet,
     tier: Tier,
@@ -127,32 +136,56 @@ pub fn read(
 ) -> Result<bool, Unread> {
     let all = offsets(logs, tier)?;
     *next = all.start.max(*next);
-    while *next < all.end {
+    let unusable = |at: Offset| move |error| Unread::damaged(tier, format!("offset {at}: {error}"));
+    // `next` stays before damage until its stand-in is visited, because a download may interrupt the search for its end.
+    let (mut at, mut misses) = (*next, 0);
+    while at < all.end {
         let (first, isolation) = (FirstBatch::AlwaysWhole, IsolationLevel::ReadUncommitted);
-        let bytes = logs.read(partition(tier), *next, READ_BYTES, first, isolation);
-        let bytes = bytes.map_err(|error| Unread::of_read(tier, error))?;
-        let mut rest = &bytes[..];
-        loop {
-            let at = *next;
-            let damaged =
-                |what: &dyn std::fmt::Display| Unread::damaged(tier, format!("offset {at}: {what}"));
-            let (batch, after) = BatchView::parse(rest).map_err(|error| damaged(&error))?;
-            if !batch.crc_matches() || batch.next_offset() <= at {
-                return Err(damaged(&"the batch is corrupt"));
+        let bytes = match logs.read(partition(tier), at, READ_BYTES, first, isolation) {
+            Err(ReadError::Corrupt { .. }) => logs.read(partition(tier), at, 0, first, isolation),
+            outcome => outcome,
+        };
+        let bytes = match bytes {
+            Err(ReadError::Corrupt { .. }) => bytes::Bytes::new(),
+            outcome => outcome.map_err(|error| Unread::of_read(tier, error))?,
+        };
+        let (began, mut rest) = (at, &bytes[..]);
+        while let Some((batch, after)) = intact_batch(rest, at) {
+            (at, rest) = (batch.next_offset(), after);
+            let Ok(records) = batch.records() else { continue };
+            let Some(Ok(record)) = (&records).into_iter().next() else { continue };
+            let chunk = record.value.unwrap_or_default();
+            let header = match ChunkHeader::verify(chunk) {
+                Err(FormatError::Damaged(_)) => continue,
+                outcome => outcome.map_err(unusable(record.offset))?.0,
+            };
+            if batch.base_offset() > *next {
+                visit(&Damage { tier, until: header.written }.stand_in().bytes).map_err(unusable(*next))?;
             }
-            let mut goes_on = true;
-            for record in &batch.records().map_err(|error| damaged(&error))? {
-                let chunk = record.map_err(|error| damaged(&error))?.value.unwrap_or_default();
-                goes_on &= visit(chunk).map_err(|error| damaged(&error))?;
-            }
-            (*next, rest) = (batch.next_offset(), after);
+            let goes_on = visit(chunk).map_err(unusable(record.offset))?;
+            *next = at;
             if !goes_on {
-                return Ok(*next >= all.end);
-            }
-            if rest.is_empty() {
-                break;
+                return Ok(at >= all.end);
             }
         }
+        misses = if at == began { misses + 1 } else { 0 };
+        if misses > 0 {
+            at = at.plus(1 + misses / MISSES_PER_STRIDE);
+        }
+    }
+    if *next < all.end {
+        visit(&Damage { tier, until: Damage::OPEN }.stand_in().bytes).map_err(unusable(*next))?;
+        *next = all.end;
     }
     Ok(true)
+}
+
+/// The first batch of these bytes and the rest, if it is intact and begins at `at`, or after a hole that `cluster accept-loss` has left.
+fn intact_batch(bytes: &[u8], at: Offset) -> Option<(BatchView<'_>, &[u8])> {
+    let (batch, rest) = BatchView::parse(bytes).ok().filter(|(batch, _)| batch.crc_matches())?;
+    // The checksum does not cover the offset.
+    let fits_next =
+        || BatchView::parse(rest).ok().is_none_or(|(next, _)| next.base_offset() > batch.base_offset());
+    let is_in_place = batch.base_offset() == at || (batch.base_offset() > at && fits_next());
+    (is_in_place && batch.next_offset() > at).then_some((batch, rest))
 }

@@ -8,7 +8,7 @@ use std::ops::{ControlFlow, Range};
 use std::time::Duration;
 
 use milepost_client::{Cluster, Deadline, Isolation};
-use milepost_history::{Query, Reader, Recorder, Settings, Tier};
+use milepost_history::{Damage, Query, Reader, Recorder, Settings, Tier};
 use milepost_model::{Budget, Instant, Now, Timestamp};
 
 use super::kept::{self, HistoryError, Logs};
@@ -68,7 +68,7 @@ pub struct Extent {
 /// Passes the wanted parts of a kept history to a reader.
 ///
 /// # Errors
-/// If they cannot be read, are damaged, or belong to another cluster.
+/// If they cannot be read, are foreign or newer, or belong to another cluster.
 pub fn read_kept(
     logs: &mut dyn Logs,
     cluster_id: &str,
@@ -92,7 +92,10 @@ pub fn read_kept(
     let mut cursors = Wanted { groups: Some(BTreeSet::new()), ..Wanted::default() }.reader(cluster_id);
     let tier = if logs.newest(Tier::Fine).is_some() { Tier::Fine } else { Tier::Coarse };
     let from = logs.newest(tier).map(|newest| newest.plus_ms(-INTERVAL_MS_MAX));
-    logs.read(tier, from, &mut |_, chunk| cursors.take(chunk).map(ControlFlow::Continue))?;
+    logs.read(tier, from, &mut |_, chunk| {
+        let reader = if Damage::of_chunk(chunk).is_some() { &mut *reader } else { &mut cursors };
+        reader.take(chunk).map(ControlFlow::Continue)
+    })?;
     let found = cursors.finish();
     Ok(Extent { through: found.through, is_polled: found.is_polled })
 }
@@ -166,6 +169,7 @@ impl Sequel {
         time: Option<Duration>,
         advance: &dyn Fn(usize),
     ) -> Result<bool, HistoryError> {
+        self.recorder.damage().iter().for_each(|damage| reader.take_damage(*damage));
         let deadline = time.map(Deadline::after);
         let mut log = milepost_client::Reader::new(cluster.options(), Isolation::ReadUncommitted);
         let next =

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
-use milepost_history::Tier;
+use milepost_history::{Damage, Tier};
 use milepost_model::{ClockWatch, Now, Timestamp};
 use milepost_positions::history::{self, Loss, Note, Tracker, What};
 use milepost_positions::{Address, Listing};
@@ -27,6 +27,7 @@ pub fn folder(root: &Path, address: &Address) -> PathBuf {
 pub struct Past {
     logs: FolderLogs,
     address: Address,
+    damage: Vec<Damage>,
 }
 
 impl Past {
@@ -35,7 +36,11 @@ impl Past {
     /// # Errors
     /// If the folder cannot be read.
     pub fn open(root: &Path, address: &Address) -> Result<Option<Self>, HistoryError> {
-        Ok(FolderLogs::open(&folder(root, address))?.map(|logs| Self { logs, address: address.clone() }))
+        Ok(FolderLogs::open(&folder(root, address))?.map(|logs| Self {
+            logs,
+            address: address.clone(),
+            damage: Vec::new(),
+        }))
     }
 
     /// The events from a time on, the oldest first.
@@ -44,7 +49,7 @@ impl Past {
     /// If the log cannot be read.
     pub fn events(&mut self, since: Option<Timestamp>) -> Result<Vec<Note>, HistoryError> {
         let mut events = BTreeMap::new();
-        read(&mut self.logs, &self.address, Tier::Events, since, |note| {
+        self.read(Tier::Events, since, |note| {
             events.insert((note.time_ms, note.id()), note);
         })?;
         Ok(events.into_values().collect())
@@ -60,7 +65,7 @@ impl Past {
                 .lookback_ms()
                 .zip(self.logs.newest(tier))
                 .map(|(ms, newest)| since.min(newest).plus_ms(-ms));
-            read(&mut self.logs, &self.address, tier, from, &mut visit)?;
+            self.read(tier, from, &mut visit)?;
         }
         Ok(())
     }
@@ -79,18 +84,27 @@ impl Past {
         })?;
         Ok(last)
     }
-}
 
-fn read(
-    logs: &mut FolderLogs,
-    address: &Address,
-    tier: Tier,
-    from: Option<Timestamp>,
-    mut visit: impl FnMut(Note),
-) -> Result<(), HistoryError> {
-    logs.read(tier, from, &mut |_, chunk| {
-        history::read(chunk, address, &mut visit).map(ControlFlow::Continue)
-    })
+    /// The latest damage of each log, as far as it was read. The notes there are missing.
+    #[must_use]
+    pub fn damage(&self) -> &[Damage] {
+        &self.damage
+    }
+
+    fn read(
+        &mut self,
+        tier: Tier,
+        from: Option<Timestamp>,
+        mut visit: impl FnMut(Note),
+    ) -> Result<(), HistoryError> {
+        self.logs.read(tier, from, &mut |_, chunk| {
+            match Damage::of_chunk(chunk) {
+                Some(damage) => damage.add_to(&mut self.damage),
+                None => history::read(chunk, &self.address, &mut visit)?,
+            }
+            Ok(ControlFlow::Continue(()))
+        })
+    }
 }
 
 /// The one writer of the history of a server.
@@ -115,7 +129,7 @@ impl Recording {
     ) -> Result<Self, HistoryError> {
         let (writer, logs) = FolderWriter::open(&folder(root, addresses[0]), limits)?;
         let clock = ClockWatch::of_old_data(now, last_written(&logs));
-        let mut past = Past { logs, address: addresses[0].clone() };
+        let mut past = Past { logs, address: addresses[0].clone(), damage: Vec::new() };
         let mut trackers = BTreeMap::new();
         for address in addresses {
             let mut tracker = Tracker::new(address, sample_interval_ms, poll_interval_ms);

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use milepost_history::{Actor, Event, EventKind, Gap, GapReason, Move};
+use milepost_history::{Actor, Damage, Event, EventKind, Gap, GapReason, Move, Tier};
 use milepost_model::Offset;
 
 use super::next_position;
@@ -148,9 +148,22 @@ pub fn gap(gap: &Gap) -> String {
         GapReason::NoisyGroup => "the group caused more events than its share",
         GapReason::Memory => "the recorder had no memory for further positions",
         GapReason::NotPolled => "the recorder did not run, or got no answer",
+        GapReason::Damaged => "a part of the history is damaged or lost",
     };
     match gap.from {
         Some(from) => format!("events since {} may be missing: {why}", write_time(from)),
         None => format!("earlier events may be missing: {why}"),
     }
+}
+
+/// Which log of a history is damaged, and what that costs.
+#[must_use]
+pub fn damage(Damage { tier, until }: Damage) -> String {
+    let place =
+        if until == Damage::OPEN { "at its end".to_owned() } else { format!("before {}", write_time(until)) };
+    let cost = if tier == Tier::Events { "events may be missing" } else { "past positions are less exact" };
+    format!(
+        "the {} log of the history is damaged {place}, so {cost}; check the disk that holds it",
+        tier.name()
+    )
 }

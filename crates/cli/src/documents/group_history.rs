@@ -135,7 +135,7 @@ pub(crate) struct Gap {
     pub(crate) until_ms: i64,
     /// The only group that it concerns; null if it may concern several.
     pub(crate) group: Option<String>,
-    /// `compacted`, `replaced`, `unreadable`, `noisy-group`, `memory` or `not-polled`.
+    /// `compacted`, `replaced`, `unreadable`, `noisy-group`, `memory`, `not-polled` or `damaged`.
     reason: &'static str,
     /// The same in words.
     pub(crate) says: String,

@@ -13,9 +13,10 @@ use milepost_admin::history::kept::{self, DEFAULT_TOPIC, HistoryError, Location,
 use milepost_admin::history::load::{self, Extent, INTERVAL_MS_MAX, Sequel};
 pub(crate) use milepost_admin::history::load::{OffsetsLog, Wanted};
 use milepost_admin::history::offsets_log::{self, TOPIC};
+use milepost_admin::recorded::words;
 use milepost_admin::time::write_time;
 use milepost_client::{ClientError, Cluster};
-use milepost_history::{History, Reader};
+use milepost_history::{Damage, History, Reader};
 use milepost_model::Timestamp;
 
 use crate::cluster_flags::ClusterFlags;
@@ -57,6 +58,8 @@ pub(crate) struct Found {
     pub(crate) is_current: bool,
     /// Sentences for standard error.
     pub(crate) notes: Vec<String>,
+    /// Those of the notes that are about damage.
+    pub(crate) damage: Vec<String>,
 }
 
 /// A history in a folder or topic.
@@ -115,6 +118,12 @@ pub(crate) fn load(
         && !loading.found.is_current
     {
         loading.read_offsets_log(Some(kept), Some(time))?;
+    }
+    if let OffsetsLog::IfNeeded(time) = wanted.offsets_log
+        && wanted.groups.is_some()
+        && loading.reader.has_fillable_gap()
+    {
+        loading.fill_gaps(time)?;
     }
     Ok(loading.finish())
 }
@@ -198,6 +207,25 @@ impl Loading<'_> {
         Ok(())
     }
 
+    /// Reads `__consumer_offsets` from its start, for the events that the history has missed.
+    fn fill_gaps(&mut self, time: Option<Duration>) -> Result<(), Failure> {
+        let wanted = Wanted { groups: self.wanted.groups.clone(), ..Wanted::default() };
+        let mut other = wanted.reader(&self.cluster_id);
+        let read = Sequel::open(self.cluster, None, &wanted, self.began, seed()).and_then(|sequel| {
+            let progress = Progress::new("reading __consumer_offsets", sequel.left());
+            sequel.read(self.cluster, &mut other, time, &|offsets| progress.advance(offsets))
+        });
+        match read {
+            // Each event is a fact, also if the time has not sufficed for later ones.
+            Ok(_) => self.reader.fill_gaps(other),
+            Err(error) => return self.excuse(TOPIC, error),
+        }
+        if !self.found.sources.contains(&Source::OffsetsLog) {
+            self.found.sources.push(Source::OffsetsLog);
+        }
+        Ok(())
+    }
+
     /// Turns an error into a note, unless it is about the content of a history.
     fn excuse(&mut self, what: &str, error: HistoryError) -> Result<(), Failure> {
         match &error {
@@ -218,6 +246,11 @@ impl Loading<'_> {
         let mut history = self.reader.finish();
         history.through = history.through.max(self.extent.through);
         history.is_polled |= self.extent.is_polled;
+        self.found.damage.extend(history.damage.iter().copied().map(words::damage));
+        self.found.notes.extend_from_slice(&self.found.damage);
+        for gap in history.gaps.iter_mut().filter(|gap| gap.until == Damage::OPEN) {
+            gap.until = self.began;
+        }
         if history.is_cut {
             let note =
                 "the history is too large, so parts are left out; ask for fewer groups or a shorter time";

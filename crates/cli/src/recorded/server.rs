@@ -76,8 +76,11 @@ impl Loading<'_> {
         let topics = Some(self.reader.topics().iter().map(String::as_str).collect());
         match history::page(self.cluster, &Asked { tier: tier.number(), from, cursor, groups, topics }) {
             Ok(page) => Ok(page),
-            // The history is damaged.
-            Err(error @ ClientError::Refused { .. }) if !error.is_transient() => Err(error.into()),
+            // A whole log is unusable. The command goes on with what other sources have.
+            Err(error @ ClientError::Refused { .. }) if !error.is_transient() => {
+                self.found.damage.push(error.to_string());
+                Ok(None)
+            }
             Err(error) => {
                 self.excuse("the history of the server", HistoryError::Cluster(error)).map(|()| None)
             }

@@ -262,13 +262,10 @@ fn an_unusable_folder_is_refused_and_stays_as_it_is() {
     stop(&server, &location, recorder);
     untouched(&other, "belongs to the cluster");
     let is_events = |path: &PathBuf| path.file_name().unwrap().to_str().unwrap().starts_with("events");
-    let (events, bytes) = content(folder.path()).into_iter().find(|(path, _)| is_events(path)).unwrap();
-    for (place, why) in [(3, "format version 3"), (40, "the checksum of a chunk is wrong")] {
-        let mut changed = bytes.clone();
-        changed[place] ^= 2;
-        fs::write(&events, changed).unwrap();
-        untouched(&server, why);
-    }
+    let (events, mut bytes) = content(folder.path()).into_iter().find(|(path, _)| is_events(path)).unwrap();
+    bytes[3] ^= 2;
+    fs::write(&events, bytes).unwrap();
+    untouched(&server, "format version 3");
 }
 
 #[test]

@@ -57,6 +57,9 @@ impl Fetched {
         let mut rest = bytes.as_slice();
         while !rest.is_empty() {
             match BatchView::parse(rest) {
+                // The batches before damage count. The next fetch begins with it, and fails.
+                Ok((batch, _)) if next > from && !batch.crc_matches() => break,
+                Err(_) if next > from => break,
                 Ok((batch, _)) if !batch.crc_matches() => {
                     let offset = batch.base_offset().0;
                     return Err(ClientError::Damaged { partition: partition.to_string(), offset });
@@ -84,7 +87,7 @@ impl Fetched {
     }
 
     /// Skips the records of these aborted transactions.
-    pub(super) fn without(mut self, aborted: &[AbortedTransaction]) -> Self {
+    pub(crate) fn without(mut self, aborted: &[AbortedTransaction]) -> Self {
         if !aborted.is_empty() {
             self.aborted = aborted_batches(self.batches(), aborted);
         }

@@ -21,7 +21,7 @@ fn shortest(facts: &Facts) -> BTreeMap<&str, (i64, &GroupFacts)> {
     let mut shortest = BTreeMap::new();
     for group in &facts.groups {
         let Some(ms) = retention_ms(facts, group) else { continue };
-        for one in &group.partitions {
+        for one in group.partitions.iter().filter(|one| !is_repartition_topic(&one.topic, &group.group)) {
             let known = shortest.entry(one.topic.as_str()).or_insert((ms, group));
             if ms < known.0 {
                 *known = (ms, group);
@@ -29,6 +29,11 @@ fn shortest(facts: &Facts) -> BTreeMap<&str, (i64, &GroupFacts)> {
         }
     }
     shortest
+}
+
+/// Kafka Streams keeps such a topic forever, and itself deletes the records before the committed offset.
+fn is_repartition_topic(topic: &str, group: &str) -> bool {
+    topic.strip_prefix(group).is_some_and(|rest| rest.starts_with('-') && rest.ends_with("-repartition"))
 }
 
 /// A retention time. Rounding to hours or days could make two different ones look equal.
@@ -89,6 +94,20 @@ mod tests {
         assert_eq!(with(-1, "compact,delete"), [format!("t keeps records forever{tail}")]);
         assert!(with(7 * 24 * HOUR_MS, "delete").is_empty());
         assert!(with(-1, "compact").is_empty());
+    }
+
+    #[test]
+    fn a_repartition_topic_of_the_group_is_not_found() {
+        let found = |name: &str| {
+            findings(&RULE, |facts| {
+                let mut topic = facts.topics.remove("t").unwrap();
+                topic.retention_ms = Some(-1);
+                facts.topics.insert(name.to_owned(), topic);
+                facts.groups[0].partitions.iter_mut().for_each(|one| one.topic = name.to_owned());
+            })
+            .len()
+        };
+        assert_eq!(["g-counts-repartition", "other-counts-repartition", "g-counts"].map(found), [0, 1, 1]);
     }
 
     #[test]

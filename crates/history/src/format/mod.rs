@@ -18,6 +18,7 @@
 
 mod bytes;
 pub(crate) mod cursor;
+pub(crate) mod damage;
 pub(crate) mod events;
 mod filter;
 pub(crate) mod notes;

@@ -1,6 +1,7 @@
 //! The one reader of a history. It takes chunks from a folder, a topic, a server or a recorder in memory.
 
 mod events;
+mod gaps;
 mod past;
 mod skips;
 
@@ -12,7 +13,7 @@ use milepost_model::{PartitionIndex, Timestamp};
 use crate::format::cursor::Cursor;
 use crate::format::{self, ChunkHeader, Entry, Kind, Opened, samples};
 use crate::series::{ENDS, STARTS, Series};
-use crate::{Event, FormatError, Gap, LogEnds, Place, Position, RecordId};
+use crate::{Damage, Event, FormatError, Gap, GapReason, LogEnds, Place, Position, RecordId, Tier};
 pub use past::{LogPoint, PastPosition, Point};
 pub use skips::{Evidence, SKIP_LASTS_MS, Skip};
 
@@ -66,6 +67,8 @@ pub struct History {
     pub events: Vec<Event>,
     /// The times in which events may be missing. [`History::gaps_of`] has those of one group.
     pub gaps: Vec<Gap>,
+    /// The latest damage of each log. That of events is also a gap; that of samples only makes positions less exact.
+    pub damage: Vec<Damage>,
     /// When the oldest chunk that the reader got was written.
     pub oldest: Option<Timestamp>,
     /// The time until which the history has each event or a gap, by the last cursor among the samples that the reader got. The
@@ -95,11 +98,15 @@ impl Reader {
         }
     }
 
-    /// Takes the next chunk.
+    /// Takes the next chunk, or the stand-in for [`Damage`].
     ///
     /// # Errors
     /// If it is damaged, newer than this version, or of another cluster.
     pub fn take(&mut self, chunk: &[u8]) -> Result<(), FormatError> {
+        if let Some(damage) = Damage::of_chunk(chunk) {
+            self.take_damage(damage);
+            return Ok(());
+        }
         let opened = Opened::new(chunk, self.query.cluster_id.as_deref())?;
         let header = opened.header;
         self.history.oldest =
@@ -135,6 +142,17 @@ impl Reader {
         while self.moves > MOVES_MAX {
             self.moves -= self.events.pop_front().map_or(0, |event| event.moves.len());
             self.history.is_cut = true;
+        }
+    }
+
+    /// Takes damage that a recorder has found, without its stand-in.
+    pub fn take_damage(&mut self, damage: Damage) {
+        damage.add_to(&mut self.history.damage);
+        // The next difference may be one from a lost sample.
+        self.chains[damage.tier as usize] = Default::default();
+        if damage.tier == Tier::Events {
+            let until = damage.until;
+            self.take_gap(Gap { reason: GapReason::Damaged, from: None, until, source: None, group: None });
         }
     }
 
@@ -203,7 +221,8 @@ impl Reader {
     #[must_use]
     pub fn finish(self) -> History {
         let mut history = self.history;
-        let events = events::in_order(self.events.into());
+        let mut events = events::in_order(self.events.into());
+        gaps::doubt_first_commits(&mut events, &history.gaps);
         events.iter().for_each(|event| history.add_points_of(event));
         history.events = events::joined(events);
         history.tidy();

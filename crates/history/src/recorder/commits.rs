@@ -207,6 +207,7 @@ impl Applier<'_> {
             // Only a whole sample has the ids of members.
             chain.length = chain.length.filter(|_| before.2 == after.2);
         }
+        self.groups.note_if_gone(index);
     }
 
     /// Applies a commit of a transaction, unless a later record has set or removed the offset (KAFKA-14505).
@@ -323,8 +324,8 @@ impl Applier<'_> {
         let Some((place, slot)) =
             found.and_then(|list| Some((list, series.lists[list].find(key.partition).ok()?)))
         else {
-            // Compaction may have removed the commit.
-            if self.source.gap_number != 0 {
+            // Compaction may have removed the commit, or there was no memory for it.
+            if self.source.gap_number != 0 || self.groups.has_left_out {
                 let moved = Move::new(Place::new(key.topic, key.partition), None, None);
                 self.run.push(Change { moved, was_overtaken: false });
             }

@@ -1,6 +1,6 @@
 //! The groups that the recorder follows, within a limit of memory.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::BuildHasher;
 use std::ops::Bound;
 use std::sync::Arc;
@@ -57,6 +57,11 @@ pub(super) struct Groups {
     topics: BTreeMap<Arc<str>, usize>,
     bytes: usize,
     bytes_max: usize,
+    /// The places of groups that were gone after one of their records, and the last one that [`Groups::next_surplus`] has returned.
+    gone: BTreeSet<usize>,
+    last_surplus: usize,
+    /// Whether this recorder or an earlier one had no memory for a position.
+    pub(super) has_left_out: bool,
     pub(super) unwritten_gap: Option<Gap>,
 }
 
@@ -71,6 +76,9 @@ impl Groups {
             topics: BTreeMap::new(),
             bytes: 0,
             bytes_max: settings.memory_bytes_max,
+            gone: BTreeSet::new(),
+            last_surplus: 0,
+            has_left_out: false,
             unwritten_gap: None,
         }
     }
@@ -101,6 +109,11 @@ impl Groups {
             self.note_no_memory(time);
             return None;
         }
+        Some(self.insert(name))
+    }
+
+    /// Adds a group, whatever memory that takes.
+    pub(super) fn insert(&mut self, name: &str) -> usize {
         self.bytes += GROUP_BYTES + name.len();
         let index = self.free.pop().unwrap_or_else(|| {
             self.table.push(None);
@@ -118,7 +131,28 @@ impl Groups {
         });
         let hash = self.hash.hash_one(name.as_bytes());
         self.index.insert_unique(hash, (hash, index), |(hash, _)| *hash);
-        Some(index)
+        index
+    }
+
+    /// Notes a group if it is gone, so that it can make room for others.
+    pub(super) fn note_if_gone(&mut self, index: usize) {
+        if self.at(index).series.is_gone() {
+            self.gone.insert(index);
+        }
+    }
+
+    /// The next group that is gone, in turns, while the groups take more than half of their memory. The other half is for new ones.
+    #[inline]
+    pub(super) fn next_surplus(&mut self) -> Option<usize> {
+        while self.bytes > self.bytes_max / 2 {
+            let index = *self.gone.range(self.last_surplus + 1..).next().or(self.gone.first())?;
+            self.last_surplus = index;
+            if self.at(index).series.is_gone() {
+                return Some(index);
+            }
+            self.gone.remove(&index);
+        }
+        None
     }
 
     /// The number of places in the table, of which some may be free.
@@ -146,6 +180,7 @@ impl Groups {
         {
             entry.remove();
         }
+        self.gone.remove(&index);
         self.free.push(index);
     }
 
@@ -191,6 +226,7 @@ impl Groups {
 
     #[cold]
     fn note_no_memory(&mut self, time: Timestamp) {
+        self.has_left_out = true;
         let new = Gap { reason: GapReason::Memory, from: Some(time), until: time, source: None, group: None };
         let gap = self.unwritten_gap.get_or_insert(new);
         (gap.from, gap.until) = (gap.from.min(Some(time)), gap.until.max(time));

@@ -30,7 +30,7 @@ use milepost_model::{Instant, Offset, PartitionIndex, Planted, Timestamp};
 
 use crate::settled::Open;
 use crate::tier::{HOUR_MS, MINUTE_MS, Rate};
-use crate::{Actor, Chunk, Event, Gap, GapReason, LogEnds, Place, PlantedBug, RecordId};
+use crate::{Actor, Chunk, Damage, Event, Gap, GapReason, LogEnds, Place, PlantedBug, RecordId};
 use commits::{Applier, Pending};
 use groups::Groups;
 use logs::Logs;
@@ -147,6 +147,7 @@ pub struct Recorder {
     through: Option<Timestamp>,
     /// An earlier recorder has polled until then, so the records before it make no events.
     polled_until: Option<Timestamp>,
+    damage: Vec<Damage>,
 }
 
 impl Recorder {
@@ -163,6 +164,7 @@ impl Recorder {
             outbox: Outbox::new(&settings),
             through: None,
             polled_until: None,
+            damage: Vec::new(),
             settings,
         }
     }
@@ -189,6 +191,8 @@ impl Recorder {
         now: Timestamp,
         context: &mut dyn Context,
     ) {
+        self.outbox.now = now;
+        self.make_room();
         let Self { settings, groups, logs, sources, open, run, outbox, polled_until, .. } = self;
         let source = sources.entry(source).or_insert_with(|| match *polled_until {
             Some(time) => Source::restarted(source, time),
@@ -197,7 +201,6 @@ impl Recorder {
         if batch.next_offset() <= source.next {
             return;
         }
-        outbox.now = now;
         source.note_batch(batch);
         let mut applier = Applier { settings, groups, logs, source, run, outbox, context };
         let is_readable = applier.apply_batch(batch, open);
@@ -264,6 +267,12 @@ impl Recorder {
     pub fn mark_gap(&mut self, gap: &Gap, now: Timestamp) {
         self.outbox.now = now;
         self.outbox.push_gap(gap);
+    }
+
+    /// The latest damage that its restore has found in each log.
+    #[must_use]
+    pub fn damage(&self) -> &[Damage] {
+        &self.damage
     }
 
     /// How many gaps this recorder has written.

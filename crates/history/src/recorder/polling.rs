@@ -36,6 +36,7 @@ impl Recorder {
         context: &mut dyn Context,
     ) {
         self.outbox.now = self.outbox.now.max(time);
+        self.make_room();
         let known = self.positions(group);
         let (at, mut source) = (At { record: None, time }, Source::polled());
         let mut applier = self.applier(&mut source, context);

@@ -5,13 +5,14 @@ use std::sync::Arc;
 
 use milepost_model::{Budget, Offset, PartitionIndex, Timestamp};
 
+use super::groups::Groups;
 use super::source::{EventKey, Source, key_of};
 use super::{Recorder, Settings};
 use crate::format::cursor::Cursor;
 use crate::format::{ChunkHeader, Entry, Kind, Opened, events, samples};
 use crate::series::{Chain, Series};
 use crate::tier::{DAY_MS, HOUR_MS, MINUTE_MS, Rate};
-use crate::{Event, EventKind, FormatError, GapReason, Tier};
+use crate::{Damage, Event, EventKind, FormatError, GapReason, Tier};
 
 /// A recorder that is being restored. The driver passes the chunks of each log from [`Restore::from`] on, in the order of
 /// [`Tier::ALL`], and then calls [`Restore::finish`] until it returns the recorder.
@@ -32,6 +33,9 @@ pub struct Restore {
     replaced: BTreeMap<PartitionIndex, Timestamp>,
     /// The last events from polling. No record repeats them, and samples may lack them.
     polled: Vec<Event>,
+    /// Groups that are gone, but still needed. They come last, so that they take no room from the others.
+    gone: Vec<(Arc<str>, Series)>,
+    damage: Vec<Damage>,
 }
 
 #[derive(Debug, Default)]
@@ -54,6 +58,8 @@ impl Restore {
             recorded: BTreeMap::new(),
             replaced: BTreeMap::new(),
             polled: Vec::new(),
+            gone: Vec::new(),
+            damage: Vec::new(),
         }
     }
 
@@ -68,7 +74,7 @@ impl Restore {
         }
     }
 
-    /// Takes the next chunk.
+    /// Takes the next chunk, or the stand-in for [`Damage`].
     ///
     /// # Errors
     /// If it is damaged, newer than this version, or of another cluster. The driver must then write nothing.
@@ -81,12 +87,33 @@ impl Restore {
     /// # Errors
     /// Those of [`Restore::take`].
     pub fn take_and_tell(&mut self, chunk: &[u8], tell: &mut dyn FnMut(&Event)) -> Result<(), FormatError> {
+        if let Some(damage) = Damage::of_chunk(chunk) {
+            self.take_damage(damage);
+            return Ok(());
+        }
         let settings = &self.recorder.as_ref().expect("the restore is not finished").settings;
         let opened = Opened::new(chunk, Some(&settings.cluster_id))?;
         if opened.header.tier == Tier::Fine {
             self.oldest_fine.get_or_insert(opened.header.written);
         }
         opened.for_each(|entry| self.take_entry(&opened.header, entry, tell))
+    }
+
+    fn take_damage(&mut self, damage: Damage) {
+        damage.add_to(&mut self.damage);
+        match damage.tier.rate() {
+            // A lost sample may have replaced any of these.
+            Some(rate) => self.states[rate as usize].clear(),
+            // A gap for lack of memory may be lost.
+            None => self.groups().has_left_out = true,
+        }
+        if damage.tier == Tier::Fine {
+            self.last_unusable_fine = Some(damage.until);
+        }
+    }
+
+    fn groups(&mut self) -> &mut Groups {
+        &mut self.recorder.as_mut().expect("the restore is not finished").groups
     }
 
     fn take_entry(
@@ -113,6 +140,7 @@ impl Restore {
             }
             (Kind::Gap, _) => {
                 let gap = events::decode_gap(entry)?;
+                self.groups().has_left_out |= gap.reason == GapReason::Memory;
                 if let (GapReason::Replaced, Some(source)) = (gap.reason, gap.source) {
                     self.recorded.remove(&source);
                     self.replaced.insert(source, gap.until);
@@ -143,31 +171,31 @@ impl Restore {
                 return None;
             }
             let [coarse, fine] = Rate::ALL.map(|rate| self.take_state(rate, &name));
-            self.add_group(&name, coarse, fine, budget);
+            self.add_group(name, coarse, fine, budget);
+        }
+        while !self.gone.is_empty() {
+            if !budget.take() {
+                return None;
+            }
+            let (name, series) = self.gone.pop().expect("there is one");
+            let index = self.groups().insert(&name);
+            self.set_series(index, series);
         }
         let mut recorder = self.recorder.take()?;
+        let resumed = self.resumed().cloned();
+        recorder.damage = std::mem::take(&mut self.damage);
         let [coarse, fine] = std::mem::take(&mut self.cursors);
-        // A cursor holds only with all samples before it: those of the last day, and the fine ones since the coarse cursor.
-        let coarse =
-            coarse.filter(|cursor| cursor.time.plus_ms(-DAY_MS - HOUR_MS) >= self.from(Tier::Coarse));
-        let has_fine = |cursor: &Cursor| {
-            cursor.time.plus_ms(-HOUR_MS - 5 * MINUTE_MS) >= self.from(Tier::Fine)
-                && self.oldest_fine.is_some_and(|oldest| oldest <= cursor.time)
-                && self.last_unusable_fine.is_none_or(|unusable| unusable < cursor.time.plus_ms(-MINUTE_MS))
-        };
-        let resumed = match (&coarse, &fine) {
-            (Some(coarse), Some(fine)) if has_fine(coarse) && fine.time >= coarse.time => Some(fine),
-            _ => coarse.as_ref(),
-        };
+        let coarse = coarse.filter(|cursor| self.has_day_before(cursor));
         let latest = [&coarse, &fine].into_iter().flatten().max_by_key(|cursor| cursor.time);
         recorder.through = latest.and_then(|cursor| cursor.through);
         if latest.is_some_and(|cursor| cursor.is_polled) && !recorder.settings.is_polling {
             // Polled positions belong to no record, so they are read again from the start.
             let through = recorder.through;
-            return Some(Recorder { through, polled_until: through, ..Recorder::new(recorder.settings) });
+            let new = Recorder::new(recorder.settings);
+            return Some(Recorder { through, polled_until: through, damage: recorder.damage, ..new });
         }
         recorder.replay_polled(std::mem::take(&mut self.polled));
-        for (cursor, is_resumed) in [(latest, false), (resumed, true)] {
+        for (cursor, is_resumed) in [(latest, false), (resumed.as_ref(), true)] {
             let Some(cursor) = cursor else { continue };
             for one in cursor.sources.iter().filter(|one| !self.is_replaced(one.source, cursor.time)) {
                 let source = recorder.sources.entry(one.source).or_insert_with(|| Source::new(one.source));
@@ -192,6 +220,30 @@ impl Restore {
         Some(recorder)
     }
 
+    /// The cursor from which the recorder continues. Without one, it reads `__consumer_offsets` from its start.
+    fn resumed(&self) -> Option<&Cursor> {
+        // A cursor holds only with all samples before it: those of the last day, and the fine ones since the coarse cursor.
+        let is_whole = self.damage.iter().all(|damage| damage.tier != Tier::Coarse);
+        let coarse = self.cursors[Rate::Coarse as usize].as_ref();
+        let coarse = coarse.filter(|cursor| is_whole && self.has_day_before(cursor))?;
+        let has_fine = coarse.time.plus_ms(-HOUR_MS - 5 * MINUTE_MS) >= self.from(Tier::Fine)
+            && self.oldest_fine.is_some_and(|oldest| oldest <= coarse.time)
+            && self.last_unusable_fine.is_none_or(|unusable| unusable < coarse.time.plus_ms(-MINUTE_MS));
+        let fine = self.cursors[Rate::Fine as usize].as_ref();
+        fine.filter(|fine| has_fine && fine.time >= coarse.time).or(Some(coarse))
+    }
+
+    fn has_day_before(&self, coarse: &Cursor) -> bool {
+        coarse.time.plus_ms(-DAY_MS - HOUR_MS) >= self.from(Tier::Coarse)
+    }
+
+    /// Whether the recorder gets the last changes of a group again, without the ones before them.
+    fn is_replayed_in_part(&self, series: &Series) -> bool {
+        let Some(record) = series.record else { return series.time >= self.from(Tier::Fine) };
+        let mut sources = self.resumed().into_iter().flat_map(|cursor| &cursor.sources);
+        sources.any(|one| one.source == record.source && one.resume <= record.offset)
+    }
+
     fn is_replaced(&self, source: PartitionIndex, time: Timestamp) -> bool {
         self.replaced.get(&source).is_some_and(|replaced| time < *replaced)
     }
@@ -204,23 +256,34 @@ impl Restore {
 
     fn add_group(
         &mut self,
-        name: &str,
+        name: Arc<str>,
         coarse: Option<Series>,
         fine: Option<Series>,
         budget: &mut Budget<'_>,
     ) {
         let age = |series: &Option<Series>| series.as_ref().map(|series| (series.record, series.time));
         let begun = coarse.as_ref().and_then(|series| series.chains[Rate::Coarse as usize].begun);
+        let is_in_coarse = coarse.as_ref().is_some_and(|series| !series.is_gone());
         let is_fine_newer = age(&fine) > age(&coarse);
         let Some(mut series) = (if is_fine_newer { fine } else { coarse }) else { return };
         series.chains = [Chain::default(); 2];
         series.chains[Rate::Coarse as usize] =
             Chain { begun, unsampled_since: is_fine_newer.then_some(series.time), ..Chain::default() };
         budget.spend(series.lists.iter().map(|list| list.slots.len()).sum());
-        let groups = &mut self.recorder.as_mut().expect("the restore is not finished").groups;
-        if let Some(index) = groups.find_or_add(name, series.time) {
-            groups.at(index).restored_until = series.record.map(|record| record.offset);
-            groups.replace_series(index, series);
+        if series.is_gone() {
+            // The coarse log must still learn that it is gone.
+            if is_in_coarse || self.is_replayed_in_part(&series) {
+                self.gone.push((name, series));
+            }
+        } else if let Some(index) = self.groups().find_or_add(&name, series.time) {
+            self.set_series(index, series);
         }
+    }
+
+    fn set_series(&mut self, index: usize, series: Series) {
+        let groups = self.groups();
+        groups.at(index).restored_until = series.record.map(|record| record.offset);
+        groups.replace_series(index, series);
+        groups.note_if_gone(index);
     }
 }

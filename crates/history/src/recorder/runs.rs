@@ -151,6 +151,7 @@ impl Applier<'_> {
         self.write(index, EventKind::Overtaken, overtaken);
         let moves = joined(changes.into_iter().map(|change| change.moved).collect());
         if is_removal {
+            self.groups.note_if_gone(index);
             self.groups.at(index).streak_since = None;
             self.groups.at(index).series.membership.is_self_assigned = false;
             let kind = self.kind_of_removal(index, &moves);

@@ -11,7 +11,10 @@ use crate::format::cursor::{Cursor, SourceCursor};
 use crate::format::{Kind, samples};
 use crate::series::Series;
 use crate::tier::Rate;
-use crate::{Event, EventKind, Members, Move, Position};
+use crate::{Event, EventKind, Move, Position};
+
+/// How many groups that are gone, but still needed, one call of [`Recorder::make_room`] passes over.
+const NEEDED_MAX: usize = 8;
 
 #[derive(Debug)]
 pub(super) struct Sampler {
@@ -109,7 +112,9 @@ impl Recorder {
             let index = pass.next_group;
             pass.next_group += 1;
             let Some(group) = self.groups.get(index) else { continue };
-            if self.can_forget(group) {
+            if self.is_obsolete(group)
+                && group.series.chains.iter().all(|chain| chain.unsampled_since.is_none())
+            {
                 self.groups.remove(index);
                 continue;
             }
@@ -139,12 +144,31 @@ impl Recorder {
         true
     }
 
-    /// Whether a group is gone, both tiers say so, and neither a restart nor an open transaction needs to know that.
-    fn can_forget(&self, group: &Group) -> bool {
+    /// If memory is short, samples and forgets the groups that are gone. They would otherwise stay until the next coarse pass.
+    #[inline]
+    pub(super) fn make_room(&mut self) {
+        let mut needed = 0;
+        while needed < NEEDED_MAX
+            && let Some(index) = self.groups.next_surplus()
+        {
+            if !self.groups.get(index).is_some_and(|group| self.is_obsolete(group)) {
+                needed += 1;
+                continue;
+            }
+            let group = self.groups.at(index);
+            for rate in Rate::ALL {
+                if group.series.chains[rate as usize].unsampled_since.is_some() {
+                    self.outbox.push_sample(rate, Kind::GroupSample, &group.name, &mut group.series);
+                }
+            }
+            self.groups.remove(index);
+        }
+    }
+
+    /// Whether a group is gone, and neither a restart nor an open transaction needs to know that.
+    fn is_obsolete(&self, group: &Group) -> bool {
         let series = &group.series;
-        series.lists.is_empty()
-            && series.membership.members() == Members::Never
-            && series.chains.iter().all(|chain| chain.unsampled_since.is_none())
+        series.is_gone()
             && series.record.is_none_or(|record| {
                 record.offset < self.next_offset(record.source)
                     && self.open.firsts(record.source).all(|pending| pending.written > record.offset)

@@ -1,6 +1,6 @@
 //! What the server's log says about the history and its events.
 
-use milepost_history::{Actor, Event, EventKind, Move, Place, Position};
+use milepost_history::{Actor, Event, EventKind, Move, Place, Position, Tier};
 use milepost_model::Offset;
 
 use super::recent::{Lost, Recent, is_confirmed};
@@ -77,6 +77,13 @@ pub(super) fn log_return(
 pub(super) fn of_gap() -> Notice {
     let why = "events may be missing; `milepost group history` shows when and why";
     Notice::new("the history of positions has a new gap".to_owned(), why.to_owned()).warning()
+}
+
+pub(super) fn of_damaged_chunks(tier: Tier) -> String {
+    format!(
+        "{} has chunks that are damaged or lost; the history of positions leaves them out and goes on; check the disk",
+        crate::history_logs::directory(tier)
+    )
 }
 
 pub(super) fn of_damage(why: &str) -> String {

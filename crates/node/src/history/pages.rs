@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use milepost_history::{ChunkHeader, Filter, Tier, extract};
+use milepost_history::{ChunkHeader, Damage, Filter, Tier, extract};
 use milepost_log::{LogSet, Space};
 use milepost_model::{Instant, Offset, Timestamp};
 use milepost_wire::messages::read_history::{BELOW_FORMAT_LEVEL, DISABLED, RECORDING};
@@ -83,6 +83,9 @@ impl History {
             Err(Unread::Downloading) => page.is_worth_waiting = page.chunks.is_empty(),
             other => other?,
         }
+        if let (State::Recording(recording), true, false) = (&self.state, is_first, page.is_worth_waiting) {
+            page.chunks.extend(recording.damaged_samples().map(|damage| damage.stand_in().bytes));
+        }
         Ok(page)
     }
 
@@ -117,6 +120,10 @@ pub(super) fn filter(
 ) -> Result<(), Unread> {
     let (tier, mut visible) = (query.tier, Visible { query, access });
     for chunk in std::mem::take(&mut page.chunks) {
+        if Damage::of_chunk(&chunk).is_some() {
+            page.chunks.push(chunk);
+            continue;
+        }
         let kept = extract(&chunk, &mut visible).map_err(|error| Unread::damaged(tier, error))?;
         page.chunks.extend(kept.map(|kept| kept.bytes));
     }

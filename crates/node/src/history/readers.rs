@@ -22,7 +22,7 @@ impl History {
     /// A page of the history, with what the client may see.
     ///
     /// # Errors
-    /// INVALID_RECORD if the history is damaged; a code that clients retry if it cannot be read now.
+    /// INVALID_RECORD if a whole log is unusable; a code that clients retry if it cannot be read now.
     pub(crate) fn read_page(
         &mut self,
         (logs, known): (&mut LogSet, Known<'_>),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use milepost_batch::BatchView;
-use milepost_history::{LogEnds, Recorder};
+use milepost_history::{Damage, LogEnds, Recorder, Tier};
 use milepost_log::{FirstBatch, IsolationLevel, LogSet, ReadError};
 use milepost_metadata::MetadataImage;
 use milepost_model::{Budget, Instant, Now, Offset, TopicPartition};
@@ -32,6 +32,8 @@ pub(super) struct Recording {
     has_records: bool,
     sampling: Sampling,
     writer: Writer,
+    /// What the restore has found.
+    damage: Vec<Damage>,
     /// The gaps of which the log has told.
     logged_gaps: u64,
 }
@@ -55,6 +57,9 @@ enum Sampling {
 
 impl Recording {
     pub(super) fn new(recorder: Recorder, sources: Sources, now: Now) -> Self {
+        let ended = |one: &Damage| Damage { until: one.until.min(now.wall), ..*one };
+        let damage: Vec<Damage> = recorder.damage().iter().map(ended).collect();
+        damage.iter().for_each(|one| tracing::warn!("{}", super::lines::of_damaged_chunks(one.tier)));
         Self {
             recorder,
             sources,
@@ -63,7 +68,8 @@ impl Recording {
             swept: None,
             has_records: false,
             sampling: Sampling::NotBegun,
-            writer: Writer::default(),
+            writer: Writer::new(&damage),
+            damage,
             logged_gaps: 0,
         }
     }
@@ -92,6 +98,14 @@ impl Recording {
     /// The last sweep whose events are durable.
     pub(super) fn durable(&self) -> Option<Sweep> {
         self.writer.durable
+    }
+
+    /// The damaged samples that the restore has found, until they are too old. A client that reads only events would not notice them.
+    pub(super) fn damaged_samples(&self) -> impl Iterator<Item = &Damage> {
+        let now = self.recorder.through();
+        self.damage.iter().filter(move |one| {
+            one.tier != Tier::Events && now < Some(one.until.plus_ms(one.tier.default_retention_ms()))
+        })
     }
 
     /// Whether the durable history has each durable record.

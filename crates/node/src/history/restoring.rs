@@ -78,7 +78,8 @@ fn newest_coarse(logs: &mut LogSet) -> Result<Option<Timestamp>, Unread> {
 }
 
 fn first_offset(logs: &mut LogSet, tier: Tier, from: Timestamp) -> Result<Offset, Unread> {
-    let needed = history_logs::offset_at(logs, tier, from)?;
+    // The search by time passes over a chunk whose time is damaged.
+    let needed = history_logs::offset_at(logs, tier, from)?.plus(-1);
     let Some(log) = logs.log(history_logs::partition(tier)).filter(|_| tier == Tier::Events) else {
         return Ok(needed);
     };

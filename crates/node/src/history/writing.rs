@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use milepost_config::HistorySettings;
-use milepost_history::{Chunk, Recorder};
+use milepost_history::{Chunk, Damage, Recorder, Tier};
 use milepost_log::{AppendError, LogSet};
 use milepost_model::{Now, Offset, TopicPartition};
 
@@ -26,9 +26,15 @@ pub(super) struct Writer {
     /// The last sweep whose events are all appended, and the last one whose events are durable.
     appended: Option<Sweep>,
     pub(super) durable: Option<Sweep>,
+    /// The logs whose next chunk begins a segment, because a damaged length may hide the rest of the last one.
+    damaged: Vec<Tier>,
 }
 
 impl Writer {
+    pub(super) fn new(damage: &[Damage]) -> Self {
+        Self { damaged: damage.iter().map(|one| one.tier).collect(), ..Self::default() }
+    }
+
     /// Appends the next chunks if the last ones are durable. `swept` is the last complete sweep.
     pub(super) fn write(
         &mut self,
@@ -49,7 +55,7 @@ impl Writer {
             self.refused = recorder.take_chunks().into();
         }
         while let Some(chunk) = self.refused.front() {
-            match history_logs::append(logs, chunk, settings, now) {
+            match history_logs::append(logs, chunk, settings, self.damaged.contains(&chunk.tier), now) {
                 Ok(offset) => self.in_flight = Some((history_logs::partition(chunk.tier), offset)),
                 // The logs report these themselves.
                 Err(AppendError::DiskFull | AppendError::Fenced | AppendError::Poisoned { .. }) => {
@@ -57,6 +63,7 @@ impl Writer {
                 }
                 Err(error) => return Err(Unread::damaged(chunk.tier, error)),
             }
+            self.damaged.retain(|tier| *tier != chunk.tier);
             self.refused.pop_front();
         }
         if !recorder.has_chunks() {

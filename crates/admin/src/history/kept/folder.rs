@@ -1,15 +1,17 @@
 //! Reads a history in a folder, and changes nothing. Each log is a row of files with whole chunks, named `TIER-NUMBER-TIME.mph` after
 //! their place in the row and the time of their first chunk. Only the last file of a log grows, and only its end can be torn.
+//! After damage, reading goes on with the next intact chunk.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
+use std::ops::ControlFlow;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
 use milepost_history::{CHUNK_BYTES_MAX, ChunkHeader, FormatError, HEADER_BYTES, Tier};
 use milepost_model::Timestamp;
 
-use super::{HistoryError, Logs, Visit, header_in};
+use super::{HistoryError, Logs, Passing, Visit, header_in, verified_in};
 
 /// The file that the recorder locks.
 pub(super) const LOCK: &str = "recorder.lock";
@@ -19,6 +21,8 @@ const FILES_MAX: usize = 1_000_000;
 const ZEROS_MIN: usize = 16;
 /// The longest end of a file that may be torn: one chunk, and the others of the same write.
 const TORN_BYTES_MAX: u64 = 2 * CHUNK_BYTES_MAX as u64;
+/// How much of a file is read. The writer begins a new one long before.
+const FILE_BYTES_MAX: u64 = 16 * CHUNK_BYTES_MAX as u64;
 
 /// A file of a log.
 #[derive(Clone, Debug)]
@@ -29,12 +33,14 @@ pub(super) struct Segment {
     pub(super) first: Timestamp,
     /// Its length, without a torn end.
     pub(super) bytes: u64,
+    /// Whether its end is damaged, so that further chunks need a new file.
+    pub(super) is_closed: bool,
 }
 
 impl Segment {
     pub(super) fn new(folder: &Path, tier: Tier, number: u64, first: Timestamp) -> Self {
         let path = folder.join(format!("{}-{number:010}-{}.mph", tier.name(), first.0));
-        Self { path, number, first, bytes: 0 }
+        Self { path, number, first, bytes: 0, is_closed: false }
     }
 
     fn parse(folder: &Path, name: &str) -> Option<(Tier, Self)> {
@@ -43,6 +49,10 @@ impl Segment {
         let segment =
             Self::new(folder, tier, parts.next()?.parse().ok()?, Timestamp(parts.next()?.parse().ok()?));
         segment.path.ends_with(name).then_some((tier, segment))
+    }
+
+    fn follows(&self, other: &Self) -> bool {
+        self.number == other.number.wrapping_add(1)
     }
 
     fn damaged(&self, position: u64, source: FormatError) -> HistoryError {
@@ -74,6 +84,54 @@ impl Segment {
         }
     }
 
+    /// Passes on its chunks from `from` on, and notes damage. The search by time trusts only verified headers.
+    fn scan(
+        &self,
+        from: &mut Option<Timestamp>,
+        passing: &mut Passing<'_>,
+    ) -> Result<ControlFlow<()>, HistoryError> {
+        let Some(file) = self.open()? else { return Ok(ControlFlow::Continue(())) };
+        let bytes = self.read(&file, 0, self.bytes.min(FILE_BYTES_MAX) as usize)?;
+        let (tier, mut position, mut is_searching) = (passing.tier, 0, false);
+        while position < bytes.len() {
+            let (rest, place) = (&bytes[position..], position as u64);
+            let found = ChunkHeader::parse(rest)
+                .and_then(|header| verified_in(tier, &rest[..header.size_bytes.min(rest.len())]));
+            let header = match found {
+                Ok(header) => header,
+                Err(error @ FormatError::Newer(_)) if !is_searching => return Err(self.damaged(place, error)),
+                Err(_) => {
+                    (position, is_searching, passing.is_after_damage) = (position + 1, true, true);
+                    continue;
+                }
+            };
+            (position, is_searching) = (position + header.size_bytes, false);
+            if Some(header.written) < *from {
+                passing.is_after_damage = false;
+                continue;
+            }
+            *from = None;
+            let flow = passing.pass(&header, &rest[..header.size_bytes]);
+            if flow.map_err(|error| self.damaged(place, error))?.is_break() {
+                return Ok(ControlFlow::Break(()));
+            }
+        }
+        passing.is_after_damage |= bytes.is_empty() || self.bytes > FILE_BYTES_MAX;
+        Ok(ControlFlow::Continue(()))
+    }
+
+    /// Leaves a damaged file as it is. Returns when its last intact chunk was written, or else its first one.
+    fn close(&mut self, tier: Tier) -> Result<Timestamp, HistoryError> {
+        self.is_closed = true;
+        let mut newest = self.first;
+        let mut note = |header: &ChunkHeader, _: &[u8]| {
+            newest = header.written;
+            Ok(ControlFlow::Continue(()))
+        };
+        self.scan(&mut None, &mut Passing::new(tier, &mut note)).map(drop)?;
+        Ok(newest)
+    }
+
     /// Leaves out a torn end. Returns when the last whole chunk was written.
     fn find_end(&mut self, tier: Tier) -> Result<Option<Timestamp>, HistoryError> {
         let Some(file) = self.open()? else { return Ok(None) };
@@ -94,9 +152,11 @@ impl Segment {
         }
         if let Some(error) = error {
             let left = self.bytes - end;
-            let is_damage = matches!(error, HistoryError::Format { .. });
-            if !is_damage || left > TORN_BYTES_MAX || !is_torn(&self.read(&file, end, left as usize)?) {
+            if !matches!(error, HistoryError::Format { .. }) {
                 return Err(error);
+            }
+            if left > TORN_BYTES_MAX || !is_torn(&self.read(&file, end, left as usize)?) {
+                return self.close(tier).map(Some);
             }
         }
         self.bytes = end;
@@ -137,18 +197,16 @@ impl Log {
     fn open(folder: &Path, tier: Tier) -> Result<Self, HistoryError> {
         let mut log = Self { segments: list(folder, tier)?, ..Self::default() };
         // A listing can miss a file that the recorder creates or removes meanwhile.
-        if log.missing().is_some() {
+        if log.segments.windows(2).any(|pair| !pair[1].follows(&pair[0])) {
             log.segments = list(folder, tier)?;
-        }
-        if let Some(number) = log.missing() {
-            let place = format!("{}/{}-{number:010}-*.mph", folder.display(), tier.name());
-            return Err(HistoryError::Format { place, source: FormatError::Damaged("a file is missing") });
         }
         while let Some(last) = log.segments.last_mut() {
             let bytes = last.bytes;
             log.newest = last.find_end(tier)?;
             if log.unborn.is_some() && (last.bytes < bytes || log.newest.is_none()) {
-                return Err(last.damaged(last.bytes, FormatError::Damaged("a chunk is cut off")));
+                // A file that has a successor is not torn, but cut off.
+                last.bytes = bytes;
+                log.newest = Some(last.close(tier)?);
             }
             if log.newest.is_some() {
                 break;
@@ -156,11 +214,6 @@ impl Log {
             log.unborn = log.segments.pop().map(|empty| empty.path);
         }
         Ok(log)
-    }
-
-    fn missing(&self) -> Option<u64> {
-        let next = |pair: &[Segment]| pair[0].number.wrapping_add(1);
-        self.segments.windows(2).find(|pair| pair[1].number != next(pair)).map(next)
     }
 }
 
@@ -209,7 +262,7 @@ impl FolderLogs {
     /// Finds the ends of the logs. `None`: the folder does not exist.
     ///
     /// # Errors
-    /// If the folder cannot be read, has other files, or the end of a log is damaged.
+    /// If the folder cannot be read, has other files, or a later version wrote it.
     pub fn open(folder: &Path) -> Result<Option<Self>, HistoryError> {
         if !folder.try_exists().map_err(failed(folder))? {
             return Ok(None);
@@ -241,22 +294,14 @@ impl Logs for FolderLogs {
     ) -> Result<(), HistoryError> {
         let segments = &self.logs[tier as usize].segments;
         let earlier = segments.iter().take_while(|segment| Some(segment.first) < from).count();
+        let (mut passing, mut last) = (Passing::new(tier, visit), None);
         for segment in &segments[earlier.saturating_sub(1)..] {
-            let Some(file) = segment.open()? else { continue };
-            let mut position = 0;
-            while position < segment.bytes {
-                let header = segment.header(&file, tier, position)?;
-                if Some(header.written) >= from {
-                    from = None;
-                    let chunk = segment.read(&file, position, header.size_bytes)?;
-                    if visit(&header, &chunk).map_err(|error| segment.damaged(position, error))?.is_break() {
-                        return Ok(());
-                    }
-                }
-                position += header.size_bytes as u64;
+            passing.is_after_damage |= last.replace(segment).is_some_and(|last| !segment.follows(last));
+            if segment.scan(&mut from, &mut passing)?.is_break() {
+                return Ok(());
             }
         }
-        Ok(())
+        passing.finish()
     }
 }
 

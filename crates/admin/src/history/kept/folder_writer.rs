@@ -99,7 +99,9 @@ impl Writer for FolderWriter {
         let span_ms = self.limits.retention_ms(tier) / i64::from(SEGMENTS_PER_LOG);
         let segments = &mut self.logs[tier as usize].segments;
         let is_new = segments.last().is_none_or(|last| {
-            last.bytes >= bytes_max || !(last.first..last.first.plus_ms(span_ms)).contains(&written)
+            last.is_closed
+                || last.bytes >= bytes_max
+                || !(last.first..last.first.plus_ms(span_ms)).contains(&written)
         });
         if is_new {
             let number = segments.last().map_or(0, |last| last.number.wrapping_add(1));

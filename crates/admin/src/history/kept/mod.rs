@@ -12,7 +12,7 @@ use std::ops::ControlFlow;
 use std::path::PathBuf;
 
 use milepost_client::{ClientError, Cluster};
-use milepost_history::{Chunk, ChunkHeader, FormatError, Recorder, Restore, Settings, Tier};
+use milepost_history::{Chunk, ChunkHeader, Damage, FormatError, Recorder, Restore, Settings, Tier};
 use milepost_model::{Budget, SteadyTime, Timestamp};
 
 pub use folder::FolderLogs;
@@ -52,7 +52,7 @@ pub enum HistoryError {
     /// The cluster refused a request, or did not answer.
     #[error(transparent)]
     Cluster(#[from] ClientError),
-    /// The stored data is damaged, foreign or newer.
+    /// The stored data is foreign or newer, or has the right checksum but makes no sense.
     #[error("{place}: {source}")]
     Format {
         /// The file or partition, and the position in it.
@@ -100,7 +100,7 @@ impl Limits {
     }
 }
 
-/// Receives a chunk whose checksum is not verified yet, and decides whether reading goes on.
+/// Receives an intact chunk or the stand-in for [`Damage`], and decides whether reading goes on.
 pub type Visit<'a> = &'a mut dyn FnMut(&ChunkHeader, &[u8]) -> Result<ControlFlow<()>, FormatError>;
 
 /// The logs of a history as they were at one moment. The end of the events is found last, so they include all that a cursor among the
@@ -109,10 +109,10 @@ pub trait Logs {
     /// When the last chunk of a log was written.
     fn newest(&self, tier: Tier) -> Option<Timestamp>;
 
-    /// Visits the chunks of a log, from the first one that was written at `from` or later.
+    /// Visits the chunks of a log, at least those from the first one that was written at `from` or later.
     ///
     /// # Errors
-    /// If the log cannot be read or is damaged, and those of `visit`.
+    /// If the log cannot be read, is foreign or is newer, and those of `visit`.
     fn read(&mut self, tier: Tier, from: Option<Timestamp>, visit: Visit<'_>) -> Result<(), HistoryError>;
 }
 
@@ -178,6 +178,44 @@ pub(super) fn restore(logs: &mut dyn Logs, settings: Settings) -> Result<Recorde
         logs.read(tier, Some(from), &mut |_, chunk| restore.take(chunk).map(ControlFlow::Continue))?;
     }
     Ok(restore.finish(&mut Budget::new(usize::MAX)).expect("the budget has no limit"))
+}
+
+/// Passes the chunks of a log to a visitor, and one stand-in for each row of damaged ones.
+struct Passing<'a> {
+    tier: Tier,
+    visit: Visit<'a>,
+    is_after_damage: bool,
+}
+
+impl<'a> Passing<'a> {
+    fn new(tier: Tier, visit: Visit<'a>) -> Self {
+        Self { tier, visit, is_after_damage: false }
+    }
+
+    fn pass(&mut self, header: &ChunkHeader, chunk: &[u8]) -> Result<ControlFlow<()>, FormatError> {
+        self.end_damage(header.written)?;
+        (self.visit)(header, chunk)
+    }
+
+    fn end_damage(&mut self, until: Timestamp) -> Result<(), FormatError> {
+        if !std::mem::take(&mut self.is_after_damage) {
+            return Ok(());
+        }
+        let chunk = Damage { tier: self.tier, until }.stand_in().bytes;
+        (self.visit)(&ChunkHeader::parse(&chunk)?, &chunk).map(drop)
+    }
+
+    /// The log has ended.
+    fn finish(mut self) -> Result<(), HistoryError> {
+        let place = format!("the end of the {} log", self.tier.name());
+        self.end_damage(Damage::OPEN).map_err(|source| HistoryError::Format { place, source })
+    }
+}
+
+/// The header of a chunk of this log, if all of it is intact.
+fn verified_in(tier: Tier, chunk: &[u8]) -> Result<ChunkHeader, FormatError> {
+    ChunkHeader::verify(chunk)?;
+    header_in(tier, chunk)
 }
 
 /// Parses the header of a chunk that must belong to this log.

@@ -28,13 +28,17 @@ fn write(folder: &Path, hours: impl IntoIterator<Item = i64>) {
     hours.into_iter().for_each(|hour| writer.append(vec![chunk(hour)]).unwrap());
 }
 
+/// What [`hours`] has for the stand-in of damage.
+const DAMAGE: i64 = -1;
+
 fn hours(folder: &Path, from: Option<i64>) -> Result<Vec<i64>, HistoryError> {
     let mut found = Vec::new();
     FolderLogs::open(folder)?.unwrap().read(
         Tier::Fine,
         from.map(|hour| at(hour).wall),
         &mut |_, chunk| {
-            found.push((ChunkHeader::verify(chunk)?.0.written.0 - at(0).wall.0) / HOUR_MS);
+            let hour = (ChunkHeader::verify(chunk)?.0.written.0 - at(0).wall.0) / HOUR_MS;
+            found.push(Damage::of_chunk(chunk).map_or(hour, |_| DAMAGE));
             Ok(ControlFlow::Continue(()))
         },
     )?;
@@ -79,20 +83,43 @@ fn a_torn_end_is_left_out_and_then_repaired() {
 }
 
 #[test]
-fn damage_to_any_byte_is_not_taken_for_a_torn_end() {
+fn damage_to_any_byte_costs_one_chunk_and_is_not_taken_for_a_torn_end() {
     let folder = tempfile::tempdir().unwrap();
     write(folder.path(), 0..4);
+    let mut hour = 0;
     for file in files(folder.path()) {
-        let bytes = fs::read(&file).unwrap();
-        for (place, bit) in (0..bytes.len()).flat_map(|place| [(place, 1), (place, 128)]) {
-            let mut damaged = bytes.clone();
-            damaged[place] ^= bit;
-            fs::write(&file, damaged).unwrap();
-            let error = hours(folder.path(), None).expect_err(&format!("byte {place}")).to_string();
-            assert!(error.starts_with(&format!("{} at byte", file.display())), "{error}");
+        let (bytes, mut start) = (fs::read(&file).unwrap(), 0);
+        while start < bytes.len() {
+            let size = ChunkHeader::parse(&bytes[start..]).unwrap().size_bytes;
+            let expected = Vec::from_iter((0..4).map(|other| if other == hour { DAMAGE } else { other }));
+            for (place, bit) in (0..size).flat_map(|place| [(place, 1), (place, 128)]) {
+                let mut damaged = bytes.clone();
+                damaged[start + place] ^= bit;
+                fs::write(&file, damaged).unwrap();
+                match hours(folder.path(), Some(0)) {
+                    Ok(found) => assert_eq!(found, expected, "byte {place}"),
+                    Err(error) => assert!(place == 3 && error.to_string().contains("version 129"), "{error}"),
+                }
+            }
+            (start, hour) = (start + size, hour + 1);
         }
         fs::write(&file, bytes).unwrap();
     }
+}
+
+#[test]
+fn a_writer_goes_on_after_a_damaged_end_and_leaves_it_as_it_is() {
+    let folder = tempfile::tempdir().unwrap();
+    write(folder.path(), 0..3);
+    let last = files(folder.path()).pop().unwrap();
+    let mut bytes = fs::read(&last).unwrap();
+    bytes[6] ^= 1;
+    fs::write(&last, &bytes).unwrap();
+    write(folder.path(), 3..5);
+    assert_eq!(
+        (hours(folder.path(), None).unwrap(), fs::read(&last).unwrap()),
+        (vec![0, 1, DAMAGE, 3, 4], bytes)
+    );
 }
 
 #[test]
@@ -100,10 +127,10 @@ fn a_missing_or_short_file_is_damage() {
     let folder = tempfile::tempdir().unwrap();
     write(folder.path(), 0..6);
     let middle = &files(folder.path())[1];
-    fs::write(middle, &fs::read(middle).unwrap()[..70]).unwrap();
-    assert!(hours(folder.path(), None).unwrap_err().to_string().contains("damaged"));
+    fs::write(middle, &fs::read(middle).unwrap()[..=chunk(2).bytes.len()]).unwrap();
+    assert_eq!(hours(folder.path(), None).unwrap(), [0, 1, 2, DAMAGE, 4, 5]);
     fs::remove_file(middle).unwrap();
-    assert!(hours(folder.path(), None).unwrap_err().to_string().ends_with("a file is missing"));
+    assert_eq!(hours(folder.path(), None).unwrap(), [0, 1, DAMAGE, 4, 5]);
 }
 
 #[test]

@@ -9,10 +9,10 @@ use milepost_client::topics::{self, NewTopic};
 use milepost_client::{
     ClientError, Cluster, Isolation, OutgoingRecord, Producer, ProducerOptions, Reader, TopicPartition,
 };
-use milepost_history::{CHUNK_BYTES_MAX, Chunk, ChunkHeader, FormatError, Tier};
+use milepost_history::{CHUNK_BYTES_MAX, Chunk, Damage, FormatError, Tier};
 use milepost_model::{Offset, PartitionIndex, SteadyTime, Timestamp};
 
-use super::{HistoryError, Limits, Logs, Visit, Writer, header_in};
+use super::{HistoryError, Limits, Logs, Passing, Visit, Writer, verified_in};
 use crate::reason::Reason;
 
 const WAIT: Duration = Duration::from_millis(500);
@@ -66,38 +66,63 @@ impl TopicLogs {
             let found = offsets::ends(cluster, &[partition(name, tier)])?;
             let (start, end) = found.into_values().next().unwrap_or_default();
             logs.offsets[tier as usize] = start..end;
-            let mut newest = None;
-            logs.read_from(tier, start.max(end.plus(-1)), &mut |_, chunk| {
-                newest = Some(ChunkHeader::verify(chunk)?.0.written);
-                Ok(ControlFlow::Continue(()))
-            })?;
-            logs.newest[tier as usize] = newest;
+            let last = logs.newest_from(tier, start.max(end.plus(-1)))?;
+            logs.newest[tier as usize] = if last.is_some() { last } else { logs.newest_from(tier, start)? };
         }
         Ok(Some(logs))
     }
 
-    fn read_from(&mut self, tier: Tier, from: Offset, visit: Visit<'_>) -> Result<(), HistoryError> {
+    /// When the last intact chunk from an offset on was written.
+    fn newest_from(&mut self, tier: Tier, from: Offset) -> Result<Option<Timestamp>, HistoryError> {
+        let mut newest = None;
+        self.read_from(tier, from, &mut |header, chunk| {
+            if Damage::of_chunk(chunk).is_none() {
+                newest = Some(header.written);
+            }
+            Ok(ControlFlow::Continue(()))
+        })?;
+        Ok(newest)
+    }
+
+    fn read_from(&mut self, tier: Tier, mut next: Offset, visit: Visit<'_>) -> Result<(), HistoryError> {
         let (log, end) = (partition(&self.name, tier), self.offsets[tier as usize].end);
         let mut reader = Reader::new(self.cluster.options(), Isolation::ReadUncommitted);
-        reader.assign([(log.clone(), from)]);
-        let ends = BTreeMap::from([(log.clone(), end)]);
+        reader.assign([(log.clone(), next)]);
+        let (ends, mut passing) = (BTreeMap::from([(log.clone(), end)]), Passing::new(tier, visit));
         while !reader.has_reached(&ends) {
-            for fetched in reader.poll(&mut self.cluster, WAIT)?.fetched {
+            let polled = match reader.poll(&mut self.cluster, WAIT) {
+                Err(ClientError::Damaged { .. } | ClientError::Records { .. }) => {
+                    (next, passing.is_after_damage) = (next.plus(1), true);
+                    reader.assign([(log.clone(), next)]);
+                    continue;
+                }
+                outcome => outcome?,
+            };
+            for fetched in polled.fetched {
+                next = fetched.next_offset();
                 let flow = fetched.each(|record| {
                     if record.offset >= end {
                         return Ok(ControlFlow::Break(()));
                     }
-                    let chunk = record.value.ok_or(FormatError::Foreign);
-                    chunk.and_then(|chunk| visit(&header_in(tier, chunk)?, chunk)).map_err(|source| {
-                        HistoryError::Format { place: format!("{log} at offset {}", record.offset), source }
+                    let chunk = record.value.unwrap_or_default();
+                    let flow = match verified_in(tier, chunk) {
+                        Err(FormatError::Damaged(_)) => {
+                            passing.is_after_damage = true;
+                            Ok(ControlFlow::Continue(()))
+                        }
+                        found => found.and_then(|header| passing.pass(&header, chunk)),
+                    };
+                    flow.map_err(|source| HistoryError::Format {
+                        place: format!("{log} at offset {}", record.offset),
+                        source,
                     })
                 })?;
                 if flow.is_break() {
-                    return Ok(());
+                    return passing.finish();
                 }
             }
         }
-        Ok(())
+        passing.finish()
     }
 }
 
@@ -107,11 +132,13 @@ impl Logs for TopicLogs {
     }
 
     fn read(&mut self, tier: Tier, from: Option<Timestamp>, visit: Visit<'_>) -> Result<(), HistoryError> {
-        let start = match from {
-            Some(time) => offset_at(&mut self.cluster, partition(&self.name, tier), Moment::Time(time))?,
-            None => Some(self.offsets[tier as usize].start),
+        let Range { start, end } = self.offsets[tier as usize];
+        let Some(time) = from.filter(|time| *time > Timestamp(0)) else {
+            return self.read_from(tier, start, visit);
         };
-        start.map_or(Ok(()), |start| self.read_from(tier, start, visit))
+        let found = offset_at(&mut self.cluster, partition(&self.name, tier), Moment::Time(time))?;
+        // The search by time passes over a chunk whose time is damaged.
+        self.read_from(tier, found.unwrap_or(end).min(end).plus(-1).max(start), visit)
     }
 }
 

@@ -17,6 +17,7 @@ use milepost_model::{ClockWatch, Instant, Now, Timestamp};
 
 use super::kept::{self, HistoryError, Limits, Location};
 use super::offsets_log::{self, TOPIC, is_forbidden};
+use crate::recorded::words;
 use following::Following;
 use polling::Polling;
 use tape::Tape;
@@ -186,6 +187,7 @@ impl Session {
         };
         let recorder = kept::restore(&mut *logs, settings)?;
         let now = host.now();
+        recorder.damage().iter().for_each(|damage| host.on_note(&words::damage(*damage)));
         let input = match refusal {
             None => Input::Following(Box::default()),
             Some(refusal) => {

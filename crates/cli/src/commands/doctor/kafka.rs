@@ -4,10 +4,11 @@ use std::time::Instant;
 
 use milepost_admin::Reason;
 use milepost_admin::checkup::{self, Checkup};
-use milepost_admin::recorded::skips;
 use milepost_admin::recorded::witness::Witness;
+use milepost_admin::recorded::{skips, words};
 use milepost_client::Cluster;
-use milepost_doctor::examine;
+use milepost_doctor::{GroupFacts, examine};
+use milepost_history::{Gap, GapReason, SKIP_LASTS_MS};
 
 use super::{Doctor, Examined};
 use crate::clock;
@@ -62,10 +63,15 @@ pub(super) fn examine_cluster(scope: &Scope<'_>) -> Result<Examined, Failure> {
             .iter()
             .find(|name| checkup.absent.contains(*name))
             .map(|name| Reason::no_such_group(name)),
-        checked: checkup.facts.groups.len(),
+        checked: checkup.facts.groups.iter().filter(|group| is_seen(group)).count(),
         readers: Vec::new(),
         facts: checkup.facts,
     })
+}
+
+/// Whether the cluster has told anything about a group.
+fn is_seen(group: &GroupFacts) -> bool {
+    group.state.is_some() || !group.partitions.is_empty()
 }
 
 /// Reads the history, and `__consumer_offsets`. Without a kept history, one pass over that topic serves both.
@@ -106,11 +112,23 @@ fn note_history(
     checkup: &mut Checkup,
 ) -> Result<(), Failure> {
     let doctor = scope.doctor;
-    found.notes.iter().for_each(|note| say(note));
+    found.notes.iter().filter(|note| !found.damage.contains(note)).for_each(|note| say(note));
+    for damage in &found.damage {
+        checkup.miss("the history", Reason::other(damage.clone()));
+    }
+    let is_lack_of_memory =
+        |gap: &&Gap| gap.reason == GapReason::Memory && gap.until.plus_ms(SKIP_LASTS_MS) > clock::now();
+    if let Some(gap) = found.history.gaps.iter().find(is_lack_of_memory) {
+        checkup.miss("the history", Reason::other(format!("the history has a gap; {}", words::gap(gap))));
+    }
     if !found.sources.is_empty() && !found.is_current {
         checkup.miss("the history", Reason::other("the history may lack the newest skips and undos"));
     }
-    if found.sources.is_empty() && !checkup.facts.groups.is_empty() && doctor.report.is_for_people() {
+    if found.sources.is_empty()
+        && found.damage.is_empty()
+        && !checkup.facts.groups.is_empty()
+        && doctor.report.is_for_people()
+    {
         say(
             "found no recorded history, so skipped records show only until compaction; `milepost record` keeps one",
         );

@@ -119,6 +119,9 @@ pub(crate) fn run(doctor: &Doctor) -> Result<(), Failure> {
         None => {
             if doctor.report.is_for_people() {
                 say(&match (parts.iter().map(|part| part.checked).sum::<usize>(), &pipeline) {
+                    (0, None) if parts.iter().any(|part| !part.facts.groups.is_empty()) => {
+                        "no group could be checked".to_owned()
+                    }
                     (0, None) => why_empty(&doctor.filter, &Unused::default()).to_owned(),
                     (count, None) => format!("no findings in {}", counted(count, "group")),
                     (count, Some(_)) => format!("no findings in {}", counted(count, "reader")),

@@ -9,6 +9,7 @@ use milepost_admin::target::{PastTarget, write_time};
 use milepost_admin::{Reason, TopicFilter, gather, shown_name};
 use milepost_client::Cluster;
 use milepost_history::{EventKind, History};
+use milepost_model::Timestamp;
 
 use super::undo;
 use crate::clock;
@@ -47,6 +48,14 @@ pub(super) fn load(
         (false, false) => say("the history may lack the newest events"),
     }
     Ok(found)
+}
+
+/// Says the last gap of a group, if it ends after this time. It may hide the event that the user means.
+pub(super) fn say_gap_after(history: &History, group: &str, time: Option<Timestamp>) {
+    if let Some(gap) = history.gaps_of(group).filter(|gap| Some(gap.until) > time).last() {
+        let (group, until) = (shown_name(group), write_time(gap.until));
+        say(&format!("{group}: the history has a gap until {until}; {}", words::gap(gap)));
+    }
 }
 
 /// The target `position@TIME`, with the history that it needs.

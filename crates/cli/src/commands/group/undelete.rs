@@ -56,6 +56,7 @@ pub(super) fn run(undelete: &mut Undelete) -> Result<(), Failure> {
         say(&format!("{name}: to bring the skipped records back, stop the consumers and run: {command}"));
     }
     if removed.earlier.partitions().next().is_none() {
+        past::say_gap_after(&found.history, &undelete.group, None);
         return Err(Failure::Failed(match removed.to_undo {
             Some(_) => {
                 format!("{name}: nothing was changed, because undelete does not overwrite committed offsets")

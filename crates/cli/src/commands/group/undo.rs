@@ -79,8 +79,9 @@ fn undo_group(flags: &Undo) -> Result<(), Failure> {
     let group = gather::group_to_write(&mut cluster, &flags.group)?.map_err(Failure::from)?;
     let found =
         past::load(&mut cluster, &flags.change.recorded, &flags.cluster, &past::events_of(&flags.group))?;
-    let event = undo::choose(&found.history, &flags.group, flags.event, &flags.topics)
-        .map_err(|why| group.unknown.clone().unwrap_or(why))?;
+    let chosen = undo::choose(&found.history, &flags.group, flags.event, &flags.topics);
+    past::say_gap_after(&found.history, &flags.group, chosen.as_ref().ok().map(|event| event.time));
+    let event = chosen.map_err(|why| group.unknown.clone().unwrap_or(why))?;
     let mut earlier = undo::before(&found.history, event, &flags.topics);
     TopicFilter::check_used(&flags.topics, &earlier.partitions().collect()).map_err(Failure::Usage)?;
     earlier.check_topics(&mut cluster)?;

@@ -85,6 +85,13 @@ pub(super) fn open(
     Ok(recorded.root(cluster)?.map(|root| Past::open(&root, address)).transpose()?.flatten())
 }
 
+/// Says which of the logs that were read are damaged.
+pub(super) fn say_damage(address: &Address, past: &Past) {
+    for damage in past.damage() {
+        say(&format!("{address}: {}", milepost_admin::recorded::words::damage(*damage)));
+    }
+}
+
 /// The recorded history of an address, its events, and milepost's own moves.
 type Known = (Option<Past>, Vec<Note>, Vec<OwnMove>);
 
@@ -110,6 +117,7 @@ impl Sources<'_> {
     ) -> Result<Known, Failure> {
         let mut past = open(address, self.recorded, self.cluster)?;
         let mut notes = past.as_mut().map(|past| past.events(since)).transpose()?.unwrap_or_default();
+        past.iter().for_each(|past| say_damage(address, past));
         let mut moves =
             self.store.as_ref().map(|store| OwnMove::all(store, takes)).transpose()?.unwrap_or_default();
         notes.retain(|note| since.is_none_or(|since| note.time_ms >= since.0));

@@ -71,10 +71,9 @@ fn at(
     flags: &ChangeFlags,
     cluster: &ClusterFlags,
 ) -> Result<Saved, Failure> {
-    let sample = history::open(address, &flags.recorded, cluster)?
-        .map(|mut past| past.sample_at(time))
-        .transpose()?
-        .flatten();
+    let mut past = history::open(address, &flags.recorded, cluster)?;
+    let sample = past.as_mut().map(|past| past.sample_at(time)).transpose()?.flatten();
+    past.iter().for_each(|past| history::say_damage(address, past));
     let when = write_time(time);
     match sample.map(|note| (note.time_ms, note.what)) {
         Some((time_ms, What::Sample(lanes))) if !lanes.is_empty() => {

@@ -1,0 +1,43 @@
+//! Chunks that cannot be read. Whoever reads a log passes on a *stand-in* in their place: a chunk without a cluster and without entries.
+//! No log stores one, so the damage counts for as long as the log has it.
+
+use milepost_model::Timestamp;
+
+use super::{Chunk, ChunkHeader, seal};
+use crate::Tier;
+
+/// One or more chunks of a log that are damaged or lost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Damage {
+    /// The log.
+    pub tier: Tier,
+    /// When the next intact chunk was written; [`Damage::OPEN`] if there is none. Nothing tells how far back the lost ones reached.
+    pub until: Timestamp,
+}
+
+impl Damage {
+    /// The end of damage that no intact chunk follows.
+    pub const OPEN: Timestamp = Timestamp(i64::MAX);
+
+    /// The chunk that takes the place of the damaged ones.
+    #[must_use]
+    pub fn stand_in(self) -> Chunk {
+        seal(self.tier, self.until, 0, "", &[])
+    }
+
+    /// The damage for which a chunk stands in, if it does.
+    #[must_use]
+    pub fn of_chunk(chunk: &[u8]) -> Option<Self> {
+        ChunkHeader::parse(chunk).ok().filter(|header| header.entries_bytes == 0)?;
+        let (header, cluster_id) = ChunkHeader::verify(chunk).ok()?;
+        cluster_id.is_empty().then_some(Self { tier: header.tier, until: header.written })
+    }
+
+    /// Adds it to a list that has the latest damage of each log.
+    pub fn add_to(self, all: &mut Vec<Self>) {
+        match all.iter_mut().find(|other| other.tier == self.tier) {
+            Some(other) => other.until = other.until.max(self.until),
+            None => all.push(self),
+        }
+    }
+}
