@@ -36,7 +36,7 @@ def test_a_snapshot_brings_a_consumer_of_nats_back(cli, tmp_path):
         check.processed(consumer.consume(4))
         install(cli, "nats", consumer.address, tmp_path)
         client.api("CONSUMER.DELETE.ORDERS.billing")
-        cli.run("group", "snapshot", "restore", "released", "--snapshots", str(tmp_path), "--yes").ok()
+        cli.run("group", "snapshot", "restore", "released", "--snapshots", str(tmp_path), "--yes", "--irreversible").ok()
         config = consumer.info()["config"]
         assert (config["filter_subject"], config["max_deliver"]) == ("ORDERS.*", 7)
 

@@ -38,7 +38,7 @@ pub(super) fn literals(paths: &[&str], form: &str) -> BTreeSet<String> {
 
 #[test]
 fn environment_variables_stay() {
-    // The crates of AWS read some variables themselves, and a test sets each of those.
+    // Some variables of AWS appear only in the tests that set them: its crates read them, or the code composes their names.
     let paths = [
         "crates/cli/src",
         "crates/http/src",
@@ -47,6 +47,7 @@ fn environment_variables_stay() {
         "crates/testing/src",
         "crates/aws/src",
         "crates/aws/tests/keys.rs",
+        "crates/systems/src/kinesis/tests/requests.rs",
     ];
     let form =
         "(?:AWS_|AZURE_|IDENTITY_|KAFKA_|MILEPOST_|NATS_|PG|PULSAR_|XDG_)[A-Z0-9_]+|HOME|NO_COLOR|TERM";

@@ -175,7 +175,7 @@ pub(super) fn apply(
             }
             api.reset(stream, name, to)
         }
-        // The index is none that a command uses.
+        // The trial consumer takes the highest index, so that its name differs from those of the command's keepers.
         Some((_, log, _)) => {
             recreate(api, (stream, name), &keeper::name(now, usize::from(u16::MAX)), &log, to)
         }

@@ -196,6 +196,7 @@ fn a_profile_of_aws_names_the_endpoint_or_asks_for_fips() {
         ("a-1?profile=local", "kinesis", &[][..], "http://own/"),
         ("a-1", "dynamodb", &[("AWS_PROFILE", "local")], "http://all/"),
         ("a-1?profile=local", "kinesis", &[("AWS_ENDPOINT_URL", "http://set")], "http://set/"),
+        ("a-1?profile=local", "dynamodb", &[("AWS_ENDPOINT_URL_DYNAMODB", "http://set")], "http://set/"),
         ("a-1?profile=strict", "kinesis", &[], "https://kinesis-fips.a-1.amazonaws.com/"),
         (
             "a-1?profile=strict",
