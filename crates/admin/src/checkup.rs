@@ -24,7 +24,7 @@ const UNSTABLE: &str = "UNSTABLE_OFFSET_COMMIT";
 /// The error of brokers for a topic that the user may not describe.
 const FORBIDDEN_TOPIC: &str = "TOPIC_AUTHORIZATION_FAILED";
 /// Redpanda begins the id of each cluster like this.
-const REDPANDA_PREFIX: &str = "redpanda.";
+pub const REDPANDA_PREFIX: &str = "redpanda.";
 const MINUTE_MS: i64 = 60_000;
 /// How many of the groups and topics are named that a broker gave no answer about.
 const NAMES_SHOWN: usize = 5;

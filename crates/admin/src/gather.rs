@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::groups::Committed;
 use milepost_client::offsets::{self, Moment};
-use milepost_client::{ClientError, Cluster, TopicPartition, stamps};
-use milepost_model::{Offset, Timestamp, TopicId};
+use milepost_client::{ClientError, Cluster, TopicPartition};
+use milepost_model::{Timestamp, TopicId};
 
+use crate::by_time::{self, Landmark};
 use crate::collect::{self, Detail};
 use crate::facts::{GroupFacts, Position};
 use crate::formats::OffsetRow;
@@ -156,29 +157,31 @@ pub fn offsets_in_snapshot(
 pub struct Source {
     /// The committed offset.
     pub committed: Committed,
-    /// The timestamp of the record there, if it is known.
-    pub time: Option<Timestamp>,
+    /// What identifies it in another log.
+    pub landmark: Landmark,
     /// The id of the topic, if it is known and the topic may have been recreated since.
     pub topic_id: Option<TopicId>,
 }
 
-/// Adds the timestamps of the records at these committed offsets.
+/// The sources of a copy. Only a copy by time looks up their landmarks.
 ///
 /// # Errors
 /// If the cluster does not answer.
 pub fn sources(
     cluster: &mut Cluster,
     committed: BTreeMap<TopicPartition, Committed>,
+    places: Places,
 ) -> Result<BTreeMap<TopicPartition, Source>, ClientError> {
-    let places: BTreeMap<TopicPartition, Offset> =
-        committed.iter().map(|(one, committed)| (one.clone(), committed.offset)).collect();
-    let mut stamps = stamps::first_at(cluster, &places)?;
-    let with_time = |(one, committed)| {
-        let time =
-            stamps.remove(&one).and_then(|stamp| stamp.ok().flatten()).and_then(|stamp| stamp.timestamp);
-        (one, Source { committed, time, topic_id: None })
+    let mut landmarks = match places {
+        Places::ByTime => by_time::landmarks(cluster, &committed)?,
+        Places::ByOffset => BTreeMap::new(),
     };
-    Ok(committed.into_iter().map(with_time).collect())
+    let source = |(one, committed)| {
+        let unasked = || Landmark::Unknown(Reason::other("its record was not looked up"));
+        let landmark = landmarks.remove(&one).unwrap_or_else(unasked);
+        (one, Source { committed, landmark, topic_id: None })
+    };
+    Ok(committed.into_iter().map(source).collect())
 }
 
 /// How a copy finds the new offsets.
@@ -186,7 +189,7 @@ pub fn sources(
 pub enum Places {
     /// By offset. An offset outside of the log is moved to its nearest end.
     ByOffset,
-    /// By the timestamp of the record, if it is known.
+    /// By the timestamps of records. A partition without one is left out.
     ByTime,
 }
 
@@ -212,15 +215,15 @@ pub fn copy(
 ) -> Result<copy::Facts, ClientError> {
     let mut copied = BTreeMap::new();
     let mut foreign = BTreeSet::new();
-    let mut moments = BTreeMap::new();
+    let mut landmarks = BTreeMap::new();
     let mut ids = BTreeMap::new();
     for (one, source) in sources {
         let to = map.apply(one);
         if origin == Origin::Elsewhere || !map.keeps(one) {
             foreign.insert(to.clone());
         }
-        if let (Places::ByTime, Some(time)) = (places, source.time) {
-            moments.insert(to.clone(), Moment::Time(time));
+        if places == Places::ByTime {
+            landmarks.insert(to.clone(), source.landmark.clone());
         } else if let (Origin::SameCluster, true, Some(id)) = (origin, map.keeps(one), source.topic_id) {
             ids.insert(to.clone(), id);
         }
@@ -229,11 +232,11 @@ pub fn copy(
     let mut left_out = same_topic::made_again(cluster, &ids)?;
     left_out.extend(unknown(group, copied.keys()));
     let logs = collect::logs(cluster, copied.keys().cloned())?;
-    for (one, found) in offsets::look_up(cluster, &moments)? {
-        let (Some(copied), Ok(found)) = (copied.get_mut(&one), found) else { continue };
-        // No record is that late. The next one will be written at the end of the log.
-        let end = logs.get(&one).and_then(|log| log.as_ref().ok()).map(|log| log.end);
-        copied.by_time = found.or(end);
+    for (one, found) in by_time::translate(cluster, &landmarks, &logs)? {
+        match found {
+            Ok(found) => _ = copied.entry(one).and_modify(|copied| copied.by_time = Some(found)),
+            Err(why) => _ = left_out.entry(one).or_insert(why),
+        }
     }
     Ok(copy::Facts {
         group: group.group.clone(),

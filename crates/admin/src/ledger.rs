@@ -13,6 +13,8 @@ use milepost_history::settled::{Open, Written};
 use milepost_model::{Generation, Offset, PartitionIndex, Timestamp};
 use milepost_records::offsets::Record;
 
+use crate::outside::Series;
+
 /// The maximum number of offsets that are kept; a million need some two hundred megabytes. Further ones are counted and dropped.
 const POSITIONS_MAX: usize = 1_000_000;
 const MINUTE_MS: i64 = 60_000;
@@ -34,6 +36,8 @@ pub struct Ledger {
     held: usize,
     left_out: usize,
     rounds: BTreeMap<Arc<str>, Rounds>,
+    /// A series outlives the deletion of its group, as its consumer does.
+    series: BTreeMap<Arc<str>, Series>,
     open: Open<Entry>,
     logs: BTreeMap<PartitionIndex, LogFacts>,
 }
@@ -47,9 +51,21 @@ struct Entry {
 
 #[derive(Debug)]
 enum What {
-    Committed { partition: TopicPartition, offset: Offset, expires: Option<Timestamp> },
-    Removed { partition: TopicPartition },
-    Shared { generation: Generation, has_members: bool, since: Option<Timestamp> },
+    Committed {
+        partition: TopicPartition,
+        offset: Offset,
+        expires: Option<Timestamp>,
+    },
+    Removed {
+        partition: TopicPartition,
+    },
+    Shared {
+        generation: Generation,
+        has_members: bool,
+        since: Option<Timestamp>,
+    },
+    /// A record about the members of a consumer group (KIP-848).
+    Members,
     Gone,
 }
 
@@ -107,6 +123,10 @@ impl Ledger {
                     self.held += 1;
                     Line { facts: CommitFacts::first(offset, place.time), minute: (0, 0) }
                 });
+                let has_room = self.series.len() < POSITIONS_MAX;
+                if offset >= line.facts.offset && (has_room || self.series.contains_key(&group)) {
+                    self.series.entry(Arc::clone(&group)).or_default().add(place.time);
+                }
                 if line.commit(offset, place.time, expires) {
                     self.rounds.entry(group).or_default().without_progress = 0;
                 }
@@ -116,6 +136,7 @@ impl Ledger {
                 self.held -= usize::from(removed.is_some());
             }
             What::Shared { generation, has_members, since } => {
+                self.series.remove(&group);
                 let rounds = self.rounds.entry(group).or_default();
                 if has_members && rounds.generation != Some(generation) {
                     rounds.without_progress += u32::from(rounds.generation.is_some());
@@ -123,6 +144,7 @@ impl Ledger {
                 rounds.generation = Some(generation);
                 rounds.empty_since = since.filter(|_| !has_members);
             }
+            What::Members => drop(self.series.remove(&group)),
             What::Gone => drop(self.rounds.remove(&group)),
         }
     }
@@ -132,6 +154,12 @@ impl Ledger {
     pub fn last_use(&self, group: &str) -> Option<Timestamp> {
         let commits = self.positions.get(group).into_iter().flat_map(BTreeMap::values);
         commits.map(|line| line.facts.last).chain(self.rounds(group).empty_since).max()
+    }
+
+    /// The last commit of a consumer that still seems to commit for a group without members.
+    #[must_use]
+    pub fn outside_commit(&self, group: &str, now: Timestamp) -> Option<Timestamp> {
+        self.series.get(group)?.going_on(now)
     }
 
     /// The number of offsets that were dropped.
@@ -203,7 +231,8 @@ fn entry(place: Written, record: Record<'_>) -> Option<Entry> {
             });
             (key.group, what)
         }
-        Record::ConsumerGroup { .. } | Record::Unknown { .. } => return None,
+        Record::ConsumerGroup { key, .. } => (key.group, What::Members),
+        Record::Unknown { .. } => return None,
     };
     Some(Entry { place, group: group.into(), what })
 }

@@ -63,13 +63,7 @@ impl AlterationFlags {
             return Ok(());
         }
         if self.report.is_for_people() {
-            // A closed output must not end the command with success before the change.
-            show(&document).map_err(|failure| match failure {
-                Failure::NobodyReads => {
-                    Failure::Failed("the output is closed; nothing was changed".to_owned())
-                }
-                failure => failure,
-            })?;
+            show(&document)?;
         } else if !self.yes {
             say_above(
                 "the plan:",

@@ -26,7 +26,7 @@ pub(crate) enum Failure {
     Found(Severity),
     /// A signal ended the command.
     Stopped,
-    /// The reader of standard output closed it, which means that it has read enough.
+    /// The reader of a stream closed standard output, which means that it has read enough.
     NobodyReads,
 }
 
@@ -114,10 +114,12 @@ impl Failure {
 
     /// A write to standard output that failed.
     pub(crate) fn output(error: &io::Error) -> Self {
-        match error.kind() {
-            io::ErrorKind::BrokenPipe => Self::NobodyReads,
-            _ => Self::Failed(format!("cannot write to standard output: {error}")),
-        }
+        Self::Failed(format!("cannot write to standard output: {error}"))
+    }
+
+    /// The outcome of a stream, before it is combined with another one that a closed output must not hide.
+    pub(crate) fn of_stream(outcome: Result<(), Self>) -> Result<(), Self> {
+        if matches!(outcome, Err(Self::NobodyReads)) { Ok(()) } else { outcome }
     }
 }
 

@@ -1,12 +1,19 @@
 //! Standard output: buffered, and aware of a closed pipe. Pipes and files get exact bytes, a terminal no control codes of others.
+//!
+//! If the reader closes the pipe, further output is dropped and the command goes on, so it makes its change and has its exit code. Only a
+//! command whose work is a stream of output asks [`check_written`] or [`check_open`], and ends.
 
 use std::io::{self, BufWriter, IsTerminal as _, Stdout, Write};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde::Serialize;
 
 use crate::failure::Failure;
 use crate::visible::{Notation, for_terminal};
+
+/// Whether a write has found the pipe closed.
+static IS_CLOSED: AtomicBool = AtomicBool::new(false);
 
 /// Standard output of a command.
 pub(crate) struct Output {
@@ -39,22 +46,42 @@ impl Output {
                 write(&mut bytes).and_then(|()| self.out.write_all(for_terminal(&bytes, notation).as_bytes()))
             }
         };
-        written.map_err(|error| Failure::output(&error))
+        outcome(written)
     }
 
     /// Writes out the buffer.
     pub(crate) fn flush(&mut self) -> Result<(), Failure> {
-        self.out.flush().map_err(|error| Failure::output(&error))
+        outcome(self.out.flush())
     }
+}
 
-    /// Whether the reader has closed the pipe. A write would notice that only at the next record.
-    pub(crate) fn is_abandoned(&self) -> bool {
-        let stdout = io::stdout();
-        let mut watched = [PollFd::new(&stdout, PollFlags::empty())];
-        let at_once = Timespec { tv_sec: 0, tv_nsec: 0 };
-        poll(&mut watched, Some(&at_once)).is_ok_and(|ready| ready > 0)
-            && watched[0].revents().intersects(PollFlags::ERR | PollFlags::NVAL)
+fn outcome(written: io::Result<()>) -> Result<(), Failure> {
+    match written {
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {
+            IS_CLOSED.store(true, Ordering::Relaxed);
+            Ok(())
+        }
+        written => written.map_err(|error| Failure::output(&error)),
     }
+}
+
+/// Ends a stream of which something was dropped.
+pub(crate) fn check_written() -> Result<(), Failure> {
+    if IS_CLOSED.load(Ordering::Relaxed) && !crate::embedded::is_active() {
+        Err(Failure::NobodyReads)
+    } else {
+        Ok(())
+    }
+}
+
+/// Ends a stream whose reader has closed the pipe. A write would notice that only at the next record.
+pub(crate) fn check_open() -> Result<(), Failure> {
+    let stdout = io::stdout();
+    let mut watched = [PollFd::new(&stdout, PollFlags::empty())];
+    let at_once = Timespec { tv_sec: 0, tv_nsec: 0 };
+    let is_abandoned = poll(&mut watched, Some(&at_once)).is_ok_and(|ready| ready > 0)
+        && watched[0].revents().intersects(PollFlags::ERR | PollFlags::NVAL);
+    if is_abandoned { Err(Failure::NobodyReads) } else { check_written() }
 }
 
 /// Prints a whole answer for people.

@@ -124,6 +124,11 @@ impl Connection {
         Ok(connection)
     }
 
+    /// The flag that ends its waits.
+    pub(crate) fn stop(&self) -> &Stop {
+        &self.stop
+    }
+
     /// The address of the broker.
     #[must_use]
     pub fn address(&self) -> &Address {

@@ -62,7 +62,7 @@ pub(crate) fn ask(
             ..OffsetFetchRequest::default()
         });
         connection.pipeline(requests, version, deadline, |answer| {
-            read_groups(&answer.decode()?, found);
+            read_groups(&answer.decode()?, wanted, found);
             Ok(())
         })
     } else {
@@ -77,7 +77,7 @@ pub(crate) fn ask(
             let answer = answer.decode()?;
             // The answers have the order of the requests.
             if let Some(group) = asked.next() {
-                found.insert((*group).to_owned(), read_one(&answer, group));
+                found.insert((*group).to_owned(), read_one(&answer, group, wanted));
             }
             Ok(())
         })
@@ -113,11 +113,18 @@ fn topics_of_one_group<'a>(names: &[(&'a str, Vec<i32>)]) -> Vec<OffsetFetchRequ
     names.iter().map(topic).collect()
 }
 
-fn refused(group: &str, code: ErrorCode) -> ClientError {
-    ClientError::refused(format!("offsets of group {group}"), code, None)
+/// The result for a group with an error. Kafka answers for a group that does not exist with no offsets, other brokers with an error.
+fn of_error(group: &str, code: ErrorCode, wanted: Wanted<'_>) -> Result<Offsets, ClientError> {
+    match (code, wanted) {
+        (ErrorCode::GroupIdNotFound, Wanted::All) => Ok(Offsets::new()),
+        (ErrorCode::GroupIdNotFound, Wanted::Named(partitions)) => {
+            Ok(partitions.iter().map(|one| (one.clone(), Ok(None))).collect())
+        }
+        _ => Err(ClientError::refused(format!("offsets of group {group}"), code, None)),
+    }
 }
 
-fn read_groups(answer: &OffsetFetchResponse<'_>, found: &mut PerGroup<Offsets>) {
+fn read_groups(answer: &OffsetFetchResponse<'_>, wanted: Wanted<'_>, found: &mut PerGroup<Offsets>) {
     for group in &answer.groups {
         let outcome = match group.error_code {
             ErrorCode::None => {
@@ -131,15 +138,19 @@ fn read_groups(answer: &OffsetFetchResponse<'_>, found: &mut PerGroup<Offsets>) 
                 }
                 Ok(offsets)
             }
-            code => Err(refused(group.group_id, code)),
+            code => of_error(group.group_id, code, wanted),
         };
         found.insert(group.group_id.to_owned(), outcome);
     }
 }
 
-fn read_one(answer: &OffsetFetchResponse<'_>, group: &str) -> Result<Offsets, ClientError> {
+fn read_one(
+    answer: &OffsetFetchResponse<'_>,
+    group: &str,
+    wanted: Wanted<'_>,
+) -> Result<Offsets, ClientError> {
     if answer.error_code != ErrorCode::None {
-        return Err(refused(group, answer.error_code));
+        return of_error(group, answer.error_code, wanted);
     }
     let mut offsets = Offsets::new();
     for topic in &answer.topics {
@@ -164,6 +175,7 @@ fn put(
             leader_epoch: (epoch >= 0).then_some(LeaderEpoch(epoch)),
             metadata: metadata.unwrap_or_default().to_owned(),
         })),
+        ErrorCode::GroupIdNotFound => Ok(None),
         code => Err(ClientError::refused(place.to_string(), code, None)),
     };
     offsets.insert(place, outcome);

@@ -3,6 +3,7 @@
 
 mod connection;
 mod dead_broker;
+mod empty_fetch;
 mod moving_owner;
 mod old_broker;
 mod played;

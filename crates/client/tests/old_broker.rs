@@ -44,6 +44,9 @@ fn play(stream: &mut TcpStream) {
                         error_code: ErrorCode::GroupAuthorizationFailed,
                         ..Default::default()
                     },
+                    "new" => {
+                        OffsetFetchResponse { error_code: ErrorCode::GroupIdNotFound, ..Default::default() }
+                    }
                     _ => OffsetFetchResponse { topics: vec![topic], ..Default::default() },
                 };
                 answer(stream, &committed, reply);
@@ -71,7 +74,7 @@ fn answer<'a>(stream: &mut TcpStream, response: &impl Response<'a>, (version, id
 fn groups_are_requested_one_by_one_and_a_refused_one_hides_no_other() {
     let (address, broker) = broker(versions(), play);
     let mut cluster = Cluster::connect(vec![address], Options::default()).unwrap();
-    let mut found = groups::committed(&mut cluster, &["a", "secret", "z"], Pending::Refused).unwrap();
+    let mut found = groups::committed(&mut cluster, &["a", "new", "secret", "z"], Pending::Refused).unwrap();
     let place = TopicPartition::new("t", PartitionIndex(3));
     for group in ["a", "z"] {
         let commits = found.remove(group).unwrap().unwrap();
@@ -81,6 +84,7 @@ fn groups_are_requested_one_by_one_and_a_refused_one_hides_no_other() {
             (42, None, "m")
         );
     }
+    assert!(found.remove("new").unwrap().unwrap().is_empty(), "a group that is not found has no offsets");
     let refused = found.remove("secret").unwrap().unwrap_err();
     assert_eq!(refused.code(), Some(ErrorCode::GroupAuthorizationFailed));
 

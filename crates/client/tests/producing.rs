@@ -64,7 +64,7 @@ fn play(stream: &mut TcpStream, tell: &Sender<Sent>, judge: fn(usize, i32) -> Ve
     }
 }
 
-fn metadata(port: i32) -> MetadataResponse<'static> {
+pub(crate) fn metadata(port: i32) -> MetadataResponse<'static> {
     let partition = |partition_index| MetadataResponsePartition {
         partition_index,
         leader_id: 1,
@@ -81,7 +81,7 @@ fn metadata(port: i32) -> MetadataResponse<'static> {
     MetadataResponse { brokers: vec![broker], controller_id: 1, topics: vec![topic], ..Default::default() }
 }
 
-fn answer<'r>(stream: &mut TcpStream, response: &impl Response<'r>, (version, id): (i16, i32)) {
+pub(crate) fn answer<'r>(stream: &mut TcpStream, response: &impl Response<'r>, (version, id): (i16, i32)) {
     let mut out = Vec::new();
     encode_response(&mut out, response, version, id).unwrap();
     stream.write_all(&out).unwrap();

@@ -40,6 +40,7 @@ pub(crate) struct Plan {
 pub(crate) struct Group {
     pub(crate) replayed: u64,
     pub(crate) skipped: u64,
+    pub(crate) outside_commit_ms: Option<i64>,
     pub(crate) partitions: Vec<Partition>,
 }
 

@@ -259,6 +259,14 @@ mod tests {
     }
 
     #[test]
+    fn an_export_in_an_array_is_the_same_export() {
+        let header = r#"{"format":"milepost-offsets","version":1,"name":"n","created_ms":0}"#;
+        let row = r#"{"group":"g","topic":"t","partition":0,"offset":5,"previous_record_time_ms":7}"#;
+        let plain = parse(&mut format!("{header}\n{row}\n").as_bytes()).unwrap();
+        assert_eq!(parse(&mut format!("[\n  {header},\n  {row}\n]\n").as_bytes()), Ok(plain));
+    }
+
+    #[test]
     fn a_rejection_names_the_cause() {
         for (text, words) in [
             ("sep=;\ng;t;0;x\n", "line 2: invalid offset \"x\""),
@@ -278,7 +286,9 @@ mod tests {
             (r#"{"gruppe": "g", "topic": "t", "partition": 0, "offset": 5}"#, "unknown column \"gruppe\""),
             (r#"{"topic": "t", "partition": 0, "offset": 5.5}"#, "invalid offset \"5.5\""),
             (r#"{"at_ms": null, "events": []}"#, "this is a history"),
-            (r#"[{"format": "milepost-offsets"}]"#, "outside of any array"),
+            (r#"[{"format": "milepost-offsets"}]"#, "element 1: invalid snapshot header"),
+            (r#"[{"format": "milepost-offsets"}] {}"#, "a value follows the array"),
+            (r#"[] {"format": "milepost-offsets"}"#, "must be the first value"),
         ] {
             let error = parse(&mut text.as_bytes()).unwrap_err();
             assert!(error.contains(words), "{text:?}: {error}");

@@ -29,8 +29,13 @@ pub(super) fn read(input: &mut dyn BufRead) -> Result<OffsetFile, String> {
     let (mut values, mut rows, mut is_first) = (Values::new(input)?, Vec::new(), true);
     while values.advance(DOCUMENT_BYTES_MAX)? {
         let value: Value = values.parse("")?;
-        if std::mem::take(&mut is_first) && value.get("format").is_some() {
-            return snapshot::read_from_header(&mut values).map(OffsetFile::Snapshot);
+        if std::mem::take(&mut is_first) {
+            if value.get("format").is_some() {
+                return snapshot::read_from_header(&mut values).map(OffsetFile::Snapshot);
+            }
+            if let Some(lines) = value.as_array().filter(|_| value[0].get("format").is_some()) {
+                return read_wrapped(lines, &mut values);
+            }
         }
         if values.size_bytes > DOCUMENT_BYTES_MAX {
             return Err(format!(
@@ -47,6 +52,22 @@ pub(super) fn read(input: &mut dyn BufRead) -> Result<OffsetFile, String> {
     Ok(OffsetFile::Rows(Rows { rows, comments: values.comments }))
 }
 
+/// Reads an export whose lines are the elements of an array, as after `jq --slurp`.
+fn read_wrapped(lines: &[Value], rest: &mut Values<'_>) -> Result<OffsetFile, String> {
+    if rest.advance(DOCUMENT_BYTES_MAX)? {
+        return Err(format!(
+            "line {}: a value follows the array with the export; remove it",
+            rest.first_line()
+        ));
+    }
+    let text = lines.iter().map(Value::to_string).collect::<Vec<_>>().join("\n");
+    let snapshot = snapshot::read(&mut text.as_bytes()).map_err(|why| match why.strip_prefix("line ") {
+        Some(rest) => format!("element {rest}"),
+        None => why,
+    });
+    snapshot.map(OffsetFile::Snapshot)
+}
+
 /// Adds the rows in a value. `group` is that of the objects around it, and `path` leads to it in the notation of jq.
 fn collect(value: &Value, group: Option<&str>, path: &str, rows: &mut Vec<OffsetRow>) -> Result<(), String> {
     let at_path = |why: String| if path.is_empty() { why } else { format!("{path}: {why}") };
@@ -60,9 +81,7 @@ fn collect(value: &Value, group: Option<&str>, path: &str, rows: &mut Vec<Offset
         _ => return Err(at_path(format!("found {value}, expected an object"))),
     };
     if object.contains_key("format") {
-        return Err(at_path(
-            "the header of an export must be the first value, outside of any array".to_owned(),
-        ));
+        return Err(at_path("the header of an export must be the first value of the file".to_owned()));
     }
     if object.contains_key("events") && object.get("at_ms").is_none_or(Value::is_null) {
         return Err("this is a history; for the offsets of one moment, use offsets history --at".to_owned());

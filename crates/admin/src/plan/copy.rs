@@ -64,6 +64,10 @@ fn one(facts: &Facts, partition: &TopicPartition, copied: &Copied) -> Result<Mov
     let mut wanted = copied.committed.clone();
     let mut epoch = EpochSource::AsGiven;
     if let Some(found) = copied.by_time {
+        if found.offset != wanted.offset {
+            // It may list processed records by their offsets in the other log.
+            wanted.metadata.clear();
+        }
         wanted.offset = found.offset;
         wanted.leader_epoch = found.leader_epoch;
         epoch = EpochSource::Log;
@@ -157,6 +161,7 @@ mod tests {
             (of("timed").new.offset, of("timed").new.leader_epoch),
             (Offset(33), Some(LeaderEpoch(2)))
         );
+        assert_eq!(of("timed").new.metadata, "");
         let left_out: Vec<&str> = plan.left_out.iter().map(|one| one.why.words.as_str()).collect();
         assert_eq!(left_out, ["gone", "unread"], "the committed offset that would be replaced is unknown");
     }

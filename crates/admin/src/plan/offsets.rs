@@ -182,6 +182,8 @@ pub struct OffsetPlan {
     pub deletion: Deletion,
     /// Partitions that the plan cannot change.
     pub left_out: Vec<LeftOut>,
+    /// The last commit of a consumer without membership that still seems to run. Its next one overwrites the change.
+    pub outside_commit: Option<Timestamp>,
 }
 
 impl OffsetPlan {
@@ -202,6 +204,7 @@ impl OffsetPlan {
             forgets: Vec::new(),
             deletion: Deletion::ByPartition,
             left_out: Vec::new(),
+            outside_commit: None,
         }
     }
 

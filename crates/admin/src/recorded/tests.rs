@@ -167,6 +167,7 @@ fn saved(second: i64, offset: Option<i64>) -> Snapshot {
         log_start: None,
         log_end: None,
         record_time: None,
+        previous_record_time: None,
     };
     let rows = vec![Row { group: "g".to_owned(), place: Some(place), ..Row::default() }];
     Snapshot {

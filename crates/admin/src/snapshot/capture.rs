@@ -167,6 +167,7 @@ fn place(partition: &TopicPartition, ids: &BTreeMap<String, String>) -> Place {
         log_start: None,
         log_end: None,
         record_time: None,
+        previous_record_time: None,
     }
 }
 

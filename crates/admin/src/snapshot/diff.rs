@@ -77,6 +77,7 @@ mod tests {
                 log_start: None,
                 log_end: None,
                 record_time: None,
+                previous_record_time: None,
             }),
             captured: Captured::Group,
             ..Row::default()

@@ -70,6 +70,8 @@ struct RowLine {
     log_end: Option<i64>,
     #[serde(default)]
     record_time_ms: Option<i64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    previous_record_time_ms: Option<i64>,
 }
 
 /// Writes a snapshot.
@@ -123,6 +125,7 @@ fn line_of(row: &Row, cluster_id: Option<&String>) -> RowLine {
         log_start: place.and_then(|place| place.log_start).map(|offset| offset.0),
         log_end: place.and_then(|place| place.log_end).map(|offset| offset.0),
         record_time_ms: place.and_then(|place| place.record_time).map(|time| time.0),
+        previous_record_time_ms: place.and_then(|place| place.previous_record_time).map(|time| time.0),
     }
 }
 
@@ -198,6 +201,7 @@ fn row_of(line: RowLine) -> Result<Row, String> {
                 log_start: line.log_start.map(Offset),
                 log_end: line.log_end.map(Offset),
                 record_time: line.record_time_ms.map(Timestamp),
+                previous_record_time: line.previous_record_time_ms.map(Timestamp),
             })
         }
         _ => return Err("specify both topic and partition, or neither".to_owned()),

@@ -76,6 +76,8 @@ pub struct Place {
     pub log_end: Option<Offset>,
     /// The timestamp of the record at the offset, by which the record can be found in another cluster.
     pub record_time: Option<Timestamp>,
+    /// The timestamp of a record just before the offset, which takes that role if the group has caught up.
+    pub previous_record_time: Option<Timestamp>,
 }
 
 /// A snapshot.

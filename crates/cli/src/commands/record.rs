@@ -183,7 +183,7 @@ impl Host for Console {
             Some(Format::Json) => output::print_line(&RecordedEvent::from(event)),
             None => return,
         };
-        self.failure = printed.err();
+        self.failure = printed.and_then(|()| output::check_written()).err();
     }
 
     fn on_note(&mut self, note: &str) {
@@ -218,7 +218,7 @@ pub(crate) fn run(record: &Record) -> Result<(), Failure> {
     let looker = Looker::new(&pipeline)?;
     let (pipeline, stop) = (&pipeline, &pipeline.stop);
     // The first failure ends all recorders, so that a supervisor notices it.
-    let ending = |outcome: Result<(), Failure>| outcome.inspect_err(|_| stop.set());
+    let ending = |outcome: Result<(), Failure>| Failure::of_stream(outcome.inspect_err(|_| stop.set()));
     std::thread::scope(|scope| {
         let following = |flags| scope.spawn(move || ending(follow_when_reachable(record, flags, pipeline)));
         let threads: Vec<_> = clusters.iter().map(following).collect();
@@ -287,11 +287,11 @@ fn poll(record: &Record, pipeline: &Pipeline, mut looker: Looker) -> Result<(), 
                 Format::Json => output::print_line(&event)?,
             }
         }
-        if !interrupt::pause_until(next, &pipeline.stop) {
+        if output::check_written().is_err() || !interrupt::pause_until(next, &pipeline.stop) {
             break;
         }
     }
-    recorder.finish()
+    recorder.finish().and(output::check_written())
 }
 
 /// Reports why something is missing, unless it was reported the last time.

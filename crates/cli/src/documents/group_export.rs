@@ -72,6 +72,9 @@ pub(super) struct Row {
     log_end: Option<i64>,
     /// Time of the record at the committed offset, in milliseconds since 1970; null if it is not known.
     record_time_ms: Option<i64>,
+    /// Time of a record just before the committed offset; only if `record_time_ms` is null, as for a group that has caught up.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    previous_record_time_ms: Option<i64>,
 }
 
 /// How much of a group a file has.
@@ -99,6 +102,7 @@ fn the_description_is_that_of_the_lines() {
         log_start: Some(Offset(0)),
         log_end: Some(Offset(8)),
         record_time: Some(Timestamp(9)),
+        previous_record_time: Some(Timestamp(8)),
     };
     let row = |captured, place| snapshot::Row {
         group: "g".to_owned(),

@@ -49,6 +49,9 @@ pub(crate) struct Group {
     replayed: i64,
     /// Number of records that the group does not read.
     skipped: i64,
+    /// Time of the last commit of a consumer without membership that still seems to run, in milliseconds since 1970. Its next commit
+    /// overwrites the change, even if `result` is `ok`. Null if none was seen.
+    outside_commit_ms: Option<i64>,
     /// The partitions of the plan.
     pub(crate) partitions: Vec<Partition>,
     /// Partitions that the command cannot change.
@@ -173,6 +176,7 @@ impl Group {
             creates: plan.presence == Presence::Absent,
             replayed,
             skipped,
+            outside_commit_ms: plan.outside_commit.map(|time| time.0),
             partitions: moves.chain(forgets).collect(),
             left_out: plan.left_out.iter().map(Skipped::from).collect(),
         }

@@ -33,7 +33,11 @@ pub(crate) enum Verdict {
 
 /// Decodes a response. Omits partitions without new data.
 pub(crate) fn read(answer: Answer<'_>) -> Result<Vec<Verdict>, ClientError> {
-    let answer: FetchResponse<'_> = answer.decode()?;
+    verdicts(&answer.decode()?)
+}
+
+/// As [`read`], for a decoded response.
+pub(crate) fn verdicts(answer: &FetchResponse<'_>) -> Result<Vec<Verdict>, ClientError> {
     if answer.error_code != ErrorCode::None {
         return Err(ClientError::refused("Fetch", answer.error_code, None));
     }

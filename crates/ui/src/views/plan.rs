@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use serde::Deserialize as _;
 
 use super::{Frame, Motion, command, crumbs, figure, reader, words};
-use crate::documents::{Measure, Partition, Plan, Position, Step};
+use crate::documents::{Group, Measure, Partition, Plan, Position, Step};
 use crate::model::{Key, Place};
 use crate::query::Query;
 use crate::{Change, Wish};
@@ -60,6 +60,9 @@ pub(crate) fn applied(frame: &Frame<'_>, key: &Key, change: &Change) -> Markup {
         div.heading { h1 { (title) } }
         @match &change.error {
             Some(error) => p.notice.bad role="alert" { (error) },
+            None if plan.groups.iter().any(|group| group.outside_commit_ms.is_some()) => p.notice.bad role="alert" {
+                "A consumer without membership seems to be committing. Its next commit overwrites this change; stop it, and check the positions."
+            },
             None => p.notice.good role="status" { "milepost has read the new positions back." },
         }
         (body)
@@ -97,7 +100,7 @@ fn body(change: &Change) -> (Plan, Markup) {
                     th scope="col" { "Effect" } th.detail scope="col" { "Details" }
                 } }
                 tbody {
-                    @for one in plan.groups.iter().flat_map(|group| &group.partitions) { (partition(one)) }
+                    @for group in &plan.groups { @for one in &group.partitions { (partition(group, one)) } }
                     @for one in plan.readers.iter().flat_map(|reader| &reader.steps) { (step(one)) }
                 }
             } }
@@ -118,7 +121,7 @@ fn body(change: &Change) -> (Plan, Markup) {
     (plan, markup)
 }
 
-fn partition(one: &Partition) -> Markup {
+fn partition(group: &Group, one: &Partition) -> Markup {
     let offset = |offset: Option<i64>| match offset.map(u64::try_from) {
         Some(Ok(offset)) => html! { (words::number(offset)) },
         Some(Err(_)) => html! { "negative" },
@@ -131,7 +134,7 @@ fn partition(one: &Partition) -> Markup {
             td.number { (offset(one.new_offset)) }
             td {
                 (effect(&one.change, one.records.filter(|records| *records > 0).map(words::number).as_deref()))
-                (result(one.result.as_deref()))
+                @if group.outside_commit_ms.is_some() && one.result.as_deref() == Some("ok") { " written" } @else { (result(one.result.as_deref())) }
             }
             td.detail {
                 @if let Some(error) = &one.error { (error) }

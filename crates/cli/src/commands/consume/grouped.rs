@@ -63,7 +63,7 @@ pub(super) fn run(consume: &Consume, group: &str) -> Result<(), Failure> {
         Work { consume, cluster, member, printer, ends: BTreeMap::new(), committed_at: Instant::now() };
     let outcome = match work.go_on_until_done() {
         Err(Failure::Stopped) => consume.stopped(),
-        outcome => outcome,
+        outcome => Failure::of_stream(outcome),
     };
     // In any case, commit what was written and leave, so that the other members need not wait for the session to time
     // out.

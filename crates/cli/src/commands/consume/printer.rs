@@ -8,7 +8,7 @@ use milepost_client::{Fetched, Moved, Polled, TopicPartition};
 
 use super::template::Template;
 use crate::failure::{self, Failure};
-use crate::output::Output;
+use crate::output::{self, Output};
 use crate::visible::Notation;
 
 /// Whether to read more records.
@@ -36,9 +36,7 @@ impl<'a> Printer<'a> {
 
     /// Writes records up to the limit, and flushes them.
     pub(super) fn print(&mut self, polled: &Polled) -> Result<Appetite, Failure> {
-        if self.output.is_abandoned() {
-            return Err(Failure::NobodyReads);
-        }
+        output::check_open()?;
         polled.moved.iter().for_each(say_moved);
         let mut written = BTreeMap::new();
         for fetched in &polled.fetched {
@@ -48,6 +46,7 @@ impl<'a> Printer<'a> {
             }
         }
         self.output.flush()?;
+        output::check_written()?;
         // Only after the flush: records in the buffer are not written yet.
         self.written.extend(written);
         Ok(if self.left == Some(0) { Appetite::Enough } else { Appetite::More })

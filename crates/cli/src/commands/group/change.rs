@@ -11,7 +11,7 @@ use milepost_admin::snapshot::{self, Header, Scope, Store};
 use milepost_admin::{Cause, Reason, counted, few, gather, shown_name};
 use milepost_client::{ClientError, Cluster, Stop};
 
-use super::{forecast, plan_view};
+use super::{forecast, outside, plan_view};
 use crate::cluster_flags::{ClusterFlags, SNAPSHOTS_VARIABLE};
 use crate::documents::offset_change::Stage;
 use crate::failure::{Failure, say, say_above, say_few};
@@ -123,6 +123,11 @@ impl Change<'_> {
         }
         for warnings in [of_presence, of_copy, of_clamped, of_restored] {
             say_few(&plans.iter().flat_map(warnings).collect::<Vec<_>>());
+        }
+        let names: Vec<&str> = changed(&plans).map(|plan| plan.group.as_str()).collect();
+        let committing = outside::warn(cluster, &names)?;
+        for plan in &mut plans {
+            plan.outside_commit = committing.get(&plan.group).copied();
         }
         let left_out: Vec<Reason> =
             plans.iter().flat_map(|plan| &plan.left_out).map(|one| one.why.clone()).collect();

@@ -53,8 +53,8 @@ pub(super) struct PlaceFlags {
     maps: Vec<(String, String)>,
     /// Find positions by record time instead of offset
     ///
-    /// Use this for topics whose records have other offsets, such as those of a mirrored cluster. Partitions without a known
-    /// record time keep their offset.
+    /// Use this for topics whose records have other offsets, such as those of a mirrored cluster. The group may read some
+    /// records again. A partition without a known record time is left out, and the exit code is 1; CSV files have no times.
     #[arg(long)]
     by_time: bool,
     /// Skip groups with members instead of failing
@@ -180,10 +180,7 @@ pub(super) fn run(copy: &mut Copy) -> Result<(), Failure> {
             shown_name(&copy.from)
         )));
     }
-    let sources = match copy.places.places() {
-        Places::ByTime => gather::sources(&mut cluster, committed)?,
-        Places::ByOffset => without_times(committed),
-    };
+    let sources = gather::sources(&mut cluster, committed, copy.places.places())?;
     let to = gather::group_to_write(&mut cluster, &copy.to)?.map_err(Failure::from)?;
     let map = copy.places.map([&sources].into_iter())?;
     let mut plan = planned(&mut cluster, &to, (&sources, &map), &copy.places, Origin::SameCluster)?;
@@ -194,14 +191,6 @@ pub(super) fn run(copy: &mut Copy) -> Result<(), Failure> {
     }
     let change = Change { verb: "copy", flags: &copy.change, report: &copy.report, cluster: &copy.cluster };
     change.carry_out(&mut cluster, plan.into_iter().collect())
-}
-
-/// Offsets without the times of their records.
-pub(super) fn without_times(
-    committed: BTreeMap<TopicPartition, Committed>,
-) -> BTreeMap<TopicPartition, gather::Source> {
-    let without = |committed| gather::Source { committed, time: None, topic_id: None };
-    committed.into_iter().map(|(one, committed)| (one, without(committed))).collect()
 }
 
 /// The plan for a group. `None` if the group is skipped.

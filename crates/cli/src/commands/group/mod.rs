@@ -12,6 +12,7 @@ mod history;
 mod list;
 mod members;
 mod metadata_view;
+mod outside;
 mod past;
 mod peek;
 mod plan_view;

@@ -142,6 +142,11 @@ pub(super) fn outcomes(plans: &[OffsetPlan], results: &Results) -> String {
                 None => "deleted".to_owned(),
             };
             match &one.result {
+                Ok(()) if plan.outside_commit.is_some() => {
+                    text.push_str(&format!(
+                        "{group} {partition}: {what}, written, but a consumer may overwrite it\n"
+                    ));
+                }
                 Ok(()) => text.push_str(&format!("{group} {partition}: {what}, verified\n")),
                 Err(_) => text.push_str(&format!("{group} {partition}: FAILED\n")),
             }

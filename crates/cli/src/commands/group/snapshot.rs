@@ -164,7 +164,7 @@ pub(super) fn captured(
         return Err(Failure::Failed(selection.why_empty().to_owned()));
     }
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    let snapshot::Capture { snapshot, mut lacking, notes } =
+    let snapshot::Capture { mut snapshot, mut lacking, notes } =
         snapshot::capture(cluster, header, &names, &Scope::default())?;
     notes.iter().for_each(|note| say(&note.words));
     lacking.extend(refused.iter().map(Reason::from));
@@ -176,6 +176,7 @@ pub(super) fn captured(
         say("nothing was saved, because the result would be incomplete");
     }
     Failure::of_reasons(lacking)?;
+    milepost_admin::by_time::add_previous_times(cluster, &mut snapshot)?;
     warn_about_share_groups(&snapshot);
     Ok(snapshot)
 }

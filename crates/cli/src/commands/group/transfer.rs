@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
+use milepost_admin::by_time::Landmark;
 use milepost_admin::formats::any::OffsetFile;
 use milepost_admin::formats::{OffsetRow, Rows, formula, kafka_csv, rpk};
 use milepost_admin::gather::{self, Origin, Source};
@@ -212,8 +213,9 @@ fn by_group(file: OffsetFile, unnamed: Option<&str>) -> Result<BTreeMap<String, 
             for row in snapshot.rows {
                 let Some(place) = row.place else { continue };
                 let topic_id = place.topic_id();
-                let Some(committed) = place.committed else { continue };
-                let source = Source { committed, time: place.record_time, topic_id };
+                let Some(committed) = place.committed.clone() else { continue };
+                let source =
+                    Source { landmark: Landmark::of_place(&place, committed.offset), committed, topic_id };
                 groups.entry(row.group).or_default().insert(place.partition, source);
             }
         }
@@ -223,7 +225,8 @@ fn by_group(file: OffsetFile, unnamed: Option<&str>) -> Result<BTreeMap<String, 
                     Failure::Usage("the file does not name the group; specify it with --group".to_owned())
                 })?;
                 let committed = Committed { offset: row.offset, leader_epoch: None, metadata: String::new() };
-                let source = Source { committed, time: None, topic_id: None };
+                let source =
+                    Source { committed, landmark: Landmark::without_time(row.offset), topic_id: None };
                 groups.entry(group).or_default().insert(row.partition, source);
             }
         }

@@ -7,8 +7,9 @@ use milepost_admin::Reason;
 use milepost_admin::ledger::Ledger;
 use milepost_admin::recorded::witness::Witness;
 use milepost_batch::BatchView;
+use milepost_client::offsets::Moment;
 use milepost_client::{ClientError, Cluster, Deadline, TopicPartition, offsets};
-use milepost_model::{Offset, PartitionIndex};
+use milepost_model::{Offset, PartitionIndex, Timestamp};
 
 use super::log::{self, Reached, Sink, TOPIC, Until};
 use crate::progress::Progress;
@@ -65,7 +66,7 @@ pub(in crate::commands) fn read_with(
         "reading __consumer_offsets",
         usize::try_from(offsets.sum::<i64>()).unwrap_or_default(),
     );
-    let mut reading = Reading { ledger: Ledger::default(), witness, progress, damaged: BTreeMap::new() };
+    let mut reading = Reading { witness, progress: Some(progress), ..Reading::default() };
     let readable: Vec<TopicPartition> = ends.keys().cloned().collect();
     for part in readable.chunks(PARTITIONS_AT_ONCE) {
         let from = part.iter().map(|one| (one.clone(), starts[one])).collect();
@@ -85,6 +86,30 @@ pub(in crate::commands) fn read_with(
     }
     history.sum_up(reading, readable.len(), time);
     Ok(history)
+}
+
+/// Reads what these partitions got since a time. `None` if that takes longer than `time`.
+///
+/// # Errors
+/// If a partition cannot be read.
+pub(in crate::commands) fn read_since(
+    cluster: &mut Cluster,
+    partitions: &BTreeSet<PartitionIndex>,
+    since: Timestamp,
+    time: Duration,
+) -> Result<Option<Ledger>, ClientError> {
+    let mut at = |moment: Moment| {
+        let asked = partitions.iter().map(|index| (TopicPartition::new(TOPIC, *index), moment)).collect();
+        let found =
+            offsets::list(cluster, &asked)?.into_iter().filter_map(|(one, offset)| Some((one, offset?)));
+        Ok::<BTreeMap<_, _>, ClientError>(found.collect())
+    };
+    let (starts, mut ends) = (at(Moment::Time(since))?, at(Moment::Latest)?);
+    ends.retain(|one, _| starts.contains_key(one));
+    let mut reading = Reading::default();
+    let reached =
+        log::read_partitions(cluster, &starts, &ends, Until::EndOr(Deadline::after(time)), &mut reading)?;
+    Ok((reached == Reached::End).then_some(reading.ledger))
 }
 
 impl History {
@@ -116,10 +141,11 @@ impl History {
     }
 }
 
+#[derive(Default)]
 struct Reading<'a> {
     ledger: Ledger,
     witness: Option<&'a mut Witness>,
-    progress: Progress,
+    progress: Option<Progress>,
     /// The last unreadable batch of each partition.
     damaged: BTreeMap<PartitionIndex, String>,
 }
@@ -134,7 +160,9 @@ impl Sink for Reading<'_> {
         batch: &BatchView<'_>,
     ) -> Result<(), ClientError> {
         let log = log.unwrap_or_default();
-        self.progress.advance(usize::try_from(batch.last_offset_delta()).unwrap_or_default() + 1);
+        if let Some(progress) = &self.progress {
+            progress.advance(usize::try_from(batch.last_offset_delta()).unwrap_or_default() + 1);
+        }
         if let Some(witness) = &mut self.witness {
             witness.take(log, batch);
         }

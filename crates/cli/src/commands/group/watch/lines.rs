@@ -11,9 +11,8 @@ use super::refresher::{self, Subject};
 use crate::clock;
 use crate::documents::group_watch::{Group, GroupWatch};
 use crate::failure::Failure;
-use crate::output::Output;
+use crate::output;
 use crate::report::{Layout, LongDocument};
-use crate::visible::Notation;
 
 /// How often a wait checks for signals and closed pipes.
 const SLICE: Duration = Duration::from_millis(50);
@@ -23,7 +22,6 @@ pub(super) fn run(watch: &Watch, mut cluster: Cluster, subject: &Subject) -> Res
     let stop = cluster.options().stop.clone();
     let begin = Instant::now();
     let mut watched = Watched::default();
-    let output = Output::new(Notation::Json);
     let mut times = RecordTimes::watching();
     let mut done = 0;
     loop {
@@ -51,7 +49,7 @@ pub(super) fn run(watch: &Watch, mut cluster: Cluster, subject: &Subject) -> Res
         if watch.count.is_some_and(|count| done >= count) {
             return Failure::of_reasons(errors);
         }
-        if !wait(next, &stop, &output)? {
+        if !wait(next, &stop)? {
             return stopped(watch);
         }
     }
@@ -63,14 +61,12 @@ pub(super) fn stopped(watch: &Watch) -> Result<(), Failure> {
 }
 
 /// Waits for that moment. Returns false if a signal comes first.
-pub(super) fn wait(until: Instant, stop: &Stop, output: &Output) -> Result<bool, Failure> {
+pub(super) fn wait(until: Instant, stop: &Stop) -> Result<bool, Failure> {
     loop {
         if stop.is_set() {
             return Ok(false);
         }
-        if output.is_abandoned() {
-            return Err(Failure::NobodyReads);
-        }
+        output::check_open()?;
         match until.checked_duration_since(Instant::now()) {
             Some(left) if !left.is_zero() => std::thread::sleep(left.min(SLICE)),
             _ => return Ok(true),

@@ -17,11 +17,11 @@ use crate::cluster_flags::Format;
 use crate::commands::group::readers::show::{self, Shown};
 use crate::documents::positions::{self as documents, Readers};
 use crate::failure::Failure;
-use crate::output::{self, Output};
+use crate::output;
 use crate::palette::Palette;
 use crate::pipeline::{Look, Looker, Pipeline};
 use crate::table::Column;
-use crate::visible::{Notation, visible};
+use crate::visible::visible;
 use crate::{interrupt, report};
 
 /// The time over which the trend of a lag is measured.
@@ -44,7 +44,7 @@ fn print_lines(
     mut looker: Looker,
     shown: Shown<'_>,
 ) -> Result<(), Failure> {
-    let (output, mut done) = (Output::new(Notation::Json), 0);
+    let mut done = 0;
     loop {
         let next = Instant::now() + watch.interval;
         let mut look = match looker.look(Effort::Routine) {
@@ -58,7 +58,7 @@ fn print_lines(
         if watch.count.is_some_and(|count| done >= count) {
             return Failure::of_problems(look.errors());
         }
-        if !lines::wait(next, &pipeline.stop, &output)? {
+        if !lines::wait(next, &pipeline.stop)? {
             return lines::stopped(watch);
         }
     }

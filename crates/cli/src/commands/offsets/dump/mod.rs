@@ -19,7 +19,7 @@ use super::log::{self, Sink, Until};
 use crate::cluster_flags::ClusterFlags;
 use crate::commands::consume::from;
 use crate::failure::Failure;
-use crate::output::Output;
+use crate::output::{self, Output};
 use crate::visible::Notation;
 use entry::{Entry, Filter, Only};
 use shape::Shape;
@@ -114,7 +114,8 @@ impl Printer {
         if !self.filter.takes(entry) {
             return Ok(());
         }
-        self.output.write(|out| self.shape.write(entry, out))
+        self.output.write(|out| self.shape.write(entry, out))?;
+        output::check_written()
     }
 }
 
@@ -136,6 +137,6 @@ impl Sink for Printer {
 
     fn pause(&mut self) -> Result<(), Failure> {
         self.output.flush()?;
-        if self.output.is_abandoned() { Err(Failure::NobodyReads) } else { Ok(()) }
+        output::check_open()
     }
 }

@@ -10,6 +10,7 @@ use milepost_systems::System;
 
 use super::{Lanes, MoveFlags, keepers};
 use crate::commands::group::change::ChangeFlags;
+use crate::commands::group::outside;
 use crate::documents::positions::changes::{self as documents, Moves};
 use crate::failure::{Failure, say, say_above};
 use crate::palette::{Palette, Tone};
@@ -117,6 +118,7 @@ impl Change<'_> {
     ) -> Result<(), Failure> {
         self.report.check_columns(COLUMNS)?;
         let mut all = self.plan_all(wanted)?;
+        outside::warn_about_addresses(self.pipeline, changed(&mut all).map(|one| &one.reader.address))?;
         let mut document = Moves::new(all.iter().map(|one| self.document(one)).collect());
         let refusal = |one: &Planned| {
             one.plan.check(&one.reader, self.consent()).err().map(|why| why.about(&one.reader.address))

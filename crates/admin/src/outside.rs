@@ -1,0 +1,69 @@
+//! Tells from the commits of a group without members whether a consumer is still at work, as after `assign()`.
+//!
+//! The log does not say who commits. A tool commits once or twice; a consumer does so again and again, and does not go back.
+
+use milepost_model::Timestamp;
+
+/// A tool commits less often than this in a row.
+const COMMITS_MIN: u32 = 4;
+/// A longer pause ends a series.
+const PAUSE_MS_MAX: i64 = 600_000;
+/// A consumer has stopped after this many of its longest pauses, but not before [`SILENCE_MS_MIN`].
+const PAUSES_MISSED: i64 = 3;
+const SILENCE_MS_MIN: i64 = 60_000;
+/// How much of the log is enough to see a series.
+pub const LOOKBACK_MS: i64 = PAUSE_MS_MAX * COMMITS_MIN as i64;
+
+/// The latest series of commits since the members of a group last changed.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Series {
+    commits: u32,
+    last: Timestamp,
+    longest_pause_ms: i64,
+}
+
+impl Series {
+    /// Adds the commit of a partition. Those of one request have the same time, and count once.
+    pub(crate) fn add(&mut self, time: Timestamp) {
+        match time.0.saturating_sub(self.last.0) {
+            pause_ms if self.commits == 0 || pause_ms > PAUSE_MS_MAX => {
+                *self = Self { commits: 1, last: time, longest_pause_ms: 0 };
+            }
+            ..=0 => {}
+            pause_ms => {
+                let longest_pause_ms = self.longest_pause_ms.max(pause_ms);
+                *self = Self { commits: self.commits.saturating_add(1), last: time, longest_pause_ms };
+            }
+        }
+    }
+
+    /// The time of the last commit, if another one must be expected.
+    pub(crate) fn going_on(self, now: Timestamp) -> Option<Timestamp> {
+        let silence_ms = (self.longest_pause_ms * PAUSES_MISSED).clamp(SILENCE_MS_MIN, PAUSE_MS_MAX);
+        (self.commits >= COMMITS_MIN && now.0.saturating_sub(self.last.0) <= silence_ms).then_some(self.last)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn goes_on(seconds: &[i64], now: i64) -> bool {
+        let mut series = Series::default();
+        seconds.iter().for_each(|second| series.add(Timestamp(second * 1000)));
+        series.going_on(Timestamp(now * 1000)).is_some()
+    }
+
+    #[test]
+    fn a_series_goes_on_until_several_commits_are_missing() {
+        assert!(goes_on(&[0, 5, 10, 15], 70) && !goes_on(&[0, 5, 10, 15], 80));
+        assert!(goes_on(&[0, 60, 120, 180], 350) && !goes_on(&[0, 60, 120, 180], 370));
+    }
+
+    #[test]
+    fn a_tool_makes_no_series() {
+        assert!(!goes_on(&[0, 5, 10], 10));
+        assert!(!goes_on(&[5, 5, 5, 5, 5], 5), "one request with many partitions");
+        assert!(!goes_on(&[0, 5, 10, 15, 1000], 1000), "a reset after the consumer has stopped");
+    }
+}

@@ -1,0 +1,102 @@
+//! Warns before a move while a consumer without membership commits for the group. The cluster accepts such a move, and the next
+//! commit overwrites it.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use milepost_admin::history::offsets_log::TOPIC;
+use milepost_admin::ledger::Ledger;
+use milepost_admin::outside::LOOKBACK_MS;
+use milepost_admin::{Reason, checkup, few, shown_name};
+use milepost_client::groups::{self, GroupDescription, GroupKind};
+use milepost_client::{ClientError, Cluster};
+use milepost_model::{Timestamp, partition_for};
+use milepost_positions::Address;
+
+use crate::clock;
+use crate::commands::offsets::ledger;
+use crate::failure::{Failure, say, say_few};
+use crate::pipeline::{Pipeline, is_kafka};
+
+/// How long a plan waits for the end of `__consumer_offsets`.
+const LOG_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Warns about these groups, and returns the last commit of each one that it has warned about. Only a signal fails the check.
+pub(super) fn warn(cluster: &mut Cluster, names: &[&str]) -> Result<BTreeMap<String, Timestamp>, Failure> {
+    let described = match groups::describe(cluster, names) {
+        Ok(described) => described,
+        Err(ClientError::Stopped) => return Err(Failure::Stopped),
+        // The plan says that the members are not known.
+        Err(_) => BTreeMap::new(),
+    };
+    // The log does not show when the members of other kinds of groups have left.
+    let is_idle = |group: &GroupDescription| {
+        !group.exists()
+            || group.members.is_empty() && matches!(group.kind, GroupKind::Classic | GroupKind::Consumer)
+    };
+    let idle: BTreeMap<String, GroupDescription> =
+        described.into_iter().filter_map(|(name, group)| Some((name, group.ok().filter(is_idle)?))).collect();
+    if idle.is_empty() {
+        return Ok(BTreeMap::new());
+    }
+    let ledger = match recent(cluster, idle.keys()) {
+        Err(ClientError::Stopped) => return Err(Failure::Stopped),
+        found => found.unwrap_or_else(|error| Err(error.into())),
+    };
+    let ledger = match ledger {
+        Ok(ledger) => ledger,
+        Err(why) => {
+            let likely = idle.iter().filter(|(_, group)| group.never_had_members());
+            let likely: Vec<&str> = likely.map(|(name, _)| name.as_str()).collect();
+            if !likely.is_empty() {
+                let groups = few(likely);
+                say(&format!(
+                    "{groups}: cannot check whether a consumer without membership is committing ({why}); if one is, it overwrites the change"
+                ));
+            }
+            return Ok(BTreeMap::new());
+        }
+    };
+    let now = clock::now();
+    let found: BTreeMap<String, Timestamp> = idle
+        .into_keys()
+        .filter_map(|name| ledger.outside_commit(&name, now).map(|last| (name, last)))
+        .collect();
+    let warning = |(name, last): (&String, &Timestamp)| {
+        format!(
+            "{}: a consumer without membership seems to be committing, last {} s ago; its next commit overwrites this change, so stop it first",
+            shown_name(name),
+            now.0.saturating_sub(last.0).max(0) / 1000
+        )
+    };
+    say_few(&found.iter().map(warning).collect::<Vec<_>>());
+    Ok(found)
+}
+
+/// The same for the groups that `kafka://` addresses name.
+pub(super) fn warn_about_addresses<'a>(
+    pipeline: &Pipeline,
+    addresses: impl Iterator<Item = &'a Address>,
+) -> Result<(), Failure> {
+    for address in addresses.filter(|address| is_kafka(address)) {
+        let mut cluster =
+            pipeline.kafka_flags(address).connect_until(pipeline.timeout, pipeline.stop.clone())?;
+        warn(&mut cluster, &[address.name()])?;
+    }
+    Ok(())
+}
+
+/// The recent commits of these groups, or why they are not known.
+fn recent<'a>(
+    cluster: &mut Cluster,
+    names: impl Iterator<Item = &'a String>,
+) -> Result<Result<Ledger, Reason>, ClientError> {
+    let metadata = cluster.metadata(Some(&[TOPIC]))?;
+    let count = u32::try_from(metadata.partitions_of(TOPIC)?.len()).unwrap_or(u32::MAX);
+    if count == 0 || metadata.cluster_id.is_some_and(|id| id.starts_with(checkup::REDPANDA_PREFIX)) {
+        return Ok(Err(Reason::other(format!("{TOPIC} is not like Kafka's"))));
+    }
+    let homes = names.map(|name| partition_for(name, count)).collect();
+    let ledger = ledger::read_since(cluster, &homes, clock::now().plus_ms(-LOOKBACK_MS), LOG_TIMEOUT)?;
+    Ok(ledger.ok_or_else(|| Reason::other(format!("{TOPIC} takes too long to read"))))
+}
