@@ -30,8 +30,8 @@ def store(program: str, target: Path, level: str) -> None:
         database.start()
         for turn, offset in enumerate(["7", "17"]):
             flags = ["--store", f"{database.server}/postgres", "--node", "a", "--max-format-level", level, "--data-dir", f"{work}/{turn}"]
-            command = [program, "serve", "--listen", "127.0.0.1:0", "--set", "offsets.topic.num.partitions=1", "--set", "log.retention.ms=-1"]
-            with subprocess.Popen([*command, *flags], stdout=subprocess.PIPE, text=True) as server:
+            flags += ["--set", "offsets.topic.num.partitions=1", "--set", "log.retention.ms=-1"]
+            with subprocess.Popen([program, "serve", "--listen", "127.0.0.1:0", *flags], stdout=subprocess.PIPE, text=True) as server:
                 assert server.stdout
                 to = ["--bootstrap", server.stdout.readline().split("listen=")[1].split()[0], "--timeout", "60s"]
                 if turn == 0:
