@@ -204,6 +204,26 @@ def test_producers_outlive_an_accepted_loss(stores):  # noqa: F811
     judge(way.server, check, lost=[10])
 
 
+def test_a_producer_that_missed_its_new_id_gets_it_again(restore):
+    def init(known=None):
+        with restore.server.connect() as connection:
+            txn.find_coordinator(connection, "retried")
+            [answer] = txn.ask(connection, txn.init("retried", known))
+            return answer
+
+    with restore.server.connect() as connection:
+        assert wire.create_topic(connection, TOPIC) == wire.NO_ERROR
+    init()
+    _, old = init()
+    restore.keep()
+    restore.go_back()
+    error, new = init(old)
+    assert error == wire.NO_ERROR and new.id != old.id
+    assert init(old) == (wire.NO_ERROR, new)
+    init()
+    assert init(old)[0] != wire.NO_ERROR
+
+
 def test_producers_outlive_two_restores_of_a_backup_without_a_list_of_files(new_server, pytestconfig):
     settings = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS"}
     way, check = Restore(new_server(settings=settings), pytestconfig.getoption("--cli")), RecordCheck()

@@ -33,7 +33,8 @@ fn init(
     let Some(hard) = hard else { return create(decision, request, timeout_ms) };
     let transaction = hard.transaction();
     check_markers_written(transaction)?;
-    if !request.current.is_none_or(|current| may_own(transaction, current)) {
+    let last_epoch = decision.soft.last_epoch(hard.id(), transaction.producer);
+    if !request.current.is_none_or(|current| may_own(transaction, current, last_epoch)) {
         return Err(TransactionError::ProducerFenced);
     }
     match transaction.state {
@@ -82,10 +83,11 @@ fn checked_timeout_ms(
 }
 
 /// Whether a producer with this identity may own the transactional id. It may also be the previous producer if that had no epoch
-/// left: it has not received the answer with its new id.
-fn may_own(transaction: &Transaction, current: ProducerIdentity) -> bool {
+/// left, or has asked for a new one: it has not received the answer with its new id.
+fn may_own(transaction: &Transaction, current: ProducerIdentity, last_epoch: Option<ProducerEpoch>) -> bool {
     current.id == transaction.producer.id
-        || (Some(current.id) == transaction.previous_producer_id && is_exhausted(current.epoch))
+        || (Some(current.id) == transaction.previous_producer_id
+            && (is_exhausted(current.epoch) || Some(current.epoch) == last_epoch))
 }
 
 fn create(

@@ -40,7 +40,9 @@ pub use counts::TransactionCounts;
 pub use effect::{Effect, WriteMarkers};
 pub use error::TransactionError;
 pub use producer_ids::first_producer_id;
-pub use record::{Record, Transaction, TransactionPartition, TransactionState, TransactionVersion};
+pub use record::{
+    LAST_EPOCH, Record, Transaction, TransactionPartition, TransactionState, TransactionVersion,
+};
 pub use reply::{DescribedTransaction, ListedTransaction, Reply};
 pub use request::{
     AbortTimedOut, AddPartitions, DescribeTransaction, EndTransaction, InitProducerId, ListTransactions,

@@ -133,7 +133,7 @@ impl Transaction {
 }
 
 /// The highest epoch that a producer gets. The one above it fences that producer.
-const LAST_EPOCH: ProducerEpoch = ProducerEpoch(i16::MAX - 1);
+pub const LAST_EPOCH: ProducerEpoch = ProducerEpoch(i16::MAX - 1);
 
 /// Whether the producer id has no epoch left after this one.
 pub(crate) fn is_exhausted(epoch: ProducerEpoch) -> bool {

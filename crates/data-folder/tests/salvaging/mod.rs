@@ -119,8 +119,10 @@ impl Outcome {
                 // Its producer must not be able to commit it.
                 for value in self.last_values(home_of(transaction.id)).values().filter(|_| is_listed) {
                     let state = transactions::TransactionValue::decode(value).unwrap();
+                    let own =
+                        history.transactions.iter().filter(|one| one.producer.id == transaction.producer.id);
                     assert!(
-                        state.producer.epoch > transaction.producer.epoch,
+                        own.map(|one| one.producer.epoch).all(|epoch| state.producer.epoch > epoch),
                         "{transaction:?} is not fenced"
                     );
                 }

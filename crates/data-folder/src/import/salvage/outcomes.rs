@@ -15,8 +15,8 @@ use milepost_model::{
     TopicPartition, TransactionEnd,
 };
 use milepost_transactions::{
-    Record, Transaction, TransactionPartition, TransactionSettings, TransactionState, TransactionVersion,
-    Transactions,
+    LAST_EPOCH, Record, Transaction, TransactionPartition, TransactionSettings, TransactionState,
+    TransactionVersion, Transactions,
 };
 
 use super::moment::{Moment, batches_in};
@@ -266,16 +266,21 @@ impl Outcomes {
         Ok(found)
     }
 
-    /// Fences the producers that may still be in a transaction. It has ended in all partitions, so their commit must not succeed.
+    /// Fences the producers of all transactional ids: the lost rounds may have had a part of their transaction, so its commit must not
+    /// succeed. Those rounds may also have raised the epoch, so the fence is the last one.
     pub(super) fn fence(&self, logs: &mut LogSet, now: Now) -> Result<(), ImportError> {
         for (transactional_id, (log, last)) in &self.states {
             let ProducerIdentity { id, epoch } = last.producer;
-            if last.state != TransactionState::Ongoing && !self.aborted.contains(&id) {
+            // The coordinator needs this state to write the remaining markers.
+            if matches!(last.state, TransactionState::Prepare(_)) && !self.aborted.contains(&id) {
                 continue;
             }
             let highest = self.producers.get(&id).map_or(0, |known| known.highest_epoch).max(epoch.0);
             let fenced = Transaction {
-                producer: ProducerIdentity { id, epoch: ProducerEpoch(highest.saturating_add(1)) },
+                producer: ProducerIdentity {
+                    id,
+                    epoch: ProducerEpoch(highest.saturating_add(1)).max(LAST_EPOCH),
+                },
                 previous_producer_id: Some(id),
                 next_producer_id: None,
                 timeout_ms: last.timeout_ms,
