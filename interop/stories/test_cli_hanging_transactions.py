@@ -37,3 +37,23 @@ def test_only_the_transaction_without_a_coordinator_is_aborted(new_server, pytes
     producer.commit_transaction(PATIENCE_SECONDS)
     assert cli.run("consume", "orders", "--isolation", "read-committed", "--count", "2").lines() == ["plain", "running"]
     cli.end()
+
+
+def test_a_user_who_cannot_see_a_running_transaction_does_not_abort_it(new_server, pytestconfig):
+    authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+    server = new_server(settings={"authorizer.class.name": authorizer, "allow.everyone.if.no.acl.found": "true"}).start()
+    cli = Cli(pytestconfig.getoption("--cli"), server)
+    cli.run("topic", "create", "orders", "-p", "1").ok()
+    producer = Producer({"bootstrap.servers": server.bootstrap, "transactional.id": "running"})
+    producer.init_transactions(PATIENCE_SECONDS)
+    producer.begin_transaction()
+    producer.produce("orders", "reprocessed", timestamp=1_700_000_000_000)
+    assert producer.flush(PATIENCE_SECONDS) == 0
+    acl = ("--allow", "other", "--transactional-id", "*", "--operation", "All", "--yes")
+    cli.run("acl", "create", *acl).ok()
+    ran = cli.run("cluster", "abort-hanging", "--topic", "orders", "--yes")
+    assert ran.code == 1 and "Describe on all transactional ids" in ran.err, ran
+    cli.run("acl", "delete", *acl).ok()
+    producer.commit_transaction(PATIENCE_SECONDS)
+    assert cli.run("consume", "orders", "--isolation", "read-committed", "--count", "1").lines() == ["reprocessed"]
+    cli.end()

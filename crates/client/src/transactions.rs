@@ -24,6 +24,8 @@ use crate::topic_partition::{TopicPartition, by_topic};
 
 /// The number of partitions in one request.
 const PARTITIONS_A_REQUEST: usize = 2000;
+/// A coordinator hides the ids that a user may not describe, so their transactions would seem to hang. Only a right on all ids covers this one.
+const UNUSED_ID: &str = "__milepost_unused_id";
 
 /// A transaction that is open in a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -92,11 +94,10 @@ pub fn open(
     Ok(found.into_values().collect::<Result<Vec<_>, _>>()?.concat())
 }
 
-/// Those of these transactions that hang. A coordinator hides a transactional id that the user may not describe, so its transaction counts
-/// as hanging.
+/// Those of these transactions that hang.
 ///
 /// # Errors
-/// If a broker refuses, or does not answer.
+/// If the user may describe only some transactional ids, or a broker refuses or does not answer.
 pub fn hanging(
     cluster: &mut Cluster,
     mut among: Vec<OpenTransaction>,
@@ -130,12 +131,20 @@ fn coordinated(
     let listed: ListTransactionsResponse<'_> = connection.call(&request, version, deadline)?.decode()?;
     ClientError::of_code("cannot list the transactions", listed.error_code, None)?;
     let ids: Vec<_> = listed.transaction_states.iter().map(|one| one.transactional_id.to_owned()).collect();
-    let request = DescribeTransactionsRequest { transactional_ids: ids.iter().map(String::as_str).collect() };
+    let transactional_ids = ids.iter().map(String::as_str).chain([UNUSED_ID]).collect();
+    let request = DescribeTransactionsRequest { transactional_ids };
     let version = connection.version(ApiKey::DescribeTransactions)?;
     let described: DescribeTransactionsResponse<'_> =
         connection.call(&request, version, deadline)?.decode()?;
     let mut known = BTreeSet::new();
     for one in &described.transaction_states {
+        if one.transactional_id == UNUSED_ID {
+            let denial =
+                Some(one.error_code).filter(|code| *code == ErrorCode::TransactionalIdAuthorizationFailed);
+            let what = "cannot tell running transactions from hanging ones without Describe on all transactional ids";
+            ClientError::of_code(what, denial.unwrap_or(ErrorCode::None), None)?;
+            continue;
+        }
         ClientError::of_code("cannot describe a transaction", one.error_code, None)?;
         for topic in &one.topics {
             let place = |index: &i32| TopicPartition::new(topic.topic, PartitionIndex(*index));

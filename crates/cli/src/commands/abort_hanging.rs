@@ -21,8 +21,7 @@ pub(crate) struct AbortHanging {
     topic: Vec<String>,
     /// Only those without a record for this long
     ///
-    /// Keep it at transaction.max.timeout.ms or above, unless you may describe every transactional id: a coordinator hides the others, so
-    /// their running transactions seem to hang.
+    /// The timestamps of the records count, which their producer sets.
     #[arg(long, value_name = "DURATION", default_value = "15m", value_parser = span)]
     idle_for: i64,
     #[command(flatten)]
