@@ -135,6 +135,24 @@ def test_an_aborted_record_does_not_date_a_position(cli, server, name):
     judge(check, server, name, mirror)
 
 
+@pytest.mark.parametrize("way", ["copy", "import"])
+def test_an_aborted_next_record_with_a_later_time_skips_nothing(cli, server, name, way):
+    check, mirror = RecordCheck(), f"{name}-mirror"
+    for topic in (name, mirror):
+        cli.run("topic", "create", topic, "-p", "1").ok()
+    write(server, name, range(5))
+    check.processed(read(server, name, name, 4))
+    producer = Producer({"bootstrap.servers": server.bootstrap, "transactional.id": name, **BESIDE})
+    producer.init_transactions(PATIENCE_SECONDS)
+    producer.begin_transaction()
+    write(server, name, [8], producer)
+    producer.abort_transaction(PATIENCE_SECONDS)
+    write(server, name, range(5, 10))
+    check.wrote(write(server, mirror, range(10)))
+    by_time(cli, name, *(["copy", name, name] if way == "copy" else ["import", "-"]), stdin=cli.run("group", "export", name).ok()).ok()
+    judge(check, server, name, mirror)
+
+
 def unread(cli: Cli, *arguments: str) -> Ran:
     """Runs a command whose standard output is a pipe without a reader."""
     reader, writer = os.pipe()

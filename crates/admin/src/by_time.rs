@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::groups::Committed;
 use milepost_client::offsets::{self, Found, Moment};
-use milepost_client::{ClientError, Cluster, TopicPartition, stamps};
+use milepost_client::{ClientError, Cluster, Isolation, TopicPartition, stamps};
 use milepost_model::{Offset, Timestamp};
 
 use crate::collect;
@@ -57,7 +57,7 @@ pub fn landmarks(
 ) -> Result<BTreeMap<TopicPartition, Landmark>, ClientError> {
     let places: BTreeMap<TopicPartition, Offset> =
         committed.iter().map(|(one, committed)| (one.clone(), committed.offset)).collect();
-    let nexts = stamps::first_at(cluster, &places)?;
+    let nexts = stamps::first_committed_at(cluster, &places)?;
     let caught_up = nexts.iter().filter(|(_, next)| matches!(next, Ok(None))).map(|(one, _)| one.clone());
     let logs = collect::logs(cluster, caught_up.collect::<BTreeSet<_>>())?;
     let read = logs
@@ -81,11 +81,28 @@ pub fn landmarks(
     Ok(nexts.into_iter().map(landmark).collect())
 }
 
-/// Sets [`Place::previous_record_time`] where the time of the next record is missing, if it can be found.
+/// Dates each position of a snapshot by a committed record: the next one, or else the previous one, if it can be found.
 ///
 /// # Errors
 /// If the cluster does not answer.
-pub fn add_previous_times(cluster: &mut Cluster, snapshot: &mut Snapshot) -> Result<(), ClientError> {
+pub fn add_landmarks(cluster: &mut Cluster, snapshot: &mut Snapshot) -> Result<(), ClientError> {
+    let dated = |place: &Place| place.record_time.and(place.committed.as_ref()).map(|one| one.offset);
+    let mut wanted: BTreeMap<TopicPartition, BTreeSet<Offset>> = BTreeMap::new();
+    for place in snapshot.rows.iter().filter_map(|row| row.place.as_ref()) {
+        wanted.entry(place.partition.clone()).or_default().extend(dated(place));
+    }
+    let nexts = stamps::next_at_each(cluster, wanted, Isolation::ReadCommitted)?;
+    for place in snapshot.rows.iter_mut().filter_map(|row| row.place.as_mut()) {
+        place.record_time =
+            match dated(place).and_then(|offset| nexts.get(&(place.partition.clone(), offset))) {
+                Some(stamps::Next::Record(stamp)) => stamp.timestamp,
+                _ => None,
+            };
+    }
+    add_previous_times(cluster, snapshot)
+}
+
+fn add_previous_times(cluster: &mut Cluster, snapshot: &mut Snapshot) -> Result<(), ClientError> {
     let read = |place: &Place| {
         let (start, offset) = (place.log_start?, place.committed.as_ref()?.offset);
         (place.record_time.is_none() && start < offset && offset <= place.log_end?).then_some((start, offset))

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use milepost_client::stamps::{self, Next};
-use milepost_client::{ClientError, Cluster, TopicPartition};
+use milepost_client::{ClientError, Cluster, Isolation, TopicPartition};
 use milepost_model::{Offset, Timestamp};
 
 use crate::facts::{GroupFacts, NextRecord, PartitionFacts};
@@ -81,7 +81,7 @@ impl RecordTimes {
         now: Timestamp,
     ) -> Result<(), ClientError> {
         let wanted = self.wanted(groups, now);
-        self.learn(stamps::next_at_each(cluster, wanted)?);
+        self.learn(stamps::next_at_each(cluster, wanted, Isolation::ReadUncommitted)?);
         for one in groups.iter_mut().flat_map(|group| &mut group.partitions) {
             one.next_record = self.next_record(one, now);
         }

@@ -52,6 +52,17 @@ pub fn first_at(
     read_at(cluster, asked, Isolation::ReadUncommitted, &first_record)
 }
 
+/// Like [`first_at`], without the records of aborted and open transactions, which a copy of the log may lack.
+///
+/// # Errors
+/// If the cluster does not answer. Each partition has its own error.
+pub fn first_committed_at(
+    cluster: &mut Cluster,
+    asked: &BTreeMap<TopicPartition, Offset>,
+) -> Result<PerPartition<Option<Stamp>>, ClientError> {
+    read_at(cluster, asked, Isolation::ReadCommitted, &first_record)
+}
+
 /// A record near the end of each range that every copy of the log has: it is neither aborted nor in an open transaction. It is the last
 /// one, unless many others follow it. `None` if none is found.
 ///
@@ -94,6 +105,7 @@ pub enum Next {
 pub fn next_at_each(
     cluster: &mut Cluster,
     mut open: BTreeMap<TopicPartition, BTreeSet<Offset>>,
+    isolation: Isolation,
 ) -> Result<BTreeMap<(TopicPartition, Offset), Next>, ClientError> {
     let mut found = BTreeMap::new();
     loop {
@@ -103,7 +115,7 @@ pub fn next_at_each(
             return Ok(found);
         }
         let read = |fetched: &Fetched| covered(fetched, &open[fetched.partition()]).map(Some);
-        let mut answers = read_at(cluster, &round, Isolation::ReadUncommitted, &read)?;
+        let mut answers = read_at(cluster, &round, isolation, &read)?;
         for (one, offsets) in &mut open {
             let nexts = match answers.remove(one) {
                 Some(Ok(Some(nexts))) => nexts,

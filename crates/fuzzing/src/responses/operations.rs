@@ -168,7 +168,11 @@ fn find_offsets(cluster: &mut Cluster) -> Result<(), ClientError> {
     _ = offsets::look_up_all(cluster, partitions(), Moment::Time(TIME));
     stamps::first_at(cluster, &partitions().into_iter().zip([Offset(1), Offset(0)]).collect())?;
     _ = stamps::sizes_at(cluster, &partitions().map(|one| (one, Offset(0))).into());
-    stamps::next_at_each(cluster, partitions().map(|one| (one, [Offset(0), Offset(1)].into())).into())?;
+    stamps::next_at_each(
+        cluster,
+        partitions().map(|one| (one, [Offset(0), Offset(1)].into())).into(),
+        milepost_client::Isolation::ReadUncommitted,
+    )?;
     Ok(())
 }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_admin::{LogFacts, Reason, collect};
 use milepost_client::stamps::{self, Next};
-use milepost_client::{ClientError, Cluster, TopicPartition, topics};
+use milepost_client::{ClientError, Cluster, Isolation, TopicPartition, topics};
 use milepost_model::{Offset, PartitionIndex, Timestamp};
 use milepost_positions::{
     Effort, Known, Lane, Listing, Loss, Margin, Measure, Place, Position, Problem, Side, Standing, Unit,
@@ -116,7 +116,7 @@ fn add_margins(listing: &mut Listing, cluster: &mut Cluster, now: Timestamp) -> 
     }
     let names: BTreeSet<&str> = waiting.keys().map(|partition| &*partition.topic).collect();
     let settings = topics::settings_of_topics(cluster, &Vec::from_iter(names))?;
-    let nexts = stamps::next_at_each(cluster, waiting)?;
+    let nexts = stamps::next_at_each(cluster, waiting, Isolation::ReadUncommitted)?;
     for (partition, lane) in lanes(listing) {
         let Some(Ok(settings)) = settings.get(&*partition.topic) else { continue };
         let deletes = settings.get("cleanup.policy").is_some_and(|policy| policy.contains("delete"));

@@ -176,7 +176,7 @@ pub(super) fn captured(
         say("nothing was saved, because the result would be incomplete");
     }
     Failure::of_reasons(lacking)?;
-    milepost_admin::by_time::add_previous_times(cluster, &mut snapshot)?;
+    milepost_admin::by_time::add_landmarks(cluster, &mut snapshot)?;
     warn_about_share_groups(&snapshot);
     Ok(snapshot)
 }
