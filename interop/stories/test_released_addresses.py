@@ -43,7 +43,7 @@ def test_a_snapshot_brings_a_consumer_of_nats_back(cli, tmp_path):
         def read_on():
             consumer.produce(1)
             check.wrote([11])
-            check.processed(consumer.consume(consumer.info()["num_pending"]))
+            check.processed(consumer.consume(7))
 
         check.judge(read_on)
 

@@ -44,8 +44,11 @@ def reset(cli: Cli, consumer: Consumer, *arguments: str) -> Any:
 
 
 def read_on(consumer: Consumer, check: RecordCheck) -> None:
-    check.wrote(consumer.publish(1))
-    check.processed(consumer.consume(consumer.info()["num_pending"]))
+    [last] = consumer.publish(1)
+    check.wrote([last])
+    # The server counts a message as pending only some time after it has acknowledged it to the producer.
+    while not check.deliveries[last]:
+        check.processed(consumer.consume(max(1, consumer.info()["num_pending"])))
 
 
 def widen(js: Client, stream: str) -> None:
@@ -87,6 +90,18 @@ def test_a_move_back_on_an_interest_stream_survives_the_clean_up(cli, js, way_ba
 
     check.judge(clean_up_and_read_on)
     cli.run("group", "delete", *keepers, "--yes").ok()
+
+
+def test_an_undo_without_a_snapshot_releases_no_keeper_that_is_needed(cli, js):
+    js.stream("ORDERS", retention="interest")
+    consumer, check = Consumer(js, "ORDERS", filter_subject="ORDERS.a"), RecordCheck()
+    check.wrote(consumer.publish(8))
+    moved = reset(cli, consumer, "latest")
+    [keeper] = Suite(cli, consumer).keepers()
+    consumer.declare(filter_subject="ORDERS.*")
+    cli.run(*printed(moved["undo"]), "--no-snapshot", "--irreversible").ok()
+    assert Suite(cli, consumer).keepers() == [keeper]
+    check.judge(lambda: read_on(consumer, check))
 
 
 def test_a_move_keeps_and_names_the_messages_that_were_given_up(cli, js):
@@ -251,3 +266,23 @@ def test_random_moves_that_are_undone_skip_nothing(cli, tmp_path, retention, siz
             for keeper in Suite(cli, consumer).keepers():
                 cli.run("group", "delete", keeper, "--yes")
         check.judge(lambda: read_on(consumer, check), replays=UpTo(claimed))
+
+
+def test_doctor_says_that_it_could_not_check_a_damaged_history(cli, js, tmp_path):
+    recorded = ("--recorded", str(tmp_path / "recorded"))
+    js.stream("ORDERS")
+    consumer = Consumer(js, "ORDERS")
+    consumer.produce(3)
+    consumer.consume(3)
+    recorder = cli.start("record", js.address, *recorded, "--poll-interval", "1s")
+    wait_until(lambda: list(tmp_path.rglob("coarse-*")), "the recorder stored no sample")
+    for target in ("3", "2"):
+        cli.run("group", "reset", consumer.address, target, "--yes").ok()
+        assert "rewind" in recorder.line()
+    recorder.stop()
+    [events] = tmp_path.rglob("events-*")
+    content = bytearray(events.read_bytes())
+    content[len(content) // 4] ^= 1
+    events.write_bytes(content)
+    ran = cli.run("doctor", js.address, *recorded, "--format", "json")
+    assert "is damaged" in json.dumps(json.loads(ran.out)["unseen"]), ran

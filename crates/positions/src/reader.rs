@@ -264,7 +264,7 @@ impl Loss {
     }
 }
 
-/// Fields that only one system has, as a JSON object. Output and snapshots contain them, so they hold no secret.
+/// Fields that only one system has, as a JSON object. Output and snapshots contain them, so they hold no login. They can hold users' free text, such as the metadata of a NATS consumer.
 ///
 /// It is kept as text, which takes a tenth of the memory of a tree.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -119,9 +119,12 @@ pub(super) fn plan_saved(
         first <= to && now.config.filters() == keeper.config.filters() && given_up(now, &log, to).is_none()
     };
     let mut until = Mark::of(&keeper.config).map(|mark| mark.until).filter(|until| *until > to);
-    if is_exposed(&log, plan) && now.is_some_and(is_enough) {
-        plan.keeper = None;
+    if is_exposed(&log, plan) {
+        // It also stays beside a second keeper, because a move without a snapshot makes none.
         until = until.max(way_back(plan).map(|(from, _)| from));
+        if now.is_some_and(is_enough) {
+            plan.keeper = None;
+        }
     }
     let mut reasons = Vec::new();
     reasons.extend(until.map(|until| format!("the consumer has acknowledged all messages before {until}")));

@@ -88,11 +88,20 @@ pub(super) fn examine_readers(doctor: &Doctor, pipeline: &Pipeline) -> Result<Ex
     for address in pipeline.addresses.iter().filter(|address| !is_kafka(address)) {
         match sources.losses(address) {
             Ok(losses) => {
+                if losses.is_damaged {
+                    examined.miss(Problem::other(format!(
+                        "the history of {address} is damaged, and may lack a loss"
+                    )));
+                }
                 let is_shown = |(rule, past): &(String, Finding)| {
                     examined.found.iter().any(|now| now.rule == rule && now.subject == past.subject)
                 };
-                let losses: Vec<Finding> =
-                    losses.into_iter().filter(|loss| !is_shown(loss)).map(|(_, finding)| finding).collect();
+                let losses: Vec<Finding> = losses
+                    .found
+                    .into_iter()
+                    .filter(|loss| !is_shown(loss))
+                    .map(|(_, finding)| finding)
+                    .collect();
                 examined.found.extend(losses);
             }
             Err(failure) => examined.miss(failure.into_problem().about(format!("the history of {address}"))),

@@ -95,6 +95,14 @@ pub(super) fn say_damage(address: &Address, past: &Past) {
 /// The recorded history of an address, its events, and milepost's own moves.
 type Known = (Option<Past>, Vec<Note>, Vec<OwnMove>);
 
+/// What a recorder has seen of an address.
+pub(in crate::commands) struct Losses {
+    /// Each with the rule that the recorder applied.
+    pub(in crate::commands) found: Vec<(String, Finding)>,
+    /// Whether damage may hide further ones.
+    pub(in crate::commands) is_damaged: bool,
+}
+
 /// Where the events of an address are.
 pub(in crate::commands) struct Sources<'a> {
     pub(in crate::commands) recorded: &'a RecordedFlags,
@@ -171,8 +179,8 @@ impl Sources<'_> {
     }
 
     /// The recent losses that the recorder has seen, unless somebody has moved the reader with milepost since.
-    pub(in crate::commands) fn losses(&self, address: &Address) -> Result<Vec<(String, Finding)>, Failure> {
-        let (_, notes, moves) = self.events(address, Some(clock::now().plus_ms(-SKIP_LASTS_MS)))?;
+    pub(in crate::commands) fn losses(&self, address: &Address) -> Result<Losses, Failure> {
+        let (past, notes, moves) = self.events(address, Some(clock::now().plus_ms(-SKIP_LASTS_MS)))?;
         let finding = |note: Note| {
             let What::Loss(loss) = note.what else { return None };
             let is_handled = moves
@@ -196,7 +204,8 @@ impl Sources<'_> {
             };
             (!is_handled).then_some((loss.rule, finding))
         };
-        Ok(notes.into_iter().filter_map(finding).collect())
+        let is_damaged = past.is_some_and(|past| !past.damage().is_empty());
+        Ok(Losses { found: notes.into_iter().filter_map(finding).collect(), is_damaged })
     }
 
     /// The positions before an event; by default before the last one.
