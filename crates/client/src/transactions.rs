@@ -38,7 +38,8 @@ pub struct OpenTransaction {
     pub first_offset: Offset,
     /// The timestamp of its last record.
     pub last_timestamp: Timestamp,
-    coordinator_epoch: i32,
+    /// The epoch of the last marker, which the next one must reach.
+    pub coordinator_epoch: i32,
 }
 
 impl OpenTransaction {

@@ -10,9 +10,9 @@ use milepost_client::topics::{self, NewTopic};
 use milepost_client::{
     ClientError, Cluster, Fetched, GroupEvent, GroupMember, GroupOptions, Hash, Isolation, Login, Options,
     OutgoingRecord, Polled, Producer, ProducerOptions, Reader, Security, TopicPartition, User, acls, epochs,
-    history, servers, stamps, users,
+    history, servers, stamps, transactions, users,
 };
-use milepost_model::{Offset, PartitionIndex, Timestamp};
+use milepost_model::{Offset, PartitionIndex, ProducerEpoch, ProducerId, ProducerIdentity, Timestamp};
 
 use super::BROKER;
 
@@ -46,6 +46,7 @@ pub(super) const OPERATIONS: &[Operation] = &[
     operation(find_suspect_commits),
     operation(manage_acls),
     operation(manage_users),
+    operation(abort_hanging),
 ];
 
 pub(super) const TOPIC: &str = "orders";
@@ -136,6 +137,19 @@ fn manage_users(cluster: &mut Cluster) -> Result<(), ClientError> {
     users::delete_password(cluster, "bob", Hash::Sha256)
 }
 
+fn abort_hanging(cluster: &mut Cluster) -> Result<(), ClientError> {
+    let [partition, _] = partitions();
+    let open = transactions::OpenTransaction {
+        partition,
+        producer: ProducerIdentity { id: ProducerId(7), epoch: ProducerEpoch(0) },
+        first_offset: Offset::ZERO,
+        last_timestamp: TIME,
+        coordinator_epoch: 0,
+    };
+    _ = transactions::hanging(cluster, vec![open.clone()]);
+    transactions::abort(cluster, &open)
+}
+
 fn list_groups(cluster: &mut Cluster) -> Result<(), ClientError> {
     groups::list(cluster, &ListFilter::default())?;
     _ = groups::set_retention(cluster, GROUP, Some(groups::Retention::Forever));
@@ -171,7 +185,7 @@ fn find_offsets(cluster: &mut Cluster) -> Result<(), ClientError> {
     stamps::next_at_each(
         cluster,
         partitions().map(|one| (one, [Offset(0), Offset(1)].into())).into(),
-        milepost_client::Isolation::ReadUncommitted,
+        Isolation::ReadUncommitted,
     )?;
     Ok(())
 }
