@@ -81,6 +81,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "wire",
         ],
     ),
+    ("node-tests", &[]),
     // It forwards clients to the owner, and hands the journal over.
     (
         "server",
@@ -88,7 +89,6 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "batch",
             "cluster",
             "config",
-            "coordinator",
             "engine",
             "http",
             "keys",
