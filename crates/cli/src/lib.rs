@@ -1,4 +1,5 @@
-//! The program `milepost`: flags in, rendering and exit codes out. Decides nothing about Kafka.
+//! The program `milepost`: flags, output and exit codes. The plans come from `admin` and `systems`; the commands here show them, ask, save a
+//! snapshot and apply them.
 //!
 //! It is a library with a tiny `main.rs`, because Cargo begins to build a library as soon as the interfaces of its dependencies are known,
 //! and a program only when they are complete.
