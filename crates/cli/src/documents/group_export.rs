@@ -70,7 +70,8 @@ pub(super) struct Row {
     log_start: Option<i64>,
     /// Log end offset; null if it is not known.
     log_end: Option<i64>,
-    /// Time of the record at the committed offset, in milliseconds since 1970; null if it is not known.
+    /// Time of the next committed record from the offset on, in milliseconds since 1970; records of aborted or open transactions do not
+    /// count. Null if there is none, or if it is not known.
     record_time_ms: Option<i64>,
     /// Time of a record just before the committed offset; only if `record_time_ms` is null, as for a group that has caught up.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -73,7 +73,8 @@ pub(crate) struct Row {
     pub(crate) log_start: Option<i64>,
     /// Log end offset; null if it was not known.
     pub(crate) log_end: Option<i64>,
-    /// Time of the record at the committed offset, in milliseconds since 1970; null if it was not known.
+    /// Time of the next record from the offset on, in milliseconds since 1970; for `snapshot create`, only committed records count.
+    /// Null if there was none, or if it was not known.
     pub(crate) record_time_ms: Option<i64>,
 }
 
