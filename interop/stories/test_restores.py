@@ -14,6 +14,8 @@ from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
 from harness import batches, database, wire, wire_consumer
 from harness import wire_transactions as txn
+from harness.cli import Cli
+from harness.member import Refused
 from harness.patience import PATIENCE_SECONDS, wait_until
 from harness.record_check import RecordCheck, UpTo
 from harness.server import Server
@@ -125,20 +127,21 @@ def send(producer: Producer, numbers: Iterable[int], check: RecordCheck) -> None
         check.wrote([number])
 
 
-def judge(server: Server, check: RecordCheck, lost: Iterable[int]) -> None:
-    """A new consumer gets every record that was acknowledged, except those between the backup and its restore."""
+def judge(server: Server, check: RecordCheck, lost: Iterable[int], group: str = "judge") -> None:
+    """A new consumer of the group gets every record that was acknowledged, except those between the backup and its restore."""
 
     def read_on() -> None:
         last = max(check.written) + 1
         send(new_producer(server), [last], check)
-        consumer = Consumer({"bootstrap.servers": server.bootstrap, "group.id": "judge", "enable.auto.commit": False})
-        consumer.assign([TopicPartition(TOPIC, 0, 0)])
+        settings = {"group.id": group, "auto.offset.reset": "earliest", "enable.auto.commit": False, "isolation.level": "read_committed"}
+        consumer = Consumer({"bootstrap.servers": server.bootstrap, **settings})
+        consumer.assign([TopicPartition(TOPIC, 0)])
         while not check.deliveries[last]:
             message = consumer.poll(PATIENCE_SECONDS)
             assert message is not None, "the consumer gets no further record"
             if message.error():
                 raise KafkaException(message.error())
-            check.processed([int(message.value() or b"")])
+            check.processed([int((message.value() or b"").removeprefix(b"value-"))])
         consumer.close()
 
     check.judge(read_on, skips=frozenset(lost))
@@ -202,6 +205,79 @@ def test_producers_outlive_an_accepted_loss(stores):  # noqa: F811
     prepare(way, check)
     outlive(way, check, 10)
     judge(way.server, check, lost=[10])
+
+
+@pytest.mark.parametrize("stores", ["postgres"], indirect=True)
+@pytest.mark.parametrize("library", ["librdkafka", "java"])
+def test_a_transactional_producer_cannot_commit_what_an_accepted_loss_has_cut(library, stores, clients):  # noqa: F811
+    way, check = AcceptLoss(stores), RecordCheck()
+
+    def commit(producer, number):
+        producer.begin()
+        producer.send(TOPIC, 0, number, 1)
+        producer.end_transaction("commit")
+        check.wrote([number])
+
+    with way.server.connect() as connection:
+        assert wire.create_topic(connection, TOPIC) == wire.NO_ERROR
+    survivors = {name: clients.start(library, way.server, transactional_id=name) for name in ("cut", "ahead")}
+    cut, ahead = survivors.values()
+    commit(ahead, 0)
+    commit(cut, 1)
+    cut.begin()
+    cut.send(TOPIC, 0, 2, 1)
+    wait_until(lambda: asked(way.server, lambda line: txn.ask(line, txn.describe("ahead"))[0])[1] == "CompleteCommit")
+    way.keep()
+    # One producer loses the second half of its transaction, the other one a whole transaction and the start of the next.
+    cut.send(TOPIC, 0, 3, 1)
+    commit(ahead, 10)
+    ahead.begin()
+    ahead.send(TOPIC, 0, 11, 1)
+    way.go_back()
+
+    with pytest.raises(Refused):
+        cut.end_transaction("commit")
+    with pytest.raises(Refused):
+        ahead.send(TOPIC, 0, 12, 1)
+        ahead.end_transaction("commit")
+    # An application then replaces its producer.
+    for number, name in enumerate(survivors, 20):
+        commit(clients.start(library, way.server, transactional_id=name), number)
+    judge(way.server, check, lost=[10])
+
+
+def test_the_library_opens_a_backup_before_a_server_does(restore):
+    class Repaired(Restore):
+        def put_back(self):
+            super().put_back()
+            command = [self.binary, "offsets", "folder", "set", self.server.data, "billing", "0", "--topic", "read", "--yes"]
+            subprocess.run(command, check=True, timeout=PATIENCE_SECONDS)
+
+    way = Repaired(restore.server, restore.binary)
+    with way.server.connect() as connection:
+        assert wire.create_topic(connection, "read") == wire.NO_ERROR
+        wire.find_coordinator(connection, "billing")
+        assert wire.commit(connection, "billing", {("read", 0): (1, "")})["read", 0] == wire.NO_ERROR
+    outlive_two_restores(way)
+
+
+def test_json_has_all_digits_of_a_producer_id(restore):
+    with restore.server.connect() as connection:
+        assert wire.create_topic(connection, TOPIC) == wire.NO_ERROR
+        wire.find_coordinator(connection, "billing")
+    restore.keep()
+    restore.go_back()
+    producer = new_transactional_producer(restore.server)
+    assert producer.id > 1 << 53
+    with restore.server.connect() as connection:
+        wire.find_coordinator(connection, "billing")
+        assert txn.ask(connection, txn.add_offsets(producer, "billing")) == [wire.NO_ERROR]
+        assert txn.ask(connection, txn.commit_offset(producer, "billing", TOPIC, 0, 3)) == [wire.NO_ERROR]
+        assert txn.ask(connection, txn.end(producer, "commit", 3))[0][0] == wire.NO_ERROR
+    cli = Cli(restore.binary, restore.server)
+    records = wait_until(lambda: cli.run("offsets", "dump", "--format", "json").json_lines())
+    assert {record["producer"]["id"] for record in records} == {producer.id}
+    cli.end()
 
 
 def test_a_producer_that_missed_its_new_id_gets_it_again(restore):
@@ -273,8 +349,9 @@ def test_a_consumer_skips_no_record_at_offsets_that_it_has_read_before(library, 
     check.judge(lambda: read_up_to(write([30])), replays=UpTo(2))
 
 
-def test_members_cannot_use_generations_and_epochs_from_after_the_backup(restore):
-    server = restore.server
+def outlive_as_members(way: Restore) -> None:
+    """Members get a generation and an epoch that the data then loses."""
+    server, check = way.server, RecordCheck()
 
     def join_again():
         error, generation, _ = wire.join_group(connection, "classic", member, 300_000)
@@ -290,15 +367,29 @@ def test_members_cannot_use_generations_and_epochs_from_after_the_backup(restore
 
     with server.connect() as connection:
         assert wire.create_topic(connection, TOPIC) == wire.NO_ERROR
+        send(new_producer(server), [0], check)
         for group in ("classic", "consumer"):
             wire.find_coordinator(connection, group)
         member, _ = wire.joined_member(connection, "classic", 300_000)
         _, kept_epoch, _ = wire_consumer.heartbeat(connection, "consumer", "m", 0, topics=["none"])
-        restore.keep()
+        way.keep()
         generation = join_again()
         epoch = wait_until(later_member_epoch)
-    restore.go_back()
+    way.go_back()
     with server.connect() as connection:
         wait_until(lambda: commit(generation) == wire.ILLEGAL_GENERATION, "the commit is not refused")
         wait_until(lambda: wire_consumer.heartbeat(connection, "consumer", "m", epoch)[0] == wire_consumer.FENCED_MEMBER_EPOCH)
-        assert wire.committed(connection, "classic", TOPIC) is None
+        assert wire_consumer.commit(connection, "consumer", "m", epoch, TOPIC, 0) != wire.NO_ERROR
+        assert [wire.committed(connection, group, TOPIC) for group in ("classic", "consumer")] == [None, None]
+    # The refused commit would have skipped the first record.
+    judge(server, check, lost=[], group="classic")
+
+
+def test_members_cannot_use_generations_and_epochs_from_after_the_backup(restore):
+    outlive_as_members(restore)
+
+
+@pytest.mark.parametrize("stores", ["postgres"], indirect=True)
+@pytest.mark.parametrize("way", [Import, AcceptLoss])
+def test_members_cannot_use_generations_and_epochs_that_a_cluster_has_lost(way, stores):  # noqa: F811
+    outlive_as_members(way(stores))

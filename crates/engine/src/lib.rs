@@ -39,7 +39,8 @@ pub use journal::{
 };
 pub use local::{
     Copied, CopyError, Covered, DocumentReader, Durability, EngineState, FlushMode, LocalEngine,
-    LocalSettings, LossPolicy, MAX_OPEN_FILES, Mismatch, NewFolder, ReadCovered, ReadFiles, restore_epoch,
+    LocalSettings, LossPolicy, MAX_OPEN_FILES, Mismatch, NewFolder, ReadCovered, ReadFiles, SKIPPED_EPOCHS,
+    restore_epoch,
 };
 pub use memory::{FileAccesses, MemoryDisk, MemoryEngine, Pace};
 pub use ownership::{OwnershipProof, ProofNumber, ProofRequest};

@@ -49,7 +49,7 @@ mod write_queue;
 mod writer;
 
 pub use contents::Mismatch;
-pub use continuity::restore_epoch;
+pub use continuity::{SKIPPED_EPOCHS, restore_epoch};
 pub use copy::{Copied, CopyError, DocumentReader, ReadFiles};
 pub use new_folder::{EngineState, NewFolder};
 pub use settings::{Covered, Durability, FlushMode, LocalSettings, LossPolicy, MAX_OPEN_FILES, ReadCovered};

@@ -5,7 +5,7 @@ mod futures;
 use std::path::Path;
 use std::sync::Arc;
 
-use milepost_engine::{Durability, FlushMode, LocalEngine, LocalSettings, LossPolicy};
+use milepost_engine::{Durability, FlushMode, LocalEngine, LocalSettings, LossPolicy, restore_epoch};
 use milepost_groups::CommittedOffset;
 use milepost_log::read_covered;
 use milepost_model::{Generation, PartitionIndex};
@@ -46,7 +46,10 @@ impl OffsetStore {
         // The caller that leads flushes itself.
         let flush = FlushMode::Inline;
         let period_rounds = rounds_per_period(options.durability);
+        let surroundings = Surroundings::system();
         let settings = LocalSettings {
+            // Only the first start sees that a folder is a backup, and a server may open it later.
+            restore_epoch: restore_epoch((surroundings.now)().wall.0),
             first_file_bytes: SMALL_FILE_BYTES,
             rounds_per_file: Some(period_rounds),
             durability: options.durability,
@@ -56,7 +59,7 @@ impl OffsetStore {
             ..LocalSettings::default()
         };
         let engine = LocalEngine::open_folder(folder.as_ref(), settings)?;
-        Self::start(engine, options, Surroundings::system(), period_rounds)
+        Self::start(engine, options, surroundings, period_rounds)
     }
 
     /// Opens a store on any storage engine, for example in memory or on a simulated disk. The engine determines the

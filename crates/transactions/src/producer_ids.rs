@@ -5,8 +5,9 @@ use milepost_model::{LeaderEpoch, ProducerId};
 
 /// The lower bits of an id, which tell the producers of one leader epoch apart.
 const LOWER_BITS: u32 = 32;
-/// A restore skips at least this many leader epochs. Ordinary starts reach the same distance only slowly.
-const SKIPPED_EPOCHS: i64 = 1000;
+/// From this age in leader epochs on, an id may be older than a restore. Ordinary starts reach it only slowly. This crate does not know
+/// the engine, so a test compares the age with the epochs that a restore skips.
+const DOUBTED_AGE_EPOCHS: i64 = 1000;
 
 /// The lowest id that the owner with this epoch may give out. Two copies of one folder have the same epoch, so the id is at a random place
 /// in the first half of its range.
@@ -18,7 +19,7 @@ pub fn first_producer_id(epoch: LeaderEpoch, random: u64) -> ProducerId {
 
 /// Whether the data may have gone back since this id was given out. Producers may then hold epochs of it that no record shows.
 pub(crate) fn may_have_lost_epochs(id: ProducerId, epoch: LeaderEpoch) -> bool {
-    i64::from(epoch.0) - (id.0 >> LOWER_BITS) >= SKIPPED_EPOCHS
+    i64::from(epoch.0) - (id.0 >> LOWER_BITS) >= DOUBTED_AGE_EPOCHS
 }
 
 #[cfg(test)]
@@ -35,7 +36,8 @@ mod tests {
     #[test]
     fn an_id_is_doubted_from_a_distance_of_a_restore_on() {
         let id = first_producer_id(LeaderEpoch(7), u64::MAX);
-        let doubted = [7, 1006, 1007].map(|epoch| may_have_lost_epochs(id, LeaderEpoch(epoch)));
+        let restored = 7 + milepost_engine::SKIPPED_EPOCHS.cast_signed();
+        let doubted = [7, restored - 1, restored].map(|epoch| may_have_lost_epochs(id, LeaderEpoch(epoch)));
         assert_eq!(doubted, [false, false, true]);
         assert!(may_have_lost_epochs(ProducerId(3000), LeaderEpoch(1002)), "earlier releases counted from 0");
     }

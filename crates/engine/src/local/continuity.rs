@@ -12,9 +12,9 @@ use super::{io_error, place};
 use crate::file_system::{FileSystem, Listed};
 use crate::{AcquireError, RoundNumber};
 
-/// How many epochs are skipped after the journal was lost. Only the journal knew the number of starts since the
-/// checkpoint, and clients ignore an epoch that is lower than one they have seen.
-pub(super) const SKIPPED_EPOCHS: u32 = 1000;
+/// How many epochs are skipped when data goes back: by a backup, and after an accepted loss. The data does not know how many starts
+/// it has missed, and clients ignore an epoch that is lower than one they have seen.
+pub const SKIPPED_EPOCHS: u32 = 1000;
 
 /// The time of epoch 0 in [`restore_epoch`]: the start of 2025, in milliseconds since the Unix epoch.
 const RESTORE_EPOCHS_FROM_MS: i64 = 1_735_689_600_000;
