@@ -1,5 +1,6 @@
 """After `cluster accept-loss` the logs agree: groups skip no new record, topics load, and transactions keep their outcome."""
 
+import json
 import os
 import subprocess
 
@@ -29,6 +30,10 @@ class Scene:
     def rounds(self) -> set[str]:
         return set(self.sql("select key from milepost_objects where key like 'journal/%'"))
 
+    def rounds_with(self, text: str) -> list[str]:
+        has_text = f"position('{text}'::bytea in content) > 0"
+        return self.sql(f"select key from milepost_objects where key like 'journal/%' and {has_text} order by key")
+
     def run(self, *arguments: str) -> str:
         return str(self.stores.run(*arguments, "--bootstrap", self.server.bootstrap, "--timeout", "60s").ok())
 
@@ -39,7 +44,7 @@ class Scene:
                 assert wire.produce(connection, topic, 0, batches.batch([b"%d" % number]))[0] == wire.NO_ERROR
         return numbers
 
-    def consume(self, check: RecordCheck) -> None:
+    def consume(self, check: RecordCheck, *, commits: bool = True) -> None:
         """The group reads up to the last record that was written, and commits."""
         settings = {"group.id": "billing", "auto.offset.reset": "earliest", "enable.auto.commit": False}
         consumer = Consumer({"bootstrap.servers": self.server.bootstrap, **settings})
@@ -50,7 +55,8 @@ class Scene:
             return bool(check.deliveries[check.written[-1]])
 
         wait_until(has_all, "the consumer did not get the last record")
-        consumer.commit(asynchronous=False)
+        if commits:
+            consumer.commit(asynchronous=False)
         consumer.close()
 
 
@@ -112,6 +118,45 @@ def test_the_logs_agree_after_rounds_of_every_kind_are_lost(scene):
 
     def read_on():
         check.wrote(scene.produce("orders", range(15, 25)))
+        scene.consume(check)
+
+    check.judge(read_on)
+
+
+@pytest.mark.parametrize("is_last", [True, False], ids=["at the end of its log", "before another commit"])
+def test_a_group_that_loses_a_commit_gets_an_event_that_can_be_undone(scene, is_last, tmp_path):
+    check = RecordCheck()
+    for topic in ("orders", "other"):
+        scene.run("topic", "create", topic, "--partitions", "1")
+    check.wrote(scene.produce("orders", range(3)))
+    scene.consume(check)
+    scene.server.settings["milepost.history.sample.interval.ms"] = "100"
+    assert scene.server.stop() == 0
+    scene.server.join()
+    check.wrote(scene.produce("orders", range(3, 10)))
+    scene.consume(check, commits=False)
+    with scene.server.connect() as connection:
+        # A member that stays writes nothing behind its commit.
+        member = wire.joined_member(connection, "billing", 300_000)
+        assert wire.commit(connection, "billing", {("orders", 0): (10, "to be lost")}, *member)["orders", 0] == wire.NO_ERROR
+        if not is_last:
+            assert wire.commit(connection, "billing", {("other", 0): (0, "")}, *member)["other", 0] == wire.NO_ERROR
+    wait_until(lambda: len(scene.rounds_with("to be lost")) > 1, "no sample has the commit")
+    scene.produce("other", range(8))
+    scene.server.kill()
+    scene.sql(f"delete from milepost_objects where key = '{scene.rounds_with('to be lost')[0]}'")
+    scene.stores.run("cluster", "accept-loss", "--store", scene.address, "--yes").ok()
+    scene.server.join()
+
+    history = json.loads(scene.run("group", "history", "billing", "--format", "json"))
+    [event] = [event for event in history["events"] if "accept-loss" in json.dumps(event["actor"])]
+    assert event["says"] == "orders-0: from 10 to 3, 7 records back; not exact"
+    with scene.server.connect() as connection:
+        assert wire.leave_group(connection, "billing", member[0]) == wire.NO_ERROR
+    scene.run("group", "undo", "billing", "--event", event["id"], "--yes", "--snapshots", str(tmp_path))
+
+    def read_on():
+        check.wrote(scene.produce("orders", range(10, 11)))
         scene.consume(check)
 
     check.judge(read_on)

@@ -135,7 +135,7 @@ pub struct Actor {
     pub principal: Option<String>,
     /// Its client id.
     pub client_id: String,
-    /// Its address.
+    /// Its address; empty for a command that has changed the stored data itself.
     pub host: String,
 }
 

@@ -126,6 +126,16 @@ pub fn offset_at(logs: &mut LogSet, tier: Tier, time: Timestamp) -> Result<Offse
     }
 }
 
+/// When the last coarse chunk was written.
+pub fn newest_coarse(logs: &mut LogSet) -> Result<Option<Timestamp>, Unread> {
+    let (mut last, mut newest) = (offsets(logs, Tier::Coarse)?.end.plus(-1), None);
+    read(logs, Tier::Coarse, &mut last, |chunk| {
+        newest = Some(ChunkHeader::parse(chunk)?.written);
+        Ok(true)
+    })?;
+    Ok(newest)
+}
+
 /// Passes the chunks from `next` on to `visit` while that returns true, and moves `next` behind them. Chunks that are damaged or lost
 /// come as the stand-in for [`Damage`]. Returns whether the log has ended.
 pub fn read(

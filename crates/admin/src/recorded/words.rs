@@ -34,7 +34,10 @@ pub const fn noun(kind: EventKind) -> &'static str {
 /// A client.
 #[must_use]
 pub fn who(actor: &Actor) -> String {
-    let client = format!("{} on {}", actor.client_id, actor.host.trim_start_matches('/'));
+    let client = match actor.host.trim_start_matches('/') {
+        "" => actor.client_id.clone(),
+        host => format!("{} on {host}", actor.client_id),
+    };
     match &actor.principal {
         Some(principal) => format!("{principal} ({client})"),
         None => client,

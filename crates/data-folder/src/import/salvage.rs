@@ -3,10 +3,11 @@
 //!
 //! Each log has lost something else, so the copy makes them agree. The metadata comes first, because it names the other partitions, and
 //! `topics` adds what it has lost. `__transaction_state` is next: with the markers in the journal, it gives the `outcomes` of transactions.
-//! `commits` show where logs ended.
+//! `commits` show where logs ended. At last, the history learns of the `moved_groups`.
 
 mod commits;
 mod moment;
+mod moved_groups;
 mod outcomes;
 mod partition;
 mod topics;
@@ -21,7 +22,7 @@ use milepost_batch::BatchView;
 use milepost_config::BrokerSettings;
 use milepost_config::topics::TRANSACTIONS_TOPIC;
 use milepost_coordinator::Failure;
-use milepost_engine::{AcquireError, FileName, RecoveredRound};
+use milepost_engine::{AcquireError, FileName, RecoveredRound, SKIPPED_EPOCHS};
 use milepost_history::{Gap, GapReason, Recorder, Settings, Tier};
 use milepost_log::{AppendOrigin, LogKind, PartitionRemains, read_remains};
 use milepost_metadata::{METADATA_DIRECTORY, METADATA_PARTITION, MetadataLog, MetadataRecord, OFFSETS_TOPIC};
@@ -35,9 +36,6 @@ use commits::Commit;
 use moment::{Journal, Moment};
 use outcomes::Outcomes;
 use topics::Topics;
-
-/// Clients ignore a leader epoch below one that they have seen, and the store may have lost the newest ones.
-const SKIPPED_EPOCHS: u32 = 1_000;
 
 /// Reads a file of the checkpoint in pieces; `None` stands for one that is lost.
 pub type ReadFile<'a> = dyn FnMut(&FileName) -> Result<Vec<Option<Bytes>>, AcquireError> + 'a;
@@ -130,6 +128,7 @@ pub fn salvage(
     copy.restore_topics(&partitions, &commits, settings)?;
     copy.partitions(&partitions, &commits, tell)?;
     copy.target.settle("the partitions")?;
+    moved_groups::record(&mut copy.target, &cluster_id, copy.now)?;
     copy.target.stop()?;
     Ok(Salvaged { recreated: copy.topics.recreated, deleted: copy.topics.deleted, ..copy.found })
 }

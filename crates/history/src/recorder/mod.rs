@@ -14,6 +14,7 @@
 mod commits;
 mod groups;
 mod logs;
+mod lost;
 mod outbox;
 mod polling;
 mod progress;

@@ -37,7 +37,7 @@ impl Restoring {
         let restore = match &mut self.restore {
             Some(restore) => restore,
             None => {
-                let newest = newest_coarse(logs)?.map(|newest| newest.min(now.wall));
+                let newest = history_logs::newest_coarse(logs)?.map(|newest| newest.min(now.wall));
                 self.restore.insert(Restore::new(self.settings.clone(), newest))
             }
         };
@@ -65,16 +65,6 @@ impl Restoring {
         }
         Ok(Some(recorder))
     }
-}
-
-/// When the last coarse chunk was written.
-fn newest_coarse(logs: &mut LogSet) -> Result<Option<Timestamp>, Unread> {
-    let (mut last, mut newest) = (history_logs::offsets(logs, Tier::Coarse)?.end.plus(-1), None);
-    history_logs::read(logs, Tier::Coarse, &mut last, |chunk| {
-        newest = Some(ChunkHeader::parse(chunk)?.written);
-        Ok(true)
-    })?;
-    Ok(newest)
 }
 
 fn first_offset(logs: &mut LogSet, tier: Tier, from: Timestamp) -> Result<Offset, Unread> {
