@@ -96,6 +96,7 @@ impl Standby {
         };
         locked(&self.position).pace = new_objects;
         self.complete_objects(store, &head)?;
+        locked(&self.files).as_mut().map_or(Ok(()), FileCopies::shrink).map_err(cache_failed)?;
         let wanted = locked(&self.files).as_ref().map(FileCopies::wanted).unwrap_or_default();
         if wanted.is_empty() {
             return Ok(Followed::Warm { new_objects });

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use milepost_engine::{AcquireError, FileId, FileName, SegmentStore, StoreError};
 use milepost_shared_store::{Request, Store};
 
-use super::cached::CachedFile;
+use super::cached::{CachedFile, remove_at_once};
 use super::manifest::{Extent, Manifest, StoredFile};
 use crate::keys;
 use crate::requests::Requests;
@@ -17,6 +17,8 @@ use crate::requests::Requests;
 const INTERNAL: &str = "__";
 /// One step ends with the extent that reaches this size, because its bytes are in memory and the journal grows meanwhile.
 const STEP_BYTES: u64 = 16 << 20;
+/// The copies leave this much of their disk free: twice what an owner with a full disk asks of its successor.
+const FREE_BYTES: u64 = 128 << 20;
 
 /// A cache, and the files in it.
 pub(crate) struct FileCopies {
@@ -33,6 +35,10 @@ struct FileCopy {
 }
 
 impl FileCopy {
+    fn copied_bytes(&self) -> u64 {
+        self.stored.0[..self.copied].iter().map(|extent| extent.length).sum()
+    }
+
     /// The copied extents with which this file begins too.
     fn valid_for(&self, file: &StoredFile) -> impl Iterator<Item = &Extent> {
         let pairs = self.stored.0[..self.copied].iter().zip(&file.0);
@@ -51,15 +57,15 @@ impl FileCopies {
         let mut internal: Vec<_> =
             manifest.files.iter().filter(|(name, _)| name.directory.starts_with(INTERNAL)).collect();
         internal.sort_by_cached_key(|(_, file)| file.length());
-        let mut bytes = 0;
+        let (mut bytes, room_bytes) = (0, self.room_bytes());
         let fits = |(_, file): &(_, &StoredFile)| {
             bytes += file.length();
-            bytes <= self.bytes_max
+            bytes <= room_bytes
         };
         let kept: BTreeMap<_, _> = internal.into_iter().take_while(fits).collect();
         for (name, copy) in self.files.extract_if(.., |name, _| !kept.contains_key(name)) {
             self.cache.close(copy.id);
-            self.cache.remove(&name)?;
+            remove_at_once(&mut *self.cache, &name)?;
         }
         for (name, stored) in kept {
             let (id, copied) = match self.files.get(name) {
@@ -69,6 +75,32 @@ impl FileCopies {
             self.files.insert(name.clone(), FileCopy { id, stored: stored.clone(), copied });
         }
         Ok(())
+    }
+
+    /// Removes the largest copies until the others fit. Another program can take the space between two checkpoints.
+    pub(crate) fn shrink(&mut self) -> Result<(), StoreError> {
+        let room_bytes = self.room_bytes();
+        let mut bytes: u64 = self.files.values().map(|copy| copy.stored.length()).sum();
+        if bytes <= room_bytes {
+            return Ok(());
+        }
+        let mut by_size: Vec<_> =
+            self.files.iter().map(|(name, copy)| (copy.stored.length(), name.clone(), copy.id)).collect();
+        by_size.sort_unstable();
+        while let Some((length, name, id)) = by_size.pop_if(|_| bytes > room_bytes) {
+            bytes -= length;
+            self.files.remove(&name);
+            self.cache.close(id);
+            remove_at_once(&mut *self.cache, &name)?;
+        }
+        Ok(())
+    }
+
+    /// How much all copies together may take.
+    fn room_bytes(&self) -> u64 {
+        let Some(free) = self.cache.device().usable_bytes else { return self.bytes_max };
+        let copied: u64 = self.files.values().map(FileCopy::copied_bytes).sum();
+        free.saturating_add(copied).saturating_sub(FREE_BYTES).min(self.bytes_max)
     }
 
     /// The extents to copy next, in the order of their files.
@@ -94,8 +126,7 @@ impl FileCopies {
         for ((name, extent), bytes) in wanted.iter().zip(contents) {
             let is_next = |copy: &&mut FileCopy| copy.stored.0.get(copy.copied) == Some(extent);
             let Some(copy) = self.files.get_mut(name).filter(is_next) else { continue };
-            let at = copy.stored.0[..copy.copied].iter().map(|extent| extent.length).sum();
-            self.cache.write(copy.id, at, bytes)?;
+            self.cache.write(copy.id, copy.copied_bytes(), bytes)?;
             copy.copied += 1;
         }
         Ok(())

@@ -1,23 +1,25 @@
-//! An owner whose cache has a small disk.
+//! A server whose cache has a small disk.
 
 use std::collections::BTreeMap;
 
 use milepost_engine::conformance::name;
 use milepost_engine::{Device, FileId, FileName, Space, StoreError, Waker};
 
-use super::standbys::{checkpoint, read};
+use super::standbys::{checkpoint, fresh, read, warm_up, write_file, write_rounds};
 use super::*;
 
 const MIB: usize = 1 << 20;
 const STEP: usize = MIB / 4;
 
-/// Counts only written bytes, like a file system with sparse files. It does not tell its free space.
+/// Counts only written bytes, like a file system with sparse files.
 #[derive(Default)]
 struct Disk {
     capacity_bytes: usize,
     used: BTreeMap<FileName, usize>,
     /// Another program takes all space as soon as a file is removed.
     is_contested: bool,
+    /// A quota does not show in the free space.
+    tells_free_space: bool,
 }
 
 struct Cache {
@@ -82,7 +84,9 @@ impl SegmentStore for Cache {
     }
 
     fn device(&self) -> Device {
-        self.inner.device()
+        let disk = locked(&self.disk);
+        let free_bytes = disk.capacity_bytes.saturating_sub(disk.used.values().sum());
+        Device { usable_bytes: disk.tells_free_space.then_some(free_bytes as u64), ..self.inner.device() }
     }
 
     fn set_waker(&mut self, waker: Waker) {
@@ -90,11 +94,15 @@ impl SegmentStore for Cache {
     }
 }
 
+fn cache_on(disk: &Arc<Mutex<Disk>>) -> Box<Cache> {
+    let inner = MemoryEngine::open(&MemoryDisk::new()).unwrap().segments;
+    Box::new(Cache { disk: Arc::clone(disk), inner, names: BTreeMap::new() })
+}
+
 fn owner_with(capacity_bytes: usize) -> (Clocked, Engine, Arc<Mutex<Disk>>) {
     let storage = Clocked::new(StoreFaults::default(), VolumeSettings::default());
     let disk = Arc::new(Mutex::new(Disk { capacity_bytes, ..Disk::default() }));
-    let inner = MemoryEngine::open(&MemoryDisk::new()).unwrap().segments;
-    let cache = Box::new(Cache { disk: Arc::clone(&disk), inner, names: BTreeMap::new() });
+    let cache = cache_on(&disk);
     let contender = Contender { node: "a".to_owned(), about: Bytes::new(), attempt: 1_000 };
     let owner = take_over(&|| storage.store.connect(), cache, &contender, storage.settings).unwrap();
     (storage, owner, disk)
@@ -170,4 +178,33 @@ fn bytes_that_the_store_lacks_survive_if_another_program_takes_the_evicted_space
     checkpoint(&mut storage, &mut owner, &[file]);
     let mut successor = storage.open().unwrap();
     assert!(read(&mut storage, &mut successor, &log, all.len()) == all);
+}
+
+#[test]
+fn the_copies_of_a_standby_leave_space_for_a_hand_over() {
+    let (mut storage, mut owner, _) = fresh(VolumeSettings::default());
+    let (small, large) = (name("__consumer_offsets-0", "0.log"), name("__consumer_offsets-1", "0.log"));
+    let disk = Disk { capacity_bytes: 128 * MIB + 2 * STEP, tells_free_space: true, ..Disk::default() };
+    let disk = Arc::new(Mutex::new(disk));
+    let standby = Standby::new(cache_on(&disk), storage.settings);
+    let copied = |storage: &Clocked| {
+        warm_up(storage, &standby);
+        locked(&disk).used.keys().cloned().collect::<Vec<_>>()
+    };
+    write_file(&mut storage, &mut owner, &small, &content(1));
+    let file = write_file(&mut storage, &mut owner, &large, &content(2));
+    write_rounds(&mut storage, &mut owner, 1);
+    assert_eq!(copied(&storage), std::slice::from_ref(&small));
+
+    locked(&disk).capacity_bytes += STEP;
+    checkpoint(&mut storage, &mut owner, &[file]);
+    write_rounds(&mut storage, &mut owner, 1);
+    assert_eq!(copied(&storage), [small.clone(), large.clone()]);
+
+    // Another program takes space, and no checkpoint follows.
+    locked(&disk).capacity_bytes -= STEP;
+    assert_eq!(copied(&storage), [small]);
+    let contender = Contender { node: "standby".to_owned(), about: Bytes::new(), attempt: 99 };
+    let (mut successor, _) = standby.take_over(&|| storage.store.connect(), &contender, None).unwrap();
+    assert!(read(&mut storage, &mut successor, &large, 2 * STEP) == content(2));
 }

@@ -4,7 +4,7 @@
 use milepost_engine::{FileName, Space, StoreError};
 
 use super::{State, kept};
-use crate::files::cached::CachedFile;
+use crate::files::cached::{CachedFile, remove_at_once};
 use crate::locked;
 
 /// The cache leaves this much of its disk free, or a quarter of the space that it could take if that is less.
@@ -83,7 +83,7 @@ impl State {
             let probe = state.cache.create(&name)?;
             let written = state.cache.write(probe, 0, &vec![0; size_bytes]);
             state.cache.close(probe);
-            state.remove_at_once(&name).and(written)
+            remove_at_once(&mut *state.cache, &name).and(written)
         });
         // The next write reports any other failure.
         if !matches!(probed, Err(StoreError::Full)) {
@@ -155,16 +155,6 @@ impl State {
         file.forget_cached(end);
         // What has arrived of a running download is gone too.
         self.downloads.fail(name);
-        self.remove_at_once(name)
-    }
-
-    /// A removal alone frees the space later, on another thread.
-    fn remove_at_once(&mut self, name: &FileName) -> Result<(), StoreError> {
-        match self.cache.open(name, 0) {
-            Ok(emptied) => self.cache.close(emptied),
-            Err(StoreError::Missing { .. } | StoreError::Full) => {}
-            Err(error) => return Err(error),
-        }
-        self.cache.remove(name)
+        remove_at_once(&mut *self.cache, name)
     }
 }
