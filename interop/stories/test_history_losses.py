@@ -245,3 +245,17 @@ def test_doctor_does_not_count_a_group_that_it_may_not_see(new_server, pytestcon
         cli.end()
         server.end()
     assert "GROUP_AUTHORIZATION_FAILED" in ran.err and "no group could be checked" in ran.err, ran
+
+
+def test_an_allowed_undo_asks_for_no_invented_topic(scene):
+    authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+    story = scene({"authorizer.class.name": authorizer, "allow.everyone.if.no.acl.found": "true"})
+    story.read_and_fall_behind()
+    story.delete([GROUP])
+    story.cli.run("acl", "create", "--allow", "ANONYMOUS", "--topic", TOPIC, "--operation", "All", "--yes").ok()
+    story.cli.run("acl", "create", "--allow", "other", "--topic", "*", "--operation", "All", "--yes").ok()
+    story.undo()
+    assert story.server.stop() == 0
+    # It does try to read `__consumer_offsets`, for commits from outside the group.
+    denials = [line for line in story.server.whole_log().splitlines() if "denied" in line]
+    assert [line for line in denials if "__consumer_offsets" not in line] == []

@@ -71,9 +71,11 @@ pub fn capture(
         let topics = gathered.iter().flat_map(|group| &group.partitions);
         let topics: BTreeSet<&str> =
             topics.map(|one| &*one.partition.topic).chain(scope.noted().map(|one| &*one.topic)).collect();
-        let names: Vec<&str> = topics.into_iter().chain([NO_TOPIC]).collect();
+        // Brokers log a denial for this name, so ask only if hidden topics matter.
+        let probe = matches!(scope, Scope::Everything).then_some(NO_TOPIC);
+        let names: Vec<&str> = topics.into_iter().chain(probe).collect();
         let metadata = cluster.metadata(Some(&names))?;
-        hidden = hidden_topics(&metadata).filter(|_| matches!(scope, Scope::Everything));
+        hidden = probe.and_then(|_| hidden_topics(&metadata));
         // Nothing is known about hidden topics, so a restore must not delete their offsets.
         let captured = match (scope, &hidden) {
             (Scope::Everything, None) => Captured::Group,
