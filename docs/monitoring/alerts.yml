@@ -46,6 +46,11 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $value }} coordinators of {{ $labels.instance }} cannot be loaded"
+      - alert: MilepostHistoryStopped
+        expr: milepost_history_state{state="damaged"} == 1
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} records no history of positions, because a log of it is damaged"
       - alert: MilepostSlowCommits
         expr: >
           histogram_quantile(0.99,

@@ -1,4 +1,4 @@
-"""The shipped alerts about groups fire when they should, and only then. Prometheus' own tool plays the series."""
+"""The shipped alerts about groups and their history fire when they should, and only then. Prometheus' own tool plays the series."""
 
 import json
 import pathlib
@@ -73,3 +73,17 @@ def test_the_alert_about_skips_claims_what_the_evidence_shows_and_ends_with_the_
         for time, alerts in [("5m", [alert]), ("12m", [])]
     ]
     play({"input_series": [{"series": name, "values": "1234567x9 stale"}], "alert_rule_test": moments}, tmp_path)
+
+
+@pytest.mark.parametrize("state", ["recording", "off", "damaged"])
+def test_only_a_damaged_history_is_an_alert(state: str, tmp_path: pathlib.Path) -> None:
+    series = [
+        {"series": f'milepost_history_state{{state="{one}"}}', "values": f"{int(one == state)}x5"}
+        for one in ("recording", "off", "damaged")
+    ]
+    query = {
+        "expr": 'count(ALERTS{alertstate="firing",alertname="MilepostHistoryStopped"})',
+        "eval_time": "5m",
+        "exp_samples": [{"labels": "{}", "value": 1}] if state == "damaged" else [],
+    }
+    play({"input_series": series, "promql_expr_test": [query]}, tmp_path)
