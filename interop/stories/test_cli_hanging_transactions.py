@@ -1,29 +1,48 @@
 """`cluster abort-hanging` ends the transactions that no coordinator will end, and no others."""
 
 import pytest
-from confluent_kafka import Producer
+from confluent_kafka import Consumer, Producer, TopicPartition
 
-from harness import batches, wire
+from harness import batches, beside, wire
 from harness import wire_transactions as txn
 from harness.cli import Cli
-from harness.patience import PATIENCE_SECONDS
+from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.record_check import RecordCheck
 
 pytestmark = pytest.mark.own_binary
 
 
-def test_only_the_transaction_without_a_coordinator_is_aborted(new_server, pytestconfig):
-    server = new_server(settings={"transaction.partition.verification.enable": "false"}).start()
+@pytest.fixture(params=["milepost", pytest.param("kafka", marks=pytest.mark.full_tier_only)])
+def lenient(request, new_server, pytestconfig, tmp_path):
+    """A server that takes records of a transaction without asking its coordinator."""
+    settings = {"transaction.partition.verification.enable": "false"}
+    if request.param == "milepost":
+        yield new_server(settings=settings).start()
+        return
+    brokers = beside.Brokers(pytestconfig, str(tmp_path))
+    try:
+        yield brokers.start(settings)
+    finally:
+        brokers.end()
+
+
+def test_only_the_transaction_without_a_coordinator_is_aborted(lenient, pytestconfig):
+    server, check = lenient, RecordCheck()
     cli = Cli(pytestconfig.getoption("--cli"), server)
     with server.connect() as connection:
         wire.create_topic(connection, "orders")
-        assert txn.ask(connection, txn.produce(txn.Producer("lost", 7, 0), "orders", b"hanging", 11)) == [wire.NO_ERROR]
-        assert wire.produce(connection, "orders", 0, batches.batch([b"plain"]))[0] == wire.NO_ERROR
+        assert txn.ask(connection, txn.produce(txn.Producer("lost", 7, 0), "orders", b"0", 11)) == [wire.NO_ERROR]
+        assert wire.produce(connection, "orders", 0, batches.batch([b"1"]))[0] == wire.NO_ERROR
         txn.find_coordinator(connection, "running")
     producer = Producer({"bootstrap.servers": server.bootstrap, "transactional.id": "running"})
     producer.init_transactions(PATIENCE_SECONDS)
     producer.begin_transaction()
-    producer.produce("orders", "running")
+    producer.produce("orders", "2")
     assert producer.flush(PATIENCE_SECONDS) == 0
+
+    check.wrote([0, 1])
+    consumer = Consumer({"bootstrap.servers": server.bootstrap, "group.id": "judge", "isolation.level": "read_committed"})
+    consumer.assign([TopicPartition("orders", 0, 0)])
 
     command = ("cluster", "abort-hanging", "--format", "json")
     recent = cli.run(*command, "--yes")
@@ -34,8 +53,13 @@ def test_only_the_transaction_without_a_coordinator_is_aborted(new_server, pytes
     done = cli.run(*command, "--idle-for", "0s", "--topic", "orders", "--yes").json()
     assert (done["changes"], done["written"]) == ([planned], True)
 
-    producer.commit_transaction(PATIENCE_SECONDS)
-    assert cli.run("consume", "orders", "--isolation", "read-committed", "--count", "2").lines() == ["plain", "running"]
+    def read_on():
+        producer.commit_transaction(PATIENCE_SECONDS)
+        check.wrote([2])
+        wait_until(lambda: 2 in check.processed(int(message.value()) for message in consumer.consume(10, 0.2)))
+
+    check.judge(read_on, skips=frozenset([0]))
+    consumer.close()
     cli.end()
 
 
