@@ -86,18 +86,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
     (
         "server",
         &[
-            "batch",
-            "cluster",
-            "config",
-            "engine",
-            "http",
-            "keys",
-            "log",
-            "login",
-            "metrics",
-            "model",
-            "node",
-            "wire",
+            "batch", "cluster", "config", "engine", "http", "keys", "log", "login", "metrics", "model",
+            "node", "wire",
         ],
     ),
     // It needs the node only for the names of the history's logs.
