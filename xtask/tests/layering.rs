@@ -34,8 +34,9 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("storage", &["engine"]),
     // Requests to a shared store. The journal of a cluster uses them, adapters answer them.
     ("shared-store", &[]),
-    // Adapters for services. They know nothing of Kafka, and wait for the network on a thread of their own. They read certificates as the client does.
-    ("store-backends", &["keys", "shared-store"]),
+    // Adapters for services. They know nothing of Kafka, and wait for the network on a thread of their own. They read certificates as the client does,
+    // and profiles of AWS as the other users of AWS do.
+    ("store-backends", &["keys", "http", "aws", "shared-store"]),
     ("engine-shared", &["engine", "shared-store"]),
     // It decides when a server tries to take the journal over. The server tells it where clients connect.
     ("cluster", &["engine", "shared-store", "engine-shared"]),

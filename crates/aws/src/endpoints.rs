@@ -44,7 +44,9 @@ impl<'a> Endpoints<'a> {
         })
     }
 
-    fn configured(&self, service: &str) -> Option<String> {
+    /// The URL that the environment or the profile sets for a service, such as `s3`.
+    #[must_use]
+    pub fn configured(&self, service: &str) -> Option<String> {
         if self.is_on("ignore_configured_endpoint_urls") {
             return None;
         }

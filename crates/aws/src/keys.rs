@@ -43,6 +43,24 @@ impl Keys {
         Self { credentials, region: None }
     }
 
+    /// The id of the access key.
+    #[must_use]
+    pub fn id(&self) -> &str {
+        self.credentials.access_key_id()
+    }
+
+    /// The secret key, for a caller that signs by itself.
+    #[must_use]
+    pub fn secret(&self) -> &str {
+        self.credentials.secret_access_key()
+    }
+
+    /// The token of temporary keys.
+    #[must_use]
+    pub fn session_token(&self) -> Option<&str> {
+        self.credentials.session_token()
+    }
+
     /// The time until they expire, if they do.
     #[must_use]
     pub fn lasts(&self) -> Option<Duration> {

@@ -21,7 +21,7 @@ use aws_types::region::Region;
 use milepost_http::Tls;
 
 use crate::transport::Transport;
-use crate::{Keys, explain, files, variable};
+use crate::{Keys, Variables, explain, files, variable};
 
 /// Where roles are assumed if nothing names a region.
 const DEFAULT_REGION: &str = "us-east-1";
@@ -46,52 +46,100 @@ impl Search {
     /// # Errors
     /// Why there are none.
     pub fn keys(&self, timeout: Duration) -> Result<Keys, String> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let found = runtime.map_err(|error| error.to_string()).and_then(|runtime| {
-            let found = runtime.block_on(async { tokio::time::timeout(timeout, self.find(timeout)).await });
-            // A request that is still open ends by its own timeout.
-            runtime.shutdown_background();
-            found.map_err(|_| format!("no answer within {timeout:.1?}"))?
-        });
-        match found {
-            Ok(keys) if keys.lasts() == Some(Duration::ZERO) => Err("the keys have expired".to_owned()),
-            found => found,
-        }
-        .map_err(|why| format!("cannot get the keys of AWS: {why}"))
+        let found = wait(timeout, self.find(timeout)).and_then(unexpired);
+        found.map_err(|why| format!("cannot get the keys of AWS: {why}"))
+    }
+
+    /// Looks only at the profile, for a caller that has tried the other places. `None` if it does not say how to get keys.
+    ///
+    /// # Errors
+    /// Why the profile gives none.
+    pub fn keys_of_profile(
+        &self,
+        variable: Variables<'_>,
+        timeout: Duration,
+    ) -> Result<Option<Keys>, String> {
+        let find = async {
+            let profile = self.read(variable).await?;
+            let credentials = profile.credentials(&self.config(&profile, timeout)).await?;
+            Ok(credentials.map(|credentials| Keys { credentials, region: profile.region }))
+        };
+        wait(timeout, find)?.map(unexpired).transpose()
     }
 
     async fn find(&self, timeout: Duration) -> Result<Keys, String> {
+        let profile = self.read(&variable).await?;
+        if self.profile.is_none()
+            && let Ok(credentials) = EnvironmentVariableCredentialsProvider::new().provide_credentials().await
+        {
+            return Ok(Keys { credentials, region: profile.region });
+        }
+        let config = self.config(&profile, timeout);
+        let credentials = match profile.credentials(&config).await? {
+            Some(credentials) => credentials,
+            None => of_role(&config).await?,
+        };
+        Ok(Keys { credentials, region: profile.region })
+    }
+
+    async fn read(&self, variable: Variables<'_>) -> Result<Profile, String> {
         let named = self.profile.clone().or_else(|| variable("AWS_PROFILE"));
-        let name = named.as_deref().unwrap_or("default");
-        let files = files::read(&variable)?;
+        let name = named.as_deref().unwrap_or("default").to_owned();
+        let files = files::read(variable)?;
         let (fs, env) = (Fs::real(), Env::real());
-        let profiles = aws_config::profile::load(&fs, &env, &files, Some(name.to_owned().into()));
+        let profiles = aws_config::profile::load(&fs, &env, &files, Some(name.into()));
         let profiles = profiles.await.map_err(|error| format!("a file in ~/.aws: {}", explain(&error)));
         let region = (self.region.clone())
             .or_else(|| variable("AWS_REGION"))
             .or_else(|| variable("AWS_DEFAULT_REGION"))
             .or_else(|| Some(profiles.as_ref().ok()?.get("region")?.to_owned()));
-        if self.profile.is_none()
-            && let Ok(credentials) = EnvironmentVariableCredentialsProvider::new().provide_credentials().await
-        {
-            return Ok(Keys { credentials, region });
-        }
-        let profiles = profiles?;
-        if named.is_some() && profiles.get_profile(name).is_none() {
+        Ok(Profile { is_named: named.is_some(), files, profiles, region })
+    }
+
+    fn config(&self, profile: &Profile, timeout: Duration) -> ProviderConfig {
+        let region = profile.region.clone().unwrap_or_else(|| DEFAULT_REGION.to_owned());
+        ProviderConfig::without_region()
+            .with_region(Some(Region::new(region)))
+            .with_http_client(Transport { tls: self.tls.clone(), timeout })
+    }
+}
+
+/// The selected profile.
+struct Profile {
+    is_named: bool,
+    files: EnvConfigFiles,
+    /// An error counts only if the keys have to come from the profile.
+    profiles: Result<ProfileSet, String>,
+    region: Option<String>,
+}
+
+impl Profile {
+    /// `None` if it does not say how to get keys.
+    async fn credentials(&self, config: &ProviderConfig) -> Result<Option<Credentials>, String> {
+        let profiles = self.profiles.as_ref().map_err(String::clone)?;
+        let name = profiles.selected_profile();
+        if self.is_named && profiles.get_profile(name).is_none() {
             return Err(format!("there is no profile {name:?} in ~/.aws"));
         }
-        let config = ProviderConfig::without_region()
-            .with_region(Some(Region::new(region.clone().unwrap_or_else(|| DEFAULT_REGION.to_owned()))))
-            .with_http_client(Transport { tls: self.tls.clone(), timeout });
-        let credentials = if has_any(&profiles, &OWN_KEYS) || has_any(&profiles, &BORROWED_KEYS) {
-            of_profile(&profiles, files, &config)
-                .await
-                .map_err(|why| format!("the profile {name:?}: {why}"))?
-        } else {
-            of_role(&config).await?
-        };
-        Ok(Keys { credentials, region })
+        if !has_any(profiles, &OWN_KEYS) && !has_any(profiles, &BORROWED_KEYS) {
+            return Ok(None);
+        }
+        let found = of_profile(profiles, self.files.clone(), config).await;
+        found.map(Some).map_err(|why| format!("the profile {name:?}: {why}"))
     }
+}
+
+fn wait<T>(timeout: Duration, find: impl Future<Output = Result<T, String>>) -> Result<T, String> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| error.to_string())?;
+    let found = runtime.block_on(async { tokio::time::timeout(timeout, find).await });
+    // A request that is still open ends by its own timeout.
+    runtime.shutdown_background();
+    found.map_err(|_| format!("no answer within {timeout:.1?}"))?
+}
+
+fn unexpired(keys: Keys) -> Result<Keys, String> {
+    if keys.lasts() == Some(Duration::ZERO) { Err("the keys have expired".to_owned()) } else { Ok(keys) }
 }
 
 fn has_any(profiles: &ProfileSet, settings: &[&str]) -> bool {

@@ -14,6 +14,7 @@ use crate::limits::Limits;
 use crate::reasons::failed;
 
 mod answers;
+mod aws_profile;
 mod clouds;
 mod connector;
 mod http;

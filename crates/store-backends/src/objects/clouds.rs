@@ -13,7 +13,7 @@ use super::answers::text;
 use super::connector::Connector;
 use super::http::Http;
 use super::renewal::in_background;
-use super::{Client, ListOrder, Objects};
+use super::{Client, ListOrder, Objects, aws_profile};
 use crate::Environment;
 use crate::address::{Bucket, Cloud, OpenError};
 use crate::limits::Limits;
@@ -103,7 +103,9 @@ fn s3(
         .with_disable_bulk_delete(true)
         .with_retry(once())
         .with_http_connector(http.for_credentials());
-    let credentials = in_background(builder.clone().build()?.credentials());
+    let credentials =
+        aws_profile::as_last_source(&builder, builder.clone().build()?.credentials(), variables);
+    let credentials = in_background(&credentials);
     Ok(Box::new(builder.with_credentials(credentials).with_http_connector(http.clone()).build()?))
 }
 

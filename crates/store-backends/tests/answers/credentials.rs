@@ -2,7 +2,7 @@
 
 use super::*;
 
-fn open(address: &str, variables: &[(&str, &str)]) -> Box<dyn Store> {
+pub(crate) fn open(address: &str, variables: &[(&str, &str)]) -> Box<dyn Store> {
     let variables = variables.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
     open_store(address, &Environment { variables, request_time_max: Duration::from_secs(60) })
         .unwrap()
@@ -23,14 +23,14 @@ fn in_container(store: &Server, service: &Server, token: &str) -> Box<dyn Store>
 }
 
 /// Keys that the library wants to renew at once.
-fn keys(id: &str) -> Answer {
+pub(crate) fn keys(id: &str) -> Answer {
     let body = format!(
         r#"{{"AccessKeyId": "{id}", "SecretAccessKey": "{SECRET}", "Token": "t", "Expiration": "2020-01-01T00:00:00Z"}}"#
     );
     Answer::Refusal { status: 200, body }
 }
 
-fn is_signed_by(store: &Server, id: &str) -> bool {
+pub(crate) fn is_signed_by(store: &Server, id: &str) -> bool {
     store.requests().last().unwrap().contains(&format!("credential={id}/"))
 }
 

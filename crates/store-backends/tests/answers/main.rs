@@ -11,6 +11,7 @@ use milepost_shared_store::{Failure, Key, Reply, Request, Store, Unfit, ask, che
 use milepost_store_backends::{Environment, open_store};
 
 mod credentials;
+mod profiles;
 mod server;
 
 use server::{Answer, Server};
