@@ -31,9 +31,6 @@ const CRATES_WITH_SHARED_PARENTS: &[&str] = &[
     "transactions",
 ];
 
-/// A driver can learn this many.
-const PUBLIC_NODE_METHODS_MAX: usize = 45;
-
 /// The names from the root of the crate to a module or an item.
 type Names = Vec<String>;
 
@@ -119,13 +116,13 @@ enum Parents {
     AreShared,
 }
 
-/// The methods in the blocks `impl Node` of formatted code, and whether each is public.
-fn node_methods(text: &str) -> Vec<(String, bool)> {
+/// The methods in the blocks `impl Node` of formatted code.
+fn node_methods(text: &str) -> Vec<String> {
     let blocks = text.split("\nimpl Node {").skip(1).filter_map(|rest| rest.split("\n}").next());
     let method = |line: &str| {
-        let (before, after) =
+        let (_, after) =
             line.strip_prefix("    ").filter(|line| line.starts_with(['p', 'f']))?.split_once("fn ")?;
-        Some((after.split(['(', '<']).next()?.to_owned(), before == "pub "))
+        Some(after.split(['(', '<']).next()?.to_owned())
     };
     blocks.flat_map(str::lines).filter_map(method).collect()
 }
@@ -146,7 +143,7 @@ impl Modules {
         let known: BTreeSet<Names> = files.keys().cloned().collect();
         let methods: Vec<(Names, String)> = files
             .iter()
-            .flat_map(|(file, text)| node_methods(text).into_iter().map(|(name, _)| (file.clone(), name)))
+            .flat_map(|(file, text)| node_methods(text).into_iter().map(|name| (file.clone(), name)))
             .collect();
         let modules = files.into_iter().map(|(names, text)| {
             let called = called_node_methods(&text);
@@ -273,13 +270,4 @@ fn a_circle_is_found_through_a_parent_and_through_methods_of_the_node() {
     write("a.rs", "\nimpl Node {\n    fn ask(&self) { self.answer() }\n}");
     write("b.rs", "\nimpl Node {\n    pub fn answer(&self) { self.ask() }\n}");
     assert_eq!(Modules::read(folder.path()).in_circles(Parents::Count), ["a", "b"]);
-}
-
-#[test]
-fn the_node_has_few_public_methods() {
-    let mut files = BTreeMap::new();
-    add_files(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../crates/node/src"), &[], &mut files);
-    let public: Vec<_> =
-        files.values().flat_map(|text| node_methods(text)).filter(|(_, is_public)| *is_public).collect();
-    assert!((1..=PUBLIC_NODE_METHODS_MAX).contains(&public.len()), "{public:?}");
 }

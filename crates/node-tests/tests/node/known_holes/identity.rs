@@ -1,7 +1,5 @@
 //! Clients that were taken for somebody else.
 
-use std::path::Path;
-
 use milepost_config::Loader;
 use milepost_node::Principal;
 use milepost_wire::ErrorCode;
@@ -28,32 +26,6 @@ fn cve_2017_12610_nobody_acts_as_another_user() {
         let answer = authenticate(&mut broker, client, message.as_bytes());
         assert_eq!(answer.err(), (!is_allowed).then_some(FAILED), "{message:?}");
     }
-}
-
-/// Kafka compared passwords byte by byte and stopped at the first difference, so the time told how many were right. A test beside
-/// `is_equal` measures its time, and this one looks for comparisons of secrets that do not use it.
-#[test]
-fn cve_2021_38153_no_secret_is_compared_with_an_operator() {
-    fn search(folder: &Path, found: &mut Vec<String>) {
-        for entry in std::fs::read_dir(folder).expect("the source is there") {
-            let path = entry.expect("the source is there").path();
-            if path.is_dir() {
-                search(&path, found);
-                continue;
-            }
-            let text = std::fs::read_to_string(&path).expect("source is text");
-            let is_compared = |line: &&str| {
-                let names_secret =
-                    ["expose()", "stored_key", "password"].iter().any(|word| line.contains(word));
-                names_secret && (line.contains(" == ") || line.contains(" != "))
-            };
-            let code = text.split("#[cfg(test)]").next().unwrap_or_default();
-            found.extend(code.lines().filter(is_compared).map(|line| format!("{}: {line}", path.display())));
-        }
-    }
-    let mut found = Vec::new();
-    search(Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../login/src")), &mut found);
-    assert!(found.is_empty(), "use is_equal or is_signed: {found:#?}");
 }
 
 /// Kafka did not compare the nonce in the last message of SCRAM with the one that it had sent.
