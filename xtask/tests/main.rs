@@ -8,4 +8,5 @@ mod layering;
 mod lengths;
 mod links;
 mod test_programs;
+mod versions;
 mod wording;

@@ -81,7 +81,7 @@ spec:
                     app.kubernetes.io/name: milepost
       containers:
         - name: milepost
-          image: milepost:0.1.0
+          image: milepost:0.1.3
           command: [milepost, serve]
           args:
             - --store=$(STORE)
