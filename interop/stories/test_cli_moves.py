@@ -110,7 +110,7 @@ def test_a_position_without_a_time_is_left_out(cli, server, name):
     for text in (f"{json.dumps(header)}\n{json.dumps(row)}\n", f"{name},{name},0,100\n"):
         ran = by_time(cli, name, "import", "-", stdin=text)
         assert ran.code == 1, ran
-        assert f"{name}-mirror-0: cannot find the position by time" in ran.err, ran
+        assert f"{name}-mirror:0: cannot find the position by time" in ran.err, ran
         assert committed(server, name, f"{name}-mirror") is None
     judge(check, server, name, f"{name}-mirror", replays=60)
 

@@ -82,7 +82,7 @@ def test_one_lost_round_is_refused_and_costs_only_its_own_record(scene, tmp_path
         assert ran.code == 1 and key in ran.err, ran
     assert key in scene.refusal()
     before = scene.objects("")
-    assert "lost: offset 10 of orders-0\n" in scene.accept_loss("--dry-run").ok()
+    assert "lost: offset 10 of orders:0\n" in scene.accept_loss("--dry-run").ok()
     assert scene.accept_loss().code == 2, "it needs a confirmation"
     assert scene.objects("") == before
 

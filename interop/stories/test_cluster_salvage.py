@@ -104,7 +104,7 @@ def test_the_logs_agree_after_rounds_of_every_kind_are_lost(scene):
     scene.sql(f"delete from milepost_objects where key in ({', '.join(map(repr, lost))})")
 
     said = scene.stores.run("cluster", "accept-loss", "--store", scene.address, "--dry-run").ok()
-    assert "lost: offsets 10 to 14 of orders-0\n" in said and "the transaction of writer at offset 0 of ledger-0" in said, said
+    assert "lost: offsets 10 to 14 of orders:0\n" in said and "the transaction of writer at offset 0 of ledger:0" in said, said
     report = scene.stores.run("cluster", "accept-loss", "--store", scene.address, "--yes", "--format", "json").json()
     assert report["deleted_topics"] == ["drafts"]
     assert [(one["transactional_id"], one["first"]) for one in report["aborted_transactions"]] == [("writer", 0), ("writer", 4)]
@@ -170,7 +170,7 @@ def test_a_flipped_byte_in_a_segment_costs_only_its_batch(scene):
     flip = f"update milepost_objects set content = set_byte(content, {at}, 0) where key like 'segment/%' and {at} > 0 returning key"
     assert len(scene.sql(flip)) == 1
 
-    assert "lost: offset 2 of orders-0\n" in scene.stores.run("cluster", "accept-loss", "--store", scene.address, "--yes").ok()
+    assert "lost: offset 2 of orders:0\n" in scene.stores.run("cluster", "accept-loss", "--store", scene.address, "--yes").ok()
     assert scene.stores.run("check", "--store", scene.address).code == 0
     scene.server.join()
     assert scene.run("consume", "orders", "--until-end").split() == ["770000", "770001", "770003", "770004"]

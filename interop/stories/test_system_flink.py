@@ -66,7 +66,7 @@ def follow_a_running_job(cli: Cli, flink: Flink, name: str) -> tuple[State, int]
 def copy_into_a_group(cli: Cli, clients: Clients, server: Server, name: str, savepoint: State, count: int) -> None:
     group = f"{name}-copy"
     ran = cli.run("group", "copy", savepoint.address, f"kafka://{server.bootstrap}/{group}", "--yes")
-    assert ran.code == 1 and f"{name}-1: the position is group-offset" in ran.err, ran
+    assert ran.code == 1 and f"{name}:1: the position is group-offset" in ran.err, ran
     assert WARNING not in cli.run("group", "reset", group, "earliest", "--all-topics", "--dry-run").err
     member = clients.start("librdkafka", server, group=group, auto_offset_reset="earliest")
     member.subscribe(name)

@@ -31,7 +31,7 @@ fn partition(position: Position, log: Result<(i64, i64, i64), Reason>) -> Partit
 }
 
 fn gone() -> Reason {
-    Reason { words: "t-0: gone".to_owned(), cause: Cause::Refused("UNKNOWN_TOPIC_OR_PARTITION") }
+    Reason { words: "t:0: gone".to_owned(), cause: Cause::Refused("UNKNOWN_TOPIC_OR_PARTITION") }
 }
 
 #[test]

@@ -54,6 +54,6 @@ mod tests {
         for (then, now) in [(a, a), (None, b), (a, None)] {
             assert_eq!(check(&one, then, now), Ok(()));
         }
-        assert!(check(&one, a, b).unwrap_err().words.starts_with("t-0: the topic was recreated"));
+        assert!(check(&one, a, b).unwrap_err().words.starts_with("t:0: the topic was recreated"));
     }
 }

@@ -123,7 +123,7 @@ impl Metadata {
     /// # Errors
     /// If the topic or partition does not exist, or has no leader now.
     pub fn leader(&self, topic: &str, partition: PartitionIndex) -> Result<&Address, ClientError> {
-        let what = || format!("{topic}-{partition}");
+        let what = || format!("{topic}:{partition}");
         let refused = |code| Err(ClientError::refused(what(), code, None));
         let Some(found) = self.topic(topic) else { return refused(ErrorCode::UnknownTopicOrPartition) };
         if found.error != ErrorCode::None {

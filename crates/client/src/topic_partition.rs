@@ -23,9 +23,9 @@ impl TopicPartition {
 }
 
 impl fmt::Display for TopicPartition {
-    /// Writes Kafka's form `TOPIC-NUMBER`.
+    /// Writes `TOPIC:PARTITION`, which `--topic` accepts. Kafka's `orders-0` could also be the name of a topic.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}-{}", self.topic, self.partition)
+        write!(f, "{}:{}", self.topic, self.partition)
     }
 }
 

@@ -79,5 +79,5 @@ fn an_empty_or_throttled_fetch_is_repeated() {
 fn only_the_end_of_the_log_means_that_there_is_no_record() {
     assert_eq!(first_at(vec![Reply::Empty(OFFSET), Reply::Record]).unwrap(), None);
     let error = first_at(vec![Reply::Empty(OFFSET + 1)]).unwrap_err().to_string();
-    assert!(error.contains("lacks the records of t-0 at offset 5"), "{error}");
+    assert!(error.contains("lacks the records of t:0 at offset 5"), "{error}");
 }

@@ -131,7 +131,7 @@ fn an_answer_without_a_partition_is_an_error_and_not_repeated_for_ever() {
             send(cluster, producer, partition);
         }
         let error = producer.flush(cluster).unwrap_err();
-        assert!(matches!(&error, ClientError::Incomplete { lacks, .. } if lacks == "t-1"), "{error}");
+        assert!(matches!(&error, ClientError::Incomplete { lacks, .. } if lacks == "t:1"), "{error}");
         assert_eq!((producer.delivery().acknowledged, producer.waiting()), (1, 1));
     });
     assert_eq!(sent, [(0, 0, 1), (1, 0, 1)]);

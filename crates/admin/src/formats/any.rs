@@ -307,10 +307,10 @@ mod tests {
     #[test]
     fn conflicting_rows_for_a_partition_are_refused() {
         for (text, words) in [
-            ("t,0,5\nt,1,5\nt,0,6\n", "conflicting rows for t-0: 5 and 6"),
-            ("g,t,0,5\nh,t,0,7\ng,t,0,6\n", "conflicting rows for g t-0: 5 and 6"),
+            ("t,0,5\nt,1,5\nt,0,6\n", "conflicting rows for t:0: 5 and 6"),
+            ("g,t,0,5\nh,t,0,7\ng,t,0,6\n", "conflicting rows for g t:0: 5 and 6"),
             ("t,0,5\ng,t,0,6\n", "some rows have a group and others do not"),
-            ("t 0 5\nt 0 6\n", "conflicting rows for t-0: 5 and 6"),
+            ("t 0 5\nt 0 6\n", "conflicting rows for t:0: 5 and 6"),
         ] {
             assert_eq!(parse(&mut text.as_bytes()), Err(words.to_owned()));
         }

@@ -182,7 +182,7 @@ fn field(name: &str) -> Cow<'_, str> {
 mod tests {
     use super::*;
 
-    /// The output of Kafka 4.4.0 for these groups, each at offset 2 of orders-0.
+    /// The output of Kafka 4.4.0 for these groups, each at offset 2 of orders:0.
     const KAFKA: &str = include_str!("fixtures/export.csv");
     const GROUPS: [&str; 20] = [
         "pay",

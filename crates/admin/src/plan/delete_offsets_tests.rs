@@ -89,7 +89,7 @@ fn a_group_that_is_created_again_keeps_its_other_offsets() {
         plan(&group, &named, Deletion::WithGroup)
             .unwrap_err()
             .words
-            .contains("gone-0: the partition does not exist")
+            .contains("gone:0: the partition does not exist")
     );
     // An unknown offset cannot be kept.
     group.partitions[2].position = Position::Unknown(Reason::other("in doubt"));

@@ -130,6 +130,6 @@ mod tests {
         let left_out: Vec<&str> = plan.left_out.iter().map(|one| one.why.words.as_str()).collect();
         assert_eq!(left_out, ["gone", "another"]);
         assert!(plan.without_epoch().is_empty(), "an offset without an epoch gets none");
-        assert!(warnings(&plan)[0].words.starts_with("t-3: offset 5 is outside the log"));
+        assert!(warnings(&plan)[0].words.starts_with("t:3: offset 5 is outside the log"));
     }
 }

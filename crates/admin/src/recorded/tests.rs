@@ -16,7 +16,7 @@ fn place() -> Place {
     Place::new("t", PartitionIndex(0))
 }
 
-/// An event of `g` in `t-0` at this second.
+/// An event of `g` in `t:0` at this second.
 fn event(second: i64, kind: EventKind, before: Option<i64>, after: Option<i64>) -> Event {
     let position = |offset: Option<i64>| offset.map(|offset| Position::at(Offset(offset)));
     let is_member = matches!(kind, EventKind::Start | EventKind::Rewind);
@@ -85,12 +85,12 @@ fn an_undo_stays_in_the_log_so_that_no_consumer_resets_itself() {
     assert_eq!(plan.moves[0].new.offset, Offset(40));
     assert_eq!(
         effects.gone,
-        ["t-0: no undo brings back 30 records that retention has deleted (offsets 10 to 39)"]
+        ["t:0: no undo brings back 30 records that retention has deleted (offsets 10 to 39)"]
     );
     assert_eq!(
         effects.replays,
         [
-            "t-0: the undo brings back 60 skipped records (offsets 40 to 99); the group reads 20 records twice (offsets 100 to 119)"
+            "t:0: the undo brings back 60 skipped records (offsets 40 to 99); the group reads 20 records twice (offsets 100 to 119)"
         ]
     );
     let (plan, _) = undone(&history, 2, (0, 5));
@@ -102,7 +102,7 @@ fn an_undo_warns_of_exactly_the_records_that_were_never_read() {
     let (_, effects) = undone(&history([moved(1, 10, 100), moved(9, 120, 0)]), 30, (0, 200));
     assert_eq!(
         effects.warnings,
-        ["WARNING: t-0: the undo skips 70 records that the group may never have read (offsets 30 to 99)"]
+        ["WARNING: t:0: the undo skips 70 records that the group may never have read (offsets 30 to 99)"]
     );
     assert_eq!((effects.skipped_again, effects.brought_back_by_others), (70, 0));
     let read_later = history([moved(1, 10, 100), moved(9, 120, 10), moved(19, 150, 0)]);
@@ -128,7 +128,7 @@ fn an_overtaking_is_never_undone_and_a_deleted_topic_never_restored() {
     assert!(undo::choose(&overtaken, "g", Some(overtaken.events[1].id()), &[]).is_err());
     assert_eq!(
         words::what(&overtaken.events[1]),
-        "t-0: retention deleted 10 unread records (offsets 20 to 29)"
+        "t:0: retention deleted 10 unread records (offsets 20 to 29)"
     );
     let deleted = history([moved(1, 10, 20), event(9, EventKind::TopicDeletion, Some(20), None)]);
     assert!(undo::before(&deleted, &deleted.events[0], &[]).positions.is_empty());
@@ -207,7 +207,7 @@ fn the_first_commit_after_an_overtaking_is_a_possible_skip_and_no_progress() {
     ]);
     assert_eq!(
         words::what(&history.events[1]),
-        "t-0: retention deleted 40 unread records (offsets 10 to 49), next commit at 100"
+        "t:0: retention deleted 40 unread records (offsets 10 to 49), next commit at 100"
     );
     let facts = history.skips(Timestamp(0)).iter().map(skips::facts).collect::<Vec<_>>();
     let found: Vec<_> =

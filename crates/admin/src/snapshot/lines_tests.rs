@@ -105,7 +105,7 @@ fn an_invalid_file_is_refused_with_the_line_number() {
                     ))
                     .concat()
             ),
-            "conflicting rows for g t-0",
+            "conflicting rows for g t:0",
         ),
     ];
     for (text, words) in bad {

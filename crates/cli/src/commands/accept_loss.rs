@@ -161,7 +161,7 @@ fn losses(report: &Report) -> String {
     }
     for lost in &report.lost_offsets {
         let offsets = range("offset", lost.first.to_string(), lost.last.to_string());
-        lines.push(format!("lost: {offsets} of {}-{}{}", lost.topic, lost.partition, meaning(&lost.topic)));
+        lines.push(format!("lost: {offsets} of {}:{}{}", lost.topic, lost.partition, meaning(&lost.topic)));
     }
     for topic in &report.recreated_topics {
         lines.push(format!(
@@ -175,7 +175,7 @@ fn losses(report: &Report) -> String {
         let offsets = range("offset", one.first.to_string(), one.last.to_string());
         let owner = one.transactional_id.clone().unwrap_or_else(|| format!("producer {}", one.producer_id));
         lines.push(format!(
-            "aborted: the transaction of {owner} at {offsets} of {}-{}; no log knows its outcome",
+            "aborted: the transaction of {owner} at {offsets} of {}:{}; no log knows its outcome",
             one.topic, one.partition
         ));
     }

@@ -45,8 +45,8 @@ fn topics_and_offsets_that_cannot_be_read_are_reported() {
     let server = server_with_ten();
     let cases: [(&[&str], i32, &str); 6] = [
         (&["consume", "gone"], 1, "gone: the topic or partition does not exist"),
-        (&["consume", "t", "-p", "7"], 1, "t-7: the topic or partition does not exist"),
-        (&["consume", "t", "--from", "11"], 1, "offset 11 is outside the log of t-0 (0 to 10)"),
+        (&["consume", "t", "-p", "7"], 1, "t:7: the topic or partition does not exist"),
+        (&["consume", "t", "--from", "11"], 1, "offset 11 is outside the log of t:0 (0 to 10)"),
         (&["consume", "t", "--from", "soon"], 2, "expected earliest, latest, an offset"),
         (
             &["consume", "t", "--group", "g", "--from", "3"],

@@ -61,7 +61,7 @@ fn the_numbers_are_consistent_and_nothing_is_left_behind() {
         assert_eq!(after(after_crash[partition], "resumed at"), committed, "{text}");
         let again = step(7).1[partition];
         assert!(
-            again.contains(&format!("orders-{partition}: offsets {committed} to {} were", read_before - 1)),
+            again.contains(&format!("orders:{partition}: offsets {committed} to {} were", read_before - 1)),
             "{text}"
         );
         twice += uncommitted;

@@ -46,7 +46,7 @@ fn names_that_differ_by_a_blank_look_different_and_are_not_confused() {
     }
     assert_eq!(offsets(&server, &["pay", "pay ", ""]), [9, 2, 1]);
     let plan = server.run(&["group", "reset", "pay ", "latest", "--topic", "t:0", "--yes"]).ok();
-    assert!(plan.contains("\npay\\u{20}  t") && plan.contains("pay\\u{20} t-0: 10, verified"), "{plan}");
+    assert!(plan.contains("\npay\\u{20}  t") && plan.contains("pay\\u{20} t:0: 10, verified"), "{plan}");
     let listed = server.run(&["group", "list", "--no-headers", "--columns", "group"]).lines();
     assert_eq!(listed, ["''", "pay", "pay\\u{20}"]);
     let ran = server.run(&["group", "describe", "gone "]);
@@ -176,7 +176,7 @@ fn a_group_may_have_an_empty_name() {
     assert_eq!(offset(), 4);
     let text = server.run(&["group", "reset", "", "6", "--all", "--yes"]).ok();
     assert_eq!(offset(), 6);
-    assert!(text.contains("'' t-0: 6, verified"), "{text}");
+    assert!(text.contains("'' t:0: 6, verified"), "{text}");
     let line = text.lines().find_map(|line| line.strip_prefix("undo: ")).unwrap();
     undo(&server, line);
     assert_eq!(offset(), 4);

@@ -76,7 +76,7 @@ fn an_offset_beyond_the_end_has_no_forecast() {
     let server = server();
     commit(&server, "g", &[(0, 25, None, "")]);
     let ran = server.run(&["group", "forecast", "g"]);
-    assert!(ran.code == 1 && ran.stderr.contains("t-0: offset 25 is beyond the log end"), "{ran:?}");
+    assert!(ran.code == 1 && ran.stderr.contains("t:0: offset 25 is beyond the log end"), "{ran:?}");
     assert!(ran.stdout.contains("reads:       an unknown number of records"), "{ran:?}");
 }
 
@@ -104,7 +104,7 @@ fn a_plan_says_what_the_group_reads_afterwards_whatever_the_history_is() {
     ]);
     let plan = Ran::of(&reset.env("MILEPOST_RECORDED", file).output().unwrap()).ok();
     assert!(plan.contains("forecast: reads 8 records") && plan.contains("; time unknown: "), "{plan}");
-    assert!(plan.contains("g t-0: 2, verified"), "{plan}");
+    assert!(plan.contains("g t:0: 2, verified"), "{plan}");
 }
 
 #[test]

@@ -38,7 +38,7 @@ fn an_ineffective_start_is_reported_with_the_command_that_moves_the_group() {
     let ran = server.run(&grouped("g", &["--from", "earliest", "--count", "1"]));
     assert_eq!(ran.stdout, "5\n");
     assert!(
-        ran.stderr.contains("--from has no effect where the group has committed offsets (t-0)"),
+        ran.stderr.contains("--from has no effect where the group has committed offsets (t:0)"),
         "{ran:?}"
     );
     let (_, command) = ran.stderr.trim().split_once("run: milepost ").unwrap();

@@ -75,7 +75,7 @@ fn the_printed_command_restores_the_previous_offsets() {
     let ran = server.run(&["group", "reset", "g", "latest", "--topic", "t", "--yes"]);
     let text = ran.ok();
     let line = text.lines().find_map(|line| line.strip_prefix("undo: ")).unwrap().to_owned();
-    assert!(text.contains("skips 6") && text.contains("g t-0: 10, verified"), "{text}");
+    assert!(text.contains("skips 6") && text.contains("g t:0: 10, verified"), "{text}");
     assert_eq!(committed(&server, "g").len(), 2);
     undo(&server, &line);
     assert_eq!(committed(&server, "g"), before, "partitions without a commit have none again");
@@ -117,13 +117,13 @@ fn an_offset_outside_of_the_log_is_clamped_and_a_missing_topic_hides_nothing() {
     let late = ["group", "reset", "g", "@2099-01-01T00:00Z", "--topic", "t", "--dry-run"];
     let ran = server.run(&late);
     assert!(
-        ran.stderr.contains("g t-0 and 1 more: no record at this time or later; using the end"),
+        ran.stderr.contains("g t:0 and 1 more: no record at this time or later; using the end"),
         "{ran:?}"
     );
     let ran = server.run(&["group", "reset", "g", "500", "--topic", "t:0,7", "--yes"]);
     assert_eq!(ran.code, 1, "{ran:?}");
-    assert!(ran.stderr.contains("t-0: offset 500 is outside the log; using 10"), "{ran:?}");
-    assert!(ran.stderr.contains("t-7") && ran.stderr.contains("[UNKNOWN_TOPIC_OR_PARTITION]"), "{ran:?}");
+    assert!(ran.stderr.contains("t:0: offset 500 is outside the log; using 10"), "{ran:?}");
+    assert!(ran.stderr.contains("t:7") && ran.stderr.contains("[UNKNOWN_TOPIC_OR_PARTITION]"), "{ran:?}");
     assert_eq!(offset(&server, "g"), 10);
 }
 
@@ -226,7 +226,7 @@ fn groups_are_created_copied_and_deleted() {
     // The other topic is empty, and no offset is ever written after its end.
     let ran =
         server.run(&["group", "copy", "made", "mapped", "--map-topic", "t=u", "--yes", "--format", "json"]);
-    assert!(ran.stderr.contains("u-0: offset 6 is outside the log; using 0"), "{ran:?}");
+    assert!(ran.stderr.contains("u:0: offset 6 is outside the log; using 0"), "{ran:?}");
     assert_eq!(ran.json()["groups"][0]["partitions"][0]["clamped_from"], 6);
 
     let text = server.run(&["group", "delete", "--match", "^(copied|mapped)$", "--yes"]).ok();

@@ -52,7 +52,7 @@ fn damaged() -> Server {
 fn commands_report_the_offline_partition_and_do_not_wait_for_it() {
     let server = damaged();
     let described = run(&server, &["topic", "describe", "t", "--format", "json"]);
-    assert!(described.code == 1 && described.stderr.contains("t-0 cannot be read"), "{described:?}");
+    assert!(described.code == 1 && described.stderr.contains("t:0 cannot be read"), "{described:?}");
     let topics: Value = serde_json::from_str(&described.stdout).unwrap();
     let partitions = &topics[0]["partitions"];
     assert_eq!((&partitions[0]["leader"], &partitions[0]["end_offset"]), (&json!(null), &json!(null)));
@@ -80,7 +80,7 @@ fn commands_report_the_offline_partition_and_do_not_wait_for_it() {
         &["group", "delete", "g", "--yes"],
     ] {
         let ran = run(&server, arguments);
-        assert!(ran.stderr.contains("t-0 cannot be read"), "{arguments:?}: {ran:?}");
+        assert!(ran.stderr.contains("t:0 cannot be read"), "{arguments:?}: {ran:?}");
     }
 }
 

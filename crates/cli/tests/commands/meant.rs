@@ -38,7 +38,7 @@ fn offsets_of_a_recreated_topic_are_skipped() {
     ] {
         let ran = server.run(&[&["group"], verb, &["--yes", "--format", "json"]].concat());
         assert_eq!(ran.code, 1, "{ran:?}");
-        assert!(ran.stderr.contains("t-0: the topic was recreated since"), "{ran:?}");
+        assert!(ran.stderr.contains("t:0: the topic was recreated since"), "{ran:?}");
         let document: Value = serde_json::from_str(&ran.stdout).unwrap();
         let group = &document["groups"][0];
         assert_eq!((&group["partitions"], &group["left_out"][0]["partition"]), (&json!([]), &json!(0)));
@@ -86,7 +86,7 @@ fn mistyped_names_are_refused_before_a_plan_is_made() {
         (&["import", &rows, "--topic", "order"], "no offsets for topic order"),
         (&["import", &rows, "--map-topic", "ordrs=small"], "ordrs=small: ordrs is not among"),
         (&["import", &rows, "--map-topic", "t=orders"], "orders and t would both become orders"),
-        (&["import", &twice], "conflicting rows for g t-0: 1 and 2"),
+        (&["import", &twice], "conflicting rows for g t:0: 1 and 2"),
         (&["copy", "g", "to", "--map-topic", "ordrs=small"], "ordrs=small: ordrs is not among"),
         (&["copy", "g", "to", "--map-topic", "t=orders"], "orders and t would both become orders"),
         (&["copy", "g", "to", "--map-topic", "t=a", "--map-topic", "t=b"], "t is mapped to both a and b"),
@@ -110,7 +110,7 @@ fn a_restore_reproduces_offsets_and_deletes_later_ones() {
     let diff = server.run(&["group", "snapshot", "diff", "s", "--no-headers"]).lines();
     assert_eq!(diff, ["g  t  0  4  4  epoch, metadata", "g  t  1  -  0  -"]);
     let text = server.run(&["group", "snapshot", "restore", "s", "--yes"]).ok();
-    assert!(text.contains("deletes") && text.contains("g t-1: deleted"), "{text}");
+    assert!(text.contains("deletes") && text.contains("g t:1: deleted"), "{text}");
     assert_eq!(committed(&server, "g"), before, "an offset without an epoch is restored without one");
     let line = text.lines().find_map(|line| line.strip_prefix("undo: ")).unwrap();
     undo(&server, line);
@@ -136,7 +136,7 @@ fn partitions_that_the_source_group_lacks_are_reported() {
     commit(&server, "other", &[(0, 7, None, "")]);
     let ran = server.run(&["group", "reset", "g", "group:other", "--topic", "t", "--yes"]);
     assert_eq!(ran.code, 1, "{ran:?}");
-    assert!(ran.stderr.contains("the source has no offset for t-1"), "{ran:?}");
+    assert!(ran.stderr.contains("the source has no offset for t:1"), "{ran:?}");
     assert_eq!((&committed(&server, "g")[0].1, &committed(&server, "g")[1].1), (&json!(7), &json!(0)));
 }
 

@@ -32,7 +32,7 @@ fn the_records_around_a_committed_offset_are_shown() {
     let ran = server.run(&["group", "peek", "g"]);
     assert_eq!(
         ran.stderr,
-        "milepost: t-0: the committed offset 40 is beyond the log end 10; showing the last records\n"
+        "milepost: t:0: the committed offset 40 is beyond the log end 10; showing the last records\n"
     );
     let nothing = server.run(&["group", "peek", "nobody"]);
     assert!(nothing.code == 1 && nothing.stderr.contains("nobody: the group does not exist"), "{nothing:?}");

@@ -108,13 +108,13 @@ fn an_invalid_line_ends_the_command_after_the_lines_before_it_are_written() {
         &ran,
         1,
         "{\"acknowledged\":0,\"refused\":0,\"unknown\":0}\n",
-        "line 1: t-5: the topic or partition does not exist",
+        "line 1: t:5: the topic or partition does not exist",
     );
     assert_eq!(column(&records(&server, "t"), "key"), ["a", "b"]);
     let ran = server.run_with(&["produce", "gone"], "x");
     assert_ended(&ran, 1, "", "gone: the topic or partition does not exist");
     let ran = server.run_with(&["produce", "t", "-p", "1"], "x");
-    assert_ended(&ran, 1, "", "t-1: the topic or partition does not exist");
+    assert_ended(&ran, 1, "", "t:1: the topic or partition does not exist");
 }
 
 #[test]

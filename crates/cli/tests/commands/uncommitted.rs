@@ -91,7 +91,7 @@ fn snapshots_and_exports_contain_partitions_without_a_commit() {
     server.run(&["group", "snapshot", "create", "only", "--name", "t"]).ok();
     server.run(&["topic", "delete", "orders", "--yes"]).ok();
     let ran = server.run(&["group", "snapshot", "restore", "t", "--yes"]);
-    assert!(ran.code == 1 && !ran.stderr.contains("orders-2"), "{ran:?}");
+    assert!(ran.code == 1 && !ran.stderr.contains("orders:2"), "{ran:?}");
 }
 
 #[test]

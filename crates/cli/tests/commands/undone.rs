@@ -61,7 +61,7 @@ fn delete(server: &Server) {
     groups::delete(&mut client(server), &["g"]).unwrap().into_values().for_each(Result::unwrap);
 }
 
-/// The state of `g` after its member has committed this offset for `t-0` alone.
+/// The state of `g` after its member has committed this offset for `t:0` alone.
 fn at(offset: i64) -> Vec<(Value, Value, Value, Value)> {
     vec![(json!(0), json!(offset), json!(0), json!(format!("at {offset}")))]
 }
@@ -115,7 +115,7 @@ fn undo_a_deletion(server: &Server) {
     assert_says(
         &undelete,
         1,
-        &["t-0: the group was at 3 before the deletion", " 5 records (offsets 3 to 7)"],
+        &["t:0: the group was at 3 before the deletion", " 5 records (offsets 3 to 7)"],
     );
     assert_eq!(committed(server, "g"), at(10), "undelete overwrites nothing");
 
@@ -163,7 +163,7 @@ fn undo_a_reset(server: &Server) {
     assert_says(
         &planned,
         0,
-        &["brings back 7 skipped records", "WARNING: t-1 had no offset", "the 3 records"],
+        &["brings back 7 skipped records", "WARNING: t:1 had no offset", "the 3 records"],
     );
     assert_eq!(planned.json()["groups"][0]["partitions"][1]["change"], "deletes");
 
@@ -172,7 +172,7 @@ fn undo_a_reset(server: &Server) {
 
     // The last event is now a part of the undo, and taking it back would skip the records again.
     let again = server.run(&["group", "undo", "g", "--yes"]);
-    assert_says(&again, 1, &["WARNING: t-1: the undo skips 2 records", "nothing was changed", "add --event"]);
+    assert_says(&again, 1, &["WARNING: t:1: the undo skips 2 records", "nothing was changed", "add --event"]);
     assert_eq!(committed(server, "g"), at(3));
     run_printed(server, line_with(&undone, "undo: "), &[]).ok();
     assert_eq!(committed(server, "g").len(), 2, "the snapshot of the undo has both offsets");
@@ -204,7 +204,7 @@ fn the_fixes_of_two_skips_in_any_order_lose_no_record() {
     };
     assert_says(&undo(2), 1, &["would skip 3 records again", "leave out --yes"]);
     assert_eq!(committed(&server, "g"), at(1));
-    assert_says(&undo(3), 0, &["WARNING: t-0: the undo skips 6 records"]);
+    assert_says(&undo(3), 0, &["WARNING: t:0: the undo skips 6 records"]);
 }
 
 #[test]
@@ -267,7 +267,7 @@ fn show_the_history(server: &Server) {
     let of = |array: &str, field: &str| {
         history[array].as_array().unwrap().iter().map(|one| one[field].clone()).collect::<Vec<_>>()
     };
-    assert_eq!(of("events", "says"), ["t-0: first commit at 1", "t-0: from 3 to 6, 3 records forward"]);
+    assert_eq!(of("events", "says"), ["t:0: first commit at 1", "t:0: from 3 to 6, 3 records forward"]);
     assert_eq!(history["events"][1]["partitions"][0]["old_metadata"], "at 3");
     assert_eq!(of("progress", "consumed").iter().filter_map(Value::as_u64).sum::<u64>(), 5, "{history}");
     assert_eq!((of("progress", "lag").pop(), &history["is_current"]), (Some(json!(1)), &json!(true)));
@@ -322,7 +322,7 @@ fn go_back_to_a_time(server: &Server) {
     assert_eq!(committed(server, "new"), at(3));
 
     let moved = server.run(&["group", "reset", "g", &own, "--all-topics", "--yes"]);
-    assert_says(&moved, 0, &["the positions are exact", "no offset in t-1"]);
+    assert_says(&moved, 0, &["the positions are exact", "no offset in t:1"]);
     assert_eq!(committed(server, "g"), at(3));
     delete(server);
     server.run(&["group", "reset", "g", &own, "--all-topics", "--yes"]).ok();
@@ -330,7 +330,7 @@ fn go_back_to_a_time(server: &Server) {
 
     let refused =
         |group: &str, target: &str| server.run(&["group", "reset", group, target, "--all-topics", "--yes"]);
-    assert_says(&refused("g", "position@-30d"), 1, &["t-0: the history does not have the position at"]);
+    assert_says(&refused("g", "position@-30d"), 1, &["t:0: the history does not have the position at"]);
     assert_says(&refused("g", "position@2999-01-01T00:00Z"), 2, &["is in the future"]);
     assert_says(&refused("nobody", &own), 1, &["nobody: the history has no position of this group"]);
     assert_eq!(committed(server, "g"), at(3));

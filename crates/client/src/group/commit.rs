@@ -57,7 +57,7 @@ pub(super) fn commit(
                 | ErrorCode::FencedInstanceId
                 | ErrorCode::RebalanceInProgress) => return Ok(CommitOutcome::Fenced(code)),
                 code => {
-                    let what = format!("commit for {}-{}", topic.name, partition.partition_index);
+                    let what = format!("commit for {}:{}", topic.name, partition.partition_index);
                     return Err(ClientError::refused(what, code, None));
                 }
             }

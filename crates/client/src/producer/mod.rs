@@ -150,7 +150,7 @@ impl Producer {
     ) -> Result<PartitionIndex, ClientError> {
         if let Some(partition) = wanted {
             if !(0..self.partition_count).contains(&partition.0) {
-                let what = format!("{}-{partition}", self.topic);
+                let what = format!("{}:{partition}", self.topic);
                 return Err(ClientError::refused(what, ErrorCode::UnknownTopicOrPartition, None));
             }
             return Ok(partition);

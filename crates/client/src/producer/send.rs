@@ -83,7 +83,7 @@ fn round(producer: &mut Producer, cluster: &mut Cluster, deadline: Deadline) -> 
                 // Each batch has one result. A second one would count for the next batch, which was not sent.
                 let mut unanswered = partitions;
                 results.retain(|(partition, ..)| unanswered.remove(partition));
-                let lacks = unanswered.first().map(|partition| format!("{}-{partition}", producer.topic));
+                let lacks = unanswered.first().map(|partition| format!("{}:{partition}", producer.topic));
                 outcome = outcome.and(settle(producer, results));
                 if let Some(lacks) = lacks {
                     outcome = outcome.and(Err(ClientError::Incomplete { what: "Produce".to_owned(), lacks }));
@@ -191,7 +191,7 @@ fn settle(producer: &mut Producer, results: Results) -> Result<(), ClientError> 
                 } else {
                     lane.batches.push_front(batch);
                 }
-                let what = format!("{}-{partition}", producer.topic);
+                let what = format!("{}:{partition}", producer.topic);
                 outcome = outcome.and(Err(ClientError::refused(what, code, message.as_deref())));
             }
         }

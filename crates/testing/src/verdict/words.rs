@@ -107,7 +107,7 @@ pub(super) fn of_finding(finding: &Finding, blamed: &Blamed) -> String {
     };
     match (&finding.group, &finding.topic, finding.partition) {
         (Some(group), Some(topic), Some(partition)) => {
-            format!("{}, {topic}-{partition}: {sentence}", group.escape_debug())
+            format!("{}, {topic}:{partition}: {sentence}", group.escape_debug())
         }
         (Some(group), ..) => format!("{}: {sentence}", group.escape_debug()),
         _ => sentence,

@@ -78,6 +78,6 @@ mod tests {
         silent.note_whole(&GroupFacts { unknown: Some(dead.clone()), ..group("h", 0, &dead) });
         silent.note_whole(&group("refused", 1, &Reason::other("no")));
         let reported: Vec<String> = silent.reasons().map(|reason| reason.words).collect();
-        assert_eq!(reported, ["g: t-0 and 2 more: b:1 did not answer"]);
+        assert_eq!(reported, ["g: t:0 and 2 more: b:1 did not answer"]);
     }
 }

@@ -62,7 +62,7 @@ fn a_reader_sees_each_event_at_once_with_the_client_that_caused_it() {
     let test = "User:ANONYMOUS test /10.1.2.3";
     assert_eq!(actors, [test, test, "User:ann tool /10.1.2.3", test]);
     assert!(history.gaps.is_empty());
-    let reset = r#"group "g" were set from outside the group by User:ann (client id "tool", host /10.1.2.3): t-0 from 30 to 90"#;
+    let reset = r#"group "g" were set from outside the group by User:ann (client id "tool", host /10.1.2.3): t:0 from 30 to 90"#;
     assert!(log.contains(reset) && log.contains("were deleted by User:ANONYMOUS"), "{log}");
     let counted = broker.counters().history.unwrap().events;
     assert_eq!(counted[..4], [("start", 1), ("reset", 1), ("rewind", 1), ("deletion", 1)]);
@@ -73,7 +73,7 @@ fn an_expiry_and_the_deletion_of_a_topic_are_told_apart() {
     let mut broker = started(SHORT_RETENTION);
     consume(&mut broker, "old", &[7]);
     let log = log_of(|| pass_minutes(&mut broker, 23));
-    assert!(log.contains(r#"offsets of the group "old" have expired: t-0 was at 7"#), "{log}");
+    assert!(log.contains(r#"offsets of the group "old" have expired: t:0 was at 7"#), "{log}");
     set(&mut broker, "new", 8);
     broker.ask(4, &DeleteTopicsRequest { topic_names: vec!["t"], ..Default::default() });
     broker.create_topic("t", 1);
@@ -97,7 +97,7 @@ fn a_consumer_that_returns_after_an_expiry_and_a_restart_gets_a_warning_and_a_ce
     });
     let warnings: Vec<_> = log.lines().filter(|line| line.contains("has returned")).collect();
     assert!(
-        matches!(warnings[..], [one] if one.contains("WARN") && one.contains("t-0 was at 91, and it reads from 277")),
+        matches!(warnings[..], [one] if one.contains("WARN") && one.contains("t:0 was at 91, and it reads from 277")),
         "{log}"
     );
     assert_eq!(skipped(&mut broker), [("g".to_owned(), true, 186)]);
@@ -129,7 +129,7 @@ fn the_fetch_of_another_client_proves_nothing_and_the_first_commit_gets_the_warn
         consume(&mut broker, "g", &[300]);
         broker.pass_ms(100);
     });
-    assert!(log.contains("t-0 was at 91, and it commits 300") && !log.contains("reads from"), "{log}");
+    assert!(log.contains("t:0 was at 91, and it commits 300") && !log.contains("reads from"), "{log}");
     assert_eq!(skipped(&mut broker), [("g".to_owned(), false, 209)]);
 }
 

@@ -31,7 +31,7 @@ fn a_client_sees_only_the_groups_and_topics_that_it_may_describe() {
     broker.set_main(alice);
     let seen = history(&mut broker);
     assert_eq!(seen.groups().collect::<Vec<_>>(), ["open"]);
-    assert_eq!(seen.points_of("open").map(|(place, _)| place.to_string()).collect::<Vec<_>>(), ["orders-0"]);
+    assert_eq!(seen.points_of("open").map(|(place, _)| place.to_string()).collect::<Vec<_>>(), ["orders:0"]);
     let mut logs =
         Reader::new(Query { topics: ["orders", "t"].map(String::from).into(), ..Query::default() });
     let frame =

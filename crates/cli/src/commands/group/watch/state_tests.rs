@@ -146,12 +146,12 @@ fn a_group_is_opened_and_closed() {
     let partitions = |played: &Played| -> Vec<String> {
         played.state.partitions.visible().map(|(one, _)| one.to_string()).collect()
     };
-    assert_eq!(partitions(&played), ["orders-0", "orders-1"]);
+    assert_eq!(partitions(&played), ["orders:0", "orders:1"]);
     played.press(Press::Char('r'));
-    assert_eq!(partitions(&played), ["orders-1", "orders-0"]);
+    assert_eq!(partitions(&played), ["orders:1", "orders:0"]);
     played.press(Press::Char('/'));
-    played.type_in("orders-0");
-    assert_eq!(partitions(&played), ["orders-0"]);
+    played.type_in("orders:0");
+    assert_eq!(partitions(&played), ["orders:0"]);
     played.press(Press::Escape);
     played.type_in("/10.0.0.7");
     assert_eq!(partitions(&played).len(), 2, "the filter finds members too");
