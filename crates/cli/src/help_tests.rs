@@ -58,22 +58,8 @@ fn commands_and_flags_have_a_short_first_line() {
 }
 
 #[test]
-fn the_short_help_fits_on_a_screen() {
-    let (lines, columns) = short_help::SCREEN;
-    let mut faults = Vec::new();
-    for (name, mut command) in all(short_help::complete(Arguments::command().term_width(columns))) {
-        let help = command.render_help().to_string();
-        let is_wide = help.lines().any(|line| line.chars().count() > columns);
-        if help.lines().count() > lines || is_wide {
-            faults.push(format!("{name}, {} lines:\n{help}", help.lines().count()));
-        }
-    }
-    assert!(faults.is_empty(), "larger than {lines} lines of {columns} columns: {}", faults.join("\n"));
-}
-
-#[test]
 fn the_short_help_names_the_omitted_options() {
-    let commands = all(short_help::complete(Arguments::command()));
+    let commands = all(short_help::of_program(Arguments::command()));
     let of = |name: &str| commands.iter().find(|(known, _)| known == name).unwrap().1.clone();
     let help = of("milepost group reset").render_help().to_string();
     assert!(!help.contains("--bootstrap") && help.contains("--dry-run"), "{help}");

@@ -17,6 +17,7 @@ mod exit_code;
 mod failure;
 #[cfg(test)]
 mod generated;
+mod headings;
 #[cfg(test)]
 mod help_tests;
 mod interrupt;
@@ -52,11 +53,7 @@ use clap::{CommandFactory, Parser, Subcommand};
 /// repairs consumer groups on any Kafka cluster.
 #[derive(Debug, Parser)]
 #[command(name = "milepost", version, propagate_version = true, after_long_help = exit_code::HELP)]
-// Without a heading, and without a section for --help and --version, the commands fit on a screen.
-#[command(
-    override_usage = "milepost <COMMAND> | --help | --version",
-    help_template = "{about}\n{usage-heading} {usage}\n{subcommands}{after-help}"
-)]
+#[command(override_usage = "milepost <COMMAND> | --help | --version")]
 struct Arguments {
     #[command(subcommand)]
     command: Command,
@@ -110,7 +107,7 @@ enum Command {
     /// Create, list, describe, alter and delete topics
     #[command(subcommand)]
     Topic(commands::topic::Topic),
-    /// Inspect consumer groups, and change their committed offsets
+    /// Inspect consumer groups; change their offsets, and undo changes
     #[command(subcommand, after_long_help = commands::group::ADDRESS_HELP)]
     Group(commands::group::Group),
     /// Read the log of committed offsets, or repair a folder of them
@@ -124,10 +121,11 @@ enum Command {
     /// Doctor only reads. It needs the rights to describe groups, topics and settings, and reads __consumer_offsets if
     /// it may. It reports on standard error what it could not read; the rules that depend on it find nothing then.
     Doctor(commands::doctor::Doctor),
-    /// Serve a web page that shows who loses data next
+    /// Serve a web page with groups, their risks and their history
     ///
-    /// The page lists all groups and readers by their time to trouble, shows what happened to each, and plans the way back. It only
-    /// reads, unless you add --allow-changes, and only this machine can reach it. It runs until Ctrl-C or SIGTERM.
+    /// The page lists all groups and readers. Those that will soonest lose unread records or their offsets come first. It shows
+    /// what happened to each, and plans resets and undos. It only reads, unless you add --allow-changes, and by default only this
+    /// machine can reach it. It runs until Ctrl-C or SIGTERM.
     Ui(commands::ui::Ui),
     /// Show the lag of all groups to Prometheus
     ///
@@ -138,7 +136,8 @@ enum Command {
     /// Keep a history of all groups' positions, on any cluster
     ///
     /// The recorder follows __consumer_offsets into a folder or a topic, so that resets, deletions and expiries can be undone
-    /// after compaction. It prints each event, and runs until Ctrl-C or SIGTERM. Without the right to read that topic, it polls.
+    /// after compaction. It prints each event, and runs until Ctrl-C or SIGTERM. If it may not read that topic, it
+    /// polls the offsets instead, and misses a change that is reversed between two polls.
     /// A milepost server keeps a history by itself.
     Record(commands::record::Record),
     /// Write lines from standard input to a topic

@@ -13,6 +13,9 @@ const INTRODUCTION: &str = "\
 `milepost COMMAND -h` prints a summary of a command, and `milepost COMMAND --help` prints everything that this page says about it.
 Options that many commands share are at the end of the page.
 
+To name a partition, write `TOPIC:PARTITION`, as in `--topic orders:0`. To take a change of a group back, run
+[`milepost group undo`](#milepost-group-undo).
+
 <!-- A test generates this page from the program. To update it:
      UPDATE_DOCS=1 cargo test -p milepost-cli --lib reference -->
 ";

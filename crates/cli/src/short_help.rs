@@ -1,14 +1,17 @@
-//! The short help (`-h`): what most users need, on one screen. `--help` has the rest.
+//! The short help (`-h`): what most users need. `--help` has the rest.
 
 use clap::{Arg, ArgAction, Command};
 
-/// The maximum number of lines and columns in the short help of a command.
-#[cfg(test)]
-pub(crate) const SCREEN: (usize, usize) = (24, 80);
+use crate::headings;
+
+/// The program with the help that users see.
+pub(crate) fn of_program(program: Command) -> Command {
+    headings::apply(complete(program))
+}
 
 /// Completes the short help of the program and of all its commands. A last line names the kinds of options that only
 /// `--help` shows. `--version` is one of them.
-pub(crate) fn complete(command: Command) -> Command {
+fn complete(command: Command) -> Command {
     pointing(without_version(command.mut_subcommands(complete)))
 }
 

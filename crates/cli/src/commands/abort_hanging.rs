@@ -19,9 +19,10 @@ pub(crate) struct AbortHanging {
     /// Only in this topic; can be repeated [default: all]
     #[arg(long, value_name = "TOPIC")]
     topic: Vec<String>,
-    /// Only those without a record for this long
+    /// Only transactions without a new record for this long
     ///
-    /// The timestamps of the records count, which their producer sets.
+    /// The command takes the age from the timestamp of the last record. The producer sets that, so a wrong clock there gives a
+    /// wrong age.
     #[arg(long, value_name = "DURATION", default_value = "15m", value_parser = span)]
     idle_for: i64,
     #[command(flatten)]

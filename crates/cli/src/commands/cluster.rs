@@ -32,7 +32,8 @@ pub(crate) enum Command {
     AbortHanging(AbortHanging),
     /// Show the servers, the owner of the journal and the last takeovers
     ///
-    /// A warm server can take over at once, and a cold one after it has read from the store. An absent one has no link to the owner.
+    /// The owner is the server that writes the journal and serves clients. A warm server can take over at once, and a cold one
+    /// after it has read from the store. An absent one has no link to the owner.
     Status(Status),
     /// Move the journal to another server
     ///
@@ -40,13 +41,14 @@ pub(crate) enum Command {
     HandOver(HandOver),
     /// Raise the format level after all servers have been updated
     ///
-    /// Until then the cluster writes nothing that the older version cannot read, so you can go back to it. A raise cannot be undone.
+    /// The format level decides which formats the cluster writes. Until you raise it, the older version can read all data, so you
+    /// can go back to that version. A raise cannot be undone.
     Upgrade(Upgrade),
     /// Remove a server that is gone for good
     ///
     /// The server must be absent. Clients are no longer told of it, and an upgrade does not wait for it. If it starts again, it joins as before.
     Forget(Forget),
-    /// Go on without what the store has lost
+    /// Make a store that has lost objects usable again
     ///
     /// Servers refuse a store that lacks an object. This command keeps every batch that is still whole, reports what is gone, and lets the
     /// servers start again. Stop them first. It copies all data through a temporary folder (TMPDIR), also to find damage, and changes nothing in a sound store.

@@ -66,7 +66,7 @@ enum Action {
         #[command(flatten)]
         requests: Requests,
     },
-    /// Make records slow: answer their next reports late
+    /// Slow a consumer down: answer its next `processed` reports late
     DelayReports {
         /// Delay, such as 500ms or 10s
         #[arg(value_parser = milliseconds)]

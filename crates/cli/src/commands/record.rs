@@ -53,7 +53,8 @@ pub(crate) struct Record {
 pub(super) struct RecordingFlags {
     /// Time between two samples of ordinary progress
     ///
-    /// Coarse samples are 60 times as far apart, and at most an hour.
+    /// A sample notes the positions of the groups and the ends of the logs. The recorder takes fine samples at this interval. For
+    /// the long term it takes coarse samples, at 60 times the interval, but at least once an hour.
     #[arg(long, value_name = "SECONDS", default_value = "60", value_parser = parse_interval, help_heading = HEADING, hide_short_help = true)]
     sample_interval: Duration,
     /// Time between two polls
@@ -64,12 +65,13 @@ pub(super) struct RecordingFlags {
     /// Keep events and coarse samples for this long
     #[arg(long, value_name = "DURATION", default_value = "90d", value_parser = parse_retention::<RETENTION_HOURS_MIN>, help_heading = HEADING, hide_short_help = true)]
     retention: i64,
-    /// Keep all samples for this long
+    /// Keep the fine samples for this long
     #[arg(long, value_name = "DURATION", default_value = "1d", value_parser = parse_retention::<3>, help_heading = HEADING, hide_short_help = true)]
     fine_retention: i64,
     /// Maximum size of the history, in units of 1,048,576 bytes
     ///
-    /// Above it, the oldest data goes first. Samples never push events out. A topic gets this limit when it is created.
+    /// Above it, the recorder deletes the oldest data. It never deletes events to make room for samples. A history in a topic
+    /// gets this limit when the recorder creates the topic.
     #[arg(long, value_name = "NUMBER", default_value_t = Limits::default().size_bytes >> 20, value_parser = clap::value_parser!(u64).range(MEGABYTES_MIN..=1 << 20), help_heading = HEADING, hide_short_help = true)]
     max_megabytes: u64,
 }

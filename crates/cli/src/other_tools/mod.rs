@@ -90,7 +90,7 @@ pub(crate) fn parse<A: Parser>() -> Result<A, ExitCode> {
 
 /// As `A::try_parse_from`, with our short help.
 fn parse_from<A: Parser>(words: &[impl AsRef<OsStr>]) -> Result<A, clap::Error> {
-    let matches = short_help::complete(A::command()).try_get_matches_from(words)?;
+    let matches = short_help::of_program(A::command()).try_get_matches_from(words)?;
     A::from_arg_matches(&matches).map_err(|error| error.format(&mut A::command()))
 }
 

@@ -53,7 +53,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// The flags of `exporter`.
 #[derive(Debug, Args)]
 pub(crate) struct Exporter {
-    /// Addresses to look at [default: the Kafka cluster]
+    /// Addresses to poll [default: the Kafka cluster]
     #[arg(value_name = "ADDRESS")]
     addresses: Vec<String>,
     /// Port for /metrics, /livez and /readyz
@@ -61,7 +61,7 @@ pub(crate) struct Exporter {
     /// Only this machine can reach it, unless you specify an address: `--listen 0.0.0.0:9308`.
     #[arg(long, value_name = "[HOST:]PORT", default_value = "9308", value_parser = parse_metrics_address)]
     listen: Endpoint,
-    /// Time between two looks at the cluster
+    /// Time between two polls of the cluster
     #[arg(long, value_name = "SECONDS", default_value = "15", value_parser = parse_seconds)]
     interval: Duration,
     /// Maximum number of time series about groups and topics

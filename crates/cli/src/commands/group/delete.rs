@@ -23,10 +23,13 @@ use crate::{confirm, output};
 const HELP: &str = "\
 The cluster does not delete a group that has members.
 
-Before it deletes anything, the command saves the committed offsets as a snapshot, and prints the command that restores them. It \
-cannot save the start offsets of share groups.
+Before it deletes anything, the command saves the committed offsets as a snapshot. It cannot save the start offsets of share groups.
 
-With the address of a keeper, the command releases it. It deletes nothing else in other systems.";
+To take the deletion back, run `milepost group undo GROUP`. If the cluster has no history, use the line that the command prints after \
+`undo:`, which restores the snapshot.
+
+In other systems, the command deletes only keepers. A keeper is a second reader that milepost creates before a move forward, so that the \
+system keeps the skipped data for an undo. Once it is deleted, the system may delete that data.";
 
 /// The flags of `group delete`.
 #[derive(Debug, Args)]

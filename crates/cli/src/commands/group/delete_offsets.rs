@@ -30,7 +30,7 @@ pub(crate) struct DeleteOffsets {
     unsubscribed: bool,
     /// Delete offsets of topics and partitions that are gone
     ///
-    /// Brokers usually refuse to delete such offsets. With --rebuild it works.
+    /// Brokers usually refuse to delete an offset of a topic that they do not know. Add --rebuild then.
     #[arg(long)]
     gone: bool,
     /// Delete the whole group, and commit the rest again

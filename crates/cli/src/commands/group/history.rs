@@ -36,8 +36,8 @@ WHAT:
   removal         a deletion or an expiry; the records do not tell which
   topic-deletion  offsets were removed with their topic
   overtaken       retention deleted records that the group had not read
-  progress        ordinary commits until then, and the lag by the last samples
-  gap             events may be missing until then
+  progress        ordinary commits up to this time, with the lag at the last sample
+  gap             events may be missing up to this time
 
 `milepost group undo GROUP --event ID` takes an event back. Only a milepost server knows WHO caused it.
 
@@ -48,7 +48,7 @@ what __consumer_offsets still has.";
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLE, after_long_help = format!("{EXAMPLE}\n\n{HELP}"))]
 pub(crate) struct History {
-    /// Group or address [default: the recent events of all, without starts]
+    /// Group or address [default: recent events of all groups, except first commits]
     group: Option<String>,
     /// Begin at this time, such as -2h or 2026-01-31T12:00Z
     ///

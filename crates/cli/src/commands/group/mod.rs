@@ -47,10 +47,8 @@ pub(super) use unused::Unused;
 use super::config;
 use crate::failure::Failure;
 
-/// The commands.
-// They fill a screen, so the help leaves out their heading and its only option, `--help`.
+/// The commands. Each also needs a place in `headings.rs`.
 #[derive(Debug, Subcommand)]
-#[command(help_template = "{about}\n{usage-heading} {usage}\n\n{subcommands}")]
 pub(crate) enum Group {
     /// List groups
     List(list::List),
@@ -80,9 +78,9 @@ pub(crate) enum Group {
     Delete(delete::Delete),
     /// Delete the committed offsets of a group for some topics
     DeleteOffsets(delete_offsets::DeleteOffsets),
-    /// Take back a reset, deletion or expiry, also of other tools
+    /// Take back a reset, deletion or expiry, also one by another tool
     Undo(undo::Undo),
-    /// Restore committed offsets that were deleted or have expired
+    /// Restore deleted offsets only where the group has none
     Undelete(undelete::Undelete),
     /// Show or set how long the offsets of a group are kept
     Retention(retention::GroupRetention),

@@ -16,7 +16,10 @@ use crate::visible::visible;
 /// How a plan is carried out, for `--help`.
 pub(super) const HELP: &str = "\
 The command shows its plan first; `milepost group reset --help` explains the columns. Before it writes anything, it saves the current \
-offsets as a snapshot, and prints the command that restores them.";
+offsets as a snapshot.
+
+To take the change back, run `milepost group undo GROUP`. If the cluster has no history, use the line that the command prints after \
+`undo:`, which restores the snapshot.";
 
 /// The same with the columns of the plan.
 pub(super) const LONG_HELP: &str = "\
@@ -30,8 +33,11 @@ The command shows its plan first. CHANGE says what happens to a partition:
 
 FROM and TO are the times of the first and the last record that it replays or skips.
 
-Before it writes anything, the command saves the current offsets as a snapshot, and prints the command that restores them. Afterwards \
-it reads the new offsets back to verify them. It writes nothing for partitions where nothing changes.";
+Before it writes anything, the command saves the current offsets as a snapshot. Afterwards \
+it reads the new offsets back to verify them. It writes nothing for partitions where nothing changes.
+
+To take the change back, run `milepost group undo GROUP`. If the cluster has no history, use the line that the command prints after \
+`undo:`, which restores the snapshot.";
 
 /// A partition, with its group.
 struct PartitionRow<'a> {

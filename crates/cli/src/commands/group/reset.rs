@@ -37,7 +37,7 @@ Targets:
   earliest, latest    the start or the end of the log
   N, +N, -N           offset N; N records forward; N records back
   @TIME               the first record at this time or later, such as @2026-01-31T12:00Z or @-1h30m
-  position@TIME       where the group was at this time, by its history; never further on
+  position@TIME       the last known position of the group up to this time, from its history
   position:NAME@TIME  where another group was at this time
   group:NAME          the committed offsets of another group
   file:PATH           the offsets in a file, such as one of `milepost group export`

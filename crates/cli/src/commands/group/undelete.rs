@@ -13,6 +13,8 @@ use crate::failure::{Failure, say, say_few};
 use crate::report::ReportFlags;
 
 const HELP: &str = "\
+To take back a deletion or an expiry, use `milepost group undo`. This command does a part of that: it never overwrites an offset.
+
 The command takes the last commit before the deletion from the history, and commits it again with its leader epoch and metadata. \
 Without a recorded history it reads __consumer_offsets. Kafka compacts this log, so a deleted commit may be gone soon: do not wait.
 

@@ -23,8 +23,12 @@ The command commits the offsets, leader epochs and metadata that the group had b
 that had none. This also works after the consumers have moved on: the command lists the skipped records that come back, and those that \
 the group reads twice. `milepost group history` shows the events.
 
-An undo is an event too. If taking an event back would skip records again, --yes is not enough: name the event with --event. \
-If the undo would skip records that another event has brought back, only an answer to the question confirms it.
+The events come from the history. A milepost server keeps one by itself; on any other cluster, run `milepost record`. Without a history, \
+the command finds only what Kafka has not yet compacted in __consumer_offsets.
+
+An undo is an event too, so a second undo takes back the first. For example, a reset skips 50 records, and an undo brings them back: a \
+second undo would skip them again. To protect scripts that run twice, the command then refuses --yes, unless --event names the event. \
+If the undo would skip records that a different event has brought back, it always refuses --yes: leave it out, and confirm the plan.
 
 The command does not change topics that were deleted and created again.";
 

@@ -25,7 +25,7 @@ pub(crate) struct ClusterFlags {
     ///
     /// s3://BUCKET/PATH, gs://BUCKET/PATH, az://CONTAINER/PATH or postgres://USER@HOST/DATABASE. Credentials come from the environment, as for
     /// the tools of each service. Start the same command on several machines, each with a --node of its own: one of them serves, and another
-    /// takes over if it fails. --data-dir then only has copies.
+    /// takes over if it fails. --data-dir is then only a cache of the store.
     #[arg(long, value_name = "ADDRESS", requires = "node", hide_short_help = true, help_heading = HEADING)]
     pub(super) store: Option<String>,
     /// Name of this server in its cluster
@@ -37,9 +37,9 @@ pub(crate) struct ClusterFlags {
     /// Rack or zone of this server, which clients see
     #[arg(long, value_name = "NAME", value_parser = name, requires = "store", hide_short_help = true, help_heading = HEADING)]
     rack: Option<String>,
-    /// Replace an owner that gives no sign of life for this long
+    /// Take over if the serving server does not answer for this long
     ///
-    /// Raise it on machines that often stall. An owner whose process ends is replaced at once.
+    /// Raise it on machines that often stall. If the process of that server ends, another one takes over at once.
     #[arg(long, value_name = "MS", default_value_t = 1200, value_parser = value_parser!(u64).range(1_000..=600_000))]
     #[arg(requires = "store", hide_short_help = true, help_heading = HEADING)]
     failover_ms: u64,

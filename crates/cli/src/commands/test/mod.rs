@@ -46,10 +46,11 @@ pub(crate) struct Test {
     /// Judge the consumers at the end; exit with 5 if they fail
     #[arg(long)]
     verdict: bool,
-    /// Run it under each scenario, and name the mistakes
+    /// Run the command once per fault, and name the consumer's mistakes
     ///
-    /// Each run has a new server, which causes the fault by itself. The command must write some dozens of records, and run the
-    /// consumer until the verdict is finished. milepost prints a table of the seven classic mistakes, and exits with 5 if a run fails.
+    /// Each run has a new server, which causes the fault by itself. The command must write a few dozen records, and run the
+    /// consumer until the verdict says `finished`; `milepost control verdict --wait 60s` waits for that. milepost prints a table
+    /// of the seven classic mistakes, and exits with 5 if a run fails.
     #[arg(long, conflicts_with_all = ["keep", "verdict", "ui"])]
     each_fault: bool,
     /// Serve until standard input ends, without a command

@@ -17,7 +17,8 @@ use crate::failure::Failure;
 
 /// What the help of a command says about addresses.
 pub(crate) const HELP: &str = "\
-Addresses name positions in other systems, in place of groups. A shorter path names all readers below it:
+In place of a group, you can give the address of a reader in another system, such as a NATS consumer. Leave out the end of the path to \
+select several: nats://HOST/STREAM means all consumers of that stream. The forms are:
   postgres://USER@HOST/DATABASE/SLOT    connect+http://HOST:8083/CONNECTOR
   nats://HOST/STREAM/CONSUMER           kcl://REGION/TABLE?stream=NAME
   zookeeper://HOST/GROUP                flink:///PATH
@@ -26,7 +27,7 @@ Addresses name positions in other systems, in place of groups. A shorter path na
 /// The flags of moves by address.
 #[derive(Debug, Args)]
 pub(super) struct MoveFlags {
-    /// Only this lane of a reader that an address names
+    /// With an address: move only this lane of the reader
     ///
     /// A lane is a partition, a shard or a stream, as `group describe` shows it. Can be given several times.
     #[arg(long = "lane", value_name = "LANE", help_heading = select::HEADING, hide_short_help = true)]
@@ -34,7 +35,7 @@ pub(super) struct MoveFlags {
     /// Allow a move that cannot be undone
     #[arg(long, help_heading = super::change::HEADING, hide_short_help = true)]
     irreversible: bool,
-    /// Allow to delete a reader and create it at the target
+    /// Move a reader by deleting it and creating it at the target
     ///
     /// Old NATS servers have no other way to move a consumer. This changes its configuration.
     #[arg(long, help_heading = super::change::HEADING, hide_short_help = true)]

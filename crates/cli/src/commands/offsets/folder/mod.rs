@@ -17,11 +17,13 @@ pub(crate) enum Folder {
     List(list::List),
     /// Set one committed offset in a data folder
     ///
-    /// No program may use the folder. The command takes the group over, as a new worker does, and prints how to undo the change.
+    /// Stop the program that uses the folder first. The command takes the group over as a new worker does, so earlier workers can
+    /// no longer commit. It prints how to undo the change.
     Set(change::Set),
     /// Delete committed offsets in a data folder
     ///
-    /// No program may use the folder. The command takes the group over, as a new worker does, and prints how to undo the change.
+    /// Stop the program that uses the folder first. The command takes the group over as a new worker does, so earlier workers can
+    /// no longer commit. It prints how to undo the change.
     /// The group stays, so that its old workers remain fenced.
     Delete(change::Delete),
 }
