@@ -150,7 +150,7 @@ def test_a_group_that_loses_a_commit_gets_an_event_that_can_be_undone(scene, is_
 
     history = json.loads(scene.run("group", "history", "billing", "--format", "json"))
     [event] = [event for event in history["events"] if "accept-loss" in json.dumps(event["actor"])]
-    assert event["says"] == "orders-0: from 10 to 3, 7 records back; not exact"
+    assert event["says"] == "orders:0: from 10 to 3, 7 records back; not exact"
     with scene.server.connect() as connection:
         assert wire.leave_group(connection, "billing", member[0]) == wire.NO_ERROR
     scene.run("group", "undo", "billing", "--event", event["id"], "--yes", "--snapshots", str(tmp_path))
