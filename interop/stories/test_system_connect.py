@@ -152,6 +152,7 @@ def missing_slot(cli: Cli, debezium: Debezium) -> None:
     assert (found["slot-missing"]["severity"], found["unused-slot"]["group"]) == ("critical", f"{database.server}/{name}/leftover")
     debezium.resume(task="FAILED")
     assert "task-failed" in findings(cli, debezium.address)
+    assert "failed: task 0" in cli.run("group", "list", debezium.address).ok()
     debezium.stop()
     debezium.worker.call("PUT", f"{debezium.path}/config", debezium.config | {"topic.prefix": "renamed"})
     assert findings(cli, debezium.address)["partition-renamed"]["severity"] == "warning"

@@ -1,7 +1,6 @@
 """Moves in NATS JetStream, judged by the messages that the consumer gets in the end."""
 
 import json
-import os
 import pathlib
 import random
 import re
@@ -16,6 +15,7 @@ from harness.patience import PATIENCE_SECONDS, wait_until
 from harness.record_check import RecordCheck, UpTo
 from harness.systems.conformance import Suite
 from harness.systems.nats import OLD, SECOND_NS, Client, Consumer, Server, cluster, current
+from harness.systems.sequences import ROUNDS, cases
 
 pytestmark = [pytest.mark.slow, pytest.mark.own_binary]
 
@@ -24,9 +24,7 @@ BRIEF_WAIT_NS = SECOND_NS // 10
 CLEAN_UP_SPAN = 100_000
 # The server drops what exceeds its queue.
 BURST = 5000
-# The variable SEQUENCES sets the number of random sequences.
-SEEDS = range(int(os.environ.get("SEQUENCES", "1")))
-ROUNDS = 3
+SET_UPS = [(retention, size) for retention in ("limits", "interest", "workqueue") for size in (1, 3)]
 
 
 @pytest.fixture
@@ -101,6 +99,20 @@ def test_an_undo_without_a_snapshot_releases_no_keeper_that_is_needed(cli, js):
     consumer.declare(filter_subject="ORDERS.*")
     cli.run(*printed(moved["undo"]), "--no-snapshot", "--irreversible").ok()
     assert Suite(cli, consumer).keepers() == [keeper]
+    check.judge(lambda: read_on(consumer, check))
+
+
+def test_the_undo_of_a_move_back_leaves_no_keeper(cli, js):
+    js.stream("ORDERS", retention="interest")
+    consumer, check = Consumer(js, "ORDERS"), RecordCheck()
+    Consumer(js, "ORDERS", "other")
+    check.wrote(consumer.publish(5))
+    check.processed(consumer.consume(3))
+    cli.run(*printed(reset(cli, consumer, "earliest")["undo"])).ok()
+    assert not Suite(cli, consumer).keepers()
+    js.api("CONSUMER.DELETE.ORDERS.other")
+    wait_until(lambda: consumer.state()["first_seq"] > 1, "the server did not clean up")
+    assert "some of them may have been of that time" in cli.run("group", "reset", consumer.address, "@-1h", "--dry-run").ok()
     check.judge(lambda: read_on(consumer, check))
 
 
@@ -230,9 +242,7 @@ def replays(document: Any) -> int:
     return sum(map(int, noted)) + (int(step["amount"]["amount"]) if step["effect"] == "replays" else 0)
 
 
-@pytest.mark.full_tier_only
-@pytest.mark.parametrize("seed", SEEDS)
-@pytest.mark.parametrize(("retention", "size"), [("limits", 1), ("interest", 1), ("workqueue", 1), ("limits", 3), ("interest", 3)])
+@pytest.mark.parametrize(("retention", "size", "seed"), cases(SET_UPS, in_ci=[("interest", 1), ("workqueue", 3)]))
 def test_random_moves_that_are_undone_skip_nothing(cli, tmp_path, retention, size, seed):
     dice, check, claimed = random.Random(f"{retention} {size} {seed}"), RecordCheck(), 0
     with cluster(tmp_path, size) as (servers, js):
@@ -243,14 +253,23 @@ def test_random_moves_that_are_undone_skip_nothing(cli, tmp_path, retention, siz
             if count := dice.randint(0, consumer.info()["num_pending"]):
                 check.processed(seq for seq in consumer.consume(count, holes) if seq not in holes)
 
+        def move(*arguments):
+            nonlocal claimed
+            ran = cli.run(*arguments, "--format", "json")
+            # In a cluster, a work queue would delete the skipped messages, so milepost refuses to skip any.
+            is_refused = (retention, size) == ("workqueue", 3) and "cannot be undone" in ran.err
+            # Messages that the consumer has processed meanwhile may be gone, and milepost cannot tell those from lost ones.
+            assert ran.code == 0 or is_refused or (retention != "limits" and "cannot go back" in ran.err), ran
+            claimed += 0 if is_refused else replays(json.loads(ran.out))
+            return json.loads(ran.out)
+
         for _ in range(ROUNDS):
             check.wrote(consumer.publish(dice.randint(2, 8)))
             read(holes=dice.sample(check.written, dice.randint(0, 2)))
             consumer.declare(ack_wait=BRIEF_WAIT_NS)
             wait_until(lambda: Suite(cli, consumer).reader()["activity"] == "seems-idle", "the holes stayed a sign of a client")
-            moved = reset(cli, consumer, dice.choice(["earliest", "latest", "+1", "+3", "-1", "-3"]))
+            moved = move("group", "reset", consumer.address, dice.choice(["earliest", "latest", "+1", "+3", "-1", "-3"]), "--yes")
             consumer.declare(ack_wait=PATIENCE_SECONDS * SECOND_NS)
-            claimed += replays(moved)
             check.wrote(consumer.publish(dice.randint(0, 3)))
             read()
             if dice.random() < 0.3:
@@ -258,10 +277,7 @@ def test_random_moves_that_are_undone_skip_nothing(cli, tmp_path, retention, siz
                 js.reconnect()
                 wait_until(lambda: is_whole(js, size), "the consumer did not come back", 0.2)
             if moved["undo"]:
-                ran = cli.run(*printed(moved["undo"]), "--format", "json")
-                # Messages that the consumer has processed meanwhile may be gone, and milepost cannot tell those from lost ones.
-                assert ran.code == 0 or (retention != "limits" and "cannot go back" in ran.err), ran
-                claimed += replays(json.loads(ran.out))
+                move(*printed(moved["undo"]))
             # A user may try to release each keeper at once.
             for keeper in Suite(cli, consumer).keepers():
                 cli.run("group", "delete", keeper, "--yes")

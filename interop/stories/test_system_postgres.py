@@ -2,8 +2,10 @@
 
 import json
 import pathlib
+import re
 import shlex
 import shutil
+import subprocess
 from collections.abc import Iterator
 from typing import Any
 
@@ -12,6 +14,7 @@ import pytest
 from harness.cli import Cli
 from harness.database import programs
 from harness.patience import wait_until
+from harness.record_check import RecordCheck
 from harness.secured import AUTHORITY, FIXTURES
 from harness.systems.conformance import conform
 from harness.systems.postgres import Postgres, SlotRig, postgres, standby_of
@@ -152,6 +155,28 @@ def test_the_primary_is_found_and_its_slots_are_not_on_the_standby(cli: Cli, dat
         assert finding["severity"] == ("warning" if database.version() >= 17 else "notice")
 
 
+def test_an_archiver_is_no_standby_and_a_refused_function_hides_no_slot(cli: Cli, database: Postgres, tmp_path: pathlib.Path) -> None:
+    rig = SlotRig(database.start(), "billing")
+    database.sql("create role watcher login")
+    as_watcher = rig.address.replace("milepost@", "watcher@")
+    for name, address in (("archive", rig.address), ("barman_receive_wal", as_watcher)):
+        (tmp_path / name).mkdir()
+        receiver = database.command("pg_receivewal", f"application_name={name}")
+        with subprocess.Popen([*receiver, "--no-loop", "--synchronous", "-D", str(tmp_path / name)]) as archiver:
+            try:
+                wait_until(lambda: database.sql("select state from pg_stat_replication") == "streaming", "the archiver did not start")
+                assert findings(cli, address) == {}
+            finally:
+                archiver.kill()
+        wait_until(lambda: database.sql("select state from pg_stat_replication") == "", "the archiver did not end")
+
+    for function, has_end in (("pg_last_wal_replay_lsn", True), ("pg_current_wal_flush_lsn", False)):
+        database.sql(f"revoke execute on function {function} from public", database="billing")
+        seen = cli.run("group", "describe", as_watcher, "--format", "json").json()
+        [lane] = seen["readers"][0]["lanes"]
+        assert (lane["position"]["text"], bool(lane["lag"]), function not in json.dumps(seen["unseen"])) == (rig.after[0], has_end, has_end)
+
+
 def test_what_a_copy_lacks_and_what_later_versions_add(cli: Cli, database: Postgres) -> None:
     rig = SlotRig(database.start(), "billing")
     has_more = database.version() >= 18
@@ -160,8 +185,20 @@ def test_what_a_copy_lacks_and_what_later_versions_add(cli: Cli, database: Postg
     rig.produce(1)
     moved = cli.run("group", "reset", f"{rig.parent}/both", "latest", "--yes", "--format", "json").json()
     assert moved["readers"][0]["undo"] == "partial" and ("two_phase and failover" if has_more else "two_phase,") in json.dumps(moved)
-    cli.run(*shlex.split(moved["undo"])[1:]).ok()
+    said = cli.run(*shlex.split(moved["undo"])[1:]).ok()
     assert database.slot("both", "two_phase or failover" if has_more else "two_phase") == "f"
+    if has_more:
+        database.sql(*re.findall(r"ALTER_REPLICATION_SLOT.*", said), database="dbname=billing replication=database")
+        assert database.slot("both", "two_phase and failover") == "t"
+    check = RecordCheck([1])
+
+    def read_on() -> None:
+        rig.produce(1)
+        check.wrote([2])
+        changes = database.sql("select data from pg_logical_slot_get_changes('both', null, null)", database="billing")
+        check.processed(map(int, re.findall(r"number\[integer\]:(\d+)", changes)))
+
+    check.judge(read_on)
     if has_more:
         database.set("idle_replication_slot_timeout", "1s")
         wait_until(lambda: "near-expiry" in findings(cli, rig.address), "the slot did not get near its timeout")

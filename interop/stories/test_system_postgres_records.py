@@ -1,6 +1,5 @@
 """Moves of PostgreSQL's slots, judged by the rows that their readers get in the end."""
 
-import os
 import random
 import re
 import shlex
@@ -12,12 +11,9 @@ from harness.database import programs
 from harness.patience import wait_until
 from harness.record_check import RecordCheck
 from harness.systems.postgres import Postgres, SlotRig, postgres
+from harness.systems.sequences import ROUNDS, cases
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(programs() is None, reason="no PostgreSQL on this machine")]
-
-# The variable SEQUENCES sets the number of random sequences.
-SEEDS = range(int(os.environ.get("SEQUENCES", "1")))
-ROUNDS = 3
 
 
 @pytest.fixture
@@ -61,9 +57,10 @@ class Subscription:
         wait_until(lambda: server.sql(workers) == "0", "the subscription did not stop")
         return self.check.processed(map(int, server.sql("delete from records returning number", database="copy").split()))
 
-    def go_back(self, advice: str) -> None:
-        [lsn] = re.findall(r"position to (\S+):", advice)
-        self.server.sql(f"select pg_replication_origin_advance('pg_' || oid, '{lsn}') from pg_subscription", database="copy")
+    def go_back(self, notes: list[str]) -> None:
+        """Runs the statement that the undo has printed."""
+        [statement] = re.findall(r"on the subscriber: (.*)", "\n".join(notes))
+        self.server.sql(statement.replace("NAME", "copy"), database="copy")
 
 
 def test_the_keeper_has_the_rows_that_a_subscription_skips_again_after_the_undo(cli, database):
@@ -75,11 +72,37 @@ def test_the_keeper_has_the_rows_that_a_subscription_skips_again_after_the_undo(
     cli.run(*printed(moved["undo"])).ok()
     # The user has not followed the advice, and gets another chance.
     assert copy.catch_up() == [5]
-    keeper = cli.run(*printed(moved["undo"]), "--format", "json").json()["readers"][0]["staying_keeper"]
-    copy.go_back(keeper["cost"])
+    [undone] = cli.run(*printed(moved["undo"]), "--format", "json").json()["readers"]
+    copy.go_back(undone["notes"])
     copy.check.judge(copy.catch_up, replays=frozenset({4, 5}))
     assert "subscription" in moved["readers"][0]["undo_detail"]
-    cli.run(*printed(keeper["release"])).ok()
+    cli.run(*printed(undone["staying_keeper"]["release"])).ok()
+
+
+@pytest.mark.parametrize("limit", ["statement_timeout", "--timeout"])
+def test_an_advance_that_times_out_leaves_no_keeper_in_silence(cli, database, limit):
+    rig, check = SlotRig(database, "billing"), RecordCheck([1, 2])
+    rig.produce(2)
+    endless = "returns table (end_lsn pg_lsn) language sql as 'select $2 from pg_sleep(3600)'"
+    database.sql(f"create function public.pg_replication_slot_advance(name, pg_lsn) {endless}", database="billing")
+    database.sql("create role slow login replication", "alter role slow set search_path = public, pg_catalog")
+    if limit == "statement_timeout":
+        database.sql("alter role slow set statement_timeout = '5s'")
+    flags = ("--timeout", "5" if limit == "--timeout" else "60")
+    ran = cli.run("group", "reset", rig.address.replace("milepost@", "slow@"), "latest", "--yes", *flags)
+    assert ran.code != 0 and "nothing was moved" in ran.err, ran
+    if limit == "--timeout":
+        # Without an answer, milepost cannot know that the move has failed.
+        [release] = re.findall(r"the keeper stays.*release it: (.*)", ran.err)
+        cli.run(*printed(release)).ok()
+    assert database.sql("select slot_name from pg_replication_slots") == "billing"
+
+    def read_on():
+        rig.produce(1)
+        check.wrote([3])
+        check.processed(rig.consume(3))
+
+    check.judge(read_on)
 
 
 def test_keepers_are_counted_for_the_whole_command_and_a_new_plugin_stays(cli, database):
@@ -94,6 +117,7 @@ def test_keepers_are_counted_for_the_whole_command_and_a_new_plugin_stays(cli, d
     again = "select pg_create_logical_replication_slot('other', 'test_decoding')"
     database.sql("select pg_drop_replication_slot('other')", again, database="billing")
     assert "keeps its plugin test_decoding" in cli.run(*printed(undo)).ok()
+    assert database.slot("other", "plugin") == "test_decoding"
     check.wrote([1, 2])
 
     def read_on():
@@ -105,8 +129,7 @@ def test_keepers_are_counted_for_the_whole_command_and_a_new_plugin_stays(cli, d
     check.judge(read_on)
 
 
-@pytest.mark.full_tier_only
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize(("seed",), cases([()], in_ci=[()]))
 def test_random_moves_of_a_subscription_that_are_undone_skip_nothing(cli, database, seed):
     dice, copy, replays = random.Random(seed), Subscription(database), 0
     for _ in range(ROUNDS):
@@ -117,17 +140,16 @@ def test_random_moves_of_a_subscription_that_are_undone_skip_nothing(cli, databa
             database.sql("checkpoint")
             database.end()
             database.start()
-        keeper = cli.run(*printed(moved["undo"]), "--format", "json").json()["readers"][0]["staying_keeper"]
+        [undone] = cli.run(*printed(moved["undo"]), "--format", "json").json()["readers"]
         if read_meanwhile:
-            copy.go_back(keeper["cost"])
+            copy.go_back(undone["notes"])
         replays += len(read_meanwhile)
         copy.catch_up()
-        cli.run(*printed(keeper["release"])).ok()
+        cli.run(*printed(undone["staying_keeper"]["release"])).ok()
     copy.check.judge(copy.catch_up, replays=replays)
 
 
-@pytest.mark.full_tier_only
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize(("seed",), cases([()], in_ci=[()]))
 def test_random_moves_of_pg_recvlogical_that_are_undone_skip_nothing(cli, database, seed):
     dice, rig, check, replays = random.Random(seed), SlotRig(database, "billing"), RecordCheck(), 0
     position = 0

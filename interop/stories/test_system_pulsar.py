@@ -2,21 +2,28 @@
 
 import json
 import pathlib
+import random
 import re
 import shlex
 import signal
 import time
 import urllib.parse
+from collections.abc import Iterator
 from typing import Any
 
 import pytest
 
 from harness.cli import Cli, Running
 from harness.patience import wait_until
-from harness.systems.conformance import conform
+from harness.record_check import RecordCheck, UpTo
+from harness.systems.conformance import Suite, conform
 from harness.systems.pulsar import CERTIFICATES, Client, Pulsar, Subscription, relay, started, token
+from harness.systems.sequences import ROUNDS, cases
 
 pytestmark = pytest.mark.slow
+
+# One in this many random sequences restarts the broker, which is slow. The others unload the topic.
+SEEDS_PER_RESTART = 25
 
 
 def run_json(cli: Cli, *arguments: str) -> Any:
@@ -40,6 +47,48 @@ def effects(moves: Any) -> list[tuple[str, int | None]]:
     return [(step["effect"], step["amount"] and step["amount"]["amount"]) for step in moves["readers"][0]["steps"]]
 
 
+def the_adapter_conforms(cli: Cli, server: Pulsar, client: Client) -> None:
+    rig = Subscription(server, client, "conformance")
+    conform(cli, rig)
+    rig.judge(replays=frozenset({8, 9, 10}))
+
+
+def after_an_undo_the_cursor_holds_its_entries(cli: Cli, server: Pulsar, client: Client, is_killed: bool = False) -> None:
+    """That is why the undo may release the keeper."""
+    rig = Subscription(server, client, "undone", partitions=2)
+    rig.produce(7)
+    rig.consume(6)
+    rig.produce(12)
+    rig.produce(9, lane=1)
+    moved = run_json(cli, "group", "reset", rig.address, "latest", "--yes")
+    rig.clean_up()
+    run_printed(cli, moved["undo"])
+    assert moved["readers"][0]["undo"] == "exact" and not Suite(cli, rig).keepers(), moved
+    rig.clean_up()
+    if is_killed:
+        server.restart(signal.SIGKILL)
+    else:
+        rig.unload()
+    rig.judge()
+
+
+def only_unread_entries_get_a_keeper(cli: Cli, server: Pulsar, client: Client) -> None:
+    rig = Subscription(server, client, "back")
+    rig.produce(3)
+    rig.consume(2)
+    moved = run_json(cli, "group", "reset", rig.address, "@-1h", "--yes")
+    assert effects(moved) == [("replays", 2)] and "older than that time" in moved["readers"][0]["notes"][0], moved
+    [undone] = run_printed(cli, moved["undo"])["readers"]
+    assert undone["undo"] == "partial" and not Suite(cli, rig).keepers(), undone
+    # The undo of an undo skips unread entries again, and their first keeper is gone.
+    rig.produce(9)
+    undone = run_printed(cli, run_json(cli, "group", "reset", rig.address, "latest", "--yes")["undo"])
+    redone = run_printed(cli, undone["undo"])
+    rig.clean_up()
+    run_printed(cli, redone["undo"])
+    rig.judge()
+
+
 def holes_come_again_and_a_keeper_holds_the_skipped_entries(cli: Cli, server: Pulsar, client: Client) -> None:
     rig = Subscription(server, client, "holes")
     rig.produce(14)
@@ -55,6 +104,8 @@ def holes_come_again_and_a_keeper_holds_the_skipped_entries(cli: Cli, server: Pu
     rig.trim()
     assert effects(run_printed(cli, moved["undo"])) == [("replays", 12)]
     assert rig.consume(12) == list(range(3, 15))
+    # The move has repeated 2 entries, and the undo 12, of which 2 had been skipped.
+    rig.judge(replays=2 + 12 - 2)
 
 
 def without_its_keeper_a_move_forward_deletes(cli: Cli, server: Pulsar, client: Client) -> None:
@@ -66,7 +117,8 @@ def without_its_keeper_a_move_forward_deletes(cli: Cli, server: Pulsar, client: 
     for arguments in (shlex.split(moved["undo"])[1:], ["group", "reset", rig.address, rig.places[2], "--yes"]):
         ran = cli.run(*arguments)
         assert ran.code == 1 and "use earliest" in ran.err, ran
-    assert rig.consume(2) == [9, 10]
+    assert effects(moved) == [("skips", 8)]
+    rig.judge(skips=8)
 
 
 def a_move_that_lands_elsewhere_fails(cli: Cli, server: Pulsar, client: Client) -> None:
@@ -83,7 +135,7 @@ def a_move_that_lands_elsewhere_fails(cli: Cli, server: Pulsar, client: Client) 
     with relay(server, delete_the_target) as port:
         ran = cli.run("group", "reset", rig.at_port(port), rig.places[2], "--yes", "--format", "json")
     assert (ran.code, json.loads(ran.out)["readers"][0]["steps"][0]["result"]) == (1, "elsewhere"), ran
-    assert rig.consume(2) == [9, 10]
+    rig.judge(replays=frozenset({9}))
 
 
 def an_interrupted_move_is_finished_or_undone(cli: Cli, server: Pulsar, client: Client) -> None:
@@ -114,12 +166,13 @@ def an_interrupted_move_is_finished_or_undone(cli: Cli, server: Pulsar, client: 
         assert rig.consume(3) == [6, 12, 18]
         rig.trim()
         run_printed(cli, moved["undo"])
-    assert rig.consume(18) == list(range(1, 19))
+    rig.judge(replays=frozenset({6, 12, 18}))
 
 
 def a_deleted_subscription_is_restored_and_moved_by_time(cli: Cli, server: Pulsar, client: Client) -> None:
     rig = Subscription(server, client, "deleted", partitions=3)
     server.admin("POST", f"namespaces/{rig.namespace}/retention", {"retentionTimeInMinutes": -1, "retentionSizeInMB": -1})
+    server.admin("PUT", f"persistent/{rig.topic}/subscription/billing/properties", {"team": "a"})
     rig.produce(4, lane=0)
     rig.produce(2, lane=1)
     assert rig.consume(6) == [1, 2, 3, 4, 5, 6]
@@ -127,7 +180,7 @@ def a_deleted_subscription_is_restored_and_moved_by_time(cli: Cli, server: Pulsa
     between = int(time.time()) + 1
     wait_until(lambda: time.time() > between)
     # New ledgers begin, so the same boundaries get other names.
-    server.admin("PUT", f"persistent/{rig.topic}/unload")
+    rig.unload()
     rig.produce(2, lane=0)
     rig.produce(1, lane=1)
     # Only a partition without entries has no ledger in common with its past.
@@ -136,13 +189,14 @@ def a_deleted_subscription_is_restored_and_moved_by_time(cli: Cli, server: Pulsa
     restored = cli.run("group", "snapshot", "restore", "before", "--yes")
     # Pulsar drops the empty ledger at a time of its choice. Afterwards nothing shows that it had no entries.
     assert restored.code == 0 or re.findall(r"(\S+) cannot go back", restored.err) == ["orders-partition-2"], restored
+    assert [lane["subscriptionProperties"] for lane in rig.stats()] == [{"team": "a"}] * 3
     assert rig.consume(3) == [7, 8, 9]
     assert effects(run_json(cli, "group", "reset", rig.address, "earliest", "--yes")) == [("replays", 6), ("replays", 3), ("nothing", None)]
     moved = run_json(cli, "group", "reset", rig.address, time.strftime("@%Y-%m-%dT%H:%M:%SZ", time.gmtime(between)), "--yes")
     assert effects(moved) == [("skips", 4), ("skips", 2), ("nothing", None)] and moved["readers"][0]["keeper"] is None, moved
     cli.run("group", "reset", rig.address, "latest", "--lane", "orders-partition-1", "--yes").ok()
     cli.run("group", "reset", rig.address, rig.places[4], "--lane", "orders-partition-0", "--yes").ok()
-    assert rig.consume(3) == [4, 7, 8]
+    rig.judge(replays=frozenset({4, 7, 8}), has_retention=True)
 
 
 def an_entry_can_be_many_messages_and_a_name_can_be_odd(cli: Cli, server: Pulsar, client: Client) -> None:
@@ -153,6 +207,16 @@ def an_entry_can_be_many_messages_and_a_name_can_be_odd(cli: Cli, server: Pulsar
     address = server.address(f"{rig.topic}/{name}")
     assert [(lag["amount"], lag["unit"]) for lag in described(cli, address)["lag"][:2]] == [(5, "entries"), (50, "messages")]
     assert effects(run_json(cli, "group", "reset", address, "latest", "--yes")) == [("skips", 5)]
+    check = RecordCheck(list(range(50)))
+
+    def read_on() -> None:
+        client.call("produce", rig.topic, [50])
+        check.wrote([50])
+        client.call("subscribe", rig.topic, urllib.parse.unquote(name))
+        check.processed(client.call("receive", 1, []))
+        client.call("close")
+
+    check.judge(read_on, skips=50)
 
 
 def expired_messages_stay_visible(cli: Cli, server: Pulsar, client: Client) -> None:
@@ -167,7 +231,7 @@ def expired_messages_stay_visible(cli: Cli, server: Pulsar, client: Client) -> N
     assert findings(cli, rig.address) == {"records-expired": "critical"}
     wait_until(lambda: "records-expired" in cli.run("group", "history", rig.address).out, "the recorder saw no loss", 0.5)
     assert recorder.stop().code == 0
-    server.admin("PUT", f"persistent/{rig.topic}/unload")
+    rig.unload()
     rig.produce(1)
     assert rig.consume(1) == [6]
     assert findings(cli, rig.address) == {"skipped-records": "critical"}
@@ -204,7 +268,8 @@ def logins_work_and_stay_secret(cli: Cli, server: Pulsar, client: Client) -> Non
     assert "retention" in seen["unseen"][0]["error"] and not seen["errors"], seen
     moved = run_json(cli, "group", "reset", trusting, "latest", "--profile", "app", "--yes")
     undone = run_printed(cli, moved["undo"])
-    assert moved["readers"][0]["keeper"] and rig.consume(2) == [1, 2]
+    assert moved["readers"][0]["keeper"] and moved["readers"][0]["undo"] == "partial", moved
+    rig.judge()
     stored = b"".join(path.read_bytes() for path in profiles.parent.rglob("*") if path.is_file() and path != profiles)
     everything = stored + json.dumps([seen, moved, undone]).encode()
     assert rig.topic.encode() in stored and not any(token(role).encode() in everything for role in ("app", "admin"))
@@ -212,10 +277,60 @@ def logins_work_and_stay_secret(cli: Cli, server: Pulsar, client: Client) -> Non
     assert ran.code == 2 and "pulsar+http://HOST:8080" in ran.err, ran
 
 
+def random_moves_that_are_undone_skip_nothing(cli: Cli, server: Pulsar, client: Client, partitions: int, seed: int) -> None:
+    dice, rig = random.Random(f"{partitions} {seed}"), Subscription(server, client, f"random-{partitions}-{seed}", partitions)
+    replays = 0
+
+    def write(most: int) -> None:
+        for lane in range(len(rig.lanes)):
+            rig.produce(dice.randint(1, most), lane)
+
+    def read(holes: list[int]) -> None:
+        if count := dice.randint(0, rig.backlog()):
+            rig.consume(count, holes)
+
+    def move(*arguments: str) -> tuple[Any, int]:
+        """Checks the plan's numbers against the backlog. Returns the document, and how many entries come again."""
+        backlog, ran = rig.backlog(), cli.run(*arguments, "--format", "json")
+        document = json.loads(ran.out or "null")
+        # Entries that the consumer has processed since a move without a keeper may be gone.
+        assert ran.code == 0 or (not Suite(cli, rig).keepers() and re.search("cannot go back|use earliest", ran.err)), ran
+        steps = effects(document) if document else []
+        notes = " ".join(document["readers"][0]["notes"]) if document else ""
+        again = sum(map(int, re.findall(r"after the target: (\d+) entr", notes)))
+        again += sum(amount or 0 for effect, amount in steps if effect == "replays")
+        assert rig.backlog() == backlog + again - sum(amount or 0 for effect, amount in steps if effect == "skips"), ran
+        return document, again
+
+    def unload_sometimes() -> None:
+        # Pulsar forgets the ranges above its limit, and no plan speaks of that.
+        if dice.random() < 0.3 and all(lane["nonContiguousDeletedMessagesRanges"] <= 2 for lane in rig.stats()):
+            rig.unload()
+
+    for round_number in range(ROUNDS):
+        write(7)
+        read(holes=dice.sample(rig.check.written, dice.randint(0, min(2, len(rig.check.written)))))
+        moved, again = move("group", "reset", rig.address, dice.choice(["earliest", "latest", "+1", "+5", "-1", "-3"]), "--yes")
+        write(3)
+        read(holes=[])
+        unload_sometimes()
+        rig.clean_up()
+        replays += again + (move(*shlex.split(moved["undo"])[1:])[1] if moved["undo"] else 0)
+        assert not Suite(cli, rig).keepers()
+        if round_number == 0 and seed % SEEDS_PER_RESTART == SEEDS_PER_RESTART - 1:
+            server.restart(signal.SIGTERM)
+        unload_sometimes()
+        rig.clean_up()
+    rig.judge(replays=UpTo(replays))
+
+
 def test_subscriptions_are_seen_checked_and_moved(cli: Cli, tmp_path: pathlib.Path) -> None:
     cli.environment["PULSAR_TOKEN"] = token("admin")
     with started(tmp_path) as (server, client):
-        conform(cli, Subscription(server, client, "conformance"))
+        the_adapter_conforms(cli, server, client)
+        after_an_undo_the_cursor_holds_its_entries(cli, server, client)
+        only_unread_entries_get_a_keeper(cli, server, client)
+        random_moves_that_are_undone_skip_nothing(cli, server, client, partitions=2, seed=0)
         holes_come_again_and_a_keeper_holds_the_skipped_entries(cli, server, client)
         without_its_keeper_a_move_forward_deletes(cli, server, client)
         a_move_that_lands_elsewhere_fails(cli, server, client)
@@ -225,3 +340,21 @@ def test_subscriptions_are_seen_checked_and_moved(cli: Cli, tmp_path: pathlib.Pa
         expired_messages_stay_visible(cli, server, client)
         policies_are_checked(cli, server, client)
         logins_work_and_stay_secret(cli, server, client)
+
+
+@pytest.fixture(scope="module")
+def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Pulsar, Client]]:
+    with started(tmp_path_factory.mktemp("pulsar")) as both:
+        yield both
+
+
+@pytest.mark.full_tier_only
+def test_an_undo_survives_a_crash_of_the_broker(cli: Cli, shared: tuple[Pulsar, Client]) -> None:
+    cli.environment["PULSAR_TOKEN"] = token("admin")
+    after_an_undo_the_cursor_holds_its_entries(cli, *shared, is_killed=True)
+
+
+@pytest.mark.parametrize(("partitions", "seed"), cases([(0,), (3,)]))
+def test_random_moves_that_are_undone_skip_nothing(cli: Cli, shared: tuple[Pulsar, Client], partitions: int, seed: int) -> None:
+    cli.environment["PULSAR_TOKEN"] = token("admin")
+    random_moves_that_are_undone_skip_nothing(cli, *shared, partitions, seed)

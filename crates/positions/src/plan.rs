@@ -101,7 +101,7 @@ pub struct Plan {
     pub keeper: Option<String>,
     /// The limit that this keeper counts for, if it is known.
     pub room: Option<Room>,
-    /// If the keeper of the restored positions may have the last copy of records: why, what it costs, and when it can go.
+    /// If the keeper of the restored positions may have the last copy of records: when it can go, and what it costs until then.
     /// Otherwise the restore releases it.
     pub keeper_stays: Option<String>,
     /// If the reader must be deleted and created with another configuration: why, and what that changes.
@@ -132,6 +132,16 @@ impl Plan {
             Undo::Exact => self.undo = Undo::Partial(words),
             Undo::Partial(earlier) => *earlier = format!("{earlier}; {words}"),
             Undo::Impossible(_) => {}
+        }
+    }
+
+    /// Leaves the keeper out if the plan undoes a move back. It then skips only records that the reader did not hold before that move.
+    pub fn spare_keeper(&mut self, target: &Target) {
+        if matches!(target, Target::Saved(saved) if saved.is_before_replay) && self.keeper.take().is_some() {
+            self.limit_undo(
+                "the reader had passed the skipped records before it moved back, so milepost makes no keeper for them"
+                    .to_owned(),
+            );
         }
     }
 

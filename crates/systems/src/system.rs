@@ -1,7 +1,7 @@
 //! What shared code knows about a system.
 
 use milepost_positions::rules::Rule;
-use milepost_positions::{Adapter, Address, Problem};
+use milepost_positions::{Adapter, Address, Problem, Reader};
 
 use crate::{Context, SYSTEMS};
 
@@ -34,6 +34,8 @@ pub struct System {
     pub settings: &'static [&'static str],
     /// Its rules, the shared ones included.
     pub rules: &'static [Rule],
+    /// What is wrong with a reader apart from its positions, in a few words for a table.
+    pub trouble: fn(&Reader) -> Option<String>,
     /// How its readers move.
     pub moves: Moves,
     /// Makes an adapter for an address that [`System::check`] accepts. It reads settings and files, but connects to nothing.

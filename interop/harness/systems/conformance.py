@@ -67,6 +67,10 @@ class MovableRig(Rig):
         """The server refuses each further reader. None if it has no such limit."""
         return None
 
+    def clean_up(self) -> None:
+        """The system deletes what no reader holds, if a story can make it do that."""
+        return
+
     @abc.abstractmethod
     def target(self, record: int) -> str:
         """The target of `group reset` at which the client goes on with this record."""
@@ -185,6 +189,7 @@ class Suite:
         assert any(one["rule"] == "forgotten-keeper" for one in self.findings()) == rig.has_keeper
         assert rig.consume(RECORDS - SKIPPED_TO + 1) == list(range(SKIPPED_TO, RECORDS + 1))
         if rig.undo != "impossible":
+            rig.clean_up()
             self.undoes(rig, shlex.split(moved["undo"])[1:], before)
 
     def undoes(self, rig: MovableRig, undo: list[str], before: object) -> None:
@@ -192,6 +197,7 @@ class Suite:
         said = self.cli.run(*undo).ok()
         assert self.position() == before
         assert len(self.keepers()) == rig.keeper_stays, said
+        rig.clean_up()
         assert rig.consume(RECORDS - READ) == list(range(READ + 1, RECORDS + 1))
         if rig.keeper_stays:
             [release] = re.findall(r"to release it: milepost (.*)", said)

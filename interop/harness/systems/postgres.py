@@ -113,6 +113,9 @@ class SlotRig(MovableRig):
         self.wait_until_idle()
         return [int(number) for number in re.findall(r"INSERT: number\[integer\]:(\d+)", ran.stdout)]
 
+    def clean_up(self) -> None:
+        self.server.sql("checkpoint")
+
     def unreachable(self, port: int) -> str:
         return f"postgres://milepost@127.0.0.1:{port}/{self.name}/{self.name}"
 

@@ -7,6 +7,7 @@ import http.client
 import http.server
 import json
 import pathlib
+import signal
 import subprocess
 import sys
 import threading
@@ -16,6 +17,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.record_check import Claim, RecordCheck
 from harness.server import free_port
 from harness.systems import install
 from harness.systems.conformance import MovableRig
@@ -87,10 +89,19 @@ class Pulsar:
         (folder / "standalone.conf").write_text("".join(f"{name}={value}\n" for name, value in settings.items()))
         opens = [f"--add-opens=java.base/{package}=ALL-UNNAMED" for package in OPENED]
         java = [*install.JAVA, "-Xmx512m", *opens, "-cp", f"{install.jars('pulsar')}/*", "org.apache.pulsar.PulsarStandaloneStarter"]
+        self.command = [*java, "-c", "standalone.conf", "-nfw", "-nss", "--bookkeeper-port", str(free_port())]
         self.log = folder / "log"
-        with self.log.open("w") as log:
-            flags = ["-c", "standalone.conf", "-nfw", "-nss", "--bookkeeper-port", str(free_port())]
-            self.process = subprocess.Popen([*java, *flags], cwd=folder, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        self.process = self.spawn()
+
+    def spawn(self) -> subprocess.Popen[bytes]:
+        with self.log.open("a") as log:
+            return subprocess.Popen(self.command, cwd=self.log.parent, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+
+    def restart(self, by: signal.Signals) -> None:
+        self.process.send_signal(by)
+        self.process.wait(PATIENCE_SECONDS)
+        self.process = self.spawn()
+        wait_until(self.is_ready, "Pulsar did not start again", 0.5)
 
     def is_ready(self) -> bool:
         assert self.process.poll() is None, self.log.read_text()[-4000:]
@@ -142,7 +153,7 @@ def started(folder: pathlib.Path) -> Iterator[tuple[Pulsar, Client]]:
             process.communicate()
 
         server = Pulsar(folder)
-        stack.callback(end, server.process)
+        stack.callback(lambda: end(server.process))
         client = Client(server)
         stack.callback(end, client.process)
         wait_until(server.is_ready, "Pulsar did not start", 0.5)
@@ -193,12 +204,14 @@ class Subscription(MovableRig):
         self.address, self.absent = server.address(f"{topic}/billing"), server.address(f"{topic}/nobody")
         # The place of each number.
         self.places: dict[int, str] = {}
+        self.check = RecordCheck()
         server.admin("PUT", f"persistent/{topic}/partitions" if partitions else f"persistent/{topic}", partitions or None)
         server.admin("PUT", f"persistent/{topic}/subscription/billing", {"ledgerId": -1, "entryId": -1})
 
     def produce(self, count: int, lane: int = 0) -> None:
         numbers = list(range(len(self.places) + 1, len(self.places) + count + 1))
         self.places.update(zip(numbers, self.client.call("produce", self.lanes[lane], numbers), strict=True))
+        self.check.wrote(numbers)
 
     def stats(self) -> list[dict[str, Any]]:
         precise = "stats?getPreciseBacklog=true"
@@ -210,8 +223,9 @@ class Subscription(MovableRig):
     def consume(self, count: int, leave: Sequence[int] = ()) -> list[int]:
         """Acknowledges all but the numbers in `leave`."""
         with self.reading():
-            left = self.backlog() - count + len(leave)
+            backlog = self.backlog()
             numbers = sorted(self.client.call("receive", count, list(leave)))
+            left = backlog - len(self.check.processed(number for number in numbers if number not in leave))
             wait_until(lambda: self.backlog() == left, "the acknowledgements did not arrive")
         return numbers
 
@@ -226,6 +240,42 @@ class Subscription(MovableRig):
         """Deletes the ledgers that no subscription needs, as Pulsar does every two minutes."""
         for lane in self.lanes:
             self.server.admin("POST", f"persistent/{lane}/trim")
+
+    def clean_up(self) -> None:
+        """Waits until Pulsar has deleted the ledgers before the slowest cursor. The namespace must have no retention."""
+
+        def is_trimmed(lane: str) -> bool:
+            stats = self.server.admin("GET", f"persistent/{lane}/internalStats")
+            slowest = min(int(cursor["markDeletePosition"].split(":")[0]) for cursor in stats["cursors"].values())
+            # Pulsar always keeps the ledger with the last entry.
+            return int(stats["ledgers"][0]["ledgerId"]) >= min(slowest, int(stats["lastConfirmedEntry"].split(":")[0]))
+
+        def are_trimmed() -> bool:
+            self.trim()
+            return all(map(is_trimmed, self.lanes))
+
+        wait_until(are_trimmed, "Pulsar did not clean up", 0.2)
+
+    def unload(self) -> None:
+        """The broker forgets the topic, and later loads its ledgers and cursors from the storage, as after a restart."""
+        self.server.admin("PUT", f"persistent/{self.topic}/unload")
+
+    def judge(self, skips: Claim = 0, replays: Claim = 0, has_retention: bool = False) -> None:
+        """The record check, after Pulsar has cleaned up."""
+
+        def read_on() -> None:
+            (self.trim if has_retention else self.clean_up)()
+            self.produce(1)
+            self.consume(self.backlog())
+
+        self.check.judge(read_on, skips, replays)
+
+    @contextlib.contextmanager
+    def without_room(self) -> Iterator[None]:
+        limit = f"namespaces/{self.namespace}/maxSubscriptionsPerTopic"
+        self.server.admin("POST", limit, 1)
+        yield
+        self.server.admin("DELETE", limit)
 
     def trim_to(self, record: int) -> None:
         def is_trimmed() -> bool:

@@ -89,6 +89,22 @@ pub(super) struct Failure {
     pub(super) exception: Option<String>,
 }
 
+impl Failure {
+    pub(super) fn who(&self) -> String {
+        self.task.map_or_else(|| "the connector".to_owned(), |task| format!("task {task}"))
+    }
+}
+
+/// A failed connector counts as active, and an orphan as idle, so their state does not show it.
+pub(super) fn trouble(reader: &Reader) -> Option<String> {
+    let facts = reader.native.get::<Facts>()?;
+    match &facts.failures[..] {
+        [] => facts.is_orphan.then(|| "orphan: the connector is deleted".to_owned()),
+        [one] => Some(format!("failed: {}", one.who())),
+        [first, others @ ..] => Some(format!("failed: {} and {} more", first.who(), others.len())),
+    }
+}
+
 fn failure(state: &State) -> Option<Failure> {
     let is_class = |word: &&str| {
         word.len() <= EXCEPTION_BYTES_MAX

@@ -33,6 +33,7 @@ pub(crate) const SYSTEM: System = System {
     },
     settings: rest::SETTINGS,
     rules: rules::ALL,
+    trouble: connectors::trouble,
     moves: Moves::Reset("`snapshot:NAME`, or `position@-1h` for where it was an hour ago"),
     open,
 };

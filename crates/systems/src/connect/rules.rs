@@ -3,7 +3,7 @@
 use milepost_positions::Listing;
 use milepost_positions::rules::{Alarm, Hit, Rule, Severity, each_lane, each_reader};
 
-use super::connectors::{Facts, Failure, json, url};
+use super::connectors::{Facts, json, url};
 use super::topic::TopicFacts;
 
 pub(super) const ALL: &[Rule] = &[
@@ -25,8 +25,7 @@ const TASK_FAILED: Rule = Rule {
     check: |listing, _| {
         each_reader(listing, |reader| {
             let failures = reader.native.get::<Facts>()?.failures;
-            let Failure { task, exception } = failures.first()?;
-            let who = task.map_or_else(|| "the connector".to_owned(), |task| format!("task {task}"));
+            let (who, exception) = failures.first().map(|first| (first.who(), &first.exception))?;
             let what = exception.as_ref().map_or_else(String::new, |exception| format!(" with {exception}"));
             let more = if failures.len() > 1 {
                 format!(" (one of {} failures)", failures.len())

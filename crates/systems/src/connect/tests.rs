@@ -327,3 +327,11 @@ fn errors_name_their_cause() {
     assert!(sink.unwrap_err().words.ends_with("connect-out"));
     assert_eq!(read("pg?postgres=db/shop", Vec::new()).unwrap_err().cause, Cause::Invalid);
 }
+
+#[test]
+fn a_failed_connector_and_an_orphan_have_a_status() {
+    let of = |state| (SYSTEM.trouble)(&connector(state, &json!({}), &Offsets::new()));
+    assert_eq!([of("RUNNING"), of("STOPPED"), of("FAILED")], [None, None, Some("failed: task 0".to_owned())]);
+    let orphan = connectors::orphan(&cluster(), "pg", &at(&offset(SLOT)));
+    assert_eq!((SYSTEM.trouble)(&orphan).unwrap(), "orphan: the connector is deleted");
+}

@@ -32,6 +32,7 @@ pub(crate) const SYSTEM: System = System {
         rules::TWO_STORES_DIFFER,
         rules::GROUP_IS_COPY,
     ],
+    trouble: |_| None,
     moves: Moves::Copy,
     open,
 };

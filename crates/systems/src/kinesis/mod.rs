@@ -49,6 +49,7 @@ pub(crate) const SYSTEM: System = System {
         "session-token",
     ],
     rules: rules::RULES,
+    trouble: |_| None,
     moves: Moves::Reset(
         "`earliest`, `latest`, `-100`, a sequence number, `@-1h` for the records of an hour ago, or `position@-1h` for where it was then",
     ),

@@ -51,6 +51,7 @@ pub(crate) const SYSTEM: System = System {
         rules::TOO_MANY_OPEN,
         rules::NOBODY_KEEPS_RECORDS,
     ],
+    trouble: |_| None,
     moves: Moves::Reset(
         "`earliest`, `latest`, `-100`, a sequence, `@-1h` for the messages of an hour ago, or `position@-1h` for where it was then",
     ),

@@ -1,6 +1,7 @@
 //! The logical replication slots of PostgreSQL. A slot is a reader with one lane, the WAL.
 
 mod lsn;
+mod options;
 mod plan;
 mod requests;
 mod rules;
@@ -47,6 +48,7 @@ pub(crate) const SYSTEM: System = System {
     options: OPTIONS,
     settings: &["user", "password", "passfile", "sslmode", "sslrootcert", "sslcert", "sslkey"],
     rules: rules::ALL,
+    trouble: |_| None,
     moves: Moves::Reset("`latest`, or a later LSN such as `0/1BDE280`"),
     open,
 };
@@ -97,9 +99,15 @@ impl Adapter for Postgres {
                 }
                 let plugin = present.and_then(|present| present.plugin.as_deref());
                 self.database.copy(&keeper, slot, plugin).map(drop).map_err(|problem| {
-                    let words = format!(
-                        "the slot is dropped, but {keeper} still has its position; run this command again: {problem}"
-                    );
+                    // Another undo would not know the plugin of the slot that is gone.
+                    let then = look.slot(&reader.address.sibling(&keeper)).and_then(|one| one.plugin.as_deref());
+                    let next = match plugin.filter(|plugin| Some(*plugin) != then) {
+                        Some(plugin) => format!(
+                            "run select pg_copy_logical_replication_slot('{keeper}', '{slot}', false, '{plugin}')"
+                        ),
+                        None => "run this command again".to_owned(),
+                    };
+                    let words = format!("the slot is dropped, but {keeper} still has its position; {next}: {problem}");
                     Problem { words, ..problem }
                 })
             }

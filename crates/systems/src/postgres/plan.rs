@@ -5,6 +5,7 @@ use milepost_positions::{
 };
 
 use super::Lsn;
+use super::options::Options;
 use super::slots::{LANE, Look, Slot};
 
 const ADVANCES_FROM_VERSION: u32 = 110_000;
@@ -25,16 +26,22 @@ pub(super) fn plan(look: &Look, reader: &Reader, target: &Target) -> Result<(Pla
     if let Target::Saved(saved) = target
         && let Ok(keeper) = keeper(look, reader, saved, destination(look, target)?)
     {
-        plan.keeper_stays = keeper.confirmed_flush_lsn.map(|at| {
-            format!(
-                "a reader with a position of its own skips the changes again if it has run since the move. Before you start it, set that \
-                 position to {at}: for a subscription with pg_replication_origin_advance on the subscriber, for Debezium in the \
-                 connector's offset. The reader then gets everything from there again. Release the keeper when the changes have arrived; until then {}",
-                cost(keeper)
-            )
-        });
+        plan.notes.extend(advice(destination(look, target)?));
+        plan.keeper_stays =
+            Some(format!("release it when the reader has got the changes; until then {}", cost(keeper)));
     }
     Ok((plan, way))
+}
+
+/// What else must go back with the slot.
+fn advice(to: Lsn) -> [String; 3] {
+    [
+        "a subscription and Debezium also store a position of their own; if the reader has run since the move, it skips the same changes again".to_owned(),
+        format!("in that case, set its position to {to} before you start it; it then gets all changes from there again, also those that it has"),
+        format!(
+            "for Debezium, that is the connector's offset; for a subscription, run on the subscriber: select pg_replication_origin_advance('pg_' || oid, '{to}') from pg_subscription where subname = 'NAME'"
+        ),
+    ]
 }
 
 fn cost(keeper: &Slot) -> String {
@@ -65,13 +72,20 @@ fn plan_slot(look: &Look, reader: &Reader, target: &Target) -> Result<(Plan, Way
         _ => Err("only the undo of a move can bring it back".to_owned()),
     };
     let keeper = keeper.map_err(|why| Problem::other(format!("{obstacle}; {why}")))?;
-    Ok((from_keeper(slot, keeper, step), Way::FromKeeper(keeper.slot_name.clone())))
+    let mut plan = from_keeper(slot, keeper, step);
+    plan.notes.extend(Options::wanted(look, reader, target).notes(&reader.address));
+    Ok((plan, Way::FromKeeper(keeper.slot_name.clone())))
 }
 
 fn destination(look: &Look, target: &Target) -> Result<Lsn, Problem> {
     let invalid = |why: &str| Problem::invalid(format!("{why}; use latest, or an LSN such as 0/1BDE280"));
     match target {
-        Target::Latest => look.server.end.ok_or_else(|| Problem::other("the end of the WAL is unknown")),
+        Target::Latest => look.server.end.ok_or_else(|| {
+            Problem::other(format!(
+                "the end of the WAL is unknown: {}; give an LSN such as 0/1BDE280",
+                look.why_no_end()
+            ))
+        }),
         Target::Place(text) => Lsn::parse(text).ok_or_else(|| invalid(&format!("invalid target {text:?}"))),
         Target::Earliest => Err(invalid("a slot has nothing before its position")),
         Target::Shift(_) => Err(invalid("PostgreSQL does not count the changes in a slot")),
@@ -109,10 +123,10 @@ fn forward(look: &Look, slot: &Slot, step: Step) -> Result<Plan, Problem> {
         let scope = format!("{}:{}", look.host.0, look.host.1);
         plan.room = Some(Room { scope, setting: "max_replication_slots", free: free as u64 });
         plan.limit_undo(
-            "it takes back only the slot, and not the position that a subscription or Debezium stores itself once it runs"
+            "it takes back only the slot; if a subscription or Debezium runs after the move, you must also set its own position back"
                 .to_owned(),
         );
-        lost_in_copy(slot).into_iter().for_each(|lost| plan.limit_undo(lost));
+        Options::of(slot, version).lost().into_iter().for_each(|lost| plan.limit_undo(lost));
         for Margin { left, limit, setting, loses } in margins {
             // The keeper is new, so its idle time starts at 0.
             let left = if loses == Loss::Position { Measure::exact(limit, left.unit) } else { left };
@@ -120,14 +134,6 @@ fn forward(look: &Look, slot: &Slot, step: Step) -> Result<Plan, Problem> {
         }
     }
     Ok(plan)
-}
-
-fn lost_in_copy(slot: &Slot) -> Option<String> {
-    let set = [("two_phase", slot.two_phase), ("failover", slot.failover)];
-    let lost: Vec<&str> =
-        set.iter().filter(|(_, is_set)| *is_set == Some(true)).map(|(name, _)| *name).collect();
-    (!lost.is_empty())
-        .then(|| format!("the slot comes back without {}, which a copy lacks", lost.join(" and ")))
 }
 
 /// The keeper of a snapshot, or why it is of no use.
@@ -154,11 +160,15 @@ fn from_keeper(slot: Option<&Slot>, keeper: &Slot, mut step: Step) -> Plan {
     };
     let mut plan = Plan::new(vec![step], undo);
     plan.notes.push(format!("milepost {verb} as a copy of {}", keeper.slot_name));
-    plan.notes.extend(slot.and_then(lost_in_copy));
-    if let Some((now, then)) = slot.and_then(|slot| slot.plugin.as_ref()).zip(keeper.plugin.as_ref())
-        && now != then
-    {
-        plan.notes.push(format!("the slot keeps its plugin {now}, although it had {then} before the move"));
+    match (slot.and_then(|slot| slot.plugin.as_ref()), &keeper.plugin) {
+        (Some(now), Some(then)) if now != then => {
+            plan.notes
+                .push(format!("the slot keeps its plugin {now}, although it had {then} before the move"));
+        }
+        (None, Some(then)) => {
+            plan.notes.push(format!("the slot gets the plugin {then}, which it had before the move"))
+        }
+        _ => {}
     }
     plan
 }

@@ -26,15 +26,20 @@ const SLOTS: &str = "select coalesce(jsonb_agg(to_jsonb(s) || jsonb_build_object
   ) order by s.database, s.slot_name), '[]')::text
   from pg_replication_slots s left join pg_stat_activity a on a.pid = s.active_pid";
 
-/// A sender of the WAL without a database serves a standby, a backup or an archive.
+/// A sender of the WAL without a database serves a standby, a backup or an archive. Only a standby replays what it gets. A role without
+/// `pg_monitor` sees only the names of the clients.
 const SERVER: &str = "select jsonb_build_object(
   'version', current_setting('server_version_num')::int,
   'is_standby', pg_is_in_recovery(),
-  'end', case when pg_is_in_recovery() then pg_last_wal_replay_lsn() else pg_current_wal_flush_lsn() end,
   'standbys', (select count(*) from pg_stat_replication r join pg_stat_activity a using (pid)
-    where a.datid is null and r.application_name not in ('pg_basebackup', 'pg_receivewal')),
+    where a.datid is null and case when r.state is not null then r.replay_lsn is not null
+      else r.application_name !~ 'backup|receive_?wal' end),
   'settings', (select jsonb_object_agg(name, setting::bigint) from pg_settings
     where name in ('max_replication_slots', 'max_slot_wal_keep_size', 'idle_replication_slot_timeout')))::text";
+
+/// PostgreSQL checks the rights of all functions in a statement, also of those that it does not call.
+const END_OF_PRIMARY: &str = "select to_json(pg_current_wal_flush_lsn())::text";
+const END_OF_STANDBY: &str = "select coalesce(to_json(pg_last_wal_replay_lsn()), 'null')::text";
 
 const IDENTIFIER: &str = "select system_identifier::text from pg_control_system()";
 const ADVANCE: &str = "select end_lsn::text from pg_replication_slot_advance($1::name, $2::pg_lsn)";
@@ -96,13 +101,13 @@ impl Database {
         }
         // The end is read after the slots, so that no reader seems to be beyond it.
         let slots = self.json(SLOTS, &[])?;
-        let server: Server = self.json(SERVER, &[])?;
+        let mut server: Server = self.json(SERVER, &[])?;
+        let end =
+            if_reached(self.json(if server.is_standby { END_OF_STANDBY } else { END_OF_PRIMARY }, &[]))?;
+        server.end = end.clone().ok().flatten();
         let host = self.connection.as_ref().map(|connection| connection.host.clone()).unwrap_or_default();
-        let identifier = match self.text(IDENTIFIER, &[]) {
-            Err(problem) if problem.cause == Cause::Unreachable => return Err(problem),
-            identifier => identifier,
-        };
-        Ok(Look { host, server, slots, identifier })
+        let identifier = if_reached(self.text(IDENTIFIER, &[]))?;
+        Ok(Look { host, server, slots, identifier, end_refusal: end.err() })
     }
 
     pub(super) fn advance(&mut self, slot: &str, to: Lsn) -> Result<(), Problem> {
@@ -170,6 +175,14 @@ fn problem(PostgresRefusal { reason, code }: PostgresRefusal) -> Problem {
         // The classes of broken connections, and of servers that start, stop or end the session.
         _ if code.code().starts_with("08") || code.code().starts_with("57P") => Problem::unreachable(reason),
         _ => Problem::other(reason),
+    }
+}
+
+/// Separates a lost connection, which ends a look, from a refusal, which leaves one fact unknown.
+fn if_reached<T>(answer: Result<T, Problem>) -> Result<Result<T, Problem>, Problem> {
+    match answer {
+        Err(problem) if problem.cause == Cause::Unreachable => Err(problem),
+        answer => Ok(answer),
     }
 }
 

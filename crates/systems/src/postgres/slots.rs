@@ -21,6 +21,8 @@ pub(super) struct Look {
     pub(super) slots: Vec<Slot>,
     /// Some services refuse to tell it.
     pub(super) identifier: Result<String, Problem>,
+    /// Why the server did not tell the end of its WAL.
+    pub(super) end_refusal: Option<Problem>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -128,6 +130,10 @@ impl Look {
         ServerFacts { host: self.host.0.clone(), port: self.host.1, server: self.server.clone() }
     }
 
+    pub(super) fn why_no_end(&self) -> &str {
+        self.end_refusal.as_ref().map_or("the standby has replayed nothing", |refusal| &refusal.words)
+    }
+
     fn lane(&self, slot: &Slot) -> Lane {
         let (confirmed, end) = (slot.confirmed_flush_lsn, self.server.end);
         let position = match confirmed {
@@ -138,10 +144,8 @@ impl Look {
         };
         let mut lane = Lane {
             source: self.identifier.clone().ok(),
-            end: end.map_or_else(
-                || Known::Unknown("the standby has replayed nothing".to_owned()),
-                |end| Known::Is(end.place()),
-            ),
+            end: end
+                .map_or_else(|| Known::Unknown(self.why_no_end().to_owned()), |end| Known::Is(end.place())),
             ..Lane::new(LANE, position)
         };
         if let Some(why) = slot.invalidity() {
@@ -215,5 +219,7 @@ pub(super) fn listing(address: &Address, look: &Look) -> Result<Listing, Problem
     listing.native = Native::of(&look.facts());
     let unknown = "the server's identifier is unknown, so a restore cannot tell it from another server";
     listing.unseen.extend(look.identifier.clone().err().map(|problem| problem.about(unknown)));
+    let unknown = "the end of the WAL is unknown, and with it the lag";
+    listing.unseen.extend(look.end_refusal.clone().map(|problem| problem.about(unknown)));
     Ok(listing)
 }

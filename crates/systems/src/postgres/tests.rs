@@ -32,6 +32,7 @@ fn look(server: &Value, slots: &[Value]) -> Look {
         server: changed(SERVER, server),
         slots: slots.iter().map(|slot| changed(BILLING, slot)).collect(),
         identifier: Ok("7723756961299351217".to_owned()),
+        end_refusal: None,
     }
 }
 
@@ -212,7 +213,8 @@ fn only_a_usable_keeper_takes_a_slot_back() {
 fn the_keeper_stays_after_an_undo_and_after_its_repetition() {
     for slot in [json!({"confirmed_flush_lsn": "0/1921E88"}), json!({})] {
         let (plan, _) = planned(&look(&json!({}), &[slot, json!({"slot_name": KEEPER})]), &undo()).unwrap();
-        assert!(plan.keeper_stays.unwrap().contains("position to 0/19208E8"));
+        assert!(plan.keeper_stays.unwrap().contains("holds all WAL from 0/19208B0 on"));
+        assert!(plan.notes.iter().any(|note| note.contains("position to 0/19208E8")));
     }
     assert_eq!(planned(&look(&json!({}), &[json!({})]), &undo()).unwrap().0.keeper_stays, None);
 }
@@ -241,4 +243,20 @@ fn a_silent_server_is_unreachable_and_no_error_has_the_password() {
         problem.words.starts_with("invalid setting sslmode") && !problem.words.contains("hunter2"),
         "{problem}"
     );
+}
+
+#[test]
+fn an_undo_tells_how_the_slot_gets_its_options_again() {
+    let notes = |version: u32, now: Option<Value>| {
+        let then = billing(&look(&json!({}), &[json!({"two_phase": true, "failover": true})]));
+        let undo = Target::Saved(Saved { keeper: Some(KEEPER.to_owned()), ..Saved::of(&then) });
+        let slots: Vec<Value> = now.into_iter().chain([json!({"slot_name": KEEPER})]).collect();
+        planned(&look(&json!({"version": version}), &slots), &undo).unwrap().0.notes.join("\n")
+    };
+    assert!(
+        notes(180_000, None).contains(r#"ALTER_REPLICATION_SLOT "billing" (two_phase true, failover true)"#)
+    );
+    assert!(notes(170_000, None).contains(r#""billing" (failover true)"#));
+    let newer = notes(180_000, Some(json!({"confirmed_flush_lsn": "0/1921E88", "plugin": "pgoutput"})));
+    assert!(newer.contains("keeps its plugin pgoutput") && !newer.contains("failover"), "{newer}");
 }

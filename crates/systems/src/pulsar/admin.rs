@@ -11,7 +11,7 @@ use super::answers::{
     Analysis, BacklogQuota, Configuration, MessageId, Partitions, Policies, Quota, positive,
 };
 use super::ledgers::Boundary;
-use super::readers::Partition;
+use super::readers::{Facts, Partition};
 use crate::rest::Rest;
 
 /// The most partitions in one look.
@@ -35,6 +35,11 @@ impl TopicName {
     /// Another topic in the same namespace, such as a partition.
     pub(super) fn sibling(&self, name: &str) -> Self {
         Self { name: name.to_owned(), ..self.clone() }
+    }
+
+    /// The topic that has the policies of a partition.
+    fn whole(&self) -> Self {
+        self.sibling(split_partition(&self.name).map_or(&self.name, |(whole, _)| whole))
     }
 
     pub(super) fn parts(&self) -> [&str; 3] {
@@ -133,7 +138,7 @@ impl Admin {
 
     /// They need the rights of a tenant's administrator.
     pub(super) fn policies(&self, topic: &TopicName) -> Result<Policies, Problem> {
-        let topic = topic.sibling(split_partition(&topic.name).map_or(&topic.name, |(whole, _)| whole));
+        let topic = topic.whole();
         let applied = |policy: &str| format!("{}/{policy}?applied=true", topic.path());
         let retention = self.0.get(&applied("retention"))?;
         let ttl: Option<i64> = self.0.get(&applied("messageTTL"))?;
@@ -158,6 +163,20 @@ impl Admin {
             quota_bytes: quota("destination_storage", |quota| quota.limit_size),
             quota_seconds: quota("message_age", |quota| quota.limit_time),
         })
+    }
+
+    /// `maxSubscriptionsPerTopic` of the topic or its namespace. The broker's default is not among the policies.
+    pub(super) fn subscriptions_max(&self, topic: &TopicName) -> Result<Option<u64>, Problem> {
+        let [tenant, namespace, _] = topic.parts().map(Address::encoded);
+        for owner in [topic.whole().path(), format!("/admin/v2/namespaces/{tenant}/{namespace}")] {
+            match self.0.get::<Option<i64>>(&format!("{owner}/maxSubscriptionsPerTopic")) {
+                Ok(Some(most)) => return Ok(positive(most)),
+                Err(problem) if problem.cause == Cause::Unreachable => return Err(problem),
+                // If a limit stays unseen, Pulsar refuses the keeper, and nothing moves.
+                Ok(None) | Err(_) => {}
+            }
+        }
+        Ok(None)
     }
 
     /// How many acknowledged ranges the broker stores for a cursor. It needs a superuser.
@@ -190,10 +209,14 @@ impl Admin {
         topic: &TopicName,
         subscription: &str,
         at: Boundary,
-        is_replicated: bool,
+        like: &Facts,
     ) -> Result<(), Problem> {
-        let path = format!("{}?replicated={is_replicated}", topic.subscription_path(subscription));
-        self.0.change("PUT", &path, Some(&json!({ "ledgerId": at.ledger, "entryId": at.next })))
+        let path = format!("{}?replicated={}", topic.subscription_path(subscription), like.is_replicated);
+        let mut body = json!({ "ledgerId": at.ledger, "entryId": at.next });
+        if let Some(properties) = like.properties.as_ref().filter(|properties| !properties.is_empty()) {
+            body["properties"] = json!(properties);
+        }
+        self.0.change("PUT", &path, Some(&body))
     }
 
     /// Returns whether it existed. Pulsar refuses while it has consumers.

@@ -23,6 +23,8 @@ pub(super) struct Subscription {
     pub(super) kind: Option<String>,
     pub(super) is_durable: Option<bool>,
     pub(super) is_replicated: bool,
+    #[serde(rename = "subscriptionProperties")]
+    pub(super) properties: Option<BTreeMap<String, String>>,
     pub(super) consumers: Vec<Consumer>,
     /// In entries, despite its name.
     pub(super) msg_backlog: i64,

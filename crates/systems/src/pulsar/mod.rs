@@ -2,6 +2,7 @@
 
 mod admin;
 mod answers;
+mod keepers;
 mod ledgers;
 mod look;
 mod plan;
@@ -33,6 +34,7 @@ pub(crate) const SYSTEM: System = System {
     options: &rest::OPTIONS,
     settings: rest::SETTINGS,
     rules: rules::RULES,
+    trouble: |_| None,
     moves: Moves::Reset(
         "`earliest`, `latest`, `-100`, `LEDGER:ENTRY`, `@-1h` for the messages of an hour ago, or `position@-1h` for where it was then",
     ),
@@ -109,14 +111,20 @@ impl Adapter for Pulsar {
                 since.insert(lane.to_owned(), self.admin.since(&name.sibling(lane), *time)?);
             }
         }
-        plan::plan(reader, target, &topics[0], &since)
+        let mut plan = plan::plan(reader, target, &topics[0], &since)?;
+        if plan.keeper.is_some()
+            && let Some(most) = self.admin.subscriptions_max(&name)?
+        {
+            keepers::fit(&mut plan, &topics[0], most);
+        }
+        Ok(plan)
     }
 
     fn keep(&mut self, reader: &Reader, _: &Plan, name: &str) -> Result<(), Problem> {
         let topic = topic_of(&reader.address)?;
         for (index, lane) in reader.lanes.iter().enumerate() {
             let Some(at) = boundary(&lane.position) else { continue };
-            let create = |()| self.admin.create(&topic.sibling(&lane.name), name, at, false);
+            let create = |()| self.admin.create(&topic.sibling(&lane.name), name, at, &Facts::default());
             if let Err(mut problem) = self.heed_signal(&lane.name).and_then(create) {
                 // A part of a keeper would only hold storage. A request without an answer may have worked.
                 let made = reader.lanes[..=index].iter().map(|lane| &lane.name);
@@ -135,13 +143,13 @@ impl Adapter for Pulsar {
             Target::Saved(saved) => Facts::deserialize(&saved.native).ok(),
             _ => None,
         };
-        let is_replicated = reader.native.get().or(saved).is_some_and(|facts: Facts| facts.is_replicated);
+        let facts: Facts = reader.native.get().or(saved).unwrap_or_default();
         for step in plan.changes() {
             self.heed_signal(&step.lane)?;
             let to = boundary(&step.to)
                 .ok_or_else(|| Problem::other(format!("the plan has no place for {}", step.lane)))?;
             match step.from {
-                Position::Never => self.admin.create(&topic.sibling(&step.lane), name, to, is_replicated)?,
+                Position::Never => self.admin.create(&topic.sibling(&step.lane), name, to, &facts)?,
                 _ => self.admin.reset(&topic.sibling(&step.lane), name, to)?,
             }
         }

@@ -11,10 +11,9 @@ use milepost_positions::{
 };
 use serde::Deserialize as _;
 
+use super::keepers;
 use super::ledgers::{Boundary, Ledgers};
-use super::readers::{LaneFacts, Topic};
-
-const KEEPER_COSTS: &str = "it is a subscription that holds all entries from the old position on, and counts for the backlog quota; the TTL and subscriptionExpirationTime also apply to it";
+use super::readers::{Facts, LaneFacts, Topic};
 
 /// `since` has the first entry of each lane at the time of a [`Target::Since`].
 pub(super) fn plan(
@@ -26,7 +25,7 @@ pub(super) fn plan(
     let lanes = lanes(reader, target, topic)?;
     let keeps_all = topic.policies.as_ref().is_ok_and(|policies| policies.retention.keeps_all());
     let mut plan = Plan::new(Vec::new(), Undo::Exact);
-    let mut forgotten = 0;
+    let (mut forgotten, mut at_oldest) = (0, Vec::new());
     for lane in &lanes {
         let mut one = Move { lane, ledgers: ledgers(topic, &lane.name)?, notes: &mut plan.notes };
         let mut step = match target {
@@ -34,6 +33,9 @@ pub(super) fn plan(
             Target::Latest => one.step(one.end()),
             Target::Since(_) => {
                 let first = since.get(&lane.name).map_or(one.end(), |first| one.ledgers.index(*first));
+                if first == 0 {
+                    at_oldest.push(lane.name.as_str());
+                }
                 one.step(first.min(one.end()))
             }
             Target::Shift(count) => one.shifted(*count)?,
@@ -49,12 +51,30 @@ pub(super) fn plan(
         step.deletes = step.deletes.filter(|_| !keeps_all);
         plan.steps.push(step);
     }
-    if plan.changes().any(|step| step.deletes.is_some()) {
-        plan.keeper = Some(KEEPER_COSTS.to_owned());
-        if topic.policies.is_err() {
-            plan.notes.push("the retention is unknown, so Pulsar may delete what the move skips".to_owned());
-        }
+    if forgotten > 0 {
+        plan.limit_undo(format!(
+            "a reset forgets acknowledgements after the position: {}",
+            come_again(forgotten)
+        ));
     }
+    keepers::add(&mut plan, target, topic);
+    add_notes(&mut plan, reader, target, topic);
+    if !at_oldest.is_empty() {
+        let more = if at_oldest.len() > 1 {
+            format!(" and {} more partitions", at_oldest.len() - 1)
+        } else {
+            String::new()
+        };
+        plan.notes.push(format!(
+            "no entry in {}{more} is older than that time, so the subscription goes to the oldest one; Pulsar may have deleted entries of that time or later",
+            at_oldest[0]
+        ));
+    }
+    Ok(plan)
+}
+
+/// What the TTL, replication and the creation of cursors add to a move.
+fn add_notes(plan: &mut Plan, reader: &Reader, target: &Target, topic: &Topic) {
     let ttl = topic.policies.as_ref().ok().and_then(|policies| policies.message_ttl_seconds);
     if let Some(seconds) = ttl.filter(|_| plan.changes().any(|step| !matches!(step.effect, Effect::Skips(_))))
     {
@@ -62,29 +82,23 @@ pub(super) fn plan(
             "messageTTL soon skips all entries that are older than {seconds} s, also after this move"
         ));
     }
-    let mut lost = Vec::new();
-    if forgotten > 0 {
-        lost.push(format!("a reset forgets acknowledgements after the position: {}", come_again(forgotten)));
+    if reader.native.get::<Facts>().is_some_and(|facts| facts.is_replicated) {
+        plan.limit_undo(
+            "the subscription is replicated, and the undo moves it only in this cluster".to_owned(),
+        );
     }
     if plan.changes().any(|step| step.from == Position::Never) {
-        lost.push(
+        plan.limit_undo(
             "a cursor that milepost creates stays; `pulsar-admin topics unsubscribe` deletes it".to_owned(),
         );
     }
-    if !lost.is_empty() {
-        plan.undo = Undo::Partial(lost.join("; "));
+    if let (Activity::Absent, Target::Saved(saved)) = (&reader.activity, target) {
+        let properties = match Facts::deserialize(&saved.native).ok().and_then(|facts| facts.properties) {
+            Some(_) => "with its saved properties",
+            None => "without properties, because none were saved",
+        };
+        plan.notes.push(format!("the subscription does not exist; milepost creates it {properties}"));
     }
-    let expiry = topic.policies.as_ref().ok().and_then(|policies| policies.subscription_expiration_minutes);
-    if let Some(minutes) = expiry.filter(|_| plan.keeper.is_some()) {
-        plan.limit_undo(format!(
-            "subscriptionExpirationTime ends the keeper, and with it the undo, after {minutes} min"
-        ));
-    }
-    if reader.activity == Activity::Absent {
-        plan.notes
-            .push("the subscription does not exist; milepost creates it, without properties".to_owned());
-    }
-    Ok(plan)
 }
 
 /// The reader's lanes, or the saved ones of a subscription that was deleted.

@@ -108,6 +108,8 @@ pub(super) struct Facts {
     #[serde(rename = "type")]
     pub(super) kind: Option<String>,
     pub(super) is_replicated: bool,
+    /// `None` in the snapshots of version 0.1.2.
+    pub(super) properties: Option<BTreeMap<String, String>>,
     /// `None` if they could not be read.
     pub(super) policies: Option<Policies>,
     /// `managedLedgerMaxUnackedRangesToPersist`, if there are holes and it could be read.
@@ -180,6 +182,7 @@ pub(super) fn reader(
     let facts = Facts {
         kind: stats.iter().find_map(|one| one.kind.clone().filter(|kind| kind != "None")),
         is_replicated: stats.iter().any(|one| one.is_replicated),
+        properties: Some(stats.iter().flat_map(|one| one.properties.clone()).flatten().collect()),
         policies: policies.cloned(),
         ranges_max,
     };

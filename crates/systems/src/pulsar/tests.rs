@@ -413,3 +413,45 @@ fn holes_are_found_when_they_are_many_or_old() {
     assert_eq!(server.stat("earliestMsgPublishTimeInBacklog", server.ago(11)).findings(), stuck);
     assert_eq!(server.stat("msgDelayed", json!(1)).findings(), []);
 }
+
+#[test]
+fn a_plan_names_the_limits_of_its_keeper() {
+    let with = |path: &str, fields: &[&str], value: Value| {
+        Server::new().cursor("7:1").set(path, fields, value).plan(&Target::Latest)
+    };
+    let quota = |policy: &str| json!({ "limitSize": 500, "limitTime": -1, "policy": policy });
+    let (quotas, size) = ("/o/backlogQuotaMap", &["destination_storage"][..]);
+    for (plan, lost) in [
+        (
+            with("/o/subscriptionExpirationTime", &[], json!(1)),
+            "ends the keeper, and with it the undo, after 1 min",
+        ),
+        (with("/o/messageTTL", &[], json!(60)), "older than messageTTL (60 s)"),
+        (with(quotas, size, quota("consumer_backlog_eviction")), "beyond 500 bytes"),
+        (with("/o/retention", &[], json!(403)), "policies are unknown"),
+        (
+            with("/o-partition-0/stats", &["subscriptions", "s", "isReplicated"], json!(true)),
+            "only in this cluster",
+        ),
+    ] {
+        let undo = plan.unwrap().undo;
+        assert!(matches!(&undo, Undo::Partial(words) if words.contains(lost)), "{undo:?}");
+    }
+    let stopping = with(quotas, size, quota("producer_exception")).unwrap();
+    assert!(stopping.keeper.unwrap().ends_with("stops the producers when its backlog reaches 500 bytes"));
+    for limit in ["/o/maxSubscriptionsPerTopic", "/admin/v2/namespaces/t/n/maxSubscriptionsPerTopic"] {
+        assert_eq!(with(limit, &[], json!(3)).unwrap().room.unwrap().free, 2);
+        assert!(with(limit, &[], json!(1)).unwrap_err().words.contains("leaves no room for a keeper"));
+        assert_eq!(with(limit, &[], json!(0)).unwrap().room, None);
+    }
+}
+
+#[test]
+fn a_time_before_the_oldest_entry_has_a_note() {
+    let server = Server::new();
+    server.cursor("7:1").set("/o-partition-0/messageid/1", &[], json!({ "ledgerId": 7, "entryId": 0 }));
+    let notes = |time| server.plan(&Target::Since(Timestamp(time))).unwrap().notes;
+    assert!(
+        notes(1)[0].starts_with("no entry in o-partition-0 is older than that time") && notes(5).is_empty()
+    );
+}

@@ -33,6 +33,7 @@ pub(crate) const SYSTEM: System = System {
         rules::NOT_MIGRATED,
         rules::TWO_STORES_DIFFER,
     ],
+    trouble: |_| None,
     moves: Moves::Copy,
     open,
 };

@@ -1,6 +1,7 @@
 //! `group list` and `group describe`.
 
 use milepost_positions::{Effort, Holes, Lane, Measure, Reader, Standing, Unit, keeper};
+use milepost_systems::System;
 
 use super::Lanes;
 use crate::commands::group::Filter;
@@ -75,7 +76,7 @@ fn lane_columns<'a>() -> [Column<(&'a Reader, &'a Lane)>; 14] {
             |(_, lane)| Cell::or_dash(lane.kept_bytes.map(|bytes| Measure::exact(bytes, Unit::Bytes))),
         ),
         Column::if_any("MARGIN", |(_, lane)| !lane.margins.is_empty(), |(_, lane)| margins(lane)),
-        Column::new("STATUS", |(_, lane)| status(lane)),
+        Column::new("STATUS", |(reader, lane)| worst([status(lane)], reader)),
         Column::wide("LAG-AMOUNT", |(_, lane)| Cell::or_dash(lane.lag.first().map(|lag| lag.amount))),
         Column::wide("LAG-UNIT", |(_, lane)| Cell::or_dash(lane.lag.first().map(|lag| lag.unit.name()))),
         Column::wide("SOURCE", |(_, lane)| Cell::or_dash(lane.source.as_ref())),
@@ -135,8 +136,15 @@ fn status(lane: &Lane) -> Cell {
 }
 
 pub(in crate::commands::group) fn worst_status(reader: &Reader) -> Cell {
+    worst(reader.lanes.iter().map(status), reader)
+}
+
+/// The worst among the statuses of lanes and that of their reader.
+fn worst(lanes: impl IntoIterator<Item = Cell>, reader: &Reader) -> Cell {
+    let trouble = System::of(&reader.address).ok().and_then(|system| (system.trouble)(reader));
+    let own = trouble.map(|words| Cell::toned(words, Tone::Warning));
     let rank = |cell: &Cell| (cell.tone == Tone::Bad, cell.tone == Tone::Warning, cell.text != "-");
-    reader.lanes.iter().map(status).max_by_key(rank).unwrap_or_else(|| "-".into())
+    lanes.into_iter().chain(own).max_by_key(rank).unwrap_or_else(|| "-".into())
 }
 
 /// What a table has a row for.

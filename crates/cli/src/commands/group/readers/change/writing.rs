@@ -83,6 +83,8 @@ impl Change<'_> {
             one.keeper = one.plan.keeper.is_some().then(|| keeper::name(now, index));
             before.push(Saved {
                 is_partial: one.is_partial,
+                is_before_replay: one.saved_keeper().is_none()
+                    && one.plan.changes().all(|step| matches!(step.effect, Effect::Replays(_))),
                 keeper: one.keeper.clone(),
                 ..Saved::of(&one.reader)
             });
@@ -152,10 +154,16 @@ impl Change<'_> {
         let unread = self.read_back(one, shown).err();
         // A request without an answer may still take effect, so only a refusal shows that the keeper protects nothing.
         let is_refused = applied.as_ref().is_some_and(|problem| problem.cause != Cause::Unreachable)
-            && !self.pipeline.stop.is_set()
-            && is_unmoved(shown);
-        let unreleased = one.keeper.as_ref().filter(|_| is_refused).and_then(|name| {
+            && !self.pipeline.stop.is_set();
+        let unreleased = one.keeper.as_ref().filter(|_| kept.is_ok() && is_unmoved(shown)).and_then(|name| {
             let address = one.reader.address.sibling(name);
+            if !is_refused {
+                let command = keepers::command(&address, self.pipeline);
+                say(&format!(
+                    "the keeper stays, because the move may still take effect; if the position does not change, release it: {command}"
+                ));
+                return None;
+            }
             let released = keepers::release(self.pipeline, &address);
             released.map(|()| say(&format!("released the keeper {address}"))).err()
         });
