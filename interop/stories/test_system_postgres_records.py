@@ -116,7 +116,8 @@ def test_keepers_are_counted_for_the_whole_command_and_a_new_plugin_stays(cli, d
     undo = cli.run("group", "reset", other, "latest", "--yes", "--format", "json").json()["undo"]
     again = "select pg_create_logical_replication_slot('other', 'test_decoding')"
     database.sql("select pg_drop_replication_slot('other')", again, database="billing")
-    assert "keeps its plugin test_decoding" in cli.run(*printed(undo)).ok()
+    said = cli.run(*printed(undo)).ok()
+    assert "keeps its plugin test_decoding" in said and "the undo of this restore is exact" in said, said
     assert database.slot("other", "plugin") == "test_decoding"
     check.wrote([1, 2])
 
