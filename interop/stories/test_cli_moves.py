@@ -221,6 +221,27 @@ def test_a_move_under_a_committing_consumer_is_not_verified(cli, server, name):
     judge(check, server, name, name)
 
 
+@pytest.mark.own_binary
+def test_a_move_is_not_verified_if_commits_from_outside_cannot_be_seen(new_server, pytestconfig):
+    authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+    server = new_server(settings={"authorizer.class.name": authorizer, "allow.everyone.if.no.acl.found": "true"}).start()
+    cli, check = Cli(pytestconfig.getoption("--cli"), server), RecordCheck()
+    cli.run("topic", "create", "orders", "-p", "1").ok()
+    check.wrote(write(server, "orders", range(20)))
+    consumer = consumer_of(server, "billing", "orders")
+    check.processed(read_until(consumer, 19))
+    cli.run("acl", "create", "--allow", "other", "--topic", "__consumer_offsets", "--operation", "All", "--yes").ok()
+    reset = ("group", "reset", "billing", "earliest", "--topic", "orders")
+    assert cli.run(*reset, "--dry-run", "--format", "json").json()["groups"][0]["outside_commit_unknown"]
+    ran = cli.run(*reset, "--yes")
+    assert "cannot check whether a consumer without membership is committing" in ran.err, ran
+    assert "verified" not in ran.ok(), ran
+    consumer.commit(offsets=[TopicPartition("orders", 0, 20)], asynchronous=False)
+    consumer.close()
+    judge(check, server, "billing", "orders")
+    cli.end()
+
+
 @pytest.mark.parametrize("protocol", ["classic", "consumer"])
 def test_a_move_after_the_members_have_left_is_verified(cli, server, name, protocol):
     check = RecordCheck()

@@ -14,6 +14,18 @@ const SILENCE_MS_MIN: i64 = 60_000;
 /// How much of the log is enough to see a series.
 pub const LOOKBACK_MS: i64 = PAUSE_MS_MAX * COMMITS_MIN as i64;
 
+/// What is known about a consumer that commits for a group without being its member.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Outside {
+    /// Nothing points to one.
+    #[default]
+    NotSeen,
+    /// Only such consumers and tools have committed for the group, and its recent commits cannot be read.
+    Unknown,
+    /// One committed at this time, and still seems to run.
+    Committing(Timestamp),
+}
+
 /// The latest series of commits since the members of a group last changed.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Series {

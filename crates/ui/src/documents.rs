@@ -41,6 +41,8 @@ pub(crate) struct Group {
     pub(crate) replayed: u64,
     pub(crate) skipped: u64,
     pub(crate) outside_commit_ms: Option<i64>,
+    #[serde(default)]
+    pub(crate) outside_commit_unknown: bool,
     pub(crate) partitions: Vec<Partition>,
 }
 

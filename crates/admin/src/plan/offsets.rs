@@ -9,6 +9,7 @@ use milepost_model::{LeaderEpoch, Offset, Timestamp};
 
 use crate::commit_metadata::{self, Elsewhere};
 use crate::facts::LogFacts;
+use crate::outside::Outside;
 use crate::reason::Reason;
 
 /// Whether a group exists, and whether the cluster accepts a change of its offsets.
@@ -182,8 +183,8 @@ pub struct OffsetPlan {
     pub deletion: Deletion,
     /// Partitions that the plan cannot change.
     pub left_out: Vec<LeftOut>,
-    /// The last commit of a consumer without membership that still seems to run. Its next one overwrites the change.
-    pub outside_commit: Option<Timestamp>,
+    /// Whether a consumer without membership still commits. Its next commit overwrites the change.
+    pub outside: Outside,
 }
 
 impl OffsetPlan {
@@ -204,7 +205,7 @@ impl OffsetPlan {
             forgets: Vec::new(),
             deletion: Deletion::ByPartition,
             left_out: Vec::new(),
-            outside_commit: None,
+            outside: Outside::NotSeen,
         }
     }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use milepost_admin::execute::Outcome;
+use milepost_admin::outside::Outside;
 use milepost_admin::plan::{LeftOut, Move, OffsetPlan, Presence, Shift};
 use milepost_client::TopicPartition;
 use serde::Serialize;
@@ -52,6 +53,8 @@ pub(crate) struct Group {
     /// Time of the last commit of a consumer without membership that still seems to run, in milliseconds since 1970. Its next commit
     /// overwrites the change, even if `result` is `ok`. Null if none was seen.
     outside_commit_ms: Option<i64>,
+    /// True if the group has never had members and its recent commits cannot be read, so that such a consumer may be running unseen.
+    outside_commit_unknown: bool,
     /// The partitions of the plan.
     pub(crate) partitions: Vec<Partition>,
     /// Partitions that the command cannot change.
@@ -176,7 +179,11 @@ impl Group {
             creates: plan.presence == Presence::Absent,
             replayed,
             skipped,
-            outside_commit_ms: plan.outside_commit.map(|time| time.0),
+            outside_commit_ms: match plan.outside {
+                Outside::Committing(time) => Some(time.0),
+                Outside::NotSeen | Outside::Unknown => None,
+            },
+            outside_commit_unknown: plan.outside == Outside::Unknown,
             partitions: moves.chain(forgets).collect(),
             left_out: plan.left_out.iter().map(Skipped::from).collect(),
         }

@@ -63,6 +63,9 @@ pub(crate) fn applied(frame: &Frame<'_>, key: &Key, change: &Change) -> Markup {
             None if plan.groups.iter().any(|group| group.outside_commit_ms.is_some()) => p.notice.bad role="alert" {
                 "A consumer without membership seems to be committing. Its next commit overwrites this change; stop it, and check the positions."
             },
+            None if plan.groups.iter().any(|group| group.outside_commit_unknown) => p.notice role="status" {
+                "milepost has read the new positions back, but cannot check whether a consumer without membership is committing. If one is, it overwrites this change."
+            },
             None => p.notice.good role="status" { "milepost has read the new positions back." },
         }
         (body)
@@ -134,7 +137,7 @@ fn partition(group: &Group, one: &Partition) -> Markup {
             td.number { (offset(one.new_offset)) }
             td {
                 (effect(&one.change, one.records.filter(|records| *records > 0).map(words::number).as_deref()))
-                @if group.outside_commit_ms.is_some() && one.result.as_deref() == Some("ok") { " written" } @else { (result(one.result.as_deref())) }
+                @if (group.outside_commit_ms.is_some() || group.outside_commit_unknown) && one.result.as_deref() == Some("ok") { " written" } @else { (result(one.result.as_deref())) }
             }
             td.detail {
                 @if let Some(error) = &one.error { (error) }

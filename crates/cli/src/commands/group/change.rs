@@ -127,7 +127,7 @@ impl Change<'_> {
         let names: Vec<&str> = changed(&plans).map(|plan| plan.group.as_str()).collect();
         let committing = outside::warn(cluster, &names)?;
         for plan in &mut plans {
-            plan.outside_commit = committing.get(&plan.group).copied();
+            plan.outside = committing.get(&plan.group).copied().unwrap_or_default();
         }
         let left_out: Vec<Reason> =
             plans.iter().flat_map(|plan| &plan.left_out).map(|one| one.why.clone()).collect();

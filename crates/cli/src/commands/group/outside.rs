@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use milepost_admin::history::offsets_log::TOPIC;
 use milepost_admin::ledger::Ledger;
-use milepost_admin::outside::LOOKBACK_MS;
+use milepost_admin::outside::{LOOKBACK_MS, Outside};
 use milepost_admin::{Reason, checkup, few, shown_name};
 use milepost_client::groups::{self, GroupDescription, GroupKind};
 use milepost_client::{ClientError, Cluster};
@@ -21,8 +21,8 @@ use crate::pipeline::{Pipeline, is_kafka};
 /// How long a plan waits for the end of `__consumer_offsets`.
 const LOG_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Warns about these groups, and returns the last commit of each one that it has warned about. Only a signal fails the check.
-pub(super) fn warn(cluster: &mut Cluster, names: &[&str]) -> Result<BTreeMap<String, Timestamp>, Failure> {
+/// Warns about these groups, and returns those that it has warned about. Only a signal fails the check.
+pub(super) fn warn(cluster: &mut Cluster, names: &[&str]) -> Result<BTreeMap<String, Outside>, Failure> {
     let described = match groups::describe(cluster, names) {
         Ok(described) => described,
         Err(ClientError::Stopped) => return Err(Failure::Stopped),
@@ -49,12 +49,12 @@ pub(super) fn warn(cluster: &mut Cluster, names: &[&str]) -> Result<BTreeMap<Str
             let likely = idle.iter().filter(|(_, group)| group.never_had_members());
             let likely: Vec<&str> = likely.map(|(name, _)| name.as_str()).collect();
             if !likely.is_empty() {
-                let groups = few(likely);
+                let groups = few(likely.iter().copied());
                 say(&format!(
                     "{groups}: cannot check whether a consumer without membership is committing ({why}); if one is, it overwrites the change"
                 ));
             }
-            return Ok(BTreeMap::new());
+            return Ok(likely.into_iter().map(|name| (name.to_owned(), Outside::Unknown)).collect());
         }
     };
     let now = clock::now();
@@ -70,7 +70,7 @@ pub(super) fn warn(cluster: &mut Cluster, names: &[&str]) -> Result<BTreeMap<Str
         )
     };
     say_few(&found.iter().map(warning).collect::<Vec<_>>());
-    Ok(found)
+    Ok(found.into_iter().map(|(name, last)| (name, Outside::Committing(last))).collect())
 }
 
 /// The same for the groups that `kafka://` addresses name.
@@ -97,6 +97,5 @@ fn recent<'a>(
         return Ok(Err(Reason::other(format!("{TOPIC} is not like Kafka's"))));
     }
     let homes = names.map(|name| partition_for(name, count)).collect();
-    let ledger = ledger::read_since(cluster, &homes, clock::now().plus_ms(-LOOKBACK_MS), LOG_TIMEOUT)?;
-    Ok(ledger.ok_or_else(|| Reason::other(format!("{TOPIC} takes too long to read"))))
+    ledger::read_since(cluster, &homes, clock::now().plus_ms(-LOOKBACK_MS), LOG_TIMEOUT)
 }

@@ -1,5 +1,6 @@
 //! Shows plans and their results.
 
+use milepost_admin::outside::Outside;
 use milepost_admin::plan::OffsetPlan;
 use milepost_admin::target::write_time;
 use milepost_admin::{counted, shown_name};
@@ -148,7 +149,7 @@ pub(super) fn outcomes(plans: &[OffsetPlan], results: &Results) -> String {
                 None => "deleted".to_owned(),
             };
             match &one.result {
-                Ok(()) if plan.outside_commit.is_some() => {
+                Ok(()) if plan.outside != Outside::NotSeen => {
                     text.push_str(&format!(
                         "{group} {partition}: {what}, written, but a consumer may overwrite it\n"
                     ));

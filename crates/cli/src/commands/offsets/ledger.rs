@@ -88,7 +88,7 @@ pub(in crate::commands) fn read_with(
     Ok(history)
 }
 
-/// Reads what these partitions got since a time. `None` if that takes longer than `time`.
+/// Reads what these partitions got since a time, or says why it has only a part of that.
 ///
 /// # Errors
 /// If a partition cannot be read.
@@ -97,7 +97,7 @@ pub(in crate::commands) fn read_since(
     partitions: &BTreeSet<PartitionIndex>,
     since: Timestamp,
     time: Duration,
-) -> Result<Option<Ledger>, ClientError> {
+) -> Result<Result<Ledger, Reason>, ClientError> {
     let mut at = |moment: Moment| {
         let asked = partitions.iter().map(|index| (TopicPartition::new(TOPIC, *index), moment)).collect();
         let found =
@@ -109,7 +109,13 @@ pub(in crate::commands) fn read_since(
     let mut reading = Reading::default();
     let reached =
         log::read_partitions(cluster, &starts, &ends, Until::EndOr(Deadline::after(time)), &mut reading)?;
-    Ok((reached == Reached::End).then_some(reading.ledger))
+    let why = match reached {
+        Reached::Deadline => "takes too long to read",
+        Reached::End if !reading.damaged.is_empty() => "has records that milepost cannot decode",
+        Reached::End if reading.ledger.left_out() > 0 => "has too many recent commits",
+        Reached::End => return Ok(Ok(reading.ledger)),
+    };
+    Ok(Err(Reason::other(format!("{TOPIC} {why}"))))
 }
 
 impl History {
