@@ -1,7 +1,8 @@
 //! Runs other programs, and describes a failure in one sentence.
 
-use std::io::{self, BufRead as _, BufReader};
-use std::path::PathBuf;
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 
 /// Why a command failed.
@@ -59,42 +60,10 @@ pub(crate) fn run(command: &mut Command) -> Result<(), TaskError> {
     check(command, status)
 }
 
-/// An output of a program.
-#[derive(Clone, Copy)]
-pub(crate) enum Stream {
-    /// Standard output.
-    Output,
-    /// Standard error.
-    Errors,
-}
-
-/// Like [`run`], but each line of one stream goes to `see` and then to standard output.
-pub(crate) fn watch(
-    command: &mut Command,
-    stream: Stream,
-    mut see: impl FnMut(&str),
-) -> Result<(), TaskError> {
-    let (reader, writer) = io::pipe().map_err(cannot_start(command))?;
-    let direct = |command: &mut Command, to: Stdio| {
-        match stream {
-            Stream::Output => command.stdout(to),
-            Stream::Errors => command.stderr(to),
-        };
-    };
-    direct(command, writer.into());
-    let mut child = prepare(command).spawn().map_err(cannot_start(command))?;
-    // The pipe ends only when the command has dropped its copy of the writer.
-    direct(command, Stdio::null());
-    let read = BufReader::new(reader).split(b'\n').try_for_each(|bytes| {
-        let bytes = bytes?;
-        let text = String::from_utf8_lossy(&bytes);
-        see(&text);
-        println!("{text}");
-        Ok(())
-    });
-    let waited = child.wait();
-    let status = read.and(waited).map_err(TaskError::file(format!("the output of {}", name(command))))?;
-    check(command, status)
+/// Like [`run`], but both outputs go to the end of a file.
+pub(crate) fn run_into(command: &mut Command, log: &Path) -> Result<(), TaskError> {
+    let open = || File::options().create(true).append(true).open(log).map_err(TaskError::file(log));
+    run(command.stdout(open()?).stderr(open()?))
 }
 
 /// Runs the command and returns its standard output; its standard error stays visible.

@@ -1,5 +1,5 @@
 //! `cargo xtask test`: runs the tests of a tier. It checks the machine, sets up the clients while the Rust tests build, and runs
-//! the Rust tests and then the stories with real clients.
+//! the Rust tests beside the stories with real clients.
 
 use std::thread;
 
@@ -8,6 +8,7 @@ use clap::Args;
 use crate::counts::{Counts, Skips};
 use crate::interop::{self, Kit};
 use crate::process::TaskError;
+use crate::rust_tests::Ran;
 use crate::steps::Steps;
 use crate::stories::{self, Profile, Request, Server};
 use crate::tier::{Part, Tier};
@@ -28,7 +29,7 @@ pub(crate) struct Options {
     allow_skips: bool,
 }
 
-/// Runs the tests. The stories also run if a Rust test fails, so that one run shows every failure.
+/// Runs the tests. All of them run even if one fails, so that one run shows every failure.
 pub(crate) fn run(options: &Options) -> Result<(), TaskError> {
     let workspace = Workspace::find()?;
     let (tier, part) = (options.tier, part(options, &workspace)?);
@@ -43,22 +44,27 @@ pub(crate) fn run(options: &Options) -> Result<(), TaskError> {
     };
 
     let mut total = Counts::default();
-    let mut test = |name, run: &dyn Fn() -> Result<Counts, TaskError>| {
-        // `steps` records the outcome.
-        let _ = steps.run(name, || {
-            let counts = run().inspect_err(|_| total.note_failure())?;
-            total += counts;
-            counts.verdict(skips)
-        });
+    let mut judge = |counts: Result<Counts, TaskError>| {
+        let counts = counts.inspect_err(|_| total.note_failure())?;
+        total += counts;
+        counts.verdict(skips)
     };
-    if part == Part::Whole {
-        test("Rust tests", &|| Ok(rust_tests::run(&workspace, tier)));
-    }
+    // `steps` records the outcome of each step.
     if tier != Tier::Default {
-        test("Rust tests on real stores", &|| Ok(rust_tests::run_on_stores(&workspace)));
+        let _ = steps.run("Rust tests on real stores", || {
+            judge(rust_tests::run_on_stores(&workspace).and_then(Ran::report))
+        });
     }
     let request = Request { tier, part, binary: &binary, against: Server::Milepost, pytest_arguments: &[] };
-    test("stories with real clients", &|| stories::run(&workspace, &kit, &request));
+    // Both kinds of tests often wait, so together they keep the processors busy.
+    thread::scope(|scope| {
+        let rust = (part == Part::Whole).then(|| scope.spawn(|| rust_tests::run(&workspace, tier)));
+        let _ = steps.run("stories with real clients", || judge(stories::run(&workspace, &kit, &request)));
+        if let Some(rust) = rust {
+            let _ =
+                steps.run("rest of the Rust tests", || judge(interop::joined(rust).and_then(Ran::report)));
+        }
+    });
     // The tables show all stories, so they differ from a run with skips.
     if tier != Tier::Default && !total.has_unexpected_skips() {
         let _ = steps.run("tables in docs/compatibility.md", || clients_table::check(&workspace));
