@@ -87,8 +87,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
     (
         "server",
         &[
-            "batch", "cluster", "config", "engine", "http", "keys", "log", "login", "metrics", "model",
-            "node", "wire",
+            "batch", "cluster", "config", "engine", "http", "keys", "login", "metrics", "model", "node",
+            "wire",
         ],
     ),
     // It needs the node only for the names of the history's logs.
