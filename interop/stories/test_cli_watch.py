@@ -42,7 +42,7 @@ def test_figures_follow_the_commits(cli, topic):
 
     screen.type(ENTER)
     screen.until("COMMITTED")
-    row = screen.row(f"{topic}-0")
+    row = screen.row(f"{topic}:0")
     assert row[1:4] == ["10", "21", "11"], screen.text()
     screen.type("q")
     assert screen.ended() == 0
@@ -65,7 +65,7 @@ def test_groups_are_opened_sorted_and_filtered(cli, topic):
     screen.type("/EVEN")
     screen.until(lambda lines: groups(lines) == [f"{topic}-even"])
     screen.type(ENTER + ENTER)
-    screen.until(f"{topic}-1 ")
+    screen.until(f"{topic}:1 ")
     screen.type(ESCAPE)
     screen.until("1 of 3 groups")
     screen.type("?")

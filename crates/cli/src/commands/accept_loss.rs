@@ -60,7 +60,7 @@ pub(crate) fn run(flags: &AcceptLoss) -> Result<(), Failure> {
         ),
         Format::Text if flags.dry_run => output::print(&format!("{}nothing was changed\n", losses(&report))),
         Format::Text => output::print(&format!(
-            "{}accepted the loss; start the servers, restart the clients, and run milepost doctor\n",
+            "{}accepted the loss; stop all clients, above all transactional producers; then start the servers and the clients, and run milepost doctor\n",
             losses(&report)
         )),
     }

@@ -15,7 +15,7 @@ fn check(facts: &Facts) -> Vec<Hit> {
     let hit = |log: &crate::facts::LogFacts| {
         let last = log.last_unreadable?;
         let says = format!(
-            "__consumer_offsets-{} has unreadable records (batches: {}, the last at offset {last})",
+            "__consumer_offsets:{} has unreadable records (batches: {}, the last at offset {last})",
             log.partition, log.unreadable
         );
         let fix = Command::new("offsets dump", &[]).with("--partition", log.partition.to_string());
@@ -36,7 +36,7 @@ mod tests {
         let found = findings(&RULE, |facts| {
             (facts.logs[0].unreadable, facts.logs[0].last_unreadable) = (2, Some(Offset(7)));
         });
-        assert_eq!(found, ["__consumer_offsets-0 has unreadable records (batches: 2, the last at offset 7)"]);
+        assert_eq!(found, ["__consumer_offsets:0 has unreadable records (batches: 2, the last at offset 7)"]);
         assert!(findings(&RULE, |_| ()).is_empty());
     }
 }

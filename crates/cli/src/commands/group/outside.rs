@@ -10,7 +10,7 @@ use milepost_admin::outside::{LOOKBACK_MS, Outside};
 use milepost_admin::{Reason, checkup, few, shown_name};
 use milepost_client::groups::{self, GroupDescription, GroupKind};
 use milepost_client::{ClientError, Cluster};
-use milepost_model::{Timestamp, partition_for};
+use milepost_model::partition_for;
 use milepost_positions::Address;
 
 use crate::clock;
@@ -39,38 +39,33 @@ pub(super) fn warn(cluster: &mut Cluster, names: &[&str]) -> Result<BTreeMap<Str
     if idle.is_empty() {
         return Ok(BTreeMap::new());
     }
-    let ledger = match recent(cluster, idle.keys()) {
+    let (ledger, unseen) = match recent(cluster, idle.keys()) {
         Err(ClientError::Stopped) => return Err(Failure::Stopped),
-        found => found.unwrap_or_else(|error| Err(error.into())),
-    };
-    let ledger = match ledger {
-        Ok(ledger) => ledger,
-        Err(why) => {
-            let likely = idle.iter().filter(|(_, group)| group.never_had_members());
-            let likely: Vec<&str> = likely.map(|(name, _)| name.as_str()).collect();
-            if !likely.is_empty() {
-                let groups = few(likely.iter().copied());
-                say(&format!(
-                    "{groups}: cannot check whether a consumer without membership is committing ({why}); if one is, it overwrites the change"
-                ));
-            }
-            return Ok(likely.into_iter().map(|name| (name.to_owned(), Outside::Unknown)).collect());
-        }
+        found => found.unwrap_or_else(|error| (Ledger::default(), Some(error.into()))),
     };
     let now = clock::now();
-    let found: BTreeMap<String, Timestamp> = idle
-        .into_keys()
-        .filter_map(|name| ledger.outside_commit(&name, now).map(|last| (name, last)))
-        .collect();
-    let warning = |(name, last): (&String, &Timestamp)| {
-        format!(
-            "{}: a consumer without membership seems to be committing, last {} s ago; its next commit overwrites this change, so stop it first",
-            shown_name(name),
-            now.0.saturating_sub(last.0).max(0) / 1000
-        )
-    };
-    say_few(&found.iter().map(warning).collect::<Vec<_>>());
-    Ok(found.into_iter().map(|(name, last)| (name, Outside::Committing(last))).collect())
+    let (mut found, mut warnings, mut unknown) = (BTreeMap::new(), Vec::new(), Vec::new());
+    for (name, group) in &idle {
+        if let Some(last) = ledger.outside_commit(name, now) {
+            warnings.push(format!(
+                "{}: a consumer without membership seems to be committing, last {} s ago; its next commit overwrites this change, so stop it first",
+                shown_name(name),
+                now.0.saturating_sub(last.0).max(0) / 1000
+            ));
+            found.insert(name.clone(), Outside::Committing(last));
+        } else if unseen.is_some() && group.never_had_members() {
+            unknown.push(name.as_str());
+            found.insert(name.clone(), Outside::Unknown);
+        }
+    }
+    say_few(&warnings);
+    if let Some(why) = unseen.filter(|_| !unknown.is_empty()) {
+        say(&format!(
+            "{}: cannot check whether a consumer without membership is committing ({why}); if one is, it overwrites the change",
+            few(unknown)
+        ));
+    }
+    Ok(found)
 }
 
 /// The same for the groups that `kafka://` addresses name.
@@ -86,15 +81,15 @@ pub(super) fn warn_about_addresses<'a>(
     Ok(())
 }
 
-/// The recent commits of these groups, or why they are not known.
+/// The recent commits of these groups, and why some or all of them are not known.
 fn recent<'a>(
     cluster: &mut Cluster,
     names: impl Iterator<Item = &'a String>,
-) -> Result<Result<Ledger, Reason>, ClientError> {
+) -> Result<(Ledger, Option<Reason>), ClientError> {
     let metadata = cluster.metadata(Some(&[TOPIC]))?;
     let count = u32::try_from(metadata.partitions_of(TOPIC)?.len()).unwrap_or(u32::MAX);
     if count == 0 || metadata.cluster_id.is_some_and(|id| id.starts_with(checkup::REDPANDA_PREFIX)) {
-        return Ok(Err(Reason::other(format!("{TOPIC} is not like Kafka's"))));
+        return Ok((Ledger::default(), Some(Reason::other(format!("{TOPIC} is not like Kafka's")))));
     }
     let homes = names.map(|name| partition_for(name, count)).collect();
     ledger::read_since(cluster, &homes, clock::now().plus_ms(-LOOKBACK_MS), LOG_TIMEOUT)

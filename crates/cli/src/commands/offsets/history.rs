@@ -157,7 +157,7 @@ impl Sink for Reading {
     }
 
     fn damaged(&mut self, log: Option<PartitionIndex>, reason: &str) -> Result<(), Failure> {
-        say(&format!("{TOPIC}-{}: skipped: {reason}", log.unwrap_or_default()));
+        say(&format!("{TOPIC}:{}: skipped: {reason}", log.unwrap_or_default()));
         Ok(())
     }
 

@@ -88,7 +88,7 @@ pub(in crate::commands) fn read_with(
     Ok(history)
 }
 
-/// Reads what these partitions got since a time, or says why it has only a part of that.
+/// Reads what these partitions got since a time. With a reason, the ledger has only a part of that.
 ///
 /// # Errors
 /// If a partition cannot be read.
@@ -97,7 +97,7 @@ pub(in crate::commands) fn read_since(
     partitions: &BTreeSet<PartitionIndex>,
     since: Timestamp,
     time: Duration,
-) -> Result<Result<Ledger, Reason>, ClientError> {
+) -> Result<(Ledger, Option<Reason>), ClientError> {
     let mut at = |moment: Moment| {
         let asked = partitions.iter().map(|index| (TopicPartition::new(TOPIC, *index), moment)).collect();
         let found =
@@ -113,9 +113,9 @@ pub(in crate::commands) fn read_since(
         Reached::Deadline => "takes too long to read",
         Reached::End if !reading.damaged.is_empty() => "has records that milepost cannot decode",
         Reached::End if reading.ledger.left_out() > 0 => "has too many recent commits",
-        Reached::End => return Ok(Ok(reading.ledger)),
+        Reached::End => return Ok((reading.ledger, None)),
     };
-    Ok(Err(Reason::other(format!("{TOPIC} {why}"))))
+    Ok((reading.ledger, Some(Reason::other(format!("{TOPIC} {why}")))))
 }
 
 impl History {
@@ -131,7 +131,7 @@ impl History {
             ));
         }
         for (log, reason) in reading.damaged {
-            self.miss(format!("{TOPIC}-{log}: skipped: {reason}"));
+            self.miss(format!("{TOPIC}:{log}: skipped: {reason}"));
         }
         if reading.ledger.left_out() > 0 {
             let count = reading.ledger.left_out();
