@@ -141,6 +141,13 @@ def test_logins_and_rights(cli: Cli, database: Postgres, tmp_path: pathlib.Path)
     said += [ran.ok(), ran.err, *(file.read_text(errors="replace") for file in pathlib.Path(cli.folder.name).rglob("*") if file.is_file())]
     assert len(said) > 3 and not [text for text in said if "secret" in text]
 
+    if database.version() >= 17:
+        database.sql('ALTER_REPLICATION_SLOT "billing" (failover true)', database="dbname=billing replication=database")
+        rig.produce(1)
+        moved = cli.run("group", "reset", f"{app}&channel_binding=require", "latest", "--yes", "--format", "json").json()
+        cli.run(*shlex.split(moved["undo"])[1:]).ok()
+        assert database.slot("billing", "failover") == "t" and rig.consume(1) == [3]
+
     key = shutil.copy(FIXTURES / "client-key.pem", tmp_path)
     assert "billing" in cli.run("group", "list", f"postgres://client@{place}&sslcert={FIXTURES / 'client.pem'}&sslkey={key}").ok()
 
@@ -184,10 +191,20 @@ def test_what_a_copy_lacks_and_what_later_versions_add(cli: Cli, database: Postg
     database.sql(f"select pg_create_logical_replication_slot('both', 'test_decoding', {flags})", database="billing")
     rig.produce(1)
     moved = cli.run("group", "reset", f"{rig.parent}/both", "latest", "--yes", "--format", "json").json()
-    assert moved["readers"][0]["undo"] == "partial" and ("two_phase and failover" if has_more else "two_phase,") in json.dumps(moved)
-    said = cli.run(*shlex.split(moved["undo"])[1:]).ok()
-    assert database.slot("both", "two_phase or failover" if has_more else "two_phase") == "f"
+    assert ("without two_phase" in moved["readers"][0]["undo_detail"]) != has_more, moved
+    undo = shlex.split(moved["undo"])[1:]
+    cli.run(*undo).ok()
+    assert database.slot("both", "two_phase and failover" if has_more else "not two_phase") == "t"
     if has_more:
+        database.sql("select pg_drop_replication_slot('both')", "alter system set max_wal_senders = 0")
+        database.sql("checkpoint")
+        database.end()
+        database.start()
+        said = cli.run(*undo).ok()
+        assert "without two_phase and failover" in said and database.slot("both", "two_phase or failover") == "f", said
+        database.sql("alter system reset max_wal_senders", "checkpoint")
+        database.end()
+        database.start()
         database.sql(*re.findall(r"ALTER_REPLICATION_SLOT.*", said), database="dbname=billing replication=database")
         assert database.slot("both", "two_phase and failover") == "t"
     check = RecordCheck([1])

@@ -25,6 +25,7 @@ mod host;
 mod login;
 mod parameters;
 mod password_file;
+mod replication;
 mod search;
 mod session;
 mod settings;

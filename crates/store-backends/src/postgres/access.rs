@@ -9,9 +9,10 @@ use tokio_postgres::config::TargetSessionAttrs;
 use tokio_postgres::{Client, Error};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
-use super::login::{Login, PostgresRefusal, failure};
+use super::host::Host;
+use super::login::{Login, PostgresRefusal, refusal};
 use super::search::Search;
-use super::{session, settings};
+use super::{replication, session, settings};
 use crate::address::OpenError;
 use crate::limits::{Limits, REQUEST_TIME_MAX, late};
 
@@ -49,20 +50,43 @@ impl PostgresAccess {
     /// # Errors
     /// If no host accepts the login in time.
     pub async fn connect(&self) -> Result<PostgresConnection, PostgresRefusal> {
+        let host = self.host().await?;
+        self.opened(&host, self.login.connect(&host)).await
+    }
+
+    /// The same for the commands of the replication protocol, which `Client::batch_execute` sends.
+    ///
+    /// # Errors
+    /// Also if the role lacks `REPLICATION`, or the server has reached `max_wal_senders`.
+    pub async fn connect_for_replication(&self) -> Result<PostgresConnection, PostgresRefusal> {
+        let (login, host) = (&self.login, self.host().await?);
+        let open = |config| replication::connect(config, &host, &login.tls);
+        self.opened(&host, login.connect_by(&host, open)).await
+    }
+
+    async fn host(&self) -> Result<Host, PostgresRefusal> {
         let login = &self.login;
-        let host = match &login.hosts[..] {
+        Ok(match &login.hosts[..] {
             [host] => host.clone(),
             _ => {
                 // After the first primary has answered, the other hosts get half of this time.
                 let limits = Limits::new(self.timeout.min(4 * REQUEST_TIME_MAX));
                 Search { login, limits: &limits, last: None, first: 0 }.run().await?.0.host
             }
-        };
+        })
+    }
+
+    async fn opened<D: Future<Output = Result<(), Error>> + Send + 'static>(
+        &self,
+        host: &Host,
+        opening: impl Future<Output = Result<(Client, D), PostgresRefusal>>,
+    ) -> Result<PostgresConnection, PostgresRefusal> {
+        let login = &self.login;
         let limit = login.timeout.unwrap_or(self.timeout);
-        let (client, driver) = timeout(limit, login.connect(&host)).await.map_err(|_| late(limit))??;
+        let (client, driver) = timeout(limit, opening).await.map_err(|_| late(limit))??;
         Ok(PostgresConnection {
             client,
-            host: (host.name, host.port),
+            host: (host.name.clone(), host.port),
             driver: tokio::spawn(driver),
             tls: login.tls.clone(),
             timeout: self.timeout,
@@ -95,8 +119,7 @@ impl PostgresConnection {
             session::cancel(&self.client, &self.tls).await;
             return Err(late(self.timeout).into());
         };
-        answer
-            .map_err(|error| PostgresRefusal { reason: failure(&error).reason, code: error.code().cloned() })
+        answer.map_err(|error| refusal(&error))
     }
 
     /// Says goodbye to the server, which otherwise logs a broken connection.

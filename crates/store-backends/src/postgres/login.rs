@@ -54,6 +54,18 @@ pub(super) struct Login {
 
 impl Login {
     pub(super) async fn connect(&self, host: &Host) -> Result<(Client, Driver), PostgresRefusal> {
+        self.connect_by(host, |config| async move {
+            config.connect(self.tls.clone()).await.map_err(|error| refusal(&error))
+        })
+        .await
+    }
+
+    /// Calls `open` with the settings of each way to connect, until one works.
+    pub(super) async fn connect_by<T, F: Future<Output = Result<T, PostgresRefusal>>>(
+        &self,
+        host: &Host,
+        open: impl Fn(Config) -> F,
+    ) -> Result<T, PostgresRefusal> {
         let (mut config, mut reasons, mut code) = (self.config.clone(), Vec::new(), None);
         config.host(&host.name).port(host.port);
         if let Some(address) = host.address {
@@ -67,13 +79,12 @@ impl Login {
             config.password(password);
         }
         for mode in if host.is_socket() { &[SslMode::Disable] } else { self.modes } {
-            match config.ssl_mode(*mode).connect(self.tls.clone()).await {
+            match open(config.ssl_mode(*mode).clone()).await {
                 Ok(connected) => return Ok(connected),
-                Err(error) => {
-                    let reason = failure(&error).reason;
+                Err(PostgresRefusal { reason, code: said }) => {
                     // The library has no code for a server that asks for a password in vain.
                     let missing = reason.ends_with("password missing").then_some(SqlState::INVALID_PASSWORD);
-                    code = error.code().cloned().or(missing).or(code);
+                    code = said.or(missing).or(code);
                     reasons.push(reason);
                 }
             }
@@ -102,6 +113,10 @@ impl Login {
         let (user, database) = self.user_and_database();
         format!("postgres://{}@{}/{}", encoded(user), Vec::from_iter(hosts).join(","), encoded(database))
     }
+}
+
+pub(super) fn refusal(error: &Error) -> PostgresRefusal {
+    PostgresRefusal { reason: failure(error).reason, code: error.code().cloned() }
 }
 
 /// What the server says, or why it does not answer.

@@ -12,6 +12,7 @@ pub(crate) mod tests;
 use milepost_positions::{Adapter, Address, Effort, Listing, Plan, Problem, Reader, Target};
 
 pub(crate) use lsn::Lsn;
+use options::Options;
 use plan::Way;
 use requests::Database;
 pub(crate) use slots::{ServerFacts, Slot};
@@ -70,7 +71,11 @@ impl Adapter for Postgres {
     }
 
     fn plan(&mut self, reader: &Reader, target: &Target) -> Result<Plan, Problem> {
-        let (plan, way) = plan::plan(&self.database.look()?, reader, target)?;
+        let mut look = self.database.look()?;
+        if Options::wanted(&look, reader, target).command(reader.address.name()).is_some() {
+            look.replication_refusal = self.database.replication("IDENTIFY_SYSTEM").err();
+        }
+        let (plan, way) = plan::plan(&look, reader, target)?;
         self.way = Some(way);
         Ok(plan)
     }
@@ -98,7 +103,7 @@ impl Adapter for Postgres {
                     self.database.drop_slot(slot)?;
                 }
                 let plugin = present.and_then(|present| present.plugin.as_deref());
-                self.database.copy(&keeper, slot, plugin).map(drop).map_err(|problem| {
+                self.database.copy(&keeper, slot, plugin).map_err(|problem| {
                     // Another undo would not know the plugin of the slot that is gone.
                     let then = look.slot(&reader.address.sibling(&keeper)).and_then(|one| one.plugin.as_deref());
                     let next = match plugin.filter(|plugin| Some(*plugin) != then) {
@@ -109,6 +114,12 @@ impl Adapter for Postgres {
                     };
                     let words = format!("the slot is dropped, but {keeper} still has its position; {next}: {problem}");
                     Problem { words, ..problem }
+                })?;
+                let Some(command) = Options::wanted(&look, reader, target).command(slot) else {
+                    return Ok(());
+                };
+                self.database.replication(&command).map_err(|problem| {
+                    problem.about(format!("the slot lacks its options; {}", options::by_hand(&command)))
                 })
             }
         }

@@ -38,32 +38,41 @@ impl Options {
     }
 
     /// The command that sets them. The name of a slot has only letters, digits and underscores.
-    fn command(&self, slot: &str) -> Option<String> {
+    pub(super) fn command(&self, slot: &str) -> Option<String> {
         let options: Vec<String> = self.settable.iter().map(|name| format!("{name} true")).collect();
         (!options.is_empty()).then(|| format!("ALTER_REPLICATION_SLOT \"{slot}\" ({})", options.join(", ")))
     }
 
     /// What an undo does not bring back.
-    pub(super) fn lost(&self) -> Option<String> {
-        let mut lost = self.settable.clone();
-        lost.extend(self.has_fixed_two_phase.then_some("two_phase"));
-        (!lost.is_empty())
-            .then(|| format!("the slot comes back without {}, which a copy lacks", lost.join(" and ")))
+    pub(super) fn lost(&self, look: &Look) -> Vec<String> {
+        let fixed =
+            "the slot comes back without two_phase, which PostgreSQL can set again only since version 18";
+        let refused = look.replication_refusal.as_ref().filter(|_| !self.settable.is_empty()).map(|refusal| {
+            format!(
+                "the slot comes back without {}, because the server refuses a replication connection: {refusal}",
+                self.settable.join(" and ")
+            )
+        });
+        self.has_fixed_two_phase.then(|| fixed.to_owned()).into_iter().chain(refused).collect()
     }
 
     /// The notes of an undo.
-    pub(super) fn notes(&self, address: &Address) -> Vec<String> {
-        let by_hand = self.command(address.name()).map(|command| {
-            format!(
-                "to set {} again, connect psql to the slot's database with replication=database, and run: {command}",
-                self.settable.join(" and ")
-            )
+    pub(super) fn notes(&self, look: &Look, address: &Address) -> Vec<String> {
+        let setting = self.command(address.name()).map(|command| match look.replication_refusal {
+            Some(_) => by_hand(&command),
+            None => format!("a copy has no options, so milepost then runs {command}"),
         });
         let on_standby = self.settable.contains(&"failover").then(|| {
             "a standby can keep its copy of the slot at the position of the move, and stop synchronizing slots until the reader has passed that; \
              a failover before then skips the changes"
                 .to_owned()
         });
-        self.lost().into_iter().chain(by_hand).chain(on_standby).collect()
+        self.lost(look).into_iter().chain(setting).chain(on_standby).collect()
     }
+}
+
+pub(super) fn by_hand(command: &str) -> String {
+    format!(
+        "to set the options, connect psql to the slot's database with replication=database, and run {command}"
+    )
 }

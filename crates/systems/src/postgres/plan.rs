@@ -73,7 +73,7 @@ fn plan_slot(look: &Look, reader: &Reader, target: &Target) -> Result<(Plan, Way
     };
     let keeper = keeper.map_err(|why| Problem::other(format!("{obstacle}; {why}")))?;
     let mut plan = from_keeper(slot, keeper, step);
-    plan.notes.extend(Options::wanted(look, reader, target).notes(&reader.address));
+    plan.notes.extend(Options::wanted(look, reader, target).notes(look, &reader.address));
     Ok((plan, Way::FromKeeper(keeper.slot_name.clone())))
 }
 
@@ -126,7 +126,11 @@ fn forward(look: &Look, slot: &Slot, step: Step) -> Result<Plan, Problem> {
             "it takes back only the slot; if a subscription or Debezium runs after the move, you must also set its own position back"
                 .to_owned(),
         );
-        Options::of(slot, version).lost().into_iter().for_each(|lost| plan.limit_undo(lost));
+        let options = Options::of(slot, version);
+        options.lost(look).into_iter().for_each(|lost| plan.limit_undo(lost));
+        if slot.failover == Some(true) {
+            plan.limit_undo("standbys get no copy of the keeper, so a failover ends the undo".to_owned());
+        }
         for Margin { left, limit, setting, loses } in margins {
             // The keeper is new, so its idle time starts at 0.
             let left = if loses == Loss::Position { Measure::exact(limit, left.unit) } else { left };

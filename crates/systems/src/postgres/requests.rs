@@ -107,7 +107,7 @@ impl Database {
         server.end = end.clone().ok().flatten();
         let host = self.connection.as_ref().map(|connection| connection.host.clone()).unwrap_or_default();
         let identifier = if_reached(self.text(IDENTIFIER, &[]))?;
-        Ok(Look { host, server, slots, identifier, end_refusal: end.err() })
+        Ok(Look { host, server, slots, identifier, end_refusal: end.err(), replication_refusal: None })
     }
 
     pub(super) fn advance(&mut self, slot: &str, to: Lsn) -> Result<(), Problem> {
@@ -125,6 +125,17 @@ impl Database {
 
     pub(super) fn drop_slot(&mut self, slot: &str) -> Result<(), Problem> {
         self.text(DROP, &[slot]).map(drop).map_err(with_right)
+    }
+
+    /// Sends a command of the replication protocol, on a connection of its own.
+    pub(super) fn replication(&self, command: &str) -> Result<(), Problem> {
+        let send = async {
+            let connection = self.access.connect_for_replication().await?;
+            let answer = connection.answer(connection.client.batch_execute(command)).await;
+            connection.close().await;
+            answer
+        };
+        self.runtime.block_on(send).map_err(problem)
     }
 
     fn json<T: DeserializeOwned>(&mut self, sql: &str, values: &[&str]) -> Result<T, Problem> {

@@ -23,6 +23,8 @@ pub(super) struct Look {
     pub(super) identifier: Result<String, Problem>,
     /// Why the server did not tell the end of its WAL.
     pub(super) end_refusal: Option<Problem>,
+    /// Why the server takes no command of the replication protocol, if a plan has tried one.
+    pub(super) replication_refusal: Option<Problem>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -33,6 +33,7 @@ fn look(server: &Value, slots: &[Value]) -> Look {
         slots: slots.iter().map(|slot| changed(BILLING, slot)).collect(),
         identifier: Ok("7723756961299351217".to_owned()),
         end_refusal: None,
+        replication_refusal: None,
     }
 }
 
@@ -169,7 +170,8 @@ fn the_undo_of_a_move_depends_on_the_version_the_free_slots_and_the_slot() {
     let limited = json!({"settings": {"max_replication_slots": 10, "max_slot_wal_keep_size": 1}});
     for (slot, lost) in [
         (json!({}), "a subscription or Debezium"),
-        (json!({"failover": true}), "without failover"),
+        (json!({"failover": true}), "a failover ends the undo"),
+        (json!({"two_phase": true}), "without two_phase"),
         (
             json!({"safe_wal_size": 512}),
             "max_slot_wal_keep_size ends the keeper, and with it the undo, after 512 bytes",
@@ -246,7 +248,7 @@ fn a_silent_server_is_unreachable_and_no_error_has_the_password() {
 }
 
 #[test]
-fn an_undo_tells_how_the_slot_gets_its_options_again() {
+fn an_undo_sets_the_options_that_the_server_can_set() {
     let notes = |version: u32, now: Option<Value>| {
         let then = billing(&look(&json!({}), &[json!({"two_phase": true, "failover": true})]));
         let undo = Target::Saved(Saved { keeper: Some(KEEPER.to_owned()), ..Saved::of(&then) });
