@@ -102,13 +102,14 @@ def test_an_undo_without_a_snapshot_releases_no_keeper_that_is_needed(cli, js):
     check.judge(lambda: read_on(consumer, check))
 
 
-def test_the_undo_of_a_move_back_leaves_no_keeper(cli, js):
+def test_the_undo_of_a_move_back_leaves_one_keeper(cli, js):
     js.stream("ORDERS", retention="interest")
     consumer, check = Consumer(js, "ORDERS"), RecordCheck()
     Consumer(js, "ORDERS", "other")
     check.wrote(consumer.publish(5))
     check.processed(consumer.consume(3))
-    cli.run(*printed(reset(cli, consumer, "earliest")["undo"])).ok()
+    undone = cli.run(*printed(reset(cli, consumer, "earliest")["undo"]), "--format", "json").json()
+    cli.run(*printed(undone["readers"][0]["keeper"]["release"])).ok()
     assert not Suite(cli, consumer).keepers()
     js.api("CONSUMER.DELETE.ORDERS.other")
     wait_until(lambda: consumer.state()["first_seq"] > 1, "the server did not clean up")

@@ -72,14 +72,22 @@ def after_an_undo_the_cursor_holds_its_entries(cli: Cli, server: Pulsar, client:
     rig.judge()
 
 
-def only_unread_entries_get_a_keeper(cli: Cli, server: Pulsar, client: Client) -> None:
+def an_undo_that_goes_forward_gets_a_keeper(cli: Cli, server: Pulsar, client: Client) -> None:
     rig = Subscription(server, client, "back")
     rig.produce(3)
     rig.consume(2)
     moved = run_json(cli, "group", "reset", rig.address, "@-1h", "--yes")
     assert effects(moved) == [("replays", 2)] and "older than that time" in moved["readers"][0]["notes"][0], moved
     [undone] = run_printed(cli, moved["undo"])["readers"]
-    assert undone["undo"] == "partial" and not Suite(cli, rig).keepers(), undone
+    run_printed(cli, undone["keeper"]["release"])
+    # The subscription has passed these entries before, but has never read them.
+    rig.produce(9)
+    skipped = run_json(cli, "group", "reset", rig.address, "latest", "--yes")
+    back = run_json(cli, "group", "reset", rig.address, "-10", "--yes")
+    run_printed(cli, skipped["readers"][0]["keeper"]["release"])
+    undone = run_printed(cli, back["undo"])
+    rig.clean_up()
+    run_printed(cli, undone["undo"])
     # The undo of an undo skips unread entries again, and their first keeper is gone.
     rig.produce(9)
     undone = run_printed(cli, run_json(cli, "group", "reset", rig.address, "latest", "--yes")["undo"])
@@ -315,7 +323,10 @@ def random_moves_that_are_undone_skip_nothing(cli: Cli, server: Pulsar, client: 
         read(holes=[])
         unload_sometimes()
         rig.clean_up()
-        replays += again + (move(*shlex.split(moved["undo"])[1:])[1] if moved["undo"] else 0)
+        undone, undone_again = move(*shlex.split(moved["undo"])[1:]) if moved["undo"] else (None, 0)
+        replays += again + undone_again
+        if undone and (keeper := undone["readers"][0]["keeper"]):
+            run_printed(cli, keeper["release"])
         assert not Suite(cli, rig).keepers()
         if round_number == 0 and seed % SEEDS_PER_RESTART == SEEDS_PER_RESTART - 1:
             server.restart(signal.SIGTERM)
@@ -329,7 +340,7 @@ def test_subscriptions_are_seen_checked_and_moved(cli: Cli, tmp_path: pathlib.Pa
     with started(tmp_path) as (server, client):
         the_adapter_conforms(cli, server, client)
         after_an_undo_the_cursor_holds_its_entries(cli, server, client)
-        only_unread_entries_get_a_keeper(cli, server, client)
+        an_undo_that_goes_forward_gets_a_keeper(cli, server, client)
         random_moves_that_are_undone_skip_nothing(cli, server, client, partitions=2, seed=0)
         holes_come_again_and_a_keeper_holds_the_skipped_entries(cli, server, client)
         without_its_keeper_a_move_forward_deletes(cli, server, client)

@@ -56,7 +56,9 @@ impl From<Problem> for Failure {
         match problem.cause {
             Cause::Invalid => Self::Usage(problem.words),
             Cause::Unreachable => Self::Unreachable(problem.words),
-            Cause::Denied | Cause::NotFound | Cause::ReadOnly | Cause::Other => Self::Failed(problem.words),
+            Cause::Denied | Cause::NotFound | Cause::ReadOnly | Cause::Incomplete | Cause::Other => {
+                Self::Failed(problem.words)
+            }
         }
     }
 }

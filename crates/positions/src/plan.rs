@@ -135,16 +135,6 @@ impl Plan {
         }
     }
 
-    /// Leaves the keeper out if the plan undoes a move back. It then skips only records that the reader did not hold before that move.
-    pub fn spare_keeper(&mut self, target: &Target) {
-        if matches!(target, Target::Saved(saved) if saved.is_before_replay) && self.keeper.take().is_some() {
-            self.limit_undo(
-                "the reader had passed the skipped records before it moved back, so milepost makes no keeper for them"
-                    .to_owned(),
-            );
-        }
-    }
-
     /// Refuses the plans of one command if their keepers do not fit together.
     ///
     /// # Errors

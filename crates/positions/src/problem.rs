@@ -15,6 +15,8 @@ pub enum Cause {
     NotFound,
     /// milepost does not move positions in this system.
     ReadOnly,
+    /// The reader has moved, but lacks something else that the plan promised.
+    Incomplete,
     /// Any other reason.
     Other,
 }

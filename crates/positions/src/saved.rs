@@ -20,9 +20,6 @@ pub struct Saved {
     /// Whether the move for which it was saved is known to have left this reader alone.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unmoved: bool,
-    /// Whether the move for which it was saved only went back, and took over no records from a keeper.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_before_replay: bool,
     /// The name of the keeper that was made at these positions. It may have been released.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keeper: Option<String>,
@@ -84,7 +81,6 @@ impl Saved {
             lanes,
             is_partial: false,
             is_unmoved: false,
-            is_before_replay: false,
             keeper: None,
             native: Value::Null,
         }

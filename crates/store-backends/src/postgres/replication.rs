@@ -29,7 +29,8 @@ pub(super) async fn connect(
     tls: &MakeRustlsConnect,
 ) -> Result<(Client, impl Future<Output = Result<(), Error>> + Send + use<>), PostgresRefusal> {
     let socket = open(host).await.map_err(|error| failed(format!("cannot connect: {error}")))?;
-    let Ok(tls) = MakeTlsConnect::<Replicating<Box<dyn Socket>>>::make_tls_connect(&mut tls.clone(), &host.name);
+    let Ok(tls) =
+        MakeTlsConnect::<Replicating<Box<dyn Socket>>>::make_tls_connect(&mut tls.clone(), &host.name);
     // The startup message passes one of the two wrappers, depending on whether TLS is used.
     config.connect_raw(Replicating::new(socket), ReplicatingTls(tls)).await.map_err(|error| refusal(&error))
 }

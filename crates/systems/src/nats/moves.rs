@@ -53,11 +53,7 @@ pub(super) fn plan(api: &mut Api, reader: &Reader, target: &Target) -> Result<Pl
             let is_restore = matches!(target, Target::Saved(_));
             let to = if is_restore && asked == from { from } else { existing(&log, asked, &mut notes) };
             let lowest = lowest(api, stream, &facts.config, &log)?;
-            let mut plan = Move { stream, log: &log, facts: &facts, from, to, lowest, is_restore }.plan()?;
-            if to > from && keepers::given_up(&facts, &log, to).is_none() {
-                plan.spare_keeper(target);
-            }
-            plan
+            Move { stream, log: &log, facts: &facts, from, to, lowest, is_restore }.plan()?
         }
         None => {
             let (Target::Saved(saved), Some(facts)) = (target, saved_facts(target)) else {

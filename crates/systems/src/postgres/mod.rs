@@ -9,7 +9,7 @@ mod slots;
 #[cfg(test)]
 pub(crate) mod tests;
 
-use milepost_positions::{Adapter, Address, Effort, Listing, Plan, Problem, Reader, Target};
+use milepost_positions::{Adapter, Address, Cause, Effort, Listing, Plan, Problem, Reader, Target};
 
 pub(crate) use lsn::Lsn;
 use options::Options;
@@ -55,7 +55,12 @@ pub(crate) const SYSTEM: System = System {
 };
 
 fn open(address: &Address, context: &Context) -> Opened {
-    Ok(Box::new(Postgres { address: address.clone(), database: Database::new(address, context)?, way: None }))
+    Ok(Box::new(Postgres {
+        address: address.clone(),
+        database: Database::new(address, context)?,
+        way: None,
+        promises_options: false,
+    }))
 }
 
 struct Postgres {
@@ -63,6 +68,8 @@ struct Postgres {
     database: Database,
     /// How the last plan gets to its target.
     way: Option<Way>,
+    /// Whether that plan has promised to restore `failover` and `two_phase`.
+    promises_options: bool,
 }
 
 impl Adapter for Postgres {
@@ -77,6 +84,7 @@ impl Adapter for Postgres {
         }
         let (plan, way) = plan::plan(&look, reader, target)?;
         self.way = Some(way);
+        self.promises_options = look.replication_refusal.is_none();
         Ok(plan)
     }
 
@@ -119,7 +127,9 @@ impl Adapter for Postgres {
                     return Ok(());
                 };
                 self.database.replication(&command).map_err(|problem| {
-                    problem.about(format!("the slot lacks its options; {}", options::by_hand(&command)))
+                    let cause = if self.promises_options { Cause::Incomplete } else { problem.cause };
+                    Problem { cause, ..problem }
+                        .about(format!("the slot lacks its options; {}", options::by_hand(&command)))
                 })
             }
         }

@@ -2,17 +2,16 @@
 //!
 //! After a reset, a cursor holds all entries from its new position on. So an undo releases the keeper.
 
-use milepost_positions::{Effect, Measure, Plan, Room, Target, Undo, Unit};
+use milepost_positions::{Effect, Measure, Plan, Room, Undo, Unit};
 
 use super::answers::{Policies, Quota};
 use super::readers::Topic;
 
 /// Adds the keeper if the plan needs one, and the limits that can end the undo.
-pub(super) fn add(plan: &mut Plan, target: &Target, topic: &Topic) {
+pub(super) fn add(plan: &mut Plan, topic: &Topic) {
     let policies = topic.policies.as_ref().ok();
     if plan.changes().any(|step| step.deletes.is_some()) {
         plan.keeper = Some(cost(policies));
-        plan.spare_keeper(target);
     }
     if !plan.changes().any(|step| matches!(step.effect, Effect::Skips(_))) {
         return;

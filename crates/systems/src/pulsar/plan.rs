@@ -57,7 +57,7 @@ pub(super) fn plan(
             come_again(forgotten)
         ));
     }
-    keepers::add(&mut plan, target, topic);
+    keepers::add(&mut plan, topic);
     add_notes(&mut plan, reader, target, topic);
     if !at_oldest.is_empty() {
         let more = if at_oldest.len() > 1 {

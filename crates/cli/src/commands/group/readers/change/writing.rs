@@ -55,8 +55,10 @@ impl Change<'_> {
             _ => self.report.show(&*document, COLUMNS, document.steps(), IfEmpty::Reported)?,
         }
         if is_done {
-            problems.iter().for_each(|problem| say(&format!("the move has worked, although: {problem}")));
-            return Ok(());
+            let (missing, harmless): (Vec<_>, Vec<_>) =
+                problems.into_iter().partition(|problem| problem.cause == Cause::Incomplete);
+            harmless.iter().for_each(|problem| say(&format!("the move has worked, although: {problem}")));
+            return Failure::of_problems(missing);
         }
         self.mark_unmoved(document)?;
         say(if is_untouched { "nothing was moved" } else { "the move is incomplete" });
@@ -83,8 +85,6 @@ impl Change<'_> {
             one.keeper = one.plan.keeper.is_some().then(|| keeper::name(now, index));
             before.push(Saved {
                 is_partial: one.is_partial,
-                is_before_replay: one.saved_keeper().is_none()
-                    && one.plan.changes().all(|step| matches!(step.effect, Effect::Replays(_))),
                 keeper: one.keeper.clone(),
                 ..Saved::of(&one.reader)
             });
