@@ -99,6 +99,16 @@ impl CachedFile {
     }
 }
 
+/// Removes a closed file from a cache. A removal alone frees the space later, on another thread.
+pub(super) fn remove_at_once(cache: &mut dyn SegmentStore, name: &FileName) -> Result<(), StoreError> {
+    match cache.open(name, 0) {
+        Ok(emptied) => cache.close(emptied),
+        Err(StoreError::Missing { .. } | StoreError::Full) => {}
+        Err(error) => return Err(error),
+    }
+    cache.remove(name)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -122,14 +132,4 @@ mod tests {
         assert!(file.is_stored());
         assert_eq!(file.missing(&(0..BLOCK_BYTES)), 0..0);
     }
-}
-
-/// Removes a closed file from a cache. A removal alone frees the space later, on another thread.
-pub(super) fn remove_at_once(cache: &mut dyn SegmentStore, name: &FileName) -> Result<(), StoreError> {
-    match cache.open(name, 0) {
-        Ok(emptied) => cache.close(emptied),
-        Err(StoreError::Missing { .. } | StoreError::Full) => {}
-        Err(error) => return Err(error),
-    }
-    cache.remove(name)
 }

@@ -55,9 +55,11 @@ struct MachineOrProfile {
     machine: AwsCredentialProvider,
     profile: Arc<Profile>,
     source: OnceCell<Source>,
-    /// The credential of the profile, and when to renew it.
-    cached: Arc<Mutex<Option<(Arc<AwsCredential>, Instant)>>>,
+    cached: Arc<Mutex<Option<Cached>>>,
 }
+
+/// The credential of the profile, and when to renew it.
+type Cached = (Arc<AwsCredential>, Instant);
 
 impl MachineOrProfile {
     async fn choose(&self) -> object_store::Result<Source> {

@@ -170,7 +170,7 @@ fn from_keeper(slot: Option<&Slot>, keeper: &Slot, mut step: Step) -> Plan {
                 .push(format!("the slot keeps its plugin {now}, although it had {then} before the move"));
         }
         (None, Some(then)) => {
-            plan.notes.push(format!("the slot gets the plugin {then}, which it had before the move"))
+            plan.notes.push(format!("the slot gets the plugin {then}, which it had before the move"));
         }
         _ => {}
     }
