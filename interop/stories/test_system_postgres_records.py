@@ -1,5 +1,6 @@
 """Moves of PostgreSQL's slots, judged by the rows that their readers get in the end."""
 
+import contextlib
 import random
 import re
 import shlex
@@ -9,6 +10,7 @@ import pytest
 
 from harness.database import programs
 from harness.patience import wait_until
+from harness.proxy import Proxy
 from harness.record_check import RecordCheck
 from harness.systems.postgres import Postgres, SlotRig, postgres
 from harness.systems.sequences import ROUNDS, cases
@@ -77,6 +79,32 @@ def test_the_keeper_has_the_rows_that_a_subscription_skips_again_after_the_undo(
     copy.check.judge(copy.catch_up, replays=frozenset({4, 5}))
     assert "subscription" in moved["readers"][0]["undo_detail"]
     cli.run(*printed(undone["staying_keeper"]["release"])).ok()
+
+
+def test_a_killed_undo_can_run_again_and_a_finished_one_cannot(cli, database):
+    rig, check = SlotRig(database, "billing"), RecordCheck([1, 2])
+    rig.produce(2)
+    with contextlib.closing(Proxy(lambda: ("127.0.0.1", database.port))) as proxy:
+        cli.run("group", "reset", rig.unreachable(proxy.port), "latest", "--yes").ok()
+        undo = ("group", "undo", rig.unreachable(proxy.port), "--yes")
+        for statement in (b"pg_drop_replication_slot", b"pg_copy_logical_replication_slot"):
+            proxy.sent.clear()
+            proxy.lost = statement
+            killed = cli.start(*undo)
+            wait_until(lambda: proxy.lost in proxy.sent, f"the undo did not reach {statement}")
+            killed.end()
+        proxy.lost = None
+        cli.run(*undo).ok()
+        ran = cli.run(*undo)
+    assert ran.code == 1 and "the last move was an undo" in ran.err, ran
+    assert ".targets" not in cli.run("group", "snapshot", "list").ok()
+
+    def read_on():
+        rig.produce(1)
+        check.wrote([3])
+        check.processed(rig.consume(3))
+
+    check.judge(read_on)
 
 
 @pytest.mark.parametrize("limit", ["statement_timeout", "--timeout"])

@@ -73,9 +73,11 @@ fn undo_reader(undo: &Undo, pipeline: &Pipeline) -> Result<(), Failure> {
     readers::change::check_one(address)?;
     let sources =
         Sources { recorded: &flags.recorded, cluster: &undo.cluster, store: flags.store().store().ok() };
-    let before = sources.before(address, undo.event.map(|id| id.to_string()).as_deref(), flags.yes)?;
+    let (before, unfinished) =
+        sources.before(address, undo.event.map(|id| id.to_string()).as_deref(), flags.yes)?;
     let wanted = vec![(address.clone(), milepost_positions::Target::Saved(before))];
-    readers::change::Change { verb: "undo", pipeline, flags, moves, topics, report }.carry_out(wanted)
+    readers::change::Change { verb: "undo", pipeline, flags, moves, topics, report }.carry_out(wanted)?;
+    if flags.dry_run { Ok(()) } else { sources.forget(&unfinished) }
 }
 
 fn undo_group(flags: &Undo) -> Result<(), Failure> {

@@ -40,9 +40,16 @@ const COLUMNS: &[Column<Event>] = &[
     Column::new("DETAILS", |row| row.words().into()),
 ];
 
+/// The snapshot with the targets of a move. It exists until the move has finished.
+pub(super) fn targets_name(snapshot: &str) -> String {
+    format!("{snapshot}.targets")
+}
+
 /// A move that milepost has made.
 struct OwnMove {
     snapshot: String,
+    /// The position cannot tell this: after a finished undo, a reader often reads up to its old position again.
+    is_unfinished_undo: bool,
     time: Timestamp,
     before: Saved,
 }
@@ -55,19 +62,25 @@ impl OwnMove {
     /// Those of some readers, the oldest first.
     fn all(store: &Store, takes: &dyn Fn(&Address) -> bool) -> Result<Vec<Self>, Failure> {
         let mut moves = Vec::new();
-        for name in store.names().map_err(|error| Failure::Failed(error.to_string()))? {
-            let Some(time) =
-                automatic_time(&name).filter(|_| VERBS.iter().any(|verb| name.starts_with(verb)))
+        let names = store.names().map_err(|error| Failure::Failed(error.to_string()))?;
+        for name in &names {
+            let Some(time) = automatic_time(name).filter(|_| VERBS.iter().any(|verb| name.starts_with(verb)))
             else {
                 continue;
             };
-            match store.load(&name) {
+            let is_unfinished_undo = name.starts_with(VERBS[2]) && names.contains(&targets_name(name));
+            match store.load(name) {
                 Ok(snapshot) => {
                     let readers = snapshot
                         .readers
                         .into_iter()
                         .filter(|saved| !saved.is_unmoved && takes(&saved.address));
-                    moves.extend(readers.map(|before| Self { snapshot: name.clone(), time, before }));
+                    moves.extend(readers.map(|before| Self {
+                        snapshot: name.clone(),
+                        is_unfinished_undo,
+                        time,
+                        before,
+                    }));
                 }
                 Err(error) => say(&format!("skipped a snapshot: {error}")),
             }
@@ -208,13 +221,14 @@ impl Sources<'_> {
         Ok(Losses { found: notes.into_iter().filter_map(finding).collect(), is_damaged })
     }
 
-    /// The positions before an event; by default before the last one.
+    /// The positions before an event; by default before the last one that is not an unfinished undo.
+    /// It also returns the targets of the unfinished undos since that event, for [`Self::forget`].
     pub(in crate::commands::group) fn before(
         &self,
         address: &Address,
         id: Option<&str>,
         is_unasked: bool,
-    ) -> Result<Saved, Failure> {
+    ) -> Result<(Saved, Vec<String>), Failure> {
         let system = |address: &Address| System::of(address).ok().map(|system| system.name);
         let is_namesake = |moved: &Address| moved.path == address.path && system(moved) == system(address);
         let (_, notes, mut moves) = self.events_with(address, None, &is_namesake)?;
@@ -241,7 +255,12 @@ impl Sources<'_> {
                 events.push((note.time_ms, note.id(), note.kind(), Saved::of_lanes(address, before.clone())));
             }
         }
-        for one in moves {
+        let unfinished: Vec<(Timestamp, String)> = moves
+            .iter()
+            .filter(|one| one.is_unfinished_undo && one.before.address.is_same(address))
+            .map(|one| (one.time, targets_name(&one.snapshot)))
+            .collect();
+        for one in moves.into_iter().filter(|one| id.is_some() || !one.is_unfinished_undo) {
             let kind = if one.snapshot.starts_with(VERBS[0]) { "move" } else { "restore" };
             events.push((one.time.0, one.id(), kind, Saved { address: address.clone(), ..one.before }));
         }
@@ -260,7 +279,17 @@ impl Sources<'_> {
             )));
         }
         say(&format!("taking back the {kind} of {}", write_time(Timestamp(time_ms))));
-        Ok(before)
+        let since = unfinished.into_iter().filter(|(time, _)| time.0 > time_ms);
+        Ok((before, since.map(|(_, name)| name).collect()))
+    }
+
+    /// Deletes the targets of the undos that a later one has finished.
+    pub(in crate::commands::group) fn forget(&self, targets: &[String]) -> Result<(), Failure> {
+        let Some(store) = &self.store else { return Ok(()) };
+        targets
+            .iter()
+            .try_for_each(|name| store.delete(name))
+            .map_err(|error| Failure::Failed(error.to_string()))
     }
 }
 

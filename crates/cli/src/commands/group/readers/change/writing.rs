@@ -7,6 +7,7 @@ use milepost_client::Stop;
 use milepost_positions::{Cause, Effect, Effort, Problem, Saved, Undo, keeper};
 
 use super::{COLUMNS, Change, Planned, changed, read};
+use crate::commands::group::readers::history::targets_name;
 use crate::commands::group::readers::{Lanes, keepers};
 use crate::documents::positions::changes::{self as documents, Moves};
 use crate::failure::{Failure, say};
@@ -38,7 +39,10 @@ impl Change<'_> {
                     .store()?
                     .delete(&name)
                     .map_err(|error| Failure::Failed(error.to_string()))?,
-                false => document.finish = Some(self.restore_command(&name)),
+                false => {
+                    let lanes = document.steps().filter(|step| step.effect != "nothing").count();
+                    document.finish = (lanes > 1).then(|| self.restore_command(&name));
+                }
             }
         }
         if is_untouched {
@@ -74,7 +78,7 @@ impl Change<'_> {
     }
 
     /// Saves the positions. For a move of several lanes it also saves the targets, so that even a killed command can be finished, and
-    /// returns the name of that snapshot.
+    /// returns the name of that snapshot. An undo always saves them, because they tell the next one that it has not finished.
     fn save(&self, all: &mut [Planned], document: &mut Moves) -> Result<Option<String>, Failure> {
         if self.flags.no_snapshot {
             return Ok(None);
@@ -98,16 +102,16 @@ impl Change<'_> {
                 Failure::Failed(format!("cannot save a snapshot, so nothing was changed: {error}"))
             })
         };
+        let lanes: usize = after.iter().map(|saved| saved.lanes.len()).sum();
+        let targets = (lanes > 1 || self.verb == "undo").then(|| targets_name(&name));
+        if let Some(name) = &targets {
+            save(name, after)?;
+        }
         save(&name, before)?;
         if changed(all).any(|one| !matches!(one.plan.undo, Undo::Impossible(_))) {
             document.undo = Some(self.restore_command(&name));
         }
         document.undo.iter().try_for_each(|undo| self.tell(&format!("undo: {undo}")))?;
-        let targets = (after.iter().map(|saved| saved.lanes.len()).sum::<usize>() > 1)
-            .then(|| format!("{name}.targets"));
-        if let Some(name) = &targets {
-            save(name, after)?;
-        }
         document.snapshot = Some(name);
         Ok(targets)
     }
