@@ -1,5 +1,6 @@
 """Moves in NATS JetStream, judged by the messages that the consumer gets in the end."""
 
+import contextlib
 import json
 import pathlib
 import random
@@ -12,7 +13,8 @@ import pytest
 
 from harness.cli import Cli
 from harness.patience import PATIENCE_SECONDS, wait_until
-from harness.record_check import RecordCheck, UpTo
+from harness.proxy import Proxy
+from harness.record_check import RecordCheck, UpTo, said
 from harness.systems.conformance import Suite
 from harness.systems.nats import OLD, SECOND_NS, Client, Consumer, Server, cluster, current
 from harness.systems.sequences import ROUNDS, cases
@@ -223,6 +225,54 @@ def test_a_deleted_consumer_comes_back_with_all_its_settings(cli, js):
     js.api("CONSUMER.PAUSE.ORDERS.billing", {})
     consumer.declare(replay_policy="original", max_waiting=7)
     check.judge(lambda: read_on(consumer, check))
+
+
+def test_an_undo_that_was_killed_after_it_deleted_the_consumer_can_run_again(cli, js):
+    js.stream("ORDERS", retention="interest")
+    consumer, check = Consumer(js, "ORDERS", deliver_policy="new"), RecordCheck()
+    check.wrote(consumer.publish(5))
+    with contextlib.closing(Proxy(lambda: ("127.0.0.1", int(js.address.rpartition(":")[2])))) as proxy:
+        address = consumer.unreachable(proxy.port)
+        cli.run("group", "reset", address, "4", "--recreate", "--yes").ok()
+        undo = ("group", "undo", address, "--recreate", "--irreversible", "--yes")
+        proxy.sent.clear()
+        proxy.lost = b"CONSUMER.DELETE.ORDERS.billing "
+        killed = cli.start(*undo)
+        wait_until(lambda: proxy.lost in proxy.sent, "the undo did not delete the consumer")
+        killed.end()
+        proxy.lost = None
+        js.api("CONSUMER.DELETE.ORDERS.billing")
+        cli.run(*undo).ok()
+    check.judge(lambda: read_on(consumer, check))
+
+
+def test_the_keeper_outlasts_a_consumer_that_expires_after_the_undo(cli, js):
+    js.stream("ORDERS", retention="interest")
+    consumer, check = Consumer(js, "ORDERS", inactive_threshold=3600 * SECOND_NS), RecordCheck()
+    check.wrote(consumer.publish(5))
+    undo = printed(reset(cli, consumer, "latest")["undo"])
+    for _ in range(2):
+        # The server does the same at the threshold.
+        js.api("CONSUMER.DELETE.ORDERS.billing")
+        [undone] = cli.run(*undo, "--irreversible", "--format", "json").json()["readers"]
+    check.judge(lambda: read_on(consumer, check))
+    assert "inactive_threshold" in undone["staying_keeper"]["cost"], undone
+    cli.run(*printed(undone["staying_keeper"]["release"])).ok()
+
+
+def test_a_move_and_its_undo_name_the_limits_that_delete_skipped_messages(cli, js):
+    js.stream("ORDERS", max_msgs_per_subject=2, max_msgs=100, max_bytes=10_000, max_age=3600 * SECOND_NS)
+    consumer, check = Consumer(js, "ORDERS"), RecordCheck()
+    check.wrote(consumer.publish(4, "bccd"))
+    moved = reset(cli, consumer, "latest")
+    [plan] = moved["readers"]
+    assert plan["undo"] == "partial", plan
+    assert re.findall(r"max_\w+", plan["undo_detail"]) == ["max_age", "max_msgs", "max_bytes", "max_msgs_per_subject"]
+    check.wrote(consumer.publish(1, "c"))
+    undone = cli.run(*printed(moved["undo"])).ok()
+    assert "max_msgs_per_subject (2) has removed" in undone
+    check.judge(lambda: read_on(consumer, check), skips=said("may miss", undone))
+    assert check.skipped() == [2]
 
 
 def is_whole(js: Client, size: int) -> bool:

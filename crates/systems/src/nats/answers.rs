@@ -97,6 +97,7 @@ pub(super) struct StreamConfig {
     pub subjects: Vec<String>,
     pub retention: Retention,
     pub discard: String,
+    pub discard_new_per_subject: bool,
     pub max_consumers: i64,
     pub max_age: i64,
     pub max_msgs: i64,

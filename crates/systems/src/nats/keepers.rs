@@ -102,7 +102,7 @@ pub(super) fn config(name: &str, of: &Delivery, next: u64) -> Value {
 /// Decides whether the keeper of restored positions stays. If it holds all that a move back needs, no second one is made.
 pub(super) fn plan_saved(
     api: &mut Api,
-    stream: &str,
+    stream: &Stream,
     now: Option<&Facts>,
     saved: &Saved,
     plan: &mut Plan,
@@ -111,9 +111,8 @@ pub(super) fn plan_saved(
     else {
         return Ok(());
     };
-    let Some(keeper) = if_found(api.consumer::<Consumer>(stream, name))? else { return Ok(()) };
-    let stream = api.stream(stream)?;
-    let log = Log::of(&stream, &keeper.config);
+    let Some(keeper) = if_found(api.consumer::<Consumer>(stream.name(), name))? else { return Ok(()) };
+    let log = Log::of(stream, &keeper.config);
     let first = next(&keeper).max(log.start());
     let is_enough = |now: &Facts| {
         first <= to && now.config.filters() == keeper.config.filters() && given_up(now, &log, to).is_none()
@@ -128,11 +127,18 @@ pub(super) fn plan_saved(
     }
     let mut reasons = Vec::new();
     reasons.extend(until.map(|until| format!("the consumer has acknowledged all messages before {until}")));
-    if first < to && Facts::deserialize(&saved.native).is_ok_and(|then| then.given_up_max() > 0) {
+    let then = Facts::deserialize(&saved.native).ok();
+    if let Some(ms) = now.or(then.as_ref()).and_then(|facts| limit_ms(facts.config.inactive_threshold)) {
+        reasons.push(format!(
+            "the consumer's clients run again (without them, inactive_threshold deletes it after {}, and its messages with it)",
+            Measure::exact(ms, Unit::Milliseconds)
+        ));
+    }
+    if first < to && then.is_some_and(|then| then.given_up_max() > 0) {
         reasons.push(format!("you no longer need the messages before {to} that the consumer had given up"));
     }
     if !reasons.is_empty() {
-        let expiry = expiry(&stream).map_or_else(String::new, |words| format!("; {words}"));
+        let expiry = expiry(stream).map_or_else(String::new, |words| format!("; {words}"));
         plan.keeper_stays = Some(format!(
             "release it when {}; until then {}{expiry}",
             reasons.join(", and "),

@@ -3,6 +3,7 @@
 mod answers;
 mod api;
 mod keepers;
+mod limits;
 mod login;
 mod look;
 mod moves;

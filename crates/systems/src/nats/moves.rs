@@ -10,7 +10,7 @@ use super::api::Api;
 use super::keepers::{self, Mark};
 use super::plan::{self, Move};
 use super::reader::{Facts, Log, next_of};
-use super::seek;
+use super::{limits, seek};
 
 /// The stream and the consumer that an address names.
 pub(super) fn names(address: &Address) -> (&str, &str) {
@@ -72,12 +72,15 @@ pub(super) fn plan(api: &mut Api, reader: &Reader, target: &Target) -> Result<Pl
             plan::creation(stream, &log, &facts.config, existing(&log, next, &mut notes))?
         }
     };
+    let now = api.stream(stream)?;
     if let Target::Saved(saved) = target {
-        keepers::plan_saved(api, stream, reader.native.get().as_ref(), saved, &mut plan)?;
+        keepers::plan_saved(api, &now, reader.native.get().as_ref(), saved, &mut plan)?;
+        limits::note_gaps(&mut plan, &now, saved);
     }
     if plan.keeper.is_some() || plan.recreates.is_some() {
-        keepers::fit(&mut plan, &reader.address, &api.stream(stream)?)?;
+        keepers::fit(&mut plan, &reader.address, &now)?;
     }
+    limits::limit_undo(&mut plan, &now);
     if saved_facts(target).is_some_and(|then| then.done_above_floor_max > 0) && !plan.is_void() {
         notes.push(
             "messages that were acknowledged above the saved floor come again, if they exist".to_owned(),
