@@ -153,6 +153,26 @@ def test_an_aborted_next_record_with_a_later_time_skips_nothing(cli, server, nam
     judge(check, server, name, mirror)
 
 
+def test_a_match_by_time_with_another_record_is_not_verified(cli, server, name):
+    check, mirror = RecordCheck(), f"{name}-mirror"
+    for topic in (name, mirror):
+        cli.run("topic", "create", topic, "-p", "1").ok()
+    write(server, name, [1, 8, 5, 9])
+    check.processed(read(server, name, name, 1))
+    check.wrote(write(server, mirror, [1, 5, 9]))
+    ran = by_time(cli, name, "copy", name, name)
+    assert "the group may skip records" in ran.err and "verified" not in ran.ok(), ran
+    judge(check, server, name, mirror, skips=1)
+
+
+def test_a_copy_names_an_offset_that_the_target_keeps(cli, server, name):
+    cli.run("topic", "create", name, "-p", "2").ok()
+    cli.run("group", "create", name, "0", "--topic", f"{name}:0", "--yes").ok()
+    cli.run("group", "create", f"{name}-copy", "0", "--topic", f"{name}:1", "--yes").ok()
+    ran = cli.run("group", "copy", name, f"{name}-copy", "--yes")
+    assert f"{name}:1: no offset is copied for this partition" in ran.err and ran.code == 0, ran
+
+
 def unread(cli: Cli, *arguments: str) -> Ran:
     """Runs a command whose standard output is a pipe without a reader."""
     reader, writer = os.pipe()

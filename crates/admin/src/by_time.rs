@@ -1,6 +1,7 @@
 //! Translates positions between logs that have the same records at other offsets, by the timestamps of the records.
 //!
-//! A translation may lie before the true position, never after it. Without a timestamp there is none.
+//! If the other log has the record at the position, a translation may lie before the true position, never after it. Without a timestamp
+//! there is none.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -40,6 +41,12 @@ impl Landmark {
     pub fn of_place(place: &Place, offset: Offset) -> Self {
         let known = place.record_time.map(Self::Next).or(place.previous_record_time.map(Self::Previous));
         known.unwrap_or_else(|| Self::without_time(offset))
+    }
+
+    /// Whether a search passed over records of this log, and ended at a record with another timestamp.
+    pub(crate) fn is_missed(&self, found: &Found, log_start: Offset) -> bool {
+        let (Self::Next(time) | Self::Previous(time)) = self else { return false };
+        found.offset > log_start && found.timestamp.is_some_and(|other| other != *time)
     }
 
     fn unknown(offset: Offset, why: Reason) -> Self {

@@ -232,7 +232,13 @@ pub fn copy(
     let mut left_out = same_topic::made_again(cluster, &ids)?;
     left_out.extend(unknown(group, copied.keys()));
     let logs = collect::logs(cluster, copied.keys().cloned())?;
+    let mut unmatched = BTreeSet::new();
     for (one, found) in by_time::translate(cluster, &landmarks, &logs)? {
+        if let (Ok(found), Some(Ok(log))) = (&found, logs.get(&one))
+            && landmarks[&one].is_missed(found, log.start.offset)
+        {
+            unmatched.insert(one.clone());
+        }
         match found {
             Ok(found) => _ = copied.entry(one).and_modify(|copied| copied.by_time = Some(found)),
             Err(why) => _ = left_out.entry(one).or_insert(why),
@@ -246,6 +252,7 @@ pub fn copy(
         copied,
         logs,
         foreign,
+        unmatched,
     })
 }
 

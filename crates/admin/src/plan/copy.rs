@@ -7,7 +7,7 @@ use milepost_client::TopicPartition;
 use milepost_client::groups::Committed;
 use milepost_client::offsets::Found;
 
-use super::offsets::{EpochSource, LeftOut, Move, OffsetPlan, Presence, Span};
+use super::offsets::{Doubt, EpochSource, LeftOut, Move, OffsetPlan, Presence, Span};
 use super::reset::carried;
 use crate::facts::Logs;
 use crate::reason::Reason;
@@ -38,6 +38,8 @@ pub struct Facts {
     pub logs: Logs,
     /// Partitions in which the copied leader epoch is not valid, because it is from another topic or cluster.
     pub foreign: BTreeSet<TopicPartition>,
+    /// Partitions in which the search by time found a record with another timestamp.
+    pub unmatched: BTreeSet<TopicPartition>,
 }
 
 /// Plans a copy. Never writes an offset after the end of a log.
@@ -50,6 +52,11 @@ pub fn plan(facts: &Facts) -> OffsetPlan {
             Err(why) => plan.left_out.push(LeftOut { partition: partition.clone(), why }),
         }
     }
+    let topics: BTreeSet<&str> = facts.copied.keys().map(|one| &*one.topic).collect();
+    let kept =
+        facts.committed.keys().filter(|one| topics.contains(&*one.topic) && !facts.copied.contains_key(one));
+    plan.doubts.extend(kept.map(|one| (one.clone(), Doubt::NotCopied)));
+    plan.doubts.extend(facts.unmatched.iter().map(|one| (one.clone(), Doubt::OtherRecord)));
     plan
 }
 
@@ -135,6 +142,7 @@ mod tests {
                 .chain([(place("gone"), Err(Reason::other("gone")))])
                 .collect(),
             foreign: BTreeSet::from([place("other"), place("bare")]),
+            unmatched: BTreeSet::new(),
         }
     }
 

@@ -12,5 +12,6 @@ pub mod restore;
 pub mod settings;
 
 pub use offsets::{
-    Clamped, Deletion, EpochSource, LeftOut, Move, OffsetPlan, Presence, Shift, Span, SpanEnd, Unchanged,
+    Clamped, Deletion, Doubt, EpochSource, LeftOut, Move, OffsetPlan, Presence, Shift, Span, SpanEnd,
+    Unchanged,
 };

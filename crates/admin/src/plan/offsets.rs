@@ -183,8 +183,20 @@ pub struct OffsetPlan {
     pub deletion: Deletion,
     /// Partitions that the plan cannot change.
     pub left_out: Vec<LeftOut>,
+    /// Why the group may miss records in a partition, although the change works.
+    pub doubts: BTreeMap<TopicPartition, Doubt>,
     /// Whether a consumer without membership still commits. Its next commit overwrites the change.
     pub outside: Outside,
+}
+
+/// Why a copy may make a group miss records that its source would read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Doubt {
+    /// The search by time found another record than the one at the source's position. If the log lacks that one, unread records with
+    /// earlier timestamps may lie before the match.
+    OtherRecord,
+    /// The source has no offset in this partition of a copied topic, and the group keeps its own.
+    NotCopied,
 }
 
 impl OffsetPlan {
@@ -205,6 +217,7 @@ impl OffsetPlan {
             forgets: Vec::new(),
             deletion: Deletion::ByPartition,
             left_out: Vec::new(),
+            doubts: BTreeMap::new(),
             outside: Outside::NotSeen,
         }
     }

@@ -6,10 +6,10 @@ use std::path::PathBuf;
 
 use clap::Args;
 use milepost_admin::execute::{self, Outcome};
-use milepost_admin::plan::{Move, OffsetPlan, Presence, restore};
+use milepost_admin::plan::{Doubt, Move, OffsetPlan, Presence, restore};
 use milepost_admin::snapshot::{self, Header, Scope, Store};
 use milepost_admin::{Cause, Reason, counted, few, gather, shown_name};
-use milepost_client::{ClientError, Cluster, Stop};
+use milepost_client::{ClientError, Cluster, Stop, TopicPartition};
 
 use super::{forecast, outside, plan_view};
 use crate::cluster_flags::{ClusterFlags, SNAPSHOTS_VARIABLE};
@@ -121,7 +121,7 @@ impl Change<'_> {
         for plan in &mut plans {
             execute::complete(cluster, plan)?;
         }
-        for warnings in [of_presence, of_copy, of_clamped, of_restored] {
+        for warnings in [of_presence, of_copy, of_clamped, of_doubts, of_restored] {
             say_few(&plans.iter().flat_map(warnings).collect::<Vec<_>>());
         }
         let names: Vec<&str> = changed(&plans).map(|plan| plan.group.as_str()).collect();
@@ -371,6 +371,20 @@ fn of_clamped(plan: &OffsetPlan) -> Vec<String> {
         Some(format!("{group} {}: offset {asked} is outside the log; using {new}", one.partition))
     };
     plan.moves.iter().filter_map(warning).collect()
+}
+
+/// Warns where a copy may skip records.
+fn of_doubts(plan: &OffsetPlan) -> Vec<String> {
+    let group = shown_name(&plan.group);
+    let warning = |(partition, doubt): (&TopicPartition, &Doubt)| match doubt {
+        Doubt::OtherRecord => format!(
+            "{group} {partition}: the match has another timestamp than the record at the position; if this topic lacks that record and its timestamps are out of order, the group may skip records; to be safe, move it further back with group reset"
+        ),
+        Doubt::NotCopied => format!(
+            "{group} {partition}: no offset is copied for this partition, so the group keeps its own; set it with group reset if that is wrong"
+        ),
+    };
+    plan.doubts.iter().map(warning).collect()
 }
 
 /// Warns about restored offsets that the log no longer has.

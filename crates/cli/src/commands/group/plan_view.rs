@@ -154,6 +154,11 @@ pub(super) fn outcomes(plans: &[OffsetPlan], results: &Results) -> String {
                         "{group} {partition}: {what}, written, but a consumer may overwrite it\n"
                     ));
                 }
+                Ok(()) if plan.doubts.contains_key(&one.partition) => {
+                    text.push_str(&format!(
+                        "{group} {partition}: {what}, written, but it may skip records\n"
+                    ));
+                }
                 Ok(()) => text.push_str(&format!("{group} {partition}: {what}, verified\n")),
                 Err(_) => text.push_str(&format!("{group} {partition}: FAILED\n")),
             }
