@@ -260,6 +260,29 @@ def test_the_keeper_outlasts_a_consumer_that_expires_after_the_undo(cli, js):
     cli.run(*printed(undone["staying_keeper"]["release"])).ok()
 
 
+@pytest.mark.parametrize("setting", ["allow_msg_ttl", "allow_rollup_hdrs"])
+def test_an_undo_is_not_exact_if_publishers_can_delete_messages(cli, js, setting):
+    js.stream("ORDERS", **{setting: True})
+    consumer, check = Consumer(js, "ORDERS"), RecordCheck()
+    check.wrote(consumer.publish(4))
+    moved = reset(cli, consumer, "latest")
+    assert setting in moved["readers"][0]["undo_detail"], moved
+    cli.run(*printed(moved["undo"])).ok()
+    check.judge(lambda: read_on(consumer, check))
+
+
+def test_an_undo_without_its_keeper_names_the_gaps_of_an_interest_stream(cli, js):
+    js.stream("ORDERS", retention="interest")
+    consumer, check = Consumer(js, "ORDERS", filter_subject="ORDERS.a"), RecordCheck()
+    Consumer(js, "ORDERS", "other", filter_subject="ORDERS.b").produce(1, "b")
+    check.wrote(consumer.publish(4))
+    moved = reset(cli, consumer, "latest")
+    cli.run(*printed(moved["readers"][0]["keeper"]["release"])).ok()
+    wait_until(lambda: consumer.state()["messages"] == 1, "the server did not clean up")
+    undone = cli.run(*printed(moved["undo"])).ok()
+    check.judge(lambda: read_on(consumer, check), skips=said("may miss", undone))
+
+
 def test_a_move_and_its_undo_name_the_limits_that_delete_skipped_messages(cli, js):
     js.stream("ORDERS", max_msgs_per_subject=2, max_msgs=100, max_bytes=10_000, max_age=3600 * SECOND_NS)
     consumer, check = Consumer(js, "ORDERS"), RecordCheck()

@@ -103,6 +103,8 @@ pub(super) struct StreamConfig {
     pub max_msgs: i64,
     pub max_bytes: i64,
     pub max_msgs_per_subject: i64,
+    pub allow_msg_ttl: bool,
+    pub allow_rollup_hdrs: bool,
     pub sources: Option<serde::de::IgnoredAny>,
     pub subject_transform: Option<serde::de::IgnoredAny>,
     pub consumer_limits: ConsumerLimits,

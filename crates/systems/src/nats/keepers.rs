@@ -100,18 +100,19 @@ pub(super) fn config(name: &str, of: &Delivery, next: u64) -> Value {
 }
 
 /// Decides whether the keeper of restored positions stays. If it holds all that a move back needs, no second one is made.
+/// Returns whether the positions had a keeper that no longer exists.
 pub(super) fn plan_saved(
     api: &mut Api,
     stream: &Stream,
     now: Option<&Facts>,
     saved: &Saved,
     plan: &mut Plan,
-) -> Result<(), Problem> {
+) -> Result<bool, Problem> {
     let (Some(name), Some(to)) = (&saved.keeper, plan.steps.first().and_then(|step| next_of(&step.to)))
     else {
-        return Ok(());
+        return Ok(false);
     };
-    let Some(keeper) = if_found(api.consumer::<Consumer>(stream.name(), name))? else { return Ok(()) };
+    let Some(keeper) = if_found(api.consumer::<Consumer>(stream.name(), name))? else { return Ok(true) };
     let log = Log::of(stream, &keeper.config);
     let first = next(&keeper).max(log.start());
     let is_enough = |now: &Facts| {
@@ -145,7 +146,7 @@ pub(super) fn plan_saved(
             cost(&log, first)
         ));
     }
-    Ok(())
+    Ok(false)
 }
 
 /// Each consumer inherits the `inactive_threshold` of its stream, and nobody reads a keeper.

@@ -6,9 +6,15 @@ use serde::Deserialize as _;
 use super::answers::{Delivery, Retention, Stream, StreamConfig, limit, limit_ms};
 use super::reader::{Log, next_of};
 
-fn per_subject(config: &StreamConfig) -> Option<String> {
-    let most = limit(config.max_msgs_per_subject).filter(|_| !config.discard_new_per_subject)?;
-    Some(format!("max_msgs_per_subject ({most})"))
+/// Those that delete in the middle of the stream.
+fn making_gaps(config: &StreamConfig) -> Vec<String> {
+    let most = limit(config.max_msgs_per_subject).filter(|_| !config.discard_new_per_subject);
+    let limits = [
+        most.map(|most| format!("max_msgs_per_subject ({most})")),
+        config.allow_msg_ttl.then(|| "a message's TTL (allow_msg_ttl)".to_owned()),
+        config.allow_rollup_hdrs.then(|| "a rollup (allow_rollup_hdrs)".to_owned()),
+    ];
+    limits.into_iter().flatten().collect()
 }
 
 /// Each of them with its value.
@@ -19,7 +25,7 @@ fn deleting(config: &StreamConfig) -> Vec<String> {
         .into_iter()
         .filter(|_| config.discard != "new")
         .filter_map(|(setting, most)| Some(format!("{setting} ({})", limit(most)?)));
-    age.into_iter().chain(sizes).chain(per_subject(config)).collect()
+    age.into_iter().chain(sizes).chain(making_gaps(config)).collect()
 }
 
 /// Names the limits that can delete the messages that a plan skips.
@@ -31,10 +37,13 @@ pub(super) fn limit_undo(plan: &mut Plan, stream: &Stream) {
 }
 
 /// Notes the messages that may be missing after a restored position. The stream counts its gaps, but does not tell where they are.
-pub(super) fn note_gaps(plan: &mut Plan, stream: &Stream, saved: &Saved) {
-    let (log, limit) = (Log::of(stream, &Delivery::default()), per_subject(&stream.config));
+pub(super) fn note_gaps(plan: &mut Plan, stream: &Stream, saved: &Saved, is_keeper_gone: bool) {
+    let (log, mut causes) = (Log::of(stream, &Delivery::default()), making_gaps(&stream.config));
+    if is_keeper_gone {
+        causes.push("the end of the keeper".to_owned());
+    }
     // Other streams have a gap for each message that all consumers have acknowledged.
-    if log.retention != Retention::Limits && limit.is_none() {
+    if log.retention != Retention::Limits && causes.is_empty() {
         return;
     }
     let Some(to) = plan.changes().find_map(|step| next_of(&step.to)) else { return };
@@ -43,7 +52,7 @@ pub(super) fn note_gaps(plan: &mut Plan, stream: &Stream, saved: &Saved) {
     let old = then.map_or(0, |then| then.gaps().saturating_sub(log.start().saturating_sub(then.start())));
     let most = log.gaps().saturating_sub(old).min(log.end().saturating_sub(to));
     if most > 0 {
-        let cause = limit.unwrap_or_else(|| "a deletion or a message's TTL".to_owned());
+        let cause = if causes.is_empty() { "a deletion".to_owned() } else { causes.join(" or ") };
         plan.notes.push(format!(
             "{cause} has removed messages from the middle of the stream, so the consumer may miss {} from {to} on",
             Measure::at_most(most, Unit::Messages)

@@ -74,8 +74,8 @@ pub(super) fn plan(api: &mut Api, reader: &Reader, target: &Target) -> Result<Pl
     };
     let now = api.stream(stream)?;
     if let Target::Saved(saved) = target {
-        keepers::plan_saved(api, &now, reader.native.get().as_ref(), saved, &mut plan)?;
-        limits::note_gaps(&mut plan, &now, saved);
+        let is_keeper_gone = keepers::plan_saved(api, &now, reader.native.get().as_ref(), saved, &mut plan)?;
+        limits::note_gaps(&mut plan, &now, saved, is_keeper_gone);
     }
     if plan.keeper.is_some() || plan.recreates.is_some() {
         keepers::fit(&mut plan, &reader.address, &now)?;

@@ -111,7 +111,7 @@ impl Move<'_> {
         }
         if skipped.is_none() && self.log.gaps() > 0 {
             plan.notes.push(
-                "the stream has deleted messages that no consumer needed; those do not come again".to_owned(),
+                "the stream has gaps where it has deleted messages; those do not come again".to_owned(),
             );
         }
     }
