@@ -92,9 +92,9 @@ def check(cli, of, both, dead, silence):
     # Of two partitions one is led by the dead broker.
     assert {one["totals"]["unknown"] for one in groups} == {1}
     # Which partitions these are is said once, however many groups have them.
-    assert len([line for line in listed.err.splitlines() if ": t-" in line and silence in line]) == 1, listed
+    assert len([line for line in listed.err.splitlines() if ": t:" in line and silence in line]) == 1, listed
     watched = within(cli, "group", "watch", *of[alive], "--format", "json", "--count", "1", *both)
-    assert watched.code == 4 and ": t-" in watched.err and silence in watched.err, watched
+    assert watched.code == 4 and ": t:" in watched.err and silence in watched.err, watched
 
     described = within(cli, "group", "describe", *GROUPS, "--format", "json", *both)
     assert described.code == 4, described
@@ -104,7 +104,7 @@ def check(cli, of, both, dead, silence):
         assert sorted(one["lag"] is None for one in shown[group]["partitions"]) == [False, True], shown[group]
         # All that is missing of it is where the log of that partition ends.
         [line] = [line for line in described.err.splitlines() if f"{group}:" in line]
-        assert f"{group}: t-" in line and silence in line, described
+        assert f"{group}: t:" in line and silence in line, described
     for group in of[dead]:
         assert f"{group}: " in described.err and silence in described.err, described
         assert not shown[group]["partitions"]

@@ -160,6 +160,7 @@ def test_a_match_by_time_with_another_record_is_not_verified(cli, server, name):
     write(server, name, [1, 8, 5, 9])
     check.processed(read(server, name, name, 1))
     check.wrote(write(server, mirror, [1, 5, 9]))
+    assert by_time(cli, name, "copy", name, f"{name}-json", "--format", "json").json()["groups"][0]["may_skip"]
     ran = by_time(cli, name, "copy", name, name)
     assert "the group may skip records" in ran.err and "verified" not in ran.ok(), ran
     judge(check, server, name, mirror, skips=1)

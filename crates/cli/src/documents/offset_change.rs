@@ -55,6 +55,8 @@ pub(crate) struct Group {
     outside_commit_ms: Option<i64>,
     /// True if the group has never had members and its recent commits cannot be read, so that such a consumer may be running unseen.
     outside_commit_unknown: bool,
+    /// True if a copy may skip records that `skipped` does not count. The warnings on standard error name the partitions.
+    may_skip: bool,
     /// The partitions of the plan.
     pub(crate) partitions: Vec<Partition>,
     /// Partitions that the command cannot change.
@@ -184,6 +186,7 @@ impl Group {
                 Outside::NotSeen | Outside::Unknown => None,
             },
             outside_commit_unknown: plan.outside == Outside::Unknown,
+            may_skip: !plan.doubts.is_empty(),
             partitions: moves.chain(forgets).collect(),
             left_out: plan.left_out.iter().map(Skipped::from).collect(),
         }
