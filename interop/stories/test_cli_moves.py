@@ -153,13 +153,14 @@ def test_an_aborted_next_record_with_a_later_time_skips_nothing(cli, server, nam
     judge(check, server, name, mirror)
 
 
-def test_a_match_by_time_with_another_record_is_not_verified(cli, server, name):
+@pytest.mark.parametrize("later", [[9], []])
+def test_a_match_by_time_with_another_record_is_not_verified(cli, server, name, later):
     check, mirror = RecordCheck(), f"{name}-mirror"
     for topic in (name, mirror):
         cli.run("topic", "create", topic, "-p", "1").ok()
-    write(server, name, [1, 8, 5, 9])
+    write(server, name, [1, 8, 5, *later])
     check.processed(read(server, name, name, 1))
-    check.wrote(write(server, mirror, [1, 5, 9]))
+    check.wrote(write(server, mirror, [1, 5, *later]))
     assert by_time(cli, name, "copy", name, f"{name}-json", "--format", "json").json()["groups"][0]["may_skip"]
     ran = by_time(cli, name, "copy", name, name)
     assert "the group may skip records" in ran.err and "verified" not in ran.ok(), ran

@@ -43,10 +43,10 @@ impl Landmark {
         known.unwrap_or_else(|| Self::without_time(offset))
     }
 
-    /// Whether a search passed over records of this log, and ended at a record with another timestamp.
+    /// Whether a search passed over records of this log, and found none with this timestamp.
     pub(crate) fn is_missed(&self, found: &Found, log_start: Offset) -> bool {
         let (Self::Next(time) | Self::Previous(time)) = self else { return false };
-        found.offset > log_start && found.timestamp.is_some_and(|other| other != *time)
+        found.offset > log_start && found.timestamp != Some(*time)
     }
 
     fn unknown(offset: Offset, why: Reason) -> Self {

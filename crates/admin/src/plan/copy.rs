@@ -38,7 +38,7 @@ pub struct Facts {
     pub logs: Logs,
     /// Partitions in which the copied leader epoch is not valid, because it is from another topic or cluster.
     pub foreign: BTreeSet<TopicPartition>,
-    /// Partitions in which the search by time found a record with another timestamp.
+    /// Partitions in which the search by time found another timestamp, or none.
     pub unmatched: BTreeSet<TopicPartition>,
 }
 

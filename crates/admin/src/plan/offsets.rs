@@ -192,7 +192,7 @@ pub struct OffsetPlan {
 /// Why a copy may make a group miss records that its source would read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Doubt {
-    /// The search by time found another record than the one at the source's position. If the log lacks that one, unread records with
+    /// The search by time did not end at the record at the source's position. If the log lacks that one, unread records with
     /// earlier timestamps may lie before the match.
     OtherRecord,
     /// The source has no offset in this partition of a copied topic, and the group keeps its own.

@@ -378,7 +378,7 @@ fn of_doubts(plan: &OffsetPlan) -> Vec<String> {
     let group = shown_name(&plan.group);
     let warning = |(partition, doubt): (&TopicPartition, &Doubt)| match doubt {
         Doubt::OtherRecord => format!(
-            "{group} {partition}: the match has another timestamp than the record at the position; if this topic lacks that record and its timestamps are out of order, the group may skip records; to be safe, move it further back with group reset"
+            "{group} {partition}: the search did not end at the timestamp of the position; if this topic has lost that record and its timestamps are out of order, the group may skip records; to be safe, move it further back with group reset"
         ),
         Doubt::NotCopied => format!(
             "{group} {partition}: no offset is copied for this partition, so the group keeps its own; set it with group reset if that is wrong"
