@@ -169,10 +169,13 @@ def test_a_match_by_time_with_another_record_is_not_verified(cli, server, name, 
 
 def test_a_copy_names_an_offset_that_the_target_keeps(cli, server, name):
     cli.run("topic", "create", name, "-p", "2").ok()
-    cli.run("group", "create", name, "0", "--topic", f"{name}:0", "--yes").ok()
-    cli.run("group", "create", f"{name}-copy", "0", "--topic", f"{name}:1", "--yes").ok()
+    check = RecordCheck()
+    check.wrote(write(server, name, range(5)))
+    cli.run("group", "create", name, "0", "--topic", f"{name}:1", "--yes").ok()
+    cli.run("group", "create", f"{name}-copy", "3", "--topic", f"{name}:0", "--yes").ok()
     ran = cli.run("group", "copy", name, f"{name}-copy", "--yes")
-    assert f"{name}:1: no offset is copied for this partition" in ran.err and ran.code == 0, ran
+    assert f"{name}:0: no offset is copied for this partition" in ran.err and ran.code == 0, ran
+    judge(check, server, f"{name}-copy", name, skips=3)
 
 
 def unread(cli: Cli, *arguments: str) -> Ran:
