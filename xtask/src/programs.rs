@@ -30,12 +30,20 @@ pub(crate) fn build_go(workspace: &Workspace) -> Result<PathBuf, TaskError> {
 /// The server compatible with S3 on which `crates/store-backends` is tested. Older versions let several creations of one object win.
 const VERSITYGW: &str = "github.com/versity/versitygw/cmd/versitygw@v1.8.0";
 
+/// Without optimisation, except for the standard library, whose build all programs share.
+const QUICK_GO_BUILD: [&str; 2] = ["-gcflags=github.com/...=-N -l -dwarf=false", "-ldflags=-s"];
+
 /// Builds a server compatible with S3, where the tests of `crates/store-backends` find it, and returns its path. The first
 /// build takes some minutes.
 pub(crate) fn build_versitygw(workspace: &Workspace) -> Result<PathBuf, TaskError> {
     let folder = workspace.interop_cache().join("versitygw");
     process::run(
-        Command::new("go").env("GOTOOLCHAIN", "local").env("GOBIN", &folder).args(["install", VERSITYGW]),
+        Command::new("go")
+            .env("GOTOOLCHAIN", "local")
+            .env("GOBIN", &folder)
+            .arg("install")
+            .args(QUICK_GO_BUILD)
+            .arg(VERSITYGW),
     )?;
     Ok(folder.join("versitygw"))
 }
