@@ -82,4 +82,4 @@ pub use topic::{InvalidTopicConfig, TOPIC_SETTINGS, TopicSetting, TopicSettings,
 pub use turns::TurnSizes;
 pub use typed::BrokerSettings;
 pub use unserved::{UNSERVED_SETTINGS, Unserved, UnservedSetting};
-pub use value::{Source, Values};
+pub use value::{Source, StoreMemory, Values};

@@ -6,7 +6,7 @@ use milepost_log::DEFAULT_MAX_RECENT_BYTES;
 
 use super::error::ConfigError;
 use super::lookup::broker_setting;
-use super::value::{Source, Values};
+use super::value::{Source, StoreMemory, Values};
 
 const CEILING: &str = "milepost.memory.max.bytes";
 const REQUESTS: &str = "queued.max.request.bytes";
@@ -22,6 +22,9 @@ const HISTORY_BYTES: usize = 512 << 20;
 /// A server of a cluster keeps objects of the store in what the buffers leave, divided by this number, up to the second one.
 const STORE_OBJECTS_PARTS: usize = 4;
 const STORE_OBJECTS_BYTES: usize = 64 << 20;
+/// The same for the connections to a database, in what the objects leave. With the most, each can carry the largest usual object.
+const STORE_CONNECTIONS_PARTS: usize = 8;
+const STORE_CONNECTIONS_BYTES: usize = 384 << 20;
 
 /// The most memory that each part of the server takes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -38,6 +41,8 @@ pub struct MemoryLimits {
     pub recent_records_bytes: usize,
     /// The last objects that the owner of a cluster has written; 0 for a single server.
     pub store_objects_bytes: usize,
+    /// The buffers of the connections to a store; 0 unless that is a database.
+    pub store_connections_bytes: usize,
     /// The history of positions; 0 if it is turned off.
     pub history_bytes: usize,
     /// Groups, offsets, topics, producers and transactional ids; `None` without a ceiling.
@@ -50,7 +55,7 @@ impl MemoryLimits {
     /// What messages call [`MemoryLimits::one_request_bytes`].
     pub const ONE_REQUEST: &str = "a quarter of milepost.memory.max.bytes";
 
-    /// Reads the limits out of checked values. The state, its history and the objects of a store get at least a quarter of the ceiling, whatever the other settings are.
+    /// Reads the limits out of checked values. The state, its history and a store get at least a quarter of the ceiling, whatever the other settings are.
     pub(super) fn read(values: &Values) -> Self {
         // The last quarter of the machine is for what is not counted: the program, connections, indexes, and gaps in the heap.
         let of_machine = values.machine_bytes.map(|bytes| (bytes / 4 * 3).max(CEILING_BYTES_MIN));
@@ -64,9 +69,13 @@ impl MemoryLimits {
         let rest_bytes = ceiling.saturating_sub(buffers.buffers_bytes()).max(ceiling / 4);
         let store_objects_bytes = buffers.store_objects_bytes.min(rest_bytes / STORE_OBJECTS_PARTS);
         let rest_bytes = rest_bytes - store_objects_bytes;
+        let store_connections_bytes =
+            buffers.store_connections_bytes.min(rest_bytes / STORE_CONNECTIONS_PARTS);
+        let rest_bytes = rest_bytes - store_connections_bytes;
         let history_bytes = buffers.history_bytes.min(rest_bytes / HISTORY_PARTS);
         Self {
             store_objects_bytes,
+            store_connections_bytes,
             history_bytes,
             state_bytes: Some(rest_bytes - history_bytes),
             one_request_bytes: Some(ceiling / 4),
@@ -83,7 +92,11 @@ impl MemoryLimits {
         let has_history = values.get(broker_setting("milepost.history.enable")).0.trim() == "true";
         Self {
             history_bytes: if has_history { HISTORY_BYTES } else { 0 },
-            store_objects_bytes: if values.is_in_cluster { STORE_OBJECTS_BYTES } else { 0 },
+            store_objects_bytes: values.store.map_or(0, |_| STORE_OBJECTS_BYTES),
+            store_connections_bytes: match values.store {
+                Some(StoreMemory::ObjectsAndConnections) => STORE_CONNECTIONS_BYTES,
+                Some(StoreMemory::Objects) | None => 0,
+            },
             requests_bytes: setting(REQUESTS),
             cleaner_bytes: setting(CLEANER),
             fetch_sessions_bytes: share(FETCH_SESSIONS_BYTES),
@@ -94,7 +107,7 @@ impl MemoryLimits {
         }
     }
 
-    /// The names and limits of all parts but the state, its history and the objects of a store.
+    /// The names and limits of all parts but the state, its history and a store.
     pub fn of_buffers(&self) -> [(&'static str, usize); 5] {
         [
             ("requests", self.requests_bytes),
@@ -213,14 +226,19 @@ mod tests {
     }
 
     #[test]
-    fn the_objects_of_a_cluster_count_against_the_ceiling() {
-        for (ceiling_mib, objects_mib) in [(388, 48), (4_096, 64)] {
+    fn the_store_of_a_cluster_counts_against_the_ceiling() {
+        for (store, ceiling_mib, expected_mib) in [
+            (StoreMemory::Objects, 388, [48, 0]),
+            (StoreMemory::ObjectsAndConnections, 128, [16, 6]),
+            (StoreMemory::ObjectsAndConnections, 4_096, [64, 384]),
+        ] {
             let mut values = Values::default();
-            values.is_in_cluster = true;
+            values.store = Some(store);
             values.set(broker_setting(CEILING), "", (ceiling_mib * MIB).to_string(), Source::Flag);
             let limits = MemoryLimits::read(&values);
-            assert_eq!(limits.store_objects_bytes / MIB, objects_mib);
-            let rest = limits.store_objects_bytes + limits.history_bytes + limits.state_bytes.unwrap();
+            let of_store = [limits.store_objects_bytes, limits.store_connections_bytes];
+            assert_eq!(of_store.map(|bytes| bytes / MIB), expected_mib);
+            let rest = of_store.iter().sum::<usize>() + limits.history_bytes + limits.state_bytes.unwrap();
             assert_eq!(limits.buffers_bytes() + rest, ceiling_mib * MIB);
         }
     }

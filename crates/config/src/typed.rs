@@ -14,7 +14,7 @@ use super::listeners::{Listener, Listeners};
 use super::lookup::broker_setting;
 use super::memory::MemoryLimits;
 use super::monitoring::MonitoringSettings;
-use super::value::{Source, Values};
+use super::value::{Source, StoreMemory, Values};
 use crate::planted_bug::Planted;
 use crate::random::Random;
 use crate::turns::TurnSizes;
@@ -124,8 +124,8 @@ impl BrokerSettings {
     }
 
     /// Divides the memory as a server of a cluster needs it.
-    pub fn set_in_cluster(&mut self) {
-        self.values.is_in_cluster = true;
+    pub fn set_in_cluster(&mut self, store: StoreMemory) {
+        self.values.store = Some(store);
         self.memory = MemoryLimits::read(&self.values);
     }
 

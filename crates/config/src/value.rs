@@ -25,6 +25,15 @@ pub enum Source {
     ThisBroker,
 }
 
+/// What a server of a cluster keeps in memory for its store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StoreMemory {
+    /// The last objects that it has written.
+    Objects,
+    /// Also the buffers of its connections.
+    ObjectsAndConnections,
+}
+
 /// The values of a setting by their scope: `external.plain` for one mechanism of the listener EXTERNAL, and an empty text for the value
 /// that counts wherever no other one does.
 type Scopes = BTreeMap<String, (String, Source)>;
@@ -40,8 +49,8 @@ pub struct Values {
     changed: Changes,
     /// The memory that the process may use, if it is known.
     pub(super) machine_bytes: Option<usize>,
-    /// Whether the server keeps its data in a shared store.
-    pub(super) is_in_cluster: bool,
+    /// What the shared store needs; `None` for a single server.
+    pub(super) store: Option<StoreMemory>,
     /// The providers of placeholders.
     pub(super) providers: Providers,
     /// The settings that had a placeholder in their value for all listeners.

@@ -2,7 +2,7 @@
 
 use std::future::Future;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
@@ -38,11 +38,16 @@ pub(crate) trait Service: Send + Sync {
     fn has_synchronous_standby(&self) -> Option<bool> {
         None
     }
+
+    /// The limit for the buffers of all connections, if they keep the size of the objects that they have carried.
+    fn buffers_bytes_max(&self) -> Option<&AtomicUsize> {
+        None
+    }
 }
 
 /// A service and the thread on which all its requests run.
 pub(crate) struct Worker {
-    service: Arc<dyn Service>,
+    pub(crate) service: Arc<dyn Service>,
     requests: Handle,
     /// The thread ends when this is dropped.
     _until_dropped: oneshot::Sender<()>,

@@ -9,6 +9,7 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use milepost_shared_store::Store;
@@ -33,6 +34,19 @@ pub use postgres::{PostgresAccess, PostgresConnection, PostgresRefusal};
 pub struct RemoteStore(Arc<Worker>);
 
 impl RemoteStore {
+    /// Whether its connections keep large buffers between requests.
+    #[must_use]
+    pub fn keeps_buffers(&self) -> bool {
+        self.0.service.buffers_bytes_max().is_some()
+    }
+
+    /// Limits the sum of those buffers.
+    pub fn limit_buffers(&self, bytes: usize) {
+        if let Some(limit) = self.0.service.buffers_bytes_max() {
+            limit.store(bytes, Ordering::Relaxed);
+        }
+    }
+
     /// A connection for one more user. It sends nothing yet.
     #[must_use]
     pub fn connect(&self) -> Box<dyn Store> {

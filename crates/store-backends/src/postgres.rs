@@ -6,7 +6,7 @@
 //!
 //! All sessions lead to one server, the primary. Once another server has become that, no answer of the old one counts.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
@@ -40,6 +40,8 @@ use table::Known;
 
 /// The largest number of connections to the database. PostgreSQL allows 100 for everybody unless told otherwise.
 const SESSIONS_MAX: usize = 8;
+/// A session may keep this much under any limit, so that small rounds never need a new one.
+const SESSION_BUFFERS_BYTES_MIN: usize = 512 << 10;
 
 /// A database with the table of objects.
 pub(crate) struct Postgres {
@@ -51,6 +53,7 @@ pub(crate) struct Postgres {
     searching: tokio::sync::Mutex<Option<(Instant, Failure)>>,
     known: Known,
     opened: AtomicU64,
+    buffers_bytes_max: AtomicUsize,
 }
 
 #[derive(Default)]
@@ -80,6 +83,7 @@ pub(crate) fn open(address: &str, environment: &Environment) -> Result<Postgres,
         searching: tokio::sync::Mutex::default(),
         known: Known::default(),
         opened: AtomicU64::new(0),
+        buffers_bytes_max: AtomicUsize::new(usize::MAX),
     })
 }
 
@@ -91,6 +95,10 @@ impl Service for Postgres {
             let _permit = permit.map_err(|error| failed(error.to_string()))?;
             let mut session = self.session().await?;
             let result = session.ask(&request, &self.known).await;
+            if result.is_ok() && session.buffers_bytes() > self.session_buffers_bytes_max() {
+                // This does not count as a new connection, after which an owner would look for its last objects.
+                session = session.renew(&self.login).await;
+            }
             self.give_back(session, result)
         })
     }
@@ -105,6 +113,10 @@ impl Service for Postgres {
 
     fn has_synchronous_standby(&self) -> Option<bool> {
         self.known.has_standby()
+    }
+
+    fn buffers_bytes_max(&self) -> Option<&AtomicUsize> {
+        Some(&self.buffers_bytes_max)
     }
 }
 
@@ -164,6 +176,10 @@ impl Postgres {
         // Not earlier: a caller that sees the new count must reach the new server.
         self.opened.fetch_add(1, Ordering::SeqCst);
         Ok(session)
+    }
+
+    fn session_buffers_bytes_max(&self) -> usize {
+        (self.buffers_bytes_max.load(Ordering::Relaxed) / SESSIONS_MAX).max(SESSION_BUFFERS_BYTES_MIN)
     }
 
     fn give_back(&self, session: Session, result: Result<Reply, Failure>) -> Result<Reply, Failure> {

@@ -371,7 +371,11 @@ fn write_storage(page: &mut Page<'_>, counters: &Counters) -> fmt::Result {
 fn write_memory(page: &mut Page<'_>, counters: &Counters) -> fmt::Result {
     let (limits, stored) = (&counters.memory_limits, &counters.stored);
     let parts = limits.of_buffers().into_iter().chain(limits.state_bytes.map(|bytes| ("state", bytes)));
-    let of_cluster = Some(("store_objects", limits.store_objects_bytes)).filter(|(_, bytes)| *bytes > 0);
+    let of_cluster = [
+        ("store_objects", limits.store_objects_bytes),
+        ("store_connections", limits.store_connections_bytes),
+    ];
+    let of_cluster = of_cluster.into_iter().filter(|(_, bytes)| *bytes > 0);
     let parts = parts.chain([("history", limits.history_bytes)]).chain(of_cluster);
     page.write(&MEMORY_LIMIT, parts.map(|(part, bytes)| ([part.into()], bytes.into())))?;
     let state = [

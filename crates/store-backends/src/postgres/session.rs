@@ -4,7 +4,7 @@ use std::future::poll_fn;
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
 use milepost_shared_store::{Failure, KEYS_PER_LIST_MAX, Key, OBJECT_BYTES_MAX, Reply, Request};
@@ -43,6 +43,10 @@ const NOT_DURABLE: &str = "the database runs with fsync=off, so it may lose comm
 /// How long the server has to end a request that took too long.
 const CANCEL_TIME_MAX: Duration = Duration::from_secs(1);
 
+/// How long an answer waits for the session that replaces its own, and how long none does after a failure.
+const RENEWAL_TIMEOUT: Duration = Duration::from_secs(1);
+const RENEWAL_BACKOFF: Duration = Duration::from_secs(60);
+
 /// Comes after every character of a key.
 const AFTER_ALL: char = '~';
 
@@ -56,7 +60,10 @@ pub(super) struct Session {
     /// The last warning of the server. A commit that did not reach the standby ends with one, and otherwise looks like success.
     warning: Arc<Mutex<Option<String>>>,
     was_late: AtomicBool,
-    driver: JoinHandle<()>,
+    largest_sent_bytes: usize,
+    largest_received_bytes: usize,
+    renewal_failed: Option<Instant>,
+    driver: Option<JoinHandle<()>>,
     tls: MakeRustlsConnect,
     limits: Limits,
 }
@@ -75,9 +82,12 @@ impl Session {
             started: SystemTime::UNIX_EPOCH,
             client,
             statements: None,
-            driver: tokio::spawn(drive(connection, Arc::clone(&warning))),
+            renewal_failed: None,
+            driver: Some(tokio::spawn(drive(connection, Arc::clone(&warning)))),
             warning,
             was_late: AtomicBool::new(false),
+            largest_sent_bytes: 0,
+            largest_received_bytes: 0,
             tls: login.tls.clone(),
             limits: limits.clone(),
         };
@@ -106,6 +116,47 @@ impl Session {
         self.was_late.load(Ordering::Relaxed)
     }
 
+    /// About how much memory the driver keeps. It has two buffers for requests and one for answers, which double and never shrink.
+    pub(super) fn buffers_bytes(&self) -> usize {
+        3 * self.largest_sent_bytes + 2 * self.largest_received_bytes
+    }
+
+    /// Replaces this session by one with empty buffers. If the database has no free connection, this one serves on.
+    pub(super) async fn renew(mut self, login: &Login) -> Self {
+        if self.renewal_failed.is_some_and(|failed| failed.elapsed() < RENEWAL_BACKOFF) {
+            return self;
+        }
+        match timeout(RENEWAL_TIMEOUT, self.successor(login))
+            .await
+            .unwrap_or_else(|_| Err(late(RENEWAL_TIMEOUT)))
+        {
+            Ok(successor) => {
+                // No request is open, so the driver ends the connection in order.
+                self.driver = None;
+                successor
+            }
+            Err(failure) => {
+                let (host, bytes) = (&self.host, self.buffers_bytes());
+                tracing::warn!(
+                    "cannot replace a connection to {host}, which keeps {bytes} bytes of buffers: {failure}"
+                );
+                self.renewal_failed = Some(Instant::now());
+                self
+            }
+        }
+    }
+
+    /// If this session still works after the next one has begun, their server has run without a break, and cannot have gone back in time.
+    async fn successor(&self, login: &Login) -> Result<Self, Failure> {
+        let next = Self::open(login, &self.host, &self.limits).await?;
+        self.client.batch_execute("").await.map_err(|error| failure(&error))?;
+        if next.started == self.started {
+            Ok(next)
+        } else {
+            Err(failed("the address leads to another server now"))
+        }
+    }
+
     pub(super) async fn ask(&mut self, request: &Request, known: &Known) -> Result<Reply, Failure> {
         self.take_warning();
         if self.statements.is_none() {
@@ -118,6 +169,12 @@ impl Session {
             (None, Request::List { .. }) => Ok(Reply::Listed(Vec::new())),
             (None, Request::Delete { .. }) => Ok(Reply::Deleted),
         };
+        if let Request::Create { bytes, .. } = request {
+            self.largest_sent_bytes = self.largest_sent_bytes.max(bytes.len());
+        }
+        if let Ok(Reply::Found(bytes)) = &reply {
+            self.largest_received_bytes = self.largest_received_bytes.max(bytes.len());
+        }
         match self.take_warning() {
             Some(warning) => Err(failed(warning)),
             None => reply,
@@ -240,7 +297,9 @@ impl Session {
 impl Drop for Session {
     /// A request may still be waiting for its answer.
     fn drop(&mut self) {
-        self.driver.abort();
+        if let Some(driver) = &self.driver {
+            driver.abort();
+        }
     }
 }
 

@@ -32,6 +32,8 @@ further_tests! { "postgres":
     a_cancelled_wait_for_the_standby_is_a_failure
     attempts_without_a_standby_leave_no_connections
     closed_connections_are_replaced
+    a_connection_with_large_buffers_gets_a_successor
+    a_connection_without_a_successor_serves_on
 }
 
 impl Database {
@@ -273,4 +275,45 @@ fn closed_connections_are_replaced() {
     let _ = ask(&mut *user, get());
     assert_eq!(ask(&mut *user, get()), Ok(Reply::Found("content".into())));
     assert_eq!(user.connections_opened(), 2);
+}
+
+fn a_connection_with_large_buffers_gets_a_successor() {
+    let database = Database::start().ok().unwrap();
+    let store = database.store();
+    store.limit_buffers(8 << 20);
+    let mut user = store.connect();
+    let sessions = "from pg_stat_activity where application_name = 'milepost'";
+    let session = || {
+        database.wait_for(&format!("select count(*) {sessions}"), "1");
+        database.run(&format!("select pid {sessions}"))
+    };
+    assert_eq!(ask(&mut *user, create()), Ok(Reply::Created));
+    let first = session();
+    assert_eq!(ask(&mut *user, get()), Ok(Reply::Found("content".into())));
+    assert_eq!(session(), first);
+
+    let (key, bytes) = (Key::new("large").unwrap(), bytes::Bytes::from(vec![7; 2 << 20]));
+    let written = (Request::Create { key: key.clone(), bytes: bytes.clone() }, Reply::Created);
+    for (request, reply) in [written, (Request::Get { key, part: None }, Reply::Found(bytes))] {
+        let (before, begin) = (session(), Instant::now());
+        assert_eq!(ask(&mut *user, request), Ok(reply));
+        // On a busy machine, the first attempt can time out.
+        while session() == before {
+            assert!(begin.elapsed() < Duration::from_secs(200), "the session stays");
+            ask(&mut *user, get()).unwrap();
+        }
+    }
+    assert_eq!(user.connections_opened(), 1);
+}
+
+fn a_connection_without_a_successor_serves_on() {
+    let database = Database::start().ok().unwrap();
+    let store = database.store();
+    store.limit_buffers(0);
+    let mut user = store.connect();
+    assert_eq!(ask(&mut *user, get()), Ok(Reply::Missing));
+    database.run("alter role milepost nologin");
+    let bytes = bytes::Bytes::from(vec![7; 2 << 20]);
+    assert_eq!(ask(&mut *user, Request::Create { key: key(), bytes: bytes.clone() }), Ok(Reply::Created));
+    assert_eq!(ask(&mut *user, get()), Ok(Reply::Found(bytes)));
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::{Args, value_parser};
 use milepost_cluster::{Address, Checks, Cluster, JoinSettings};
-use milepost_config::{BrokerSettings, Endpoint, Source, broker_setting};
+use milepost_config::{BrokerSettings, Endpoint, Source, StoreMemory, broker_setting};
 use milepost_engine_shared::VolumeSettings;
 use milepost_node::{FORMAT_LEVEL_MAX, FORMAT_LEVEL_MIN};
 use milepost_server::{Bound, OpenEngine};
@@ -80,7 +80,12 @@ pub(super) fn join(
     let addresses: Vec<Address> = advertised.collect();
     let first = bound.listeners().first().map(|listener| listener.address.host.clone());
     let protection = settings.protection();
-    settings.set_in_cluster();
+    settings.set_in_cluster(if remote.keeps_buffers() {
+        StoreMemory::ObjectsAndConnections
+    } else {
+        StoreMemory::Objects
+    });
+    remote.limit_buffers(settings.memory.store_connections_bytes);
     // A standby has no state, so its copies can take that memory.
     let volumes = VolumeSettings { cache_bytes_max: settings.store_cache_bytes, ..VolumeSettings::default() }
         .within_memory(
