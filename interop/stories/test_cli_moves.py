@@ -247,12 +247,19 @@ def test_a_move_under_a_committing_consumer_is_not_verified(cli, server, name):
 
 
 @pytest.mark.own_binary
-def test_a_move_is_not_verified_if_commits_from_outside_cannot_be_seen(new_server, pytestconfig):
+@pytest.mark.parametrize("had_members", [False, True])
+def test_a_move_is_not_verified_if_commits_from_outside_cannot_be_seen(new_server, pytestconfig, had_members):
     authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
     server = new_server(settings={"authorizer.class.name": authorizer, "allow.everyone.if.no.acl.found": "true"}).start()
     cli, check = Cli(pytestconfig.getoption("--cli"), server), RecordCheck()
     cli.run("topic", "create", "orders", "-p", "1").ok()
     check.wrote(write(server, "orders", range(20)))
+    if had_members:
+        settings = {"group.id": "billing", "enable.auto.commit": False, "auto.offset.reset": "earliest"}
+        member = Consumer({"bootstrap.servers": server.bootstrap, **settings, **BESIDE})
+        member.subscribe(["orders"])
+        check.processed(read_until(member, 4))
+        member.close()
     consumer = consumer_of(server, "billing", "orders")
     check.processed(read_until(consumer, 19))
     cli.run("acl", "create", "--allow", "other", "--topic", "__consumer_offsets", "--operation", "All", "--yes").ok()

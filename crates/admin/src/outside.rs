@@ -20,7 +20,7 @@ pub enum Outside {
     /// Nothing points to one.
     #[default]
     NotSeen,
-    /// Only such consumers and tools have committed for the group, and its recent commits cannot be read.
+    /// The group's recent commits cannot be read.
     Unknown,
     /// One committed at this time, and still seems to run.
     Committing(Timestamp),

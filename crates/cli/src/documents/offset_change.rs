@@ -53,7 +53,7 @@ pub(crate) struct Group {
     /// Time of the last commit of a consumer without membership that still seems to run, in milliseconds since 1970. Its next commit
     /// overwrites the change, even if `result` is `ok`. Null if none was seen.
     outside_commit_ms: Option<i64>,
-    /// True if the group has never had members and its recent commits cannot be read, so that such a consumer may be running unseen.
+    /// True if the group's recent commits cannot be read, so that such a consumer may be running unseen.
     outside_commit_unknown: bool,
     /// True if a copy may skip records that `skipped` does not count. The warnings on standard error name the partitions.
     may_skip: bool,

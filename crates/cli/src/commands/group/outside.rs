@@ -53,7 +53,7 @@ pub(super) fn warn(cluster: &mut Cluster, names: &[&str]) -> Result<BTreeMap<Str
                 now.0.saturating_sub(last.0).max(0) / 1000
             ));
             found.insert(name.clone(), Outside::Committing(last));
-        } else if unseen.is_some() && group.never_had_members() {
+        } else if unseen.is_some() && group.exists() {
             unknown.push(name.as_str());
             found.insert(name.clone(), Outside::Unknown);
         }
