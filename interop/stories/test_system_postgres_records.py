@@ -17,6 +17,9 @@ from harness.systems.sequences import ROUNDS, cases
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(programs() is None, reason="no PostgreSQL on this machine")]
 
+# When a transaction commits that is open during a move.
+HOLES = (None, "after the move", "after the undo")
+
 
 @pytest.fixture
 def database() -> Iterator[Postgres]:
@@ -162,8 +165,15 @@ def test_keepers_are_counted_for_the_whole_command_and_a_new_plugin_stays(cli, d
 def test_random_moves_of_a_subscription_that_are_undone_skip_nothing(cli, database, seed):
     dice, copy, replays = random.Random(seed), Subscription(database), 0
     for _ in range(ROUNDS):
+        filled = dice.choice(HOLES)
+        if filled:
+            copy.check.wrote([len(copy.check.written) + 1])
+            database.open_hole(copy.check.written[-1])
+            copy.catch_up()
         copy.insert(dice.randint(1, 4))
         moved = cli.run("group", "reset", copy.address, "latest", "--yes", "--format", "json").json()
+        if filled == "after the move":
+            database.fill_hole()
         read_meanwhile = copy.catch_up() if dice.random() < 0.6 else []
         if dice.random() < 0.3:
             database.sql("checkpoint")
@@ -173,6 +183,8 @@ def test_random_moves_of_a_subscription_that_are_undone_skip_nothing(cli, databa
         if read_meanwhile:
             copy.go_back(undone["notes"])
         replays += len(read_meanwhile)
+        if filled == "after the undo":
+            database.fill_hole()
         copy.catch_up()
         cli.run(*printed(undone["staying_keeper"]["release"])).ok()
     copy.check.judge(copy.catch_up, replays=replays)
@@ -190,11 +202,20 @@ def test_random_moves_of_pg_recvlogical_that_are_undone_skip_nothing(cli, databa
     def read(count):
         return len(check.processed(rig.consume(count))) if count else 0
 
+    def fill_hole():
+        rig.after.append(database.fill_hole("billing"))
+        check.wrote([len(check.written) + 1])
+
     for _ in range(ROUNDS):
-        write(dice.randint(2, 5))
+        filled, count = dice.choice(HOLES), dice.randint(2, 5)
+        if filled:
+            database.open_hole(len(check.written) + count + 1, "billing")
+        write(count)
         position += read(dice.randrange(len(check.written) - position))
         to = dice.randint(position + 1, len(check.written))
         undo = cli.run("group", "reset", rig.address, rig.target(to + 1), "--yes", "--format", "json").json()["undo"]
+        if filled == "after the move":
+            fill_hole()
         replays += read(dice.randint(0, len(check.written) - to))
         if dice.random() < 0.3:
             database.sql("checkpoint")
@@ -202,6 +223,8 @@ def test_random_moves_of_pg_recvlogical_that_are_undone_skip_nothing(cli, databa
             database.start()
         keeper = cli.run(*printed(undo), "--format", "json").json()["readers"][0]["staying_keeper"]
         cli.run(*printed(keeper["release"])).ok()
+        if filled == "after the undo":
+            fill_hole()
 
     def read_on():
         write(1)

@@ -44,6 +44,14 @@ class Postgres(Database):
         command = [*self.command("psql", database), "-XAtq", "-v", "ON_ERROR_STOP=1", *(f"--command={one}" for one in statements)]
         return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True, timeout=PATIENCE_SECONDS).stdout.strip()
 
+    def open_hole(self, number: int, database: str = "postgres") -> None:
+        """Writes a record whose transaction stays open, so that readers get later records first."""
+        self.sql(f"begin; insert into records values ({number}); prepare transaction 'hole'", database=database)
+
+    def fill_hole(self, database: str = "postgres") -> str:
+        """Commits that record, and returns the LSN after it."""
+        return self.sql("commit prepared 'hole'", "select pg_current_wal_flush_lsn()", database=database)
+
     def set(self, name: str, value: str) -> None:
         self.sql(f"alter system set {name} = '{value}'", "select pg_reload_conf()")
         wait_until(lambda: self.sql(f"show {name}") == value, f"{name} did not change")
