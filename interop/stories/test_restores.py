@@ -349,6 +349,92 @@ def test_a_consumer_skips_no_record_at_offsets_that_it_has_read_before(library, 
     check.judge(lambda: read_up_to(write([30])), replays=UpTo(2))
 
 
+def commit_from_the_lost_time(way: Restore, is_producer_first: bool = True, is_transactional: bool = False) -> None:
+    """A consumer has read up to 4, the data goes back to 1, and the consumer commits."""
+    server, check = way.server, RecordCheck()
+    prepare(way, check)
+    send(new_producer(server), range(1, 4), check)
+    settings = {"group.id": "billing", "enable.auto.commit": False, "reconnect.backoff.max.ms": 100}
+    survivor = Consumer({"bootstrap.servers": server.bootstrap, **settings})
+    survivor.assign([TopicPartition(TOPIC, 0, 0)])
+    messages = survivor.consume(4, PATIENCE_SECONDS)
+    check.processed(int(message.value()) for message in messages)
+    position = [TopicPartition(TOPIC, 0, 4, leader_epoch=messages[-1].leader_epoch())]
+    way.go_back()
+    if is_producer_first:
+        send(new_producer(server), range(10, 15), check)
+    with server.connect() as connection:
+        wire.find_coordinator(connection, "billing")
+    if is_transactional:
+        producer = Producer({"bootstrap.servers": server.bootstrap, "transactional.id": "billing"})
+        producer.init_transactions(PATIENCE_SECONDS)
+        producer.begin_transaction()
+        producer.send_offsets_to_transaction(position, survivor.consumer_group_metadata(), PATIENCE_SECONDS)
+        producer.commit_transaction(PATIENCE_SECONDS)
+    else:
+        survivor.commit(offsets=position, asynchronous=False)
+    survivor.close()
+    send(new_producer(server), range(20, 25), check)
+    judge(server, check, lost=[], group="billing")
+
+
+@pytest.mark.parametrize(("is_producer_first", "is_transactional"), [(True, False), (False, False), (True, True)])
+def test_a_commit_from_the_lost_time_skips_no_new_record(restore, is_producer_first, is_transactional):
+    commit_from_the_lost_time(restore, is_producer_first, is_transactional)
+    assert f"{TOPIC}:0 from 4 to 1" in pathlib.Path(restore.server.log_path).read_text()
+
+
+@pytest.mark.parametrize("stores", ["postgres"], indirect=True)
+@pytest.mark.parametrize("way", [Import, AcceptLoss])
+def test_a_commit_from_the_lost_time_of_a_cluster_skips_no_new_record(way, stores):  # noqa: F811
+    commit_from_the_lost_time(way(stores))
+
+
+def test_only_commits_from_the_lost_time_are_lowered(restore):
+    def stored(offset, epoch, has_fetched_offsets=False):
+        with restore.server.connect() as connection:
+            wire.find_coordinator(connection, "billing")
+            if has_fetched_offsets:
+                wire.fetch_offsets(connection, "billing", None)
+            commit = {(TOPIC, 0): (offset, "done")}
+            wait_until(lambda: wire.commit(connection, "billing", commit, epoch=epoch)[TOPIC, 0] == wire.NO_ERROR)
+            return wire.fetch_offsets_with_epochs(connection, "billing", None)[0][TOPIC, 0]
+
+    with restore.server.connect() as connection:
+        assert wire.create_topic(connection, TOPIC) == wire.NO_ERROR
+    epochs = []
+    for number in range(2):
+        restore.server.kill()
+        restore.start()
+        epochs.append(restore.leader_epoch())
+        send(new_producer(restore.server), [number], RecordCheck())
+    earlier, last = epochs
+    assert stored(9, earlier) == (9, earlier, "done"), "an ordinary start loses no offsets"
+    restore.keep()
+    restore.go_back()
+    for commit in [(2, last), (9, earlier), (9, -1), (9, 0), (9, restore.leader_epoch())]:
+        assert stored(*commit) == (*commit, "done")
+    assert stored(9, last, has_fetched_offsets=True) == (9, last, "done")
+    assert stored(9, last) == (2, -1, "")
+
+
+@pytest.mark.parametrize("client", ["sarama"], indirect=True)
+def test_a_new_consumer_that_repeats_an_old_epoch_replays_nothing(client, restore, clients):
+    server, check = restore.server, RecordCheck()
+    prepare(restore, check)
+    restore.go_back()
+    cli = Cli(restore.binary, server)
+    cli.run("group", "create", "billing", "earliest", "--topic", TOPIC, "--yes").ok()
+    cli.end()
+    send(new_producer(server), range(1, 4), check)
+    member = clients.start(client, server, group="billing", enable_auto_commit="false")
+    member.subscribe(TOPIC)
+    check.processed(int(value) for _, _, value in member.poll(4))
+    member.commit()
+    member.close()
+    judge(server, check, lost=[], group="billing")
+
+
 def outlive_as_members(way: Restore) -> None:
     """Members get a generation and an epoch that the data then loses."""
     server, check = way.server, RecordCheck()

@@ -74,6 +74,7 @@ struct Connection {
     /// The last request in the queue, if it must wait until the earlier ones are answered.
     waiting: Option<HeldFrame>,
     delay: Delay,
+    has_fetched_offsets: bool,
 }
 
 impl Connection {
@@ -147,6 +148,7 @@ impl Connections {
             overlap: Overlap::Reads,
             waiting: None,
             delay: Delay::default(),
+            has_fetched_offsets: false,
         };
         self.open.insert(id, connection);
         id
@@ -184,6 +186,16 @@ impl Connections {
         if let Some(connection) = self.open.get_mut(&id) {
             connection.session = Rc::new(Session { principal, ..Session::clone(&connection.session) });
         }
+    }
+
+    pub(crate) fn note_offset_fetch(&mut self, id: ConnectionId) {
+        if let Some(connection) = self.open.get_mut(&id) {
+            connection.has_fetched_offsets = true;
+        }
+    }
+
+    pub(crate) fn has_fetched_offsets(&self, id: ConnectionId) -> bool {
+        self.open.get(&id).is_some_and(|connection| connection.has_fetched_offsets)
     }
 
     /// Whether a request of this size would be admitted now.

@@ -9,6 +9,7 @@ use milepost_model::{LeaderEpoch, Offset, PartitionIndex, TopicId};
 use milepost_wire::ErrorCode;
 use smallvec::SmallVec;
 
+use super::lost_offsets::LostOffsets;
 use crate::access::PermittedTopic;
 use crate::node::Node;
 use crate::request::RequestKey;
@@ -114,11 +115,12 @@ pub(super) fn resolve<'k>(
 pub(super) fn split_existing<'a, P: Iterator<Item = PartitionToCommit<'a>>>(
     topics: impl ExactSizeIterator<Item = (TopicToCommit<'a>, P)>,
     resolved: &'a [Resolved<'a>],
+    lost: Option<LostOffsets<'_>>,
 ) -> (Asked, Vec<OffsetToCommit<'a>>) {
     let mut asked = Asked { topics: SmallVec::with_capacity(topics.len()) };
     let mut offsets = Vec::new();
     for ((topic, partitions), resolved) in topics.zip(resolved) {
-        let partitions = split_topic(resolved.as_ref(), partitions, &mut offsets);
+        let partitions = split_topic(resolved.as_ref(), partitions, lost, &mut offsets);
         asked.topics.push(AskedTopic {
             name: AskedName::new(topic.name, resolved),
             id: topic.id,
@@ -131,6 +133,7 @@ pub(super) fn split_existing<'a, P: Iterator<Item = PartitionToCommit<'a>>>(
 fn split_topic<'a>(
     resolved: Result<&'a PermittedTopic<'a>, &ErrorCode>,
     partitions: impl Iterator<Item = PartitionToCommit<'a>>,
+    lost: Option<LostOffsets<'_>>,
     offsets: &mut Vec<OffsetToCommit<'a>>,
 ) -> AskedPartitions {
     let found = match resolved {
@@ -140,17 +143,22 @@ fn split_topic<'a>(
     offsets.reserve(partitions.size_hint().0);
     let one = |partition: PartitionToCommit<'a>| {
         let PartitionToCommit { index, offset, leader_epoch, metadata } = partition;
-        if let Err(code) = found.partition(index) {
-            return (index, Some(code));
-        }
-        offsets.push(OffsetToCommit {
+        let permitted = match found.partition(index) {
+            Ok(permitted) => permitted,
+            Err(code) => return (index, Some(code)),
+        };
+        let mut commit = OffsetToCommit {
             topic: &found.name,
             topic_id: Some(found.id),
             partition: PartitionIndex(index),
             offset: Offset(offset),
             leader_epoch: (leader_epoch >= 0).then_some(LeaderEpoch(leader_epoch)),
             metadata: metadata.unwrap_or(""),
-        });
+        };
+        if let Some(lost) = lost {
+            lost.correct(&permitted, &mut commit);
+        }
+        offsets.push(commit);
         (index, None)
     };
     partitions.map(one).collect()

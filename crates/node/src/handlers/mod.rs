@@ -57,6 +57,7 @@ pub(crate) mod list_groups;
 pub(crate) mod list_offsets;
 pub(crate) mod list_partition_reassignments;
 pub(crate) mod list_transactions;
+mod lost_offsets;
 pub(crate) mod metadata;
 mod names;
 pub(crate) mod offset_commit;

@@ -13,6 +13,7 @@ use milepost_wire::messages::offset_commit::{
 };
 
 use super::commits::{self, NamedBy, PartitionToCommit, ResolvedTopics, TopicToCommit};
+use super::lost_offsets::LostOffsets;
 use super::{Context, Handled};
 use crate::errors;
 use crate::node::Node;
@@ -47,7 +48,8 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &OffsetComm
         });
         (TopicToCommit { name: topic.name, id: topic.topic_id }, partitions)
     });
-    let (asked, offsets) = commits::split_existing(topics, &resolved);
+    let lost = LostOffsets::check(node, context, request.group_id);
+    let (asked, offsets) = commits::split_existing(topics, &resolved, lost);
     let Some(group) = group.ok().filter(|_| !offsets.is_empty()) else {
         respond(node, context.key, &asked, |_| ErrorCode::None);
         return Ok(());

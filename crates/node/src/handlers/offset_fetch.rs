@@ -91,6 +91,7 @@ struct FoundTopic {
 
 pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &OffsetFetchRequest<'_>) -> Handled {
     let (key, groups) = (context.key, asked_groups(context.key.version, request));
+    node.note_offset_fetch(key);
     let stability = if request.require_stable { Stability::RequireStable } else { Stability::CommittedNow };
     if turn_length(node, groups.iter()) < groups.len() {
         let left_bytes = groups.iter().map(AskedGroup::size_bytes).sum();

@@ -16,6 +16,7 @@ use milepost_wire::messages::txn_offset_commit::{
 use milepost_wire::{ErrorCode, RequestBody};
 
 use super::commits::{self, NamedBy, PartitionToCommit, ResolvedTopics, TopicToCommit};
+use super::lost_offsets::LostOffsets;
 use super::{Context, Handled};
 use crate::access::{GroupPermit, TransactionalIdPermit};
 use crate::errors;
@@ -75,7 +76,8 @@ fn commit(
         });
         (TopicToCommit { name: topic.name, id: topic.topic_id }, partitions)
     });
-    let (asked, offsets) = commits::split_existing(topics, &resolved);
+    let lost = LostOffsets::check(node, context, request.group_id);
+    let (asked, offsets) = commits::split_existing(topics, &resolved, lost);
     let Some((transactional_id, group)) = permits.ok().filter(|_| !offsets.is_empty()) else {
         return respond(node, context.key, &asked, |_| ErrorCode::None);
     };

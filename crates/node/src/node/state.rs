@@ -299,6 +299,15 @@ impl Node {
         &self.audit
     }
 
+    pub(crate) fn note_offset_fetch(&mut self, key: &RequestKey) {
+        self.connections.get_mut().note_offset_fetch(key.connection);
+    }
+
+    /// Whether the client has asked for committed offsets on the connection of this request.
+    pub(crate) fn has_fetched_offsets(&self, key: &RequestKey) -> bool {
+        self.connections.borrow().has_fetched_offsets(key.connection)
+    }
+
     pub(crate) fn charges(&mut self) -> Charges<'_> {
         Charges::new(&mut self.quotas, self.connections.get_mut())
     }
