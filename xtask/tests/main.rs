@@ -9,4 +9,3 @@ mod lengths;
 mod links;
 mod test_programs;
 mod versions;
-mod wording;
