@@ -85,6 +85,7 @@ def find_coordinator(connection, transactional_id):
         return _code(reader) == wire.NO_ERROR
 
     wait_until(is_there)
+    wait_until(lambda: ask(connection, describe(transactional_id))[0][0] != wire.COORDINATOR_LOAD_IN_PROGRESS)
 
 
 def _partition_codes(reader):

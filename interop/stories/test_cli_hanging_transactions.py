@@ -68,16 +68,18 @@ def test_a_user_who_cannot_see_a_running_transaction_does_not_abort_it(new_serve
     server = new_server(settings={"authorizer.class.name": authorizer, "allow.everyone.if.no.acl.found": "true"}).start()
     cli = Cli(pytestconfig.getoption("--cli"), server)
     cli.run("topic", "create", "orders", "-p", "1").ok()
-    producer = Producer({"bootstrap.servers": server.bootstrap, "transactional.id": "running"})
-    producer.init_transactions(PATIENCE_SECONDS)
-    producer.begin_transaction()
-    producer.produce("orders", "reprocessed", timestamp=1_700_000_000_000)
-    assert producer.flush(PATIENCE_SECONDS) == 0
+    # A client library may ask for its coordinator at any time, and would fail while the ACL exists.
+    with server.connect() as connection:
+        txn.find_coordinator(connection, "running")
+        [(_, producer)] = txn.ask(connection, txn.init("running"))
+        for request in (txn.add_partition(producer, "orders"), txn.produce(producer, "orders", b"open", 11)):
+            assert txn.ask(connection, request) == [wire.NO_ERROR]
     acl = ("--allow", "other", "--transactional-id", "*", "--operation", "All", "--yes")
     cli.run("acl", "create", *acl).ok()
-    ran = cli.run("cluster", "abort-hanging", "--topic", "orders", "--yes")
+    ran = cli.run("cluster", "abort-hanging", "--topic", "orders", "--idle-for", "0s", "--yes")
     assert ran.code == 1 and "Describe on all transactional ids" in ran.err, ran
     cli.run("acl", "delete", *acl).ok()
-    producer.commit_transaction(PATIENCE_SECONDS)
-    assert cli.run("consume", "orders", "--isolation", "read-committed", "--count", "1").lines() == ["reprocessed"]
+    with server.connect() as connection:
+        assert txn.ask(connection, txn.end(producer, "commit", 3))[0][0] == wire.NO_ERROR
+    assert cli.run("consume", "orders", "--isolation", "read-committed", "--count", "1").lines() == ["open"]
     cli.end()

@@ -394,6 +394,7 @@ def test_only_commits_from_the_lost_time_are_lowered(restore):
     def stored(offset, epoch, has_fetched_offsets=False):
         with restore.server.connect() as connection:
             wire.find_coordinator(connection, "billing")
+        with restore.server.connect() as connection:
             if has_fetched_offsets:
                 wire.fetch_offsets(connection, "billing", None)
             commit = {(TOPIC, 0): (offset, "done")}
