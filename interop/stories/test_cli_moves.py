@@ -103,6 +103,23 @@ def test_a_move_by_time_skips_no_record(cli, server, name, way, last_read):
     judge(check, server, name, f"{name}-mirror")
 
 
+@pytest.mark.parametrize("way", ["copy", "import", "reset"])
+def test_an_offset_from_another_log_is_not_verified(cli, server, name, way, tmp_path):
+    check, mirror = mirrored(cli, server, name, 49), f"{name}-mirror"
+    header, row = cli.run("group", "export", name).json_lines()
+    export = tmp_path / "export.jsonl"
+    export.write_text(f"{json.dumps({**header, 'cluster_id': 'other'})}\n{json.dumps({**row, 'topic': mirror})}\n")
+    words = {
+        "copy": (name, name, "--map-topic", f"{name}={mirror}"),
+        "import": (str(export),),
+        "reset": (name, f"file:{export}", "--topic", mirror),
+    }[way]
+    assert cli.run("group", way, *words, "--dry-run", "--format", "json").json()["groups"][0]["may_skip"]
+    ran = cli.run("group", way, *words, "--yes")
+    assert "verified" not in ran.ok() and "from another topic or cluster" in ran.err, ran
+    judge(check, server, name, mirror, skips=40)
+
+
 def test_a_position_without_a_time_is_left_out(cli, server, name):
     check = mirrored(cli, server, name, 99)
     header, row = cli.run("group", "export", name).json_lines()

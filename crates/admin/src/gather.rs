@@ -14,7 +14,7 @@ use crate::formats::OffsetRow;
 use crate::name_map::NameMap;
 use crate::plan::copy::{self, Copied};
 use crate::plan::reset::{self, Destination};
-use crate::plan::{Presence, restore};
+use crate::plan::{Doubt, Presence, restore};
 use crate::reason::Reason;
 use crate::same_topic;
 use crate::snapshot::Snapshot;
@@ -200,6 +200,8 @@ pub enum Origin {
     SameCluster,
     /// Another cluster: leader epochs are not valid here.
     Elsewhere,
+    /// A file that does not name its cluster. Its offsets count as meant for this one.
+    Unnamed,
 }
 
 /// The facts for a copy to `group`.
@@ -217,14 +219,17 @@ pub fn copy(
     let mut foreign = BTreeSet::new();
     let mut landmarks = BTreeMap::new();
     let mut ids = BTreeMap::new();
+    let mut doubts = BTreeMap::new();
     for (one, source) in sources {
         let to = map.apply(one);
-        if origin == Origin::Elsewhere || !map.keeps(one) {
+        if origin != Origin::SameCluster || !map.keeps(one) {
             foreign.insert(to.clone());
         }
         if places == Places::ByTime {
             landmarks.insert(to.clone(), source.landmark.clone());
-        } else if let (Origin::SameCluster, true, Some(id)) = (origin, map.keeps(one), source.topic_id) {
+        } else if origin == Origin::Elsewhere || !map.keeps(one) {
+            doubts.insert(to.clone(), Doubt::OtherLog);
+        } else if let (Origin::SameCluster, Some(id)) = (origin, source.topic_id) {
             ids.insert(to.clone(), id);
         }
         copied.insert(to, Copied { committed: source.committed.clone(), by_time: None });
@@ -232,12 +237,11 @@ pub fn copy(
     let mut left_out = same_topic::made_again(cluster, &ids)?;
     left_out.extend(unknown(group, copied.keys()));
     let logs = collect::logs(cluster, copied.keys().cloned())?;
-    let mut unmatched = BTreeSet::new();
     for (one, found) in by_time::translate(cluster, &landmarks, &logs)? {
         if let (Ok(found), Some(Ok(log))) = (&found, logs.get(&one))
             && landmarks[&one].is_missed(found, log.start.offset)
         {
-            unmatched.insert(one.clone());
+            doubts.insert(one.clone(), Doubt::OtherRecord);
         }
         match found {
             Ok(found) => _ = copied.entry(one).and_modify(|copied| copied.by_time = Some(found)),
@@ -252,7 +256,7 @@ pub fn copy(
         copied,
         logs,
         foreign,
-        unmatched,
+        doubts,
     })
 }
 

@@ -38,8 +38,8 @@ pub struct Facts {
     pub logs: Logs,
     /// Partitions in which the copied leader epoch is not valid, because it is from another topic or cluster.
     pub foreign: BTreeSet<TopicPartition>,
-    /// Partitions in which the search by time found another timestamp, or none.
-    pub unmatched: BTreeSet<TopicPartition>,
+    /// Partitions in which the new offset may not be that of the same record.
+    pub doubts: BTreeMap<TopicPartition, Doubt>,
 }
 
 /// Plans a copy. Never writes an offset after the end of a log.
@@ -48,7 +48,10 @@ pub fn plan(facts: &Facts) -> OffsetPlan {
     let mut plan = OffsetPlan::new(&facts.group, facts.presence.clone());
     for (partition, copied) in &facts.copied {
         match one(facts, partition, copied) {
-            Ok(planned) => plan.moves.push(planned),
+            Ok(planned) => {
+                plan.moves.push(planned);
+                plan.doubts.extend(facts.doubts.get(partition).map(|doubt| (partition.clone(), *doubt)));
+            }
             Err(why) => plan.left_out.push(LeftOut { partition: partition.clone(), why }),
         }
     }
@@ -56,7 +59,6 @@ pub fn plan(facts: &Facts) -> OffsetPlan {
     let kept =
         facts.committed.keys().filter(|one| topics.contains(&*one.topic) && !facts.copied.contains_key(one));
     plan.doubts.extend(kept.map(|one| (one.clone(), Doubt::NotCopied)));
-    plan.doubts.extend(facts.unmatched.iter().map(|one| (one.clone(), Doubt::OtherRecord)));
     plan
 }
 
@@ -142,7 +144,7 @@ mod tests {
                 .chain([(place("gone"), Err(Reason::other("gone")))])
                 .collect(),
             foreign: BTreeSet::from([place("other"), place("bare")]),
-            unmatched: BTreeSet::new(),
+            doubts: BTreeMap::new(),
         }
     }
 

@@ -195,6 +195,8 @@ pub enum Doubt {
     /// The search by time did not end at the record at the source's position. If the log lacks that one, unread records with
     /// earlier timestamps may lie before the match.
     OtherRecord,
+    /// The offset is from another topic or cluster, and was not translated.
+    OtherLog,
     /// The source has no offset in this partition of a copied topic, and the group keeps its own.
     NotCopied,
 }

@@ -7,7 +7,7 @@ use milepost_client::groups::Committed;
 use milepost_client::offsets::Found;
 use milepost_model::Offset;
 
-use super::offsets::{EpochSource, LeftOut, Move, OffsetPlan, Presence, Span, at, clamp};
+use super::offsets::{Doubt, EpochSource, LeftOut, Move, OffsetPlan, Presence, Span, at, clamp};
 use crate::commit_metadata;
 use crate::facts::{LogFacts, Logs};
 use crate::reason::Reason;
@@ -38,6 +38,8 @@ pub enum Destination {
     Found(BTreeMap<TopicPartition, Result<Option<Found>, Reason>>),
     /// An offset for each partition, from a file, a snapshot or another group; and where missing leader epochs come from.
     Given(BTreeMap<TopicPartition, Committed>, EpochSource),
+    /// Offsets from another cluster, without leader epochs.
+    Foreign(BTreeMap<TopicPartition, Committed>),
     /// The positions that a group had earlier; `None` deletes the offset.
     Earlier(BTreeMap<TopicPartition, Option<Committed>>),
 }
@@ -72,6 +74,9 @@ pub fn plan(facts: &Facts, destination: &Destination, metadata: Metadata) -> Off
             Ok(planned) => plan.moves.push(planned),
             Err(why) => plan.left_out.push(LeftOut { partition: partition.clone(), why }),
         }
+    }
+    if matches!(destination, Destination::Foreign(_)) {
+        plan.doubts.extend(plan.moves.iter().map(|one| (one.partition.clone(), Doubt::OtherLog)));
     }
     plan
 }
@@ -119,7 +124,7 @@ fn one(
             Some(Err(reason)) => return Err(reason.clone()),
             None => return Err(Reason::other(format!("no data about {partition}"))),
         },
-        Destination::Given(given, _) => {
+        Destination::Given(given, _) | Destination::Foreign(given) => {
             let given = given
                 .get(partition)
                 .ok_or_else(|| Reason::other(format!("the source has no offset for {partition}")))?;

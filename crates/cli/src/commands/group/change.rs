@@ -380,6 +380,9 @@ fn of_doubts(plan: &OffsetPlan) -> Vec<String> {
         Doubt::OtherRecord => format!(
             "{group} {partition}: the search did not end at the timestamp of the position; if this topic has lost that record and its timestamps are out of order, the group may skip records; to be safe, move it further back with group reset"
         ),
+        Doubt::OtherLog => format!(
+            "{group} {partition}: the offset is from another topic or cluster; if the records have other offsets here, the group may skip some; group import and group copy translate offsets with --by-time"
+        ),
         Doubt::NotCopied => format!(
             "{group} {partition}: no offset is copied for this partition, so the group keeps its own; set it with group reset if that is wrong"
         ),

@@ -204,7 +204,12 @@ fn of_snapshot(cluster: &mut Cluster, snapshot: &Snapshot, group: &str) -> Resul
     let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
     let committed = gather::offsets_in_snapshot(snapshot, group, cluster_id.as_deref()).unwrap_or_default();
     if snapshot.header.cluster_id != cluster_id {
-        return Ok(Offsets::given(committed, EpochSource::Log, BTreeMap::new()));
+        let partitions = committed.keys().cloned().collect();
+        return Ok(Offsets {
+            destination: Destination::Foreign(committed),
+            partitions,
+            left_out: BTreeMap::new(),
+        });
     }
     let mut ids = snapshot.topic_ids().remove(group).unwrap_or_default();
     ids.retain(|one, _| committed.contains_key(one));

@@ -156,7 +156,11 @@ pub(super) fn run_import(import: &Import) -> Result<(), Failure> {
     let topics = import.places.map(groups.values())?;
     let mut cluster = import.cluster.connect()?;
     let ours = cluster.metadata(Some(&[]))?.cluster_id;
-    let origin = if theirs == Some(ours) { Origin::SameCluster } else { Origin::Elsewhere };
+    let origin = match theirs {
+        Some(theirs) if theirs == ours => Origin::SameCluster,
+        Some(_) => Origin::Elsewhere,
+        None => Origin::Unnamed,
+    };
     let mut plans = Vec::new();
     for (group, sources) in &groups {
         let to = gather::group_to_write(&mut cluster, group)?.map_err(Failure::from)?;
