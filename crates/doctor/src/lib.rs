@@ -1,6 +1,6 @@
 //! Finds problems of groups and their committed offsets, if possible before they do harm: facts in, findings out.
 //!
-//! Each rule is a file in `rules/` with an id that never changes, a severity, a reason, and a function that finds the problem in the
+//! Each rule is a file in `rules/` with its id and explanation ([`RuleInfo`]), and a function that finds the problem in the
 //! facts, with the command that solves it. A rule reports nothing about unknown facts. The crate never asks a cluster, a clock or a
 //! person: `admin` collects the facts, and the command line prints the findings.
 
@@ -8,6 +8,7 @@ mod elsewhere;
 mod expiry;
 mod facts;
 mod finding;
+mod info;
 mod rules;
 #[cfg(test)]
 mod testing;
@@ -21,5 +22,6 @@ pub use facts::{
     Position, Replicas, Retention, SkipFacts, SuspectFacts, Suspicion, TopicFacts,
 };
 pub use finding::{Command, Finding, Fix, Severity, Subject};
+pub use info::{Need, RuleInfo};
 pub use rules::{RULES, Rule, examine};
 pub use words::counted;

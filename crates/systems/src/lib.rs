@@ -27,6 +27,7 @@ mod rest;
     feature = "zookeeper"
 ))]
 mod retry;
+pub mod rules;
 mod system;
 #[cfg(feature = "zookeeper")]
 mod zookeeper;

@@ -3,12 +3,19 @@
 use super::{Hit, Rule};
 use crate::facts::{Facts, GroupFacts, PartitionFacts};
 use crate::finding::{Command, Fix, Severity};
+use crate::info::RuleInfo;
 use crate::words::counted;
 
 pub(super) const RULE: Rule = Rule {
-    id: "below-log-start",
-    severity: Severity::Critical,
-    why: "the records in between are lost; when the group next starts, auto.offset.reset applies, which may skip or repeat many more",
+    info: RuleInfo {
+        id: "below-log-start",
+        severity: Severity::Critical,
+        exceptions: &[],
+        needs: None,
+        finds: "the next record to read is already deleted",
+        why: "the records in between are lost; when the group next starts, auto.offset.reset applies, which may skip or repeat many more",
+        fix: "move the group to `earliest` in this partition with `milepost group reset`",
+    },
     check,
 };
 

@@ -3,12 +3,19 @@
 use super::{Hit, Rule};
 use crate::facts::{Facts, GroupFacts, PartitionFacts};
 use crate::finding::{Command, Fix, Severity};
+use crate::info::RuleInfo;
 use crate::words::counted;
 
 pub(super) const RULE: Rule = Rule {
-    id: "beyond-log-end",
-    severity: Severity::Critical,
-    why: "the log was truncated, the topic was recreated, or a mirror such as MirrorMaker 2 committed offsets that it has not copied yet; the group skips new records until the log grows past this offset",
+    info: RuleInfo {
+        id: "beyond-log-end",
+        severity: Severity::Critical,
+        exceptions: &[],
+        needs: None,
+        finds: "the committed offset is beyond the end of the log",
+        why: "the log was truncated, the topic was recreated, or a mirror such as MirrorMaker 2 committed offsets that it has not copied yet; the group skips new records until the log grows past this offset",
+        fix: "move the group to `earliest` in this partition with `milepost group reset`; `latest` would skip what the log has now",
+    },
     check,
 };
 

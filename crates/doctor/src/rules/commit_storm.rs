@@ -3,14 +3,21 @@
 use super::{Hit, Rule};
 use crate::facts::{Facts, GroupFacts, PartitionFacts};
 use crate::finding::{Fix, Severity};
+use crate::info::{Need, RuleInfo};
 
 /// Ten commits a second: the consumer commits every record, or commits without a pause.
 const A_MINUTE_MIN: u32 = 600;
 
 pub(super) const RULE: Rule = Rule {
-    id: "commit-storm",
-    severity: Severity::Notice,
-    why: "each commit is a replicated write; a consumer that commits after every record slows down the coordinator for other groups too",
+    info: RuleInfo {
+        id: "commit-storm",
+        severity: Severity::Notice,
+        exceptions: &[],
+        needs: Some(Need::OffsetsTopic),
+        finds: "a partition's offset was committed 600 times or more within a minute, which is ten times a second",
+        why: "each commit is a replicated write; a consumer that commits after every record slows down the coordinator for other groups too",
+        fix: "make the members commit once per second or every few hundred records",
+    },
     check,
 };
 

@@ -3,11 +3,18 @@
 use super::{Hit, Rule};
 use crate::facts::{Facts, GroupFacts, Log, PartitionFacts, Position};
 use crate::finding::{Fix, Severity};
+use crate::info::RuleInfo;
 
 pub(super) const RULE: Rule = Rule {
-    id: "commit-without-epoch",
-    severity: Severity::Notice,
-    why: "without the leader epoch a consumer cannot detect that the log was truncated below its position",
+    info: RuleInfo {
+        id: "commit-without-epoch",
+        severity: Severity::Notice,
+        exceptions: &[],
+        needs: None,
+        finds: "an offset after the start of the log was committed without its leader epoch",
+        why: "without the leader epoch a consumer cannot detect that the log was truncated below its position",
+        fix: "use a client that commits leader epochs (KIP-320); if the application commits offsets itself, pass the epoch",
+    },
     check,
 };
 

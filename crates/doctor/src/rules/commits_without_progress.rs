@@ -3,14 +3,21 @@
 use super::{Hit, Rule};
 use crate::facts::{Facts, GroupFacts, PartitionFacts};
 use crate::finding::{Command, Fix, Severity};
+use crate::info::{Need, RuleInfo};
 
 /// The minimum number of commits of the same offset.
 const UNMOVED_MIN: u32 = 20;
 
 pub(super) const RULE: Rule = Rule {
-    id: "commits-without-progress",
-    severity: Severity::Warning,
-    why: "a member is alive and commits but does not advance: it fails on the same record each time, or has paused the partition",
+    info: RuleInfo {
+        id: "commits-without-progress",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: Some(Need::OffsetsTopic),
+        finds: "the same offset was committed twenty times or more while records wait",
+        why: "a member is alive and commits but does not advance: it fails on the same record each time, or has paused the partition",
+        fix: "look at the next record with `milepost group peek`",
+    },
     check,
 };
 

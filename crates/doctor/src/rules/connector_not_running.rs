@@ -3,14 +3,21 @@
 use super::{Hit, Rule};
 use crate::facts::{Facts, GroupKind, PartitionFacts};
 use crate::finding::{Fix, Severity};
+use crate::info::RuleInfo;
 
 /// Connect adds this prefix to the name of a sink connector to get its group id.
 const PREFIX: &str = "connect-";
 
 pub(super) const RULE: Rule = Rule {
-    id: "connector-not-running",
-    severity: Severity::Warning,
-    why: "the group of a connector whose tasks have failed has no members, and Connect does not restart failed tasks; to change the offsets, stop the connector and use Connect's REST API",
+    info: RuleInfo {
+        id: "connector-not-running",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: None,
+        finds: "records wait for a sink connector of Kafka Connect, workers are running, and no task of the connector reads",
+        why: "the group of a connector whose tasks have failed has no members, and Connect does not restart failed tasks; to change the offsets, stop the connector and use Connect's REST API",
+        fix: "check `GET /connectors/NAME/status` on a worker, then restart the failed tasks",
+    },
     check,
 };
 

@@ -3,14 +3,21 @@
 use super::{Hit, Rule};
 use crate::facts::{Facts, GroupFacts, PartitionFacts, Position};
 use crate::finding::{Fix, Severity};
+use crate::info::RuleInfo;
 
 /// The minimum number of such partitions. With fewer it may be a coincidence.
 const PARTITIONS_MIN: usize = 3;
 
 pub(super) const RULE: Rule = Rule {
-    id: "constant-lag-of-one",
-    severity: Severity::Notice,
-    why: "a consumer that commits the offset of the last record instead of the next one reads that record again at every start; transaction markers at the end of the log look the same",
+    info: RuleInfo {
+        id: "constant-lag-of-one",
+        severity: Severity::Notice,
+        exceptions: &[],
+        needs: None,
+        finds: "the group has committed in three or more partitions, and is one record behind in each: it may commit the last record's offset instead of the next one. The marker that ends a transaction looks the same",
+        why: "a consumer that commits the offset of the last record instead of the next one reads that record again at every start; transaction markers at the end of the log look the same",
+        fix: "commit the offset of the last processed record plus one",
+    },
     check,
 };
 

@@ -3,6 +3,7 @@
 use super::{Hit, Rule};
 use crate::facts::{Facts, GroupFacts};
 use crate::finding::{Fix, Severity};
+use crate::info::RuleInfo;
 
 /// The group ids of Kafka's console consumer and similar tools begin with these, followed by a number.
 const PREFIXES: [&str; 2] = ["console-consumer-", "perf-consumer-"];
@@ -10,9 +11,15 @@ const PREFIXES: [&str; 2] = ["console-consumer-", "perf-consumer-"];
 const GROUPS_MIN: usize = 10;
 
 pub(super) const RULE: Rule = Rule {
-    id: "ephemeral-groups",
-    severity: Severity::Notice,
-    why: "groups that a tool created for a single run stay until they expire, and clutter lists and metrics",
+    info: RuleInfo {
+        id: "ephemeral-groups",
+        severity: Severity::Notice,
+        exceptions: &[],
+        needs: None,
+        finds: "a tool has left ten or more empty groups behind, one for each run: `console-consumer-N` or `perf-consumer-N`",
+        why: "groups that a tool created for a single run stay until they expire, and clutter lists and metrics",
+        fix: "delete them with `milepost group delete`",
+    },
     check,
 };
 

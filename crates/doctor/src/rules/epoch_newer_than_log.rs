@@ -3,11 +3,18 @@
 use super::{Hit, Rule};
 use crate::facts::{Facts, GroupFacts, Log, PartitionFacts, Position};
 use crate::finding::{Fix, Severity};
+use crate::info::RuleInfo;
 
 pub(super) const RULE: Rule = Rule {
-    id: "epoch-newer-than-log",
-    severity: Severity::Critical,
-    why: "the log has no leader with that epoch: the topic was recreated, or restored from an older copy",
+    info: RuleInfo {
+        id: "epoch-newer-than-log",
+        severity: Severity::Critical,
+        exceptions: &[],
+        needs: None,
+        finds: "the committed leader epoch is newer than the latest one in the log",
+        why: "the log has no leader with that epoch: the topic was recreated, or restored from an older copy",
+        fix: "commit the offset again with the command in the finding",
+    },
     check,
 };
 

@@ -3,12 +3,19 @@
 use super::{Hit, Rule};
 use crate::facts::{Facts, Retention};
 use crate::finding::{Fix, Severity};
+use crate::info::{Need, RuleInfo};
 use crate::time::{moment, span};
 
 pub(super) const RULE: Rule = Rule {
-    id: "explicit-expiry",
-    severity: Severity::Warning,
-    why: "such an offset expires at that time even while the group is active, regardless of offsets.retention.minutes, and has no leader epoch",
+    info: RuleInfo {
+        id: "explicit-expiry",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: Some(Need::OffsetsTopic),
+        finds: "a client committed offsets with an expiry time of their own",
+        why: "such an offset expires at that time even while the group is active, regardless of offsets.retention.minutes, and has no leader epoch",
+        fix: "make the clients commit without a retention time (OffsetCommit version 5 or later), or with -1",
+    },
     check,
 };
 

@@ -3,11 +3,18 @@
 use super::{Hit, Rule};
 use crate::facts::{Facts, GroupFacts, SuspectFacts, Suspicion};
 use crate::finding::{Fix, Severity};
+use crate::info::{Need, RuleInfo};
 
 pub(super) const RULE: Rule = Rule {
-    id: "foreign-commit",
-    severity: Severity::Warning,
-    why: "a member that commits after it has lost a partition overwrites the position of the new owner, so records are read again or skipped",
+    info: RuleInfo {
+        id: "foreign-commit",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: Some(Need::MilepostServer),
+        finds: "in the last day a member committed for a partition that another member owned",
+        why: "a member that commits after it has lost a partition overwrites the position of the new owner, so records are read again or skipped",
+        fix: "set `milepost.commit.guard.enable=true` for the group, and make the consumer drop the pending commits of a partition that it loses",
+    },
     check,
 };
 

@@ -7,6 +7,7 @@ use milepost_model::{PartitionIndex, partition_for};
 use super::{Hit, Rule};
 use crate::facts::{Facts, GroupFacts};
 use crate::finding::{Fix, Severity};
+use crate::info::{Need, RuleInfo};
 use crate::time::HOUR_MS;
 
 /// The minimum number of active groups.
@@ -15,9 +16,15 @@ const GROUPS_MIN: usize = 10;
 const PARTITIONS_MIN: usize = 4;
 
 pub(super) const RULE: Rule = Rule {
-    id: "hot-offsets-partition",
-    severity: Severity::Notice,
-    why: "one broker coordinates all of these groups, so its load or failure affects them all at once; the group's name determines the partition",
+    info: RuleInfo {
+        id: "hot-offsets-partition",
+        severity: Severity::Notice,
+        exceptions: &[],
+        needs: Some(Need::OffsetsTopic),
+        finds: "of ten or more groups that have members or committed in the last hour, more than half share one partition of `__consumer_offsets`, which has at least four",
+        why: "one broker coordinates all of these groups, so its load or failure affects them all at once; the group's name determines the partition",
+        fix: "rename some of the groups; `milepost group copy` copies their offsets",
+    },
     check,
 };
 

@@ -3,15 +3,22 @@
 use super::{Hit, Rule};
 use crate::facts::Facts;
 use crate::finding::{Fix, Severity};
+use crate::info::{Need, RuleInfo};
 use crate::time::span;
 
 /// By default members send a heartbeat every five seconds, and learn of a new epoch from the response.
 const BETWEEN_MIN_MS: i64 = 5_000;
 
 pub(super) const RULE: Rule = Rule {
-    id: "member-behind",
-    severity: Severity::Warning,
-    why: "it holds partitions that are assigned to other members, who wait for them; it hangs in its rebalance listener, does not poll, or has died and its session has not timed out yet",
+    info: RuleInfo {
+        id: "member-behind",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: Some(Need::SecondLook),
+        finds: "a member did not follow its group to a new epoch between looks at least five seconds apart (`group.protocol=consumer`)",
+        why: "it holds partitions that are assigned to other members, who wait for them; it hangs in its rebalance listener, does not poll, or has died and its session has not timed out yet",
+        fix: "find the member's host with `milepost group members`, and look at its log",
+    },
     check,
 };
 

@@ -3,11 +3,18 @@
 use super::{Hit, Rule};
 use crate::facts::{Facts, GroupFacts, SuspectFacts, Suspicion};
 use crate::finding::{Fix, Severity};
+use crate::info::{Need, RuleInfo};
 
 pub(super) const RULE: Rule = Rule {
-    id: "member-rewind",
-    severity: Severity::Notice,
-    why: "the next owner of the partition reads these records again: an older commit arrived after a newer one, or the consumer went back on purpose",
+    info: RuleInfo {
+        id: "member-rewind",
+        severity: Severity::Notice,
+        exceptions: &[],
+        needs: Some(Need::MilepostServer),
+        finds: "in the last day a member moved the offset of its own partition back",
+        why: "the next owner of the partition reads these records again: an older commit arrived after a newer one, or the consumer went back on purpose",
+        fix: "keep one commit in flight, and never repeat a commit after a newer one",
+    },
     check,
 };
 

@@ -3,14 +3,21 @@
 use super::{Hit, Rule};
 use crate::facts::{Facts, Position};
 use crate::finding::{Fix, Severity};
+use crate::info::RuleInfo;
 
 /// The default of `offset.metadata.max.bytes`.
 const KAFKAS_DEFAULT_BYTES: i64 = 4096;
 
 pub(super) const RULE: Rule = Rule {
-    id: "metadata-near-limit",
-    severity: Severity::Warning,
-    why: "commits with more metadata than the broker allows fail with OFFSET_METADATA_TOO_LARGE; parallel consumers store their progress there",
+    info: RuleInfo {
+        id: "metadata-near-limit",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: None,
+        finds: "the metadata of a committed offset has reached 90% of the broker's `offset.metadata.max.bytes`",
+        why: "commits with more metadata than the broker allows fail with OFFSET_METADATA_TOO_LARGE; parallel consumers store their progress there",
+        fix: "raise `offset.metadata.max.bytes` on every broker, or make the consumer process fewer records out of order",
+    },
     check,
 };
 

@@ -44,18 +44,15 @@ mod unmoved_between_looks;
 mod unread_topic;
 
 use crate::facts::{Facts, GroupFacts, PartitionFacts, SuspectFacts};
-use crate::finding::{Command, Finding, Fix, Severity, Subject};
+use crate::finding::{Command, Finding, Fix, Subject};
+use crate::info::RuleInfo;
 use crate::time::DAY_MS;
 
 /// A rule.
 #[derive(Clone, Copy, Debug)]
 pub struct Rule {
-    /// Its id, which never changes.
-    pub id: &'static str,
-    /// How severe a finding is.
-    pub severity: Severity,
-    /// Why it is a problem.
-    pub why: &'static str,
+    /// Its id and its explanation.
+    pub info: RuleInfo,
     check: fn(&Facts) -> Vec<Hit>,
 }
 
@@ -107,20 +104,20 @@ pub const RULES: &[Rule] = &[
 
 /// Redpanda replicates `__consumer_offsets` with Raft, compacts it in its own way, and adds records of its own.
 const NOT_FOR_REDPANDA: [&str; 8] = [
-    offsets_topic_one_replica::RULE.id,
-    offsets_topic_below_min_in_sync::RULE.id,
-    offsets_topic_under_replicated::RULE.id,
-    offsets_topic_not_compacted::RULE.id,
-    offsets_topic_partitions_changed::RULE.id,
-    offsets_topic_not_cleaned::RULE.id,
-    undecodable_records::RULE.id,
-    hot_offsets_partition::RULE.id,
+    offsets_topic_one_replica::RULE.info.id,
+    offsets_topic_below_min_in_sync::RULE.info.id,
+    offsets_topic_under_replicated::RULE.info.id,
+    offsets_topic_not_compacted::RULE.info.id,
+    offsets_topic_partitions_changed::RULE.info.id,
+    offsets_topic_not_cleaned::RULE.info.id,
+    undecodable_records::RULE.info.id,
+    hot_offsets_partition::RULE.info.id,
 ];
 
 /// Applies all rules. The most severe findings come first, then the order is that of the rules.
 #[must_use]
 pub fn examine(facts: &Facts) -> Vec<Finding> {
-    let applies = |rule: &&Rule| !(facts.cluster.is_redpanda && NOT_FOR_REDPANDA.contains(&rule.id));
+    let applies = |rule: &&Rule| !(facts.cluster.is_redpanda && NOT_FOR_REDPANDA.contains(&rule.info.id));
     let mut found: Vec<Finding> = RULES.iter().filter(applies).flat_map(|rule| rule.find(facts)).collect();
     found.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
     found
@@ -129,11 +126,11 @@ pub fn examine(facts: &Facts) -> Vec<Finding> {
 impl Rule {
     pub(crate) fn find(&self, facts: &Facts) -> Vec<Finding> {
         let finding = |hit: Hit| Finding {
-            rule: self.id,
-            severity: self.severity,
+            rule: self.info.id,
+            severity: self.info.severity,
             subject: hit.subject,
             says: hit.says,
-            why: self.why,
+            why: self.info.why,
             fix: hit.fix,
             read: hit.read,
         };
@@ -227,8 +224,6 @@ fn suspects(facts: &Facts, hit: fn(&GroupFacts, &SuspectFacts) -> Option<(String
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use milepost_model::Offset;
 
     use super::*;
@@ -279,28 +274,9 @@ mod tests {
     }
 
     #[test]
-    fn the_documentation_has_the_same_rules() {
-        let page = include_str!("../../../../docs/cli/doctor.md");
-        let table = page.lines().skip_while(|line| *line != "| rule | severity | what it finds |").skip(2);
-        let documented = table.take_while(|line| line.starts_with('|')).map(|line| {
-            let mut cells = line.split('|').skip(1).map(str::trim);
-            let name = cells.next().and_then(|cell| cell.split('`').nth(1)).unwrap_or_default();
-            (name, cells.next().unwrap_or_default())
-        });
-        let rules: Vec<(&str, &str)> = RULES.iter().map(|rule| (rule.id, rule.severity.word())).collect();
-        assert_eq!(documented.collect::<Vec<_>>(), rules);
-    }
-
-    #[test]
     fn the_readme_has_the_number_of_rules() {
         let readme = include_str!("../../../../README.md");
         let claim = format!("checks for {} known problems", RULES.len());
         assert!(readme.contains(&claim), "README.md should contain: {claim}");
-    }
-
-    #[test]
-    fn every_rule_has_its_own_id() {
-        let names: BTreeSet<&str> = RULES.iter().map(|rule| rule.id).collect();
-        assert_eq!(names.len(), RULES.len());
     }
 }

@@ -3,12 +3,19 @@
 use super::{Hit, Rule};
 use crate::facts::{Facts, GroupFacts};
 use crate::finding::{Fix, Severity};
+use crate::info::RuleInfo;
 use crate::words::counted;
 
 pub(super) const RULE: Rule = Rule {
-    id: "more-members-than-partitions",
-    severity: Severity::Notice,
-    why: "members without a partition are idle; adding more does not make the group faster",
+    info: RuleInfo {
+        id: "more-members-than-partitions",
+        severity: Severity::Notice,
+        exceptions: &[],
+        needs: None,
+        finds: "some members of the group have no partition to read",
+        why: "members without a partition are idle; adding more does not make the group faster",
+        fix: "stop the extra members, or add partitions",
+    },
     check,
 };
 

@@ -6,6 +6,7 @@ use super::{Hit, Rule};
 use crate::expiry::{clock_start, retention_ms};
 use crate::facts::{Facts, GroupFacts, GroupKind, Log, PartitionFacts, Position};
 use crate::finding::{Fix, Severity};
+use crate::info::{Need, RuleInfo};
 use crate::time::{DAY_MS, moment, span};
 
 /// How long before the expiry the rule reports it, unless the whole retention time is not much longer.
@@ -14,9 +15,15 @@ const NEAR_MS: i64 = DAY_MS;
 const NEAR_PART: i64 = 4;
 
 pub(super) const RULE: Rule = Rule {
-    id: "near-expiry",
-    severity: Severity::Warning,
-    why: "once offsets have expired, auto.offset.reset applies: the group reads everything again, or skips records written in the meantime",
+    info: RuleInfo {
+        id: "near-expiry",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: Some(Need::OffsetsTopic),
+        finds: "committed offsets expire within a day, or within a quarter of the retention time if that is shorter",
+        why: "once offsets have expired, auto.offset.reset applies: the group reads everything again, or skips records written in the meantime",
+        fix: "start a member, or save the offsets with `milepost group snapshot create`; where another commit renews them, the finding has that command",
+    },
     check,
 };
 

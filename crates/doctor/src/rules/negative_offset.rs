@@ -3,11 +3,18 @@
 use super::{Hit, Rule};
 use crate::facts::{Facts, GroupFacts, PartitionFacts, Position};
 use crate::finding::{Command, Fix, Severity};
+use crate::info::RuleInfo;
 
 pub(super) const RULE: Rule = Rule {
-    id: "negative-offset",
-    severity: Severity::Warning,
-    why: "consumers treat it as no commit and apply auto.offset.reset; other tools fail or omit the partition; clients commit it by mistake before they have read anything",
+    info: RuleInfo {
+        id: "negative-offset",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: None,
+        finds: "an offset below 0 is committed",
+        why: "consumers treat it as no commit and apply auto.offset.reset; other tools fail or omit the partition; clients commit it by mistake before they have read anything",
+        fix: "move the group to `earliest` in this partition with `milepost group reset`",
+    },
     check,
 };
 

@@ -3,11 +3,18 @@
 use super::{Hit, Rule};
 use crate::facts::{Facts, GroupFacts, PartitionFacts, Position};
 use crate::finding::{Fix, Severity};
+use crate::info::RuleInfo;
 
 pub(super) const RULE: Rule = Rule {
-    id: "never-committed",
-    severity: Severity::Notice,
-    why: "auto.offset.reset applies to a partition without a commit at every restart; with latest, the group skips records written in the meantime",
+    info: RuleInfo {
+        id: "never-committed",
+        severity: Severity::Notice,
+        exceptions: &[],
+        needs: None,
+        finds: "a member reads a partition that has no committed offset",
+        why: "auto.offset.reset applies to a partition without a commit at every restart; with latest, the group skips records written in the meantime",
+        fix: "make sure that the members commit, or set `auto.offset.reset=earliest` for them",
+    },
     check,
 };
 

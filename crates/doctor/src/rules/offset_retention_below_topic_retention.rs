@@ -6,13 +6,20 @@ use super::{Hit, Rule};
 use crate::expiry::retention_ms;
 use crate::facts::{Facts, GroupFacts, Retention, TopicFacts};
 use crate::finding::{Fix, Severity};
+use crate::info::RuleInfo;
 use crate::time::{HOUR_MS, MINUTE_MS};
 use crate::words::counted;
 
 pub(super) const RULE: Rule = Rule {
-    id: "offset-retention-below-topic-retention",
-    severity: Severity::Warning,
-    why: "the offsets of an inactive group expire while its records still exist; the group then starts at the beginning or the end of the log",
+    info: RuleInfo {
+        id: "offset-retention-below-topic-retention",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: None,
+        finds: "the cluster keeps the offsets of an idle group for less time than a topic keeps its records",
+        why: "the offsets of an inactive group expire while its records still exist; the group then starts at the beginning or the end of the log",
+        fix: "set `offsets.retention.minutes` above the longest topic retention; if the group has its own, raise it with `milepost group retention`",
+    },
     check,
 };
 

@@ -3,11 +3,18 @@
 use super::{Hit, Rule};
 use crate::facts::Facts;
 use crate::finding::{Fix, Severity};
+use crate::info::RuleInfo;
 
 pub(super) const RULE: Rule = Rule {
-    id: "offsets-topic-below-min-in-sync",
-    severity: Severity::Critical,
-    why: "the cluster rejects all commits of the groups stored there with NOT_ENOUGH_REPLICAS; after a restart these groups resume from old offsets",
+    info: RuleInfo {
+        id: "offsets-topic-below-min-in-sync",
+        severity: Severity::Critical,
+        exceptions: &[],
+        needs: None,
+        finds: "`__consumer_offsets` has fewer replicas in sync than `min.insync.replicas` requires, so commits fail",
+        why: "the cluster rejects all commits of the groups stored there with NOT_ENOUGH_REPLICAS; after a restart these groups resume from old offsets",
+        fix: "start the missing brokers",
+    },
     check,
 };
 

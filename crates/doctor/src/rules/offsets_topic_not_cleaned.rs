@@ -3,6 +3,7 @@
 use super::{Hit, Rule};
 use crate::facts::Facts;
 use crate::finding::{Fix, Severity};
+use crate::info::{Need, RuleInfo};
 use crate::words::counted;
 
 /// The segments that a working cleaner leaves: the active one, as much again before a pass starts, and a reserve.
@@ -13,9 +14,15 @@ const RECORDS_A_POSITION_MAX: usize = 10;
 const KAFKAS_DEFAULT_BYTES: u64 = 100 << 20;
 
 pub(super) const RULE: Rule = Rule {
-    id: "offsets-topic-not-cleaned",
-    severity: Severity::Warning,
-    why: "the log cleaner has stopped or cannot keep up: the log keeps growing, and groups wait longer for a coordinator that has to load it",
+    info: RuleInfo {
+        id: "offsets-topic-not-cleaned",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: Some(Need::OffsetsTopic),
+        finds: "a partition of `__consumer_offsets` is larger than four segments, and has more than ten records for each committed offset: the log cleaner has stopped or is behind",
+        why: "the log cleaner has stopped or cannot keep up: the log keeps growing, and groups wait longer for a coordinator that has to load it",
+        fix: "look for the last error in the brokers' `log-cleaner.log`; restarting a broker restarts its cleaner",
+    },
     check,
 };
 

@@ -3,11 +3,18 @@
 use super::{Hit, Rule};
 use crate::facts::Facts;
 use crate::finding::{Fix, Severity};
+use crate::info::RuleInfo;
 
 pub(super) const RULE: Rule = Rule {
-    id: "offsets-topic-not-compacted",
-    severity: Severity::Critical,
-    why: "with cleanup.policy=delete, committed offsets are deleted by age, even those of active groups; without compaction the topic grows forever",
+    info: RuleInfo {
+        id: "offsets-topic-not-compacted",
+        severity: Severity::Critical,
+        exceptions: &[],
+        needs: None,
+        finds: "the `cleanup.policy` of `__consumer_offsets` is not `compact`",
+        why: "with cleanup.policy=delete, committed offsets are deleted by age, even those of active groups; without compaction the topic grows forever",
+        fix: "set `cleanup.policy=compact` for the topic",
+    },
     check,
 };
 

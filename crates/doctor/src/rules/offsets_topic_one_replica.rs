@@ -3,11 +3,18 @@
 use super::{Hit, Rule};
 use crate::facts::Facts;
 use crate::finding::{Fix, Severity};
+use crate::info::RuleInfo;
 
 pub(super) const RULE: Rule = Rule {
-    id: "offsets-topic-one-replica",
-    severity: Severity::Warning,
-    why: "with a single replica, losing one disk loses every committed offset on it",
+    info: RuleInfo {
+        id: "offsets-topic-one-replica",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: None,
+        finds: "a partition of `__consumer_offsets` has one replica, and the cluster has several brokers",
+        why: "with a single replica, losing one disk loses every committed offset on it",
+        fix: "add replicas with `kafka-reassign-partitions`, and set `offsets.topic.replication.factor=3`",
+    },
     check,
 };
 

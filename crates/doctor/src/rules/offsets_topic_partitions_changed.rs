@@ -3,11 +3,18 @@
 use super::{Hit, Rule};
 use crate::facts::Facts;
 use crate::finding::{Fix, Severity};
+use crate::info::RuleInfo;
 
 pub(super) const RULE: Rule = Rule {
-    id: "offsets-topic-partitions-changed",
-    severity: Severity::Critical,
-    why: "the number of partitions determines where a group's offsets are stored; with a different number, groups do not find their committed offsets",
+    info: RuleInfo {
+        id: "offsets-topic-partitions-changed",
+        severity: Severity::Critical,
+        exceptions: &[],
+        needs: None,
+        finds: "the number of partitions of `__consumer_offsets` differs from `offsets.topic.num.partitions`",
+        why: "the number of partitions determines where a group's offsets are stored; with a different number, groups do not find their committed offsets",
+        fix: "set `offsets.topic.num.partitions` to the topic's number on every broker, and never change it",
+    },
     check,
 };
 

@@ -3,11 +3,18 @@
 use super::{Hit, Rule};
 use crate::facts::Facts;
 use crate::finding::{Fix, Severity};
+use crate::info::RuleInfo;
 
 pub(super) const RULE: Rule = Rule {
-    id: "offsets-topic-under-replicated",
-    severity: Severity::Warning,
-    why: "until the replicas catch up, losing another broker may lose committed offsets",
+    info: RuleInfo {
+        id: "offsets-topic-under-replicated",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: None,
+        finds: "some replicas of `__consumer_offsets` are not in sync",
+        why: "until the replicas catch up, losing another broker may lose committed offsets",
+        fix: "start the missing brokers, or find out why their replicas do not catch up",
+    },
     check,
 };
 

@@ -5,14 +5,21 @@ use milepost_model::PartitionIndex;
 use super::{Hit, Rule};
 use crate::facts::{Facts, GroupFacts, Log, PartitionFacts, Replicas};
 use crate::finding::{Fix, Severity, Subject};
+use crate::info::RuleInfo;
 
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 const FIX: &str = "check the logs of the brokers that host its replicas: start brokers that are down, repair the disk or restore its data";
 
 pub(super) const RULE: Rule = Rule {
-    id: "partition-offline",
-    severity: Severity::Critical,
-    why: "clients can neither read nor write its records until one of its replicas is online",
+    info: RuleInfo {
+        id: "partition-offline",
+        severity: Severity::Critical,
+        exceptions: &[],
+        needs: None,
+        finds: "no broker can read or write a partition that a group reads or that holds committed offsets",
+        why: "clients can neither read nor write its records until one of its replicas is online",
+        fix: "check the logs of the brokers with its replicas: start those that are down, repair the disk or restore its data",
+    },
     check,
 };
 

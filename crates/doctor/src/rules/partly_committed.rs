@@ -3,11 +3,18 @@
 use super::{Hit, Rule};
 use crate::facts::{Facts, GroupFacts, PartitionFacts, Position};
 use crate::finding::{Command, Severity, Subject};
+use crate::info::RuleInfo;
 
 pub(super) const RULE: Rule = Rule {
-    id: "partly-committed",
-    severity: Severity::Warning,
-    why: "auto.offset.reset decides where the next member starts in these partitions; with latest, it silently skips the records waiting there",
+    info: RuleInfo {
+        id: "partly-committed",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: None,
+        finds: "a group without members has committed for some partitions of a topic, and records wait in the others",
+        why: "auto.offset.reset decides where the next member starts in these partitions; with latest, it silently skips the records waiting there",
+        fix: "move the group to `earliest` in the other partitions with `milepost group reset`",
+    },
     check,
 };
 

@@ -3,11 +3,18 @@
 use super::{Hit, Rule};
 use crate::facts::{Facts, GroupFacts, PartitionFacts, Position};
 use crate::finding::{Command, Fix, Severity};
+use crate::info::RuleInfo;
 
 pub(super) const RULE: Rule = Rule {
-    id: "pending-transaction",
-    severity: Severity::Warning,
-    why: "until the transaction ends, consumers with isolation.level=read_committed cannot fetch this offset, and it does not expire",
+    info: RuleInfo {
+        id: "pending-transaction",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: None,
+        finds: "an open transaction is about to change a committed offset",
+        why: "until the transaction ends, consumers with isolation.level=read_committed cannot fetch this offset, and it does not expire",
+        fix: "if the transaction hangs, end it with `milepost cluster abort-hanging`",
+    },
     check,
 };
 

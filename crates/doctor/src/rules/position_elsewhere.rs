@@ -3,11 +3,18 @@
 use super::{Hit, Rule};
 use crate::facts::Facts;
 use crate::finding::{Fix, Severity};
+use crate::info::RuleInfo;
 
 pub(super) const RULE: Rule = Rule {
-    id: "position-elsewhere",
-    severity: Severity::Notice,
-    why: "the consumers do not start from the committed offsets, so a reset or a restore does not move them, and their next commit overwrites it",
+    info: RuleInfo {
+        id: "position-elsewhere",
+        severity: Severity::Notice,
+        exceptions: &[],
+        needs: None,
+        finds: "the committed offsets are only a copy, such as that of [a table](../consumer-library.md#positions-in-your-database), so a reset does not move the consumers",
+        why: "the consumers do not start from the committed offsets, so a reset or a restore does not move them, and their next commit overwrites it",
+        fix: "to move the consumers, change the positions where they store them",
+    },
     check,
 };
 

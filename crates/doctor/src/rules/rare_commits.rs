@@ -3,15 +3,22 @@
 use super::{Hit, Rule};
 use crate::facts::{Facts, GroupFacts, PartitionFacts};
 use crate::finding::{Fix, Severity};
+use crate::info::{Need, RuleInfo};
 use crate::time::{HOUR_MS, span};
 
 /// The minimum time without a commit.
 const LONG_MS: i64 = HOUR_MS;
 
 pub(super) const RULE: Rule = Rule {
-    id: "rare-commits",
-    severity: Severity::Warning,
-    why: "after a restart the group reads all records since the last commit again; if it has read none, the member is stuck",
+    info: RuleInfo {
+        id: "rare-commits",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: Some(Need::OffsetsTopic),
+        finds: "records wait, a member owns the partition, and its last commit is an hour old",
+        why: "after a restart the group reads all records since the last commit again; if it has read none, the member is stuck",
+        fix: "make sure that the members process records and commit (`enable.auto.commit`, or a commit after each poll)",
+    },
     check,
 };
 

@@ -3,6 +3,7 @@
 use super::{Hit, Rule};
 use crate::facts::{Facts, GroupKind};
 use crate::finding::{Fix, Severity};
+use crate::info::{Need, RuleInfo};
 use crate::time::{MINUTE_MS, span};
 
 /// The maximum time since the last commit.
@@ -11,9 +12,15 @@ const RECENT_MS: i64 = 10 * MINUTE_MS;
 const MOVES_MIN: u32 = 3;
 
 pub(super) const RULE: Rule = Rule {
-    id: "reader-without-membership",
-    severity: Severity::Notice,
-    why: "the group looks idle but is not: the reader's next commit undoes a reset; readers that store their positions elsewhere, such as Flink in its checkpoints, ignore the committed offsets",
+    info: RuleInfo {
+        id: "reader-without-membership",
+        severity: Severity::Notice,
+        exceptions: &[],
+        needs: Some(Need::OffsetsTopic),
+        finds: "a program commits for a group that has no members: it uses `assign()`, or is Flink. An offset moved three times or more, and was committed in the last ten minutes",
+        why: "the group looks idle but is not: the reader's next commit undoes a reset; readers that store their positions elsewhere, such as Flink in its checkpoints, ignore the committed offsets",
+        fix: "stop the program before you change the offsets, and change the positions that it stores itself too",
+    },
     check,
 };
 

@@ -3,14 +3,21 @@
 use super::{Hit, Rule};
 use crate::facts::{Facts, PartitionFacts};
 use crate::finding::{Fix, Severity};
+use crate::info::{Need, RuleInfo};
 
 /// The minimum number of rebalances without progress. A deployment causes fewer.
 const ROUNDS_MIN: u32 = 5;
 
 pub(super) const RULE: Rule = Rule {
-    id: "rebalances-without-progress",
-    severity: Severity::Warning,
-    why: "partitions move from member to member without progress: each new owner crashes or is removed from the group before it commits",
+    info: RuleInfo {
+        id: "rebalances-without-progress",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: Some(Need::OffsetsTopic),
+        finds: "the group rebalanced five times or more without moving while records wait",
+        why: "partitions move from member to member without progress: each new owner crashes or is removed from the group before it commits",
+        fix: "look at the next records with `milepost group peek`",
+    },
     check,
 };
 

@@ -3,15 +3,22 @@
 use super::{Hit, Rule};
 use crate::facts::{Facts, GroupFacts, PartitionFacts};
 use crate::finding::{Command, Fix, Severity};
+use crate::info::{Need, RuleInfo};
 use crate::time::moment;
 
 /// A single time may have been a reset.
 const REWINDS_MIN: u32 = 2;
 
 pub(super) const RULE: Rule = Rule {
-    id: "rewinds",
-    severity: Severity::Warning,
-    why: "records are read again each time: a member commits old positions after a rebalance, or an older commit arrives after a newer one",
+    info: RuleInfo {
+        id: "rewinds",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: Some(Need::OffsetsTopic),
+        finds: "a committed offset moved back more than once",
+        why: "records are read again each time: a member commits old positions after a rebalance, or an older commit arrives after a newer one",
+        fix: "look at the commits with `milepost offsets history --group GROUP`",
+    },
     check,
 };
 

@@ -3,6 +3,7 @@
 use super::{Hit, Rule};
 use crate::facts::{Facts, PartitionFacts};
 use crate::finding::{Fix, Severity};
+use crate::info::{Need, RuleInfo};
 use crate::time::{HOUR_MS, span};
 use crate::words::counted;
 
@@ -10,9 +11,15 @@ use crate::words::counted;
 const SOON_MS: i64 = HOUR_MS;
 
 pub(super) const RULE: Rule = Rule {
-    id: "shrinking-margin",
-    severity: Severity::Warning,
-    why: "retention deletes records faster than the group reads them; once it catches up, the group loses unread records",
+    info: RuleInfo {
+        id: "shrinking-margin",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: Some(Need::SecondLook),
+        finds: "the group has lag, and the start of the log came closer to its committed offset between the looks; at that rate it gets there within an hour",
+        why: "retention deletes records faster than the group reads them; once it catches up, the group loses unread records",
+        fix: "raise the topic's retention until the group has caught up",
+    },
     check,
 };
 

@@ -7,12 +7,19 @@ use milepost_model::{Offset, PartitionIndex};
 use super::{Hit, Rule};
 use crate::facts::{Facts, GroupFacts, Log, PartitionFacts, SkipFacts};
 use crate::finding::{Command, Fix, Severity, Subject};
+use crate::info::{Need, RuleInfo};
 use crate::words::counted;
 
 pub(super) const RULE: Rule = Rule {
-    id: "skipped-records",
-    severity: Severity::Critical,
-    why: "the group continues after these records and will not read them; its lag does not show that",
+    info: RuleInfo {
+        id: "skipped-records",
+        severity: Severity::Critical,
+        exceptions: &[],
+        needs: Some(Need::History),
+        finds: "the group [skipped records](../history.md#skipped-records), or may have, after a reset, a deletion, an expiry or retention; [some skips leave no finding](../history.md#skips-that-milepost-does-not-notice)",
+        why: "the group continues after these records and will not read them; its lag does not show that",
+        fix: "if the records still exist, go back with the `group undo` or `group reset` in the finding; otherwise produce them again from their source",
+    },
     check,
 };
 

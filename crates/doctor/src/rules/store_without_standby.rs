@@ -3,11 +3,18 @@
 use super::{Hit, Rule};
 use crate::facts::Facts;
 use crate::finding::{Fix, Severity};
+use crate::info::RuleInfo;
 
 pub(super) const RULE: Rule = Rule {
-    id: "store-without-standby",
-    severity: Severity::Warning,
-    why: "a failover of the database, or the loss of its disk, loses acknowledged records and committed offsets",
+    info: RuleInfo {
+        id: "store-without-standby",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: None,
+        finds: "the database of a milepost cluster has no [synchronous standby](../stores.md#synchronous-standby)",
+        why: "a failover of the database, or the loss of its disk, loses acknowledged records and committed offsets",
+        fix: "name a standby in PostgreSQL's `synchronous_standby_names`, unless the service copies its disks synchronously",
+    },
     check,
 };
 

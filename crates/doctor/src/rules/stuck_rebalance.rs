@@ -3,6 +3,7 @@
 use super::{Hit, Rule};
 use crate::facts::Facts;
 use crate::finding::{Fix, Severity};
+use crate::info::{Need, RuleInfo};
 use crate::time::span;
 
 /// The states in which members wait for each other, with Kafka's names.
@@ -11,9 +12,15 @@ const REBALANCING: [&str; 4] = ["PreparingRebalance", "CompletingRebalance", "As
 const BETWEEN_MIN_MS: i64 = 5_000;
 
 pub(super) const RULE: Rule = Rule {
-    id: "stuck-rebalance",
-    severity: Severity::Warning,
-    why: "while a group rebalances, most of its members read nothing; a member that is busy or has crashed can keep the others waiting for up to max.poll.interval.ms",
+    info: RuleInfo {
+        id: "stuck-rebalance",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: Some(Need::SecondLook),
+        finds: "the group was rebalancing at both looks, at least five seconds apart",
+        why: "while a group rebalances, most of its members read nothing; a member that is busy or has crashed can keep the others waiting for up to max.poll.interval.ms",
+        fix: "find the member that the others wait for with `milepost group members`",
+    },
     check,
 };
 

@@ -3,11 +3,18 @@
 use super::{Hit, Rule};
 use crate::facts::{Facts, GroupFacts, Log, PartitionFacts};
 use crate::finding::{Command, Fix, Severity};
+use crate::info::RuleInfo;
 
 pub(super) const RULE: Rule = Rule {
-    id: "topic-gone",
-    severity: Severity::Warning,
-    why: "offsets of a deleted topic distort totals, and a new topic with the same name may inherit them",
+    info: RuleInfo {
+        id: "topic-gone",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: None,
+        finds: "the group has committed offsets for a topic that does not exist",
+        why: "offsets of a deleted topic distort totals, and a new topic with the same name may inherit them",
+        fix: "delete the offsets with `milepost group delete-offsets GROUP --gone --rebuild`",
+    },
     check,
 };
 

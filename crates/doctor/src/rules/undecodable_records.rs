@@ -3,11 +3,18 @@
 use super::{Hit, Rule};
 use crate::facts::Facts;
 use crate::finding::{Command, Severity};
+use crate::info::{Need, RuleInfo};
 
 pub(super) const RULE: Rule = Rule {
-    id: "undecodable-records",
-    severity: Severity::Warning,
-    why: "a coordinator may stop loading at such a record, and then serves no group stored in that partition; a newer broker may also have written them",
+    info: RuleInfo {
+        id: "undecodable-records",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: Some(Need::OffsetsTopic),
+        finds: "`__consumer_offsets` has records that cannot be decoded",
+        why: "a coordinator may stop loading at such a record, and then serves no group stored in that partition; a newer broker may also have written them",
+        fix: "look at the records with `milepost offsets dump`",
+    },
     check,
 };
 

@@ -3,15 +3,22 @@
 use super::{Hit, Rule};
 use crate::facts::Facts;
 use crate::finding::{Command, Severity};
+use crate::info::{Need, RuleInfo};
 use crate::time::span;
 
 /// By default consumers commit every five seconds. Twice that time must show progress.
 const BETWEEN_MIN_MS: i64 = 10_000;
 
 pub(super) const RULE: Rule = Rule {
-    id: "unmoved-between-looks",
-    severity: Severity::Notice,
-    why: "a member owns the partition but makes no progress: it is slow, stuck on a record, or rarely commits",
+    info: RuleInfo {
+        id: "unmoved-between-looks",
+        severity: Severity::Notice,
+        exceptions: &[],
+        needs: Some(Need::SecondLook),
+        finds: "records wait, a member owns the partition, and the committed offset did not move between looks at least ten seconds apart",
+        why: "a member owns the partition but makes no progress: it is slow, stuck on a record, or rarely commits",
+        fix: "look at the next record with `milepost group peek`",
+    },
     check,
 };
 

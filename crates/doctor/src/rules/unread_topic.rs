@@ -3,12 +3,19 @@
 use super::{Hit, Rule};
 use crate::facts::{Facts, GroupFacts, PartitionFacts};
 use crate::finding::{Command, Fix, Severity};
+use crate::info::RuleInfo;
 use crate::time::span;
 
 pub(super) const RULE: Rule = Rule {
-    id: "unread-topic",
-    severity: Severity::Warning,
-    why: "the group no longer reads this topic: its lag grows forever, and alerts on lag become noise",
+    info: RuleInfo {
+        id: "unread-topic",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: None,
+        finds: "an active group has committed offsets and lag for a topic that none of its members reads",
+        why: "the group no longer reads this topic: its lag grows forever, and alerts on lag become noise",
+        fix: "delete the offsets of this topic with `milepost group delete-offsets`",
+    },
     check,
 };
 

@@ -7,7 +7,7 @@ pub mod shared;
 pub(crate) mod testing;
 
 use milepost_doctor::{Command, Finding, Subject};
-pub use milepost_doctor::{Fix, Severity};
+pub use milepost_doctor::{Fix, Need, RULES as KAFKA_RULES, RuleInfo, Severity};
 use milepost_model::Timestamp;
 
 use crate::{Address, Lane, Listing, Reader, keeper};
@@ -45,12 +45,10 @@ impl<'a> Survey<'a> {
 /// A rule.
 #[derive(Clone, Copy, Debug)]
 pub struct Rule {
-    /// Its id, which never changes.
-    pub id: &'static str,
+    /// Its id and its explanation.
+    pub info: RuleInfo,
     /// Whether a critical finding means that records are lost. The recorder keeps such findings, because their evidence disappears.
     pub is_loss: bool,
-    /// Why it is a problem.
-    pub why: &'static str,
     /// Examines one listing of its system.
     pub check: fn(&Listing, &Survey<'_>) -> Vec<Hit>,
 }
@@ -104,15 +102,21 @@ impl Rule {
     #[must_use]
     pub fn find(&self, listing: &Listing, survey: &Survey<'_>) -> Vec<Finding> {
         let finding = |hit: Hit| Finding {
-            rule: self.id,
+            rule: self.info.id,
             severity: hit.alarm.severity,
             subject: Subject { group: Some(hit.address.to_string()), topic: hit.lane, partition: None },
             says: hit.alarm.says,
-            why: self.why,
+            why: self.info.why,
             fix: hit.alarm.fix,
             read: None,
         };
-        (self.check)(listing, survey).into_iter().map(finding).collect()
+        let hits = (self.check)(listing, survey);
+        debug_assert!(
+            hits.iter().all(|hit| self.info.can_be(hit.alarm.severity)),
+            "{} has a severity that its explanation lacks",
+            self.info.id
+        );
+        hits.into_iter().map(finding).collect()
     }
 }
 

@@ -1,6 +1,6 @@
 //! The rules that need only the model. Each system lists those that apply to it.
 
-use super::{Alarm, Hit, Rule, Severity, each_lane};
+use super::{Alarm, Hit, Need, Rule, RuleInfo, Severity, each_lane};
 use crate::{
     Activity, Lane, Loss, Margin, Measure, Position, Quality, Reader, Standing, Start, Unit, keeper,
 };
@@ -13,11 +13,29 @@ const KEPT_BYTES_WARNING: u64 = 1 << 30;
 /// A keeper counts as forgotten after an hour.
 const KEEPER_AGE_MS_MAX: u64 = 3_600_000;
 
+/// A finding of a rule with [`Rule::is_loss`] that only the history still has. It has no check, because no listing shows it.
+pub const RECORDED_LOSS: RuleInfo = RuleInfo {
+    id: "skipped-records",
+    severity: Severity::Critical,
+    exceptions: &[],
+    needs: Some(Need::History),
+    finds: "the recorder saw a loss in the last seven days, and nobody has moved the reader with milepost since",
+    why: "the reader has gone on since, and the system no longer shows the loss",
+    fix: "check what the reader has missed, and get those records from their origin",
+};
+
 /// [`Standing::BelowStart`].
 pub const BELOW_LOG_START: Rule = Rule {
-    id: "below-log-start",
+    info: RuleInfo {
+        id: "below-log-start",
+        severity: Severity::Critical,
+        exceptions: &[(Severity::Warning, "if the deleted records may not have been for this reader")],
+        needs: None,
+        finds: "retention has deleted unread records",
+        why: "the records in between are lost, and no trace of that remains once the reader goes on",
+        fix: "get the lost records from their origin, and raise the retention",
+    },
     is_loss: true,
-    why: "the records in between are lost, and no trace of that remains once the reader goes on",
     check: |listing, _| each_lane(listing, below_start),
 };
 
@@ -37,9 +55,16 @@ fn below_start(_: &Reader, lane: &Lane) -> Option<Alarm> {
 
 /// [`Standing::BeyondEnd`].
 pub const BEYOND_LOG_END: Rule = Rule {
-    id: "beyond-log-end",
+    info: RuleInfo {
+        id: "beyond-log-end",
+        severity: Severity::Critical,
+        exceptions: &[],
+        needs: None,
+        finds: "the position is after the newest record",
+        why: "the reader may skip the records that arrive until the end reaches its position, while its lag shows 0",
+        fix: "move the reader back to the first record that it has not processed",
+    },
     is_loss: true,
-    why: "the reader may skip the records that arrive until the end reaches its position, while its lag shows 0",
     check: |listing, _| {
         each_lane(listing, |_, lane| {
             let end = lane.end.get().filter(|_| lane.standing == Standing::BeyondEnd)?;
@@ -55,9 +80,16 @@ pub const BEYOND_LOG_END: Rule = Rule {
 
 /// [`Standing::Invalid`].
 pub const POSITION_INVALID: Rule = Rule {
-    id: "position-invalid",
+    info: RuleInfo {
+        id: "position-invalid",
+        severity: Severity::Critical,
+        exceptions: &[],
+        needs: None,
+        finds: "the system has invalidated the position, as PostgreSQL does with a slot that needs too much WAL; the reader can never go on from it",
+        why: "the position still looks normal, but the reader can never go on from it",
+        fix: "create the reader again, and copy the whole data to its destination",
+    },
     is_loss: true,
-    why: "the position still looks normal, but the reader can never go on from it",
     check: |listing, _| {
         each_lane(listing, |_, lane| {
             let Standing::Invalid(why) = &lane.standing else { return None };
@@ -72,9 +104,16 @@ pub const POSITION_INVALID: Rule = Rule {
 
 /// [`Standing::Gone`].
 pub const TOPIC_GONE: Rule = Rule {
-    id: "topic-gone",
+    info: RuleInfo {
+        id: "topic-gone",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: None,
+        finds: "a position belongs to a Kafka topic that does not exist",
+        why: "if a topic with this name is created, the old position applies to its records",
+        fix: "check that the Kafka cluster is the right one; leave the topic out when you copy the positions",
+    },
     is_loss: false,
-    why: "if a topic with this name is created, the old position applies to its records",
     check: |listing, _| {
         each_lane(listing, |_, lane| {
             let says = || format!("there is a position for {}, which does not exist", lane.name);
@@ -86,9 +125,16 @@ pub const TOPIC_GONE: Rule = Rule {
 
 /// A small margin that loses records.
 pub const SHRINKING_MARGIN: Rule = Rule {
-    id: "shrinking-margin",
+    info: RuleInfo {
+        id: "shrinking-margin",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: None,
+        finds: "at most a quarter of a limit is left until the system deletes unread records",
+        why: "at the limit, the system deletes records that the reader has not read",
+        fix: "let the reader catch up, or raise the limit that the finding names",
+    },
     is_loss: false,
-    why: "at the limit, the system deletes records that the reader has not read",
     check: |listing, _| {
         each_lane(listing, |_, lane| {
             let is_lost = matches!(lane.standing, Standing::BelowStart(_) | Standing::Invalid(_));
@@ -105,9 +151,16 @@ pub const SHRINKING_MARGIN: Rule = Rule {
 
 /// A small margin that loses the position.
 pub const NEAR_EXPIRY: Rule = Rule {
-    id: "near-expiry",
+    info: RuleInfo {
+        id: "near-expiry",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: None,
+        finds: "at most a quarter of a limit is left until the system deletes the position",
+        why: "the position is then gone; a client that creates it again usually starts at the end, and skips what waits",
+        fix: "start the reader, or raise the limit that the finding names",
+    },
     is_loss: false,
-    why: "the position is then gone; a client that creates it again usually starts at the end, and skips what waits",
     check: |listing, _| {
         each_lane(listing, |_, lane| {
             let Margin { left, setting, .. } = small_margin(lane, Loss::Position)?;
@@ -124,9 +177,16 @@ fn small_margin(lane: &Lane, loses: Loss) -> Option<&Margin> {
 
 /// A policy instead of a place.
 pub const NEVER_COMMITTED: Rule = Rule {
-    id: "never-committed",
+    info: RuleInfo {
+        id: "never-committed",
+        severity: Severity::Notice,
+        exceptions: &[(Severity::Warning, "if the policy skips records")],
+        needs: None,
+        finds: "a policy such as `LATEST` stands in place of a position, and applies again at each start",
+        why: "until the reader stores a place, each start applies the policy again, which skips or repeats records",
+        fix: "let the reader store its position after the first records",
+    },
     is_loss: false,
-    why: "until the reader stores a place, each start applies the policy again, which skips or repeats records",
     check: |listing, _| {
         each_lane(listing, |_, lane| {
             let Position::Policy(start, word) = &lane.position else { return None };
@@ -142,9 +202,16 @@ pub const NEVER_COMMITTED: Rule = Rule {
 
 /// An active reader with lag, at the same position in two looks.
 pub const UNMOVED_BETWEEN_LOOKS: Rule = Rule {
-    id: "unmoved-between-looks",
+    info: RuleInfo {
+        id: "unmoved-between-looks",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: Some(Need::SecondLook),
+        finds: "an active reader with lag has not moved",
+        why: "the reader may be stuck on a record, or may not store its position",
+        fix: "look at the log of the program that reads",
+    },
     is_loss: false,
-    why: "the reader may be stuck on a record, or may not store its position",
     check: |listing, survey| {
         each_lane(listing, |reader, lane| {
             let (Activity::Active(_), Some((then, _))) = (&reader.activity, survey.earlier) else {
@@ -165,9 +232,16 @@ pub const UNMOVED_BETWEEN_LOOKS: Rule = Rule {
 
 /// An unread reader that keeps data without a limit.
 pub const HOLDS_STORAGE: Rule = Rule {
-    id: "holds-storage",
+    info: RuleInfo {
+        id: "holds-storage",
+        severity: Severity::Notice,
+        exceptions: &[(Severity::Warning, "from 1 GiB")],
+        needs: None,
+        finds: "an idle reader makes the system keep 16 MiB or more, and no limit ends that",
+        why: "the system keeps everything after this position, until its disk is full",
+        fix: "start the reader, or delete it if nobody needs it",
+    },
     is_loss: false,
-    why: "the system keeps everything after this position, until its disk is full",
     check: |listing, _| {
         each_lane(listing, |reader, lane| {
             let is_unread = matches!(reader.activity, Activity::Idle | Activity::SeemsIdle);
@@ -187,9 +261,16 @@ pub const HOLDS_STORAGE: Rule = Rule {
 
 /// Any keeper. It is a warning once the keeper is old, large, or near a limit.
 pub const FORGOTTEN_KEEPER: Rule = Rule {
-    id: "forgotten-keeper",
+    info: RuleInfo {
+        id: "forgotten-keeper",
+        severity: Severity::Notice,
+        exceptions: &[(Severity::Warning, "after an hour, from 1 GiB, or in the last quarter of a limit")],
+        needs: None,
+        finds: "a [keeper](../terms.md#positions) still holds the data for an undo",
+        why: "a keeper holds all data since a move, so that the move can be undone; it can fill a disk",
+        fix: "release it with `milepost group delete` once neither an undo nor the reader needs its data",
+    },
     is_loss: false,
-    why: "a keeper holds all data since a move, so that the move can be undone; it can fill a disk",
     check: |listing, survey| {
         let hit = |reader: &Reader| {
             let age_ms =

@@ -1,7 +1,7 @@
 //! The rules about connectors and their offsets topic.
 
 use milepost_positions::Listing;
-use milepost_positions::rules::{Alarm, Hit, Rule, Severity, each_lane, each_reader};
+use milepost_positions::rules::{Alarm, Hit, Rule, RuleInfo, Severity, each_lane, each_reader};
 
 use super::connectors::{Facts, json, url};
 use super::topic::TopicFacts;
@@ -19,9 +19,16 @@ pub(super) const ALL: &[Rule] = &[
 ];
 
 const TASK_FAILED: Rule = Rule {
-    id: "task-failed",
+    info: RuleInfo {
+        id: "task-failed",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: None,
+        finds: "a task or connector has failed; Connect does not restart it",
+        why: "Connect does not restart a failed task, and its connector still says RUNNING",
+        fix: "read the trace at `GET /connectors/NAME/status`, then restart the failed tasks",
+    },
     is_loss: false,
-    why: "Connect does not restart a failed task, and its connector still says RUNNING",
     check: |listing, _| {
         each_reader(listing, |reader| {
             let failures = reader.native.get::<Facts>()?.failures;
@@ -42,9 +49,16 @@ const TASK_FAILED: Rule = Rule {
 };
 
 const ORPHANED_OFFSETS: Rule = Rule {
-    id: "orphaned-offsets",
+    info: RuleInfo {
+        id: "orphaned-offsets",
+        severity: Severity::Notice,
+        exceptions: &[],
+        needs: None,
+        finds: "a deleted connector has left offsets, which a new one of that name inherits",
+        why: "a new connector with this name inherits the offsets, and skips everything before them",
+        fix: "to remove them, create the connector with `\"initial_state\": \"STOPPED\"`, then send `DELETE /connectors/NAME/offsets`",
+    },
     is_loss: false,
-    why: "a new connector with this name inherits the offsets, and skips everything before them",
     check: |listing, _| {
         each_reader(listing, |reader| {
             reader.native.get::<Facts>().filter(|facts| facts.is_orphan)?;
@@ -62,9 +76,16 @@ const ORPHANED_OFFSETS: Rule = Rule {
 };
 
 const PARTITION_RENAMED: Rule = Rule {
-    id: "partition-renamed",
+    info: RuleInfo {
+        id: "partition-renamed",
+        severity: Severity::Warning,
+        exceptions: &[(Severity::Notice, "once the present prefix has an offset too")],
+        needs: None,
+        finds: "Debezium has an offset for another `topic.prefix` than its present one",
+        why: "Debezium finds its offset by topic.prefix; without one it starts afresh, and repeats or skips changes",
+        fix: "set `topic.prefix` back, or write the offset for the new prefix with a file; once that has one, delete the old offset",
+    },
     is_loss: false,
-    why: "Debezium finds its offset by topic.prefix; without one it starts afresh, and repeats or skips changes",
     check: |listing, _| {
         each_lane(listing, |reader, lane| {
             let (debezium, partition) = (reader.native.get::<Facts>()?.debezium?, json(&lane.name)?);
@@ -86,9 +107,16 @@ const PARTITION_RENAMED: Rule = Rule {
 };
 
 const NOT_COMPACTED: Rule = Rule {
-    id: "offsets-topic-not-compacted",
+    info: RuleInfo {
+        id: "offsets-topic-not-compacted",
+        severity: Severity::Critical,
+        exceptions: &[],
+        needs: None,
+        finds: "the `cleanup.policy` of Connect's `offset.storage.topic` is not `compact`",
+        why: "with cleanup.policy=delete, the offsets of a quiet connector are deleted by age, and it starts afresh",
+        fix: "set `cleanup.policy=compact` for the topic",
+    },
     is_loss: false,
-    why: "with cleanup.policy=delete, the offsets of a quiet connector are deleted by age, and it starts afresh",
     check: |listing, _| {
         of_topic(listing, |TopicFacts { topic, cleanup_policy, .. }| {
             let policy = cleanup_policy.as_ref().filter(|policy| *policy != "compact")?;
@@ -102,9 +130,16 @@ const NOT_COMPACTED: Rule = Rule {
 };
 
 const BELOW_MIN_IN_SYNC: Rule = Rule {
-    id: "offsets-topic-below-min-in-sync",
+    info: RuleInfo {
+        id: "offsets-topic-below-min-in-sync",
+        severity: Severity::Critical,
+        exceptions: &[],
+        needs: None,
+        finds: "Connect's `offset.storage.topic` has fewer replicas in sync than `min.insync.replicas` requires, so it refuses new offsets",
+        why: "the workers cannot store offsets there, so a restarted connector repeats its records",
+        fix: "start the missing brokers",
+    },
     is_loss: false,
-    why: "the workers cannot store offsets there, so a restarted connector repeats its records",
     check: |listing, _| {
         of_topic(listing, |facts| {
             let min = facts.min_in_sync?;
@@ -119,9 +154,16 @@ const BELOW_MIN_IN_SYNC: Rule = Rule {
 };
 
 const UNDER_REPLICATED: Rule = Rule {
-    id: "offsets-topic-under-replicated",
+    info: RuleInfo {
+        id: "offsets-topic-under-replicated",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: None,
+        finds: "some replicas of Connect's `offset.storage.topic` are not in sync",
+        why: "until the replicas catch up, losing another broker may lose the offsets of connectors",
+        fix: "start the missing brokers",
+    },
     is_loss: false,
-    why: "until the replicas catch up, losing another broker may lose the offsets of connectors",
     check: |listing, _| {
         of_topic(listing, |facts| {
             let says = partitions(facts, |all, in_sync| in_sync < all, "are under-replicated")?;
@@ -131,9 +173,16 @@ const UNDER_REPLICATED: Rule = Rule {
 };
 
 const ONE_REPLICA: Rule = Rule {
-    id: "offsets-topic-one-replica",
+    info: RuleInfo {
+        id: "offsets-topic-one-replica",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: None,
+        finds: "a partition of Connect's `offset.storage.topic` has one replica, and the cluster has several brokers",
+        why: "with a single replica, losing one disk loses the offsets of connectors",
+        fix: "add replicas with `kafka-reassign-partitions`",
+    },
     is_loss: false,
-    why: "with a single replica, losing one disk loses the offsets of connectors",
     check: |listing, _| {
         of_topic(listing, |facts| {
             let says = partitions(facts, |all, _| all == 1 && facts.brokers > 1, "have only one replica")?;

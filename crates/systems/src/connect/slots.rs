@@ -5,7 +5,7 @@
 
 use std::net::IpAddr;
 
-use milepost_positions::rules::{Alarm, Hit, Rule, Severity, Survey, each_lane, each_reader};
+use milepost_positions::rules::{Alarm, Hit, Rule, RuleInfo, Severity, Survey, each_lane, each_reader};
 use milepost_positions::{Activity, Address, Lane, Listing, Reader};
 
 use super::SYSTEM;
@@ -14,24 +14,48 @@ use super::debezium::{Lsns, Source};
 use crate::postgres::{self, Lsn, ServerFacts, Slot};
 
 pub(super) const SLOT_AHEAD_OF_READER: Rule = Rule {
-    id: "slot-ahead-of-reader",
+    info: RuleInfo {
+        id: "slot-ahead-of-reader",
+        severity: Severity::Critical,
+        exceptions: &[(
+            Severity::Warning,
+            "if the loss is [uncertain](../systems/connect.md#debezium-and-its-slot)",
+        )],
+        needs: None,
+        finds: "with a `postgres://` address in the same command: the slot has passed Debezium's offset, so the changes in between are lost",
+        why: "PostgreSQL starts at the slot's position, whatever Debezium asks for; the changes in between never reach Kafka, even while the task says RUNNING",
+        fix: "if milepost moved the slot, undo that; otherwise take a new snapshot of the connector's tables",
+    },
     is_loss: true,
-    why: "PostgreSQL starts at the slot's position, whatever Debezium asks for; the changes in between never reach Kafka, even while the task says RUNNING",
     check: |listing, survey| each_lane(listing, |reader, lane| ahead(reader, lane, survey)),
 };
 
 pub(super) const SLOT_MISSING: Rule = Rule {
-    id: "slot-missing",
+    info: RuleInfo {
+        id: "slot-missing",
+        severity: Severity::Critical,
+        exceptions: &[(Severity::Notice, "if it is uncertain that this is the connector's server")],
+        needs: None,
+        finds: "with a `postgres://` address in the same command: a Debezium connector has an offset, but no slot",
+        why: "a new slot starts at the end of the WAL, so the changes since the connector's offset never reach Kafka",
+        fix: "delete the connector's offset, and take a new snapshot of its tables",
+    },
     is_loss: true,
-    why: "a new slot starts at the end of the WAL, so the changes since the connector's offset never reach Kafka",
     check: |listing, survey| each_lane(listing, |reader, lane| missing(reader, lane, survey)),
 };
 
 /// It examines a listing of slots.
 pub(crate) const UNUSED_SLOT: Rule = Rule {
-    id: "unused-slot",
+    info: RuleInfo {
+        id: "unused-slot",
+        severity: Severity::Notice,
+        exceptions: &[],
+        needs: None,
+        finds: "with a whole Connect cluster in the same command: a slot is idle, and no Debezium connector names it",
+        why: "deleting or changing a connector leaves its slot behind, which holds all WAL from then on",
+        fix: "if no other program needs the slot, drop it with `pg_drop_replication_slot`",
+    },
     is_loss: false,
-    why: "deleting or changing a connector leaves its slot behind, which holds all WAL from then on",
     check: unused,
 };
 

@@ -1,6 +1,6 @@
 //! Flink's own rules.
 
-use milepost_positions::rules::{Alarm, Hit, Rule, Severity, Survey, each_lane, each_reader};
+use milepost_positions::rules::{Alarm, Hit, Rule, RuleInfo, Severity, Survey, each_lane, each_reader};
 use milepost_positions::{Address, Listing, Position, Reader, Standing, Start};
 
 use super::reader::{COMMITTED, Facts};
@@ -8,9 +8,16 @@ use crate::kafka;
 
 /// The shared rule, in words that also fit an old savepoint of a job that has gone on.
 pub(super) const BELOW_LOG_START: Rule = Rule {
-    id: "below-log-start",
+    info: RuleInfo {
+        id: "below-log-start",
+        severity: Severity::Critical,
+        exceptions: &[],
+        needs: None,
+        finds: "retention has overtaken the state, so a restore fails or skips records",
+        why: "a job that is restored from this state fails, or skips records without an error, as its OffsetsInitializer says",
+        fix: "restore the job from a newer state; if there is none, get the records from their origin, and raise the retention",
+    },
     is_loss: true,
-    why: "a job that is restored from this state fails, or skips records without an error, as its OffsetsInitializer says",
     check: |listing, _| {
         each_lane(listing, |_, lane| {
             let (Standing::BelowStart(Some(lost)), Some(start)) = (&lane.standing, lane.start.get()) else {
@@ -27,9 +34,16 @@ pub(super) const BELOW_LOG_START: Rule = Rule {
 };
 
 pub(super) const MARKER_IN_SAVEPOINT: Rule = Rule {
-    id: "marker-in-savepoint",
+    info: RuleInfo {
+        id: "marker-in-savepoint",
+        severity: Severity::Warning,
+        exceptions: &[(Severity::Notice, "for `group-offset`")],
+        needs: None,
+        finds: "the state has the marker `latest` or `group-offset` in place of an offset; with `latest`, a restore skips records",
+        why: "the job stored a marker because it had read no record of the partition, so a restore looks the offset up again",
+        fix: "for `latest`, update Flink's Kafka connector (FLINK-28303) and take a new savepoint; for `group-offset`, check the group's offset before a restore",
+    },
     is_loss: false,
-    why: "the job stored a marker because it had read no record of the partition, so a restore looks the offset up again",
     check: |listing, _| {
         each_lane(listing, |_, lane| {
             let Position::Policy(start, word) = &lane.position else { return None };
@@ -55,9 +69,16 @@ pub(super) const MARKER_IN_SAVEPOINT: Rule = Rule {
 
 /// Only a notice: the group of a healthy job is ahead of each savepoint, and follows each checkpoint a moment later.
 pub(super) const TWO_STORES_DIFFER: Rule = Rule {
-    id: "two-stores-differ",
+    info: RuleInfo {
+        id: "two-stores-differ",
+        severity: Severity::Notice,
+        exceptions: &[],
+        needs: None,
+        finds: "the group of `?group=` has other offsets. That is normal for a running job, whose group is ahead of each savepoint",
+        why: "a restored job goes on at the checkpoint, but monitoring and a job that starts without state use the group",
+        fix: "restore the job from its newest state; before it starts without state, copy that state into the group with `milepost group copy`",
+    },
     is_loss: false,
-    why: "a restored job goes on at the checkpoint, but monitoring and a job that starts without state use the group",
     check: |listing, _| {
         each_reader(listing, |reader| {
             let facts: Facts = reader.native.get()?;
@@ -81,9 +102,16 @@ pub(super) const TWO_STORES_DIFFER: Rule = Rule {
 };
 
 pub(super) const GROUP_IS_COPY: Rule = Rule {
-    id: "group-is-copy",
+    info: RuleInfo {
+        id: "group-is-copy",
+        severity: Severity::Notice,
+        exceptions: &[],
+        needs: None,
+        finds: "with a `kafka://` address in the same command: a group only mirrors Flink's state, so a reset of it does not move the job. It is the group of `?group=`, or without that option one with commits like Flink's for the same partitions",
+        why: "a job that is restored from its state ignores the group's offsets and overwrites them, so a reset of the group has no effect",
+        fix: "to move the job, stop it, reset the group, and start it at the committed offsets without the state of this source (with a new uid)",
+    },
     is_loss: false,
-    why: "a job that is restored from its state ignores the group's offsets and overwrites them, so a reset of the group has no effect",
     check: |listing, survey| listing.readers.iter().flat_map(|reader| copies(reader, survey)).collect(),
 };
 

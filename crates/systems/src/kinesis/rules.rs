@@ -1,6 +1,6 @@
 //! The rules for KCL.
 
-use milepost_positions::rules::{Alarm, Rule, Severity, each_lane, each_reader, shared};
+use milepost_positions::rules::{Alarm, Rule, RuleInfo, Severity, each_lane, each_reader, shared};
 use milepost_positions::{Lane, Measure, Position, Reader, Standing};
 
 use super::TableFacts;
@@ -22,9 +22,16 @@ pub(super) const RULES: &[Rule] = &[
 ];
 
 const SOURCE_REPLACED: Rule = Rule {
-    id: "source-replaced",
+    info: RuleInfo {
+        id: "source-replaced",
+        severity: Severity::Critical,
+        exceptions: &[],
+        needs: None,
+        finds: "a checkpoint or a lease is not from this stream",
+        why: "the stream was created again, or two applications share the table; KCL then fails or skips records",
+        fix: "check the stream in the address; if it is the right one, reset the application to `earliest`, or delete a lease that has no shard",
+    },
     is_loss: true,
-    why: "the stream was created again, or two applications share the table; KCL then fails or skips records",
     check: |listing, _| {
         each_lane(listing, |_, lane| {
             let (says, fix) = match &lane.standing {
@@ -47,9 +54,16 @@ const SOURCE_REPLACED: Rule = Rule {
 };
 
 const CHECKPOINT_EXPIRED: Rule = Rule {
-    id: "checkpoint-expired",
+    info: RuleInfo {
+        id: "checkpoint-expired",
+        severity: Severity::Notice,
+        exceptions: &[(Severity::Warning, "if a record has waited for an hour")],
+        needs: None,
+        finds: "the checkpoint's record is gone, without evidence of a loss. That is normal in a quiet shard",
+        why: "that is normal in a quiet shard; otherwise unread records have expired too, and Kinesis keeps no trace of them",
+        fix: "check whether producers wrote while the application did not read",
+    },
     is_loss: false,
-    why: "that is normal in a quiet shard; otherwise unread records have expired too, and Kinesis keeps no trace of them",
     check: |listing, _| {
         each_lane(listing, |_, lane| {
             lane.native.get::<Facts>().filter(|facts| facts.is_checkpoint_expired)?;
@@ -67,9 +81,16 @@ const CHECKPOINT_EXPIRED: Rule = Rule {
 };
 
 const PARENT_UNFINISHED: Rule = Rule {
-    id: "parent-unfinished",
+    info: RuleInfo {
+        id: "parent-unfinished",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: None,
+        finds: "a closed shard is read but not at `SHARD_END`, and records have waited in one of its children for over a minute",
+        why: "KCL reads the children of a shard only after its checkpoint is SHARD_END",
+        fix: "run the application, and let it call `checkpoint()` in `shardEnded()`",
+    },
     is_loss: false,
-    why: "KCL reads the children of a shard only after its checkpoint is SHARD_END",
     check: |listing, _| each_lane(listing, parent_unfinished),
 };
 
@@ -99,9 +120,16 @@ fn waits_longer(lane: &Lane, limit_ms: u64) -> bool {
 }
 
 const STORE_UNPROTECTED: Rule = Rule {
-    id: "store-unprotected",
+    info: RuleInfo {
+        id: "store-unprotected",
+        severity: Severity::Notice,
+        exceptions: &[],
+        needs: None,
+        finds: "the table of leases has neither deletion protection nor point-in-time recovery",
+        why: "without its table, KCL creates a new one and by default starts at the end of the stream",
+        fix: "run `aws dynamodb update-table --table-name TABLE --deletion-protection-enabled`",
+    },
     is_loss: false,
-    why: "without its table, KCL creates a new one and by default starts at the end of the stream",
     check: |listing, _| {
         each_reader(listing, |reader| {
             reader.native.get::<TableFacts>().filter(|facts| facts.is_protected == Some(false))?;

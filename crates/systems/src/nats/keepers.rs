@@ -3,7 +3,7 @@
 //! The server remembers the highest floor of each consumer, and a reset never lowers that. From time to time it cuts the stream up to the
 //! lowest of these floors. So after a move back, the consumer does not hold its own messages until it has reached its old position again.
 
-use milepost_positions::rules::{Fix, Hit, Rule, Severity, Survey, shared};
+use milepost_positions::rules::{Fix, Hit, Rule, RuleInfo, Severity, Survey, shared};
 use milepost_positions::{Address, Listing, Measure, Plan, Problem, Reader, Room, Saved, Undo, Unit};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
@@ -209,7 +209,17 @@ pub(super) fn release(api: &mut Api, stream: &str, name: &str) -> Result<(), Pro
 }
 
 /// It also names a limit that stops the producers, and does not advise to release a keeper that is needed.
-pub(super) const FORGOTTEN_KEEPER: Rule = Rule { check: forgotten, ..shared::FORGOTTEN_KEEPER };
+pub(super) const FORGOTTEN_KEEPER: Rule = Rule {
+    info: RuleInfo {
+        exceptions: &[
+            shared::FORGOTTEN_KEEPER.info.exceptions[0],
+            (Severity::Critical, "if it [fills the stream](../systems/nats.md#interest-streams) to 90%"),
+        ],
+        ..shared::FORGOTTEN_KEEPER.info
+    },
+    check: forgotten,
+    ..shared::FORGOTTEN_KEEPER
+};
 
 fn forgotten(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
     let mut hits = (shared::FORGOTTEN_KEEPER.check)(listing, survey);

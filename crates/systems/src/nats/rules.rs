@@ -1,6 +1,6 @@
 //! The rules that only NATS has.
 
-use milepost_positions::rules::{Alarm, Hit, Rule, Severity, each_reader};
+use milepost_positions::rules::{Alarm, Hit, Rule, RuleInfo, Severity, each_reader};
 use milepost_positions::{Measure, Unit};
 use serde::{Deserialize, Serialize};
 
@@ -14,9 +14,16 @@ pub(super) struct Streams {
 }
 
 pub(super) const GIVES_UP_ON_RECORDS: Rule = Rule {
-    id: "gives-up-on-records",
+    info: RuleInfo {
+        id: "gives-up-on-records",
+        severity: Severity::Notice,
+        exceptions: &[(Severity::Warning, "once a message was given up")],
+        needs: None,
+        finds: "`max_deliver` is set, so the position can pass a message that nobody has processed",
+        why: "the floor passes such a message as if it were acknowledged, and the lag does not show it",
+        fix: "handle the advisories `$JS.EVENT.ADVISORY.CONSUMER.MAX_DELIVERIES.>`, or set `max_deliver` to -1",
+    },
     is_loss: false,
-    why: "the floor passes such a message as if it were acknowledged, and the lag does not show it",
     check: |listing, _| each_reader(listing, |reader| gives_up(&reader.native.get()?)),
 };
 
@@ -43,9 +50,16 @@ fn gives_up(facts: &Facts) -> Option<Alarm> {
 }
 
 pub(super) const TOO_MANY_OPEN: Rule = Rule {
-    id: "too-many-open",
+    info: RuleInfo {
+        id: "too-many-open",
+        severity: Severity::Notice,
+        exceptions: &[(Severity::Warning, "after `ack_wait` without an acknowledgement")],
+        needs: None,
+        finds: "the unacknowledged messages have reached `max_ack_pending`, so the server delivers no new one",
+        why: "the server delivers no new message until an open one is acknowledged",
+        fix: "find out why the client does not acknowledge them, or raise `max_ack_pending`",
+    },
     is_loss: false,
-    why: "the server delivers no new message until an open one is acknowledged",
     check: |listing, survey| {
         each_reader(listing, |reader| {
             let facts: Facts = reader.native.get()?;
@@ -67,9 +81,16 @@ pub(super) const TOO_MANY_OPEN: Rule = Rule {
 };
 
 pub(super) const NOBODY_KEEPS_RECORDS: Rule = Rule {
-    id: "nobody-keeps-records",
+    info: RuleInfo {
+        id: "nobody-keeps-records",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: None,
+        finds: "an interest stream has no consumer, and drops each message",
+        why: "the server confirms each message to its producer, and drops it",
+        fix: "create the consumers before the producers start, or use the retention `limits`",
+    },
     is_loss: false,
-    why: "the server confirms each message to its producer, and drops it",
     check: |listing, _| {
         let hit = |stream: String| Hit {
             alarm: Alarm::by_hand(

@@ -1,6 +1,8 @@
 //! The rules about slots. Those that compare a slot with Debezium's offset are in `connect`.
 
-use milepost_positions::rules::{Alarm, Hit, Rule, Severity, Survey, each_lane, each_reader, shared};
+use milepost_positions::rules::{
+    Alarm, Hit, Rule, RuleInfo, Severity, Survey, each_lane, each_reader, shared,
+};
 use milepost_positions::{Activity, Listing, Loss, Standing, Unit};
 
 use super::{ServerFacts, Slot};
@@ -16,13 +18,23 @@ pub(super) const ALL: &[Rule] = &[
     shared::BEYOND_LOG_END,
     shared::SHRINKING_MARGIN,
     shared::NEAR_EXPIRY,
-    Rule { check: holds_storage, ..shared::HOLDS_STORAGE },
+    HOLDS_STORAGE,
     shared::FORGOTTEN_KEEPER,
     BLOCKS_VACUUM,
     LOST_AT_FAILOVER,
     #[cfg(feature = "connect")]
     crate::connect::slots::UNUSED_SLOT,
 ];
+
+const HOLDS_STORAGE: Rule = Rule {
+    info: RuleInfo {
+        finds: "without a limit, an idle slot holds 16 MiB or more, or a connected reader is 1 GiB behind",
+        fix: "start the reader, or drop the slot if nobody needs it; if a connected reader's tables rarely change, turn its heartbeats on",
+        ..shared::HOLDS_STORAGE.info
+    },
+    check: holds_storage,
+    ..shared::HOLDS_STORAGE
+};
 
 /// A reader that is connected but confirms nothing fills the disk too.
 fn holds_storage(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
@@ -44,9 +56,16 @@ fn holds_storage(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
 }
 
 const BLOCKS_VACUUM: Rule = Rule {
-    id: "blocks-vacuum",
+    info: RuleInfo {
+        id: "blocks-vacuum",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: None,
+        finds: "the `catalog_xmin` of a slot is 200 million transactions old, so VACUUM cannot clean the catalogs",
+        why: "VACUUM cannot clean or freeze the catalogs past a slot; near 2 billion transactions, the server refuses writes",
+        fix: "let the reader catch up, or drop the slot if nobody needs it",
+    },
     is_loss: false,
-    why: "VACUUM cannot clean or freeze the catalogs past a slot; near 2 billion transactions, the server refuses writes",
     check: |listing, _| {
         each_lane(listing, |reader, lane| {
             let age = reader.native.get::<Slot>()?.catalog_xmin_age.filter(|age| *age >= XMIN_AGE_WARNING)?;
@@ -59,9 +78,16 @@ const BLOCKS_VACUUM: Rule = Rule {
 };
 
 const LOST_AT_FAILOVER: Rule = Rule {
-    id: "lost-at-failover",
+    info: RuleInfo {
+        id: "lost-at-failover",
+        severity: Severity::Warning,
+        exceptions: &[(Severity::Notice, "before version 17")],
+        needs: None,
+        finds: "a standby is connected, and the slot lacks `failover`, so the standby would not have it",
+        why: "after a failover, the reader creates a new slot at the end, and misses the changes in between",
+        fix: "let the reader create the slot with `failover`, and set `sync_replication_slots` on the standby; before version 17, use a tool such as Patroni or `pg_failover_slots`",
+    },
     is_loss: false,
-    why: "after a failover, the reader creates a new slot at the end, and misses the changes in between",
     check: |listing, _| {
         let server = listing.native.get::<ServerFacts>().map(|facts| facts.server);
         if server.is_none_or(|server| server.is_standby || server.standbys == 0) {

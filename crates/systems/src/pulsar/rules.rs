@@ -1,6 +1,6 @@
 //! The rules for subscriptions.
 
-use milepost_positions::rules::{Alarm, Fix, Hit, Rule, Severity, each_lane, each_reader, shared};
+use milepost_positions::rules::{Alarm, Fix, Hit, Rule, RuleInfo, Severity, each_lane, each_reader, shared};
 use milepost_positions::{Activity, Holes, Lane, Listing, Loss, Measure, Position, Reader, Unit};
 
 use super::answers::{Policies, Quota};
@@ -33,9 +33,16 @@ const fn is_near(used: u64, limit: u64) -> bool {
 }
 
 const RECORDS_EXPIRED: Rule = Rule {
-    id: "records-expired",
+    info: RuleInfo {
+        id: "records-expired",
+        severity: Severity::Critical,
+        exceptions: &[],
+        needs: None,
+        finds: "the TTL has acknowledged unread entries. Pulsar forgets that when it unloads the topic; a recorder keeps it",
+        why: "Pulsar acknowledges expired messages in the consumer's place, so the backlog looks healthy; the counter ends when the broker unloads the topic",
+        fix: "raise `messageTTL`; then move the subscription back if retention still has the entries, or get them from their origin",
+    },
     is_loss: true,
-    why: "Pulsar acknowledges expired messages in the consumer's place, so the backlog looks healthy; the counter ends when the broker unloads the topic",
     check: |listing, _| {
         each_lane(listing, |_, lane| {
             let expired = lane.native.get::<LaneFacts>().filter(|facts| facts.expired_entries > 0)?;
@@ -48,9 +55,16 @@ const RECORDS_EXPIRED: Rule = Rule {
 };
 
 const NOBODY_KEEPS_RECORDS: Rule = Rule {
-    id: "nobody-keeps-records",
+    info: RuleInfo {
+        id: "nobody-keeps-records",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: None,
+        finds: "a topic gets messages without a subscription, compaction or retention, or a subscription lacks a partition",
+        why: "Pulsar confirms a message to its producer, but keeps it only for retention and for the subscriptions that exist then",
+        fix: "create the subscription before producers start, or set a retention; in a partition that lacks it, `milepost group reset` to `earliest` creates it",
+    },
     is_loss: false,
-    why: "Pulsar confirms a message to its producer, but keeps it only for retention and for the subscriptions that exist then",
     check: |listing, _| {
         let mut hits = each_lane(listing, |reader, lane| {
             (lane.position == Position::Never).then(|| {
@@ -78,9 +92,16 @@ const NOBODY_KEEPS_RECORDS: Rule = Rule {
 };
 
 const TOO_MANY_HOLES: Rule = Rule {
-    id: "too-many-holes",
+    info: RuleInfo {
+        id: "too-many-holes",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: None,
+        finds: "the acknowledged ranges have reached three quarters of `managedLedgerMaxUnackedRangesToPersist`; messages in further ones come again after a restart",
+        why: "the broker stores no ranges above its limit, so their messages come again after a restart or an unload",
+        fix: "acknowledge the open messages, or send them to a retry or dead-letter topic",
+    },
     is_loss: false,
-    why: "the broker stores no ranges above its limit, so their messages come again after a restart or an unload",
     check: |listing, _| {
         each_lane(listing, |reader, lane| {
             let Holes::Done(ranges) = &lane.holes else { return None };
@@ -98,9 +119,16 @@ const TOO_MANY_HOLES: Rule = Rule {
 };
 
 const STUCK_HOLE: Rule = Rule {
-    id: "stuck-hole",
+    info: RuleInfo {
+        id: "stuck-hole",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: None,
+        finds: "one entry has held the position for ten minutes while later ones were acknowledged, or Pulsar has blocked a consumer",
+        why: "one message without an acknowledgement holds the position, and with it all later ledgers",
+        fix: "look for the message after the position in the consumer's log, and give the consumer a dead-letter policy",
+    },
     is_loss: false,
-    why: "one message without an acknowledgement holds the position, and with it all later ledgers",
     check: |listing, _| {
         each_lane(listing, |_, lane| {
             let facts: LaneFacts = lane.native.get()?;
@@ -122,9 +150,19 @@ const STUCK_HOLE: Rule = Rule {
 };
 
 const BACKLOG_QUOTA: Rule = Rule {
-    id: "backlog-quota",
+    info: RuleInfo {
+        id: "backlog-quota",
+        severity: Severity::Warning,
+        exceptions: &[
+            (Severity::Critical, "at the quota"),
+            (Severity::Notice, "for a policy that drops entries"),
+        ],
+        needs: None,
+        finds: "a backlog has reached three quarters of a quota that stops producers, or the quota's policy drops entries",
+        why: "at the quota, Pulsar stops the topic's producers, or drops the oldest unread entries without a trace",
+        fix: "let the consumer catch up, or raise the quota; choose the policy `producer_request_hold`, unless messages may be lost",
+    },
     is_loss: false,
-    why: "at the quota, Pulsar stops the topic's producers, or drops the oldest unread entries without a trace",
     check: |listing, _| {
         let mut hits = each_reader(listing, |reader| {
             let Policies { quota_bytes, quota_seconds, .. } = policies(reader)?;
@@ -171,6 +209,10 @@ fn stopping_producers(listing: &Listing) -> impl Iterator<Item = Hit> {
 
 /// After a broker has loaded the topic, it does not tell since when a subscription is idle.
 const NEAR_EXPIRY: Rule = Rule {
+    info: RuleInfo {
+        exceptions: &[(Severity::Notice, "if Pulsar does not tell how long the subscription has been idle")],
+        ..shared::NEAR_EXPIRY.info
+    },
     check: |listing, survey| {
         let mut hits = (shared::NEAR_EXPIRY.check)(listing, survey);
         hits.extend(each_reader(listing, |reader| {

@@ -1,16 +1,23 @@
 //! The rules that compare a group in ZooKeeper with the Kafka group of the same name.
 
 use milepost_admin::counted;
-use milepost_positions::rules::{Alarm, Rule, Severity, each_reader};
+use milepost_positions::rules::{Alarm, Rule, RuleInfo, Severity, each_reader};
 use milepost_positions::{Activity, Reader, Standing};
 
 use super::reader::Facts;
 use crate::kafka::commits::Commits;
 
 pub(super) const NOT_MIGRATED: Rule = Rule {
-    id: "not-migrated",
+    info: RuleInfo {
+        id: "not-migrated",
+        severity: Severity::Warning,
+        exceptions: &[(Severity::Notice, "while old consumers run")],
+        needs: None,
+        finds: "only ZooKeeper has the offset of a partition, and newer clients do not read it there",
+        why: "a newer client does not read ZooKeeper; by default it starts at the end, and skips all records that wait",
+        fix: "stop the old consumers, and copy the offsets with `milepost group copy`",
+    },
     is_loss: false,
-    why: "a newer client does not read ZooKeeper; by default it starts at the end, and skips all records that wait",
     check: |listing, _| {
         each_reader(listing, |reader| {
             let group = reader.native.get::<Facts>()?.kafka_group?;
@@ -30,9 +37,16 @@ pub(super) const NOT_MIGRATED: Rule = Rule {
 };
 
 pub(super) const TWO_STORES_DIFFER: Rule = Rule {
-    id: "two-stores-differ",
+    info: RuleInfo {
+        id: "two-stores-differ",
+        severity: Severity::Notice,
+        exceptions: &[(Severity::Warning, "if Kafka is behind and no old consumer runs")],
+        needs: None,
+        finds: "the Kafka group of the same name has other offsets",
+        why: "old consumers go on at ZooKeeper's offset and newer ones at Kafka's, so a change between them repeats or skips records",
+        fix: "if Kafka is behind, stop the old consumers and run `milepost group copy`; otherwise check that the newer consumers began at ZooKeeper's offsets, and delete the group in ZooKeeper",
+    },
     is_loss: false,
-    why: "old consumers go on at ZooKeeper's offset and newer ones at Kafka's, so a change between them repeats or skips records",
     check: |listing, _| {
         each_reader(listing, |reader| {
             let group = reader.native.get::<Facts>()?.kafka_group?;
