@@ -67,6 +67,28 @@ def orphans(cli: Cli, worker: Worker, rig: FileRig) -> None:
     assert "offset.storage.topic" in repr(cli.run("doctor", worker.address + options + "-absent"))
 
 
+def whole_profile(cli: Cli, debezium: Debezium, old: dict[str, Any]) -> None:
+    """A plan sees the other system of its profile. The offset `old` is behind the slot, and `orphans` has left an orphan."""
+    worker, before = debezium.worker, debezium.offsets()
+    cluster = f"{worker.address}?bootstrap={worker.bootstrap}&topic=connect-offsets"
+    profiles = pathlib.Path(cli.folder.name, "milepost", "config.toml")
+    profiles.parent.mkdir(exist_ok=True)
+    profiles.write_text(f"[profiles.shop]\naddresses = {json.dumps([f'{debezium.database.server}/{debezium.name}', cluster])}\n")
+    ran = cli.run("group", "reset", debezium.address, debezium.file(**old), "--yes", "--profile", "shop")
+    assert ran.code == 1 and "its slot is at" in ran.err, ran
+    # The slot needs some WAL to skip.
+    debezium.database.sql("create table filler (number int)", database=debezium.name)
+    ran = cli.run("group", "reset", debezium.slot, "latest", "--dry-run", "--profile", "shop")
+    assert f"the connector {debezium.address}" in ran.out + ran.err and "if the connector's" not in ran.out + ran.err, ran
+
+    assert "orphan" in cli.run("group", "list", cluster).ok()
+    cli.run("group", "snapshot", "create", cluster, "--name", "with-orphan").ok()
+    move(cli, debezium.address, debezium.file(old["partition"], None))
+    cli.run("group", "snapshot", "restore", "with-orphan", "--yes", "--profile", "shop").ok()
+    assert debezium.offsets() == before
+    profiles.unlink()
+
+
 def going_back(cli: Cli, debezium: Debezium) -> None:
     """A move forward skips rows. Its undo works until the connector has run, and milepost knows that from the slot."""
     debezium.resume()
@@ -87,6 +109,7 @@ def going_back(cli: Cli, debezium: Debezium) -> None:
     for address, words in ((debezium.address, "?postgres="), (checked, "its slot is at")):
         ran = cli.run("group", "reset", address, debezium.file(**old), "--yes")
         assert ran.code == 1 and "cannot go back" in ran.err and words in ran.err, ran
+    whole_profile(cli, debezium, old)
     [now] = debezium.offsets()
 
     def at(lsn: int) -> str:

@@ -1,4 +1,4 @@
-//! What an adapter gets from its caller: settings, the environment, limits, and the way to a Kafka cluster.
+//! What an adapter gets from its caller: settings, the environment, limits, and the ways to a Kafka cluster and to other systems.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -10,6 +10,8 @@ use milepost_client::{Cluster, Stop};
 use milepost_http::{Authorities, Identity, Tls};
 use milepost_model::Timestamp;
 use milepost_positions::{Address, Problem};
+
+use crate::Opened;
 
 /// The largest file with a token, a key or certificates.
 const FILE_BYTES_MAX: u64 = 16 << 20;
@@ -30,6 +32,10 @@ pub struct Context {
     pub stop: Stop,
     /// See [`Context::kafka`].
     pub connect_kafka: Arc<ConnectKafka>,
+    /// The other addresses of the profile and the command line. Only plans read them, so that a look depends on one system.
+    pub related: Vec<Address>,
+    /// Opens any address with its own settings. Never give it a host that a server has named: it would get the user's login.
+    pub open: Arc<dyn Fn(&Address) -> Opened + Send + Sync>,
 }
 
 impl Default for Context {
@@ -40,6 +46,8 @@ impl Default for Context {
             timeout: Duration::from_secs(30),
             stop: Stop::default(),
             connect_kafka: Arc::new(|_| Ok(None)),
+            related: Vec::new(),
+            open: Arc::new(|_| Err(Problem::other("no other system can be opened here"))),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! What Debezium's settings and offsets mean. For PostgreSQL it has two positions: its offset, and the slot.
 
 use milepost_positions::{
-    Address, Effect, Effort, Measure, Plan, Position, Problem, Standing, Step, Undo, Unit,
+    Address, Effect, Effort, Measure, Plan, Position, Problem, Reader, Standing, Step, Undo, Unit,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -162,7 +162,13 @@ pub(super) fn look_at_slot(
     let listing =
         (postgres::SYSTEM.open)(&slot, &context).and_then(|mut adapter| adapter.read(Effort::Routine));
     let listing = listing.map_err(|problem| problem.about(&slot))?;
-    let lane = listing.readers.iter().flat_map(|reader| &reader.lanes).next();
+    range(&slot, listing.readers.first()).map(Some)
+}
+
+/// Fails if the slot can serve no offset.
+pub(super) fn range(slot: &Address, reader: Option<&Reader>) -> Result<SlotRange, Problem> {
+    let reader = reader.ok_or_else(|| Problem::not_found(format!("its slot {slot} does not exist")))?;
+    let lane = reader.lanes.first();
     if let Some(Standing::Invalid(why)) = lane.map(|lane| &lane.standing) {
         return Err(Problem::other(why));
     }
@@ -170,7 +176,7 @@ pub(super) fn look_at_slot(
         let end = lane.end.get().and_then(|end| Lsn::parse(&end.text)).map(|end| end.0);
         Some(SlotRange { confirmed: Lsn::of(&lane.position)?.0, end })
     });
-    range.map(Some).ok_or_else(|| Problem::other(format!("{slot} has no position yet")))
+    range.ok_or_else(|| Problem::other(format!("{slot} has no position yet")))
 }
 
 /// Gives the steps their directions, and refuses those that the slot cannot serve.

@@ -5,6 +5,7 @@
 mod connectors;
 mod debezium;
 mod plan;
+pub(crate) mod related;
 mod requests;
 mod rules;
 pub(crate) mod slots;
@@ -147,15 +148,21 @@ impl Adapter for Connect {
     }
 
     fn plan(&mut self, reader: &Reader, target: &Target) -> Result<Plan, Problem> {
-        let facts = plan::movable(reader)?;
+        let facts = match plan::movable(reader) {
+            Ok(facts) => facts,
+            Err(problem) => return plan::already_restored(reader, target)?.ok_or(problem),
+        };
         // The reader has only the chosen lanes.
         let stored: Offsets = self.worker.offsets(reader.address.name())?;
         let mut plan = plan::plan(reader, &facts, &stored, target)?;
         if let Some(source) =
             facts.debezium.and_then(|debezium| debezium.postgres).filter(|_| !plan.is_void())
         {
-            let slot = debezium::look_at_slot(&self.address, &self.context, &source)?;
-            debezium::limit(&mut plan, slot.as_ref(), matches!(target, Target::Saved(_)))?;
+            let is_saved = matches!(target, Target::Saved(_));
+            match debezium::look_at_slot(&self.address, &self.context, &source)? {
+                Some(slot) => debezium::limit(&mut plan, Some(&slot), is_saved)?,
+                None => related::limit(&mut plan, &self.context, &self.address, &source, is_saved)?,
+            }
         }
         Ok(plan)
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use milepost_positions::{Place, Plan, Position, Problem, Reader, Saved, Step, Target, Undo};
+use milepost_positions::{Cause, Place, Plan, Position, Problem, Reader, Saved, Step, Target, Undo};
 use serde_json::{Map, Value, json};
 
 use super::connectors::{self, Entry, Facts, OffsetList, Offsets};
@@ -16,9 +16,16 @@ type Wanted = BTreeMap<String, Position>;
 
 /// The facts of a connector that exists. Connect changes the offsets of no other.
 pub(super) fn movable(reader: &Reader) -> Result<Facts, Problem> {
-    reader.native.get::<Facts>().filter(|facts| !facts.is_orphan).ok_or_else(|| {
-        Problem::other(r#"the connector does not exist; create it with "initial_state": "STOPPED" first"#)
+    reader.native.get::<Facts>().filter(|facts| !facts.is_orphan).ok_or_else(|| Problem {
+        cause: Cause::ReadOnly,
+        words: r#"the connector does not exist; create it with "initial_state": "STOPPED" first"#.to_owned(),
     })
+}
+
+/// The plan of a restore that changes nothing, and so needs no connector.
+pub(super) fn already_restored(reader: &Reader, target: &Target) -> Result<Option<Plan>, Problem> {
+    let Target::Saved(_) = target else { return Ok(None) };
+    Ok(Some(plan(reader, &Facts::default(), &Offsets::new(), target)?).filter(Plan::is_void))
 }
 
 /// `stored` has all offsets of the connector, and the reader those that the user chose.

@@ -95,7 +95,7 @@ fn candidates<'a>(connector: &Address, source: &Source, survey: &Survey<'a>) -> 
     all
 }
 
-fn is_same_server(connector: &Address, source: &Source, slots: &Listing) -> bool {
+pub(super) fn is_same_server(connector: &Address, source: &Source, slots: &Listing) -> bool {
     let (Some(host), Some(port)) = (source.host.as_deref().map(normal), source.port) else { return false };
     let aliases = Address {
         hosts: slots.address.option(postgres::ALIAS).unwrap_or_default().to_owned(),
@@ -137,9 +137,13 @@ fn names(address: &Address) -> Vec<(String, u16)> {
 
 /// The condition of a finding from an uncertain match.
 fn doubt(source: &Source, candidate: &Candidate<'_>) -> String {
-    let server = candidate.listing.address.server();
+    if candidate.is_certain { String::new() } else { if_same_server(source, &candidate.listing.address) }
+}
+
+/// The beginning of a sentence that holds only if the connector reads from the server of this address.
+pub(super) fn if_same_server(source: &Source, address: &Address) -> String {
+    let server = address.server();
     match source.host.as_ref().zip(source.port) {
-        _ if candidate.is_certain => String::new(),
         Some((host, port)) => {
             format!(
                 "if the connector's {host}:{port} is {server} (say so with ?{}={host}:{port}): ",

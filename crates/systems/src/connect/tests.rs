@@ -12,8 +12,8 @@ use crate::postgres;
 use crate::rest::mock::{self, Mock};
 
 /// The position of the slot in the tests of `postgres`.
-const SLOT: u64 = 0x192_08E8;
-const SHOP: &str = r#"{"server":"shop"}"#;
+pub(super) const SLOT: u64 = 0x192_08E8;
+pub(super) const SHOP: &str = r#"{"server":"shop"}"#;
 
 fn answer(state: &str, changes: &Value) -> Value {
     let mut config = json!({
@@ -30,19 +30,19 @@ fn answer(state: &str, changes: &Value) -> Value {
         "status": {"name": "pg", "connector": {"state": state, "worker_id": "w:1"}, "tasks": tasks, "type": "source"}})
 }
 
-fn offset(lsn: u64) -> Value {
+pub(super) fn offset(lsn: u64) -> Value {
     json!({"lsn": lsn, "lsn_proc": lsn, "lsn_commit": lsn - 8, "messageType": "INSERT", "ts_usec": 1_798_289_626_035_368_u64})
 }
 
-fn cluster() -> Address {
+pub(super) fn cluster() -> Address {
     Address::parse("connect+http://worker").unwrap()
 }
 
-fn connector(state: &str, config: &Value, offsets: &Offsets) -> Reader {
+pub(super) fn connector(state: &str, config: &Value, offsets: &Offsets) -> Reader {
     connectors::reader(&cluster(), "pg", &serde_json::from_value(answer(state, config)).unwrap(), offsets)
 }
 
-fn at(offset: &Value) -> Offsets {
+pub(super) fn at(offset: &Value) -> Offsets {
     [(SHOP.to_owned(), offset.to_string())].into()
 }
 
@@ -59,7 +59,7 @@ fn found(listings: &[Listing], earlier: Option<&[Listing]>) -> Vec<(&'static str
     found
 }
 
-fn listing(reader: Reader) -> Listing {
+pub(super) fn listing(reader: Reader) -> Listing {
     Listing::new(SYSTEM.name, &cluster(), vec![reader])
 }
 
@@ -181,12 +181,12 @@ fn the_topic_has_the_last_offset_of_each_partition() {
     );
 }
 
-fn planned(config: &Value, stored: &Offsets, target: &Target) -> Result<Plan, Problem> {
+pub(super) fn planned(config: &Value, stored: &Offsets, target: &Target) -> Result<Plan, Problem> {
     let reader = connector("STOPPED", config, stored);
     plan::plan(&reader, &plan::movable(&reader)?, stored, target)
 }
 
-fn file(partition: &str, offset: &str) -> Target {
+pub(super) fn file(partition: &str, offset: &str) -> Target {
     Target::File(format!(r#"{{"offsets":[{{"partition":{partition},"offset":{offset}}}]}}"#))
 }
 
@@ -334,4 +334,17 @@ fn a_failed_connector_and_an_orphan_have_a_status() {
     assert_eq!([of("RUNNING"), of("STOPPED"), of("FAILED")], [None, None, Some("failed: task 0".to_owned())]);
     let orphan = connectors::orphan(&cluster(), "pg", &at(&offset(SLOT)));
     assert_eq!((SYSTEM.trouble)(&orphan).unwrap(), "orphan: the connector is deleted");
+}
+
+#[test]
+fn a_deleted_connector_does_not_block_a_restore() {
+    let worker = Mock::new(|_| mock::answer(404, "{}"));
+    let address = Address::parse(&format!("connect+http://127.0.0.1:{}/old", worker.port)).unwrap();
+    let mut adapter = open(&address, &Context::default()).unwrap();
+    let orphan = |lsn| connectors::orphan(&address, "old", &at(&offset(lsn)));
+    let saved = Target::Saved(Saved::of(&orphan(SLOT)));
+    assert!(adapter.plan(&orphan(SLOT), &saved).unwrap().is_void());
+    for reader in [orphan(SLOT + 1), Reader::absent(&address)] {
+        assert_eq!(adapter.plan(&reader, &saved).unwrap_err().cause, Cause::ReadOnly);
+    }
 }

@@ -58,6 +58,8 @@ fn open(address: &Address, context: &Context) -> Opened {
     Ok(Box::new(Postgres {
         address: address.clone(),
         database: Database::new(address, context)?,
+        #[cfg(feature = "connect")]
+        context: context.clone(),
         way: None,
         promises_options: false,
     }))
@@ -66,6 +68,8 @@ fn open(address: &Address, context: &Context) -> Opened {
 struct Postgres {
     address: Address,
     database: Database,
+    #[cfg(feature = "connect")]
+    context: Context,
     /// How the last plan gets to its target.
     way: Option<Way>,
     /// Whether that plan has promised to restore `failover` and `two_phase`.
@@ -83,6 +87,12 @@ impl Adapter for Postgres {
             look.replication_refusal = self.database.replication("IDENTIFY_SYSTEM").err();
         }
         let (plan, way) = plan::plan(&look, reader, target)?;
+        #[cfg(feature = "connect")]
+        let plan = {
+            // The slot itself may not exist before an undo.
+            let slots = slots::listing(&self.address.with_path(self.address.part(0)), &look)?;
+            crate::connect::related::with_connectors(plan, &self.context, &reader.address, &slots)
+        };
         self.way = Some(way);
         self.promises_options = look.replication_refusal.is_none();
         Ok(plan)
