@@ -191,6 +191,7 @@ impl Pipeline {
             connect_kafka: Arc::new(move |bootstrap| {
                 pipeline.connect_kafka(bootstrap).map_err(Failure::into_problem)
             }),
+            ..Context::default()
         };
         (system.open)(address, &context)
     }

@@ -59,7 +59,8 @@ impl Recorder {
         for (listing, rule, finding) in look.findings(None) {
             let address = finding.subject.group.as_deref().map(Address::parse);
             if let (true, Severity::Critical, Some(address)) = (rule.is_loss, finding.severity, address) {
-                let loss = Loss { rule: rule.id.to_owned(), lane: finding.subject.topic, says: finding.says };
+                let loss =
+                    Loss { rule: rule.info.id.to_owned(), lane: finding.subject.topic, says: finding.says };
                 losses.entry(&listing.address).or_default().push((address?, loss));
             }
         }

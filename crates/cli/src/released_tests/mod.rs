@@ -123,10 +123,11 @@ fn metrics_keep_their_types_and_labels() {
 
 #[test]
 fn the_ids_of_rules_stay() {
-    let of_doctor = milepost_doctor::RULES.iter().map(|rule| format!("doctor {}", rule.id));
+    let of_doctor = milepost_doctor::RULES.iter().map(|rule| format!("doctor {}", rule.info.id));
     let of_check = milepost_data_folder::check::RULES.iter().map(|rule| format!("check {}", rule.id));
-    let of_systems = (milepost_systems::SYSTEMS.iter())
-        .flat_map(|system| system.rules.iter().map(|rule| format!("doctor {} {}", system.name, rule.id)));
+    let of_systems = (milepost_systems::SYSTEMS.iter()).flat_map(|system| {
+        system.rules.iter().map(|rule| format!("doctor {} {}", system.name, rule.info.id))
+    });
     check("rules.txt", &of_doctor.chain(of_check).chain(of_systems).map(|rule| (rule, Vec::new())).collect());
 }
 

@@ -123,7 +123,8 @@ fn write_findings(page: &mut Page<'_>, look: &Look, series_max: usize) -> fmt::R
     let mut counts = std::collections::BTreeMap::new();
     for (listing, rule, finding) in found.iter().take(series_max) {
         let reader = finding.subject.group.as_deref().unwrap_or_default();
-        *counts.entry([listing.system, reader, rule.id, finding.severity.word()]).or_insert(0_usize) += 1;
+        *counts.entry([listing.system, reader, rule.info.id, finding.severity.word()]).or_insert(0_usize) +=
+            1;
     }
     page.write(&FINDINGS, counts.into_iter().map(|(labels, count)| (labels.map(Label::from), count.into())))
 }
