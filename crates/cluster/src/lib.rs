@@ -10,12 +10,12 @@ mod channel;
 mod claims;
 mod identity;
 mod keys;
-mod knock;
 mod link;
 mod litter;
 mod member;
 mod messages;
 mod places;
+mod probe;
 mod protection;
 mod state;
 mod succession;
@@ -40,9 +40,9 @@ use milepost_shared_store::{RequestCounts, Store};
 pub use channel::Channel;
 pub use claims::JoinError;
 pub use identity::{name_cluster, named_cluster};
-pub use knock::running_owner;
 pub use member::{Address, Member, Run};
 pub use messages::{Client, Login};
+pub use probe::running_owner;
 pub use protection::Checks;
 pub use state::{Cause, Standby, View};
 
@@ -175,7 +175,7 @@ impl Cluster {
         link::answer(&shared, links).map_err(JoinError::Link)?;
         succession::check_place(&shared)?;
         identity::learn(&shared).map_err(JoinError::Link)?;
-        knock::answer(&shared).map_err(JoinError::Link)?;
+        probe::answer(&shared).map_err(JoinError::Link)?;
         watchdog::start(&shared).map_err(JoinError::Link)?;
         verification::start(&shared).map_err(JoinError::Link)?;
         Ok(Self(shared))

@@ -15,7 +15,7 @@ use crate::messages::{Hello, Role};
 use crate::state::{Cause, State};
 use crate::warm::{Warm, random};
 use crate::watch::{self, End, Watch};
-use crate::{Shared, identity, knock};
+use crate::{Shared, identity, probe};
 
 /// The pause before another attempt to reach the store, or an owner that lives.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -161,7 +161,7 @@ impl Turn<'_> {
                 break end;
             }
             let timeout = shared.failover_time - shared.silence();
-            match knock::is_answered(&shared.connect, &shared.litter, member.run, timeout) {
+            match probe::is_answered(&shared.connect, &shared.litter, member.run, timeout) {
                 Ok(false) => break end,
                 Ok(true) => return self.note_alive(member, &watch, &end),
                 // Nobody can take over without the store, and the link may work again.

@@ -279,16 +279,16 @@ fn an_idle_owner_that_cannot_be_reached_keeps_the_journal_while_it_answers_throu
     let owner = world.try_join("a", unreachable).unwrap();
     let _engine = owner.open_engine().unwrap();
     let waiting = wait_for_turn(&world.join("b"));
-    let mut knocks = std::collections::BTreeSet::new();
-    wait_until("three knocks", || {
-        knocks.extend(world.store.objects().into_iter().filter(|(key, _)| key.as_str().contains("knock")));
-        knocks.len() >= 3 || waiting.is_finished()
+    let mut probes = std::collections::BTreeSet::new();
+    wait_until("three probes", || {
+        probes.extend(world.store.objects().into_iter().filter(|(key, _)| key.as_str().contains("knock")));
+        probes.len() >= 3 || waiting.is_finished()
     });
     assert!(!waiting.is_finished());
 }
 
 #[test]
-fn an_owner_that_was_never_reached_is_replaced_after_one_unanswered_knock() {
+fn an_owner_that_was_never_reached_is_replaced_after_one_unanswered_probe() {
     let world = World::new();
     let owner = world.try_join("a", unreachable).unwrap();
     let _engine = owner.open_engine().unwrap();

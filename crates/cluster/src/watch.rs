@@ -13,7 +13,7 @@ use crate::channel::Channel;
 use crate::claims::JoinError;
 use crate::member::{Member, Run};
 use crate::messages::{Beat, Hello, Report, Role};
-use crate::{Shared, knock};
+use crate::{Shared, probe};
 
 /// A server that has been taking over for this long, and for the failover time, is asked through the store, because it may not reach the store.
 const TAKEOVER_TIME: Duration = Duration::from_secs(2);
@@ -146,7 +146,7 @@ impl<'a> Watch<'a> {
             // A successor that is told the end of the journal does not look at the store again.
             let probe = move || match identity
                 .confirm(&mut *store)
-                .and_then(|()| knock::probe(&mut *store, &litter))
+                .and_then(|()| probe::probe_store(&mut *store, &litter))
             {
                 Ok(()) => {
                     lacks_space

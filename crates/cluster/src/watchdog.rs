@@ -1,4 +1,4 @@
-//! Notices an event loop that hangs. Other threads answer links and knocks, so the server would otherwise keep the journal for ever.
+//! Notices an event loop that hangs. Other threads answer links and probes, so the server would otherwise keep the journal for ever.
 //!
 //! The watchdog only changes what other servers are told. If the loop runs again, the store fences it like any former owner.
 

@@ -45,5 +45,5 @@ pub use owner::opening::{LogOpener, OpenedLogs, StartError};
 pub use quotas::Meter;
 pub use recovery::report_recovery;
 pub use request::{Admission, ConnectionId};
-pub use schedule::job::{Job, Lane, Worker};
+pub use schedule::job::{Job, JobQueue, Worker};
 pub use topics::OFFSETS_TOPIC;

@@ -1,15 +1,15 @@
-//! Runs the jobs of the node on other threads. The node limits how many of each lane there are.
+//! Runs the jobs of the node on other threads. The node limits how many of each queue there are.
 
 use std::rc::Rc;
 
 use milepost_model::Instant;
-use milepost_node::{Job, Lane, Worker};
+use milepost_node::{Job, JobQueue, Worker};
 
 use super::{Shared, SystemClock};
 
 /// The threads that jobs take, besides those of handshakes. Each ends when it has been idle for ten seconds.
 pub(super) fn threads_max() -> usize {
-    Lane::ALL.into_iter().filter_map(Lane::jobs_max).sum()
+    JobQueue::ALL.into_iter().filter_map(JobQueue::jobs_max).sum()
 }
 
 impl Worker for SystemClock {
@@ -42,9 +42,9 @@ async fn run(shared: Rc<Shared>, mut job: Job) {
     };
     // A panic ends the process, so the runtime is being shut down.
     let Some(job) = job else { return };
-    let (now, lane, client) = (clock.now(), job.lane(), job.client());
+    let (now, queue, client) = (clock.now(), job.queue(), job.client());
     shared.node.borrow_mut().finish_job(now, job);
-    shared.long_steps.note(now.monotonic, clock.monotonic(), || name(lane).to_owned());
+    shared.long_steps.note(now.monotonic, clock.monotonic(), || name(queue).to_owned());
     if let Some(sender) = client.and_then(|client| shared.senders.borrow().get(&client).cloned()) {
         sender.note_login(&shared.node.borrow());
         // The requests behind it on its connection need not wait for the next step.
@@ -55,12 +55,14 @@ async fn run(shared: Rc<Shared>, mut job: Job) {
 }
 
 /// The work that follows a job, for the report of a long step.
-const fn name(lane: Lane) -> &'static str {
-    match lane {
-        Lane::Batches | Lane::LargeBatches | Lane::AbandonedBatches => "requests with large batches",
-        Lane::Patterns => "requests with regular expressions",
-        Lane::Tokens => "logins with tokens",
-        Lane::Cleaning => "compaction",
-        Lane::Loads | Lane::Disposal => "loading coordinators",
+const fn name(queue: JobQueue) -> &'static str {
+    match queue {
+        JobQueue::Batches | JobQueue::LargeBatches | JobQueue::AbandonedBatches => {
+            "requests with large batches"
+        }
+        JobQueue::Patterns => "requests with regular expressions",
+        JobQueue::Tokens => "logins with tokens",
+        JobQueue::Cleaning => "compaction",
+        JobQueue::Loads | JobQueue::Disposal => "loading coordinators",
     }
 }

@@ -18,7 +18,7 @@ use milepost_wire::messages::offset_commit::{
 };
 
 /// Long enough for a busy machine; only a failure waits for it.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Where a server listens, and how to let it recover its data.
 struct Server {
@@ -60,7 +60,7 @@ fn start() -> Server {
 
 fn get(address: SocketAddr, path: &str) -> (u16, String) {
     let mut stream = TcpStream::connect(address).expect("the port listens");
-    stream.set_read_timeout(Some(PATIENCE)).expect("a timeout that is not zero");
+    stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout that is not zero");
     write!(stream, "GET {path} HTTP/1.1\r\nHost: test\r\n\r\n").expect("the port reads");
     let mut response = String::new();
     stream.read_to_string(&mut response).expect("the whole response");
@@ -71,7 +71,7 @@ fn get(address: SocketAddr, path: &str) -> (u16, String) {
 fn wait_until_ready(server: &Server) {
     let begun = Instant::now();
     while get(server.metrics, "/readyz").0 != 200 {
-        assert!(begun.elapsed() < PATIENCE, "{:?}", get(server.metrics, "/readyz"));
+        assert!(begun.elapsed() < TIMEOUT, "{:?}", get(server.metrics, "/readyz"));
         std::thread::sleep(Duration::from_millis(20));
     }
 }
@@ -86,7 +86,7 @@ fn commit(connection: &mut Connection, offset: i64) {
     };
     let request =
         OffsetCommitRequest { group_id: "bil\"ling", topics: vec![topic], ..OffsetCommitRequest::default() };
-    let answer = connection.call(&request, 8, Deadline::after(PATIENCE)).expect("an answer");
+    let answer = connection.call(&request, 8, Deadline::after(TIMEOUT)).expect("an answer");
     let response: OffsetCommitResponse<'_> = answer.decode().expect("codes");
     assert_eq!(response.topics[0].partitions[0].error_code, ErrorCode::None);
 }
@@ -104,12 +104,12 @@ fn a_server_shows_its_state_and_groups_also_beside_clients_that_do_not_go_on() {
     assert_eq!(get(server.metrics, "/livez"), (200, "alive\n".to_owned()));
 
     let address = Address { host: "127.0.0.1".to_owned(), port: server.port };
-    let mut connection = Connection::open(&address, &Options::default(), Deadline::after(PATIENCE))
+    let mut connection = Connection::open(&address, &Options::default(), Deadline::after(TIMEOUT))
         .expect("the server listens");
     let topic =
         CreatableTopic { name: "t", num_partitions: 1, replication_factor: 1, ..CreatableTopic::default() };
     let create = CreateTopicsRequest { topics: vec![topic], ..CreateTopicsRequest::default() };
-    let answer = connection.call(&create, 5, Deadline::after(PATIENCE)).expect("an answer");
+    let answer = connection.call(&create, 5, Deadline::after(TIMEOUT)).expect("an answer");
     let response: CreateTopicsResponse<'_> = answer.decode().expect("topics");
     assert_eq!(response.topics[0].error_code, ErrorCode::None);
 
@@ -134,7 +134,7 @@ fn a_server_shows_its_state_and_groups_also_beside_clients_that_do_not_go_on() {
             assert!(page.contains("\nkafka_topic_partitions{topic=\"t\"} 1\n"), "{page}");
             break;
         }
-        assert!(begun.elapsed() < PATIENCE, "{page}");
+        assert!(begun.elapsed() < TIMEOUT, "{page}");
         std::thread::sleep(Duration::from_millis(100));
     }
     commit(&mut connection, 0);
@@ -150,7 +150,7 @@ fn check_audit_log(server: &Server, begun: Instant) {
             assert!(log.ends_with(": OffsetCommit group \"bil\\\"ling\": t-0 0 -> 0\n"), "{log}");
             return;
         }
-        assert!(begun.elapsed() < PATIENCE, "{log}");
+        assert!(begun.elapsed() < TIMEOUT, "{log}");
         std::thread::sleep(Duration::from_millis(20));
     }
 }

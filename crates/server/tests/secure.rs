@@ -25,7 +25,7 @@ use milepost_wire::messages::produce::{
 use milepost_wire::{ErrorCode, Response};
 
 /// Long enough for a busy machine; only a failure waits for it.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../client/tests/fixtures");
 
 /// The keys of an identity provider, and tokens for `alice` that it has signed.
@@ -108,7 +108,7 @@ fn tls(identity: Option<(&str, &str)>) -> Tls {
 
 fn connect(port: u16, security: Security) -> Result<Connection, ClientError> {
     let address = Address { host: "localhost".to_owned(), port };
-    Connection::open(&address, &Options { security, ..Options::default() }, Deadline::after(PATIENCE))
+    Connection::open(&address, &Options { security, ..Options::default() }, Deadline::after(TIMEOUT))
 }
 
 fn log_in(port: u16, hash: Hash, password: &str) -> Result<Connection, ClientError> {
@@ -118,14 +118,14 @@ fn log_in(port: u16, hash: Hash, password: &str) -> Result<Connection, ClientErr
 
 fn topics(connection: &mut Connection) -> usize {
     let answer =
-        connection.call(&MetadataRequest::default(), 9, Deadline::after(PATIENCE)).expect("an answer");
+        connection.call(&MetadataRequest::default(), 9, Deadline::after(TIMEOUT)).expect("an answer");
     answer.decode::<MetadataResponse<'_>>().expect("metadata").topics.len()
 }
 
 /// What a server sends before it closes the connection.
 fn until_closed(port: u16, sent: &[u8]) -> Vec<u8> {
     let mut stream = TcpStream::connect(("localhost", port)).expect("the server listens");
-    stream.set_read_timeout(Some(PATIENCE)).expect("a timeout that is not zero");
+    stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout that is not zero");
     stream.write_all(sent).expect("the server reads");
     let mut received = Vec::new();
     // A reset ends the connection too.
@@ -150,7 +150,7 @@ fn the_audit_log_has_accepted_and_refused_certificates() {
             assert!(accepted.contains("User:CN=") && !accepted.contains("failed"), "{log}");
             return;
         }
-        assert!(begun.elapsed() < PATIENCE, "{log}");
+        assert!(begun.elapsed() < TIMEOUT, "{log}");
         std::thread::sleep(Duration::from_millis(20));
     }
 }
@@ -184,7 +184,7 @@ fn clients_with_the_right_password_or_certificate_are_served_and_others_are_not(
 fn cve_2022_34917_a_client_cannot_announce_a_large_request_before_its_login() {
     let ports = serve(format!("file://{IDENTITY_PROVIDER}/identity-provider.json"));
     let mut stream = TcpStream::connect(("127.0.0.1", ports.unencrypted)).expect("the server listens");
-    stream.set_read_timeout(Some(PATIENCE)).expect("a timeout that is not zero");
+    stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout that is not zero");
     stream.write_all(&(512 * 1024 + 1_i32).to_be_bytes()).expect("the server reads");
     // The server does not wait for the rest.
     assert_eq!(stream.read(&mut [0; 16]).expect("the server closes the connection"), 0);
@@ -246,7 +246,7 @@ fn large_responses_are_encrypted_whole(port: u16) {
     let topic =
         CreatableTopic { name: "t", num_partitions: 1, replication_factor: 1, ..CreatableTopic::default() };
     let create = CreateTopicsRequest { topics: vec![topic], ..CreateTopicsRequest::default() };
-    let answer = connection.call(&create, 5, Deadline::after(PATIENCE)).expect("an answer");
+    let answer = connection.call(&create, 5, Deadline::after(TIMEOUT)).expect("an answer");
     assert_eq!(
         answer.decode::<CreateTopicsResponse<'_>>().expect("topics").topics[0].error_code,
         ErrorCode::None
@@ -261,14 +261,14 @@ fn large_responses_are_encrypted_whole(port: u16) {
             vec![TopicProduceData { name: "t", partition_data: vec![data], ..Default::default() }];
         let request =
             ProduceRequest { acks: -1, timeout_ms: 30_000, topic_data, ..ProduceRequest::default() };
-        let answer = connection.call(&request, 7, Deadline::after(PATIENCE)).expect("an answer");
+        let answer = connection.call(&request, 7, Deadline::after(TIMEOUT)).expect("an answer");
         let response: ProduceResponse<'_> = answer.decode().expect("produced");
         response.for_each_error(&mut |code| panic!("{code}"));
     }
     let partition = FetchPartition { partition_max_bytes: i32::MAX, ..FetchPartition::default() };
     let topics = vec![FetchTopic { topic: "t", partitions: vec![partition], ..FetchTopic::default() }];
     let fetch = FetchRequest { max_bytes: i32::MAX, min_bytes: 1, topics, ..FetchRequest::default() };
-    let answer = connection.call(&fetch, 11, Deadline::after(PATIENCE)).expect("an answer");
+    let answer = connection.call(&fetch, 11, Deadline::after(TIMEOUT)).expect("an answer");
     let response: FetchResponse<'_> = answer.decode().expect("records");
     let records = response.responses[0].partitions[0].records.expect("never null");
     assert_eq!(records.len(), BATCHES * batch.len());

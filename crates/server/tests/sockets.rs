@@ -26,7 +26,7 @@ use milepost_wire::messages::produce::{
 use milepost_wire::{ErrorCode, Request, Response, decode_response, encode_request};
 
 /// Long enough for a busy machine; only a failure waits for it.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 struct Connection {
     stream: TcpStream,
@@ -36,7 +36,7 @@ struct Connection {
 impl Connection {
     fn open(port: u16) -> Self {
         let stream = TcpStream::connect(("127.0.0.1", port)).expect("the server listens");
-        stream.set_read_timeout(Some(PATIENCE)).expect("a timeout that is not zero");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout that is not zero");
         Self { stream, next: 0 }
     }
 
@@ -134,7 +134,7 @@ fn the_server_on_real_sockets() {
     early.send(0, &ApiVersionsRequest::default());
     early.stream.set_read_timeout(Some(Duration::from_millis(200))).expect("a timeout");
     assert!(early.receive().is_none(), "nothing is durable yet");
-    early.stream.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+    early.stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
     disk.set_pace(Pace::AtOnce);
     disk.complete();
     let frame = early.receive().expect("an answer");
@@ -198,7 +198,7 @@ fn a_server_takes_a_lost_journal_over_again() -> Served {
     assert_eq!(produce().0, ErrorCode::NotLeaderOrFollower);
     let begun = std::time::Instant::now();
     while produce() != (ErrorCode::None, 1) {
-        assert!(begun.elapsed() < PATIENCE, "the journal stays lost");
+        assert!(begun.elapsed() < TIMEOUT, "the journal stays lost");
         std::thread::sleep(Duration::from_millis(50));
     }
     server
@@ -230,7 +230,7 @@ fn other_threads_compact_large_batches() -> Served {
         if BatchView::parse(records.expect("records")).expect("a batch").0.base_offset() == Offset(3) {
             return server;
         }
-        assert!(begun.elapsed() < PATIENCE, "the log is not compacted");
+        assert!(begun.elapsed() < TIMEOUT, "the log is not compacted");
     }
 }
 

@@ -16,7 +16,7 @@ use crate::options::INSPECTOR;
 /// The most data in memory. Above it the server behaves as with a full disk.
 const MEMORY_BYTES_MAX: usize = 2 << 30;
 /// How long the node may take to answer test mode itself.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 /// The pause between steps while another thread writes to a folder.
 const DISK_PAUSE: Duration = Duration::from_micros(200);
 /// The first part of a jump of the clock. Each further part is twice as long.
@@ -214,8 +214,8 @@ impl Broker {
             if let Phase::Failed(reason) = self.node.phase() {
                 return Err(Error::Failed(format!("storage failed: {reason}")));
             }
-            if begun.elapsed() > PATIENCE {
-                return Err(Error::Failed(format!("the server did not answer within {PATIENCE:?}")));
+            if begun.elapsed() > TIMEOUT {
+                return Err(Error::Failed(format!("the server did not answer within {TIMEOUT:?}")));
             }
             if !more {
                 std::thread::sleep(DISK_PAUSE);

@@ -1,6 +1,6 @@
 //! Regular expressions that the node leaves to other threads.
 
-use milepost_node::{Job, Lane};
+use milepost_node::{Job, JobQueue};
 use milepost_shared_store::StoreFaults;
 use milepost_wire::ErrorCode;
 use milepost_wire::messages::consumer_group_heartbeat::{
@@ -49,7 +49,7 @@ fn code(broker: &mut Broker, client: Client) -> Option<ErrorCode> {
 }
 
 fn take_job(broker: &mut Broker) -> Job {
-    broker.take_job(|lane| lane == Lane::Patterns).expect("a job")
+    broker.take_job(|queue| queue == JobQueue::Patterns).expect("a job")
 }
 
 /// Runs a job for a turn of one name, and hands it in.
@@ -60,7 +60,7 @@ fn finish(broker: &mut Broker, mut job: Job) {
 
 /// Returns whether there was a job.
 fn take_turn(broker: &mut Broker) -> bool {
-    broker.take_job(|lane| lane == Lane::Patterns).map(|job| finish(broker, job)).is_some()
+    broker.take_job(|queue| queue == JobQueue::Patterns).map(|job| finish(broker, job)).is_some()
 }
 
 fn group_count(broker: &mut Broker) -> usize {

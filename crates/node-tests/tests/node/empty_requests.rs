@@ -14,7 +14,7 @@ use crate::node::members::AT_ONCE;
 use crate::node::transacting::with_transactions;
 
 /// Longer than any request waits that does not ask for it.
-const PATIENCE_MS: u64 = 60_000;
+const TIMEOUT_MS: u64 = 60_000;
 
 /// Sends an empty request in every version that can carry it, each with a request behind it, and expects all answers.
 fn ask<R: Request<'static>>(broker: &mut Broker, request: &R) -> Vec<(ApiKey, i16)> {
@@ -25,7 +25,7 @@ fn ask<R: Request<'static>>(broker: &mut Broker, request: &R) -> Vec<(ApiKey, i1
         broker.send(client, 0, &ApiVersionsRequest::default());
         broker.settle();
         if broker.answer(client).is_none() {
-            broker.pass_ms(PATIENCE_MS);
+            broker.pass_ms(TIMEOUT_MS);
             assert!(broker.answer(client).is_some(), "{:?} {version} is not answered", R::API);
         }
         let next = broker.answer(client).expect("the request behind it is answered");

@@ -12,7 +12,7 @@ use crate::node::harness::{Broker, Client, Frame};
 /// How finely time passes.
 const TICK_MS: u64 = 5;
 /// No response takes longer than `offsets.commit.timeout.ms` and a few rounds.
-pub(crate) const PATIENCE_MS: u64 = 6_000;
+pub(crate) const TIMEOUT_MS: u64 = 6_000;
 /// A takeover fails if a request of the earlier owner arrives meanwhile, but not this often.
 const ATTEMPTS_MAX: usize = 10;
 
@@ -82,7 +82,7 @@ impl FarStore {
     }
 
     pub(crate) fn answer(&mut self, broker: usize, client: Client) -> Frame {
-        for _ in 0..PATIENCE_MS / TICK_MS {
+        for _ in 0..TIMEOUT_MS / TICK_MS {
             if let Some(frame) = self.brokers[broker].answer(client) {
                 return frame;
             }

@@ -230,7 +230,7 @@ fn a_batch_that_does_not_fit_an_answer_counts_for_what_is_there() {
 }
 
 #[test]
-fn a_fetch_of_nothing_and_one_without_patience_are_answered_at_once() {
+fn a_fetch_of_nothing_and_one_with_a_timeout_of_zero_are_answered_at_once() {
     let mut broker = with_batches();
     let nothing = FetchRequest { topics: Vec::new(), ..patient("", Vec::new()) };
     assert!(broker.ask(12, &nothing).read::<FetchResponse<'_>>().responses.is_empty());

@@ -3,7 +3,7 @@
 use milepost_batch::{BatchBuilder, BatchOptions, BatchView, Codec};
 use milepost_engine::Pace;
 use milepost_model::Offset;
-use milepost_node::{Job, Lane, Phase};
+use milepost_node::{Job, JobQueue, Phase};
 use milepost_wire::messages::api_versions::ApiVersionsRequest;
 use milepost_wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use milepost_wire::messages::delete_topics::DeleteTopicsRequest;
@@ -304,7 +304,7 @@ fn the_node_leaves_the_compaction_of_a_large_batch_to_its_driver() {
     };
     broker.hold_checks();
     broker.pass_ms(60_000);
-    let job = broker.take_job(|lane| lane == Lane::Cleaning).expect("a job");
+    let job = broker.take_job(|queue| queue == JobQueue::Cleaning).expect("a job");
     assert_eq!(first_offset(&mut broker), Offset(0));
     broker.finish_job(run(job));
     // This step finds the checkpoint durable.

@@ -18,7 +18,7 @@ use milepost_wire::messages::offset_fetch::{
 };
 use milepost_wire::messages::produce::ProduceResponse;
 
-use crate::node::far_store::{FarStore, PATIENCE_MS};
+use crate::node::far_store::{FarStore, TIMEOUT_MS};
 use crate::node::harness::{Broker, Client, Frame, batch, produce_request};
 
 pub(crate) fn create_topic(far: &mut FarStore, name: &str) {
@@ -243,7 +243,7 @@ impl Worker {
     fn work(&mut self, far: &mut FarStore, owner: usize, stored: &mut Vec<String>) {
         let Some(frame) = far.brokers[self.broker].answer(self.connection) else {
             let waited_ms = far.now_ms() - self.asked_at_ms;
-            assert!(waited_ms <= PATIENCE_MS, "{:?} of {} waits for ever", self.action, self.group);
+            assert!(waited_ms <= TIMEOUT_MS, "{:?} of {} waits for ever", self.action, self.group);
             return;
         };
         let code = match self.action {

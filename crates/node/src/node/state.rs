@@ -39,8 +39,8 @@ use crate::request::{ConnectionId, RequestKey};
 use crate::schedule::coordinators::{Answered, Answers, CoordinatorWaits};
 use crate::schedule::disk::{DurableWait, DurableWaits};
 use crate::schedule::fetches::FetchWaits;
-use crate::schedule::lanes::Jobs;
 use crate::schedule::parked::ParkedRequests;
+use crate::schedule::queues::Jobs;
 
 /// The state of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -10,7 +10,7 @@ use milepost_metadata::Topic;
 use milepost_model::{Budget, Instant, LeaderEpoch, Now, PartitionIndex, Shard, TopicPartition};
 use milepost_transactions::Transactions;
 
-use crate::schedule::lanes::Jobs;
+use crate::schedule::queues::Jobs;
 
 /// Counts the sweeps for expired data that the coordinators skipped because of the clock, to log each once.
 #[derive(Debug, Default)]

@@ -33,9 +33,9 @@ impl Worker for Instant {
     }
 }
 
-/// Jobs that share threads. A lane keeps what clients can make slow from delaying the other lanes.
+/// Jobs that share threads. A queue keeps what clients can make slow from delaying the other queues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Lane {
+pub enum JobQueue {
     /// Batches whose next run is short.
     Batches,
     /// The next run opens a single large batch.
@@ -54,8 +54,8 @@ pub enum Lane {
     Disposal,
 }
 
-impl Lane {
-    /// All lanes.
+impl JobQueue {
+    /// All queues.
     pub const ALL: [Self; 8] = [
         Self::Batches,
         Self::LargeBatches,
@@ -67,7 +67,7 @@ impl Lane {
         Self::Disposal,
     ];
 
-    /// How many jobs of this lane a driver has at the same time. `None`: one for each connection. A token may wait for the keys of its
+    /// How many jobs of this queue a driver has at the same time. `None`: one for each connection. A token may wait for the keys of its
     /// identity provider, so the driver limits the threads of those.
     #[must_use]
     pub const fn jobs_max(self) -> Option<usize> {
@@ -100,24 +100,24 @@ pub(crate) enum Work {
 }
 
 impl Work {
-    pub(super) fn lane(&self) -> Lane {
+    pub(super) fn queue(&self) -> JobQueue {
         match self {
-            Self::Batches(checks) if checks.is_large() => Lane::LargeBatches,
-            Self::Batches(_) => Lane::Batches,
-            Self::Comparison(_) | Self::Scan(..) => Lane::Patterns,
-            Self::Token(..) => Lane::Tokens,
-            Self::Cleaning(_) => Lane::Cleaning,
-            Self::Load(_) | Self::Loaded(_) => Lane::Loads,
-            Self::Disposal(_) => Lane::Disposal,
+            Self::Batches(checks) if checks.is_large() => JobQueue::LargeBatches,
+            Self::Batches(_) => JobQueue::Batches,
+            Self::Comparison(_) | Self::Scan(..) => JobQueue::Patterns,
+            Self::Token(..) => JobQueue::Tokens,
+            Self::Cleaning(_) => JobQueue::Cleaning,
+            Self::Load(_) | Self::Loaded(_) => JobQueue::Loads,
+            Self::Disposal(_) => JobQueue::Disposal,
         }
     }
 }
 
 /// Work for any thread; see [`Node::take_job`](crate::Node::take_job).
-#[must_use = "its lane stays occupied until it goes back to the node"]
+#[must_use = "its queue stays occupied until it goes back to the node"]
 pub struct Job {
     pub(super) id: JobId,
-    pub(super) lane: Lane,
+    pub(super) queue: JobQueue,
     pub(super) client: Option<ConnectionId>,
     pub(super) work: Work,
     pub(super) is_finished: bool,
@@ -126,10 +126,10 @@ pub struct Job {
 }
 
 impl Job {
-    /// Its lane.
+    /// Its queue.
     #[must_use]
-    pub fn lane(&self) -> Lane {
-        self.lane
+    pub fn queue(&self) -> JobQueue {
+        self.queue
     }
 
     /// The connection whose request waits for it, if any does.
@@ -156,7 +156,7 @@ impl Job {
         self.is_finished
     }
 
-    /// Does the work, or a part of it. The node queues the rest behind the other jobs of the lane.
+    /// Does the work, or a part of it. The node queues the rest behind the other jobs of the queue.
     pub fn run(&mut self, worker: &dyn Worker) {
         let started = worker.now();
         // The time counts from the first name on, so that a run also advances if compiling takes long.

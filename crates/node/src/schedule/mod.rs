@@ -15,7 +15,7 @@ pub(crate) mod coordinators;
 pub(crate) mod disk;
 pub(crate) mod fetches;
 pub(crate) mod job;
-pub(crate) mod lanes;
 pub(crate) mod parked;
 pub(crate) mod patterns;
+pub(crate) mod queues;
 pub(crate) mod time_searches;

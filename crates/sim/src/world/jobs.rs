@@ -3,7 +3,7 @@
 
 use milepost_login::{TokenError, TokenUser};
 use milepost_model::{Instant, Now, Secret};
-use milepost_node::{Job, Lane, Node, Worker};
+use milepost_node::{Job, JobQueue, Node, Worker};
 
 use super::visitor::check_token;
 use super::{CLIENTS, READER, World};
@@ -83,25 +83,25 @@ impl World {
         while let Some(job) = self.process(server).node.take_job() {
             let steps = self.dice.jobs.pick(&DELAYS);
             if steps > 0 {
-                self.count_delay(job.lane());
+                self.count_delay(job.queue());
             }
             let client = job.client().and_then(|connection| self.client_of(server, connection));
             self.process(server).jobs.push(JobOut { job, client, due: Due::InSteps(steps), is_stale: false });
         }
     }
 
-    fn count_delay(&mut self, lane: Lane) {
+    fn count_delay(&mut self, queue: JobQueue) {
         let counts = &mut self.counts;
-        *match lane {
-            Lane::Batches => &mut counts.batch_jobs_delayed,
-            Lane::LargeBatches => &mut counts.large_batch_jobs_delayed,
-            Lane::AbandonedBatches => &mut counts.abandoned_batch_jobs_delayed,
-            Lane::Patterns => &mut counts.pattern_jobs_delayed,
-            Lane::Tokens => &mut counts.token_jobs_delayed,
-            Lane::Cleaning => &mut counts.cleaning_jobs_delayed,
-            Lane::Disposal => &mut counts.disposal_jobs_delayed,
+        *match queue {
+            JobQueue::Batches => &mut counts.batch_jobs_delayed,
+            JobQueue::LargeBatches => &mut counts.large_batch_jobs_delayed,
+            JobQueue::AbandonedBatches => &mut counts.abandoned_batch_jobs_delayed,
+            JobQueue::Patterns => &mut counts.pattern_jobs_delayed,
+            JobQueue::Tokens => &mut counts.token_jobs_delayed,
+            JobQueue::Cleaning => &mut counts.cleaning_jobs_delayed,
+            JobQueue::Disposal => &mut counts.disposal_jobs_delayed,
             // It takes a large compressed batch in a log of coordinators, and the simulated servers compress none.
-            Lane::Loads => return,
+            JobQueue::Loads => return,
         } += 1;
     }
 
@@ -116,18 +116,18 @@ impl World {
             Due::InLaterOwnership => {
                 let mut waits = |client: usize| self.clients[client].server == server && self.is_held(client);
                 let (own, any) = (out.client.is_some_and(&mut waits), (READER..CLIENTS).any(waits));
-                // The others may wait for a place in its lane.
+                // The others may wait for a place in its queue.
                 own || (any && self.dice.jobs.chance(200))
             }
         }
     }
 
     fn return_job(&mut self, server: Server, JobOut { mut job, is_stale, .. }: JobOut) {
-        let (now, lane) = (self.now_of(server), job.lane());
+        let (now, queue) = (self.now_of(server), job.queue());
         let has_left = job.client().is_some_and(|connection| self.client_of(server, connection).is_none());
         self.note(|| {
             format!(
-                "a job of {lane:?} returns to the {server:?}; stale: {is_stale}, without client: {has_left}"
+                "a job of {queue:?} returns to the {server:?}; stale: {is_stale}, without client: {has_left}"
             )
         });
         match (is_stale, server) {

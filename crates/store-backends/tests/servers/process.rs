@@ -12,7 +12,7 @@ use milepost_shared_store::{Key, Request, ask};
 use milepost_store_backends::RemoteStore;
 
 /// Every wait for a server ends after this time.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A program that this machine does not have.
 #[derive(Clone, Copy)]
@@ -69,7 +69,7 @@ pub(crate) fn wait_until_ready(store: &RemoteStore) {
     let mut user = store.connect();
     let request = Request::Get { key: Key::new("ready").unwrap(), part: None };
     while let Err(failure) = ask(&mut *user, request.clone()) {
-        assert!(begin.elapsed() < PATIENCE, "the server does not start: {failure}");
+        assert!(begin.elapsed() < TIMEOUT, "the server does not start: {failure}");
         user.wait(Duration::from_millis(50));
     }
 }

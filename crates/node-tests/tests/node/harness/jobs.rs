@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 
 use milepost_login::{TokenError, TokenUser};
 use milepost_model::{Instant, Secret};
-use milepost_node::{Job, Lane, Worker};
+use milepost_node::{Job, JobQueue, Worker};
 
 use super::{Broker, Client};
 
@@ -42,7 +42,7 @@ impl Broker {
     pub(super) fn run_jobs(&mut self) -> bool {
         let (now, mut any) = (self.now, false);
         while !self.holds_jobs
-            && let Some(mut job) = self.take_job(|lane| lane != Lane::Tokens)
+            && let Some(mut job) = self.take_job(|queue| queue != JobQueue::Tokens)
         {
             job.run(&now.monotonic);
             self.node().finish_job(now, job);
@@ -51,18 +51,19 @@ impl Broker {
         any
     }
 
-    /// The next job of these lanes.
-    pub(crate) fn take_job(&mut self, is_wanted: impl Fn(Lane) -> bool) -> Option<Job> {
+    /// The next job of these queues.
+    pub(crate) fn take_job(&mut self, is_wanted: impl Fn(JobQueue) -> bool) -> Option<Job> {
         while let Some(job) = self.node().take_job() {
             self.jobs.push(job);
         }
-        let index = self.jobs.iter().position(|job| is_wanted(job.lane()))?;
+        let index = self.jobs.iter().position(|job| is_wanted(job.queue()))?;
         Some(self.jobs.remove(index))
     }
 
     /// The jobs with batches that the node has had since the last call.
     pub(crate) fn take_checks(&mut self) -> Vec<Job> {
-        let has_batches = |lane| matches!(lane, Lane::Batches | Lane::LargeBatches | Lane::AbandonedBatches);
+        let has_batches =
+            |queue| matches!(queue, JobQueue::Batches | JobQueue::LargeBatches | JobQueue::AbandonedBatches);
         std::iter::from_fn(|| self.take_job(has_batches)).collect()
     }
 
@@ -80,7 +81,7 @@ impl Broker {
         checked: Result<TokenUser, TokenError>,
     ) -> Vec<Vec<u8>> {
         let provider = Provider(checked, RefCell::default());
-        if let Some(mut job) = self.take_job(|lane| lane == Lane::Tokens) {
+        if let Some(mut job) = self.take_job(|queue| queue == JobQueue::Tokens) {
             assert_eq!(job.client(), Some(client.0));
             job.run(&provider);
             self.finish_job(job);

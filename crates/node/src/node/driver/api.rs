@@ -183,7 +183,7 @@ impl Node {
         step::next_deadline(self)
     }
 
-    /// The next job whose [lane](crate::Lane) is free. The driver calls [`Job::run`] on any thread, and gives each job back once, in
+    /// The next job whose [queue](crate::JobQueue) is free. The driver calls [`Job::run`] on any thread, and gives each job back once, in
     /// any order.
     pub fn take_job(&mut self) -> Option<Job> {
         jobs::take(self)

@@ -4,7 +4,7 @@ use milepost_model::Now;
 
 use crate::node::Node;
 use crate::node::state::Ownership;
-use crate::schedule::job::{Job, Lane, Work};
+use crate::schedule::job::{Job, JobQueue, Work};
 use crate::schedule::parked::{ParkId, WaitFor, Wake};
 
 pub(super) fn take(node: &mut Node) -> Option<Job> {
@@ -19,12 +19,12 @@ pub(super) fn take(node: &mut Node) -> Option<Job> {
     if let Some(job) = jobs.take() {
         return Some(job);
     }
-    if jobs.is_free(Lane::Loads)
+    if jobs.is_free(JobQueue::Loads)
         && let Some(job) = shards.take_load_job()
     {
         jobs.add(Work::Load(job), None);
     }
-    if jobs.is_free(Lane::Cleaning)
+    if jobs.is_free(JobQueue::Cleaning)
         && let Some(job) = logs.take_cleaning_job()
     {
         jobs.add(Work::Cleaning(job), None);
@@ -36,7 +36,7 @@ pub(super) fn take(node: &mut Node) -> Option<Job> {
 pub(super) fn finish(node: &mut Node, now: Now, job: Job) {
     node.set_now(now);
     node.jobs.note_returned(&job);
-    if let (Lane::Patterns, Some(client)) = (job.lane(), job.client()) {
+    if let (JobQueue::Patterns, Some(client)) = (job.queue(), job.client()) {
         node.charges().charge_time(now, client, job.run_us());
     }
     if !job.is_finished() {

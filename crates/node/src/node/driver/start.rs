@@ -35,8 +35,8 @@ use crate::quotas::Quotas;
 use crate::schedule::coordinators::CoordinatorWaits;
 use crate::schedule::disk::DurableWaits;
 use crate::schedule::fetches::FetchWaits;
-use crate::schedule::lanes::Jobs;
 use crate::schedule::parked::ParkedRequests;
+use crate::schedule::queues::Jobs;
 use crate::topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 
 /// How often an owner checks whether the journal still belongs to it, in milliseconds. Otherwise an owner that was replaced could keep

@@ -1,14 +1,14 @@
 //! Questions that go through the store, because a link cannot answer them.
 //!
 //! ```text
-//! cluster/knock/<run>      another server asks whether this process lives; it has a random number, and the process deletes it
-//! cluster/answer/<random>  the process has seen the knock with this number
-//! cluster/probe/<random>   a server tests whether it can write
+//! cluster/knock/<run>      a probe: another server asks whether this process lives; it has a random number, and the process deletes it
+//! cluster/answer/<random>  the process has seen the probe with this number
+//! cluster/probe/<random>   a server tests whether it can write (`probe_store`)
 //! ```
 //!
-//! A cut line and a machine without power look the same on a link. A knock tells them apart, also if the owner is idle.
+//! A cut line and a machine without power look the same on a link. A probe tells them apart, also if the owner is idle.
 //!
-//! The deletion of the knock counts as an answer too, and older servers know no other. But it may come late, because Google's storage allows
+//! The deletion of the probe counts as an answer too, and older servers know no other. But it may come late, because Google's storage allows
 //! one change a second for each key.
 
 use std::io;
@@ -26,11 +26,11 @@ use crate::member::{Member, Run};
 use crate::messages::Role;
 use crate::{Connect, Shared};
 
-/// How often an owner looks for a knock.
+/// How often an owner looks for a probe.
 const LOOK_INTERVAL: Duration = Duration::from_millis(300);
-/// The requests of an answer: a look that just missed the knock, the next one, and the answer itself.
+/// The requests of an answer: a look that just missed the probe, the next one, and the answer itself.
 const ANSWER_REQUESTS: u32 = 3;
-/// How often the knocking server looks for the answer.
+/// How often the probing server looks for the answer.
 const POLL: Duration = Duration::from_millis(100);
 
 fn key(folder: &str, number: u64) -> Key {
@@ -41,13 +41,13 @@ fn random() -> Result<u64, Failure> {
     getrandom::u64().map_err(|error| Failure { reason: format!("cannot get random numbers: {error}") })
 }
 
-/// The key of the answer to a knock with this content.
-fn answer_key(knock: &[u8]) -> Key {
-    let number = std::str::from_utf8(knock).ok().and_then(|text| text.parse().ok());
+/// The key of the answer to a probe with this content.
+fn answer_key(probe: &[u8]) -> Key {
+    let number = std::str::from_utf8(probe).ok().and_then(|text| text.parse().ok());
     key("answer", number.unwrap_or_default())
 }
 
-/// Answers knocks while this server owns the journal or takes it over.
+/// Answers probes while this server owns the journal or takes it over.
 pub(crate) fn answer(shared: &Arc<Shared>) -> io::Result<()> {
     let shared = Arc::clone(shared);
     let answer = move || {
@@ -59,7 +59,8 @@ pub(crate) fn answer(shared: &Arc<Shared>) -> io::Result<()> {
                 continue;
             }
             if let Err(failure) = responder.look() {
-                tracing::debug!("cannot look for questions of other servers: {failure}");
+                // Log filters know this target.
+                tracing::debug!(target: "milepost_cluster::knock", "cannot look for questions of other servers: {failure}");
             }
         }
     };
@@ -69,10 +70,10 @@ pub(crate) fn answer(shared: &Arc<Shared>) -> io::Result<()> {
 /// The side of the process that is asked.
 struct Responder {
     store: Box<dyn Store>,
-    /// For deletions of the knock, which nothing waits for.
+    /// For deletions of the probe, which nothing waits for.
     deleter: Box<dyn Store>,
-    knock: Key,
-    /// The last answer. It stays as long as its knock does.
+    probe: Key,
+    /// The last answer. It stays as long as its probe does.
     answered: Option<Key>,
     /// Whether the store has confirmed it.
     is_created: bool,
@@ -84,7 +85,7 @@ impl Responder {
         Self {
             store: connect(),
             deleter: connect(),
-            knock: key("knock", run.0),
+            probe: key("knock", run.0),
             answered: None,
             is_created: false,
             litter,
@@ -92,14 +93,14 @@ impl Responder {
     }
 
     fn look(&mut self) -> Result<(), Failure> {
-        let answer = read(&mut *self.store, &self.knock)?.map(|knock| answer_key(&knock));
+        let answer = read(&mut *self.store, &self.probe)?.map(|probe| answer_key(&probe));
         if let Some(old) = self.answered.take_if(|old| Some(&*old) != answer.as_ref()) {
             self.litter.add(&old);
         }
-        // After a deletion that failed, this look has found the knock again.
+        // After a deletion that failed, this look has found the probe again.
         self.deleter.take_ended();
         let Some(answer) = answer else { return Ok(()) };
-        self.deleter.begin(Request::Delete { key: self.knock.clone() });
+        self.deleter.begin(Request::Delete { key: self.probe.clone() });
         if self.answered.replace(answer.clone()).is_none() || !self.is_created {
             self.is_created = false;
             let created = ask(&mut *self.store, Request::Create { key: answer, bytes: "alive".into() })?;
@@ -128,14 +129,14 @@ pub(crate) fn is_answered(
     let own = Bytes::from(random()?.to_string());
     let created = ask(&mut *store, Request::Create { key: key.clone(), bytes: own.clone() })?;
     let took = begun.elapsed();
-    let knock = if created == Reply::Created { own } else { open_knock(&mut *store, &key)? };
+    let probe = if created == Reply::Created { own } else { open_probe(&mut *store, &key)? };
     let until = begun + took + answer_time(base_timeout, took, || write_time(&mut *store, litter))?;
     loop {
         thread::sleep(POLL.min(until.saturating_duration_since(Instant::now())));
         let is_last = until <= Instant::now();
         // Side by side, because a takeover waits for both.
-        second.begin(Request::Get { key: answer_key(&knock), part: None });
-        if read(&mut *store, &key)?.as_ref() != Some(&knock) || is_found(&mut *second)? {
+        second.begin(Request::Get { key: answer_key(&probe), part: None });
+        if read(&mut *store, &key)?.as_ref() != Some(&probe) || is_found(&mut *second)? {
             return Ok(true);
         }
         if is_last {
@@ -162,12 +163,12 @@ pub fn running_owner(connect: &Connect) -> Result<Option<String>, Failure> {
     Ok(is_answered(connect, &litter, owner.run, TIMEOUT)?.then_some(owner.name))
 }
 
-/// The knock of another server, which serves as well. One that has its answer says nothing about the present, and must go first.
-fn open_knock(store: &mut dyn Store, key: &Key) -> Result<Bytes, Failure> {
+/// The probe of another server, which serves as well. One that has its answer says nothing about the present, and must go first.
+fn open_probe(store: &mut dyn Store, key: &Key) -> Result<Bytes, Failure> {
     let failure = |reason: &str| Failure { reason: reason.to_owned() };
-    let knock = read(store, key)?.ok_or_else(|| failure("it refuses to create an object"))?;
-    if read(store, &answer_key(&knock))?.is_none() {
-        return Ok(knock);
+    let probe = read(store, key)?.ok_or_else(|| failure("it refuses to create an object"))?;
+    if read(store, &answer_key(&probe))?.is_none() {
+        return Ok(probe);
     }
     // The process may have ended before its deletion succeeded.
     ask(store, Request::Delete { key: key.clone() })?;
@@ -184,23 +185,23 @@ fn is_found(store: &mut dyn Store) -> Result<bool, Failure> {
     }
 }
 
-/// How long the answer to a knock may take. A slow knock may only have waited for the end of an outage, so the store is measured again.
+/// How long the answer to a probe may take. A slow probe may only have waited for the end of an outage, so the store is measured again.
 fn answer_time(
     base_timeout: Duration,
-    knock: Duration,
+    probe: Duration,
     measure: impl FnOnce() -> Result<Duration, Failure>,
 ) -> Result<Duration, Failure> {
-    let request = if knock > base_timeout { knock.min(measure()?) } else { knock };
+    let request = if probe > base_timeout { probe.min(measure()?) } else { probe };
     Ok(base_timeout + request * ANSWER_REQUESTS)
 }
 
 fn write_time(store: &mut dyn Store, litter: &Litter) -> Result<Duration, Failure> {
     let begun = Instant::now();
-    probe(store, litter).map(|()| begun.elapsed())
+    probe_store(store, litter).map(|()| begun.elapsed())
 }
 
 /// Tests whether this server can write to the store. A full store still answers reads.
-pub(crate) fn probe(store: &mut dyn Store, litter: &Litter) -> Result<(), Failure> {
+pub(crate) fn probe_store(store: &mut dyn Store, litter: &Litter) -> Result<(), Failure> {
     let key = key("probe", random()?);
     let created = ask(store, Request::Create { key: key.clone(), bytes: "probe".into() });
     litter.add(&key);

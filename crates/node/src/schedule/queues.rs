@@ -7,13 +7,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::request::ConnectionId;
-use crate::schedule::job::{Job, JobId, Lane, Work};
+use crate::schedule::job::{Job, JobId, JobQueue, Work};
 
 /// The most requests that wait for a regular expression. Further ones are refused with a code on which clients try again.
 const PATTERN_JOBS_MAX: usize = 64;
 
 #[derive(Default)]
-struct Queue {
+struct QueueState {
     /// The one that has waited longest comes first.
     waiting: VecDeque<Job>,
     /// How many jobs the driver has.
@@ -26,7 +26,7 @@ pub(crate) struct Jobs {
     next: u64,
     /// 0 without a planted bug.
     confused_through: u64,
-    queues: [Queue; Lane::ALL.len()],
+    queues: [QueueState; JobQueue::ALL.len()],
     /// The length of all queues. It is nearly always 0.
     waiting: usize,
     /// The scans of groups alternate with the expressions of requests.
@@ -54,21 +54,21 @@ impl Jobs {
     pub(crate) fn add(&mut self, work: Work, client: Option<ConnectionId>) -> JobId {
         self.next += 1;
         let id = JobId(self.next);
-        self.push(Job { id, lane: work.lane(), client, work, is_finished: false, run_us: 0 });
+        self.push(Job { id, queue: work.queue(), client, work, is_finished: false, run_us: 0 });
         id
     }
 
     /// Lets another thread drop this. Coordinators with millions of entries take seconds.
     pub(crate) fn dispose(&mut self, state: impl Send + 'static) {
-        // One job takes all that has gathered, so the lane keeps up with any number of steps.
-        match self.queues[Lane::Disposal as usize].waiting.back_mut() {
+        // One job takes all that has gathered, so the queue keeps up with any number of steps.
+        match self.queues[JobQueue::Disposal as usize].waiting.back_mut() {
             Some(Job { work: Work::Disposal(all), .. }) => all.push(Box::new(state)),
             _ => _ = self.add(Work::Disposal(vec![Box::new(state)]), None),
         }
     }
 
     fn push(&mut self, job: Job) {
-        let waiting = &mut self.queues[job.lane as usize].waiting;
+        let waiting = &mut self.queues[job.queue as usize].waiting;
         if matches!(job.work, Work::Scan(..)) {
             waiting.push_front(job);
         } else {
@@ -77,43 +77,44 @@ impl Jobs {
         self.waiting += 1;
     }
 
-    /// Whether the driver may have another job of this lane.
-    pub(crate) fn is_free(&self, lane: Lane) -> bool {
-        lane.jobs_max().is_none_or(|max| self.queues[lane as usize].running < max)
+    /// Whether the driver may have another job of this queue.
+    pub(crate) fn is_free(&self, queue: JobQueue) -> bool {
+        queue.jobs_max().is_none_or(|max| self.queues[queue as usize].running < max)
     }
 
     /// Whether the driver would get the scan of a group at once, ahead of the requests.
     pub(crate) fn wants_scan(&self) -> bool {
-        let first = self.queues[Lane::Patterns as usize].waiting.front();
-        self.is_free(Lane::Patterns) && first.is_none_or(|first| self.is_scan_next && first.client.is_some())
+        let first = self.queues[JobQueue::Patterns as usize].waiting.front();
+        self.is_free(JobQueue::Patterns)
+            && first.is_none_or(|first| self.is_scan_next && first.client.is_some())
     }
 
     /// Whether a request of this connection may queue a regular expression. It may have sent many before the first one held it.
     pub(crate) fn accepts_pattern(&self, client: ConnectionId) -> bool {
-        let Queue { waiting, running } = &self.queues[Lane::Patterns as usize];
+        let QueueState { waiting, running } = &self.queues[JobQueue::Patterns as usize];
         waiting.len() + running < PATTERN_JOBS_MAX && waiting.iter().all(|job| job.client != Some(client))
     }
 
-    /// The next job whose lane is free. It goes back through [`Jobs::note_returned`].
+    /// The next job whose queue is free. It goes back through [`Jobs::note_returned`].
     pub(crate) fn take(&mut self) -> Option<Job> {
         if self.waiting == 0 {
             return None;
         }
-        let lane = Lane::ALL
+        let queue = JobQueue::ALL
             .into_iter()
-            .find(|lane| self.is_free(*lane) && !self.queues[*lane as usize].waiting.is_empty())?;
-        let queue = &mut self.queues[lane as usize];
-        let job = queue.waiting.pop_front()?;
-        queue.running += 1;
+            .find(|queue| self.is_free(*queue) && !self.queues[*queue as usize].waiting.is_empty())?;
+        let state = &mut self.queues[queue as usize];
+        let job = state.waiting.pop_front()?;
+        state.running += 1;
         self.waiting -= 1;
-        if lane == Lane::Patterns {
+        if queue == JobQueue::Patterns {
             self.is_scan_next = job.client.is_some();
         }
         Some(job)
     }
 
     pub(crate) fn note_returned(&mut self, job: &Job) {
-        let running = &mut self.queues[job.lane as usize].running;
+        let running = &mut self.queues[job.queue as usize].running;
         *running = running.checked_sub(1).expect("a job returns to the node that gave it out");
     }
 
@@ -121,7 +122,10 @@ impl Jobs {
     pub(crate) fn queue_again(&mut self, job: Job, has_client_left: bool) {
         assert!(!job.is_finished, "a finished job is not queued");
         let is_abandoned = has_client_left && matches!(job.work, Work::Batches(_));
-        self.push(Job { lane: if is_abandoned { Lane::AbandonedBatches } else { job.work.lane() }, ..job });
+        self.push(Job {
+            queue: if is_abandoned { JobQueue::AbandonedBatches } else { job.work.queue() },
+            ..job
+        });
     }
 
     /// Takes the waiting jobs that `finished` answers too. The members of a group often start together, with the same expression.
@@ -150,17 +154,17 @@ impl Jobs {
         self.confused_through = self.next;
     }
 
-    /// The id under which a request waits for this job. The planted bug takes that of the next request in the lane.
+    /// The id under which a request waits for this job. The planted bug takes that of the next request in the queue.
     pub(crate) fn awaited_as(&self, job: &Job) -> JobId {
         if job.id.0 > self.confused_through {
             return job.id;
         }
-        let mut waiting = self.queues[job.lane as usize].waiting.iter();
+        let mut waiting = self.queues[job.queue as usize].waiting.iter();
         waiting.find(|next| next.client.is_some()).map_or(job.id, |next| next.id)
     }
 
     fn remove_first(&mut self, is_wanted: impl Fn(&mut Job) -> bool) -> Option<Job> {
-        let job = self.queues.iter_mut().find_map(|Queue { waiting, .. }| {
+        let job = self.queues.iter_mut().find_map(|QueueState { waiting, .. }| {
             let index = waiting.iter_mut().position(&is_wanted)?;
             waiting.remove(index)
         })?;
@@ -185,25 +189,25 @@ mod tests {
         std::iter::from_fn(|| jobs.take()).collect()
     }
 
-    fn places(jobs: &[Job]) -> Vec<(u64, Lane)> {
-        jobs.iter().map(|job| (job.client.unwrap().0, job.lane)).collect()
+    fn places(jobs: &[Job]) -> Vec<(u64, JobQueue)> {
+        jobs.iter().map(|job| (job.client.unwrap().0, job.queue)).collect()
     }
 
     #[test]
-    fn a_lane_gives_out_no_more_than_its_limit_and_an_unfinished_job_waits_behind_the_others() {
+    fn a_queue_gives_out_no_more_than_its_limit_and_an_unfinished_job_waits_behind_the_others() {
         let mut jobs = Jobs::default();
         add_batches(&mut jobs, 0..5);
         let mut running = take_all(&mut jobs);
-        assert_eq!(places(&running), [0, 1, 2, 3].map(|client| (client, Lane::Batches)));
+        assert_eq!(places(&running), [0, 1, 2, 3].map(|client| (client, JobQueue::Batches)));
         for job in running.drain(..2) {
             jobs.note_returned(&job);
             jobs.queue_again(job, false);
         }
-        assert_eq!(places(&take_all(&mut jobs)), [(4, Lane::Batches), (0, Lane::Batches)]);
+        assert_eq!(places(&take_all(&mut jobs)), [(4, JobQueue::Batches), (0, JobQueue::Batches)]);
     }
 
     #[test]
-    fn one_job_drops_all_that_has_gathered_while_the_lane_was_busy() {
+    fn one_job_drops_all_that_has_gathered_while_the_queue_was_busy() {
         let (mut jobs, state) = (Jobs::default(), Arc::new(()));
         jobs.dispose(());
         let first = jobs.take().unwrap();
@@ -218,6 +222,6 @@ mod tests {
         let mut jobs = Jobs::default();
         add_batches(&mut jobs, 0..61);
         (0..60).for_each(|client| jobs.abandon(ConnectionId(client)));
-        assert_eq!(places(&take_all(&mut jobs)), [(60, Lane::Batches), (0, Lane::AbandonedBatches)]);
+        assert_eq!(places(&take_all(&mut jobs)), [(60, JobQueue::Batches), (0, JobQueue::AbandonedBatches)]);
     }
 }

@@ -1,4 +1,4 @@
-//! Knocks and probes on a store that refuses deletions, and with older servers.
+//! Probes of the owner and of the store, on a store that refuses deletions, and with older servers.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -67,19 +67,19 @@ impl World {
         Self { litter: Litter::start(store.connect()).unwrap(), store, refuses, connect }
     }
 
-    fn knock(&self, timeout: Duration) -> Result<bool, Failure> {
+    fn probe(&self, timeout: Duration) -> Result<bool, Failure> {
         is_answered(&self.connect, &self.litter, RUN, timeout)
     }
 
-    /// Knocks while the owner does something again and again.
-    fn knock_while(&self, mut owner: impl FnMut()) -> Result<bool, Failure> {
+    /// Probes while the owner does something again and again.
+    fn probe_while(&self, mut owner: impl FnMut()) -> Result<bool, Failure> {
         thread::scope(|scope| {
-            let knocking = scope.spawn(|| self.knock(TIMEOUT));
-            while !knocking.is_finished() {
+            let probing = scope.spawn(|| self.probe(TIMEOUT));
+            while !probing.is_finished() {
                 owner();
                 thread::sleep(POLL);
             }
-            knocking.join().unwrap()
+            probing.join().unwrap()
         })
     }
 
@@ -93,17 +93,17 @@ impl World {
 }
 
 #[test]
-fn a_probe_needs_no_deletion_and_leaves_nothing() {
+fn a_probe_of_the_store_needs_no_deletion_and_leaves_nothing() {
     let world = World::refusing_deletions();
-    assert_eq!(probe(&mut *(world.connect)(), &world.litter), Ok(()));
+    assert_eq!(probe_store(&mut *(world.connect)(), &world.litter), Ok(()));
     world.wait_until_empty();
 }
 
 #[test]
-fn a_knock_is_answered_before_it_can_be_deleted_and_leaves_nothing() {
+fn a_probe_is_answered_before_it_can_be_deleted_and_leaves_nothing() {
     let world = World::refusing_deletions();
     let mut responder = Responder::new(&world.connect, RUN, world.litter.clone());
-    assert_eq!(world.knock_while(|| responder.look().unwrap()), Ok(true));
+    assert_eq!(world.probe_while(|| responder.look().unwrap()), Ok(true));
     world.refuses.store(false, Ordering::SeqCst);
     // Older servers wait for the deletion.
     for _ in 0..3 {
@@ -116,12 +116,12 @@ fn a_knock_is_answered_before_it_can_be_deleted_and_leaves_nothing() {
 fn an_old_answer_does_not_keep_a_dead_owner() {
     let world = World::refusing_deletions();
     let mut responder = Responder::new(&world.connect, RUN, world.litter.clone());
-    assert_eq!(world.knock_while(|| responder.look().unwrap()), Ok(true));
-    world.knock(Duration::ZERO).unwrap_err();
+    assert_eq!(world.probe_while(|| responder.look().unwrap()), Ok(true));
+    world.probe(Duration::ZERO).unwrap_err();
     world.refuses.store(false, Ordering::SeqCst);
-    world.knock(Duration::ZERO).unwrap_err();
-    assert_eq!(world.knock(Duration::ZERO), Ok(false));
-    assert_eq!(world.knock(Duration::ZERO), Ok(false), "the knock of another server serves as well");
+    world.probe(Duration::ZERO).unwrap_err();
+    assert_eq!(world.probe(Duration::ZERO), Ok(false));
+    assert_eq!(world.probe(Duration::ZERO), Ok(false), "the probe of another server serves as well");
 }
 
 #[test]
@@ -129,11 +129,11 @@ fn an_older_owner_answers_with_the_deletion_alone() {
     let world = World::refusing_deletions();
     let delete =
         || _ = ask(&mut *world.store.connect(), Request::Delete { key: key("knock", RUN.0) }).unwrap();
-    assert_eq!(world.knock_while(delete), Ok(true));
+    assert_eq!(world.probe_while(delete), Ok(true));
 }
 
 #[test]
-fn a_look_without_a_knock_is_one_request() {
+fn a_look_without_a_probe_is_one_request() {
     let world = World::refusing_deletions();
     Responder::new(&world.connect, RUN, world.litter.clone()).look().unwrap();
     assert_eq!(world.store.requests(), 1);
@@ -142,7 +142,7 @@ fn a_look_without_a_knock_is_one_request() {
 #[test]
 fn only_a_store_that_is_still_slow_gives_the_owner_more_time() {
     let ms = Duration::from_millis;
-    assert_eq!(answer_time(ms(700), ms(50), || panic!("a quick knock is enough")), Ok(ms(850)));
+    assert_eq!(answer_time(ms(700), ms(50), || panic!("a quick probe is enough")), Ok(ms(850)));
     assert_eq!(answer_time(ms(700), ms(15_000), || Ok(ms(100))), Ok(ms(1_000)));
     assert_eq!(answer_time(ms(700), ms(3_000), || Ok(ms(6_000))), Ok(ms(9_700)));
 }
