@@ -62,6 +62,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "transactions",
         ],
     ),
+    // For the node and for folders. It is not part of `history`, whose users in the command line need no logs.
+    ("history-logs", &["model", "batch", "config", "history", "log", "metadata"]),
     (
         "node",
         &[
@@ -72,6 +74,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "engine",
             "groups",
             "history",
+            "history-logs",
             "log",
             "login",
             "metadata",
@@ -91,7 +94,6 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "wire",
         ],
     ),
-    // It needs the node only for the names of the history's logs.
     (
         "data-folder",
         &[
@@ -101,10 +103,10 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "engine",
             "groups",
             "history",
+            "history-logs",
             "log",
             "metadata",
             "model",
-            "node",
             "records",
             "transactions",
         ],
@@ -248,6 +250,7 @@ const WITHOUT_ASYNC: &[&str] = &[
     "data-folder",
     "doctor",
     "history",
+    "history-logs",
     "metrics",
     "milepost",
     "client",

@@ -15,7 +15,6 @@ mod errors;
 mod fetch_sessions;
 mod handlers;
 mod history;
-pub mod history_logs;
 mod logins;
 pub mod metrics;
 mod node;

@@ -27,8 +27,8 @@ pub use rules::{RULES, Rule, Severity};
 
 use crate::storage::settings_of_views;
 use milepost_config::topics::TRANSACTIONS_TOPIC;
+use milepost_history_logs as history_logs;
 use milepost_metadata::OFFSETS_TOPIC;
-use milepost_node::history_logs;
 
 /// The most findings that are kept. A disk that returns wrong data could cause millions.
 const FINDINGS_MAX: usize = 10_000;

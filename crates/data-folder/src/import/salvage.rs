@@ -24,10 +24,10 @@ use milepost_config::topics::TRANSACTIONS_TOPIC;
 use milepost_coordinator::Failure;
 use milepost_engine::{AcquireError, FileName, RecoveredRound, SKIPPED_EPOCHS};
 use milepost_history::{Gap, GapReason, Recorder, Settings, Tier};
+use milepost_history_logs as history_logs;
 use milepost_log::{AppendOrigin, LogKind, PartitionRemains, read_remains};
 use milepost_metadata::{METADATA_DIRECTORY, METADATA_PARTITION, MetadataLog, MetadataRecord, OFFSETS_TOPIC};
 use milepost_model::{Now, Offset, ProducerId, TopicPartition};
-use milepost_node::history_logs;
 
 use super::error::of_append;
 use super::target::{PRODUCER_ID_GAP, TOPICS_PER_BATCH, Target};

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use milepost_history::Tier;
+use milepost_history_logs as history_logs;
 use milepost_log::LogSet;
 use milepost_model::{Instant, Offset, Timestamp};
 use milepost_wire::ErrorCode;
@@ -16,7 +17,6 @@ use milepost_wire::messages::read_history::{
 use super::{Context, Handled};
 use crate::errors::Refusal;
 use crate::history::pages::{HistoryPage, HistoryQuery};
-use crate::history_logs;
 use crate::node::Node;
 use crate::request::RequestKey;
 use crate::schedule::fetches::{Awaited, FetchWait, UnfinishedFetch, WaitPolicy};

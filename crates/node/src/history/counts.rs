@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use milepost_history::{EventKind, Recorder, Tier};
+use milepost_history_logs as history_logs;
 use milepost_log::{LogSet, PartitionLog};
 use milepost_metrics::Collected;
 use milepost_model::{Budget, Instant, Timestamp};
 
 use super::follower::{History, State};
-use crate::history_logs;
 
 /// The kinds of events that readers see.
 const KINDS: [EventKind; 8] = [

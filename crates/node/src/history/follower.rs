@@ -4,6 +4,7 @@ use milepost_config::HistorySettings;
 use milepost_coordinator::Coordinators;
 use milepost_groups::Groups;
 use milepost_history::{Settings, Tier};
+use milepost_history_logs::{self as history_logs, Unread};
 use milepost_log::{LogSet, PartitionConfig, PartitionLog, Progress, Space};
 use milepost_metadata::{HISTORY_FROM_LEVEL, HISTORY_TOPIC};
 use milepost_model::{Budget, Instant, Now, Offset, PartitionIndex};
@@ -15,7 +16,6 @@ use crate::history::inputs::{Known, RETRY_MS};
 use crate::history::recording::Recording;
 use crate::history::restoring::Restoring;
 use crate::history::witness::Notes;
-use crate::history_logs::{self, Unread};
 use crate::request::RequestKey;
 
 /// How long new records wait until they are read, in milliseconds. Many at once cost less.

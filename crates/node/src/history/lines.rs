@@ -82,7 +82,7 @@ pub(super) fn of_gap() -> Notice {
 pub(super) fn of_damaged_chunks(tier: Tier) -> String {
     format!(
         "{} has chunks that are damaged or lost; the history of positions leaves them out and goes on; check the disk",
-        crate::history_logs::directory(tier)
+        milepost_history_logs::directory(tier)
     )
 }
 

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use milepost_history::{ChunkHeader, Damage, Filter, Tier, extract};
+use milepost_history_logs::{self as history_logs, Unread};
 use milepost_log::{LogSet, Space};
 use milepost_model::{Instant, Offset, Timestamp};
 use milepost_wire::messages::read_history::{BELOW_FORMAT_LEVEL, DISABLED, RECORDING};
 
 use super::follower::{History, State};
 use crate::access::Access;
-use crate::history_logs::{self, Unread};
 
 /// A page ends when its chunks have this many bytes of entries: about a millisecond.
 const PAGE_BYTES: usize = 256 << 10;

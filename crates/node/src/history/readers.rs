@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use milepost_history::Place;
+use milepost_history_logs::Unread;
 use milepost_log::LogSet;
 use milepost_model::{Instant, Offset, PartitionIndex, TopicId};
 use milepost_wire::ErrorCode;
@@ -14,7 +15,6 @@ use crate::errors::Refusal;
 use crate::history::follower::History;
 use crate::history::inputs::Known;
 use crate::history::pages::{HistoryPage, HistoryQuery};
-use crate::history_logs::Unread;
 use crate::request::RequestKey;
 use crate::topics;
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use milepost_batch::BatchView;
 use milepost_history::{Damage, LogEnds, Recorder, Tier};
+use milepost_history_logs::Unread;
 use milepost_log::{FirstBatch, IsolationLevel, LogSet, ReadError};
 use milepost_metadata::MetadataImage;
 use milepost_model::{Budget, Instant, Now, Offset, TopicPartition};
@@ -12,7 +13,6 @@ use milepost_model::{Budget, Instant, Now, Offset, TopicPartition};
 use super::inputs::{RETRY_MS, Sources};
 use super::witness::Witness;
 use super::writing::{Sweep, Writer};
-use crate::history_logs::Unread;
 use crate::topics;
 
 /// About how many bytes are read at once. Between two reads a step can end.

@@ -1,11 +1,11 @@
 //! Reads the end of the history when an ownership begins, for a recorder that continues it.
 
 use milepost_history::{ChunkHeader, Recorder, Restore, Settings, Tier};
+use milepost_history_logs::{self as history_logs, Unread};
 use milepost_log::LogSet;
 use milepost_model::{Budget, Now, Offset, PartitionIndex, Timestamp};
 
 use super::recent::Recent;
-use crate::history_logs::{self, Unread};
 
 /// How many bytes of entries cost as much as one entry of a budget.
 const BYTES_PER_ENTRY: usize = 128;

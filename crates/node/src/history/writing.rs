@@ -4,10 +4,9 @@ use std::collections::VecDeque;
 
 use milepost_config::HistorySettings;
 use milepost_history::{Chunk, Damage, Recorder, Tier};
+use milepost_history_logs::{self as history_logs, Unread};
 use milepost_log::{AppendError, LogSet};
 use milepost_model::{Now, Offset, TopicPartition};
-
-use crate::history_logs::{self, Unread};
 
 /// One reading of all partitions of `__consumer_offsets`, up to the ends that they had when it began.
 #[derive(Clone, Copy, Debug)]

@@ -1,10 +1,10 @@
 //! Tells the history which groups have lost a commit that one of its samples still has.
 
 use milepost_history::{Actor, Event, NoContext, Recorder, Restore, Settings, Tier};
+use milepost_history_logs::{self as history_logs, Unread};
 use milepost_log::{AppendOrigin, FirstBatch, IsolationLevel, LogSet};
 use milepost_metadata::OFFSETS_TOPIC;
 use milepost_model::{Budget, Now, TopicPartition};
-use milepost_node::history_logs::{self, Unread};
 
 use super::moment::batches_in;
 use super::{ImportError, Target};

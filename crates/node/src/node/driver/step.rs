@@ -2,6 +2,7 @@
 
 use milepost_engine::Space;
 use milepost_history::Tier;
+use milepost_history_logs as history_logs;
 use milepost_log::LogSet;
 use milepost_model::{Budget, Instant, Now};
 
@@ -10,7 +11,6 @@ use super::answers::{release_answers, write_due_markers};
 use super::ending::{continue_stop, end_due_waits, next_timeout};
 use super::progress::{complete, continue_woken, update_topic_logs};
 use super::start::{OWNERSHIP_CHECK_MS, continue_opening};
-use crate::history_logs;
 use crate::metrics::collecting::{Collecting, Sources};
 use crate::node::state::Ownership;
 use crate::node::{Node, Phase};

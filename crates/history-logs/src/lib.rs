@@ -33,7 +33,8 @@ pub enum Unread {
 }
 
 impl Unread {
-    pub(crate) fn damaged(tier: Tier, what: impl std::fmt::Display) -> Self {
+    /// The log of this tier is unusable, for this reason.
+    pub fn damaged(tier: Tier, what: impl std::fmt::Display) -> Self {
         Self::Damaged(format!("{}: {what}", directory(tier)))
     }
 
@@ -66,7 +67,8 @@ pub fn directory(tier: Tier) -> String {
     format!("{}-{}", name(tier), tier.number())
 }
 
-pub(crate) fn config(tier: Tier, settings: &HistorySettings) -> PartitionConfig {
+/// The segments and the retention of a tier's log.
+pub fn config(tier: Tier, settings: &HistorySettings) -> PartitionConfig {
     let share_bytes = tier.share_bytes(settings.max_bytes);
     let segment_bytes = (share_bytes / u64::from(SEGMENTS)).min(SEGMENT_BYTES_MAX);
     let retention_ms = if tier == Tier::Fine { settings.fine_retention_ms } else { settings.retention_ms };
