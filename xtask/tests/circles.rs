@@ -9,7 +9,7 @@ use std::path::Path;
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
 
 /// Crates without any circle.
-const CRATES: &[&str] = &["node"];
+const CRATES: &[&str] = &["node", "postgres", "store-network"];
 
 /// Crates whose files may use the types of the modules around them, which use those files in turn.
 const CRATES_WITH_SHARED_PARENTS: &[&str] = &[

@@ -34,9 +34,13 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("storage", &["engine"]),
     // Requests to a shared store. The journal of a cluster uses them, adapters answer them.
     ("shared-store", &[]),
-    // Adapters for services. They know nothing of Kafka, and wait for the network on a thread of their own. They read certificates as the client does,
-    // and profiles of AWS as the other users of AWS do.
-    ("store-backends", &["keys", "http", "aws", "shared-store"]),
+    // What the connections to both kinds of store share. It reads certificates as the client does.
+    ("store-network", &["keys", "shared-store"]),
+    // Stores and readers of slots connect in the same way, and the latter need no object storage.
+    ("postgres", &["shared-store", "store-network"]),
+    // Adapters for services. They know nothing of Kafka, and wait for the network on a thread of their own.
+    // They read profiles of AWS as the other users of AWS do.
+    ("store-backends", &["http", "aws", "postgres", "shared-store", "store-network"]),
     ("engine-shared", &["engine", "shared-store"]),
     // It decides when a server tries to take the journal over. The server tells it where clients connect.
     ("cluster", &["engine", "shared-store", "engine-shared"]),
@@ -124,7 +128,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     // Its rules give the findings of `doctor`, and its notes are entries of a history.
     ("positions", &["model", "doctor", "history"]),
     // Kafka's adapter is `admin`, and that of PostgreSQL logs in as a store does.
-    ("systems", &["model", "positions", "client", "admin", "http", "login", "aws", "store-backends"]),
+    ("systems", &["model", "positions", "client", "admin", "http", "login", "aws", "postgres"]),
     (
         "cli",
         &[

@@ -8,11 +8,10 @@ use std::thread;
 use std::time::Duration;
 
 use milepost_shared_store::{Ended, Failure, Reply, Request, RequestId, Store, Waker};
+use milepost_store_network::OpenError;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until};
-
-use crate::address::OpenError;
 
 /// A request that fails takes at least so long. Its user repeats it at once, and must not keep a processor busy while nobody listens at the
 /// address.

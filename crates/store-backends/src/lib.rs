@@ -3,8 +3,6 @@
 //!
 //! Both answer the four requests of [`milepost_shared_store`], and keep its contract as far as the service does. [`milepost_shared_store::check`] finds
 //! out whether it does. Nothing is repeated here, because only the caller knows what an unanswered request means to him.
-//!
-//! [`PostgresAccess`] offers the same settings, logins and search for the primary to code that sends its own SQL.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -13,21 +11,17 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use milepost_shared_store::Store;
+use milepost_store_network::limits;
 
 mod address;
 mod connection;
-mod input;
-mod limits;
 mod objects;
 mod postgres;
-mod reasons;
-mod tls;
 
 use address::Address;
 use connection::{Connection, Service, Worker};
 
-pub use address::OpenError;
-pub use postgres::{PostgresAccess, PostgresConnection, PostgresRefusal};
+pub use milepost_store_network::OpenError;
 
 /// A service that keeps objects, and the thread that talks to it. Both last until the last connection is dropped.
 #[derive(Clone)]

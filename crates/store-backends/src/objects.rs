@@ -4,14 +4,14 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use milepost_shared_store::{Failure, KEYS_PER_LIST_MAX, Key, OBJECT_BYTES_MAX, Reply, Request};
+use milepost_store_network::limits::Limits;
+use milepost_store_network::reasons::failed;
 use object_store::list::{PaginatedListOptions, PaginatedListStore};
 use object_store::path::Path;
 use object_store::{Error, GetOptions, GetRange, ObjectStore, ObjectStoreExt, PutMode};
 
 use crate::address::Bucket;
 use crate::connection::{Answer, Service};
-use crate::limits::Limits;
-use crate::reasons::failed;
 
 mod answers;
 mod aws_profile;

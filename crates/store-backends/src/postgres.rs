@@ -10,32 +10,20 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+use milepost_postgres::{Login, Primary, Search, Session, read_settings};
 use milepost_shared_store::{Failure, Reply, Request};
+use milepost_store_network::OpenError;
+use milepost_store_network::limits::Limits;
+use milepost_store_network::reasons::failed;
 use tokio::sync::Semaphore;
 
 use crate::Environment;
-use crate::address::OpenError;
 use crate::connection::{Answer, Service};
-use crate::limits::Limits;
-use crate::reasons::failed;
 
-mod access;
-mod encryption;
-mod host;
-mod login;
-mod parameters;
-mod password_file;
-mod replication;
-mod search;
 mod session;
-mod settings;
 mod table;
 
-pub use access::{PostgresAccess, PostgresConnection};
-use login::Login;
-pub use login::PostgresRefusal;
-use search::{Primary, Search};
-use session::Session;
+use session::TableSession;
 use table::Known;
 
 /// The largest number of connections to the database. PostgreSQL allows 100 for everybody unless told otherwise.
@@ -64,7 +52,7 @@ struct Pool {
     is_doubted: bool,
     /// The number of the host that wins among equals.
     first: usize,
-    idle: Vec<Session>,
+    idle: Vec<TableSession>,
 }
 
 impl Pool {
@@ -76,7 +64,7 @@ impl Pool {
 /// Opens a database. Nothing is sent yet.
 pub(crate) fn open(address: &str, environment: &Environment) -> Result<Postgres, OpenError> {
     Ok(Postgres {
-        login: settings::read(address, &environment.variables)?,
+        login: read_settings(address, &environment.variables)?,
         limits: Limits::new(environment.request_time_max),
         free: Semaphore::new(SESSIONS_MAX),
         pool: Mutex::default(),
@@ -122,7 +110,7 @@ impl Service for Postgres {
 
 impl Postgres {
     /// A session with the primary.
-    async fn session(&self) -> Result<Session, Failure> {
+    async fn session(&self) -> Result<TableSession, Failure> {
         let begun = Instant::now();
         if let Some(session) = self.session_without_search().await {
             return Ok(session);
@@ -138,10 +126,10 @@ impl Postgres {
         self.search().await.inspect_err(|failure| *last_failure = Some((Instant::now(), failure.clone())))
     }
 
-    async fn session_without_search(&self) -> Option<Session> {
+    async fn session_without_search(&self) -> Option<TableSession> {
         let primary = {
             let mut pool = self.pool();
-            if let Some(session) = pool.idle.pop().filter(Session::is_usable) {
+            if let Some(session) = pool.idle.pop().filter(|session| session.inner.is_usable()) {
                 return Some(session);
             }
             pool.primary.clone().filter(|_| !pool.is_doubted)?
@@ -156,10 +144,10 @@ impl Postgres {
         } else {
             pool.is_doubted |= pool.primary.as_ref().is_some_and(|now| Arc::ptr_eq(now, &primary));
         }
-        session
+        session.map(TableSession::new)
     }
 
-    async fn search(&self) -> Result<Session, Failure> {
+    async fn search(&self) -> Result<TableSession, Failure> {
         let (last, first) = {
             let pool = self.pool();
             (pool.primary.clone(), pool.first)
@@ -175,16 +163,16 @@ impl Postgres {
         pool.primary = Some(Arc::new(primary));
         // Not earlier: a caller that sees the new count must reach the new server.
         self.opened.fetch_add(1, Ordering::SeqCst);
-        Ok(session)
+        Ok(TableSession::new(session))
     }
 
     fn session_buffers_bytes_max(&self) -> usize {
         (self.buffers_bytes_max.load(Ordering::Relaxed) / SESSIONS_MAX).max(SESSION_BUFFERS_BYTES_MIN)
     }
 
-    fn give_back(&self, session: Session, result: Result<Reply, Failure>) -> Result<Reply, Failure> {
+    fn give_back(&self, session: TableSession, result: Result<Reply, Failure>) -> Result<Reply, Failure> {
         let mut pool = self.pool();
-        let is_current = pool.leads_to_primary(&session);
+        let is_current = pool.leads_to_primary(&session.inner);
         let reason = match result {
             Ok(reply) if is_current => {
                 pool.idle.push(session);
@@ -197,11 +185,11 @@ impl Postgres {
             // If the server has failed, all the others are useless too.
             pool.idle.clear();
             pool.is_doubted = true;
-            if session.was_late() {
-                pool.first = session.host.number + 1;
+            if session.inner.was_late() {
+                pool.first = session.inner.host.number + 1;
             }
         }
-        Err(failed(format!("{}: {reason}", session.host)))
+        Err(failed(format!("{}: {reason}", session.inner.host)))
     }
 
     fn pool(&self) -> MutexGuard<'_, Pool> {

@@ -42,7 +42,9 @@ fn environment_variables_stay() {
     let paths = [
         "crates/cli/src",
         "crates/http/src",
+        "crates/postgres/src",
         "crates/store-backends/src",
+        "crates/store-network/src",
         "crates/systems/src",
         "crates/testing/src",
         "crates/aws/src",

@@ -3,9 +3,8 @@
 use std::error::Error as _;
 
 use milepost_shared_store::Failure;
+use milepost_store_network::reasons::{failed, with_causes};
 use object_store::Error;
-
-use crate::reasons::{failed, with_causes};
 
 /// How much of a reason people get to read.
 const REASON_CHARS_MAX: usize = 300;

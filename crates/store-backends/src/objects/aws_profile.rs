@@ -10,11 +10,10 @@ use std::time::{Duration, Instant};
 
 use milepost_aws::{Endpoints, Keys, Search};
 use milepost_http::{Authorities, Tls};
+use milepost_store_network::input;
 use object_store::CredentialProvider;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, AwsCredential, AwsCredentialProvider};
 use tokio::sync::{Mutex, OnceCell};
-
-use crate::input;
 
 /// The limit for reading a profile, which may run a program or ask a service.
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(30);

@@ -4,6 +4,9 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 
 use http::HeaderValue;
+use milepost_store_network::OpenError;
+use milepost_store_network::limits::Limits;
+use milepost_store_network::tls::{self, Authorities, Verification};
 use object_store::RetryConfig;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::azure::MicrosoftAzureBuilder;
@@ -15,9 +18,7 @@ use super::http::Http;
 use super::renewal::in_background;
 use super::{Client, ListOrder, Objects, aws_profile};
 use crate::Environment;
-use crate::address::{Bucket, Cloud, OpenError};
-use crate::limits::Limits;
-use crate::tls::{self, Authorities, Verification};
+use crate::address::{Bucket, Cloud};
 
 /// The end of the names of buckets in S3 Express One Zone.
 const EXPRESS_SUFFIX: &str = "--x-s3";

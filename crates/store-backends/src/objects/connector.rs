@@ -15,10 +15,9 @@ use http::Uri;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::client::legacy::connect::dns::Name;
 use hyper_util::rt::TokioIo;
+use milepost_store_network::limits::CONNECT_TIME_MAX;
 use tokio::net::{TcpStream, lookup_host};
 use tower_service::Service;
-
-use crate::limits::CONNECT_TIME_MAX;
 
 type Connected = Result<TokioIo<TcpStream>, Box<dyn Error + Send + Sync>>;
 

@@ -1,47 +1,19 @@
-//! One connection to a database, with one request at a time.
+//! The requests of a store, on one session.
 
-use std::future::poll_fn;
 use std::ops::Range;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant, SystemTime};
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use milepost_postgres::{Login, Session};
 use milepost_shared_store::{Failure, KEYS_PER_LIST_MAX, Key, OBJECT_BYTES_MAX, Reply, Request};
-use tokio::task::JoinHandle;
+use milepost_store_network::limits::{SMALL_BYTES, late};
+use milepost_store_network::reasons::failed;
 use tokio::time::timeout;
-use tokio_postgres::error::Severity;
+use tokio_postgres::Error;
 use tokio_postgres::types::ToSql;
-use tokio_postgres::{AsyncMessage, Client, Error};
-use tokio_postgres_rustls::MakeRustlsConnect;
 
-use super::host::Host;
-use super::login::{Driver, Login};
 use super::table::{CREATE_TABLE, IS_MISSING, Known, Statements, failure};
-use crate::limits::{Limits, SMALL_BYTES, late};
-use crate::reasons::failed;
-
-/// Whatever the settings of the server, the database and the user: commits wait for the disk and the standbys, warnings arrive, and
-/// nothing but this program ends a request. Returns whether the server writes to its disk at all, and when it started.
-const SET_UP: &str = "select
-  set_config('synchronous_commit',
-    case current_setting('synchronous_commit') when 'remote_apply' then 'remote_apply' else 'on' end, false),
-  set_config('client_min_messages', 'warning', false),
-  set_config('default_transaction_isolation', 'read committed', false),
-  set_config('default_transaction_read_only', 'off', false),
-  set_config('statement_timeout', '0', false),
-  set_config('lock_timeout', '0', false),
-  current_setting('fsync') = 'on' as is_durable,
-  pg_postmaster_start_time() as started";
-
-/// The name of a file of the write-ahead log begins with the timeline, in eight hexadecimal digits.
-const TIMELINE: &str = "select left(pg_walfile_name(pg_current_wal_lsn()), 8)";
-
-const NOT_DURABLE: &str = "the database runs with fsync=off, so it may lose commits when its machine fails. Set fsync to on, or use \
-                           another database if the service does not allow that";
-
-/// How long the server has to end a request that took too long.
-const CANCEL_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// How long an answer waits for the session that replaces its own, and how long none does after a failure.
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(1);
@@ -50,70 +22,25 @@ const RENEWAL_BACKOFF: Duration = Duration::from_secs(60);
 /// Comes after every character of a key.
 const AFTER_ALL: char = '~';
 
-pub(super) struct Session {
-    pub(super) host: Host,
-    /// When its server started.
-    pub(super) started: SystemTime,
-    client: Client,
+/// A session with its statements for the table of objects.
+pub(super) struct TableSession {
+    pub(super) inner: Session,
     /// `None` until it has found the table.
     statements: Option<Statements>,
-    /// The last warning of the server. A commit that did not reach the standby ends with one, and otherwise looks like success.
-    warning: Arc<Mutex<Option<String>>>,
-    was_late: AtomicBool,
     largest_sent_bytes: usize,
     largest_received_bytes: usize,
     renewal_failed: Option<Instant>,
-    driver: Option<JoinHandle<()>>,
-    tls: MakeRustlsConnect,
-    limits: Limits,
 }
 
-impl Session {
-    /// It writes nothing.
-    pub(super) async fn open(login: &Login, host: &Host, limits: &Limits) -> Result<Self, Failure> {
-        let (client, connection) = match login.timeout {
-            Some(limit) => timeout(limit, login.connect(host)).await.map_err(|_| late(limit))?,
-            None => limits.within(0, login.connect(host)).await?,
-        }
-        .map_err(|refusal| failed(refusal.reason))?;
-        let warning = Arc::default();
-        let mut session = Self {
-            host: host.clone(),
-            started: SystemTime::UNIX_EPOCH,
-            client,
+impl TableSession {
+    pub(super) fn new(inner: Session) -> Self {
+        Self {
+            inner,
             statements: None,
-            renewal_failed: None,
-            driver: Some(tokio::spawn(drive(connection, Arc::clone(&warning)))),
-            warning,
-            was_late: AtomicBool::new(false),
             largest_sent_bytes: 0,
             largest_received_bytes: 0,
-            tls: login.tls.clone(),
-            limits: limits.clone(),
-        };
-        let settings = session.within(0, session.client.query_one(SET_UP, &[])).await?;
-        session.started = settings.try_get("started").map_err(|error| failure(&error))?;
-        let is_durable: bool = settings.try_get("is_durable").map_err(|error| failure(&error))?;
-        if is_durable || !login.needs_fsync { Ok(session) } else { Err(failed(NOT_DURABLE)) }
-    }
-
-    /// The timeline of the server; `None` if it refuses to tell, as some services with a storage of their own do.
-    pub(super) async fn timeline(&self) -> Result<Option<u32>, Failure> {
-        let asked = async {
-            match self.client.query_one(TIMELINE, &[]).await {
-                Err(error) if error.as_db_error().is_some() => Ok(None),
-                row => Ok(u32::from_str_radix(row?.try_get(0)?, 16).ok()),
-            }
-        };
-        self.within(0, asked).await
-    }
-
-    pub(super) fn is_usable(&self) -> bool {
-        !self.client.is_closed()
-    }
-
-    pub(super) fn was_late(&self) -> bool {
-        self.was_late.load(Ordering::Relaxed)
+            renewal_failed: None,
+        }
     }
 
     /// About how much memory the driver keeps. It has two buffers for requests and one for answers, which double and never shrink.
@@ -126,17 +53,16 @@ impl Session {
         if self.renewal_failed.is_some_and(|failed| failed.elapsed() < RENEWAL_BACKOFF) {
             return self;
         }
-        match timeout(RENEWAL_TIMEOUT, self.successor(login))
+        match timeout(RENEWAL_TIMEOUT, self.inner.successor(login))
             .await
             .unwrap_or_else(|_| Err(late(RENEWAL_TIMEOUT)))
         {
             Ok(successor) => {
-                // No request is open, so the driver ends the connection in order.
-                self.driver = None;
-                successor
+                self.inner.close();
+                Self::new(successor)
             }
             Err(failure) => {
-                let (host, bytes) = (&self.host, self.buffers_bytes());
+                let (host, bytes) = (&self.inner.host, self.buffers_bytes());
                 tracing::warn!(
                     "cannot replace a connection to {host}, which keeps {bytes} bytes of buffers: {failure}"
                 );
@@ -146,19 +72,8 @@ impl Session {
         }
     }
 
-    /// If this session still works after the next one has begun, their server has run without a break, and cannot have gone back in time.
-    async fn successor(&self, login: &Login) -> Result<Self, Failure> {
-        let next = Self::open(login, &self.host, &self.limits).await?;
-        self.client.batch_execute("").await.map_err(|error| failure(&error))?;
-        if next.started == self.started {
-            Ok(next)
-        } else {
-            Err(failed("the address leads to another server now"))
-        }
-    }
-
     pub(super) async fn ask(&mut self, request: &Request, known: &Known) -> Result<Reply, Failure> {
-        self.take_warning();
+        self.inner.take_warning();
         if self.statements.is_none() {
             self.statements = self.find_table(request, known).await?;
         }
@@ -175,7 +90,7 @@ impl Session {
         if let Ok(Reply::Found(bytes)) = &reply {
             self.largest_received_bytes = self.largest_received_bytes.max(bytes.len());
         }
-        match self.take_warning() {
+        match self.inner.take_warning() {
             Some(warning) => Err(failed(warning)),
             None => reply,
         }
@@ -185,16 +100,16 @@ impl Session {
     async fn find_table(&self, request: &Request, known: &Known) -> Result<Option<Statements>, Failure> {
         if !known.has_seen_table.load(Ordering::Relaxed) {
             if matches!(request, Request::Create { .. }) {
-                self.within(0, self.client.batch_execute(CREATE_TABLE)).await?;
+                self.within(0, self.inner.client.batch_execute(CREATE_TABLE)).await?;
             } else if self
-                .within(0, async { self.client.query_one(IS_MISSING, &[]).await?.try_get(0) })
+                .within(0, async { self.inner.client.query_one(IS_MISSING, &[]).await?.try_get(0) })
                 .await?
             {
                 return Ok(None);
             }
             known.has_seen_table.store(true, Ordering::Relaxed);
         }
-        self.within(0, Statements::prepare(&self.client)).await?.map(Some)
+        self.within(0, Statements::prepare(&self.inner.client)).await?.map(Some)
     }
 
     async fn execute(
@@ -210,7 +125,7 @@ impl Session {
             }
             Request::Create { key, bytes } => {
                 let values: [&(dyn ToSql + Sync); 2] = [&key.as_str(), &bytes.as_ref()];
-                let created = self.client.execute(&statements.create, &values);
+                let created = self.inner.client.execute(&statements.create, &values);
                 let created = self.within(bytes.len() as u64, created).await?;
                 Ok(if created == 1 { Reply::Created } else { Reply::NotCreated })
             }
@@ -230,7 +145,7 @@ impl Session {
             Request::List { prefix, after } => self.list(statements, prefix, after.as_ref()).await,
             Request::Delete { key } => {
                 let values: [&(dyn ToSql + Sync); 1] = [&key.as_str()];
-                let deleted = self.client.query_one(&statements.delete, &values);
+                let deleted = self.inner.client.query_one(&statements.delete, &values);
                 self.within(0, deleted).await.map(|_| Reply::Deleted)
             }
         }
@@ -248,7 +163,7 @@ impl Session {
             |position: u64| i32::try_from(position.min(OBJECT_BYTES_MAX as u64)).unwrap_or(i32::MAX);
         let (first, number) = (position(part.start) + 1, position(part.end.saturating_sub(part.start)));
         let values: [&(dyn ToSql + Sync); 3] = [&key.as_str(), &first, &number];
-        let row = self.client.query_one(&statements.get, &values);
+        let row = self.inner.client.query_one(&statements.get, &values);
         let row = self.within(u64::from(number.unsigned_abs()), row).await?;
         known.note_standby(row.try_get(2).map_err(|error| failure(&error))?);
         let found = row
@@ -267,7 +182,7 @@ impl Session {
         let (first, end) = (prefix.as_str(), format!("{prefix}{AFTER_ALL}"));
         let (after, limit) = (after.map_or("", Key::as_str), KEYS_PER_LIST_MAX as i64);
         let values: [&(dyn ToSql + Sync); 4] = [&first, &end, &after, &limit];
-        let row = self.within(0, self.client.query_one(&statements.list, &values)).await?;
+        let row = self.within(0, self.inner.client.query_one(&statements.list, &values)).await?;
         let keys: Vec<&str> = row.try_get(0).map_err(|error| failure(&error))?;
         let keys: Result<_, _> = keys.into_iter().map(Key::new).collect();
         keys.map(Reply::Listed).map_err(|error| failed(error.to_string()))
@@ -279,48 +194,6 @@ impl Session {
         bytes: u64,
         answer: impl Future<Output = Result<T, Error>>,
     ) -> Result<T, Failure> {
-        match self.limits.within(bytes, answer).await {
-            Ok(answer) => answer.map_err(|error| failure(&error)),
-            Err(late) => {
-                self.was_late.store(true, Ordering::Relaxed);
-                cancel(&self.client, &self.tls).await;
-                Err(late)
-            }
-        }
-    }
-
-    fn take_warning(&self) -> Option<String> {
-        self.warning.lock().unwrap_or_else(PoisonError::into_inner).take()
-    }
-}
-
-impl Drop for Session {
-    /// A request may still be waiting for its answer.
-    fn drop(&mut self) {
-        if let Some(driver) = &self.driver {
-            driver.abort();
-        }
-    }
-}
-
-/// Ends a late request. Otherwise it would go on for as long as a standby is away, and keep a connection of the server.
-pub(super) async fn cancel(client: &Client, tls: &MakeRustlsConnect) {
-    // If this fails too, the server is away, and ends the request when it finds the connection closed.
-    let _ = timeout(CANCEL_TIME_MAX, client.cancel_token().cancel_query(tls.clone())).await;
-}
-
-/// Moves bytes until the connection ends. Its end reaches every request by itself.
-async fn drive(mut connection: Driver, warning: Arc<Mutex<Option<String>>>) {
-    while let Some(Ok(message)) = poll_fn(|context| connection.poll_message(context)).await {
-        if let AsyncMessage::Notice(notice) = message
-            && notice.parsed_severity() == Some(Severity::Warning)
-        {
-            let text = [Some(notice.message()), notice.detail()]
-                .into_iter()
-                .flatten()
-                .collect::<Vec<_>>()
-                .join(". ");
-            *warning.lock().unwrap_or_else(PoisonError::into_inner) = Some(text);
-        }
+        self.inner.within(bytes, answer).await?.map_err(|error| failure(&error))
     }
 }

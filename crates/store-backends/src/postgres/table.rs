@@ -6,11 +6,9 @@
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 
 use milepost_shared_store::Failure;
+use milepost_store_network::reasons::failed;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, Error, Statement};
-
-use super::login;
-use crate::reasons::failed;
 
 /// Creates the table, if the user may and nobody has. Rows up to 8 KB, such as rounds of commits, stay whole in their page, and large
 /// ones are not compressed, so that parts of them can be read.
@@ -109,6 +107,6 @@ pub(super) fn failure(error: &Error) -> Failure {
     match error.code() {
         Some(&SqlState::UNDEFINED_TABLE) => failed(VANISHED),
         Some(&SqlState::INVALID_COLUMN_REFERENCE) => failed(WITHOUT_KEY),
-        _ => login::failure(error),
+        _ => milepost_postgres::failure(error),
     }
 }

@@ -1,7 +1,7 @@
 //! The SQL. Each statement is a single round trip and leaves no state in the session, so a pooler may be in between.
 
 use milepost_positions::{Address, Cause, Problem};
-use milepost_store_backends::{OpenError, PostgresAccess, PostgresConnection, PostgresRefusal};
+use milepost_postgres::{OpenError, PostgresAccess, PostgresConnection, PostgresRefusal};
 use serde::de::DeserializeOwned;
 use tokio::runtime::{Builder, Runtime};
 use tokio_postgres::error::SqlState;

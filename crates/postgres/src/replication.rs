@@ -6,15 +6,15 @@ use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
+use milepost_store_network::reasons::failed;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_postgres::tls::{ChannelBinding, MakeTlsConnect, TlsConnect, TlsStream};
 use tokio_postgres::{Client, Config, Error};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
-use super::host::Host;
-use super::login::{PostgresRefusal, refusal};
-use crate::reasons::failed;
+use crate::host::Host;
+use crate::login::{PostgresRefusal, refusal};
 
 const PROTOCOL_VERSION: [u8; 4] = [0, 3, 0, 0];
 const PARAMETER: &[u8] = b"replication\0database\0";
@@ -23,7 +23,7 @@ trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Socket for S {}
 
 /// Logs in, and returns the client and the future that moves its bytes.
-pub(super) async fn connect(
+pub(crate) async fn connect(
     config: Config,
     host: &Host,
     tls: &MakeRustlsConnect,

@@ -5,7 +5,7 @@ use std::error::Error;
 use milepost_shared_store::Failure;
 
 /// The message of an error and of everything that caused it, each once.
-pub(crate) fn with_causes(error: &dyn Error) -> String {
+pub fn with_causes(error: &dyn Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();
     while let Some(error) = cause {
@@ -18,6 +18,7 @@ pub(crate) fn with_causes(error: &dyn Error) -> String {
     text
 }
 
-pub(crate) fn failed(reason: impl Into<String>) -> Failure {
+/// A failure with this reason.
+pub fn failed(reason: impl Into<String>) -> Failure {
     Failure { reason: reason.into() }
 }

@@ -7,7 +7,8 @@ use std::path::Path;
 /// The largest file with certificates, passwords or services.
 const FILE_BYTES_MAX: u64 = 16 << 20;
 
-pub(crate) fn read(path: &Path) -> io::Result<Vec<u8>> {
+/// The content of a file, unless it is too large.
+pub fn read(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     File::open(path)?.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
     if bytes.len() as u64 > FILE_BYTES_MAX {
@@ -17,6 +18,7 @@ pub(crate) fn read(path: &Path) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-pub(crate) fn read_text(path: &Path) -> io::Result<String> {
+/// The same as UTF-8.
+pub fn read_text(path: &Path) -> io::Result<String> {
     io::read_to_string(read(path)?.as_slice())
 }

@@ -5,34 +5,34 @@ use std::fmt;
 use std::net::IpAddr;
 
 use milepost_shared_store::Failure;
+use milepost_store_network::reasons::failed;
 use tokio::net::lookup_host;
 
-use crate::reasons::failed;
-
 /// PostgreSQL's usual port.
-pub(super) const DEFAULT_PORT: u16 = 5432;
+pub(crate) const DEFAULT_PORT: u16 = 5432;
 
 /// The most addresses of one name that are tried.
 const ADDRESSES_MAX: usize = 16;
 
+/// A server, as the address names it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Host {
+pub struct Host {
     /// Its place in the address, from 0.
-    pub(super) number: usize,
+    pub number: usize,
     /// A name, a numeric address, or the folder of a socket.
-    pub(super) name: String,
-    pub(super) port: u16,
+    pub(crate) name: String,
+    pub(crate) port: u16,
     /// From `hostaddr`, or after the name was looked up.
-    pub(super) address: Option<IpAddr>,
+    pub(crate) address: Option<IpAddr>,
 }
 
 impl Host {
-    pub(super) fn is_socket(&self) -> bool {
+    pub(crate) fn is_socket(&self) -> bool {
         self.address.is_none() && self.name.starts_with('/')
     }
 
     /// Whether nobody on a network can listen.
-    pub(super) fn is_local(&self) -> bool {
+    pub(crate) fn is_local(&self) -> bool {
         match self.address.or_else(|| self.name.parse().ok()) {
             Some(address) => address.is_loopback(),
             None => self.is_socket() || self.name == "localhost",
@@ -40,7 +40,7 @@ impl Host {
     }
 
     /// This host once for each of its addresses.
-    pub(super) async fn look_up(&self) -> Result<BTreeSet<Self>, Failure> {
+    pub(crate) async fn look_up(&self) -> Result<BTreeSet<Self>, Failure> {
         if self.address.is_some() || self.is_socket() {
             return Ok([self.clone()].into());
         }

@@ -6,9 +6,8 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use milepost_store_network::OpenError;
 use percent_encoding::percent_decode_str;
-
-use crate::address::OpenError;
 
 /// The parameters that have a variable.
 const VARIABLES: [(&str, &str); 17] = [
@@ -32,13 +31,13 @@ const VARIABLES: [(&str, &str); 17] = [
 ];
 
 /// The parameters that nobody has taken yet, by their names in libpq.
-pub(super) struct Parameters {
+pub(crate) struct Parameters {
     values: BTreeMap<String, String>,
     home: Option<PathBuf>,
 }
 
 impl Parameters {
-    pub(super) fn find(address: &str, variables: &BTreeMap<String, String>) -> Result<Self, OpenError> {
+    pub(crate) fn find(address: &str, variables: &BTreeMap<String, String>) -> Result<Self, OpenError> {
         let variable = |name: &str| variables.get(name).filter(|value| !value.is_empty()).cloned();
         let mut found = Self { values: of_address(address)?, home: variable("HOME").map(PathBuf::from) };
         let mut more = Vec::new();
@@ -59,15 +58,15 @@ impl Parameters {
     }
 
     /// An empty value means the default.
-    pub(super) fn take(&mut self, name: &str) -> Option<String> {
+    pub(crate) fn take(&mut self, name: &str) -> Option<String> {
         self.values.remove(name).filter(|value| !value.is_empty())
     }
 
-    pub(super) fn rest(self) -> BTreeMap<String, String> {
+    pub(crate) fn rest(self) -> BTreeMap<String, String> {
         self.values
     }
 
-    pub(super) fn in_home(&self, name: &str) -> Option<PathBuf> {
+    pub(crate) fn in_home(&self, name: &str) -> Option<PathBuf> {
         self.home.as_ref().map(|home| home.join(name))
     }
 }
@@ -133,7 +132,7 @@ fn of_service(
 ) -> Result<Vec<(String, String)>, OpenError> {
     let refused = |why| OpenError::Setting { name: "service", why };
     for file in files {
-        let text = match crate::input::read_text(&file) {
+        let text = match milepost_store_network::input::read_text(&file) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
             read => read.map_err(|error| refused(format!("{}: {error}", file.display())))?,
         };

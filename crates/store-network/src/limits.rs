@@ -9,13 +9,13 @@ use milepost_shared_store::Failure;
 use tokio::time::timeout;
 
 /// The limit for connecting to one address of a server.
-pub(crate) const CONNECT_TIME_MAX: Duration = Duration::from_secs(1);
+pub const CONNECT_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// The first limit for a request with little data, unless told otherwise.
-pub(crate) const REQUEST_TIME_MAX: Duration = Duration::from_secs(2);
+pub const REQUEST_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// What counts as little data.
-pub(crate) const SMALL_BYTES: u64 = 1 << 20;
+pub const SMALL_BYTES: u64 = 1 << 20;
 
 /// Larger objects are transferred at least this fast.
 const BYTES_PER_SECOND_MIN: u64 = 8 << 20;
@@ -28,7 +28,7 @@ const CALM_TIME: Duration = Duration::from_secs(10);
 
 /// The time that the requests to one store have. Clones share it.
 #[derive(Clone)]
-pub(crate) struct Limits {
+pub struct Limits {
     /// The first limit for a request with little data.
     small: Duration,
     growth: Arc<Mutex<Growth>>,
@@ -57,7 +57,8 @@ impl Growth {
 }
 
 impl Limits {
-    pub(crate) fn new(small: Duration) -> Self {
+    /// `small` is the first limit for a request with little data.
+    pub fn new(small: Duration) -> Self {
         Self { small, growth: Arc::new(Mutex::new(Growth { doublings: 0, needed_at: Instant::now() })) }
     }
 
@@ -69,7 +70,7 @@ impl Limits {
     ///
     /// # Errors
     /// Only if it is late.
-    pub(crate) async fn within<T>(&self, bytes: u64, answer: impl Future<Output = T>) -> Result<T, Failure> {
+    pub async fn within<T>(&self, bytes: u64, answer: impl Future<Output = T>) -> Result<T, Failure> {
         let (first, begun) = (self.time_for(bytes), Instant::now());
         let limit = first * (1 << self.growth().doublings(begun));
         let result = timeout(limit, answer).await;
@@ -78,7 +79,7 @@ impl Limits {
     }
 
     /// The limit for a request with little data, before it grows.
-    pub(crate) fn first(&self) -> Duration {
+    pub fn first(&self) -> Duration {
         self.small
     }
 
@@ -89,7 +90,7 @@ impl Limits {
 }
 
 /// The failure of a request that reached this limit.
-pub(crate) fn late(limit: Duration) -> Failure {
+pub fn late(limit: Duration) -> Failure {
     Failure { reason: format!("no answer within {limit:?}") }
 }
 

@@ -3,18 +3,18 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use milepost_store_network::OpenError;
+use milepost_store_network::limits::{Limits, REQUEST_TIME_MAX, late};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tokio_postgres::config::TargetSessionAttrs;
 use tokio_postgres::{Client, Error};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
-use super::host::Host;
-use super::login::{Login, PostgresRefusal, refusal};
-use super::search::Search;
-use super::{replication, session, settings};
-use crate::address::OpenError;
-use crate::limits::{Limits, REQUEST_TIME_MAX, late};
+use crate::host::Host;
+use crate::login::{Login, PostgresRefusal, refusal};
+use crate::search::Search;
+use crate::{replication, session, settings};
 
 /// The way to a database.
 pub struct PostgresAccess {

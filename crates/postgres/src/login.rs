@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use milepost_shared_store::Failure;
+use milepost_store_network::reasons::{failed, with_causes};
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use tokio_postgres::config::SslMode;
 use tokio_postgres::error::SqlState;
@@ -11,15 +12,14 @@ use tokio_postgres::tls::MakeTlsConnect;
 use tokio_postgres::{Client, Config, Connection, Error, Socket};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
-use super::host::{DEFAULT_PORT, Host};
-use super::password_file;
-use crate::reasons::{failed, with_causes};
+use crate::host::{DEFAULT_PORT, Host};
+use crate::password_file;
 
 /// The characters that would end a part of an address, or a word in the ready line.
 const SEPARATORS: &AsciiSet = &CONTROLS.add(b' ').add(b'%').add(b',').add(b'/').add(b':').add(b'?').add(b'@');
 
 /// The side of a connection that moves its bytes.
-pub(super) type Driver = Connection<Socket, <MakeRustlsConnect as MakeTlsConnect<Socket>>::Stream>;
+pub(crate) type Driver = Connection<Socket, <MakeRustlsConnect as MakeTlsConnect<Socket>>::Stream>;
 
 /// Why there is no connection.
 #[derive(Debug)]
@@ -37,23 +37,23 @@ impl From<Failure> for PostgresRefusal {
 }
 
 /// Everything that a connection needs.
-pub(super) struct Login {
-    pub(super) hosts: Vec<Host>,
+pub struct Login {
+    pub(crate) hosts: Vec<Host>,
     /// The settings that all hosts share.
-    pub(super) config: Config,
+    pub(crate) config: Config,
     /// The ways to connect, in the order in which they are tried.
-    pub(super) modes: &'static [SslMode],
-    pub(super) tls: MakeRustlsConnect,
+    pub(crate) modes: &'static [SslMode],
+    pub(crate) tls: MakeRustlsConnect,
     /// Where passwords are, unless the settings have one.
-    pub(super) password_file: Option<PathBuf>,
+    pub(crate) password_file: Option<PathBuf>,
     /// `connect_timeout`.
-    pub(super) timeout: Option<Duration>,
+    pub(crate) timeout: Option<Duration>,
     /// Whether a server with `fsync=off` is refused.
-    pub(super) needs_fsync: bool,
+    pub(crate) needs_fsync: bool,
 }
 
 impl Login {
-    pub(super) async fn connect(&self, host: &Host) -> Result<(Client, Driver), PostgresRefusal> {
+    pub(crate) async fn connect(&self, host: &Host) -> Result<(Client, Driver), PostgresRefusal> {
         self.connect_by(host, |config| async move {
             config.connect(self.tls.clone()).await.map_err(|error| refusal(&error))
         })
@@ -61,7 +61,7 @@ impl Login {
     }
 
     /// Calls `open` with the settings of each way to connect, until one works.
-    pub(super) async fn connect_by<T, F: Future<Output = Result<T, PostgresRefusal>>>(
+    pub(crate) async fn connect_by<T, F: Future<Output = Result<T, PostgresRefusal>>>(
         &self,
         host: &Host,
         open: impl Fn(Config) -> F,
@@ -100,7 +100,7 @@ impl Login {
     }
 
     /// The address without its password and its parameters.
-    pub(super) fn place(&self) -> String {
+    pub fn place(&self) -> String {
         let encoded = |text: &str| utf8_percent_encode(text, SEPARATORS).to_string();
         let hosts = self.hosts.iter().map(|Host { name, port, .. }| {
             let name = if name.contains(':') && !name.starts_with('/') {
@@ -115,11 +115,11 @@ impl Login {
     }
 }
 
-pub(super) fn refusal(error: &Error) -> PostgresRefusal {
+pub(crate) fn refusal(error: &Error) -> PostgresRefusal {
     PostgresRefusal { reason: failure(error).reason, code: error.code().cloned() }
 }
 
 /// What the server says, or why it does not answer.
-pub(super) fn failure(error: &Error) -> Failure {
+pub fn failure(error: &Error) -> Failure {
     failed(error.as_db_error().map_or_else(|| with_causes(error), |said| said.message().to_owned()))
 }

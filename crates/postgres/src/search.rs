@@ -11,33 +11,37 @@ use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use milepost_shared_store::Failure;
+use milepost_store_network::limits::Limits;
+use milepost_store_network::reasons::failed;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::host::Host;
-use super::login::Login;
-use super::session::Session;
-use crate::limits::Limits;
-use crate::reasons::failed;
+use crate::host::Host;
+use crate::login::Login;
+use crate::session::Session;
 
 /// While one host hangs, the others are asked again after this time, because one of them may be promoted.
 const PAUSE: Duration = Duration::from_millis(500);
 
 /// A server that accepts writes.
-pub(super) struct Primary {
-    pub(super) host: Host,
+pub struct Primary {
+    /// Where it was reached.
+    pub host: Host,
     /// When it started. This tells servers apart, also behind one address.
-    pub(super) started: SystemTime,
+    pub started: SystemTime,
     /// `None` if the service does not tell.
     timeline: Option<u32>,
 }
 
-pub(super) struct Search<'a> {
-    pub(super) login: &'a Login,
-    pub(super) limits: &'a Limits,
+/// One search for the primary.
+pub struct Search<'a> {
+    /// The hosts, and how to log in.
+    pub login: &'a Login,
+    /// The time that each host has.
+    pub limits: &'a Limits,
     /// The result of the last search.
-    pub(super) last: Option<&'a Primary>,
+    pub last: Option<&'a Primary>,
     /// The number of the host that wins among equals, or the next one after it.
-    pub(super) first: usize,
+    pub first: usize,
 }
 
 enum Found {
@@ -50,7 +54,7 @@ type Step<'a> = BoxFuture<'a, (Host, Result<Found, Failure>)>;
 impl Search<'_> {
     /// # Errors
     /// If no host is a primary. The failure has the reason of each.
-    pub(super) async fn run(&self) -> Result<(Primary, Session), Failure> {
+    pub async fn run(&self) -> Result<(Primary, Session), Failure> {
         let mut unheard: BTreeSet<Host> = self.login.hosts.iter().cloned().collect();
         let mut steps: FuturesUnordered<Step<'_>> =
             unheard.iter().map(|host| self.look_up(host.clone())).collect();

@@ -4,7 +4,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::{fs, io};
 
-use super::host::Host;
+use crate::host::Host;
 
 /// The permissions of the group and of others.
 const SHARED: u32 = 0o077;
@@ -13,7 +13,7 @@ const SHARED: u32 = 0o077;
 ///
 /// # Errors
 /// Why the file is ignored. A login may succeed without it.
-pub(super) fn find(file: &Path, host: &Host, database: &str, user: &str) -> Result<Option<String>, String> {
+pub(crate) fn find(file: &Path, host: &Host, database: &str, user: &str) -> Result<Option<String>, String> {
     let ignored =
         |why: &dyn std::fmt::Display| format!("the password file {} is ignored: {why}", file.display());
     match fs::metadata(file) {
@@ -24,7 +24,7 @@ pub(super) fn find(file: &Path, host: &Host, database: &str, user: &str) -> Resu
         }
         Ok(_) => {}
     }
-    let text = crate::input::read_text(file).map_err(|error| ignored(&error))?;
+    let text = milepost_store_network::input::read_text(file).map_err(|error| ignored(&error))?;
     Ok(find_in(&text, host, database, user))
 }
 

@@ -5,17 +5,17 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use milepost_store_network::OpenError;
+use milepost_store_network::limits::CONNECT_TIME_MAX;
+use milepost_store_network::reasons::with_causes;
 use tokio_postgres::Config;
 use tokio_postgres::config::TargetSessionAttrs;
 use tokio_postgres_rustls::MakeRustlsConnect;
 
-use super::encryption;
-use super::host::{DEFAULT_PORT, Host};
-use super::login::Login;
-use super::parameters::Parameters;
-use crate::address::OpenError;
-use crate::limits::CONNECT_TIME_MAX;
-use crate::reasons::with_causes;
+use crate::encryption;
+use crate::host::{DEFAULT_PORT, Host};
+use crate::login::Login;
+use crate::parameters::Parameters;
 
 /// The most hosts in an address. A search connects to all of them at once.
 const HOSTS_MAX: usize = 32;
@@ -24,7 +24,8 @@ const HOSTS_MAX: usize = 32;
 const IGNORED: [&str; 4] =
     ["target_session_attrs", "load_balance_hosts", "client_encoding", "sslcompression"];
 
-pub(super) fn read(address: &str, variables: &BTreeMap<String, String>) -> Result<Login, OpenError> {
+/// Reads libpq's parameters from the address, the service file and the variables. Nothing is sent yet.
+pub fn read(address: &str, variables: &BTreeMap<String, String>) -> Result<Login, OpenError> {
     let mut parameters = Parameters::find(address, variables)?;
     let hosts = hosts(&mut parameters)?;
     let (modes, tls) = encryption::read(&mut parameters, &hosts)?;

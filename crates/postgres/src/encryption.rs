@@ -3,16 +3,16 @@
 
 use std::path::PathBuf;
 
+use milepost_store_network::OpenError;
+use milepost_store_network::tls::{self, Authorities, Identity, Verification};
 use rustls::ClientConfig;
 use tokio_postgres::config::SslMode;
 
-use super::host::Host;
-use super::parameters::Parameters;
-use crate::address::OpenError;
-use crate::tls::{self, Authorities, Identity, Verification};
+use crate::host::Host;
+use crate::parameters::Parameters;
 
 /// The ways to connect, in the order in which they are tried, and the settings for those with TLS.
-pub(super) fn read(
+pub(crate) fn read(
     parameters: &mut Parameters,
     hosts: &[Host],
 ) -> Result<(&'static [SslMode], ClientConfig), OpenError> {

@@ -6,25 +6,27 @@ use milepost_keys::Passwords;
 use rustls::sign::CertifiedKey;
 use rustls::{ClientConfig, RootCertStore};
 
-use crate::address::OpenError;
+use crate::error::OpenError;
 
 /// Whose certificates are trusted.
 #[derive(Debug)]
-pub(crate) struct Authorities(RootCertStore);
+pub struct Authorities(RootCertStore);
 
 impl Authorities {
-    pub(crate) fn none() -> Self {
+    /// Nobody's.
+    pub fn none() -> Self {
         Self(RootCertStore::empty())
     }
 
-    pub(crate) fn of_system() -> Self {
+    /// Those of the operating system.
+    pub fn of_system() -> Self {
         let mut trusted = RootCertStore::empty();
         trusted.add_parsable_certificates(milepost_keys::system_authorities());
         Self(trusted)
     }
 
     /// Adds those in the file or folder that a setting names.
-    pub(crate) fn and_file(mut self, setting: &'static str, path: &Path) -> Result<Self, OpenError> {
+    pub fn and_file(mut self, setting: &'static str, path: &Path) -> Result<Self, OpenError> {
         let found =
             milepost_keys::authorities_at(path, "", "that the store has no password", crate::input::read);
         for certificate in found.map_err(|why| OpenError::Setting { name: setting, why })? {
@@ -36,7 +38,8 @@ impl Authorities {
 
 /// What the certificate of a server must prove.
 #[derive(Debug)]
-pub(crate) enum Verification {
+pub enum Verification {
+    /// Any certificate is accepted.
     Nothing,
     /// One of these has signed it.
     Authority(Authorities),
@@ -45,16 +48,15 @@ pub(crate) enum Verification {
 }
 
 /// The PEM files with which a client logs in.
-pub(crate) struct Identity {
-    pub(crate) certificate: PathBuf,
-    pub(crate) key: PathBuf,
+pub struct Identity {
+    /// `sslcert`.
+    pub certificate: PathBuf,
+    /// `sslkey`.
+    pub key: PathBuf,
 }
 
 /// The settings of a client.
-pub(crate) fn client(
-    verification: Verification,
-    identity: Option<Identity>,
-) -> Result<ClientConfig, OpenError> {
+pub fn client(verification: Verification, identity: Option<Identity>) -> Result<ClientConfig, OpenError> {
     let verification = match verification {
         Verification::Nothing => milepost_keys::Verification::Nothing,
         Verification::Authority(trusted) => milepost_keys::Verification::Authority(trusted.0),
