@@ -14,17 +14,20 @@ const CRATES: &[&str] = &["node", "postgres", "store-network"];
 /// Crates whose files may use the types of the modules around them, which use those files in turn.
 const CRATES_WITH_SHARED_PARENTS: &[&str] = &[
     "access",
+    "cli",
     "config",
     "data-folder",
     "doctor",
     "groups",
     "http",
+    "admin",
     "keys",
     "log",
     "login",
     "metadata",
     "metrics",
     "model",
+    "ops",
     "records",
     "server",
     "settings",
@@ -237,13 +240,15 @@ fn absolute(known: &BTreeSet<Names>, module: &Names, path: &Names) -> Option<Nam
 fn files_do_not_depend_on_each_other_in_circles() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("xtask lies in the workspace");
     let strict = CRATES.iter().map(|name| (name, Parents::Count));
+    let mut found = BTreeMap::new();
     for (name, parents) in
         strict.chain(CRATES_WITH_SHARED_PARENTS.iter().map(|name| (name, Parents::AreShared)))
     {
         let modules = Modules::read(&root.join("crates").join(name).join("src"));
         let circles = modules.in_circles(parents);
-        assert!(circles.is_empty(), "these files of {name} use each other: {circles:#?}");
+        found.extend((!circles.is_empty()).then_some((name, circles)));
     }
+    assert!(found.is_empty(), "these files use each other: {found:#?}");
 }
 
 #[test]

@@ -149,9 +149,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "store-backends",
             "engine-shared",
             "testing",
-            "settings",
             "history",
-            "aws",
+            "ops",
             "positions",
             "systems",
             "milepost",
@@ -159,8 +158,28 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "ui",
         ],
     ),
-    // The page gets all that it shows through a trait, which `cli` implements with the code of its commands.
-    ("ui", &[]),
+    // It has no flags and no terminal, so that the command line and the page can both call it.
+    (
+        "ops",
+        &[
+            "admin",
+            "aws",
+            "batch",
+            "client",
+            "config",
+            "doctor",
+            "history",
+            "http",
+            "keys",
+            "model",
+            "positions",
+            "records",
+            "settings",
+            "systems",
+        ],
+    ),
+    // It reads and changes positions through `ops`, whose results have the types of the other crates.
+    ("ui", &["admin", "client", "doctor", "history", "model", "ops", "positions", "systems"]),
     // The library for consumers works with any Kafka, and builds in seconds.
     ("consumer", &[]),
     ("measure", &[]),

@@ -17,9 +17,6 @@ const GLANCE: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
 /// # Errors
 /// A usage error without a terminal, and a failure with the message `otherwise` for any other answer.
 pub(crate) fn ask(question: &str, otherwise: &str, stop: &Stop) -> Result<(), Failure> {
-    if let Some(is_confirmed) = crate::embedded::ask() {
-        return if is_confirmed { Ok(()) } else { Err(Failure::Failed(otherwise.to_owned())) };
-    }
     let stdin = io::stdin();
     if !stdin.is_terminal() {
         return Err(Failure::Usage(format!("{question} There is no terminal to confirm on; use --yes")));

@@ -3,13 +3,16 @@
 use std::io::{self, Write as _};
 use std::process::ExitCode;
 
-use milepost_admin::{Cause, Reason};
+use milepost_admin::Reason;
+use milepost_admin::history::kept::HistoryError;
+use milepost_admin::snapshot::StoreError;
 use milepost_client::ClientError;
 use milepost_doctor::Severity;
+use milepost_ops::Error;
 use milepost_positions::Problem;
 
-use crate::exit_code;
 use crate::visible::{visible, visible_lines};
+use crate::{exit_code, typed};
 
 /// A reason. Each kind has an exit code of its own.
 #[derive(Debug)]
@@ -30,88 +33,48 @@ pub(crate) enum Failure {
     NobodyReads,
 }
 
-impl From<ClientError> for Failure {
-    fn from(error: ClientError) -> Self {
-        match error {
-            ClientError::Stopped => Self::Stopped,
-            ClientError::BadAddress { .. } | ClientError::Tls(_) => Self::Usage(error.to_string()),
-            error if error.is_connection() => Self::Unreachable(error.to_string()),
-            error => Self::Failed(error.to_string()),
-        }
-    }
-}
-
-impl From<Reason> for Failure {
-    fn from(reason: Reason) -> Self {
-        match reason.cause {
-            Cause::Unreachable => Self::Unreachable(reason.words),
-            Cause::Refused(_) | Cause::Other => Self::Failed(reason.words),
-        }
-    }
-}
-
-impl From<Problem> for Failure {
-    fn from(problem: Problem) -> Self {
-        use milepost_positions::Cause;
-        match problem.cause {
-            Cause::Invalid => Self::Usage(problem.words),
-            Cause::Unreachable => Self::Unreachable(problem.words),
-            Cause::Denied | Cause::NotFound | Cause::ReadOnly | Cause::Incomplete | Cause::Other => {
-                Self::Failed(problem.words)
+/// These errors mean the same here as in `ops`.
+macro_rules! from_errors_of_ops {
+    ($($error:ty),*) => {$(
+        impl From<$error> for Failure {
+            fn from(error: $error) -> Self {
+                Error::from(error).into()
             }
+        }
+    )*};
+}
+
+from_errors_of_ops!(ClientError, HistoryError, Problem, Reason, StoreError);
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::Usage(message) => Self::Usage(message),
+            Error::Target(error) => Self::Usage(typed::corrected_target(&error)),
+            Error::Failed(message) => Self::Failed(message),
+            Error::Unreachable(message) => Self::Unreachable(message),
+            Error::Stopped => Self::Stopped,
         }
     }
 }
 
 impl Failure {
-    /// As [`Failure::of_some`], for the problems of other systems.
-    pub(crate) fn of_problems(mut problems: Vec<Problem>) -> Result<(), Self> {
-        let last = problems.pop();
-        problems.iter().for_each(|problem| say(&problem.words));
-        last.map_or(Ok(()), |problem| Err(problem.into()))
-    }
-
-    /// The failure as one of several problems.
-    pub(crate) fn into_problem(self) -> Problem {
+    /// The reason, for a command that goes on.
+    pub(crate) fn into_message(self) -> String {
         match self {
-            Self::Usage(words) => Problem::invalid(words),
-            Self::Unreachable(words) => Problem::unreachable(words),
-            Self::Failed(words) | Self::NotChecked(words) => Problem::other(words),
-            Self::Found(_) | Self::Stopped | Self::NobodyReads => {
-                Problem::other("the command was interrupted")
-            }
+            Self::Usage(message)
+            | Self::Failed(message)
+            | Self::Unreachable(message)
+            | Self::NotChecked(message) => message,
+            Self::Found(_) | Self::Stopped | Self::NobodyReads => Error::Stopped.to_string(),
         }
     }
 
     /// Reports every error. The last one decides the exit code.
-    pub(crate) fn of_some(refused: Vec<ClientError>) -> Result<(), Self> {
-        let mut outcome = Ok(());
-        for error in refused {
-            let before = std::mem::replace(&mut outcome, Err(Self::from(error)));
-            if let Err(Self::Failed(reason) | Self::Unreachable(reason)) = before {
-                say(&reason);
-            }
-        }
-        outcome
-    }
-
-    /// As [`Failure::of_some`], for reasons.
-    pub(crate) fn of_reasons(reasons: Vec<Reason>) -> Result<(), Self> {
-        let mut outcome = Ok(());
-        for reason in reasons {
-            if let Err(Self::Failed(words) | Self::Unreachable(words)) =
-                std::mem::replace(&mut outcome, Err(Self::from(reason)))
-            {
-                say(&words);
-            }
-        }
-        outcome
-    }
-
-    /// A signal interrupted a change. Reports what was not done, or may not have been.
-    pub(crate) fn stopped_because(reasons: &[Reason]) -> Self {
-        reasons.iter().for_each(|reason| say(&reason.words));
-        Self::Stopped
+    pub(crate) fn of_all(mut errors: Vec<impl Into<Error>>) -> Result<(), Self> {
+        let last = errors.pop();
+        errors.into_iter().for_each(|error| say(&error.into().to_string()));
+        last.map_or(Ok(()), |error| Err(Self::from(error.into())))
     }
 
     /// A write to standard output that failed.
@@ -156,18 +119,7 @@ pub(crate) fn end_line() {
 
 /// Writes a message to standard error.
 pub(crate) fn say(message: &str) {
-    if !crate::embedded::say(message) {
-        say_written(&visible(message));
-    }
-}
-
-/// Writes the first few of many similar messages to standard error, and the number of the others.
-pub(crate) fn say_few(messages: &[String]) {
-    const SAID_MAX: usize = 5;
-    messages.iter().take(SAID_MAX).for_each(|message| say(message));
-    if messages.len() > SAID_MAX {
-        say(&format!("… and {} more like this", messages.len() - SAID_MAX));
-    }
+    say_written(&visible(message));
 }
 
 /// Writes a message to standard error, and a text of several lines below it.

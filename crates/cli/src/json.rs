@@ -5,15 +5,6 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 
 use crate::documents::Optional;
 
-/// Bytes as two fields of a document, of which one is present: the text or null, or base64 if they are not UTF-8.
-pub(crate) fn text_or_base64(bytes: Option<&[u8]>) -> (Optional<Option<String>>, Optional<String>) {
-    match bytes.map(|bytes| (bytes, std::str::from_utf8(bytes))) {
-        None => (Optional(Some(None)), Optional(None)),
-        Some((_, Ok(text))) => (Optional(Some(Some(text.to_owned()))), Optional(None)),
-        Some((bytes, Err(_))) => (Optional(None), Optional(Some(BASE64.encode(bytes)))),
-    }
-}
-
 /// The bytes of two such fields.
 pub(crate) fn bytes(text: &Optional<Option<String>>, base64: &Optional<String>) -> Option<Vec<u8>> {
     let text = text.0.as_ref().and_then(Option::as_ref).map(|text| text.clone().into_bytes());

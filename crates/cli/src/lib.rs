@@ -1,18 +1,14 @@
-//! The program `milepost`: flags, output and exit codes. The plans come from `admin` and `systems`; the commands here show them, ask, save a
-//! snapshot and apply them.
+//! The program `milepost`: flags, questions, output and exit codes. The crate `ops` does the work on positions.
 //!
 //! It is a library with a tiny `main.rs`, because Cargo begins to build a library as soon as the interfaces of its dependencies are known,
 //! and a program only when they are complete.
 
 mod alteration;
 mod bugs;
-mod clock;
 mod cluster_flags;
 mod commands;
 mod confirm;
-mod credentials;
 mod documents;
-mod embedded;
 mod exit_code;
 mod failure;
 #[cfg(test)]
@@ -28,19 +24,17 @@ mod other_tools;
 mod output;
 mod palette;
 mod paths;
-mod pipeline;
 mod private_server;
 mod progress;
-mod quote;
-mod recorded;
 #[cfg(test)]
 mod reference;
 #[cfg(test)]
 mod released_tests;
 mod report;
-mod settings;
 mod short_help;
 mod table;
+mod terminal;
+mod typed;
 mod visible;
 
 use std::process::ExitCode;

@@ -34,11 +34,6 @@ impl Output {
         &mut self,
         write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
     ) -> Result<(), Failure> {
-        if crate::embedded::is_active() {
-            let mut bytes = Vec::new();
-            write(&mut bytes).map_err(|error| Failure::output(&error))?;
-            return crate::embedded::write(&bytes);
-        }
         let written = match self.notation {
             None => write(&mut self.out),
             Some(notation) => {
@@ -67,11 +62,7 @@ fn outcome(written: io::Result<()>) -> Result<(), Failure> {
 
 /// Ends a stream of which something was dropped.
 pub(crate) fn check_written() -> Result<(), Failure> {
-    if IS_CLOSED.load(Ordering::Relaxed) && !crate::embedded::is_active() {
-        Err(Failure::NobodyReads)
-    } else {
-        Ok(())
-    }
+    if IS_CLOSED.load(Ordering::Relaxed) { Err(Failure::NobodyReads) } else { Ok(()) }
 }
 
 /// Ends a stream whose reader has closed the pipe. A write would notice that only at the next record.

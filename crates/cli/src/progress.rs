@@ -8,9 +8,6 @@ pub(crate) struct Progress(ProgressBar);
 impl Progress {
     /// A bar of this many steps.
     pub(crate) fn new(what: &'static str, steps: usize) -> Self {
-        if crate::embedded::is_active() {
-            return Self(ProgressBar::hidden());
-        }
         let bar = ProgressBar::new(u64::try_from(steps).unwrap_or(u64::MAX)).with_message(what);
         let style = ProgressStyle::with_template("{msg} {bar:30} {pos}/{len} {eta}");
         Self(style.map_or(bar.clone(), |style| bar.with_style(style)))

@@ -3,6 +3,8 @@
 
 use std::borrow::Cow;
 
+pub(crate) use milepost_ops::quote::is_hidden;
+
 /// The control sequences that the palette writes.
 const COLOURS: [&str; 5] = ["\u{1b}[0m", "\u{1b}[1m", "\u{1b}[31m", "\u{1b}[32m", "\u{1b}[33m"];
 
@@ -48,19 +50,6 @@ pub(crate) fn for_terminal(bytes: &[u8], notation: Notation) -> String {
         shown.extend(chunk.invalid().escape_ascii().map(char::from));
     }
     shown
-}
-
-/// Whether a terminal does not show the character unchanged. Control characters, line breaks and marks of direction change the output,
-/// joiners and byte order marks are invisible, and unusual spaces look like the common one. Names that differ only by such a
-/// character look the same.
-pub(crate) fn is_hidden(letter: char) -> bool {
-    letter.is_control()
-        || (letter.is_whitespace() && letter != ' ')
-        || matches!(
-            letter,
-            '\u{ad}' | '\u{61c}' | '\u{180e}' | '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}'
-                | '\u{feff}' | '\u{fff9}'..='\u{fffb}' | '\u{e0000}'..='\u{e007f}'
-        )
 }
 
 fn escape(text: &str, is_escaped: impl Fn(char) -> bool) -> Cow<'_, str> {

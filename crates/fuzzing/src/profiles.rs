@@ -4,7 +4,7 @@ use crate::properties_file::Properties;
 use crate::{Memory, Target};
 
 // The command line exports nothing, so its parser is included here.
-#[path = "../../cli/src/settings/profile_text.rs"]
+#[path = "../../ops/src/settings/profile_text.rs"]
 mod profile_text;
 
 pub(crate) const TARGET: Target = Target {

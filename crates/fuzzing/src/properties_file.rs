@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::{Memory, Target};
 
 // The command line exports nothing, so its parser is included here.
-#[path = "../../cli/src/settings/properties.rs"]
+#[path = "../../ops/src/settings/properties.rs"]
 mod properties;
 
 pub(crate) type Properties = BTreeMap<String, String>;

@@ -140,7 +140,7 @@ pub struct Actor {
 }
 
 /// A short name for an event, which is the same each time that a history is read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct EventId(u32);
 
 impl Event {

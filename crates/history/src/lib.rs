@@ -6,6 +6,7 @@
 //! The crate does no I/O and reads no clock. The server keeps the three logs in its journal, and `milepost record` in a folder or a
 //! topic.
 
+mod confirmed;
 mod event;
 mod format;
 mod planted_bug;
@@ -16,6 +17,7 @@ mod series;
 pub mod settled;
 mod tier;
 
+pub use confirmed::{CONFIRMED_WITHIN_MS, Confirmation, OWN_CLIENT_ID};
 pub use event::{Actor, Event, EventId, EventKind, Gap, GapReason, Move, Resumed};
 pub use format::damage::Damage;
 pub use format::notes::{NOTE_BYTES_MAX, for_each_note, seal_notes};

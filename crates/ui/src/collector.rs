@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use milepost_ops::documents::group_peek::GroupPeek;
 use serde_json::Value;
 
 use crate::model::{Checks, Key, Place, Poll, Story};
@@ -12,7 +13,7 @@ use crate::{Apply, Document, Problem, Source, lock};
 
 /// The most histories, and the most documents, that are kept.
 const DETAILS_MAX: usize = 64;
-/// The most plans that wait for an answer. Each has a thread and a connection.
+/// The most plans that wait for an answer. Each has a connection.
 const PLANS_MAX: usize = 16;
 /// How long a view waits for fresh values, so that it appears within a second.
 const WAIT: Duration = Duration::from_millis(400);
@@ -29,13 +30,6 @@ pub(crate) struct Board {
     pub(crate) checks: Seen<Checks>,
 }
 
-/// Who asks for a document.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Asker {
-    View,
-    Program,
-}
-
 struct Watch {
     place: Place,
     poll: Arc<Shared<Poll>>,
@@ -48,7 +42,8 @@ pub(crate) struct Collector {
     pub(crate) source: Arc<dyn Source>,
     watches: Vec<Watch>,
     stories: Details<(Key, i64), Story>,
-    documents: Details<(Key, Document, Asker), Value>,
+    documents: Details<(Key, Document), Value>,
+    records: Details<(Key, String), GroupPeek>,
     plans: Mutex<VecDeque<(String, Key, Apply)>>,
 }
 
@@ -62,6 +57,7 @@ impl Collector {
             watches,
             stories: Mutex::default(),
             documents: Mutex::default(),
+            records: Mutex::default(),
             plans: Mutex::default(),
         }
     }
@@ -105,16 +101,17 @@ impl Collector {
         Ok(shared)
     }
 
-    pub(crate) fn document(
-        &self,
-        key: &Key,
-        document: Document,
-        asker: Asker,
-    ) -> Result<Seen<Value>, Problem> {
-        let pace = if asker == Asker::View { DETAILS } else { DOCUMENTS };
-        let shared = entry(&self.documents, (key.clone(), document.clone(), asker), pace)?;
+    pub(crate) fn document(&self, key: &Key, document: Document) -> Result<Seen<Value>, Problem> {
+        let shared = entry(&self.documents, (key.clone(), document.clone()), DOCUMENTS)?;
         let (source, key) = (Arc::clone(&self.source), key.clone());
         shared.refresh(move || source.document(&key, &document));
+        Ok(shared.get())
+    }
+
+    pub(crate) fn records(&self, key: &Key, lane: String) -> Result<Seen<GroupPeek>, Problem> {
+        let shared = entry(&self.records, (key.clone(), lane.clone()), DETAILS)?;
+        let (source, key) = (Arc::clone(&self.source), key.clone());
+        shared.refresh(move || source.records(&key, &lane));
         Ok(shared.get())
     }
 
@@ -139,6 +136,7 @@ impl Collector {
         self.watches[key.source].poll.outdate();
         self.watches[key.source].checks.outdate();
         lock(&self.stories).retain(|(known, _), _| known != key);
+        lock(&self.records).retain(|(known, _), _| known != key);
         lock(&self.documents).retain(|(known, ..), _| known != key);
     }
 }

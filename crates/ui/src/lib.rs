@@ -1,9 +1,9 @@
 //! The web page of milepost: HTTP, its guards, a cache that all open pages share, and the templates.
 //!
-//! It asks no cluster and plans no change. `cli` does both, as a [`Source`], with the code of its commands.
+//! `backend` reads and changes positions through `ops`, as the commands do.
 
+mod backend;
 mod collector;
-mod documents;
 mod guard;
 mod listing;
 pub mod model;
@@ -17,6 +17,7 @@ mod source;
 mod tests;
 mod views;
 
+pub use backend::{MECHANISMS, Setup};
 pub use guard::Proxy;
 pub use server::{Options, Page};
 pub use source::{Access, Apply, Change, Document, LogIn, Problem, Source, Wish};

@@ -10,11 +10,13 @@ use hyper::header::{COOKIE, HeaderName, HeaderValue, LOCATION, SET_COOKIE};
 use hyper::http::uri::PathAndQuery;
 use hyper::{Method, Request, StatusCode};
 use maud::Markup;
+use milepost_ops::change::Approval;
+use milepost_ops::log::Origin;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::collector::{Asker, Board, Collector};
+use crate::collector::{Board, Collector};
 use crate::guard::Guard;
 use crate::listing::{Line, Listing};
 use crate::model::{Key, Place};
@@ -88,6 +90,7 @@ struct LoginForm {
 #[derive(Deserialize)]
 struct ApplyForm {
     plan: String,
+    reason: Option<String>,
 }
 
 impl Site {
@@ -227,7 +230,11 @@ impl Site {
             let why = "this plan was applied already, or is too old; look at the reader, and plan again";
             Refusal(StatusCode::CONFLICT, why.to_owned())
         })?;
-        let change = apply();
+        let change = apply(Approval {
+            user: frame.user.map(str::to_owned),
+            origin: Origin::Page,
+            reason: form.reason.clone(),
+        });
         collector.outdate(&key);
         let status = if change.error.is_some() { StatusCode::CONFLICT } else { StatusCode::OK };
         Ok(self.html(status, views::plan::applied(frame, &key, &change)))
@@ -247,7 +254,7 @@ impl Site {
             "/api/doctor" => Document::Doctor,
             _ => return Err(not_found(path)),
         };
-        let seen = collector.document(&key(collector, query)?, document, Asker::Program)?;
+        let seen = collector.document(&key(collector, query)?, document)?;
         match (seen.problem, seen.value) {
             (Some(problem), _) => Err(problem.into()),
             (None, Some(value)) => Ok(Value::clone(&value)),
@@ -280,9 +287,7 @@ impl Site {
             .filter(|lane| lane.position.is_some())
             .min_by_key(|lane| query.lane.as_ref() != Some(&lane.name));
         let records = match lane.map(|lane| lane.name.clone()) {
-            Some(lane) => {
-                Some((collector.document(&key, Document::Peek(Some(lane.clone())), Asker::View)?, lane))
-            }
+            Some(lane) => Some((collector.records(&key, lane.clone())?, lane)),
             None => None,
         };
         Ok(Detail { key, place, poll, story: story.get(), records })

@@ -1,7 +1,10 @@
-//! What the page needs from the program around it.
+//! What the views need. `backend` provides it, and tests count what they ask.
 
 use std::sync::Arc;
 
+use milepost_ops::Error;
+use milepost_ops::change::{self, Approval};
+use milepost_ops::documents::group_peek::GroupPeek;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -20,6 +23,12 @@ impl Problem {
     /// Any problem but a refused login.
     pub fn new(words: impl Into<String>) -> Self {
         Self { words: words.into(), is_denied: false }
+    }
+}
+
+impl<E: Into<Error>> From<E> for Problem {
+    fn from(error: E) -> Self {
+        Self::new(error.into().to_string())
     }
 }
 
@@ -52,12 +61,18 @@ pub trait Source: Send + Sync {
     /// If it prints nothing.
     fn document(&self, key: &Key, document: &Document) -> Result<Value, Problem>;
 
+    /// The records around the position in a partition.
+    ///
+    /// # Errors
+    /// If they cannot be read.
+    fn records(&self, key: &Key, lane: &str) -> Result<GroupPeek, Problem>;
+
     /// Plans a change. It returns the way to apply it only if `may_apply`, and if nothing speaks against it.
     fn plan(&self, key: &Key, wish: &Wish, may_apply: bool) -> (Change, Option<Apply>);
 }
 
 /// Applies exactly the plan with which it came, unless a position has moved. Dropping it changes nothing.
-pub type Apply = Box<dyn FnOnce() -> Change + Send>;
+pub type Apply = Box<dyn FnOnce(Approval) -> Change + Send>;
 
 /// Checks a name and a password, and returns a source with that person's rights.
 pub type LogIn = Box<dyn Fn(&str, &str) -> Result<Arc<dyn Source>, Problem> + Send + Sync>;
@@ -103,12 +118,18 @@ pub struct Wish {
 }
 
 /// A plan, or its result.
-#[derive(Clone, Debug, Default, Serialize)]
+#[derive(Debug, Default, Serialize)]
 pub struct Change {
     /// The command that does the same.
     pub command: Option<String>,
     /// What that command prints with `--format json`.
-    pub document: Option<Value>,
+    pub document: Option<change::Document>,
+    /// The snapshot that the change has saved.
+    #[serde(skip)]
+    pub snapshot: Option<String>,
+    /// The command that restores it.
+    #[serde(skip)]
+    pub undo: Option<String>,
     /// What the reader has to do afterwards.
     pub forecast: Option<String>,
     /// What the command says on standard error.

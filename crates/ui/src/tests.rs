@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
+use milepost_ops::documents::group_peek::GroupPeek;
 use serde_json::{Value, json};
 
 use crate::collector::Board;
@@ -68,9 +69,13 @@ impl Source for Counting {
         Ok(json!({ "group": key.name }))
     }
 
+    fn records(&self, key: &Key, _: &str) -> Result<GroupPeek, Problem> {
+        Ok(GroupPeek::new(&key.name, Vec::new(), &[]))
+    }
+
     fn plan(&self, _: &Key, _: &Wish, may_apply: bool) -> (Change, Option<Apply>) {
         let applied = Arc::clone(&self.applied);
-        let apply = move || {
+        let apply = move |_| {
             applied.fetch_add(1, Ordering::SeqCst);
             Change::default()
         };

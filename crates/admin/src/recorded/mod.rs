@@ -5,7 +5,7 @@ pub mod past;
 pub mod progress;
 mod reading;
 pub mod removed;
-pub mod skips;
+pub(crate) mod skips;
 #[cfg(test)]
 mod tests;
 pub mod undo;
@@ -93,11 +93,6 @@ fn place(one: &TopicPartition) -> Place {
 /// Whether the filters take a place. Without filters, all places are meant.
 fn is_meant(topics: &[TopicFilter], place: &Place) -> bool {
     topics.is_empty() || topics.iter().any(|topic| topic.takes(&partition(place)))
-}
-
-/// What an event did to one partition.
-fn move_in<'a>(event: &'a Event, place: &Place) -> Option<&'a Move> {
-    event.moves.binary_search_by(|one| one.place.cmp(place)).ok().map(|index| &event.moves[index])
 }
 
 /// The position with which a group went on: for a removal or an overtaking, the first commit after it.

@@ -5,7 +5,7 @@ use std::ops::Range;
 use milepost_history::{Event, EventKind, Place};
 use milepost_model::Offset;
 
-use super::{move_in, next_position};
+use super::next_position;
 
 /// Ranges of offsets, in order and apart.
 pub(super) type Ranges = Vec<Range<Offset>>;
@@ -25,7 +25,7 @@ impl Reading {
         let mut reading = Self::default();
         let mut from = Some(Offset::ZERO);
         for event in events {
-            let Some(moved) = move_in(event, place) else { continue };
+            let Some(moved) = event.move_in(place) else { continue };
             if event.kind == EventKind::Overtaken && moved.resumed.is_none() {
                 continue;
             }

@@ -1,7 +1,9 @@
 use std::collections::BTreeMap;
 
 use milepost_client::offsets::{Bounds, Found};
-use milepost_history::{Event, EventKind, History, Members, Move, Place, Position, Query, Reader, RecordId};
+use milepost_history::{
+    Confirmation, Event, EventKind, History, Members, Move, Place, Position, Query, Reader, RecordId,
+};
 use milepost_model::{Offset, PartitionIndex, Timestamp};
 
 use super::past::{self, Density};
@@ -10,7 +12,6 @@ use super::{committed, partition, progress, removed, skips, words};
 use crate::facts::{self, GroupFacts, PartitionFacts};
 use crate::plan::reset::{self, Destination, Metadata};
 use crate::plan::{OffsetPlan, Presence};
-use crate::snapshot::{self, Header, Row, Snapshot};
 
 fn place() -> Place {
     Place::new("t", PartitionIndex(0))
@@ -157,31 +158,19 @@ fn a_position_between_samples_is_the_earlier_one_and_says_how_far_off_it_is() {
     assert!(says.len() == 1 && says[0].ends_with("further on, by at most 40 records in total"), "{says:?}");
 }
 
-fn saved(second: i64, offset: Option<i64>) -> Snapshot {
-    let place = snapshot::Place {
-        partition: partition(&place()),
-        topic_id: None,
-        committed: offset.map(|offset| committed(&Position::at(Offset(offset)))),
-        commit_time: None,
-        expire_time: None,
-        log_start: None,
-        log_end: None,
-        record_time: None,
-        previous_record_time: None,
-    };
-    let rows = vec![Row { group: "g".to_owned(), place: Some(place), ..Row::default() }];
-    Snapshot {
-        header: Header { created: Timestamp(second * 1000), ..Header::default() },
-        rows,
-        readers: Vec::new(),
+fn saved(second: i64, from: Option<i64>) -> Confirmation {
+    Confirmation {
+        group: "g".to_owned(),
+        place: place(),
+        from: from.map(Offset),
+        time: Timestamp(second * 1000),
     }
 }
 
 #[test]
-fn a_snapshot_confirms_only_the_move_that_follows_it() {
-    let left = |history: &History, snapshot: Snapshot| {
-        skips::without_confirmed(history, history.skips(Timestamp(0)), [snapshot].into_iter()).len()
-    };
+fn an_operation_confirms_only_the_move_that_follows_it() {
+    let left =
+        |history: &History, confirmation| history.unconfirmed_skips(Timestamp(0), &[confirmation]).len();
     let twice = history([moved(10, 5, 50), moved(20, 50, 5), moved(30, 5, 50)]);
     assert_eq!([9, 29, 999].map(|second| left(&twice, saved(second, Some(5)))), [1, 0, 1]);
     assert_eq!(left(&twice, saved(29, Some(6))), 1);

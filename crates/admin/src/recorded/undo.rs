@@ -7,7 +7,7 @@ use milepost_history::{Event, EventId, EventKind, Evidence, History, Skip};
 use milepost_model::{Offset, Timestamp};
 
 use super::reading::{Ranges, Reading, common, count};
-use super::{Earlier, is_meant, move_in, partition, place, words};
+use super::{Earlier, is_meant, partition, place, words};
 use crate::facts::Logs;
 use crate::plan::{Move, OffsetPlan};
 use crate::reason::Reason;
@@ -185,7 +185,7 @@ impl Effects {
         let since_first = |range: &Range<Offset>| range.start.max(reading.first)..range.end;
         let again: Ranges = unread.iter().map(since_first).collect();
         self.skipped_again = self.skipped_again.saturating_add(count(&again));
-        let own_from = match move_in(event, &place(&moved.partition)).and_then(|one| one.after.as_ref()) {
+        let own_from = match event.move_in(&place(&moved.partition)).and_then(|one| one.after.as_ref()) {
             Some(after) => after.offset,
             // The removal is still in effect.
             None if moved.old.is_none() => from,

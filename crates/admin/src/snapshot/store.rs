@@ -90,35 +90,34 @@ impl Store {
     /// # Errors
     /// If a snapshot has this name already, or the file cannot be written.
     pub fn save(&self, snapshot: &Snapshot) -> Result<PathBuf, StoreError> {
-        self.write(snapshot, false)
+        let path = self.path(&snapshot.header.name)?;
+        match self.write(&path, false, |out| lines::write(out, snapshot)) {
+            Ok(()) => Ok(path),
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists && path.exists() => {
+                Err(StoreError::Taken(snapshot.header.name.clone()))
+            }
+            Err(source) => Err(StoreError::Io { path, source }),
+        }
     }
 
-    /// Replaces the snapshot of this name. The file is the old or the new one at any moment.
+    /// Writes a file into the folder, durably. At any moment it is absent, the old one or the new one.
     ///
     /// # Errors
-    /// If the file cannot be written.
-    pub fn replace(&self, snapshot: &Snapshot) -> Result<(), StoreError> {
-        self.write(snapshot, true).map(drop)
-    }
-
-    fn write(&self, snapshot: &Snapshot, replaces: bool) -> Result<PathBuf, StoreError> {
-        let path = self.path(&snapshot.header.name)?;
-        let io = |source| StoreError::Io { path: path.clone(), source };
-        fs::create_dir_all(&self.folder).map_err(io)?;
-        let mut file = tempfile::NamedTempFile::new_in(&self.folder).map_err(io)?;
+    /// If it cannot be written, or exists and `replaces` is false.
+    pub fn write(
+        &self,
+        path: &Path,
+        replaces: bool,
+        content: impl FnOnce(&mut dyn io::Write) -> io::Result<()>,
+    ) -> io::Result<()> {
+        fs::create_dir_all(&self.folder)?;
+        let mut file = tempfile::NamedTempFile::new_in(&self.folder)?;
         let mut out = BufWriter::new(file.as_file_mut());
-        lines::write(&mut out, snapshot).and_then(|()| out.flush()).map_err(io)?;
+        content(&mut out).and_then(|()| out.flush())?;
         drop(out);
-        file.as_file().sync_all().map_err(io)?;
-        match if replaces { file.persist(&path) } else { file.persist_noclobber(&path) } {
-            Ok(_) => {}
-            Err(error) if error.error.kind() == io::ErrorKind::AlreadyExists => {
-                return Err(StoreError::Taken(snapshot.header.name.clone()));
-            }
-            Err(error) => return Err(io(error.error)),
-        }
-        File::open(&self.folder).and_then(|folder| folder.sync_all()).map_err(io)?;
-        Ok(path)
+        file.as_file().sync_all()?;
+        if replaces { file.persist(path) } else { file.persist_noclobber(path) }?;
+        File::open(&self.folder)?.sync_all()
     }
 
     /// Reads the snapshot with this name.
@@ -152,6 +151,14 @@ impl Store {
     /// # Errors
     /// If the folder cannot be read.
     pub fn names(&self) -> Result<Vec<String>, StoreError> {
+        self.names_with(EXTENSION)
+    }
+
+    /// The same for the files with another extension.
+    ///
+    /// # Errors
+    /// If the folder cannot be read.
+    pub fn names_with(&self, wanted: &str) -> Result<Vec<String>, StoreError> {
         let io = |source| StoreError::Io { path: self.folder.clone(), source };
         let entries = match fs::read_dir(&self.folder) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -162,7 +169,7 @@ impl Store {
             let path = entry.map_err(io)?.path();
             let name = path.file_stem().and_then(|name| name.to_str()).filter(|name| is_name(name));
             if let Some(name) = name
-                && path.extension().is_some_and(|extension| extension == EXTENSION)
+                && path.extension().is_some_and(|extension| extension == wanted)
             {
                 names.push(name.to_owned());
             }

@@ -6,9 +6,9 @@ use milepost_admin::time::{parse_span_ms, write_time};
 use milepost_client::transactions::{self, OpenTransaction};
 use milepost_client::{ClientError, Cluster};
 use milepost_model::Timestamp;
+use milepost_ops::clock;
 
 use crate::alteration::{Alteration, AlterationFlags};
-use crate::clock;
 use crate::documents::administration::HangingTransaction;
 use crate::failure::{Failure, say};
 use crate::table::{Cell, Column};

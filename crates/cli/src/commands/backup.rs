@@ -6,16 +6,15 @@ use clap::Args;
 use milepost_admin::counted;
 use milepost_data_folder::backup::{Backup, Copied, Source, backup};
 use milepost_engine_shared::export;
+use milepost_ops::quote;
 use milepost_server::SystemClock;
 use milepost_store_backends::{Environment, RemoteStore, open_store};
 
 use crate::cluster_flags::Format;
-use crate::documents;
 use crate::failure::{Failure, say};
 use crate::meter::{Meter, Reading};
-use crate::output;
 use crate::paths::folder;
-use crate::quote;
+use crate::{documents, output};
 
 /// The flags of `backup`.
 #[derive(Debug, Args)]

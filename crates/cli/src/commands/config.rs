@@ -4,12 +4,12 @@ use clap::Args;
 use milepost_admin::counted;
 use milepost_admin::plan::settings::{Change, plan};
 use milepost_client::settings::{self, Kind, Mode};
+use milepost_ops::quote;
 
 use crate::alteration::{Alteration, AlterationFlags};
 use crate::documents::VERSION;
 use crate::documents::administration::{Setting, SettingChange, SettingList};
 use crate::failure::{Failure, say};
-use crate::quote;
 use crate::report::IfEmpty;
 use crate::table::{Cell, Column};
 
@@ -65,7 +65,7 @@ pub(super) fn of_topic(command: &TopicConfig) -> Result<(), Failure> {
 
 pub(super) fn of_group(command: &mut GroupConfig) -> Result<(), Failure> {
     let flags = &mut command.flags;
-    flags.alteration.cluster.localise(std::slice::from_mut(&mut command.group))?;
+    flags.alteration.cluster.resolve_group(&mut command.group)?;
     if flags.set.iter().map(|(name, _)| name).chain(&flags.unset).any(|name| name == GROUP_RETENTION) {
         return Err(Failure::Usage(format!(
             "{GROUP_RETENTION} can let offsets expire; change it with `milepost group retention`, which saves them first"

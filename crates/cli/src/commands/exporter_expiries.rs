@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 use milepost_admin::checkup::Checkup;
 use milepost_admin::expiries::Expiries;
 use milepost_client::{ClientError, Cluster};
+use milepost_ops::ledger::with_commits;
+use milepost_ops::{Session, clock};
 
-use super::group::with_commits;
-use crate::clock;
 use crate::failure::say;
 
 /// The expiries, and the read that renews them.
@@ -28,7 +28,7 @@ impl ExpiryReader {
     }
 
     /// Takes the result of a read that has ended, and begins the next one if it is due.
-    pub(super) fn step(&mut self, cluster: &Cluster) {
+    pub(super) fn step(&mut self, session: &Session, cluster: &Cluster) {
         if let Some(ended) = self.reading.take_if(|reading| reading.is_finished()) {
             let read = ended.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
             self.take(read);
@@ -43,8 +43,11 @@ impl ExpiryReader {
             return;
         }
         self.begun = Some(Instant::now());
+        let session = session.clone();
         match cluster.another(cluster.options().stop.clone()) {
-            Ok(mut own) => self.reading = Some(std::thread::spawn(move || with_commits(&mut own, &groups))),
+            Ok(mut own) => {
+                self.reading = Some(std::thread::spawn(move || with_commits(&session, &mut own, &groups)));
+            }
             Err(error) => self.take(Err(error)),
         }
     }

@@ -13,17 +13,16 @@ use milepost_data_folder::import::{
 };
 use milepost_engine_shared::VolumeSettings;
 use milepost_node::FORMAT_LEVEL_MAX;
+use milepost_ops::quote;
 use milepost_server::{SystemClock, SystemRandom};
 use milepost_store_backends::RemoteStore;
 
 use super::backup::{scratch, store};
 use crate::cluster_flags::Format;
-use crate::documents;
 use crate::failure::{Failure, say};
 use crate::meter::{Meter, Reading};
-use crate::output;
 use crate::paths::folder;
-use crate::quote;
+use crate::{documents, output};
 
 /// The flags of `import`.
 #[derive(Debug, Args)]

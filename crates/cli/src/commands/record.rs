@@ -12,16 +12,17 @@ use milepost_admin::{few, shown_name};
 use milepost_client::{ClientError, Cluster};
 use milepost_history::{Event, Move, Position};
 use milepost_model::{Now, Timestamp};
+use milepost_ops::addresses::is_kafka;
+use milepost_ops::pipeline::{Looker, Pipeline, Recorder, RecorderOptions};
+use milepost_ops::{Error, Session, clock, recorded};
 use milepost_positions::Effort;
 
-use crate::cluster_flags::{ClusterFlags, Format, parse_seconds};
+use crate::cluster_flags::{ClusterFlags, Format, RecordedFlags, StoreFlags, parse_seconds};
 use crate::documents::positions::past::Event as PolledEvent;
 use crate::documents::record::RecordedEvent;
-use crate::failure::{Failure, say, say_few};
-use crate::pipeline::{Looker, Pipeline, Recorder, RecorderOptions, is_kafka};
-use crate::recorded::{self, RecordedFlags, default_folder};
+use crate::failure::{Failure, say};
+use crate::output;
 use crate::visible::visible;
-use crate::{clock, interrupt, output};
 
 const HEADING: &str = "Recording options";
 const NO_HOME: &str = "cannot find the folder of the history: HOME is not set; use --recorded";
@@ -97,12 +98,8 @@ impl RecordingFlags {
     }
 
     /// The options for the histories of other systems.
-    pub(super) fn polled(
-        &self,
-        recorded: &RecordedFlags,
-        cluster: &ClusterFlags,
-    ) -> Result<RecorderOptions, Failure> {
-        let root = recorded.root(cluster)?.ok_or_else(|| Failure::Usage(NO_HOME.to_owned()))?;
+    pub(super) fn polled(&self, session: &Session) -> Result<RecorderOptions, Failure> {
+        let root = session.history_root()?.ok_or_else(|| Failure::Usage(NO_HOME.to_owned()))?;
         Ok(RecorderOptions {
             root,
             limits: self.limits(),
@@ -112,9 +109,11 @@ impl RecordingFlags {
     }
 
     /// The options for the history that the user has named, or for the folder of the cluster.
-    pub(super) fn options(&self, cluster: &mut Cluster, named: Option<Location>) -> Result<Options, Failure> {
+    pub(super) fn options(&self, session: &Session, cluster: &mut Cluster) -> Result<Options, Failure> {
         let metadata = cluster.metadata(Some(&[]))?;
-        let location = named.or_else(|| default_folder(cluster_id(&metadata)).map(Location::Folder));
+        let location = session
+            .named_history()?
+            .or_else(|| session.history_folder(cluster_id(&metadata)).map(Location::Folder));
         Ok(Options {
             location: location.ok_or_else(|| Failure::Usage(NO_HOME.to_owned()))?,
             limits: self.limits(),
@@ -210,19 +209,20 @@ fn line(event: &Event) -> String {
 }
 
 pub(crate) fn run(record: &Record) -> Result<(), Failure> {
-    let Some(mut pipeline) = addresses(&record.cluster, &record.addresses)? else {
-        return follow(record, record.cluster.connect()?);
+    let session = record.cluster.session_with(&record.recorded, &StoreFlags::default())?;
+    let Some(mut pipeline) = addresses(&session, &record.addresses)? else {
+        return follow(record, &session, session.connect()?);
     };
     let kafka = pipeline.addresses.iter().filter(|address| is_kafka(address));
-    let mut clusters: Vec<ClusterFlags> = kafka.map(|address| pipeline.kafka_flags(address)).collect();
-    clusters.dedup_by(|one, other| one.bootstrap() == other.bootstrap());
+    let mut clusters: Vec<Session> = kafka.map(|address| pipeline.kafka_session(address)).collect();
+    clusters.dedup_by(|one, other| one.bootstrap == other.bootstrap);
     pipeline.keep(|address| !is_kafka(address));
     let looker = Looker::new(&pipeline)?;
-    let (pipeline, stop) = (&pipeline, &pipeline.stop);
+    let (pipeline, stop) = (&pipeline, &pipeline.session.stop);
     // The first failure ends all recorders, so that a supervisor notices it.
     let ending = |outcome: Result<(), Failure>| Failure::of_stream(outcome.inspect_err(|_| stop.set()));
     std::thread::scope(|scope| {
-        let following = |flags| scope.spawn(move || ending(follow_when_reachable(record, flags, pipeline)));
+        let following = |kafka| scope.spawn(move || ending(follow_when_reachable(record, kafka, pipeline)));
         let threads: Vec<_> = clusters.iter().map(following).collect();
         let polled =
             if pipeline.addresses.is_empty() { Ok(()) } else { ending(poll(record, pipeline, looker)) };
@@ -234,8 +234,8 @@ pub(crate) fn run(record: &Record) -> Result<(), Failure> {
 }
 
 /// The operands of a command that takes addresses, and no groups.
-pub(super) fn addresses(cluster: &ClusterFlags, names: &[String]) -> Result<Option<Pipeline>, Failure> {
-    match Pipeline::of(cluster, names)? {
+pub(super) fn addresses(session: &Session, names: &[String]) -> Result<Option<Pipeline>, Failure> {
+    match Pipeline::of(session, names)? {
         None if !names.is_empty() => Err(Failure::Usage(
             "this command takes only addresses such as nats://HOST; beside them, name a Kafka cluster as kafka://HOST, not with --bootstrap".to_owned(),
         )),
@@ -243,39 +243,45 @@ pub(super) fn addresses(cluster: &ClusterFlags, names: &[String]) -> Result<Opti
     }
 }
 
-fn follow(record: &Record, mut cluster: Cluster) -> Result<(), Failure> {
-    let options = record.recording.options(&mut cluster, record.recorded.named(&record.cluster)?)?;
+fn follow(record: &Record, session: &Session, mut cluster: Cluster) -> Result<(), Failure> {
+    let options = record.recording.options(session, &mut cluster)?;
     let mut console = Console::new(Some(record.format));
     let recording = console.open(&mut cluster, &options)?;
     console.record(&mut cluster, recording, |_| {})
 }
 
-fn follow_when_reachable(record: &Record, flags: &ClusterFlags, pipeline: &Pipeline) -> Result<(), Failure> {
+fn follow_when_reachable(record: &Record, kafka: &Session, pipeline: &Pipeline) -> Result<(), Failure> {
     loop {
-        match flags
-            .connect_until(pipeline.timeout, pipeline.stop.clone())
-            .and_then(|cluster| follow(record, cluster))
+        match kafka
+            .connect()
+            .map_err(Failure::from)
+            .and_then(|cluster| follow(record, &pipeline.session, cluster))
         {
             Err(Failure::Unreachable(why)) => say(&why),
             Err(Failure::Stopped) => return Ok(()),
             outcome => return outcome,
         }
-        if !interrupt::pause_until(Instant::now() + record.recording.poll_interval, &pipeline.stop) {
+        if !clock::pause_until(Instant::now() + record.recording.poll_interval, &pipeline.session.stop) {
             return Ok(());
         }
     }
 }
 
 fn poll(record: &Record, pipeline: &Pipeline, mut looker: Looker) -> Result<(), Failure> {
-    let options = record.recording.polled(&record.recorded, &record.cluster)?;
-    let (mut recorder, mut reported) = (Recorder::open(&pipeline.addresses, &options)?, Vec::new());
+    let options = record.recording.polled(&pipeline.session)?;
+    let (mut recorder, mut reported) =
+        (Recorder::open(&pipeline.session, &pipeline.addresses, &options)?, Vec::new());
     loop {
         let next = Instant::now() + options.poll_interval;
         let look = match looker.look(Effort::Routine) {
-            Err(Failure::Stopped) => break,
+            Err(Error::Stopped) => break,
             look => look?,
         };
-        report(&mut reported, look.errors().into_iter().map(|problem| problem.words).collect());
+        report(
+            &pipeline.session,
+            &mut reported,
+            look.errors().into_iter().map(|problem| problem.words).collect(),
+        );
         for event in recorder.observe(&look)?.iter().map(PolledEvent::from) {
             let line = format!(
                 "{} {} {}: {}",
@@ -289,19 +295,20 @@ fn poll(record: &Record, pipeline: &Pipeline, mut looker: Looker) -> Result<(), 
                 Format::Json => output::print_line(&event)?,
             }
         }
-        if output::check_written().is_err() || !interrupt::pause_until(next, &pipeline.stop) {
+        if output::check_written().is_err() || !clock::pause_until(next, &pipeline.session.stop) {
             break;
         }
     }
-    recorder.finish().and(output::check_written())
+    recorder.finish()?;
+    output::check_written()
 }
 
 /// Reports why something is missing, unless it was reported the last time.
-pub(super) fn report(reported: &mut Vec<String>, reasons: Vec<String>) {
+pub(super) fn report(session: &Session, reported: &mut Vec<String>, reasons: Vec<String>) {
     if reasons != *reported {
         match reasons.is_empty() {
             true => say("the cluster answers completely again"),
-            false => say_few(&reasons),
+            false => session.note_few(&reasons),
         }
         *reported = reasons;
     }

@@ -12,6 +12,8 @@ use milepost_config::{
 use milepost_data_folder::import::is_brokers_folder;
 use milepost_data_folder::storage::{self, DataFolder, Durability};
 use milepost_node::Node;
+use milepost_ops::quote;
+use milepost_ops::settings::{Properties, server_properties};
 use milepost_server::{Bound, OpenEngine, ServeError, SystemClock, SystemRandom, check_audit};
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::{Layer as _, SubscriberExt as _};
@@ -21,8 +23,7 @@ use super::ui::{Beside, PageFlags};
 use crate::cluster_flags::CLIENT_VARIABLES;
 use crate::palette::Palette;
 use crate::paths::folder;
-use crate::settings::{Properties, server_properties};
-use crate::{exit_code, failure, output, quote};
+use crate::{exit_code, failure, output};
 
 mod cluster;
 mod lines;
@@ -244,7 +245,7 @@ fn serve_until_stopped(serve: &Serve) -> Result<(), Failure> {
     settings.listeners = bound.listeners().to_vec();
     let page = serve.page.start_for(&settings.listeners).map_err(|failure| match failure {
         failure::Failure::Usage(why) => Failure::Configuration(why),
-        other => Failure::Start(other.into_problem().words),
+        other => Failure::Start(other.into_message()),
     })?;
     warn_if_open(&settings);
     warn_if_metrics_are_open(&settings);

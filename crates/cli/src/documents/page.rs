@@ -9,8 +9,7 @@ use super::{
     group_members, group_peek, group_state, group_watch, import, offset_change, offsets_dump,
     offsets_history, positions, record, records, snapshots, topics,
 };
-use crate::generated;
-use crate::released_tests;
+use crate::{generated, released_tests};
 
 const INTRODUCTION: &str = "\
 # JSON output
@@ -22,7 +21,7 @@ Paths are written as `jq` takes them: `milepost group list --lag --format json |
 is *optional* may be absent. Every other field is always present, and null if it has no value. An offset, a lag or a time
 that is not known is null, never 0.
 
-<!-- A test generates this page from crates/cli/src/documents. To update it:
+<!-- A test generates this page from src/documents in the crates cli and ops. To update it:
      UPDATE_DOCS=1 cargo test -p milepost-cli --lib documents -->
 ";
 
@@ -75,6 +74,7 @@ fn all() -> Vec<Described> {
         described::<super::group_forecast::GroupForecast>(&["group forecast"], Form::Document),
         described::<group_peek::GroupPeek>(&["group peek"], Form::Document),
         described::<group_history::GroupHistory>(&["group history"], Form::Document),
+        described::<super::group_operations::Operations>(&["group operations"], Form::Document),
         described::<offset_change::OffsetChange>(OFFSET_CHANGES, Form::Document),
         described::<group_delete::GroupDelete>(&["group delete"], Form::Document),
         described::<super::group_retention::GroupRetention>(&["group retention"], Form::Document),

@@ -3,8 +3,7 @@
 use milepost_client::Record as Fetched;
 use serde::Serialize;
 
-use super::Optional;
-use crate::json::text_or_base64;
+use super::{Optional, text_or_base64};
 
 /// How many records the cluster acknowledged.
 #[derive(Debug, Serialize)]

@@ -1,13 +1,10 @@
 //! Reads the fields of a document with their types from its JSON schema.
 
-use std::borrow::Cow;
 use std::collections::BTreeSet;
 
+use schemars::JsonSchema;
 use schemars::generate::SchemaSettings;
-use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde_json::{Map, Value};
-
-use super::Optional;
 
 /// A field, or an element of a list.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,21 +19,6 @@ pub(super) struct Field {
     pub(super) description: String,
     /// The values that it may have, with their meanings, if they are few.
     pub(super) values: Vec<(String, String)>,
-}
-
-/// The schema of the value. An attribute of the field determines whether the field may be absent.
-impl<T: JsonSchema> JsonSchema for Optional<T> {
-    fn inline_schema() -> bool {
-        true
-    }
-
-    fn schema_name() -> Cow<'static, str> {
-        T::schema_name()
-    }
-
-    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
-        T::json_schema(generator)
-    }
 }
 
 /// The description of a document, and its fields.

@@ -1,12 +1,12 @@
 //! Translates a command line of another tool into one of ours, from clap's description of the commands. Pure.
 
 use clap::{Arg, Command};
+use milepost_ops::quote;
 
 use super::table::{
     Becomes, COMMANDS, ELSEWHERE, FIRST_WORDS, FLAG_ALIASES, FlagAlias, LIKE_KAFKA, ONLY_OF_GROUPS, READING,
     WRITING,
 };
-use crate::quote;
 
 /// How a translated command differs from what the user typed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

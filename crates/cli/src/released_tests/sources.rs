@@ -42,6 +42,7 @@ fn environment_variables_stay() {
     let paths = [
         "crates/cli/src",
         "crates/http/src",
+        "crates/ops/src",
         "crates/postgres/src",
         "crates/store-backends/src",
         "crates/store-network/src",

@@ -5,12 +5,11 @@ use std::ops::Range;
 use std::rc::Rc;
 
 use milepost_batch::BatchView;
-use milepost_history::{Actor, Cause, RecordId};
+use milepost_history::{Actor, Cause, OWN_CLIENT_ID, RecordId};
 use milepost_metadata::MetadataImage;
 use milepost_model::{Instant, Offset, PartitionIndex, ProducerId};
 use milepost_wire::ApiKey;
 
-use super::recent::COMMAND_LINE;
 use crate::access::Session;
 use crate::audit::cut;
 use crate::request::RequestKey;
@@ -49,7 +48,7 @@ impl Client {
     /// Whether it has the default client id of our command line, or of Java's admin client, which Kafka's tools use.
     #[inline]
     fn is_tool(&self) -> bool {
-        *self.id == *COMMAND_LINE || self.id.starts_with("adminclient-")
+        *self.id == *OWN_CLIENT_ID || self.id.starts_with("adminclient-")
     }
 
     pub(super) fn actor(&self) -> Actor {

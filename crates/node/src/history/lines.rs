@@ -3,7 +3,7 @@
 use milepost_history::{Actor, Event, EventKind, Move, Place, Position, Tier};
 use milepost_model::Offset;
 
-use super::recent::{Lost, Recent, is_confirmed};
+use super::recent::{Lost, Recent};
 use crate::audit::cut;
 use crate::audit::notices::Notice;
 use crate::audit::witness::Audit;
@@ -23,7 +23,7 @@ pub(super) fn log_event(event: &Event, recent: &Recent, audit: &Audit) {
         EventKind::Removal => "have expired or were deleted",
         EventKind::TopicDeletion => "were deleted with their topic",
         EventKind::Reset => "were set from outside the group",
-        EventKind::Start if !is_confirmed(event) => return log_first_commit(event, recent, audit),
+        EventKind::Start if !event.is_own() => return log_first_commit(event, recent, audit),
         _ => return,
     };
     let offset =

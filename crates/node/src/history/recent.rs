@@ -4,12 +4,10 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
 use std::sync::Arc;
 
-use milepost_history::{Event, EventKind, Evidence, Members, Move, Position, Query, Reader, SKIP_LASTS_MS};
+use milepost_history::{Event, EventKind, Evidence, Move, Position, Query, Reader, SKIP_LASTS_MS};
 use milepost_metrics::Skipped;
 use milepost_model::{Budget, Offset, PartitionIndex, Timestamp};
 
-/// The client id of the command line, which commits only what a person has confirmed.
-pub(super) const COMMAND_LINE: &str = "milepost";
 /// The most events of one group, and their memory. Its skips are computed in one step.
 const GROUP_EVENTS_MAX: usize = 128;
 const GROUP_BYTES_MAX: usize = 8 << 20;
@@ -145,26 +143,16 @@ impl Group {
     }
 }
 
-/// Whether the event is a plan that a person has confirmed.
-pub(super) fn is_confirmed(event: &Event) -> bool {
-    matches!(event.kind, EventKind::Reset | EventKind::Start)
-        && event.members != Members::Active
-        && event.actor.as_ref().is_some_and(|actor| actor.client_id == COMMAND_LINE)
-}
-
 fn skips(events: &VecDeque<(u64, Event)>) -> BTreeMap<(Arc<str>, Evidence, Timestamp), u64> {
-    let (mut reader, mut confirmed) = (Reader::new(Query::default()), Vec::new());
+    let mut reader = Reader::new(Query::default());
     for (_, event) in events {
-        confirmed.extend(is_confirmed(event).then_some(event.time));
         reader.take_event(event.clone());
     }
     let mut sums = BTreeMap::new();
-    for skip in reader.finish().skips(Timestamp(0)) {
-        if skip.event.kind == EventKind::Overtaken || !confirmed.contains(&skip.time) {
-            let sum: &mut u64 =
-                sums.entry((Arc::clone(&skip.place.topic), skip.evidence, skip.time)).or_default();
-            *sum = sum.saturating_add(skip.count());
-        }
+    for skip in reader.finish().unconfirmed_skips(Timestamp(0), &[]) {
+        let sum: &mut u64 =
+            sums.entry((Arc::clone(&skip.place.topic), skip.evidence, skip.time)).or_default();
+        *sum = sum.saturating_add(skip.count());
     }
     sums
 }

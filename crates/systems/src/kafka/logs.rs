@@ -23,7 +23,9 @@ pub fn lane(partition: &TopicPartition, position: Position) -> Lane {
     Lane { start: unknown(), end: unknown(), ..Lane::new(name(partition), position) }
 }
 
-pub(super) fn name(partition: &TopicPartition) -> String {
+/// The name of the lane of a partition.
+#[must_use]
+pub fn name(partition: &TopicPartition) -> String {
     format!("{}:{}", partition.topic, partition.partition)
 }
 

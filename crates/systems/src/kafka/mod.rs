@@ -1,21 +1,19 @@
-//! Kafka's groups in the model. The work is that of `admin`, so an address moves a group exactly as its name does.
+//! Kafka's groups in the model. The adapter only reads: `ops` moves a group in the same way by name and by address.
 
 pub mod commits;
 pub mod logs;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use milepost_admin::collect::{self, Detail, GROUPS_AT_ONCE};
-use milepost_admin::plan::reset::{self, Destination, Metadata};
-use milepost_admin::plan::{OffsetPlan, Presence};
-use milepost_admin::{GroupFacts, PartitionFacts, Reason, counted, execute, gather};
+use milepost_admin::plan::Presence;
+use milepost_admin::{GroupFacts, PartitionFacts, Reason, counted};
 use milepost_client::groups::{self, Committed, GroupDescription, ListFilter};
 use milepost_client::{Cluster, TopicPartition};
 use milepost_model::{LeaderEpoch, Offset};
 use milepost_positions::rules::shared;
 use milepost_positions::{
-    Activity, Adapter, Address, Cause, Effect, Effort, Lane, Listing, Measure, Native, Plan, Position,
-    Problem, Reader, Saved, SavedLane, Step, Target, Undo, Unit,
+    Activity, Adapter, Address, Cause, Effort, Lane, Listing, Native, Position, Problem, Reader, SavedLane,
 };
 use serde::{Deserialize, Serialize};
 
@@ -41,7 +39,7 @@ fn open(address: &Address, context: &Context) -> Opened {
     if address.hosts.is_empty() {
         return Err(Problem::invalid("the address has no broker; write kafka://HOST:PORT/GROUP"));
     }
-    Ok(Box::new(Kafka { address: address.clone(), context: context.clone(), cluster: None, planned: None }))
+    Ok(Box::new(Kafka { address: address.clone(), context: context.clone(), cluster: None }))
 }
 
 /// The brokers of an address, as `--bootstrap` takes them.
@@ -90,8 +88,6 @@ struct Kafka {
     address: Address,
     context: Context,
     cluster: Option<Cluster>,
-    /// The last plan in full.
-    planned: Option<OffsetPlan>,
 }
 
 impl Kafka {
@@ -106,97 +102,41 @@ impl Kafka {
 impl Adapter for Kafka {
     fn read(&mut self, _: Effort) -> Result<Listing, Problem> {
         let address = self.address.clone();
-        let cluster = self.cluster()?;
-        let mut listing = Listing::new(SYSTEM.name, &address, Vec::new());
-        let mut names = address.path.clone();
-        if names.is_empty() {
-            let listed = groups::list(cluster, &ListFilter::default()).map_err(problem)?;
-            names.extend(listed.groups.into_keys());
-            listing.missing.extend(listed.refused.into_iter().map(problem));
-        }
-        let names: Vec<&str> = names.iter().map(String::as_str).collect();
-        for part in names.chunks(GROUPS_AT_ONCE) {
-            let found = collect::groups(cluster, part, Detail::Members).map_err(problem)?;
-            let topics: BTreeSet<&str> = found.iter().flat_map(GroupFacts::topics).collect();
-            let metadata = cluster.metadata(Some(&Vec::from_iter(topics))).map_err(problem)?;
-            for group in &found {
-                match (&group.unknown, group.absence()) {
-                    (Some(reason), _) => listing.missing.push(problem(reason.clone())),
-                    (None, Some(_)) if address.path.is_empty() => {}
-                    (None, Some(reason)) => return Err(Problem::not_found(reason.words)),
-                    (None, None) => listing.readers.push(reader(&address, group, &metadata)),
-                }
-            }
-        }
-        Ok(listing)
-    }
-
-    fn plan(&mut self, reader: &Reader, target: &Target) -> Result<Plan, Problem> {
-        let cluster = self.cluster()?;
-        let group =
-            gather::group_to_write(cluster, reader.address.name()).map_err(problem)?.map_err(problem)?;
-        let lanes = reader.lanes.iter().filter(|lane| lane.position != Position::Never);
-        let mut scope: BTreeSet<TopicPartition> =
-            lanes.filter_map(|lane| logs::partition_of(&lane.name)).collect();
-        let destination = match target {
-            Target::Earliest => Destination::Start,
-            Target::Latest => Destination::End,
-            Target::Shift(count) => Destination::Shift(*count),
-            Target::Since(time) => gather::since(cluster, &scope, *time).map_err(problem)?,
-            Target::Place(text) => {
-                Destination::At(Offset(text.parse().ok().filter(|offset| *offset >= 0).ok_or_else(|| {
-                    Problem::invalid(format!("invalid target {text:?}: expected an offset"))
-                })?))
-            }
-            Target::File(_) => {
-                return Err(Problem::invalid("for a file, name the group and use --bootstrap"));
-            }
-            Target::Saved(saved) => {
-                check_topics(cluster, saved)?;
-                let mut earlier: BTreeMap<_, _> =
-                    scope.iter().map(|partition| (partition.clone(), None)).collect();
-                earlier.extend(
-                    saved
-                        .lanes
-                        .iter()
-                        .filter_map(|lane| Some((logs::partition_of(&lane.name)?, committed(lane)))),
-                );
-                scope = earlier.keys().cloned().collect();
-                Destination::Earlier(earlier)
-            }
-        };
-        let facts = gather::reset(cluster, &group, scope).map_err(problem)?;
-        let mut planned = reset::plan(&facts, &destination, Metadata::Cleared);
-        if let Some(left_out) = planned.left_out.first() {
-            return Err(problem(left_out.why.clone()));
-        }
-        execute::complete(cluster, &mut planned).map_err(problem)?;
-        let plan = plan(&planned, matches!(target, Target::Place(_)));
-        self.planned = Some(planned);
-        Ok(plan)
-    }
-
-    fn apply(&mut self, _: &Reader, _: &Target, _: &Plan) -> Result<(), Problem> {
-        let planned = self.planned.take().ok_or_else(|| Problem::other("there is no plan"))?;
-        let outcomes = execute::write(self.cluster()?, &planned).map_err(problem)?;
-        outcomes.into_iter().try_for_each(|outcome| outcome.result.map_err(problem))
+        read(self.cluster()?, &address)
     }
 }
 
-/// A group loses its offsets with their topic, so its lanes no longer tell that the topic is another one.
-fn check_topics(cluster: &mut Cluster, saved: &Saved) -> Result<(), Problem> {
-    let partitions: Vec<TopicPartition> =
-        saved.lanes.iter().filter_map(|lane| logs::partition_of(&lane.name)).collect();
-    let topics: BTreeSet<&str> = partitions.iter().map(|partition| &*partition.topic).collect();
-    let metadata = cluster.metadata(Some(&Vec::from_iter(topics))).map_err(problem)?;
-    let existing = partitions.iter().filter(|partition| metadata.existing_topic(&partition.topic).is_ok());
-    let lanes =
-        existing.map(|one| Lane { source: source(one, &metadata), ..logs::lane(one, Position::Never) });
-    Target::Saved(saved.clone()).check(&Reader { lanes: lanes.collect(), ..Reader::absent(&saved.address) })
+/// Reads the groups at or below an address.
+///
+/// # Errors
+/// As [`Adapter::read`].
+pub fn read(cluster: &mut Cluster, address: &Address) -> Result<Listing, Problem> {
+    let mut listing = Listing::new(SYSTEM.name, address, Vec::new());
+    let mut names = address.path.clone();
+    if names.is_empty() {
+        let listed = groups::list(cluster, &ListFilter::default()).map_err(problem)?;
+        names.extend(listed.groups.into_keys());
+        listing.missing.extend(listed.refused.into_iter().map(problem));
+    }
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    for part in names.chunks(GROUPS_AT_ONCE) {
+        let found = collect::groups(cluster, part, Detail::Members).map_err(problem)?;
+        let topics: BTreeSet<&str> = found.iter().flat_map(GroupFacts::topics).collect();
+        let metadata = cluster.metadata(Some(&Vec::from_iter(topics))).map_err(problem)?;
+        for group in &found {
+            match (&group.unknown, group.absence()) {
+                (Some(reason), _) => listing.missing.push(problem(reason.clone())),
+                (None, Some(_)) if address.path.is_empty() => {}
+                (None, Some(reason)) => return Err(Problem::not_found(reason.words)),
+                (None, None) => listing.readers.push(reader(address, group, &metadata)),
+            }
+        }
+    }
+    Ok(listing)
 }
 
-/// Old brokers have no ids for topics.
-fn source(partition: &TopicPartition, metadata: &milepost_client::Metadata) -> Option<String> {
+/// What identifies the data of a partition: the id of its topic, or that of the cluster on old brokers.
+pub fn source(partition: &TopicPartition, metadata: &milepost_client::Metadata) -> Option<String> {
     let topic_id = metadata.topic(&partition.topic).and_then(|topic| topic.id);
     topic_id.map(|id| id.to_string()).or_else(|| metadata.cluster_id.clone())
 }
@@ -214,13 +154,10 @@ fn reader(address: &Address, group: &GroupFacts, metadata: &milepost_client::Met
             (milepost_admin::Position::Unknown(reason), _) => Position::Unknown(reason.words.clone()),
             (_, next) => at(next),
         };
-        let commit = |committed: &Committed| {
-            let leader_epoch = committed.leader_epoch.map(|epoch| epoch.0);
-            Native::of(&Commit { leader_epoch, metadata: committed.metadata.clone() })
-        };
+
         let mut lane = Lane {
             source: source(&one.partition, metadata),
-            native: one.position.committed().map(commit).unwrap_or_default(),
+            native: one.position.committed().map(native).unwrap_or_default(),
             ..logs::lane(&one.partition, position)
         };
         logs::set_log(&mut lane, one.log.as_ref());
@@ -232,47 +169,35 @@ fn reader(address: &Address, group: &GroupFacts, metadata: &milepost_client::Met
     Reader { address: address.with_path([&group.group]), activity, lanes, native }
 }
 
-fn at(offset: Option<Offset>) -> Position {
+/// An offset as a position.
+pub fn at(offset: Option<Offset>) -> Position {
     offset.map_or(Position::Never, |offset| Position::At(logs::place(offset)))
 }
 
-fn committed(lane: &SavedLane) -> Option<Committed> {
+/// A commit as a saved lane. `source` is the id of its topic.
+pub fn saved_lane(
+    partition: &TopicPartition,
+    commit: Option<&Committed>,
+    source: Option<String>,
+) -> SavedLane {
+    let (position, native) =
+        (at(commit.map(|commit| commit.offset)), commit.map(native).unwrap_or_default().json());
+    SavedLane { name: logs::name(partition), source, position, done: Vec::new(), native }
+}
+
+fn native(committed: &Committed) -> Native {
+    Native::of(&Commit {
+        leader_epoch: committed.leader_epoch.map(|epoch| epoch.0),
+        metadata: committed.metadata.clone(),
+    })
+}
+
+/// The commit in a saved lane.
+pub fn committed(lane: &SavedLane) -> Option<Committed> {
     let Commit { leader_epoch, metadata } = Commit::deserialize(&lane.native).unwrap_or_default();
     Some(Committed {
         offset: logs::offset_of(&lane.position)?,
         leader_epoch: leader_epoch.map(LeaderEpoch),
         metadata,
     })
-}
-
-/// A typed offset beyond the end stays as it was asked, so that the shared check refuses it.
-fn plan(planned: &OffsetPlan, is_typed: bool) -> Plan {
-    let mut plan = Plan::new(Vec::new(), Undo::Exact);
-    plan.notes.extend(
-        planned
-            .elsewhere()
-            .map(|one| format!("{}. This change does not reach it; {}", one.says(), one.how_to_move())),
-    );
-    for one in &planned.moves {
-        let (name, old) = (logs::name(&one.partition), one.old.as_ref().map(|old| old.offset));
-        let mut new = one.new.offset;
-        match one.clamped.map(|clamped| clamped.asked) {
-            Some(asked) if is_typed && asked > new => new = asked,
-            Some(asked) => {
-                plan.notes.push(format!("offset {asked} is outside the log of {name}; using {new}"));
-            }
-            None => {}
-        }
-        let distance = old.map(|old| Measure::exact(old.0.abs_diff(new.0), Unit::Offsets));
-        let mut step = Step::new(&name, &at(old), at(Some(new)), distance);
-        if step.effect == Effect::Nothing && one.changes() {
-            step.effect = Effect::Changes;
-        }
-        plan.steps.push(step);
-    }
-    let forgotten = planned.forgets.iter();
-    plan.steps.extend(
-        forgotten.map(|(one, old)| Step::new(&logs::name(one), &at(Some(old.offset)), Position::Never, None)),
-    );
-    plan
 }

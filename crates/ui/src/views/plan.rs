@@ -1,10 +1,12 @@
 //! A plan, and its result.
 
 use maud::{Markup, html};
-use serde::Deserialize as _;
+use milepost_ops::change::{Document, REASON_CHARS_MAX};
+use milepost_ops::documents::offset_change::{Group, Partition, Written};
+use milepost_ops::documents::positions::changes::{ReadBack, Step};
+use milepost_ops::documents::positions::{Measure, Position};
 
 use super::{Frame, Motion, command, crumbs, figure, reader, words};
-use crate::documents::{Group, Measure, Partition, Plan, Position, Step};
 use crate::model::{Key, Place};
 use crate::query::Query;
 use crate::{Change, Wish};
@@ -31,10 +33,14 @@ pub(crate) fn planned(
             }
         } } }
         @if let Some(error) = &change.error { p.notice.bad role="alert" { (error) } }
-        @if change.document.is_some() { (body(change).1) } @else { (reader::target(place, key, &[], wish)) }
+        @if change.document.is_some() { (body(change)) } @else { (reader::target(place, key, &[], wish)) }
         div.actions {
             @if let Some(id) = id {
-                form method="post" action="apply" { input type="hidden" name="plan" value=(id); button.primary { "Apply this plan" } }
+                form method="post" action="apply" {
+                    input type="hidden" name="plan" value=(id);
+                    input type="text" name="reason" maxlength=(REASON_CHARS_MAX) placeholder="Reason (optional)" aria-label="Reason, for the log of operations";
+                    button.primary { "Apply this plan" }
+                }
             } @else if needs_consent && !wish.is_drastic {
                 a.button href=(Query::of_wish(key, Wish { is_drastic: true, ..wish.clone() }).link("plan")) { "Accept that, and plan again" }
             }
@@ -49,8 +55,7 @@ pub(crate) fn planned(
 }
 
 pub(crate) fn applied(frame: &Frame<'_>, key: &Key, change: &Change) -> Markup {
-    let (plan, body) = body(change);
-    let title = match (&change.error, &plan.undo) {
+    let title = match (&change.error, &change.undo) {
         (None, _) => "The plan was applied",
         (Some(_), Some(_)) => "The change is incomplete",
         (Some(_), None) => "The plan was not applied",
@@ -60,18 +65,18 @@ pub(crate) fn applied(frame: &Frame<'_>, key: &Key, change: &Change) -> Markup {
         div.heading { h1 { (title) } }
         @match &change.error {
             Some(error) => p.notice.bad role="alert" { (error) },
-            None if plan.groups.iter().any(|group| group.outside_commit_ms.is_some()) => p.notice.bad role="alert" {
+            None if groups(change).iter().any(|group| group.outside_commit_ms.is_some()) => p.notice.bad role="alert" {
                 "A consumer without membership seems to be committing. Its next commit overwrites this change; stop it, and check the positions."
             },
-            None if plan.groups.iter().any(|group| group.outside_commit_unknown) => p.notice role="status" {
+            None if groups(change).iter().any(|group| group.outside_commit_unknown) => p.notice role="status" {
                 "milepost has read the new positions back, but cannot check whether a consumer without membership is committing. If one is, it overwrites this change."
             },
             None => p.notice.good role="status" { "milepost has read the new positions back." },
         }
-        (body)
+        (body(change))
         div.actions {
             a.button.primary href=(Query::of(key).link("reader")) { "Back to the reader" }
-            @if let (Some(snapshot), Some(_)) = (plan.snapshot, plan.undo) {
+            @if let (Some(snapshot), Some(_)) = (change.snapshot.clone(), &change.undo) {
                 a.button href=(Query { snapshot: Some(snapshot), ..Query::of(key) }.link("plan")) { "Undo" }
             }
         }
@@ -83,16 +88,16 @@ fn way_back(key: &Key) -> Markup {
     crumbs(&html! { a #back href=(Query::of(key).link("reader")) { (words::name(&key.name)) } })
 }
 
-fn body(change: &Change) -> (Plan, Markup) {
-    let plan = match change.document.as_ref().map(Plan::deserialize).transpose() {
-        Ok(plan) => plan.unwrap_or_default(),
-        Err(error) => return (Plan::default(), html! { p.notice.bad { "This is a bug: " (error) } }),
-    };
-    let markup = html! {
-        @for group in &plan.groups {
+fn groups(change: &Change) -> &[Group] {
+    if let Some(Document::Offsets(plan)) = &change.document { &plan.groups } else { &[] }
+}
+
+fn body(change: &Change) -> Markup {
+    html! {
+        @for group in groups(change) {
             dl.figures {
-                (figure("Reads again", &html! { (words::number(group.replayed)) }, &html! { "records" }))
-                (figure("Never reads", &html! { span.bad[group.skipped > 0] { (words::number(group.skipped)) } }, &html! { "records" }))
+                (figure("Reads again", &html! { (words::number(group.replayed.unsigned_abs())) }, &html! { "records" }))
+                (figure("Never reads", &html! { span.bad[group.skipped > 0] { (words::number(group.skipped.unsigned_abs())) } }, &html! { "records" }))
                 (figure("Partitions", &html! { (group.partitions.len()) }, &html! { "in the plan" }))
             }
         }
@@ -103,8 +108,8 @@ fn body(change: &Change) -> (Plan, Markup) {
                     th scope="col" { "Effect" } th.detail scope="col" { "Details" }
                 } }
                 tbody {
-                    @for group in &plan.groups { @for one in &group.partitions { (partition(group, one)) } }
-                    @for one in plan.readers.iter().flat_map(|reader| &reader.steps) { (step(one)) }
+                    @for group in groups(change) { @for one in &group.partitions { (partition(group, one)) } }
+                    @if let Some(Document::Moves(moves)) = &change.document { @for one in moves.steps() { (step(one)) } }
                 }
             } }
         }
@@ -117,11 +122,10 @@ fn body(change: &Change) -> (Plan, Markup) {
                 }
             }
         }
-        @for (title, text) in [("The same as a command", &change.command), ("The undo as a command", &plan.undo)] {
+        @for (title, text) in [("The same as a command", &change.command), ("The undo as a command", &change.undo)] {
             @if let Some(text) = text { section.card { header { h2 { (title) } } div.padded { (command(text)) } } }
         }
-    };
-    (plan, markup)
+    }
 }
 
 fn partition(group: &Group, one: &Partition) -> Markup {
@@ -133,15 +137,20 @@ fn partition(group: &Group, one: &Partition) -> Markup {
     html! {
         tr {
             th scope="row" { (one.topic) ":" (one.partition) }
-            td.number { (offset(one.old_offset)) }
-            td.number { (offset(one.new_offset)) }
+            td.number { (offset(one.offsets.old_offset)) }
+            td.number { (offset(one.offsets.new_offset)) }
             td {
-                (effect(&one.change, one.records.filter(|records| *records > 0).map(words::number).as_deref()))
-                @if (group.outside_commit_ms.is_some() || group.outside_commit_unknown) && one.result.as_deref() == Some("ok") { " written" } @else { (result(one.result.as_deref())) }
+                (effect(one.change.name(), one.way.and_then(|way| way.records).filter(|records| *records > 0).map(i64::unsigned_abs).map(words::number).as_deref()))
+                @match one.result {
+                    Some(Written::Ok) if group.may_be_overwritten() || one.may_skip => " written",
+                    Some(Written::Ok) => (verified()),
+                    Some(Written::Failed) => (failed("failed")),
+                    None => {}
+                }
             }
             td.detail {
-                @if let Some(error) = &one.error { (error) }
-                @else if let (Some(from), Some(to)) = (one.from_time_ms, one.to_time_ms) { "records of " (words::time(from)) " to " (words::time(to)) }
+                @if let Some(problem) = &one.problem { (problem.error) }
+                @else if let Some((from, to)) = one.way.and_then(|way| way.from_time_ms.zip(way.to_time_ms)) { "records of " (words::time(from)) " to " (words::time(to)) }
             }
         }
     }
@@ -149,34 +158,41 @@ fn partition(group: &Group, one: &Partition) -> Markup {
 
 fn step(one: &Step) -> Markup {
     let position = |position: &Position| {
-        let text = position.text.as_ref().unwrap_or(&position.kind);
-        html! { @if position.side.as_deref() == Some("after") { "after " } (text) }
+        let text = position.text.as_deref().unwrap_or(position.kind);
+        html! { @if position.side == Some("after") { "after " } (text) }
     };
     html! {
         tr {
             th scope="row" { (one.lane) }
             td.number { (position(&one.from)) }
             td.number { (position(&one.to)) }
-            td { (effect(&one.effect, one.amount.as_ref().map(measure).as_deref())) (result(one.result.as_deref())) }
+            td {
+                (effect(one.effect.name(), one.amount.as_ref().map(measure).as_deref()))
+                @match one.result { Some(ReadBack::Ok) => (verified()), Some(other) => (failed(other.name())), None => {} }
+            }
             td.detail { @if let Some(deletes) = &one.deletes { "the system may then delete " (measure(deletes)) } }
         }
     }
 }
 
 fn measure(measure: &Measure) -> String {
-    let bound = match measure.quality.as_str() {
+    let bound = match measure.quality {
         "at-most" => "up to ",
         "at-least" => "at least ",
         _ => "",
     };
-    let unit = Some(measure.unit.as_str()).filter(|unit| !matches!(*unit, "bytes" | "milliseconds"));
-    format!("{bound}{} {}", words::amount(measure.amount, &measure.unit), unit.unwrap_or_default())
+    let unit = Some(measure.unit).filter(|unit| !matches!(*unit, "bytes" | "milliseconds"));
+    format!("{bound}{} {}", words::amount(measure.amount, measure.unit), unit.unwrap_or_default())
 }
 
 fn effect(word: &str, amount: Option<&str>) -> Markup {
     html! { span.chip.critical[matches!(word, "skips" | "deletes")] { (word) @if let Some(amount) = amount { " " (amount) } } }
 }
 
-fn result(result: Option<&str>) -> Markup {
-    html! { @match result { Some("ok") => { " " span.good { "verified" } } Some(other) => { " " strong.bad { (other) } } None => {} } }
+fn verified() -> Markup {
+    html! { " " span.good { "verified" } }
+}
+
+fn failed(word: &str) -> Markup {
+    html! { " " strong.bad { (word) } }
 }

@@ -1,12 +1,11 @@
 //! One reader: its lanes, findings, members, records and history.
 
 use maud::{Markup, html};
-use serde::Deserialize as _;
-use serde_json::Value;
+use milepost_ops::documents::Optional;
+use milepost_ops::documents::group_peek::{self, GroupPeek, Record};
 
 use super::{Frame, Motion, band, chart, command, crumbs, figure, words};
 use crate::Wish;
-use crate::documents::{Peek, Record};
 use crate::listing::{Line, urgency};
 use crate::model::{Finding, Key, Lag, Lane, Place, Poll, Row, Story, When};
 use crate::query::{Query, Span};
@@ -26,7 +25,7 @@ pub(crate) struct Detail {
     pub(crate) poll: Seen<Poll>,
     pub(crate) story: Seen<Story>,
     /// The document of `group peek`, and its lane.
-    pub(crate) records: Option<(Seen<Value>, String)>,
+    pub(crate) records: Option<(Seen<GroupPeek>, String)>,
 }
 
 pub(crate) fn page(frame: &Frame<'_>, detail: &Detail, query: &Query) -> Markup {
@@ -43,8 +42,7 @@ pub(crate) fn page(frame: &Frame<'_>, detail: &Detail, query: &Query) -> Markup 
             h1 {
                 @if let Some(line) = &line { (words::mark(line.health(frame.now_ms))) }
                 span { (words::name(&key.name)) }
-                @if let Some(state) = row.and_then(|row| row.state.as_ref()) { span.tag { (state) } }
-            }
+                @if let Some(state) = row.and_then(|row| row.state.as_ref()) { span.tag { (state) } } }
             ul.places { li { code { (detail.place.address) } @if let Some(row) = row { (frame.age(row.read_ms)) } } }
         }
         div {
@@ -215,13 +213,13 @@ fn history(frame: &Frame<'_>, detail: &Detail, row: Option<&Row>, query: &Query)
 
 fn records(detail: &Detail) -> Markup {
     let Some((seen, lane)) = &detail.records else { return html! {} };
-    let peek = seen.value.as_deref().map(Peek::deserialize);
+    let peek = seen.value.as_deref();
     html! {
         section.card #records {
             header { h2 { "Records around the position" } code { (lane) } }
             (lacking(seen))
             @match peek {
-                Some(Ok(peek)) => {
+                Some(peek) => {
                     @let records: Vec<&Record> = peek.partitions.iter().flat_map(|one| &one.records).collect();
                     @if records.is_empty() { p.empty { "The log has no records there." } } @else {
                         table.records {
@@ -230,7 +228,6 @@ fn records(detail: &Detail) -> Markup {
                         }
                     }
                 }
-                Some(Err(error)) => p.empty { "This is a bug: " (error) },
                 None => {}
             }
         }
@@ -238,15 +235,18 @@ fn records(detail: &Detail) -> Markup {
 }
 
 fn record(record: &Record) -> Markup {
-    let bytes = |text: &Option<String>, base64: &Option<String>| match (text, base64) {
+    let bytes = |text: &Optional<Option<String>>, base64: &Optional<String>| match (
+        text.0.iter().flatten().next(),
+        &base64.0,
+    ) {
         (Some(text), _) => html! { code { (shortened(text)) } },
         (None, Some(base64)) => html! { span.tag { "base64" } " " code { (shortened(base64)) } },
         (None, None) => html! { span.soft { "null" } },
     };
     html! {
-        tr.next[record.place == "next"] {
-            td { (words::number(record.offset)) }
-            td { (record.place) @if let Some(state) = &record.transaction { " " span.tag { (state) } } }
+        tr.next[record.place == group_peek::Place::Next] {
+            td { (words::number(record.offset.unsigned_abs())) }
+            td { (record.place.name()) @if let Some(state) = &record.transaction { " " span.tag { (state.name()) } } }
             td { @if let Some(ms) = record.timestamp { (words::time(ms)) } }
             td { (bytes(&record.key, &record.key_base64)) }
             td { (bytes(&record.value, &record.value_base64)) }

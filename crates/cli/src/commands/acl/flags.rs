@@ -7,10 +7,10 @@ use milepost_admin::plan::acls::{Role, Rules};
 use milepost_client::acls::{
     Acl, AclOperation, CLUSTER_NAME, PatternType, Permission, ResourceType, WILDCARD,
 };
+use milepost_ops::quote;
 
 use crate::documents::administration::resource_word;
 use crate::failure::{Failure, say};
-use crate::quote;
 
 /// Above the rarer flags in the help.
 const HEADING: &str = "Rule options";

@@ -2,11 +2,10 @@
 
 use std::ffi::OsString;
 
-use clap::{Args, Command, FromArgMatches};
+use clap::{Args, Command, FromArgMatches as _};
 
 use super::{bash, typed};
-use crate::cluster_flags::ClusterFlags;
-use crate::commands::group::StoreFlags;
+use crate::cluster_flags::{ClusterFlags, StoreFlags};
 
 /// How long a completion waits for the cluster.
 const TIMEOUT_SECONDS: &str = "3";

@@ -6,7 +6,7 @@ use clap_complete::CompletionCandidate;
 use milepost_client::{Cluster, groups as client_groups, topics as client_topics};
 
 use super::line;
-use crate::settings;
+use crate::terminal;
 use crate::visible::is_hidden;
 
 /// The most names that a shell receives.
@@ -40,7 +40,7 @@ pub(super) fn snapshots(current: &OsStr) -> Vec<CompletionCandidate> {
 
 /// Profiles of the configuration file.
 pub(super) fn profiles(current: &OsStr) -> Vec<CompletionCandidate> {
-    let names = settings::config_path().and_then(|path| settings::profiles(&path).ok());
+    let names = terminal::session().profiles().ok();
     offered(current, names.unwrap_or_default())
 }
 

@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use milepost_admin::TopicFilter;
 use milepost_admin::target::PastTarget;
-use milepost_client::offsets;
 use milepost_client::start::{self, Start};
-use milepost_client::{ClientError, Cluster, Isolation, Reader, TopicPartition};
+use milepost_client::{ClientError, Cluster, Isolation, Reader, TopicPartition, offsets};
 use milepost_model::{Offset, PartitionIndex};
+use milepost_ops::recorded::past::Past;
 
 use super::Consume;
 use super::from::Place;
 use super::printer::{Appetite, Printer};
-use crate::commands::group::Past;
+use crate::cluster_flags::StoreFlags;
 use crate::failure::Failure;
 
 /// How long to wait for records before checking whether the output is still open.
@@ -65,9 +65,10 @@ fn past_positions(
     let only: Vec<PartitionIndex> = consume.partition.map(PartitionIndex).into_iter().collect();
     let filter = |topic: &String| TopicFilter { topic: topic.clone(), partitions: only.clone() };
     let topics: Vec<TopicFilter> = consume.topics.iter().map(filter).collect();
-    let past = Past::load(cluster, (&consume.recorded, &consume.cluster), target, &[])?;
-    let earlier = past.positions(cluster, group, &topics)??;
-    Failure::of_reasons(earlier.left_out.into_values().collect())?;
+    let session = consume.cluster.session_with(&consume.recorded, &StoreFlags::default())?;
+    let past = Past::load(&session, cluster, target, &[])?;
+    let earlier = past.positions(&session, cluster, group, &topics)??;
+    Failure::of_all(earlier.left_out.into_values().collect())?;
     let mut positions = BTreeMap::new();
     for (one, (first, end)) in offsets::ends(cluster, partitions)? {
         let offset =

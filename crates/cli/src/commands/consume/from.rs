@@ -4,9 +4,9 @@ use milepost_admin::target::PastTarget;
 use milepost_admin::time::{TIMES, parse_time};
 use milepost_client::start::Start;
 use milepost_model::Offset;
+use milepost_ops::clock;
 
-use crate::clock;
-use crate::quote;
+use crate::typed;
 
 /// Where `consume` starts.
 #[derive(Clone, Debug)]
@@ -18,14 +18,14 @@ pub(super) enum Place {
 
 pub(super) fn parse_place(text: &str) -> Result<Place, String> {
     match PastTarget::parse(text, clock::now()) {
-        Some(past) => past.map(Place::Past).map_err(|error| quote::correction(&error)),
+        Some(past) => past.map(Place::Past).map_err(|error| typed::correction(&error)),
         None => parse(text).map(Place::InLog),
     }
 }
 
 pub(crate) fn parse(text: &str) -> Result<Start, String> {
     if let Some(time) = text.strip_prefix('@') {
-        return parse_time(time, clock::now()).map(Start::Since).map_err(|error| quote::correction(&error));
+        return parse_time(time, clock::now()).map(Start::Since).map_err(|error| typed::correction(&error));
     }
     let start = match text.strip_prefix('-') {
         _ if text.eq_ignore_ascii_case("earliest") => Some(Start::Earliest),

@@ -5,21 +5,19 @@ use std::time::{Duration, Instant};
 
 use milepost_admin::few;
 use milepost_admin::target::write_time;
-use milepost_client::Polled;
 use milepost_client::groups::{self, Pending};
-use milepost_client::offsets;
 use milepost_client::start::Start;
 use milepost_client::{
-    ClientError, Cluster, CommitOutcome, GroupEvent, GroupMember, GroupOptions, Isolation, ResetPolicy,
-    TopicPartition, explain,
+    ClientError, Cluster, CommitOutcome, GroupEvent, GroupMember, GroupOptions, Isolation, Polled,
+    ResetPolicy, TopicPartition, explain, offsets,
 };
 use milepost_model::Offset;
+use milepost_ops::quote;
 
 use super::Consume;
 use super::from::Place;
 use super::printer::{Appetite, Printer};
 use crate::failure::{self, Failure};
-use crate::quote;
 
 /// How long to wait for records before checking the state of the group again.
 const WAIT: Duration = Duration::from_millis(500);

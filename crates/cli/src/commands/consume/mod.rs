@@ -9,9 +9,8 @@ mod template;
 use clap::{Args, ValueEnum};
 use milepost_client::Isolation;
 
-use crate::cluster_flags::ClusterFlags;
+use crate::cluster_flags::{ClusterFlags, RecordedFlags};
 use crate::failure::Failure;
-use crate::recorded::RecordedFlags;
 use from::Place;
 use template::Template;
 

@@ -14,11 +14,12 @@ use milepost_client::{
     ProducerOptions, ResetPolicy, Stop, TopicPartition,
 };
 use milepost_model::{LeaderEpoch, Offset, PartitionIndex};
+use milepost_ops::clock;
 
 use crate::commands::ui::PageFlags;
 use crate::failure::Failure;
+use crate::output;
 use crate::private_server::Server;
-use crate::{clock, interrupt, output};
 
 /// The history and retention move quickly enough to be watched.
 const SETTINGS: [&str; 2] =
@@ -225,9 +226,9 @@ fn read(address: &Address, group: &str, topic: &Topic, speed: f64, stop: &Stop) 
 /// Somebody deletes a group, and its consumer starts again at the end.
 fn skip(address: &Address, stop: &Stop) -> Result<(), Failure> {
     let (begun, mut cluster) = (Instant::now(), connect(address, "cleanup-job", stop)?);
-    interrupt::pause_until(begun + DELETION, stop);
+    clock::pause_until(begun + DELETION, stop);
     groups::delete(&mut cluster, &["invoices"])?.into_values().try_for_each(|deleted| deleted)?;
-    interrupt::pause_until(begun + RESTART, stop);
+    clock::pause_until(begun + RESTART, stop);
     let options = GroupOptions { reset: ResetPolicy::Latest, ..GroupOptions::new("invoices") };
     let mut member = GroupMember::new(&mut cluster, options, &[ORDERS.name.to_owned()])?;
     loop {

@@ -6,13 +6,14 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use milepost_admin::history::offsets_log::TOPIC;
 use milepost_client::groups::{self, Committed};
 use milepost_client::{
     Address, Cluster, CommitOutcome, GroupEvent, GroupMember, GroupOptions, Producer, ResetPolicy, explain,
 };
 use serde_json::Value;
 
-use super::story::{GROUP, TOPIC, line, order, step, value};
+use super::story::{GROUP, line, order, step, value};
 use crate::failure::Failure;
 
 /// Records that arrive while the group has no offsets.

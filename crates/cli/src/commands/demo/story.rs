@@ -10,16 +10,16 @@ use milepost_client::{
     offsets,
 };
 use milepost_model::{Offset, PartitionIndex};
+use milepost_ops::clock;
 
 use super::account::{self, Read, Sum};
 use super::member::{Member, SESSION};
 use super::skip;
-use crate::clock;
 use crate::failure::Failure;
+use crate::output;
 use crate::palette::Palette;
 use crate::private_server::Server;
-use crate::table::{Cell, Headings};
-use crate::{output, table};
+use crate::table::{self, Cell, Headings};
 
 pub(super) const TOPIC: &str = "orders";
 pub(super) const GROUP: &str = "billing";

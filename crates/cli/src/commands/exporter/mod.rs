@@ -12,19 +12,20 @@ use clap::Args;
 use milepost_admin::Reason;
 use milepost_admin::expiries::Expiries;
 use milepost_admin::exported::{self, Exported};
-use milepost_client::{ClientError, Cluster, Stop};
+use milepost_client::{ClientError, Cluster};
 use milepost_config::{Endpoint, parse_metrics_address};
 use milepost_metrics::{Health, Metric, Source, render, write_kafka, write_process};
+use milepost_ops::addresses::is_kafka;
+use milepost_ops::pipeline::{self, Look, Looker, Pipeline};
+use milepost_ops::{Session, clock};
 use milepost_positions::{Effort, Problem};
 
 use super::exporter_expiries::ExpiryReader;
-use super::group::{Filter, StoreFlags};
 use super::record::{self, RecordingFlags};
-use crate::cluster_flags::{ClusterFlags, parse_seconds, parse_seconds_or_none};
+use crate::cluster_flags::{ClusterFlags, RecordedFlags, StoreFlags, parse_seconds, parse_seconds_or_none};
+use crate::commands::group::FilterFlags;
 use crate::failure::Failure;
-use crate::pipeline::{self, Look, Looker, Pipeline, is_kafka};
-use crate::recorded::RecordedFlags;
-use crate::{interrupt, output};
+use crate::output;
 use recorder::Recorder;
 use skips::Skips;
 
@@ -78,7 +79,7 @@ pub(crate) struct Exporter {
     #[arg(long)]
     record: bool,
     #[command(flatten)]
-    filter: Filter,
+    filter: FilterFlags,
     #[command(flatten)]
     recording: RecordingFlags,
     #[command(flatten)]
@@ -136,12 +137,11 @@ pub(crate) fn run(exporter: &Exporter) -> Result<(), Failure> {
         || TcpListener::bind((host.as_str(), *port)).and_then(|socket| Ok((socket.local_addr()?, socket)));
     let (address, socket) = listen()
         .map_err(|error| Failure::Failed(format!("cannot listen on {}: {error}", exporter.listen)))?;
-    let (mut kafka, mut others, stop) = match record::addresses(&exporter.cluster, &exporter.addresses)? {
-        None => {
-            let stop = interrupt::catch()?;
-            let cluster = Connected::open(exporter, &exporter.cluster, &stop)?;
-            (Some((exporter.cluster.clone(), Some(cluster))), None, stop)
-        }
+    let session = exporter.cluster.session_with(&exporter.recorded, &exporter.store)?;
+    // The history is that of the profile, also for a cluster that an address names.
+    let (session, stop) = (Session { recorded: session.named_history()?, ..session.clone() }, session.stop);
+    let (mut kafka, mut others) = match record::addresses(&session, &exporter.addresses)? {
+        None => (Some((session.clone(), Some(Connected::open(exporter, &session)?))), None),
         Some(pipeline) => {
             // A whole cluster keeps the metrics that dashboards for Kafka know.
             let mut pipeline = pipeline.with_timeout(TIMEOUT);
@@ -151,8 +151,8 @@ pub(crate) fn run(exporter: &Exporter) -> Result<(), Failure> {
                 .find(|address| is_kafka(address) && address.path.is_empty())
                 .cloned();
             pipeline.keep(|address| Some(address) != whole.as_ref());
-            let kafka = whole.map(|address| (pipeline.kafka_flags(&address), None));
-            (kafka, Some(Others::open(exporter, &pipeline)?), pipeline.stop)
+            let kafka = whole.map(|address| (pipeline.kafka_session(&address), None));
+            (kafka, Some(Others::open(exporter, &pipeline)?))
         }
     };
     let cache = Arc::new(PageCache::default());
@@ -164,7 +164,7 @@ pub(crate) fn run(exporter: &Exporter) -> Result<(), Failure> {
     loop {
         let begun = Instant::now();
         let collected =
-            kafka.as_mut().map(|(flags, connected)| Connected::collect(connected, exporter, flags, &stop));
+            kafka.as_mut().map(|(session, connected)| Connected::collect(connected, exporter, session));
         let look = others.as_mut().map(|others| others.look(exporter));
         if stop.is_set() {
             break;
@@ -174,15 +174,18 @@ pub(crate) fn run(exporter: &Exporter) -> Result<(), Failure> {
             connected.as_ref().and_then(|one| one.recorder.as_ref()).map(Recorder::is_current);
         let looked =
             Looked { collected, look: look.transpose()?, took: begun.elapsed(), is_recorder_current };
-        record::report(&mut reported, looked.reasons());
+        record::report(&session, &mut reported, looked.reasons());
         cache.replace(looked.last(started_at, exporter.series_max));
-        connected.iter_mut().for_each(|one| one.expiries.step(&one.cluster));
-        if !interrupt::pause_until(begun + exporter.interval, &stop) {
+        connected.iter_mut().for_each(|one| one.expiries.step(&session, &one.cluster));
+        if !clock::pause_until(begun + exporter.interval, &stop) {
             break;
         }
     }
     let polled = others.and_then(|others| others.recorder).map_or(Ok(()), pipeline::Recorder::finish);
-    kafka.and_then(|(_, connected)| connected?.recorder).map_or(Ok(()), Recorder::finish).and(polled)
+    kafka
+        .and_then(|(_, connected)| connected?.recorder)
+        .map_or(Ok(()), Recorder::finish)
+        .and(polled.map_err(Failure::from))
 }
 
 /// The Kafka cluster, once it has answered.
@@ -194,30 +197,24 @@ struct Connected {
 }
 
 impl Connected {
-    fn open(exporter: &Exporter, flags: &ClusterFlags, stop: &Stop) -> Result<Self, Failure> {
-        let mut cluster = flags.connect_until(TIMEOUT, stop.clone())?;
-        let mut named = exporter.recorded.named(&exporter.cluster)?;
+    fn open(exporter: &Exporter, session: &Session) -> Result<Self, Failure> {
+        let mut cluster = session.connect_for_steps_of(TIMEOUT)?;
+        let mut session = session.clone();
         let mut recorder = None;
         if exporter.record {
-            let options = exporter.recording.options(&mut cluster, named)?;
-            named = Some(options.location.clone());
+            let options = exporter.recording.options(&session, &mut cluster)?;
+            session.recorded = Some(options.location.clone());
             recorder = Some(Recorder::start(&cluster, options)?);
         }
-        let skips = Skips::new(named, exporter.store.store().ok());
+        let skips = Skips::new(session);
         Ok(Self { cluster, skips, expiries: ExpiryReader::every(exporter.expiry_interval), recorder })
     }
 
     /// Connects first if necessary: beside other systems, the exporter also starts while Kafka is down.
-    fn collect(
-        slot: &mut Option<Self>,
-        exporter: &Exporter,
-        flags: &ClusterFlags,
-        stop: &Stop,
-    ) -> Result<Exported, String> {
+    fn collect(slot: &mut Option<Self>, exporter: &Exporter, session: &Session) -> Result<Exported, String> {
         let this = match slot {
             Some(this) => this,
-            None => slot
-                .insert(Self::open(exporter, flags, stop).map_err(|failure| failure.into_problem().words)?),
+            None => slot.insert(Self::open(exporter, session).map_err(Failure::into_message)?),
         };
         collect(&mut this.cluster, exporter, &mut this.skips, &mut this.expiries.expiries)
             .map_err(|error| error.to_string())
@@ -233,13 +230,15 @@ struct Others {
 impl Others {
     fn open(exporter: &Exporter, pipeline: &Pipeline) -> Result<Self, Failure> {
         let open = || {
-            let options = exporter.recording.polled(&exporter.recorded, &exporter.cluster)?;
+            let options = exporter.recording.polled(&pipeline.session)?;
             let polled: Vec<_> =
                 pipeline.addresses.iter().filter(|address| !is_kafka(address)).cloned().collect();
             pipeline::Recorder::open(
+                &pipeline.session,
                 &polled,
                 &pipeline::RecorderOptions { poll_interval: exporter.interval, ..options },
             )
+            .map_err(Failure::from)
         };
         Ok(Self { looker: Looker::new(pipeline)?, recorder: exporter.record.then(open).transpose()? })
     }
@@ -250,9 +249,10 @@ impl Others {
         if let Some(recorder) = &mut self.recorder {
             recorder.observe(&look)?;
         }
+        let filter = exporter.filter.with_names(&[]).filter;
         look.listings
             .iter_mut()
-            .for_each(|listing| listing.readers.retain(|reader| exporter.filter.takes_reader(reader)));
+            .for_each(|listing| listing.readers.retain(|reader| filter.takes_reader(reader)));
         Ok(look)
     }
 }
@@ -263,7 +263,7 @@ fn collect(
     skips: &mut Skips,
     expiries: &mut Expiries,
 ) -> Result<Exported, ClientError> {
-    let listed = exporter.filter.list(cluster)?;
+    let listed = exporter.filter.with_names(&[]).filter.list(cluster)?;
     let names: Vec<&str> = listed.groups.keys().map(String::as_str).collect();
     skips.refresh(cluster);
     let mut exported = exported::collect(cluster, &names, &skips.skipped, exporter.series_max, expiries)?;

@@ -3,9 +3,8 @@
 use std::fmt;
 
 use milepost_metrics::{Label, Metric, Page, Value};
+use milepost_ops::pipeline::Look;
 use milepost_positions::{Activity, Holes, Lane, Measure, Reader, Unit};
-
-use crate::pipeline::Look;
 
 const READER: &[&str] = &["system", "reader"];
 const LANE: &[&str] = &["system", "reader", "lane"];

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use milepost_admin::history::recording::{Options, Recording};
 use milepost_client::Cluster;
+use milepost_ops::clock;
 
-use crate::clock;
 use crate::commands::record::Console;
 use crate::failure::{Failure, say};
 

@@ -4,25 +4,21 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use milepost_admin::Reason;
-use milepost_admin::history::kept::Location;
-use milepost_admin::recorded::skips::unconfirmed;
-use milepost_admin::snapshot::Store;
 use milepost_client::Cluster;
 use milepost_history::Evidence;
 use milepost_metrics::Skipped;
+use milepost_ops::Session;
+use milepost_ops::log::events::unconfirmed_skips;
+use milepost_ops::recorded::{self, Wanted};
 
-use crate::clock;
 use crate::failure::Failure;
-use crate::recorded::{self, Wanted};
 
 /// After reading the history, the exporter waits this many times as long, so that a large one does not keep it busy.
 const REST_FACTOR: u32 = 20;
 
 /// What the history showed the last time.
 pub(super) struct Skips {
-    named: Option<Location>,
-    /// `None` without a home folder.
-    snapshots: Option<Store>,
+    session: Session,
     next_read: Instant,
     pub(super) skipped: Vec<Skipped>,
     /// Why skips may be missing.
@@ -30,8 +26,8 @@ pub(super) struct Skips {
 }
 
 impl Skips {
-    pub(super) fn new(named: Option<Location>, snapshots: Option<Store>) -> Self {
-        Self { named, snapshots, next_read: Instant::now(), skipped: Vec::new(), reasons: Vec::new() }
+    pub(super) fn new(session: Session) -> Self {
+        Self { session, next_read: Instant::now(), skipped: Vec::new(), reasons: Vec::new() }
     }
 
     /// Reads the history again if it is time.
@@ -51,10 +47,9 @@ impl Skips {
     }
 
     fn read(&self, cluster: &mut Cluster) -> Result<(Vec<Skipped>, Vec<String>), Failure> {
-        let found = recorded::load(cluster, self.named.clone(), &Wanted::default())?;
+        let found = recorded::load(&self.session, cluster, &Wanted::default())?;
         let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
-        let skips = unconfirmed(&found.history, clock::now(), self.snapshots.as_ref(), cluster_id.as_deref())
-            .map_err(|error| Failure::Failed(error.to_string()))?;
+        let skips = unconfirmed_skips(&self.session, &found.history, cluster_id.as_deref())?;
         let mut sums: BTreeMap<_, u64> = BTreeMap::new();
         for skip in skips {
             let sum = sums.entry((&skip.event.group, &skip.place.topic, skip.evidence)).or_default();

@@ -1,26 +1,21 @@
 //! `milepost group describe`.
 
-use std::collections::BTreeSet;
-
 use clap::{Args, ValueEnum};
-use milepost_admin::collect::{self, Detail, GROUPS_AT_ONCE};
-use milepost_admin::{GroupFacts, PartitionFacts, Reason, RecordTimes, TopicFilter, Totals, counted};
+use milepost_admin::{TopicFilter, counted};
+use milepost_ops::Session;
+use milepost_ops::inspect::describe::{self as ops, Query};
+use milepost_ops::select::{Lanes, Selection, refuse};
 use milepost_positions::Effort;
 
-use super::commit_times::CommitTimes;
+use super::readers;
 use super::readers::show::{self, Rows, Shown};
-use super::readers::{self, Lanes};
-use super::select::Selection;
-use super::silent::Silent;
+use super::select::SelectionFlags;
 use super::sums::{Summed, sums};
-use super::{metadata_view, past, words};
-use crate::clock;
-use crate::cluster_flags::ClusterFlags;
+use super::{metadata_view, words};
+use crate::cluster_flags::{ClusterFlags, RecordedFlags, StoreFlags};
 use crate::documents::group_describe::{Group, GroupDescribe, Partition, Topic};
-use crate::documents::{Groups, Optional, Totals as Sums};
-use crate::failure::{Failure, say};
-use crate::progress::Progress;
-use crate::recorded::RecordedFlags;
+use crate::documents::{Groups, Totals as Sums};
+use crate::failure::Failure;
 use crate::report::{IfEmpty, Layout, LongDocument, ReportFlags, ReportFormat};
 use crate::table::{Cell, Column};
 
@@ -50,7 +45,7 @@ METADATA-DECODED shows metadata that a parallel consumer or Kafka Streams commit
 #[command(after_long_help = format!("{HELP}\n\n{}", readers::HELP))]
 pub(crate) struct Describe {
     #[command(flatten)]
-    selection: Selection,
+    selection: SelectionFlags,
     /// Only this topic, or partitions of it: orders:0,1
     ///
     /// Can be given several times.
@@ -92,154 +87,63 @@ enum By {
 }
 
 pub(super) fn run(describe: &Describe) -> Result<(), Failure> {
-    if let Some((pipeline, filter)) = describe.selection.pipeline(&describe.cluster)? {
-        readers::refuse(&[
+    let session = describe.cluster.session_with(&describe.recorded, &StoreFlags::default())?;
+    let selection = describe.selection.get();
+    if let Some(pipeline) = selection.pipeline(&session)? {
+        refuse(&[
             ("--commit-times", describe.commit_times),
             ("--time-lag", describe.time_lag),
             ("--by topic", describe.by == By::Topic),
         ])?;
         let shown = Shown {
-            filter,
+            filter: &selection.filter,
             lanes: Lanes { names: &[], topics: &describe.topics },
             only_with_lag: describe.only_with_lag,
         };
         let rows = if describe.by == By::Group { Rows::Readers } else { Rows::Lanes };
         return show::run(&pipeline, shown, (Effort::Thorough, rows), &describe.report);
     }
-    of_groups(describe)
+    of_groups(describe, &session, selection)
 }
 
-fn of_groups(describe: &Describe) -> Result<(), Failure> {
+fn of_groups(describe: &Describe, session: &Session, selection: Selection) -> Result<(), Failure> {
     describe.check()?;
-    let mut cluster = describe.cluster.connect()?;
-    let (names, refused) = describe.selection.names(&mut cluster)?;
-    let (times, unseen) = if describe.commit_times {
-        CommitTimes::read(&mut cluster, &names)?
-    } else {
-        (CommitTimes::default(), Vec::new())
+    let query = Query {
+        selection,
+        topics: describe.topics.clone(),
+        only_with_lag: describe.only_with_lag,
+        time_lag: describe.time_lag,
+        commit_times: describe.commit_times,
+        by: match describe.by {
+            By::Partition => ops::By::Partition,
+            By::Topic => ops::By::Topic,
+            By::Group => ops::By::Group,
+        },
+        is_for_people: describe.report.is_for_people(),
     };
-    let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    let mut record_times = RecordTimes::new(describe.time_lag);
-    let progress = Progress::new("groups", names.len());
-    let mut described = Described::new(describe)?;
-    let mut errors: Vec<Reason> = refused.iter().map(Reason::from).chain(unseen).collect();
-    let mut absent = BTreeSet::new();
-    for part in names.chunks(GROUPS_AT_ONCE) {
-        let mut groups = collect::groups(&mut cluster, part, Detail::Members)?;
-        for group in &mut groups {
-            errors.extend(problems(group, &describe.selection));
-            described.note_topics(group, &describe.topics);
-            absent.extend(
-                group.absence().filter(|_| describe.selection.is_by_name()).map(|_| group.group.clone()),
-            );
-            group.partitions.retain(|one| describe.takes(one));
+    // JSON is written group by group, and never held as a whole.
+    let is_json = describe.report.format == ReportFormat::Json;
+    let begin =
+        || LongDocument::new(Layout::Indented, "groups", &GroupDescribe(Groups::new(Vec::new(), &[])));
+    let (mut written, mut groups) = (None, Vec::new());
+    let described = ops::describe(session, &query, |group| match &mut written {
+        None if is_json => written.insert(begin()?).push(&group),
+        Some(written) => written.push(&group),
+        None => {
+            groups.push(group);
+            Ok(())
         }
-        record_times.add_to(&mut cluster, &mut groups, clock::now())?;
-        for group in groups {
-            let group = describe.document(&group, &times);
-            if let Some(note) = group.note.0.as_ref().filter(|_| describe.report.is_for_people()) {
-                say(note);
-                described.is_noted = true;
-            }
-            described.add(group)?;
-        }
-        progress.advance(part.len());
-    }
-    drop(progress);
-    if record_times.is_cut() && describe.report.is_for_people() {
-        say(words::TIME_LAG_IS_CUT);
-    }
-    let flags = (&describe.recorded, &describe.cluster);
-    past::explain_absence(&mut cluster, flags, &absent, describe.report.is_for_people())?;
-    let unused: Vec<Reason> = describe.topics.iter().filter_map(|topic| described.unused(topic)).collect();
-    if describe.selection.is_by_name() {
-        errors.extend(unused.iter().cloned());
+    })?;
+    let document = GroupDescribe(Groups::new(groups, &described.errors));
+    if is_json {
+        written.map_or_else(begin, Ok)?.end(&document)?;
     } else {
-        // Among all groups, "no group uses this topic" is an answer and not an error.
-        unused.iter().for_each(|reason| say(&reason.words));
+        describe.print(&document, described.why_empty.map_or(IfEmpty::Reported, IfEmpty::Say))?;
     }
-    let if_empty = match (names.is_empty(), describe.only_with_lag) {
-        // The reason is already on standard error.
-        _ if !errors.is_empty() || !unused.is_empty() || described.is_noted => IfEmpty::Reported,
-        (true, _) => IfEmpty::Say(describe.selection.why_empty()),
-        (false, true) => IfEmpty::Say("no partition has lag"),
-        (false, false) => IfEmpty::Say("no committed offsets, and no members that subscribe to a topic"),
-    };
-    let document = GroupDescribe(Groups::new(described.groups, &errors));
-    match described.written {
-        Some(written) => written.end(&document)?,
-        None => describe.print(&document, if_empty)?,
-    }
-    Failure::of_reasons(errors)
-}
-
-/// The groups so far.
-struct Described {
-    /// The JSON document, which is written group by group: it is never held as a whole.
-    written: Option<LongDocument>,
-    /// For all other formats.
-    groups: Vec<Group>,
-    /// The topics of `--topic` that some group uses.
-    used: BTreeSet<String>,
-    /// Whether a note explains why a group has no partitions.
-    is_noted: bool,
-}
-
-impl Described {
-    fn new(describe: &Describe) -> Result<Self, Failure> {
-        let written = match describe.report.format {
-            ReportFormat::Json => {
-                let empty = GroupDescribe(Groups::new(Vec::new(), &[]));
-                Some(LongDocument::new(Layout::Indented, "groups", &empty)?)
-            }
-            _ => None,
-        };
-        Ok(Self { written, groups: Vec::new(), used: BTreeSet::new(), is_noted: false })
-    }
-
-    /// Notes which of the topics of `--topic` a group uses.
-    fn note_topics(&mut self, group: &GroupFacts, asked: &[TopicFilter]) {
-        let has = |topic: &&TopicFilter| group.partitions.iter().any(|one| topic.takes(&one.partition));
-        self.used.extend(asked.iter().filter(has).map(|topic| topic.topic.clone()));
-    }
-
-    /// That no group uses a topic of `--topic`. An empty table would look like a good answer.
-    fn unused(&self, asked: &TopicFilter) -> Option<Reason> {
-        let words = "no group listed here has committed offsets for it or subscribes to it";
-        (!self.used.contains(&asked.topic)).then(|| Reason::other(format!("{}: {words}", asked.topic)))
-    }
-
-    fn add(&mut self, group: Group) -> Result<(), Failure> {
-        match &mut self.written {
-            Some(written) => written.push(&group),
-            None => {
-                self.groups.push(group);
-                Ok(())
-            }
-        }
-    }
+    Failure::of_all(described.errors)
 }
 
 impl Describe {
-    fn takes(&self, one: &PartitionFacts) -> bool {
-        let is_meant = self.topics.is_empty() || self.topics.iter().any(|topic| topic.takes(&one.partition));
-        is_meant && (!self.only_with_lag || Totals::of([one]).is_behind())
-    }
-
-    fn document(&self, group: &GroupFacts, times: &CommitTimes) -> Group {
-        let mut document = Group::new(group);
-        match self.by {
-            By::Partition => {
-                let partition =
-                    |one: &PartitionFacts| Partition::new(group, one, times.of(&group.group, &one.partition));
-                document.partitions = Optional(Some(group.partitions.iter().map(partition).collect()));
-            }
-            By::Topic => document.topics = Optional(Some(Topic::of(group))),
-            By::Group => {}
-        }
-        document
-    }
-
     /// Refuses columns that the table does not have.
     fn check(&self) -> Result<(), Failure> {
         match self.by {
@@ -285,22 +189,6 @@ impl Describe {
         ]);
         columns
     }
-}
-
-/// What is wrong with a group, or not known of it.
-fn problems(group: &GroupFacts, selection: &Selection) -> Vec<Reason> {
-    let of_it = |reason: &Reason| reason.clone().of(&group.group);
-    let mut wrong: Vec<Reason> = group.unknown.iter().map(of_it).collect();
-    match &group.description {
-        // The coordinator answers both requests; report its error once.
-        Some(Err(reason)) if wrong.contains(&of_it(reason)) => {}
-        Some(Err(reason)) => wrong.push(of_it(reason)),
-        _ => wrong.extend(group.absence().filter(|_| selection.is_by_name())),
-    }
-    let mut silent = Silent::default();
-    silent.note(group);
-    wrong.extend(silent.reasons());
-    wrong
 }
 
 /// A partition, with the group that it belongs to.

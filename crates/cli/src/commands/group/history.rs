@@ -1,28 +1,22 @@
 //! `milepost group history`: the events and the progress of a group, or the recent events of all.
 
 use clap::Args;
-use milepost_admin::recorded::progress;
 use milepost_admin::target::write_time;
-use milepost_admin::{GroupFacts, counted, gather, shown_name};
-use milepost_history::EventKind;
+use milepost_admin::{counted, shown_name};
 use milepost_model::Timestamp;
+use milepost_ops::Session;
+use milepost_ops::addresses::is_kafka;
+use milepost_ops::inspect::history::{self, Query};
+use milepost_ops::pipeline::Pipeline;
 
-use super::{Sources, StoreFlags, past, readers, words};
-use crate::clock;
-use crate::cluster_flags::ClusterFlags;
+use super::{readers, words};
+use crate::cluster_flags::{ClusterFlags, RecordedFlags, StoreFlags};
 use crate::commands::offsets::history_time;
 use crate::documents::group_history::{Event, Gap, GroupHistory, Kind, Progress};
 use crate::failure::{Failure, say};
 use crate::palette::Tone;
-use crate::pipeline::{Pipeline, is_kafka};
-use crate::recorded::{Found, OffsetsLog, RecordedFlags, Source, Wanted};
 use crate::report::{IfEmpty, ReportFlags};
 use crate::table::{Cell, Column};
-
-/// How far back progress, and the events of all groups, are shown by default.
-const RECENT_MS: i64 = 7 * 86_400_000;
-/// How far back the fine samples are read. Steps that begin earlier are long enough for the coarse ones.
-const FINE_MS: i64 = 2 * 3_600_000;
 
 const EXAMPLE: &str = "Example: milepost group history billing --since -2h";
 
@@ -56,7 +50,7 @@ pub(crate) struct History {
     #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = history_time)]
     since: Option<Timestamp>,
     /// Show at most this many events, the newest ones
-    #[arg(long, short = 'n', value_name = "N", default_value_t = 100)]
+    #[arg(long, short = 'n', value_name = "N", default_value_t = history::LIMIT)]
     limit: usize,
     #[command(flatten)]
     report: ReportFlags,
@@ -68,55 +62,27 @@ pub(crate) struct History {
     store: StoreFlags,
 }
 
-pub(super) fn run(flags: &mut History) -> Result<(), Failure> {
-    match Pipeline::of(&flags.cluster, flags.group.as_slice())? {
+pub(super) fn run(flags: &History) -> Result<(), Failure> {
+    let session = flags.cluster.session_with(&flags.recorded, &flags.store)?;
+    let (session, group) = match Pipeline::of(&session, flags.group.as_slice())? {
         Some(pipeline) if !pipeline.addresses.iter().all(is_kafka) => {
-            let sources = Sources {
-                recorded: &flags.recorded,
-                cluster: &flags.cluster,
-                store: flags.store.store().ok(),
-            };
-            return readers::history::run(&pipeline, &sources, (flags.since, flags.limit), &flags.report);
+            return readers::history::run(&pipeline, (flags.since, flags.limit), &flags.report);
         }
         Some(pipeline) => {
-            flags.cluster = pipeline.kafka_flags(&pipeline.addresses[0]);
-            flags.group = pipeline.addresses[0].path.first().cloned();
+            (pipeline.kafka_session(&pipeline.addresses[0]), pipeline.addresses[0].path.first().cloned())
         }
-        None => {}
-    }
-    of_groups(flags)
+        None => (session, flags.group.clone()),
+    };
+    let query =
+        Query { group, since: flags.since, limit: flags.limit, is_for_people: flags.report.is_for_people() };
+    of_groups(&session, &query, &flags.report)
 }
 
-fn of_groups(flags: &History) -> Result<(), Failure> {
-    flags.report.check_columns(&columns(flags))?;
-    let mut cluster = flags.cluster.connect()?;
-    // The offsets come first, so that the history has each event before them.
-    let group = flags.group.as_ref().map(|group| gather::group(&mut cluster, group)).transpose()?;
-    let now = clock::now();
-    let recent = flags.since.unwrap_or(now.plus_ms(-RECENT_MS));
-    let wanted = match &group {
-        None => Wanted { offsets_log: OffsetsLog::IfNeeded(None), ..Wanted::default() },
-        Some(group) => Wanted {
-            topics: group.topics().into_iter().map(str::to_owned).collect(),
-            coarse: Some(recent..now),
-            fine: Some(recent.max(now.plus_ms(-FINE_MS))..now),
-            ..past::events_of(&group.group)
-        },
-    };
-    let found = past::load(&mut cluster, &flags.recorded, &flags.cluster, &wanted)?;
-    let document = document(flags, &found, group.as_ref(), (recent, now));
-    // Without the right on a group, its history only looks empty.
-    if let Some(why) = group.and_then(|group| group.unknown)
-        && document.events.is_empty()
-        && document.progress.is_empty()
-    {
-        return Err(why.into());
-    }
-    if flags.report.is_for_people() {
-        say_reach(&found, &document);
-    }
+fn of_groups(session: &Session, query: &Query, report: &ReportFlags) -> Result<(), Failure> {
+    report.check_columns(&columns(query))?;
+    let (document, recent) = history::history(session, query)?;
     let mut rows = rows(&document);
-    if flags.group.is_none() && flags.report.is_for_people() {
+    if query.group.is_none() && report.is_for_people() {
         // Each partition of `__consumer_offsets` may have gaps of its own, which would hide the events.
         rows.retain(|row| row.event().is_some());
         if let Some(last) = document.gaps.last() {
@@ -126,54 +92,11 @@ fn of_groups(flags: &History) -> Result<(), Failure> {
             ));
         }
     }
-    let nothing = match &flags.group {
+    let nothing = match &query.group {
         Some(group) => format!("{}: the history has no events and no progress", shown_name(group)),
         None => format!("no events since {}", write_time(recent)),
     };
-    flags.report.show(&document, &columns(flags), rows, IfEmpty::Say(&nothing))
-}
-
-fn document(
-    flags: &History,
-    found: &Found,
-    group: Option<&GroupFacts>,
-    (recent, now): (Timestamp, Timestamp),
-) -> GroupHistory {
-    let history = &found.history;
-    let (mut events, mut gaps, steps): (Vec<_>, Vec<_>, _) = match group {
-        Some(group) => (
-            history.events_of(&group.group).collect(),
-            history.gaps_of(&group.group).collect(),
-            progress::steps(history, &group.group, recent, found.is_current.then_some((group, now))),
-        ),
-        None => (
-            history.events.iter().filter(|event| event.kind != EventKind::Start).collect(),
-            history.gaps.iter().collect(),
-            Vec::new(),
-        ),
-    };
-    let since = if group.is_some() { flags.since } else { Some(recent) };
-    events.retain(|event| Some(event.time) >= since);
-    gaps.retain(|gap| Some(gap.until) >= since);
-    let omitted = events.len().saturating_sub(flags.limit);
-    GroupHistory::new(flags.group.as_deref(), found, (&events[omitted..], omitted), &steps, &gaps)
-}
-
-/// Says where the history comes from, and how far back it reaches.
-fn say_reach(found: &Found, document: &GroupHistory) {
-    if let Some(begins) = document.begins_ms {
-        let sources = document.sources.join(" and ");
-        say(&format!(
-            "the history comes from {sources}, and reaches back to {}",
-            write_time(Timestamp(begins))
-        ));
-    }
-    if found.sources == [Source::OffsetsLog] {
-        say("compaction erases old commits there; `milepost record` keeps a history");
-    }
-    if document.omitted > 0 {
-        say(&format!("left out {}; use --limit to see more", counted(document.omitted, "older event")));
-    }
+    report.show(&document, &columns(query), rows, IfEmpty::Say(&nothing))
 }
 
 /// A line of the table.
@@ -241,10 +164,10 @@ impl<'a> Row<'a> {
     }
 }
 
-fn columns<'a>(flags: &History) -> Vec<Column<Row<'a>>> {
+fn columns<'a>(query: &Query) -> Vec<Column<Row<'a>>> {
     vec![
         Column::new("TIME", |row: &Row| words::time(Some(row.time_ms()))),
-        Column::asked(flags.group.is_none(), "GROUP", |row| row.group()),
+        Column::asked(query.group.is_none(), "GROUP", |row| row.group()),
         Column::new("ID", |row| Cell::or_dash(row.event().map(|event| &event.id))),
         Column::new("WHAT", |row| row.what()),
         Column::if_any("WHO", |row| row.who().is_some(), |row| Cell::or_dash(row.who())),

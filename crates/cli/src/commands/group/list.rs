@@ -4,19 +4,20 @@ use std::collections::BTreeMap;
 
 use clap::{Args, ValueEnum};
 use milepost_admin::collect::{self, Detail, GROUPS_AT_ONCE};
-use milepost_admin::{Reason, RecordTimes, Totals, few};
+use milepost_admin::{Reason, RecordTimes, TopicFilter, Totals, few};
 use milepost_client::Cluster;
 use milepost_client::groups::GroupListing;
+use milepost_ops::clock;
+use milepost_ops::inspect::describe::TIME_LAG_IS_CUT;
+use milepost_ops::select::{Lanes, Selection, refuse};
+use milepost_ops::silent::Silent;
 use milepost_positions::Effort;
 
+use super::readers;
 use super::readers::show::{self, Rows, Shown};
-use super::readers::{self, Lanes};
-use super::select::{Filter, why_empty};
-use super::silent::Silent;
+use super::select::{FilterFlags, Unused};
 use super::sums::{Summed, sums};
-use super::unused::Unused;
 use super::words;
-use crate::clock;
 use crate::cluster_flags::ClusterFlags;
 use crate::documents::group_list::{Group, GroupList};
 use crate::documents::{Groups, Totals as Sums};
@@ -47,7 +48,7 @@ pub(crate) struct List {
     #[arg(value_name = "ADDRESS")]
     addresses: Vec<String>,
     #[command(flatten)]
-    filter: Filter,
+    filter: FilterFlags,
     #[command(flatten)]
     unused: Unused,
     /// Only groups that read this topic; repeatable
@@ -109,14 +110,18 @@ impl Line {
 }
 
 pub(super) fn run(list: &List) -> Result<(), Failure> {
-    if let Some(pipeline) = list.filter.pipeline(&list.cluster, &list.addresses)? {
-        readers::refuse(&[
-            ("--unused-for", list.unused.is_given()),
-            ("--topic", !list.topics.is_empty()),
-            ("--sort", matches!(list.sort, Sort::State | Sort::Type)),
-        ])?;
-        let shown =
-            Shown { filter: &list.filter, lanes: Lanes::default(), only_with_lag: list.only_with_lag };
+    let session = list.cluster.session()?;
+    let selection =
+        Selection { unused_for_ms: list.unused.unused_for_ms, ..list.filter.with_names(&list.addresses) };
+    if let Some(pipeline) = selection.pipeline(&session)? {
+        refuse(&[("--sort", matches!(list.sort, Sort::State | Sort::Type))])?;
+        let whole = |topic: &String| TopicFilter { topic: topic.clone(), partitions: Vec::new() };
+        let topics: Vec<TopicFilter> = list.topics.iter().map(whole).collect();
+        let shown = Shown {
+            filter: &selection.filter,
+            lanes: Lanes { names: &[], topics: &topics },
+            only_with_lag: list.only_with_lag,
+        };
         let rows = if list.sort == Sort::Lag { Rows::ReadersByLag } else { Rows::Readers };
         return show::run(&pipeline, shown, (Effort::Routine, rows), &list.report);
     }
@@ -127,9 +132,8 @@ pub(super) fn run(list: &List) -> Result<(), Failure> {
     let with_lag = list.lag || list.time_lag || list.only_with_lag || list.sort == Sort::Lag;
     let columns = columns(with_lag, list.time_lag);
     list.report.check_columns(&columns)?;
-    let mut cluster = list.cluster.connect()?;
-    let mut listed = list.filter.list(&mut cluster)?;
-    list.unused.keep(&mut cluster, &mut listed)?;
+    let mut cluster = session.connect()?;
+    let mut listed = selection.list(&session, &mut cluster)?;
     let mut errors: Vec<Reason> = listed.refused.iter().map(Reason::from).collect();
     keep_readers(&mut cluster, &mut listed.groups, &list.topics, &mut errors)?;
     let mut times = RecordTimes::new(list.time_lag);
@@ -139,7 +143,7 @@ pub(super) fn run(list: &List) -> Result<(), Failure> {
         BTreeMap::new()
     };
     if times.is_cut() && list.report.is_for_people() {
-        say(words::TIME_LAG_IS_CUT);
+        say(TIME_LAG_IS_CUT);
     }
     let mut lines: Vec<Line> = listed
         .groups
@@ -148,7 +152,7 @@ pub(super) fn run(list: &List) -> Result<(), Failure> {
         .collect();
     let if_empty = match lines.is_empty() {
         true if !list.topics.is_empty() => "no selected group reads these topics",
-        true => why_empty(&list.filter, &list.unused),
+        true => selection.why_empty(),
         false => "no group has lag",
     };
     if list.only_with_lag {
@@ -164,7 +168,7 @@ pub(super) fn run(list: &List) -> Result<(), Failure> {
     let document = GroupList(Groups::new(groups, &errors));
     let if_empty = if errors.is_empty() { IfEmpty::Say(if_empty) } else { IfEmpty::Reported };
     list.report.show(&document, &columns, &document.0.groups, if_empty)?;
-    Failure::of_reasons(errors)
+    Failure::of_all(errors)
 }
 
 /// Keeps the groups that read one of these topics, if there are any. A group that cannot be read is an error, because it may be one.

@@ -2,10 +2,9 @@
 
 use clap::Args;
 
-use super::select::Selection;
+use super::select::SelectionFlags;
 use crate::cluster_flags::ClusterFlags;
-use crate::documents::Groups;
-use crate::documents::group_members::{Connector, Group, GroupMembers, Member, Partitions, Tasks};
+use crate::documents::group_members::{Connector, Group, Member, Partitions, Tasks};
 use crate::failure::Failure;
 use crate::report::{IfEmpty, ReportFlags};
 use crate::table::{Cell, Column};
@@ -14,7 +13,7 @@ use crate::table::{Cell, Column};
 #[derive(Debug, Args)]
 pub(crate) struct Members {
     #[command(flatten)]
-    selection: Selection,
+    selection: SelectionFlags,
     #[command(flatten)]
     report: ReportFlags,
     #[command(flatten)]
@@ -48,26 +47,23 @@ impl<'a> MemberRow<'a> {
     ];
 }
 
-pub(super) fn run(members: &mut Members) -> Result<(), Failure> {
-    members.cluster.localise(members.selection.names_mut())?;
+pub(super) fn run(members: &Members) -> Result<(), Failure> {
     members.report.check_columns(MemberRow::COLUMNS)?;
-    let mut cluster = members.cluster.connect()?;
-    let mut groups = Vec::new();
-    let errors =
-        members.selection.describe(&mut cluster, |_, name, known| groups.push(Group::new(name, known)))?;
-    let if_empty = match groups.is_empty() {
+    let selection = members.selection.get();
+    let (document, errors) = milepost_ops::inspect::members(&members.cluster.session()?, &selection)?;
+    let if_empty = match document.0.groups.is_empty() {
         _ if !errors.is_empty() => IfEmpty::Reported,
-        true => IfEmpty::Say(members.selection.why_empty()),
+        true => IfEmpty::Say(selection.why_empty()),
         false => IfEmpty::Say("no members"),
     };
-    let document = GroupMembers(Groups::new(groups, &errors));
+
     let rows = document
         .0
         .groups
         .iter()
         .flat_map(|group| group.members.iter().map(move |member| MemberRow { group, member }));
     members.report.show(&document, MemberRow::COLUMNS, rows, if_empty)?;
-    Failure::of_reasons(errors)
+    Failure::of_all(errors)
 }
 
 /// What a member does besides reading partitions: `active 0:0,1 1:0; standby 1:1` of Kafka Streams, `files:connector,0 sink:1` of

@@ -1,51 +1,39 @@
 //! `milepost group`: one file per command.
 
 mod change;
-mod commit_times;
 mod copy;
 mod delete;
 mod delete_offsets;
 mod describe;
-mod flink_copy;
 mod forecast;
 mod history;
 mod list;
 mod members;
 mod metadata_view;
-mod outside;
-mod past;
+mod operations;
 mod peek;
 mod plan_view;
 mod readers;
 mod reset;
 mod retention;
 mod select;
-mod silent;
-mod similar;
 mod snapshot;
 mod state;
 mod sums;
-mod target_offsets;
 mod transfer;
 mod undelete;
 mod undo;
-mod unused;
 mod watch;
 mod words;
 
 use clap::Subcommand;
 
-pub(super) use change::StoreFlags;
-pub(super) use commit_times::with_commits;
-pub(super) use past::{Past, say_departures};
-pub(crate) use readers::HELP as ADDRESS_HELP;
-pub(super) use readers::history::Sources;
-pub(super) use reset::GROUPS_AND_TARGET;
-pub(super) use select::{Filter, why_empty};
-pub(super) use unused::Unused;
-
 use super::config;
 use crate::failure::Failure;
+
+pub(crate) use readers::HELP as ADDRESS_HELP;
+pub(super) use reset::GROUPS_AND_TARGET;
+pub(super) use select::FilterFlags;
 
 /// The commands. Each also needs a place in `headings.rs`.
 #[derive(Debug, Subcommand)]
@@ -80,6 +68,8 @@ pub(crate) enum Group {
     DeleteOffsets(delete_offsets::DeleteOffsets),
     /// Take back a reset, deletion or expiry, also one by another tool
     Undo(undo::Undo),
+    /// List the changes that milepost has made: who, when and why
+    Operations(operations::Operations),
     /// Restore deleted offsets only where the group has none
     Undelete(undelete::Undelete),
     /// Show or set how long the offsets of a group are kept
@@ -112,6 +102,7 @@ pub(crate) fn run(group: &mut Group) -> Result<(), Failure> {
         Group::Delete(delete) => delete::run(delete),
         Group::DeleteOffsets(delete) => delete_offsets::run(delete),
         Group::Undo(undo) => undo::run(undo),
+        Group::Operations(operations) => operations::run(operations),
         Group::Undelete(undelete) => undelete::run(undelete),
         Group::Retention(retention) => retention::run(retention),
         Group::Config(command) => config::of_group(command),

@@ -1,14 +1,18 @@
 //! Shows plans and their results.
 
-use milepost_admin::outside::Outside;
-use milepost_admin::plan::OffsetPlan;
 use milepost_admin::target::write_time;
 use milepost_admin::{counted, shown_name};
 use milepost_model::Timestamp;
+use milepost_ops::change::{Document, Outcome, Prepared};
+use milepost_ops::log::State;
 
-use super::change::Results;
-use crate::documents::offset_change::{Change, Group, OffsetChange, Partition, Stage, Written};
+use super::words;
+use crate::documents::group_delete::{self, Deletion};
+use crate::documents::group_retention::GroupRetention;
+use crate::documents::offset_change::{Change, Group, OffsetChange, Partition, Written};
+use crate::documents::positions::changes::{Effect, Moves, ReadBack, ReleasedKeeper, Step};
 use crate::failure::Failure;
+use crate::output;
 use crate::palette::{Palette, Tone};
 use crate::report::{self, IfEmpty, ReportFlags};
 use crate::table::{Cell, Column};
@@ -81,26 +85,165 @@ impl<'a> PartitionRow<'a> {
     }
 }
 
-/// The plans and their results.
-pub(super) fn document(plans: &[OffsetPlan], results: &Results, stage: Stage) -> OffsetChange {
-    OffsetChange::new(stage, plans, &results.outcomes, results.snapshot.as_ref(), results.undo.as_ref())
+const STEPS: &[Column<Step>] = &[
+    Column::new("READER", |row| row.address.as_str().into()),
+    Column::new("LANE", |row| Cell::name(&row.lane)),
+    Column::new("FROM", |row| row.from.words.as_str().into()),
+    Column::new("TO", |row| row.to.words.as_str().into()),
+    Column::new("EFFECT", |row| {
+        let amount = row.amount.as_ref().map_or_else(String::new, |amount| format!(" {}", amount.words));
+        Cell::toned(
+            format!("{}{amount}", row.effect.name()),
+            if row.effect == Effect::Skips { Tone::Warning } else { Tone::Plain },
+        )
+    }),
+    Column::if_any(
+        "DELETES",
+        |row| row.deletes.is_some(),
+        |row| Cell::or_dash(row.deletes.as_ref().map(|one| &one.words)),
+    ),
+    Column::if_any(
+        "RESULT",
+        |row| row.result.is_some(),
+        |row| match (row.result, &row.found) {
+            (None, _) => "-".into(),
+            (Some(ReadBack::Ok), _) => Cell::toned("ok", Tone::Good),
+            (Some(ReadBack::Elsewhere), Some(found)) => {
+                Cell::toned(format!("FAILED: found {}", found.words), Tone::Bad)
+            }
+            (Some(result), _) => Cell::toned(format!("FAILED: {}", result.name()), Tone::Bad),
+        },
+    ),
+];
+
+/// The table of the plan, and the sentences below it.
+fn moves(document: &Moves, palette: Palette) -> String {
+    let mut text = report::table(STEPS, document.steps(), palette);
+    for one in &document.readers {
+        let subject = if document.readers.len() > 1 { format!("{}: ", one.address) } else { String::new() };
+        text.extend(one.sentences().iter().map(|sentence| format!("{subject}{}\n", visible(sentence))));
+    }
+    text
 }
 
-/// Prints the plans and their results.
-pub(super) fn show(
+const DELETIONS: &[Column<group_delete::Group>] = &[
+    Column::new("GROUP", |row| Cell::name(&row.group)),
+    Column::new("OFFSETS", |row| Cell::or_dash(row.offsets)),
+    Column::new("RESULT", |row| match row.result {
+        None => "would be deleted".into(),
+        Some(Deletion::Ok) => Cell::toned("deleted", Tone::Good),
+        Some(Deletion::Failed) => Cell::toned("FAILED", Tone::Bad),
+        Some(Deletion::Refused) => Cell::toned(refusal(row), Tone::Bad),
+    }),
+];
+/// Why the command did not try to delete a group, in a table. Standard error has the details.
+fn refusal(group: &group_delete::Group) -> &'static str {
+    match group.problem.as_ref().and_then(|problem| problem.code) {
+        Some("GROUP_ID_NOT_FOUND") => "does not exist",
+        Some("NON_EMPTY_GROUP") => "has members",
+        _ => "refused",
+    }
+}
+
+const KEEPERS: &[Column<ReleasedKeeper>] = &[
+    Column::new("KEEPER", |row| row.address.as_str().into()),
+    Column::new("RESULT", |row| row.result.name().into()),
+];
+
+const RETENTION: &[Column<GroupRetention>] = &[
+    Column::new("GROUP", |row| Cell::name(&row.group)),
+    Column::new("RETENTION", |row| retention(row.retention_minutes)),
+    Column::new("SET-FOR", |row| if row.is_own { "group" } else { "cluster" }.into()),
+    Column::new("DEFAULT", |row| retention(row.default_minutes)),
+];
+fn retention(minutes: i32) -> Cell {
+    if minutes < 0 { "never".into() } else { words::duration(i64::from(minutes) * 60_000).into() }
+}
+
+pub(super) fn check_columns(report: &ReportFlags, document: &Document) -> Result<(), Failure> {
+    match document {
+        Document::Offsets(_) => report.check_columns(PartitionRow::COLUMNS),
+        Document::Moves(_) => report.check_columns(STEPS),
+        Document::Deletions(_) => report.check_columns(DELETIONS),
+        Document::Keepers(_) => report.check_columns(KEEPERS),
+        Document::Retention(_) => report.check_columns(RETENTION),
+    }
+}
+
+fn show(report: &ReportFlags, document: &Document, if_empty: IfEmpty<'_>) -> Result<(), Failure> {
+    match document {
+        Document::Offsets(plan) => {
+            report.show(plan, PartitionRow::COLUMNS, PartitionRow::all(plan), if_empty)
+        }
+        Document::Moves(plan) => report.show(plan, STEPS, plan.steps(), if_empty),
+        Document::Deletions(plan) => report.show(plan, DELETIONS, &plan.groups, if_empty),
+        Document::Keepers(plan) => report.show(plan, KEEPERS, &plan.keepers, if_empty),
+        Document::Retention(plan) => report.show(plan, RETENTION, [plan], if_empty),
+    }
+}
+
+/// Prints a plan as the result of the command.
+pub(super) fn show_plan(
     report: &ReportFlags,
-    plans: &[OffsetPlan],
-    results: &Results,
-    stage: Stage,
+    prepared: &mut Prepared,
+    document: &Document,
+    if_empty: IfEmpty<'_>,
 ) -> Result<(), Failure> {
-    let document = document(plans, results, stage);
-    report.show(&document, PartitionRow::COLUMNS, PartitionRow::all(&document), IfEmpty::Reported)
+    match document {
+        Document::Moves(_) if report.is_for_people() => {
+            output::print(&text(prepared, document, Palette::of_stdout())?)
+        }
+        Document::Offsets(plan) if report.is_for_people() && !prepared.subjects().is_empty() => {
+            show(report, document, if_empty)?;
+            output::print(&(sums(plan) + &forecasts(prepared)?))
+        }
+        _ => show(report, document, if_empty),
+    }
 }
 
-/// The plans as a table, to be confirmed.
-pub(super) fn table(plans: &[OffsetPlan]) -> String {
-    let document = document(plans, &Results::default(), Stage::Planned);
-    report::table(PartitionRow::COLUMNS, PartitionRow::all(&document), Palette::of_stdout())
+/// A plan for the person who confirms it.
+pub(super) fn text(
+    prepared: &mut Prepared,
+    document: &Document,
+    palette: Palette,
+) -> Result<String, Failure> {
+    let text = match document {
+        Document::Offsets(plan) => {
+            report::table(PartitionRow::COLUMNS, PartitionRow::all(plan), palette) + &sums(plan)
+        }
+        Document::Moves(plan) => moves(plan, palette),
+        Document::Deletions(plan) => report::table(DELETIONS, &plan.groups, palette),
+        // The question says it all.
+        Document::Keepers(_) | Document::Retention(_) => String::new(),
+    };
+    Ok(if prepared.refusals().is_empty() { text + &forecasts(prepared)? } else { text })
+}
+
+fn forecasts(prepared: &mut Prepared) -> Result<String, Failure> {
+    let all = prepared.forecasts()?;
+    let lines = all.iter().map(|one| {
+        let group = one.group.as_deref().filter(|_| all.len() > 1);
+        let whose = group.map(|group| format!(" for {}", shown_name(group))).unwrap_or_default();
+        format!("{}\n", visible(&format!("forecast{whose}: {}", one.message)))
+    });
+    Ok(lines.collect())
+}
+
+pub(super) fn show_outcome(report: &ReportFlags, outcome: &Outcome) -> Result<(), Failure> {
+    match &outcome.document {
+        Document::Offsets(change) if report.is_for_people() => output::print(&results(change)),
+        Document::Moves(moves) if report.is_for_people() && outcome.state == State::Done => {
+            let lanes = counted(moves.steps().filter(|step| step.result.is_some()).count(), "lane");
+            let is_open = moves.readers.iter().any(|one| one.may_be_overwritten);
+            output::print(&format!(
+                "moved {lanes}{}\n",
+                if is_open { ", but a consumer may overwrite that" } else { "" }
+            ))
+        }
+        // It has no field for a failure.
+        Document::Retention(_) if outcome.state != State::Done => Ok(()),
+        document => show(report, document, IfEmpty::Reported),
+    }
 }
 
 fn time(ms: Option<i64>) -> Cell {
@@ -122,10 +265,10 @@ fn change(partition: &Partition) -> Cell {
 }
 
 /// The totals of the plans in one line.
-pub(super) fn sums(plans: &[OffsetPlan]) -> String {
+fn sums(plan: &OffsetChange) -> String {
     let (replayed, skipped) =
-        plans.iter().map(OffsetPlan::records).fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
-    let deleted: usize = plans.iter().map(|plan| plan.forgets.len()).sum();
+        plan.groups.iter().fold((0, 0), |sum, one| (sum.0 + one.replayed, sum.1 + one.skipped));
+    let deleted = PartitionRow::all(plan).filter(|row| row.partition.change == Change::Deletes).count();
     let deleted = match deleted {
         0 => String::new(),
         deleted => format!(", deletes {}", counted(deleted, "committed offset")),
@@ -138,30 +281,26 @@ fn records(count: i64) -> String {
 }
 
 /// The result for each partition, one per line.
-pub(super) fn outcomes(plans: &[OffsetPlan], results: &Results) -> String {
+fn results(change: &OffsetChange) -> String {
     let mut text = String::new();
-    for plan in plans {
-        for one in results.outcomes.get(&plan.group).into_iter().flatten() {
-            let (group, partition) = (shown_name(&plan.group), one.partition.to_string());
-            let (group, partition) = (visible(&group), visible(&partition));
-            let what = match plan.moves.iter().find(|planned| planned.partition == one.partition) {
-                Some(planned) => planned.new.offset.to_string(),
-                None => "deleted".to_owned(),
+    for group in &change.groups {
+        let mut partitions: Vec<&Partition> = group.partitions.iter().collect();
+        partitions.sort_by_key(|one| (&one.topic, one.partition));
+        for one in partitions {
+            let what =
+                one.offsets.new_offset.map_or_else(|| "deleted".to_owned(), |offset| offset.to_string());
+            let result = match one.result {
+                None => continue,
+                Some(Written::Failed) => "FAILED".to_owned(),
+                Some(Written::Ok) if group.may_be_overwritten() => {
+                    format!("{what}, written, but a consumer may overwrite it")
+                }
+                Some(Written::Ok) if one.may_skip => format!("{what}, written, but it may skip records"),
+                Some(Written::Ok) => format!("{what}, verified"),
             };
-            match &one.result {
-                Ok(()) if plan.outside != Outside::NotSeen => {
-                    text.push_str(&format!(
-                        "{group} {partition}: {what}, written, but a consumer may overwrite it\n"
-                    ));
-                }
-                Ok(()) if plan.doubts.contains_key(&one.partition) => {
-                    text.push_str(&format!(
-                        "{group} {partition}: {what}, written, but it may skip records\n"
-                    ));
-                }
-                Ok(()) => text.push_str(&format!("{group} {partition}: {what}, verified\n")),
-                Err(_) => text.push_str(&format!("{group} {partition}: FAILED\n")),
-            }
+            text +=
+                &visible(&format!("{} {}:{}: {result}", shown_name(&group.group), one.topic, one.partition));
+            text.push('\n');
         }
     }
     text

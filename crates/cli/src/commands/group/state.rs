@@ -2,7 +2,7 @@
 
 use clap::Args;
 
-use super::select::Selection;
+use super::select::SelectionFlags;
 use super::words;
 use crate::cluster_flags::ClusterFlags;
 use crate::documents::Groups;
@@ -15,7 +15,7 @@ use crate::table::{Cell, Column};
 #[derive(Debug, Args)]
 pub(crate) struct State {
     #[command(flatten)]
-    selection: Selection,
+    selection: SelectionFlags,
     #[command(flatten)]
     report: ReportFlags,
     #[command(flatten)]
@@ -35,21 +35,20 @@ const COLUMNS: &[Column<Group>] = &[
     Column::wide("SUBTOPOLOGIES", |row| Cell::or_dash(row.topology.as_ref().map(subtopologies))),
 ];
 
-pub(super) fn run(state: &mut State) -> Result<(), Failure> {
-    state.cluster.localise(state.selection.names_mut())?;
+pub(super) fn run(state: &State) -> Result<(), Failure> {
+    let (session, selection) = state.selection.get().resolve_groups(&state.cluster.session()?)?;
     state.report.check_columns(COLUMNS)?;
-    let mut cluster = state.cluster.connect()?;
+    let mut cluster = session.connect()?;
     let mut groups = Vec::new();
-    let errors = state.selection.describe(&mut cluster, |cluster, name, known| {
+    let errors = selection.describe(&session, &mut cluster, |cluster, name, known| {
         let deadline = cluster.deadline();
         let coordinator = cluster.coordinator(name, deadline).ok().map(|address| address.to_string());
         groups.push(Group::new(name, coordinator, known));
     })?;
-    let if_empty =
-        if errors.is_empty() { IfEmpty::Say(state.selection.why_empty()) } else { IfEmpty::Reported };
+    let if_empty = if errors.is_empty() { IfEmpty::Say(selection.why_empty()) } else { IfEmpty::Reported };
     let document = GroupState(Groups::new(groups, &errors));
     state.report.show(&document, COLUMNS, &document.0.groups, if_empty)?;
-    Failure::of_reasons(errors)
+    Failure::of_all(errors)
 }
 
 /// `0: orders -> words; 1: words`: the topics that each reads, and those that it writes for others.

@@ -1,29 +1,24 @@
 //! `milepost group export` and `milepost group import`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
-use milepost_admin::by_time::Landmark;
-use milepost_admin::formats::any::OffsetFile;
-use milepost_admin::formats::{OffsetRow, Rows, formula, kafka_csv, rpk};
-use milepost_admin::gather::{self, Origin, Source};
+use milepost_admin::formats::{OffsetRow, formula, kafka_csv, rpk};
 use milepost_admin::snapshot::{self, Header, Snapshot};
-use milepost_admin::{NameMap, TopicFilter, few, shown_name};
-use milepost_client::TopicPartition;
-use milepost_client::groups::Committed;
+use milepost_admin::{TopicFilter, few};
+use milepost_ops::change::{self as ops, Request};
+use milepost_ops::{clock, snapshots, targets};
 
-use super::change::{Change, ChangeFlags};
-use super::copy::{self, PlaceFlags, planned};
+use super::change::ChangeFlags;
+use super::copy::{self, PlaceFlags};
 use super::plan_view;
-use super::select::Selection;
-use super::snapshot::captured;
-use super::target_offsets;
-use crate::clock;
+use super::readers::MoveFlags;
+use super::select::SelectionFlags;
 use crate::cluster_flags::ClusterFlags;
 use crate::failure::{Failure, say};
 use crate::output::Output;
-use crate::report::ReportFlags;
+use crate::terminal;
 use crate::visible::Notation;
 
 /// The name in the header of an export.
@@ -44,7 +39,7 @@ enum FileFormat {
 #[derive(Debug, Args)]
 pub(crate) struct Export {
     #[command(flatten)]
-    selection: Selection,
+    selection: SelectionFlags,
     /// Format of the file
     #[arg(long = "as", value_enum, default_value_t = FileFormat::Jsonl)]
     form: FileFormat,
@@ -85,17 +80,12 @@ pub(crate) struct Import {
     places: PlaceFlags,
     #[command(flatten)]
     change: ChangeFlags,
-    #[command(flatten)]
-    report: ReportFlags,
-    #[command(flatten)]
-    cluster: ClusterFlags,
 }
 
-pub(super) fn run_export(export: &mut Export) -> Result<(), Failure> {
-    export.cluster.localise(export.selection.names_mut())?;
-    let mut cluster = export.cluster.connect()?;
+pub(super) fn run_export(export: &Export) -> Result<(), Failure> {
+    let (session, selection) = export.selection.get().resolve_groups(&export.cluster.session()?)?;
     let header = Header { name: EXPORT_NAME.to_owned(), created: clock::now(), ..Header::default() };
-    let snapshot = captured(&mut cluster, &export.selection, header)?;
+    let snapshot = snapshots::of_groups(&session, &selection, header)?;
     let groups = snapshot.groups().len();
     if export.form == FileFormat::Rpk && groups != 1 {
         return Err(Failure::Usage("the rpk format does not name groups; export a single group".to_owned()));
@@ -107,7 +97,7 @@ pub(super) fn run_export(export: &mut Export) -> Result<(), Failure> {
         // As in Kafka's tool, rows omit the group only if the user named a single one. The number of groups does not
         // matter, because the columns of a regular backup must not change with the cluster.
         FileFormat::Csv => {
-            let naming = if export.selection.is_one_name() { Naming::Nothing } else { Naming::Group };
+            let naming = if selection.is_one_name() { Naming::Nothing } else { Naming::Group };
             let rows = rows(&snapshot, naming);
             warn_of_formulas(&rows);
             kafka_csv::write(&mut out, &rows)
@@ -147,93 +137,12 @@ fn rows(snapshot: &Snapshot, naming: Naming) -> Vec<OffsetRow> {
 }
 
 pub(super) fn run_import(import: &Import) -> Result<(), Failure> {
-    let file = target_offsets::read(&import.file)?;
-    let theirs = match &file {
-        OffsetFile::Snapshot(snapshot) => Some(snapshot.header.cluster_id.clone()),
-        OffsetFile::Rows(_) => None,
-    };
-    let groups = import.chosen(file)?;
-    let topics = import.places.map(groups.values())?;
-    let mut cluster = import.cluster.connect()?;
-    let ours = cluster.metadata(Some(&[]))?.cluster_id;
-    let origin = match theirs {
-        Some(theirs) if theirs == ours => Origin::SameCluster,
-        Some(_) => Origin::Elsewhere,
-        None => Origin::Unnamed,
-    };
-    let mut plans = Vec::new();
-    for (group, sources) in &groups {
-        let to = gather::group_to_write(&mut cluster, group)?.map_err(Failure::from)?;
-        plans.extend(planned(&mut cluster, &to, (sources, &topics), &import.places, origin)?);
-    }
-    if plans.is_empty() {
-        return Err(Failure::Failed("the file contains no offsets to import".to_owned()));
-    }
-    let change =
-        Change { verb: "import", flags: &import.change, report: &import.report, cluster: &import.cluster };
-    change.carry_out(&mut cluster, plans)
-}
-
-impl Import {
-    /// The offsets to write, by target group.
-    fn chosen(&self, file: OffsetFile) -> Result<BTreeMap<String, Sources>, Failure> {
-        let mut groups = by_group(file, self.group.as_deref())?;
-        if groups.is_empty() {
-            // The caller reports that. A filter or a map that matches nothing is not the cause.
-            return Ok(groups);
-        }
-        TopicFilter::check_used(&self.topics, &groups.values().flat_map(BTreeMap::keys).collect())
-            .map_err(Failure::Usage)?;
-        if !self.topics.is_empty() {
-            for sources in groups.values_mut() {
-                sources.retain(|one, _| self.topics.iter().any(|topic| topic.takes(one)));
-            }
-        }
-        groups.retain(|_, sources| !sources.is_empty());
-        let map = NameMap::new(&self.groups).map_err(Failure::Usage)?;
-        let names: BTreeSet<&str> = groups.keys().map(String::as_str).collect();
-        map.check_used(&names).map_err(Failure::Usage)?;
-        map.check_apart(&names).map_err(Failure::Usage)?;
-        Ok(groups.into_iter().map(|(group, sources)| (map.name(&group).into_owned(), sources)).collect())
-    }
-}
-
-type Sources = BTreeMap<TopicPartition, Source>;
-
-fn by_group(file: OffsetFile, unnamed: Option<&str>) -> Result<BTreeMap<String, Sources>, Failure> {
-    let names_groups = match &file {
-        OffsetFile::Snapshot(_) => true,
-        OffsetFile::Rows(Rows { rows, .. }) => rows.iter().any(|row| row.group.is_some()),
-    };
-    if let (true, Some(group)) = (names_groups, unnamed) {
-        return Err(Failure::Usage(format!(
-            "the file names its groups, so --group cannot be used; use --map-group OLD={}",
-            shown_name(group)
-        )));
-    }
-    let mut groups: BTreeMap<String, Sources> = BTreeMap::new();
-    match file {
-        OffsetFile::Snapshot(snapshot) => {
-            for row in snapshot.rows {
-                let Some(place) = row.place else { continue };
-                let topic_id = place.topic_id();
-                let Some(committed) = place.committed.clone() else { continue };
-                let source =
-                    Source { landmark: Landmark::of_place(&place, committed.offset), committed, topic_id };
-                groups.entry(row.group).or_default().insert(place.partition, source);
-            }
-        }
-        OffsetFile::Rows(Rows { rows, .. }) => {
-            for row in rows {
-                let group = row.group.or_else(|| unnamed.map(str::to_owned)).ok_or_else(|| {
-                    Failure::Usage("the file does not name the group; specify it with --group".to_owned())
-                })?;
-                let committed = Committed { offset: row.offset, leader_epoch: None, metadata: String::new() };
-                let source =
-                    Source { committed, landmark: Landmark::without_time(row.offset), topic_id: None };
-                groups.entry(group).or_default().insert(row.partition, source);
-            }
-        }
-    }
-    Ok(groups)
+    let request = Request::Import(ops::Import {
+        // Signals are not caught yet, so Ctrl-C ends a wait for standard input.
+        file: targets::read_file(&terminal::session(), &import.file)?,
+        group: import.group.clone(),
+        groups: import.groups.clone(),
+        mapping: import.places.mapping(),
+    });
+    import.change.run(request, &import.topics, &MoveFlags::default())
 }

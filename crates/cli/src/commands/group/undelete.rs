@@ -1,16 +1,13 @@
 //! `milepost group undelete`: restores deleted and expired offsets that the history has.
 
 use clap::Args;
-use milepost_admin::plan::EpochSource;
-use milepost_admin::plan::reset::{self, Destination, Metadata};
-use milepost_admin::recorded::removed;
-use milepost_admin::{TopicFilter, gather, shown_name};
+use milepost_admin::TopicFilter;
+use milepost_ops::change::Request;
 
-use super::change::{Change, ChangeFlags};
-use super::{past, plan_view, undo};
-use crate::cluster_flags::ClusterFlags;
-use crate::failure::{Failure, say, say_few};
-use crate::report::ReportFlags;
+use super::change::ChangeFlags;
+use super::plan_view;
+use super::readers::MoveFlags;
+use crate::failure::Failure;
 
 const HELP: &str = "\
 To take back a deletion or an expiry, use `milepost group undo`. This command does a part of that: it never overwrites an offset.
@@ -38,49 +35,8 @@ pub(crate) struct Undelete {
     topics: Vec<TopicFilter>,
     #[command(flatten)]
     change: ChangeFlags,
-    #[command(flatten)]
-    report: ReportFlags,
-    #[command(flatten)]
-    cluster: ClusterFlags,
 }
 
-pub(super) fn run(undelete: &mut Undelete) -> Result<(), Failure> {
-    undelete.cluster.localise(std::slice::from_mut(&mut undelete.group))?;
-    let mut cluster = undelete.cluster.connect()?;
-    let wanted = past::events_of(&undelete.group);
-    let found = past::load(&mut cluster, &undelete.change.recorded, &undelete.cluster, &wanted)?;
-    let group = gather::group_to_write(&mut cluster, &undelete.group)?.map_err(Failure::from)?;
-    let mut removed = removed::of_group(&found.history, &group, &undelete.topics);
-    let name = shown_name(&undelete.group);
-    say_few(&removed.skipped);
-    if let Some(event) = removed.to_undo {
-        let command = undo::command(event, &undelete.cluster, &undelete.change.recorded);
-        say(&format!("{name}: to bring the skipped records back, stop the consumers and run: {command}"));
-    }
-    if removed.earlier.partitions().next().is_none() {
-        past::say_gap_after(&found.history, &undelete.group, None);
-        return Err(Failure::Failed(match removed.to_undo {
-            Some(_) => {
-                format!("{name}: nothing was changed, because undelete does not overwrite committed offsets")
-            }
-            None => format!("{name}: no deleted or expired offsets found"),
-        }));
-    }
-    TopicFilter::check_used(&undelete.topics, &removed.earlier.partitions().collect())
-        .map_err(Failure::Usage)?;
-    removed.earlier.check_topics(&mut cluster)?;
-    say_few(&removed.times);
-    let mut facts = gather::reset(&mut cluster, &group, removed.earlier.partitions().cloned().collect())?;
-    facts.left_out.extend(removed.earlier.left_out);
-    let restored =
-        removed.earlier.positions.into_iter().filter_map(|(one, committed)| Some((one, committed?)));
-    let plan =
-        reset::plan(&facts, &Destination::Given(restored.collect(), EpochSource::AsGiven), Metadata::Kept);
-    let change = Change {
-        verb: "undelete",
-        flags: &undelete.change,
-        report: &undelete.report,
-        cluster: &undelete.cluster,
-    };
-    change.carry_out(&mut cluster, vec![plan])
+pub(super) fn run(undelete: &Undelete) -> Result<(), Failure> {
+    undelete.change.run(Request::Undelete(undelete.group.clone()), &undelete.topics, &MoveFlags::default())
 }

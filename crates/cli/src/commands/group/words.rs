@@ -1,6 +1,5 @@
 //! How tables show states, lags and times.
 
-use milepost_admin::Reason;
 use milepost_admin::target::write_time;
 use milepost_model::Timestamp;
 
@@ -8,6 +7,8 @@ use crate::documents::Standing;
 use crate::documents::group_describe::Partition;
 use crate::palette::Tone;
 use crate::table::Cell;
+
+pub(super) use milepost_admin::time::write_duration as duration;
 
 /// A state, coloured by what it means.
 pub(super) fn state(state: Option<&str>) -> Cell {
@@ -39,10 +40,6 @@ pub(super) fn is_long(time_lag_ms: Option<i64>) -> bool {
     time_lag_ms.is_some_and(|ms| ms >= 60_000)
 }
 
-/// For people, if the lag in time was not looked up for all partitions.
-pub(super) const TIME_LAG_IS_CUT: &str =
-    "too many partitions have lag to look up the time lag of all; use --time-lag to wait for that";
-
 /// The status of a partition, and why it is not known.
 pub(super) fn status(one: &Partition) -> Cell {
     let cell = standing(one.standing, one.problem.as_ref().map(|problem| problem.error.as_str()));
@@ -70,28 +67,9 @@ pub(super) fn standing(standing: Standing, problem: Option<&str>) -> Cell {
     }
 }
 
-/// The error for a named group that does not exist.
-pub(super) fn absent(group: &str) -> Reason {
-    Reason::no_such_group(group)
-}
-
 /// A time in milliseconds since 1970, or a dash for none.
 pub(super) fn time(time: Option<i64>) -> Cell {
     Cell::or_dash(time.map(|time| write_time(Timestamp(time))))
-}
-
-/// A span of time in its two largest units: `3d4h`, `5m12s`, `840ms`.
-pub(super) fn duration(ms: i64) -> String {
-    let units = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000), ("ms", 1)];
-    let Some(first) = units.iter().position(|(_, length)| ms >= *length) else { return "0".to_owned() };
-    let (name, length) = units[first];
-    let rest = match units.get(first + 1) {
-        Some((name, below)) if *name != "ms" && ms % length >= *below => {
-            format!("{}{name}", ms % length / below)
-        }
-        _ => String::new(),
-    };
-    format!("{}{name}{rest}", ms / length)
 }
 
 #[cfg(test)]

@@ -4,23 +4,23 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::Args;
+use milepost_admin::history::offsets_log::TOPIC;
 use milepost_admin::history::{Event, History, Reach};
-
 use milepost_admin::target::{parse_time, write_time};
 use milepost_admin::{counted, shown_name};
 use milepost_batch::BatchView;
-use milepost_client::Cluster;
 use milepost_client::start::Start;
 use milepost_model::{Offset, PartitionIndex, Timestamp};
+use milepost_ops::offsets_log::{Sink, Until, read_cluster};
+use milepost_ops::{Session, clock, quote};
 
-use super::log::{self, Newest, Sink, TOPIC, Until};
-use crate::clock;
+use super::log::{self, Newest};
 use crate::cluster_flags::ClusterFlags;
 use crate::documents::offsets_history as documents;
 use crate::failure::{Failure, say};
-use crate::quote;
 use crate::report::{IfEmpty, ReportFlags};
 use crate::table::{Cell, Column};
+use crate::typed;
 
 const HELP: &str = "\
 Kafka compacts __consumer_offsets: in the end, only the last commit for each partition remains. The command prints what is left, and \
@@ -65,7 +65,7 @@ pub(crate) struct OffsetsHistory {
 
 pub(in crate::commands) fn history_time(text: &str) -> Result<Timestamp, String> {
     let text = text.strip_prefix('@').unwrap_or(text);
-    parse_time(text, clock::now()).map_err(|error| quote::correction(&error))
+    parse_time(text, clock::now()).map_err(|error| typed::correction(&error))
 }
 
 pub(super) fn run(flags: &OffsetsHistory) -> Result<(), Failure> {
@@ -74,7 +74,7 @@ pub(super) fn run(flags: &OffsetsHistory) -> Result<(), Failure> {
     let (group, paths) = flags.subject()?;
     let mut is_unfinished = false;
     let history = if paths.is_empty() {
-        of_cluster(&mut flags.cluster.connect()?, group, only)?
+        of_cluster(&flags.cluster.session()?, group, only)?
     } else {
         let mut reading = Reading { history: History::of(group) };
         if log::read_files(&paths, only, &mut reading)? == Newest::MayBeMissing {
@@ -129,9 +129,9 @@ impl OffsetsHistory {
 }
 
 /// The history of a group, from a cluster's log.
-fn of_cluster(cluster: &mut Cluster, group: &str, only: Option<PartitionIndex>) -> Result<History, Failure> {
+fn of_cluster(session: &Session, group: &str, only: Option<PartitionIndex>) -> Result<History, Failure> {
     let mut reading = Reading { history: History::of(group) };
-    log::read_cluster(cluster, only, Start::Earliest, Until::End, &mut reading)?;
+    read_cluster(session, only, Start::Earliest, Until::End, &mut reading)?;
     Ok(reading.history)
 }
 

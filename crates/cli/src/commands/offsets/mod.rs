@@ -3,15 +3,14 @@
 mod dump;
 mod folder;
 mod history;
-pub(super) mod ledger;
+
 mod log;
 
 use clap::Subcommand;
 
-pub(super) use history::history_time;
-pub(super) use log::TOPIC;
-
 use crate::failure::Failure;
+
+pub(super) use history::history_time;
 
 /// The commands.
 #[derive(Debug, Subcommand)]

@@ -10,8 +10,8 @@ use milepost_admin::counted;
 use milepost_batch::Codec;
 use milepost_client::{Cluster, Partitioning, Producer, ProducerOptions};
 use milepost_model::PartitionIndex;
+use milepost_ops::clock;
 
-use crate::clock;
 use crate::cluster_flags::ClusterFlags;
 use crate::documents::records;
 use crate::failure::Failure;

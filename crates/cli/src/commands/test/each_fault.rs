@@ -12,13 +12,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use clap::Args;
+use milepost_ops::quote;
 use milepost_testing::{Kind, Question, Report, Scenario, Server, Sweep};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 
 use super::{Test, announce, as_child};
 use crate::cluster_flags::Format;
 use crate::failure::Failure;
-use crate::{exit_code, output, quote};
+use crate::{exit_code, output};
 
 const HEADING: &str = "Sweep options";
 

@@ -62,7 +62,7 @@ pub(super) fn run(delete: &Delete) -> Result<(), Failure> {
         Format::Text => print("deleted", &deleted)?,
         Format::Json => output::print_json(&TopicDelete { deleted })?,
     }
-    Failure::of_some(refused)
+    Failure::of_all(refused)
 }
 
 /// Refuses the command if a topic does not exist, because its name is probably mistyped.

@@ -6,11 +6,11 @@ use milepost_client::topics;
 use crate::cluster_flags::ClusterFlags;
 use crate::documents::topics::{Partition, Topic, TopicDescribe};
 use crate::failure::Failure;
+use crate::output;
 use crate::palette::Palette;
 use crate::report::{IfEmpty, ReportFlags};
-use crate::table::{Cell, Column, Headings};
+use crate::table::{self, Cell, Column, Headings};
 use crate::visible::visible;
-use crate::{output, table};
 
 const HELP: &str = "\
 The default format shows each topic with its settings and a table of its partitions. With --format wide or csv, the output is one \
@@ -69,7 +69,7 @@ pub(super) fn run(describe: &Describe) -> Result<(), Failure> {
         let rows = document.0.iter().flat_map(PartitionRow::of);
         describe.report.show(&document, PartitionRow::COLUMNS, rows, IfEmpty::Reported)?;
     }
-    Failure::of_some(refused)
+    Failure::of_all(refused)
 }
 
 fn settings(topic: &Topic) -> impl Iterator<Item = String> {

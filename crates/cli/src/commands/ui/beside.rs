@@ -12,9 +12,8 @@ use std::thread::{self, JoinHandle};
 
 use clap::Args;
 use milepost_config::Listener;
-use milepost_ui::Proxy;
+use milepost_ui::{MECHANISMS, Proxy};
 
-use super::access::MECHANISMS;
 use crate::exit_code;
 use crate::failure::Failure;
 
@@ -133,7 +132,7 @@ impl PageFlags {
             path.iter().for_each(|path| _ = command.arg(flag).arg(path));
         }
         // The server has its own history. In a process group of its own, the page does not get the server's Ctrl-C.
-        command.env_remove(crate::cluster_flags::RECORDED_VARIABLE).process_group(0);
+        command.env_remove(milepost_ops::environment::RECORDED_VARIABLE).process_group(0);
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().map_err(failed)?;
         let mut ready = String::new();
         child

@@ -1,14 +1,6 @@
-//! `milepost ui`: the web page. The crate `ui` has HTTP and the templates, and this folder gives it what the commands know.
+//! `milepost ui`: the flags of the web page, which the crate `ui` serves.
 
-mod access;
 mod beside;
-mod checks;
-mod commands;
-mod groups;
-mod past;
-mod readers;
-mod source;
-mod trails;
 
 use std::io;
 use std::net::{SocketAddr, TcpListener, ToSocketAddrs as _};
@@ -17,15 +9,15 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use milepost_keys::Passwords;
-use milepost_ui::{Options, Page, Proxy};
+use milepost_ops::clock;
+use milepost_ui::{Access, MECHANISMS, Options, Page, Proxy, Setup};
+
+use super::group::ADDRESS_HELP;
+use crate::cluster_flags::{ClusterFlags, RecordedFlags, StoreFlags, parse_seconds};
+use crate::failure::Failure;
+use crate::{output, visible};
 
 pub(super) use beside::{Beside, PageFlags};
-
-use super::group::{ADDRESS_HELP, StoreFlags};
-use crate::cluster_flags::{ClusterFlags, parse_seconds};
-use crate::failure::Failure;
-use crate::recorded::RecordedFlags;
-use crate::{interrupt, output, visible};
 
 const SECURITY: &str = "Security options";
 /// Rates need two polls that are not far apart.
@@ -59,7 +51,7 @@ pub(crate) struct Ui {
     /// order, and ignores the login in the profile.
     #[arg(
         long, value_name = "MECHANISM,...", num_args = 0..=1, require_equals = true, value_delimiter = ',',
-        default_missing_value = "SCRAM-SHA-512,SCRAM-SHA-256", value_parser = access::MECHANISMS,
+        default_missing_value = "SCRAM-SHA-512,SCRAM-SHA-256", value_parser = MECHANISMS,
         help_heading = SECURITY, hide_short_help = true
     )]
     login: Vec<String>,
@@ -92,7 +84,9 @@ pub(crate) struct Ui {
 
 /// Serves the page until a signal comes.
 pub(crate) fn run(ui: &Ui) -> Result<(), Failure> {
-    let stop = interrupt::catch()?;
+    let mut session = ui.cluster.session_with(&ui.recorded, &ui.store)?;
+    // A signal ends the page, but must not cut a change short.
+    let stop = std::mem::take(&mut session.stop);
     let address = ui.address()?;
     let certificate = ui.tls_cert.as_deref().map(|chain| (chain, ui.tls_key.as_deref().unwrap_or(chain)));
     let certificate = certificate.map(|(chain, key)| {
@@ -107,7 +101,10 @@ pub(crate) fn run(ui: &Ui) -> Result<(), Failure> {
     });
     let options = Options {
         certificate: certificate.transpose()?,
-        access: access::of(ui, source::Setup::of(ui)?)?,
+        access: match Setup::of(&session, &ui.addresses)? {
+            setup if ui.login.is_empty() => Access::of_profile(setup, ui.users.as_deref())?,
+            setup => Access::of_cluster(setup, ui.login.clone())?,
+        },
         allows_changes: ui.allow_changes,
         interval: ui.interval,
         proxy: ui.behind_proxy.clone(),
@@ -134,7 +131,7 @@ pub(crate) fn run(ui: &Ui) -> Result<(), Failure> {
             stop.set();
         });
     }
-    while interrupt::pause_until(Instant::now() + SLEEP, &stop) {}
+    while clock::pause_until(Instant::now() + SLEEP, &stop) {}
     Ok(())
 }
 

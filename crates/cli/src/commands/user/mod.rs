@@ -9,13 +9,13 @@ use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 use milepost_client::users::{self, DEFAULT_ITERATIONS, HASHES};
 use milepost_client::{Cluster, Hash, Login};
+use milepost_ops::quote;
 
 use crate::alteration::{Alteration, AlterationFlags};
 use crate::cluster_flags::ClusterFlags;
 use crate::documents::VERSION;
 use crate::documents::administration::{Credential, UserList};
 use crate::failure::{Failure, say};
-use crate::quote;
 use crate::report::{IfEmpty, ReportFlags};
 use crate::table::{Cell, Column};
 

@@ -1,14 +1,13 @@
 //! `group list` and `group describe`.
 
+use milepost_ops::pipeline::{Look, Looker, Pipeline};
+use milepost_ops::select::{Filter, Lanes};
 use milepost_positions::{Effort, Holes, Lane, Measure, Reader, Standing, Unit, keeper};
 use milepost_systems::System;
 
-use super::Lanes;
-use crate::commands::group::Filter;
 use crate::documents::positions::{self as documents, Readers};
-use crate::failure::{Failure, say_few};
+use crate::failure::Failure;
 use crate::palette::Tone;
-use crate::pipeline::{Look, Looker, Pipeline};
 use crate::report::{IfEmpty, Layout, LongDocument, ReportFlags, ReportFormat};
 use crate::table::{Cell, Column};
 
@@ -200,8 +199,10 @@ pub(in crate::commands::group) fn run(
             report.show(&document, &reader_columns(), &readers, if_empty)?;
         }
     }
-    say_few(&look.unseen().iter().map(|problem| format!("not read: {problem}")).collect::<Vec<_>>());
-    Failure::of_problems(errors)
+    pipeline
+        .session
+        .note_few(&look.unseen().iter().map(|problem| format!("not read: {problem}")).collect::<Vec<_>>());
+    Failure::of_all(errors)
 }
 
 fn if_empty_lanes<'a>(readers: &[ReaderRow<'_>], otherwise: IfEmpty<'a>) -> IfEmpty<'a> {

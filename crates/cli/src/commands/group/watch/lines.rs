@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 use milepost_admin::watch::{Coverage, Watched};
 use milepost_admin::{Reason, RecordTimes};
 use milepost_client::{ClientError, Cluster, Stop};
+use milepost_ops::clock;
 
 use super::Watch;
 use super::refresher::{self, Subject};
-use crate::clock;
 use crate::documents::group_watch::{Group, GroupWatch};
 use crate::failure::Failure;
 use crate::output;
@@ -47,7 +47,7 @@ pub(super) fn run(watch: &Watch, mut cluster: Cluster, subject: &Subject) -> Res
         };
         done += 1;
         if watch.count.is_some_and(|count| done >= count) {
-            return Failure::of_reasons(errors);
+            return Failure::of_all(errors);
         }
         if !wait(next, &stop)? {
             return stopped(watch);

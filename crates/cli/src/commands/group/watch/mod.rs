@@ -28,11 +28,11 @@ use std::time::Duration;
 
 use clap::Args;
 use milepost_admin::TopicFilter;
+use milepost_ops::select::Lanes;
 
-use super::readers::Lanes;
 use super::readers::show::Shown;
-use super::select::Selection;
 use crate::cluster_flags::{ClusterFlags, Format, parse_seconds};
+use crate::commands::group::select::SelectionFlags;
 use crate::failure::Failure;
 use refresher::Subject;
 
@@ -69,7 +69,7 @@ const STEP: Duration = Duration::from_secs(5);
 #[command(after_long_help = HELP)]
 pub(crate) struct Watch {
     #[command(flatten)]
-    selection: Selection,
+    selection: SelectionFlags,
     /// Only this topic, or partitions of it: orders:0,1
     ///
     /// Can be given several times.
@@ -95,9 +95,14 @@ pub(crate) struct Watch {
 }
 
 pub(super) fn run(watch: &Watch) -> Result<(), Failure> {
-    let pipeline = watch.selection.pipeline(&watch.cluster)?;
+    let (session, selection) = (watch.cluster.session()?, watch.selection.get());
+    let pipeline = selection.pipeline(&session)?;
+    // It takes too long for a view that is refreshed every few seconds.
+    if selection.unused_for_ms.is_some() {
+        return Err(Failure::Usage("group watch does not support --unused-for; use group list".to_owned()));
+    }
     if pipeline.is_none() {
-        watch.selection.check_quick()?;
+        selection.check()?;
     }
     if watch.format == Format::Text {
         if watch.count.is_some() {
@@ -109,16 +114,16 @@ pub(super) fn run(watch: &Watch) -> Result<(), Failure> {
             ));
         }
     }
-    if let Some((pipeline, filter)) = pipeline {
+    if let Some(pipeline) = pipeline {
         let shown = Shown {
-            filter,
+            filter: &selection.filter,
             lanes: Lanes { names: &[], topics: &watch.topics },
             only_with_lag: watch.only_with_lag,
         };
         return readers::run(watch, &pipeline.with_timeout(STEP), shown);
     }
-    let cluster = watch.cluster.connect_for_steps_of(STEP)?;
-    let subject = Subject { selection: watch.selection.clone(), topics: watch.topics.clone() };
+    let cluster = session.connect_for_steps_of(STEP)?;
+    let subject = Subject { selection, topics: watch.topics.clone() };
     match watch.format {
         Format::Text => screen::run(watch, cluster, subject),
         Format::Json => lines::run(watch, cluster, &subject),

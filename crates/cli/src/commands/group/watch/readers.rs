@@ -6,6 +6,8 @@ use std::time::{Duration, Instant};
 
 use crossterm::event::Event;
 use milepost_admin::time::write_time;
+use milepost_ops::pipeline::{Look, Looker, Pipeline};
+use milepost_ops::{Error, clock};
 use milepost_positions::{Address, Effort, Measure, Reader, Unit};
 use ratatui::text::Line;
 use ratatui::widgets::Paragraph;
@@ -17,12 +19,10 @@ use crate::cluster_flags::Format;
 use crate::commands::group::readers::show::{self, Shown};
 use crate::documents::positions::{self as documents, Readers};
 use crate::failure::Failure;
-use crate::output;
 use crate::palette::Palette;
-use crate::pipeline::{Look, Looker, Pipeline};
 use crate::table::Column;
 use crate::visible::visible;
-use crate::{interrupt, report};
+use crate::{output, report};
 
 /// The time over which the trend of a lag is measured.
 const TREND_MS: i64 = 30_000;
@@ -48,7 +48,7 @@ fn print_lines(
     loop {
         let next = Instant::now() + watch.interval;
         let mut look = match looker.look(Effort::Routine) {
-            Err(Failure::Stopped) => return lines::stopped(watch),
+            Err(Error::Stopped) => return lines::stopped(watch),
             look => look?,
         };
         shown.select(&mut look);
@@ -56,9 +56,9 @@ fn print_lines(
         output::print_line(&Readers::new(&look, readers.collect()))?;
         done += 1;
         if watch.count.is_some_and(|count| done >= count) {
-            return Failure::of_problems(look.errors());
+            return Failure::of_all(look.errors());
         }
-        if !lines::wait(next, &pipeline.stop)? {
+        if !lines::wait(next, &pipeline.session.stop)? {
             return lines::stopped(watch);
         }
     }
@@ -71,10 +71,10 @@ fn show_screen(
     shown: Shown<'_>,
 ) -> Result<(), Failure> {
     let (sender, looks) = mpsc::sync_channel(1);
-    let (interval, stop) = (watch.interval, pipeline.stop.clone());
+    let (interval, stop) = (watch.interval, pipeline.session.stop.clone());
     let refresh = move || loop {
         let next = Instant::now() + interval;
-        if sender.send(looker.look(Effort::Routine)).is_err() || !interrupt::pause_until(next, &stop) {
+        if sender.send(looker.look(Effort::Routine)).is_err() || !clock::pause_until(next, &stop) {
             return;
         }
     };
@@ -83,9 +83,9 @@ fn show_screen(
         .spawn(refresh)
         .map_err(|error| Failure::Failed(format!("cannot start a thread: {error}")))?;
     let (mut screen, mut view, mut first) = (Screen::open()?, View::default(), 0_usize);
-    while !pipeline.stop.is_set() {
+    while !pipeline.session.stop.is_set() {
         match looks.try_recv() {
-            Ok(Err(Failure::Stopped)) | Err(TryRecvError::Disconnected) => break,
+            Ok(Err(Error::Stopped)) | Err(TryRecvError::Disconnected) => break,
             Ok(look) => {
                 let mut look = look?;
                 shown.select(&mut look);

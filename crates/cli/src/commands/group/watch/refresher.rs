@@ -9,10 +9,10 @@ use milepost_admin::plan::Presence;
 use milepost_admin::watch::Coverage;
 use milepost_admin::{GroupFacts, Reason, RecordTimes, TopicFilter};
 use milepost_client::{ClientError, Cluster};
+use milepost_ops::clock;
+use milepost_ops::select::Selection;
+use milepost_ops::silent::Silent;
 
-use crate::clock;
-use crate::commands::group::select::Selection;
-use crate::commands::group::silent::Silent;
 use crate::failure::Failure;
 
 /// The most groups that are watched. Their history still fits into memory beside other programs.

@@ -14,8 +14,9 @@ use clap::{Args, ValueEnum};
 use milepost_batch::BatchView;
 use milepost_client::start::Start;
 use milepost_model::{Offset, PartitionIndex};
+use milepost_ops::offsets_log::{Sink, Until, read_cluster};
 
-use super::log::{self, Sink, Until};
+use super::log;
 use crate::cluster_flags::ClusterFlags;
 use crate::commands::consume::from;
 use crate::failure::Failure;
@@ -98,9 +99,9 @@ pub(super) fn run(dump: &Dump) -> Result<(), Failure> {
     if !dump.paths.is_empty() {
         return log::read_files(&dump.paths, only, &mut printer).map(drop);
     }
-    let mut cluster = dump.cluster.connect()?;
+    let session = dump.cluster.session()?;
     let until = if dump.follow { Until::Stopped } else { Until::End };
-    log::read_cluster(&mut cluster, only, dump.from, until, &mut printer)
+    read_cluster(&session, only, dump.from, until, &mut printer)
 }
 
 struct Printer {

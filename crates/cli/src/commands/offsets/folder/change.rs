@@ -8,8 +8,10 @@ use milepost_admin::counted;
 use milepost_client::Stop;
 use milepost_client::groups::Committed;
 use milepost_model::{LeaderEpoch, Offset, PartitionIndex};
+use milepost_ops::quote;
 
 use super::open;
+use crate::confirm;
 use crate::documents::OldAndNew;
 use crate::documents::offsets_folder::{ChangedPartition, FolderChange};
 use crate::failure::{Failure, say_above};
@@ -17,7 +19,6 @@ use crate::palette::Palette;
 use crate::paths::folder;
 use crate::report::{self, IfEmpty, ReportFlags};
 use crate::table::{Cell, Column};
-use crate::{confirm, quote};
 
 /// What both commands have.
 #[derive(Debug, Args)]

@@ -1,0 +1,88 @@
+//! `milepost group forecast`.
+
+use clap::Args;
+use milepost_admin::TopicFilter;
+use milepost_ops::forecast;
+
+use super::words;
+use crate::cluster_flags::{ClusterFlags, RecordedFlags, StoreFlags};
+use crate::documents::group_forecast::{Partition, When};
+use crate::failure::Failure;
+use crate::output;
+use crate::palette::Tone;
+use crate::report::{IfEmpty, ReportFlags};
+use crate::table::{Cell, Column};
+use crate::visible::visible;
+
+const EXAMPLE: &str = "Example: milepost group forecast billing @-2d";
+
+const HELP: &str = "\
+The forecast assumes that the group starts now at its recorded pace, and that the logs grow as in the last hour. It changes nothing.
+
+FROM says where START comes from:
+  committed  the committed offset
+  target     TARGET
+  history    the offset has expired or was deleted; this was the last one
+  earliest   there is no offset, so the forecast starts with the log
+
+DELETED counts unread records that retention has already deleted. LOSS-IF-STOPPED and LOSS-AT-PACE say when it may delete the next one. \
+Partitions that lose records first come first. `-` means unknown.";
+
+/// The flags of `group forecast`.
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLE, after_long_help = format!("{HELP}\n\n{EXAMPLE}"))]
+pub(crate) struct GroupForecast {
+    /// Group; it may have expired, or not exist yet
+    group: String,
+    /// Start at this target of `milepost group reset`
+    #[arg(allow_negative_numbers = true)]
+    target: Option<String>,
+    /// Only this topic, or partitions of it: orders:0,1
+    ///
+    /// Can be given several times. Required for a group that has not started.
+    #[arg(long = "topic", short, value_name = "TOPIC[:P,P]")]
+    topics: Vec<TopicFilter>,
+    #[command(flatten)]
+    store: StoreFlags,
+    #[command(flatten)]
+    report: ReportFlags,
+    #[command(flatten)]
+    cluster: ClusterFlags,
+    #[command(flatten)]
+    recorded: RecordedFlags,
+}
+
+pub(super) fn run(command: &GroupForecast) -> Result<(), Failure> {
+    command.report.check_columns(COLUMNS)?;
+    let session = command.cluster.session_with(&command.recorded, &command.store)?;
+    let found = forecast::of_group(&session, &command.group, command.target.as_deref(), &command.topics)?;
+    command.report.show(&found.document, COLUMNS, &found.document.partitions, IfEmpty::Reported)?;
+    if command.report.is_for_any_words() {
+        output::print(
+            &found.summary.iter().fold("\n".to_owned(), |text, line| text + &visible(line) + "\n"),
+        )?;
+    }
+    Failure::of_all(found.errors)
+}
+
+const COLUMNS: &[Column<Partition>] = &[
+    Column::new("TOPIC", |row| row.topic.as_str().into()),
+    Column::new("PARTITION", |row| row.partition.to_string().into()),
+    Column::new("START", |row| Cell::or_dash(row.offset)),
+    Column::new("FROM", |row| row.origin.into()),
+    Column::new("RECORDS", |row| Cell::or_dash(row.records)),
+    Column::new("BYTES", |row| Cell::or_dash(row.bytes)),
+    Column::if_any("DELETED", |row| row.deleted > Some(0), |row| Cell::or_dash(row.deleted)),
+    Column::new("LOSS-IF-STOPPED", |row| loss(row.loss_if_stopped, Tone::Plain)),
+    Column::new("LOSS-AT-PACE", |row| loss(row.loss_at_pace, Tone::Bad)),
+    Column::wide("PRODUCED/S", |row| Cell::or_dash(row.produced_per_second.map(|rate| format!("{rate:.1}")))),
+];
+
+fn loss(when: Option<When>, tone: Tone) -> Cell {
+    match when.map(|when| when.after_ms) {
+        None => "-".into(),
+        Some(None) => "never".into(),
+        Some(Some(0)) => Cell::toned("any time now", Tone::Bad),
+        Some(Some(ms)) => Cell::toned(format!("in {}", words::duration(ms)), tone),
+    }
+}

@@ -1,0 +1,69 @@
+//! `milepost group operations`: the log of milepost's own changes.
+
+use clap::Args;
+use milepost_admin::few;
+use milepost_model::Timestamp;
+use milepost_ops::log::{Log, Operation, State};
+
+use super::words;
+use crate::cluster_flags::StoreFlags;
+use crate::commands::offsets::history_time;
+use crate::documents::{VERSION, group_operations};
+use crate::failure::Failure;
+use crate::palette::Tone;
+use crate::report::{IfEmpty, ReportFlags};
+use crate::table::{Cell, Column};
+
+const HELP: &str = "\
+The log is in the folder of snapshots, so it has the changes of everybody who uses that folder. The command asks no cluster. \
+`milepost group history` also shows what other tools have done.
+
+STATE:
+  done        everything that the plan changes was written
+  incomplete  something may have changed, but not everything is known to have
+  unchanged   nothing had changed when the command ended
+  started     its end is not known: it still runs, it was killed, or an older version made it";
+
+/// The flags of `group operations`.
+#[derive(Debug, Args)]
+#[command(after_long_help = HELP)]
+pub(crate) struct Operations {
+    /// Only this group in any cluster, or the readers at this address
+    group: Option<String>,
+    /// Begin at this time, such as -2h or 2026-01-31T12:00Z
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = history_time)]
+    since: Option<Timestamp>,
+    #[command(flatten)]
+    store: StoreFlags,
+    #[command(flatten)]
+    report: ReportFlags,
+}
+
+const COLUMNS: &[Column<Operation>] = &[
+    Column::new("TIME", |row| words::time(Some(row.time_ms))),
+    Column::new("WHO", |row| Cell::or_dash(row.user.as_ref())),
+    Column::new("WHAT", |row| row.kind.name().into()),
+    Column::new("GROUPS", |row| few(row.subjects.iter().map(|subject| subject.name.as_str())).into()),
+    Column::new("STATE", |row| match row.state {
+        State::Done => "done".into(),
+        State::Unchanged => "unchanged".into(),
+        State::Started => Cell::toned("started", Tone::Warning),
+        State::Incomplete => Cell::toned("incomplete", Tone::Bad),
+    }),
+    Column::new("ID", |row| row.id.as_str().into()),
+    Column::if_any("UNDOES", |row| row.undoes.is_some(), |row| Cell::or_dash(row.undoes.as_ref())),
+    Column::if_any("REASON", |row| row.reason.is_some(), |row| Cell::or_dash(row.reason.as_ref())),
+    Column::wide("SNAPSHOT", |row| Cell::or_dash(row.snapshot.as_ref())),
+    Column::wide("CLUSTER", |row| Cell::or_dash(row.subjects.iter().find_map(|one| one.cluster_id.as_ref()))),
+];
+
+pub(super) fn run(flags: &Operations) -> Result<(), Failure> {
+    let mut log = Log::of(&flags.store.store()?, flags.since)?;
+    if let Some(name) = &flags.group {
+        log.keep(name)?;
+    }
+    let document = group_operations::Operations { version: VERSION, operations: log.operations };
+    let if_empty = if log.unreadable.is_empty() { IfEmpty::Say("no operations") } else { IfEmpty::Reported };
+    flags.report.show(&document, COLUMNS, &document.operations, if_empty)?;
+    Failure::of_all(log.unreadable)
+}

@@ -1,0 +1,54 @@
+//! Tells addresses from names and from lists of brokers.
+
+use milepost_positions::Address;
+use milepost_systems::{System, kafka};
+
+use crate::Error;
+
+/// Whether a text is an address, and not a name or a list of brokers.
+pub fn is_address(text: &str) -> bool {
+    System::of_text(text).is_some()
+}
+
+/// The same for `--bootstrap`, where `kafka://` is only the name of a listener.
+pub fn is_other_system(bootstrap: &str) -> bool {
+    System::of_text(bootstrap).is_some_and(|system| system.name != kafka::SYSTEM.name)
+}
+
+/// Whether it names a Kafka cluster, or a group in one.
+pub fn is_kafka(address: &Address) -> bool {
+    kafka::SYSTEM.schemes.contains(&address.scheme.as_str())
+}
+
+/// Parses the address of a known system.
+pub fn parse(text: &str) -> Result<Address, Error> {
+    let address = Address::parse(text)?;
+    Ok(System::of(&address)?.normalised(address))
+}
+
+/// The address of the cluster with these brokers.
+pub fn of_brokers(bootstrap: &str) -> Result<Address, Error> {
+    let hosts: Vec<String> =
+        milepost_client::Address::parse_list(bootstrap)?.iter().map(ToString::to_string).collect();
+    parse(&format!("kafka://{}", hosts.join(",")))
+}
+
+/// The rest of the address is not repeated: nothing has checked it for a password.
+pub(crate) fn only_kafka(address: &str) -> Error {
+    let scheme = address.split("://").next().unwrap_or_default();
+    Error::Usage(format!(
+        "this command works only with Kafka, not with {scheme}://; `milepost group describe` takes any address"
+    ))
+}
+
+/// Refuses an address that names several readers.
+pub fn check_one(address: &Address) -> Result<(), Error> {
+    let system = System::of(address)?;
+    if system.names_one(address) {
+        return Ok(());
+    }
+    let form = system.form(&address.scheme);
+    Err(Error::Usage(format!(
+        "{address} does not name one reader; expected {form}, as `milepost group list` shows it"
+    )))
+}

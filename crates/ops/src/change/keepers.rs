@@ -1,0 +1,102 @@
+//! The release of keepers, after a restore or on request.
+
+use milepost_admin::snapshot::Header;
+use milepost_positions::{Address, Problem, keeper};
+
+use crate::addresses::check_one;
+use crate::change::steps::{Capture, Document, Notice, Report, Steps};
+use crate::documents::VERSION;
+use crate::documents::positions::changes::{Release, Released, ReleasedKeeper};
+use crate::log::{State, Subject};
+use crate::pipeline::Pipeline;
+use crate::{Error, quote};
+
+/// The command that releases a keeper.
+pub(super) fn command(address: &Address, pipeline: &Pipeline) -> String {
+    quote::command(
+        "group delete",
+        [address.to_string().as_str()],
+        &format!("{} --yes", pipeline.login_flags()),
+    )
+}
+
+/// Deletes a keeper, and never another reader: the name may come from a file.
+pub(super) fn release(pipeline: &Pipeline, address: &Address) -> Result<(), Problem> {
+    check(address)?;
+    pipeline.open(address)?.release()
+}
+
+fn check(address: &Address) -> Result<(), Problem> {
+    keeper::made(address).map(drop).ok_or_else(|| {
+        Problem::invalid(format!(
+            "{address} is not a keeper, and by address milepost deletes only those; use the system's own tool"
+        ))
+    })
+}
+
+/// The release of the keepers that a pipeline names.
+pub(super) struct KeeperRelease {
+    pipeline: Pipeline,
+    /// In the order of the addresses; empty until the write.
+    results: Vec<Result<(), Problem>>,
+}
+
+impl KeeperRelease {
+    pub(super) fn plan(pipeline: Pipeline) -> Result<Self, Error> {
+        for address in &pipeline.addresses {
+            check(address)?;
+            check_one(address)?;
+        }
+        Ok(Self { pipeline, results: Vec::new() })
+    }
+}
+
+impl Steps for KeeperRelease {
+    fn document(&self, _: &Report) -> Document {
+        let keeper = |subject: Subject| ReleasedKeeper {
+            address: subject.name,
+            result: match subject.state {
+                State::Started => Release::Planned,
+                State::Done => Release::Released,
+                State::Incomplete | State::Unchanged => Release::Failed,
+            },
+        };
+        Document::Keepers(Released {
+            version: VERSION,
+            keepers: self.subjects().into_iter().map(keeper).collect(),
+        })
+    }
+
+    fn subjects(&self) -> Vec<Subject> {
+        let subjects = self.pipeline.addresses.iter().enumerate().map(|(index, address)| Subject {
+            name: address.to_string(),
+            address: Some(address.to_string()),
+            cluster_id: None,
+            state: match self.results.get(index) {
+                None => State::Started,
+                Some(Ok(())) => State::Done,
+                Some(Err(_)) => State::Incomplete,
+            },
+            lanes: Vec::new(),
+        });
+        subjects.collect()
+    }
+
+    /// A keeper never moves, and its adapter checks at the release whether a reader needs it.
+    fn recheck(&mut self, _: bool) -> Result<(), Error> {
+        Ok(())
+    }
+
+    fn capture(&mut self, _: Header) -> Result<Option<Capture>, Error> {
+        Ok(None)
+    }
+
+    fn write(&mut self, _: &mut dyn FnMut(Notice)) {
+        let of_one = |address| release(&self.pipeline, address).map_err(|problem| problem.about(address));
+        self.results = self.pipeline.addresses.iter().map(of_one).collect();
+    }
+
+    fn conclude(&mut self, _: State, report: &mut Report) {
+        report.errors.extend(self.results.iter().filter_map(|result| result.clone().err()).map(Error::from));
+    }
+}

@@ -1,0 +1,22 @@
+//! The one way to change positions: [`plan`] returns a value, the caller shows it and asks, and [`Prepared::apply`] does the rest.
+//!
+//! `plan/` turns each kind of request into a change. `groups`, `readers`, `deletion`, `keepers` and `retention` implement its steps.
+
+mod deletion;
+mod groups;
+mod kafka_view;
+mod keepers;
+mod outside;
+mod plan;
+mod prepared;
+mod readers;
+mod request;
+mod retention;
+mod steps;
+#[cfg(test)]
+mod tests;
+
+pub use plan::plan;
+pub use prepared::{Approval, Outcome, Prepared, REASON_CHARS_MAX};
+pub use request::{Import, Mapping, Options, Request, Reset};
+pub use steps::{Document, Notice, Report};

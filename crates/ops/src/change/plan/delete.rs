@@ -1,0 +1,68 @@
+//! Plans the deletion of groups, of some of their offsets, or of keepers.
+
+use milepost_admin::plan::Deletion;
+use milepost_admin::plan::delete_offsets::{self, Choice};
+use milepost_admin::{GroupFacts, Reason, TopicFilter, gather, shown_name};
+use milepost_client::TopicPartition;
+
+use super::filtered;
+use crate::addresses::is_kafka;
+use crate::change::deletion::GroupDeletion;
+use crate::change::groups::GroupChange;
+use crate::change::keepers::KeeperRelease;
+use crate::change::{Options, Prepared};
+use crate::log::Kind;
+use crate::pipeline::resolve_group;
+use crate::select::{Lanes, Selection};
+use crate::{Error, Session};
+
+pub(super) fn plan(session: &Session, selection: &Selection, options: &Options) -> Result<Prepared, Error> {
+    if let Some(mut pipeline) =
+        filtered::pipeline(session, selection)?.filter(|one| !one.addresses.iter().all(is_kafka))
+    {
+        if selection.has_filters() {
+            pipeline.addresses = filtered::readers(&pipeline, selection, Lanes::default(), true)?;
+        }
+        return Ok(Prepared::new(session, options, Kind::Delete, KeeperRelease::plan(pipeline)?));
+    }
+    let (session, selection) = selection.resolve_groups(session)?;
+    Ok(Prepared::new(&session, options, Kind::Delete, GroupDeletion::plan(&session, &selection)?))
+}
+
+pub(super) fn plan_offsets(
+    session: &Session,
+    name: &str,
+    choice: &Choice,
+    deletion: Deletion,
+    options: &Options,
+) -> Result<Prepared, Error> {
+    let (session, name) = &resolve_group(session, name)?;
+    if choice.named.is_empty() && choice.unsubscribed.is_none() && choice.gone.is_none() {
+        return Err(Error::Usage(
+            "specify which offsets to delete: --topic, --unsubscribed or --gone".to_owned(),
+        ));
+    }
+    let mut cluster = session.connect()?;
+    let group = gather::group_to_write(&mut cluster, name)?.map_err(Error::from)?;
+    if let Some(absence) = group.absence() {
+        return Err(absence.into());
+    }
+
+    let plan = delete_offsets::plan(&group, choice, deletion).map_err(Error::from)?;
+    if plan.forgets.is_empty() && plan.left_out.is_empty() {
+        return Err(Error::Failed(format!("{}: the group has no such committed offsets", shown_name(name))));
+    }
+    TopicFilter::check_used(&options.topics, &group.partitions.iter().map(|one| &one.partition).collect())
+        .map_err(Error::Usage)?;
+    if deletion == Deletion::ByPartition && plan.forgets.iter().any(|(one, _)| is_gone(&group, one)) {
+        session.note(
+            "brokers usually refuse to delete offsets of topics that do not exist; if this fails, use --rebuild",
+        );
+    }
+    Ok(Prepared::new(session, options, Kind::DeleteOffsets, GroupChange::new(session, cluster, vec![plan])?))
+}
+
+fn is_gone(group: &GroupFacts, partition: &TopicPartition) -> bool {
+    let facts = group.partitions.iter().find(|one| one.partition == *partition);
+    facts.and_then(|one| one.log.as_ref().err()).is_some_and(Reason::is_gone)
+}

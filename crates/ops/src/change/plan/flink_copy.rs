@@ -1,0 +1,81 @@
+//! Warns before the reset of a group that may be only a copy of the positions of a Flink job.
+//!
+//! A cluster does not know who commits. Flink never joins its group, and at each checkpoint it commits offsets with neither a leader epoch
+//! nor metadata. Most consumers and milepost commit an epoch. Other tools may not, but they commit once, which only the log shows.
+
+use std::time::Duration;
+
+use milepost_admin::collect::{self, Detail};
+use milepost_admin::{GroupFacts, checkup, shown_name};
+use milepost_client::groups::GroupDescription;
+use milepost_client::{ClientError, Cluster};
+
+use crate::{Error, Session, clock, ledger};
+
+/// How long a plan waits for `__consumer_offsets`.
+const LOG_TIMEOUT: Duration = Duration::from_secs(2);
+/// A tool commits less often than this.
+const COMMITS_MIN: u32 = 3;
+/// After a day, compaction may have left only the last of many commits.
+const RECENT_MS: i64 = 86_400_000;
+
+/// Whether the present state of a group is what Flink leaves.
+pub(super) fn is_possible(group: &GroupFacts) -> bool {
+    let commits = || group.partitions.iter().filter_map(|one| one.position.committed());
+    group.known().is_some_and(GroupDescription::never_had_members)
+        && commits().all(|commit| commit.metadata.is_empty())
+        // The log has no epoch before its first record, so nobody commits one there.
+        && commits().any(|commit| commit.leader_epoch.is_none() && commit.offset.0 > 0)
+}
+
+/// Warns about these groups, unless the log shows that a tool has just created them. The check never fails a plan.
+pub(super) fn warn(session: &Session, cluster: &mut Cluster, groups: &[String]) -> Result<(), Error> {
+    if groups.is_empty() {
+        return Ok(());
+    }
+    let new = match just_created(session, cluster, groups) {
+        Ok(new) => new,
+        Err(ClientError::Stopped) => return Err(Error::Stopped),
+        // The warning names only the evidence that does not come from the log.
+        Err(_) => Vec::new(),
+    };
+    let warning = |group: &String| {
+        format!(
+            "{}: the group never had members, and its commits look like Flink's; a reset has no effect on a job that is restored from a checkpoint or savepoint",
+            shown_name(group)
+        )
+    };
+    session.note_few(&groups.iter().filter(|group| !new.contains(group)).map(warning).collect::<Vec<_>>());
+    Ok(())
+}
+
+/// The same for groups of which nothing is known yet.
+pub(super) fn check(session: &Session, cluster: &mut Cluster, names: &[&str]) -> Result<(), Error> {
+    let mut possible = Vec::new();
+    for part in names.chunks(collect::GROUPS_AT_ONCE) {
+        possible.extend(
+            collect::groups(cluster, part, Detail::Members)?
+                .into_iter()
+                .filter(is_possible)
+                .map(|group| group.group),
+        );
+    }
+    warn(session, cluster, &possible)
+}
+
+fn just_created(
+    session: &Session,
+    cluster: &mut Cluster,
+    groups: &[String],
+) -> Result<Vec<String>, ClientError> {
+    let mut checkup = checkup::gather(cluster, groups)?;
+    let history = ledger::read(session, cluster, &checkup.homes(), Some(LOG_TIMEOUT))?;
+    checkup.note(&history.ledger, &history.whole);
+    let now = clock::now();
+    let is_new = |group: &milepost_doctor::GroupFacts| {
+        let commits = || group.partitions.iter().filter_map(|one| one.commits);
+        commits().all(|one| one.commits < COMMITS_MIN)
+            && commits().any(|one| now.0.saturating_sub(one.last.0) < RECENT_MS)
+    };
+    Ok(checkup.facts.groups.into_iter().filter(is_new).map(|group| group.group).collect())
+}

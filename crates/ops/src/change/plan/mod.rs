@@ -1,0 +1,54 @@
+//! Turns a request into a plan.
+
+mod copy;
+mod delete;
+mod filtered;
+mod flink_copy;
+mod import;
+mod reset;
+mod restore;
+mod undo;
+
+use milepost_admin::plan::delete_offsets::{self, Gone, Unsubscribed};
+
+use crate::change::retention::RetentionChange;
+use crate::change::{Options, Prepared, Request};
+use crate::log::Kind;
+use crate::{Error, Session};
+
+/// Plans a change, and reports its warnings to the session. It changes nothing.
+pub fn plan(session: &Session, request: Request, options: &Options) -> Result<Prepared, Error> {
+    match request {
+        Request::Reset(reset) => reset::plan(session, &reset, options),
+        Request::Create { group, target } => reset::plan_create(session, &group, &target, options),
+        Request::Copy { from, to, mapping } => copy::plan(session, [from, to], &mapping, options),
+        Request::Import(import) => import::plan(session, import, options),
+        Request::Undo { name, event } => undo::plan(session, &name, event, options),
+        Request::Undelete(group) => undo::plan_undelete(session, &group, options),
+        Request::Restore { snapshot, names } => restore::plan(session, &snapshot, &names, options),
+        Request::RestoreGroup { snapshot, group } => restore::plan_group(session, &snapshot, group, options),
+        Request::DeleteOffsets { group, unsubscribed, gone, deletion } => {
+            let choice = delete_offsets::Choice {
+                named: options.topics.clone(),
+                unsubscribed: unsubscribed.then_some(Unsubscribed),
+                gone: gone.then_some(Gone),
+            };
+            delete::plan_offsets(session, &group, &choice, deletion, options)
+        }
+        Request::Retention { group, own } => {
+            Ok(Prepared::new(session, options, Kind::Retention, RetentionChange::plan(session, &group, own)?))
+        }
+        Request::Delete(selection) => delete::plan(session, &selection, options),
+    }
+}
+
+/// Refuses an empty name for a new group, which is probably an unset variable of a shell.
+fn check_new_name(group: &str) -> Result<(), Error> {
+    if group.is_empty() {
+        return Err(Error::Usage(
+            "the name of the new group is empty; if it comes from a shell variable, check that the variable is set"
+                .to_owned(),
+        ));
+    }
+    Ok(())
+}

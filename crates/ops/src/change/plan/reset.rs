@@ -1,0 +1,213 @@
+//! Plans a reset, and the creation of a group, which is the reset of a new one.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use milepost_admin::collect::{self, Detail, GROUPS_AT_ONCE};
+use milepost_admin::plan::reset::Metadata;
+use milepost_admin::plan::{OffsetPlan, Unchanged, create};
+use milepost_admin::{Cause, Target, TopicFilter, few, gather};
+
+use super::{check_new_name, filtered, flink_copy};
+use crate::addresses::{is_address, is_kafka};
+use crate::change::groups::GroupChange;
+use crate::change::readers::{Choice, ReaderChange};
+use crate::change::{Options, Prepared, Reset};
+use crate::log::Kind;
+use crate::pipeline::{Pipeline, resolve_group};
+use crate::select::{self, Selection};
+use crate::targets::groups::{Wanted, had_no_offsets, too_late};
+use crate::targets::offsets::Source;
+use crate::{Error, Session, clock, targets};
+
+pub(super) fn plan(session: &Session, reset: &Reset, options: &Options) -> Result<Prepared, Error> {
+    let operands = [&reset.selection.names[..], std::slice::from_ref(&reset.target)].concat();
+    if is_address(&reset.target) && Pipeline::of(session, &operands)?.is_some() {
+        return Err(Error::Usage(
+            "no target after the address: add where the reader continues, such as earliest".to_owned(),
+        ));
+    }
+    // With a target that only Kafka has, a `kafka://` address has the document of a name.
+    let target = Target::parse(&reset.target, clock::now());
+    let is_kafkas = matches!(target, Ok(Target::Position(_) | Target::Group(_) | Target::File(_)));
+    match filtered::pipeline(session, &reset.selection)? {
+        Some(pipeline) if !is_kafkas || !pipeline.addresses.iter().all(is_kafka) => {
+            Ok(Prepared::new(session, options, Kind::Reset, of_readers(&pipeline, reset, options)?))
+        }
+        _ => {
+            options.check_for_groups()?;
+            let target = target?;
+            let (session, selection) = reset.selection.resolve_groups(session)?;
+            Ok(Prepared::new(
+                &session,
+                options,
+                Kind::Reset,
+                of_groups(&session, &selection, &target, reset, options)?,
+            ))
+        }
+    }
+}
+
+fn of_readers(pipeline: &Pipeline, reset: &Reset, options: &Options) -> Result<ReaderChange, Error> {
+    select::refuse(&[
+        ("--keep-metadata", reset.metadata == Metadata::Kept),
+        ("--renew", reset.unchanged == Unchanged::Renewed),
+    ])?;
+    let (addresses, choice) = if reset.selection.has_filters() {
+        (filtered::readers(pipeline, &reset.selection, options.lanes(), false)?, Choice::Filtered)
+    } else {
+        (pipeline.addresses.clone(), Choice::Named)
+    };
+    let (mut wanted, mut skipped) = (Vec::new(), Vec::new());
+    for (target, address) in
+        targets::readers::of(pipeline, &reset.target, &addresses)?.into_iter().zip(addresses)
+    {
+        match target {
+            Ok(target) => wanted.push((address, target)),
+            Err(problem) if choice == Choice::Filtered => skipped.push(format!("skipped: {problem}")),
+            Err(problem) => return Err(problem.into()),
+        }
+    }
+    pipeline.session.note_few(&skipped);
+    if wanted.is_empty() {
+        return Err(Error::Failed("no reader to move".to_owned()));
+    }
+    let mut change = ReaderChange::plan(pipeline, options, wanted, choice)?;
+    for groups in change.clusters.values_mut() {
+        let names: Vec<&str> = groups.plans.iter().map(|plan| plan.group.as_str()).collect();
+        flink_copy::check(&groups.session, &mut groups.cluster, &names)?;
+    }
+    Ok(change)
+}
+
+fn of_groups(
+    session: &Session,
+    selection: &Selection,
+    target: &Target,
+    reset: &Reset,
+    options: &Options,
+) -> Result<GroupChange, Error> {
+    if !selection.is_by_name() && !selection.has_filters() {
+        return Err(Error::Usage(
+            "no group given; name it before the target, or select groups with --match or --all-groups"
+                .to_owned(),
+        ));
+    }
+    // A file names every partition itself.
+    if options.topics.is_empty() && !reset.all_topics && !matches!(target, Target::File(_)) {
+        return Err(Error::Usage(
+            "this would move every partition of the group; specify topics with --topic, or use --all-topics"
+                .to_owned(),
+        ));
+    }
+    let mut cluster = session.connect()?;
+    let (names, refused) = selection.names(session, &mut cluster)?;
+    let source = Source::of(session, &mut cluster, target, &names)?;
+    if let (Some(source), false) = (&source, selection.is_one_name()) {
+        source.check_for_many()?;
+    }
+    let wanted = Wanted { session, target, source: source.as_ref(), topics: &options.topics };
+
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    let mut planned = Planned::default();
+    for part in names.chunks(GROUPS_AT_ONCE) {
+        for group in collect::groups(&mut cluster, part, Detail::Members)? {
+            let scope = if selection.is_by_name() { wanted.named() } else { wanted.known_to(&group) };
+            planned.used.extend(scope.topics.iter().map(|filter| filter.topic.clone()));
+            match scope.plan(&mut cluster, &group, reset.metadata)? {
+                Ok((mut plan, late)) => {
+                    plan.unchanged = reset.unchanged;
+                    planned.late.extend(late);
+                    planned.uncommitted.extend(scope.uncommitted(&group));
+                    if !plan.is_void() && flink_copy::is_possible(&group) {
+                        planned.like_flinks.push(group.group.clone());
+                    }
+                    planned.plans.push(plan);
+                }
+                // An error for a named group ends the command. Groups that filters select may be unsuitable, and are
+                // skipped.
+                Err(why) if selection.is_by_name() || why.cause != Cause::Other => return Err(why.into()),
+                Err(why) => {
+                    planned.left_alone.entry(scope.left_alone(&group, why)).or_default().push(group.group);
+                }
+            }
+        }
+    }
+    if !names.is_empty() {
+        planned.check_used(&options.topics)?;
+    }
+    planned.report(session);
+    flink_copy::warn(session, &mut cluster, &planned.like_flinks)?;
+    if planned.plans.is_empty() {
+        session.fail(refused)?;
+        return Err(Error::Failed("no group to move".to_owned()));
+    }
+    let mut change = GroupChange::new(session, cluster, planned.plans)?;
+    change.unlisted = refused;
+    Ok(change)
+}
+
+/// The plans of all groups, and messages about them.
+#[derive(Default)]
+struct Planned {
+    plans: Vec<OffsetPlan>,
+    /// The topics of `--topic` that some group uses.
+    used: BTreeSet<String>,
+    /// Skipped groups, by reason.
+    left_alone: BTreeMap<String, Vec<String>>,
+    /// Messages about times after the last record.
+    late: Vec<String>,
+    /// Messages about partitions that `--all-topics` does not move.
+    uncommitted: Vec<String>,
+    /// Groups that may be copies of the positions of Flink jobs.
+    like_flinks: Vec<String>,
+}
+
+impl Planned {
+    /// Refuses a topic that no group uses, because it is probably mistyped.
+    fn check_used(&self, topics: &[TopicFilter]) -> Result<(), Error> {
+        match topics.iter().find(|filter| !self.used.contains(&filter.topic)) {
+            Some(filter) => Err(Error::Usage(format!(
+                "--topic {}: none of these groups has committed offsets for it or subscribes to it",
+                filter.topic
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    fn report(&self, session: &Session) {
+        for (why, groups) in &self.left_alone {
+            session.note(&format!("skipped ({why}): {}", few(groups.iter().map(String::as_str))));
+        }
+        session.note_few(&self.late);
+        session.note_few(&self.uncommitted);
+    }
+}
+
+pub(super) fn plan_create(
+    session: &Session,
+    name: &str,
+    target: &str,
+    options: &Options,
+) -> Result<Prepared, Error> {
+    let (session, name) = &resolve_group(session, name)?;
+    check_new_name(name)?;
+    let target = Target::parse(target, clock::now())?;
+    let is_said =
+        matches!(target, Target::Position(_) | Target::Group(_) | Target::File(_) | Target::Snapshot(_));
+    if options.topics.is_empty() && !is_said {
+        return Err(Error::Usage("specify the topics with --topic".to_owned()));
+    }
+    let mut cluster = session.connect()?;
+    let group = gather::group(&mut cluster, name)?;
+    let source = Source::of(session, &mut cluster, &target, std::slice::from_ref(name))?;
+    let wanted = Wanted { session, target: &target, source: source.as_ref(), topics: &options.topics };
+    let (facts, destination) = wanted.named().facts(&mut cluster, &group)?.map_err(Error::from)?;
+    if let Some(late) = too_late(&group.group, &destination) {
+        session.note(&late);
+    }
+    let plan = create::plan(&facts, &destination).map_err(Error::from)?;
+    if plan.meant().is_empty() && matches!(target, Target::Position(_)) {
+        return Err(had_no_offsets(&group.group).into());
+    }
+    Ok(Prepared::new(session, options, Kind::Create, GroupChange::new(session, cluster, vec![plan])?))
+}

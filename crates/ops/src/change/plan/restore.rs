@@ -1,0 +1,147 @@
+//! Plans the restore of a snapshot.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use milepost_admin::plan::{OffsetPlan, restore};
+use milepost_admin::snapshot::Snapshot;
+use milepost_admin::{Position, TopicFilter, gather, shown_name};
+use milepost_client::TopicPartition;
+use milepost_client::groups::Committed;
+use milepost_positions::{Address, Saved, Target};
+
+use crate::addresses::{self, is_address};
+use crate::change::groups::GroupChange;
+use crate::change::readers::{Choice, ReaderChange};
+use crate::change::steps::Steps;
+use crate::change::{Options, Prepared};
+use crate::log::{self, Kind};
+use crate::pipeline::Pipeline;
+use crate::{Error, Session, snapshots};
+
+pub(super) fn plan(
+    session: &Session,
+    name: &str,
+    names: &[String],
+    options: &Options,
+) -> Result<Prepared, Error> {
+    let snapshot = session.store()?.load(name)?;
+    let named = if names.iter().any(|name| is_address(name)) { Pipeline::of(session, names)? } else { None };
+    if snapshot.readers.is_empty() && named.is_none() {
+        return prepared(session, name, options, of_groups(session, &snapshot, names, options)?);
+    }
+    let mut saved = snapshot.readers.clone();
+    if let Some(pipeline) = &named {
+        let addresses: Vec<Address> = names
+            .iter()
+            .filter(|name| is_address(name))
+            .map(|name| addresses::parse(name))
+            .collect::<Result<_, _>>()?;
+        let mut all = snapshots::as_readers(pipeline, &snapshot, &addresses)?;
+        saved.iter().for_each(|one| drop(all.remove(&one.address.key())));
+        saved.extend(all.into_values());
+    }
+    let wanted = chosen_readers(saved, names)?;
+    let pipeline = Pipeline::with(session, wanted.iter().map(|(address, _)| address.clone()).collect())?;
+    prepared(session, name, options, ReaderChange::plan(&pipeline, options, wanted, Choice::InSnapshot)?)
+}
+
+pub(super) fn plan_group(
+    session: &Session,
+    name: &str,
+    group: String,
+    options: &Options,
+) -> Result<Prepared, Error> {
+    prepared(session, name, options, of_groups(session, &session.store()?.load(name)?, &[group], options)?)
+}
+
+/// The restore of an operation's snapshot takes that operation back.
+fn prepared(
+    session: &Session,
+    name: &str,
+    options: &Options,
+    steps: impl Steps + 'static,
+) -> Result<Prepared, Error> {
+    let mut prepared = Prepared::new(session, options, Kind::Restore, steps);
+    prepared.undoes = log::has(&session.store()?, name).then(|| name.to_owned());
+    Ok(prepared)
+}
+
+fn of_groups(
+    session: &Session,
+    snapshot: &Snapshot,
+    names: &[String],
+    options: &Options,
+) -> Result<GroupChange, Error> {
+    options.check_for_groups()?;
+    let mut cluster = session.connect()?;
+    let snapshot = snapshots::as_groups(&mut cluster, snapshot)?;
+    let groups = chosen(&snapshot, names, options)?;
+    let (whole, mut ids) = (snapshot.whole_groups(), snapshot.topic_ids());
+    let mut plans = Vec::new();
+    for (group, mut partitions) in groups {
+        let now = match gather::group_to_write(&mut cluster, group)? {
+            Ok(now) => now,
+            // Such a group had no offsets in the snapshot either, and must not prevent restoring the others.
+            Err(reason) if partitions.is_empty() && names.is_empty() => {
+                session.note(&reason.words);
+                continue;
+            }
+            Err(reason) => return Err(reason.into()),
+        };
+        if let Some(reason) = &now.unknown {
+            return Err(reason.clone().into());
+        }
+        if whole.contains(group) {
+            // The snapshot has the whole group, so there was no offset for any other partition.
+            let later = now
+                .partitions
+                .iter()
+                .filter(|one| one.position != Position::Never && options.takes(&one.partition));
+            for one in later {
+                partitions.entry(one.partition.clone()).or_insert(None);
+            }
+        }
+        let ids = ids.remove(group).unwrap_or_default();
+        let facts = gather::restore(&mut cluster, &now, partitions, &ids)?;
+        plans.push(restore::plan(&facts));
+    }
+    let touched: Vec<TopicPartition> = plans.iter().flat_map(OffsetPlan::meant).collect();
+    TopicFilter::check_used(&options.topics, &touched.iter().collect()).map_err(Error::Usage)?;
+    GroupChange::new(session, cluster, plans)
+}
+
+type Chosen<'a> = BTreeMap<&'a str, BTreeMap<TopicPartition, Option<Committed>>>;
+
+/// The offsets to restore.
+fn chosen<'a>(snapshot: &'a Snapshot, names: &[String], options: &Options) -> Result<Chosen<'a>, Error> {
+    let mut groups = snapshot.groups();
+    if let Some(missing) = names.iter().find(|group| !groups.contains_key(group.as_str())) {
+        return Err(Error::Failed(format!("the snapshot has no group {}", shown_name(missing))));
+    }
+    if !names.is_empty() {
+        groups.retain(|group, _| names.iter().any(|named| named == group));
+    }
+    for partitions in groups.values_mut() {
+        partitions.retain(|one, _| options.takes(one));
+    }
+    Ok(groups)
+}
+
+/// The saved readers that the names select, all without names, each with its target. A name is an address, or its last part.
+fn chosen_readers(readers: Vec<Saved>, names: &[String]) -> Result<Vec<(Address, Target)>, Error> {
+    let mut indexes = BTreeSet::new();
+    for name in names {
+        let address = is_address(name).then(|| addresses::parse(name)).transpose()?;
+        let is_meant = |saved: &Saved| {
+            address.as_ref().map_or(saved.address.name() == name, |address| saved.address.is_within(address))
+        };
+        let found: Vec<usize> = (0..readers.len()).filter(|index| is_meant(&readers[*index])).collect();
+        if found.is_empty() {
+            return Err(Error::Failed(format!("the snapshot has no reader {name}")));
+        }
+        indexes.extend(found);
+    }
+    let chosen =
+        readers.into_iter().enumerate().filter(|(index, _)| names.is_empty() || indexes.contains(index));
+    Ok(chosen.map(|(_, saved)| (saved.address.clone(), Target::Saved(saved))).collect())
+}

@@ -1,0 +1,180 @@
+//! Plans an undo, and the part of it that `undelete` does.
+//!
+//! An undo is an event too, so a second one takes back the first. Without a person who reads the plan, it must not skip records again.
+
+use milepost_admin::plan::EpochSource;
+use milepost_admin::plan::reset::{self, Destination, Metadata};
+use milepost_admin::recorded::removed;
+use milepost_admin::recorded::undo::{self, Effects};
+use milepost_admin::{TopicFilter, counted, gather, shown_name};
+use milepost_client::Cluster;
+use milepost_history::{Event, EventId};
+
+use crate::addresses::{check_one, is_kafka};
+use crate::change::groups::GroupChange;
+use crate::change::readers::{Choice, ReaderChange};
+use crate::change::{Options, Prepared};
+use crate::log::events::{self, Causes};
+use crate::log::{Kind, Log, Operation};
+use crate::pipeline::{Pipeline, resolve_group};
+use crate::recorded::{past, readers};
+use crate::{Error, Session, quote};
+
+pub(super) fn plan(
+    session: &Session,
+    name: &str,
+    id: Option<EventId>,
+    options: &Options,
+) -> Result<Prepared, Error> {
+    if let Some(pipeline) =
+        Pipeline::of(session, &[name.to_owned()])?.filter(|one| !is_kafka(&one.addresses[0]))
+    {
+        return of_reader(&pipeline, id, options);
+    }
+    options.check_for_groups()?;
+    let (session, name) = resolve_group(session, name)?;
+    of_group(&session, &name, id, options)
+}
+
+fn of_reader(pipeline: &Pipeline, id: Option<EventId>, options: &Options) -> Result<Prepared, Error> {
+    let (session, address) = (&pipeline.session, &pipeline.addresses[0]);
+    check_one(address)?;
+    let (event, unfinished) = readers::to_undo(session, address, id.map(|id| id.to_string()).as_deref())?;
+    note_repeated(session, &address.to_string(), event.operation.as_ref());
+    let wanted = vec![(address.clone(), milepost_positions::Target::Saved(event.before))];
+    let change = ReaderChange::plan(pipeline, options, wanted, Choice::Named)?;
+    if event.is_taking_back && change.may_skip() && options.is_unattended && id.is_none() {
+        return Err(Error::Failed(format!(
+            "{address}: nothing was changed, because the undo may skip records again; to do it anyway, add --event {}",
+            event.id
+        )));
+    }
+    let mut prepared = Prepared::new(session, options, Kind::Undo, change);
+    (prepared.undoes, prepared.finishes) =
+        (Some(event.operation.map_or(event.id, |operation| operation.id)), unfinished);
+    Ok(prepared)
+}
+
+fn note_repeated(session: &Session, name: &str, undone: Option<&Operation>) {
+    if undone.is_some_and(Operation::is_undo) {
+        session.note(&format!(
+            "{name}: this takes back an undo; to go further back, choose an earlier event with --event"
+        ));
+    }
+}
+
+/// The log may know of a change that no history has.
+fn note_last_change(session: &Session, cluster: &mut Cluster, group: &str) -> Result<(), Error> {
+    if session.identity.login.is_some() {
+        return Ok(());
+    }
+    let (log, cluster_id) = (Log::read_or_note(session, None), cluster.metadata(Some(&[]))?.cluster_id);
+    let last =
+        events::changed(&log, cluster_id.as_deref()).filter(|(_, subject)| subject.name == group).last();
+    if let Some(snapshot) = last.and_then(|(operation, _)| operation.snapshot.as_deref()) {
+        let command = quote::command(
+            "group snapshot restore",
+            [snapshot, group],
+            &(session.snapshots_flag() + &session.cluster_flags()),
+        );
+        session.note(&format!(
+            "{}: to take back the last change that milepost has logged here: {command}",
+            shown_name(group)
+        ));
+    }
+    Ok(())
+}
+
+fn of_group(
+    session: &Session,
+    name: &str,
+    id: Option<EventId>,
+    options: &Options,
+) -> Result<Prepared, Error> {
+    let mut cluster = session.connect()?;
+    let group = gather::group_to_write(&mut cluster, name)?.map_err(Error::from)?;
+    let found = past::load(session, &mut cluster, &past::events_of(name));
+    let has_events = found.as_ref().is_ok_and(|found| found.history.events_of(name).next().is_some());
+    if !has_events && matches!(found, Ok(_) | Err(Error::Failed(_))) {
+        note_last_change(session, &mut cluster, name)?;
+    }
+    let found = found?;
+    let chosen = undo::choose(&found.history, name, id, &options.topics);
+    past::note_gap_after(session, &found.history, name, chosen.as_ref().ok().map(|event| event.time));
+    let event = chosen.map_err(|why| group.unknown.clone().unwrap_or(why))?;
+    let mut earlier = undo::before(&found.history, event, &options.topics);
+    TopicFilter::check_used(&options.topics, &earlier.partitions().collect()).map_err(Error::Usage)?;
+    earlier.check_topics(&mut cluster)?;
+    let mut facts = gather::reset(&mut cluster, &group, earlier.partitions().cloned().collect())?;
+    facts.left_out.extend(earlier.left_out);
+    let plan = reset::plan(&facts, &Destination::Earlier(earlier.positions), Metadata::Kept);
+    let effects = undo::effects(&found.history, event, &plan, &facts.logs);
+    effects.summary.iter().for_each(|sentence| session.note(sentence));
+    for sentences in [&effects.replays, &effects.gone, &effects.warnings] {
+        session.note_few(sentences);
+    }
+    let causes = Causes::read(session, &mut cluster, &found.history)?;
+    note_repeated(session, &shown_name(name), causes.of(event));
+    if options.is_unattended {
+        refuse_unseen_skip(event, &effects, id.is_some())?;
+    }
+    let mut prepared =
+        Prepared::new(session, options, Kind::Undo, GroupChange::new(session, cluster, vec![plan])?);
+    prepared.undoes =
+        Some(causes.of(event).map_or_else(|| event.id().to_string(), |operation| operation.id.clone()));
+    Ok(prepared)
+}
+
+/// A script that runs twice would undo its own undo, the undo of a later skip would repeat an earlier one, and nobody would see the warning.
+fn refuse_unseen_skip(event: &Event, effects: &Effects, is_named: bool) -> Result<(), Error> {
+    if effects.skipped_again == 0 || (is_named && effects.brought_back_by_others == 0) {
+        return Ok(());
+    }
+    let remedy = if effects.brought_back_by_others == 0 {
+        format!("add --event {}", event.id())
+    } else {
+        "leave out --yes and confirm the plan, or use `milepost group reset`".to_owned()
+    };
+    Err(Error::Failed(format!(
+        "{}: nothing was changed, because the undo would skip {} again; to do it anyway, {remedy}",
+        shown_name(&event.group),
+        counted(effects.skipped_again, "record")
+    )))
+}
+
+pub(super) fn plan_undelete(session: &Session, name: &str, options: &Options) -> Result<Prepared, Error> {
+    let (session, name) = &resolve_group(session, name)?;
+    let mut cluster = session.connect()?;
+    let wanted = past::events_of(name);
+    let found = past::load(session, &mut cluster, &wanted)?;
+    let group = gather::group_to_write(&mut cluster, name)?.map_err(Error::from)?;
+    let mut removed = removed::of_group(&found.history, &group, &options.topics);
+    let name = shown_name(name);
+    session.note_few(&removed.skipped);
+    if let Some(event) = removed.to_undo {
+        let command = past::undo_command(session, event);
+        session.note(&format!(
+            "{name}: to bring the skipped records back, stop the consumers and run: {command}"
+        ));
+    }
+    if removed.earlier.partitions().next().is_none() {
+        past::note_gap_after(session, &found.history, &group.group, None);
+        return Err(Error::Failed(match removed.to_undo {
+            Some(_) => {
+                format!("{name}: nothing was changed, because undelete does not overwrite committed offsets")
+            }
+            None => format!("{name}: no deleted or expired offsets found"),
+        }));
+    }
+    TopicFilter::check_used(&options.topics, &removed.earlier.partitions().collect())
+        .map_err(Error::Usage)?;
+    removed.earlier.check_topics(&mut cluster)?;
+    session.note_few(&removed.times);
+    let mut facts = gather::reset(&mut cluster, &group, removed.earlier.partitions().cloned().collect())?;
+    facts.left_out.extend(removed.earlier.left_out);
+    let restored =
+        removed.earlier.positions.into_iter().filter_map(|(one, committed)| Some((one, committed?)));
+    let plan =
+        reset::plan(&facts, &Destination::Given(restored.collect(), EpochSource::AsGiven), Metadata::Kept);
+    Ok(Prepared::new(session, options, Kind::Undelete, GroupChange::new(session, cluster, vec![plan])?))
+}

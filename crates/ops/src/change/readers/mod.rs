@@ -1,0 +1,204 @@
+//! The steps of a move of readers with addresses.
+
+mod one;
+mod planning;
+
+use std::collections::BTreeMap;
+
+use milepost_admin::outside::Outside;
+use milepost_admin::plan::OffsetPlan;
+use milepost_admin::snapshot::{Header, Snapshot};
+use milepost_positions::{Cause, Effect, Plan, Problem, Saved, Undo, keeper};
+
+use crate::Error;
+use crate::change::groups::GroupChange;
+use crate::change::steps::{Capture, Document, Notice, Report, Steps};
+use crate::change::{Options, keepers};
+use crate::documents::positions::changes::Moves;
+use crate::forecast::PlanForecast;
+use crate::log::{LaneChange, State, Subject};
+use crate::pipeline::Pipeline;
+use one::{Move, Writer};
+
+pub(super) use planning::Choice;
+
+pub(super) struct ReaderChange {
+    pipeline: Pipeline,
+    options: Options,
+    moves: Vec<Move>,
+    /// The plans of the moves in Kafka, by server.
+    pub(super) clusters: BTreeMap<String, GroupChange>,
+    /// What went wrong during the write; `None` until it begins.
+    problems: Option<Vec<Problem>>,
+}
+
+impl ReaderChange {
+    /// Whether a lane moves forward, or in no known direction.
+    pub(super) fn may_skip(&self) -> bool {
+        let mut steps = self.moves.iter().flat_map(|one| &one.plan.steps);
+        steps.any(|step| matches!(step.effect, Effect::Skips(_) | Effect::Changes))
+    }
+
+    /// The change of a Kafka cluster that has the plan of this move, and that plan.
+    fn group_of(&self, one: &Move) -> Option<(&GroupChange, &OffsetPlan)> {
+        let Writer::Group(index) = one.writer else { return None };
+        let cluster = &self.clusters[&one.reader.address.server()];
+        Some((cluster, &cluster.plans[index]))
+    }
+
+    /// Releases the keepers of restored positions, if the readers are known to hold their data themselves again.
+    fn release_used(&self, report: &mut Report) {
+        for one in self.moves.iter().filter(|_| self.options.lanes().is_all()) {
+            let Some(address) = one.saved_keeper() else { continue };
+            let command = keepers::command(&address, &self.pipeline);
+            if one.plan.keeper_stays.is_some() {
+                report
+                    .keepers
+                    .push(format!("the old keeper stays, and can fill the disk; to release it: {command}"));
+                continue;
+            }
+            match keepers::release(&self.pipeline, &address) {
+                Ok(()) => report.keepers.push(format!("released the keeper {address}")),
+                Err(problem) if problem.cause == Cause::NotFound => {}
+                Err(problem) => report.errors.push(Error::Failed(format!(
+                    "the positions are restored, but the keeper remains: {problem}; release it with {command}"
+                ))),
+            }
+        }
+    }
+}
+
+impl Steps for ReaderChange {
+    fn document(&self, report: &Report) -> Document {
+        let of_one = |one: &Move| {
+            let mut shown = one.document(&self.pipeline);
+            shown.may_be_overwritten =
+                self.group_of(one).is_some_and(|(_, plan)| plan.outside != Outside::NotSeen);
+            shown
+        };
+        let commands = [&report.snapshot, &report.undo, &report.finish].map(Option::clone);
+        Document::Moves(Moves::new(self.moves.iter().map(of_one).collect(), commands))
+    }
+
+    fn subjects(&self) -> Vec<Subject> {
+        let subject = |one: &Move| {
+            let state = if self.problems.is_some() { one.state() } else { State::Started };
+            let address = one.reader.address.to_string();
+            if let Some((cluster, plan)) = self.group_of(one) {
+                return Subject { address: Some(address), state, ..cluster.subject(plan) };
+            }
+            let lanes = one
+                .plan
+                .changes()
+                .map(|step| LaneChange::of_positions(&step.lane, &step.from, &step.to))
+                .collect();
+            Subject { name: address.clone(), address: Some(address), cluster_id: None, state, lanes }
+        };
+        self.moves.iter().filter(|one| !one.plan.is_void()).map(subject).collect()
+    }
+
+    fn refusals(&self) -> Vec<Error> {
+        let refusal = |one: &Move| {
+            Some(one.plan.check(&one.reader, self.options.consent).err()?.about(&one.reader.address))
+        };
+        let of_room = Plan::check_room(self.moves.iter().map(|one| &one.plan)).err();
+        self.moves.iter().filter_map(refusal).chain(of_room).map(Error::from).collect()
+    }
+
+    fn shortfalls(&self) -> Vec<Error> {
+        let shortfall = |one: &Move| Some(one.plan.shortfall(&one.target)?.about(&one.reader.address).into());
+        self.moves.iter().filter_map(shortfall).collect()
+    }
+
+    fn forecasts(&mut self) -> Result<Vec<PlanForecast>, Error> {
+        let mut all = Vec::new();
+        for cluster in self.clusters.values_mut() {
+            all.extend(cluster.forecasts()?);
+        }
+        Ok(all)
+    }
+
+    fn recheck(&mut self, is_unattended: bool) -> Result<(), Error> {
+        for one in changed(&mut self.moves) {
+            let checked = one.recheck(&mut self.clusters, &self.options);
+            checked
+                .map_err(|problem| problem.about(format!("nothing was changed: {}", one.reader.address)))?;
+        }
+        self.clusters.values_mut().try_for_each(|cluster| cluster.recheck(is_unattended))
+    }
+
+    fn capture(&mut self, header: Header) -> Result<Option<Capture>, Error> {
+        let (mut readers, mut targets) = (Vec::new(), Vec::new());
+        for (index, one) in changed(&mut self.moves).enumerate() {
+            one.keeper = one.plan.keeper.is_some().then(|| keeper::name(header.created, index));
+            readers.push(Saved {
+                is_partial: one.is_partial,
+                keeper: one.keeper.clone(),
+                ..Saved::of(&one.reader)
+            });
+            targets.push(one.plan.targets(&one.reader));
+        }
+        // A single lane moves wholly or not at all.
+        if targets.iter().map(|saved| saved.lanes.len()).sum::<usize>() == 1 {
+            targets.clear();
+        }
+        let consents = [
+            (self.options.consent.recreate, " --recreate"),
+            (self.options.consent.irreversible, " --irreversible"),
+        ];
+        let mut restore_flags = self.pipeline.login_flags();
+        restore_flags.extend(consents.iter().filter(|(is_given, _)| *is_given).map(|(_, flag)| *flag));
+        let can_be_undone = changed(&mut self.moves).any(|one| !matches!(one.plan.undo, Undo::Impossible(_)));
+        Ok(Some(Capture {
+            snapshot: Snapshot { header, readers, rows: Vec::new() },
+            targets,
+            restore_flags,
+            can_be_undone,
+        }))
+    }
+
+    /// A problem or a stop ends it before the next reader.
+    fn write(&mut self, notify: &mut dyn FnMut(Notice)) {
+        let problems = self.problems.insert(Vec::new());
+        for one in changed(&mut self.moves) {
+            if problems.is_empty() && !self.pipeline.session.stop.is_set() {
+                let found = one.write(&self.pipeline, &mut self.clusters, notify);
+                problems.extend(found.into_iter().map(|problem| problem.about(&one.reader.address)));
+            }
+        }
+    }
+
+    fn conclude(&mut self, state: State, report: &mut Report) {
+        let problems = self.problems.iter().flatten().cloned();
+        if state == State::Done {
+            let (missing, harmless): (Vec<_>, Vec<_>) =
+                problems.partition(|problem| problem.cause == Cause::Incomplete);
+            report
+                .notes
+                .extend(harmless.iter().map(|problem| format!("the move has worked, although: {problem}")));
+            if missing.is_empty() {
+                self.release_used(report);
+            }
+            report.errors.extend(missing.into_iter().map(Error::from).chain(self.shortfalls()));
+            return;
+        }
+        report.undo.take_if(|_| state == State::Unchanged);
+        report.notes.push(
+            if state == State::Unchanged { "nothing was moved" } else { "the move is incomplete" }.to_owned(),
+        );
+        report.notes.extend(report.finish.iter().map(|finish| format!("to finish it: {finish}")));
+        report.notes.extend(report.undo.iter().map(|undo| format!("to undo it: {undo}")));
+        report.errors.extend(problems.map(Error::from));
+        if self.pipeline.session.stop.is_set() {
+            report.errors.push(Error::Stopped);
+        } else if report.errors.is_empty() {
+            report.errors.push(Error::Failed(
+                "the system accepted the move, but the read-back found other positions".to_owned(),
+            ));
+        }
+    }
+}
+
+fn changed(all: &mut [Move]) -> impl Iterator<Item = &mut Move> {
+    all.iter_mut().filter(|one| !one.plan.is_void())
+}

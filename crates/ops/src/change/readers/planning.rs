@@ -1,0 +1,165 @@
+//! Reads each reader, and plans its move.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+
+use milepost_positions::{Activity, Address, Cause, Effort, Problem, Reader, Target, keeper};
+use milepost_systems::kafka;
+
+use super::ReaderChange;
+use super::one::{Move, Writer, only_reader};
+use crate::Error;
+use crate::addresses::{check_one, is_kafka};
+use crate::change::groups::GroupChange;
+use crate::change::{Options, kafka_view};
+use crate::pipeline::{Pipeline, waiting};
+use crate::select::Lanes;
+
+/// How the readers of a change were chosen. One that milepost only reads is an error only if the user has named it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::change) enum Choice {
+    Named,
+    InSnapshot,
+    /// Each has some of the chosen lanes, but need not have all.
+    Filtered,
+}
+
+impl ReaderChange {
+    /// Plans the move of each reader to its target.
+    pub(in crate::change) fn plan(
+        pipeline: &Pipeline,
+        options: &Options,
+        wanted: Vec<(Address, Target)>,
+        choice: Choice,
+    ) -> Result<Self, Error> {
+        let session = &pipeline.session;
+        let mut change = Self {
+            pipeline: pipeline.clone(),
+            options: options.clone(),
+            moves: Vec::new(),
+            clusters: BTreeMap::new(),
+            problems: None,
+        };
+        let mut problems = Vec::new();
+        for (address, target) in wanted {
+            check_one(&address)?;
+            if keeper::made(&address).is_some() {
+                return Err(Error::Usage(format!(
+                    "{address} is a keeper, and an undo depends on its position; `milepost group delete` releases it"
+                )));
+            }
+            let planned = if is_kafka(&address) {
+                change.plan_group(&address, target, choice)
+            } else {
+                change.plan_reader(&address, target, choice)
+            };
+            match planned? {
+                _ if session.stop.is_set() => return Err(Error::Stopped),
+                Ok(one) if options.no_snapshot => {
+                    change.moves.push(Move { plan: one.plan.without_snapshot(), ..one });
+                }
+                Ok(one) => change.moves.push(one),
+                Err(problem) => problems.push(problem.about(address)),
+            }
+        }
+        if choice != Choice::Named && !change.moves.is_empty() {
+            for problem in problems.extract_if(.., |problem| problem.cause == Cause::ReadOnly) {
+                session.note(&format!("skipped {problem}"));
+            }
+            if choice == Choice::InSnapshot && !problems.is_empty() {
+                session.note("nothing was changed; to restore only some readers, name their addresses after the snapshot");
+            }
+        }
+        session.fail(problems)?;
+        change.clusters.values_mut().try_for_each(GroupChange::warn)?;
+        Ok(change)
+    }
+
+    fn plan_reader(
+        &self,
+        address: &Address,
+        mut target: Target,
+        choice: Choice,
+    ) -> Result<Result<Move, Problem>, Error> {
+        let stop = &self.pipeline.session.stop;
+        let mut adapter = self.pipeline.open(address).map_err(|problem| problem.about(address))?;
+        let (listing, mut adapter) = waiting(stop, move || (adapter.read(Effort::BeforeMove), adapter))?;
+        let mut reader = match only_reader(listing, address) {
+            Ok(reader) => reader,
+            Err(problem) => return Ok(Err(problem)),
+        };
+        let is_partial = narrow(&mut reader, &mut target, self.options.lanes(), choice)?;
+        waiting(stop, move || {
+            let plan = target.check(&reader).and_then(|()| adapter.plan(&reader, &target))?;
+            Ok(Move {
+                writer: Writer::Adapter(adapter),
+                reader,
+                is_partial,
+                target,
+                plan,
+                keeper: None,
+                results: BTreeMap::new(),
+            })
+        })
+    }
+
+    /// All groups of a cluster share one connection.
+    fn plan_group(
+        &mut self,
+        address: &Address,
+        mut target: Target,
+        choice: Choice,
+    ) -> Result<Result<Move, Problem>, Error> {
+        let groups = match self.clusters.entry(address.server()) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(new) => {
+                // The adapter refuses an invalid address.
+                self.pipeline.open(address).map_err(|problem| problem.about(address))?;
+                let session = self.pipeline.kafka_session(address);
+                match session.connect().and_then(|cluster| GroupChange::empty(&session, cluster)) {
+                    Ok(groups) => new.insert(groups),
+                    Err(error) => return Ok(Err(error.into_problem())),
+                }
+            }
+        };
+        let mut reader = match only_reader(kafka::read(&mut groups.cluster, address), address) {
+            Ok(reader) => reader,
+            Err(problem) => return Ok(Err(problem)),
+        };
+        let is_partial = narrow(&mut reader, &mut target, self.options.lanes(), choice)?;
+        let planned =
+            target.check(&reader).and_then(|()| kafka_view::plan(&mut groups.cluster, &reader, &target));
+        Ok(planned.and_then(|plan| groups.add(plan).map_err(kafka::problem)).map(|index| {
+            let plan = kafka_view::view(&groups.plans[index], matches!(target, Target::Place(_)));
+            Move {
+                writer: Writer::Group(index),
+                reader,
+                is_partial,
+                target,
+                plan,
+                keeper: None,
+                results: BTreeMap::new(),
+            }
+        }))
+    }
+}
+
+/// Keeps the chosen lanes of a reader and of its saved positions. Returns whether the move is of some lanes only.
+fn narrow(reader: &mut Reader, target: &mut Target, lanes: Lanes<'_>, choice: Choice) -> Result<bool, Error> {
+    let mut names: Vec<&str> = reader.lanes.iter().map(|lane| lane.name.as_str()).collect();
+    if let Target::Saved(saved) = &*target {
+        names.extend(saved.lanes.iter().map(|lane| lane.name.as_str()));
+    } else if reader.activity == Activity::Absent {
+        let message = "it does not exist; `milepost group list` with a shorter address shows those that do";
+        return Err(Problem::not_found(message).about(&reader.address).into());
+    }
+    if choice != Choice::Filtered {
+        lanes.check_used(&names)?;
+    }
+    reader.lanes.retain(|lane| lanes.takes(&lane.name));
+    let Target::Saved(saved) = target else { return Ok(!lanes.is_all()) };
+    saved.lanes.retain(|lane| lanes.takes(&lane.name));
+    reader.lanes.retain(|lane| !saved.is_partial || saved.lane(&lane.name).is_some());
+    saved.is_partial |= !lanes.is_all();
+    Ok(saved.is_partial)
+}

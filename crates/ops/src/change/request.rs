@@ -1,0 +1,150 @@
+//! What a caller can ask for.
+
+use milepost_admin::TopicFilter;
+use milepost_admin::formats::any::OffsetFile;
+use milepost_admin::gather::Places;
+use milepost_admin::plan::reset::Metadata;
+use milepost_admin::plan::{Deletion, Unchanged};
+use milepost_client::TopicPartition;
+use milepost_client::groups::Retention;
+use milepost_history::EventId;
+use milepost_positions::Consent;
+
+use crate::Error;
+use crate::select::{Lanes, Selection};
+
+/// A change. Wherever it has the name of a group, `kafka://HOST/GROUP` works too.
+pub enum Request {
+    /// Move groups or readers.
+    Reset(Reset),
+    /// Create a group with offsets.
+    Create {
+        /// It must not exist.
+        group: String,
+        /// As in [`Reset::target`].
+        target: String,
+    },
+    /// Copy offsets into a group.
+    Copy {
+        /// A group, or a reader that keeps offsets of Kafka.
+        from: String,
+        /// A group.
+        to: String,
+        /// Where they go.
+        mapping: Mapping,
+    },
+    /// Commit the offsets of a file.
+    Import(Import),
+    /// Take back an event.
+    Undo {
+        /// A group or an address.
+        name: String,
+        /// By default the last one.
+        event: Option<EventId>,
+    },
+    /// Restore deleted offsets where this group has none.
+    Undelete(String),
+    /// Restore a snapshot.
+    Restore {
+        /// Its name.
+        snapshot: String,
+        /// Groups, addresses, or the last parts of saved addresses; all if empty.
+        names: Vec<String>,
+    },
+    /// Restore a group of the session's cluster, wherever else the snapshot has readers of that name.
+    RestoreGroup {
+        /// The name of the snapshot.
+        snapshot: String,
+        /// The group.
+        group: String,
+    },
+    /// Delete offsets of a group: those of the chosen topics, and these.
+    DeleteOffsets {
+        /// The group.
+        group: String,
+        /// Those of topics that no member subscribes to.
+        unsubscribed: bool,
+        /// Those of topics that are gone.
+        gone: bool,
+        /// How they are deleted.
+        deletion: Deletion,
+    },
+    /// Delete groups, or release keepers.
+    Delete(Selection),
+    /// Set how long the offsets of a group are kept.
+    Retention {
+        /// It need not exist.
+        group: String,
+        /// Its own retention, or `Some(None)` for that of the cluster. With `None`, the plan only shows the present one.
+        own: Option<Option<Retention>>,
+    },
+}
+
+/// A move to a target.
+pub struct Reset {
+    /// What moves.
+    pub selection: Selection,
+    /// As a person writes it: `earliest`, `@-1h`, or a place in the notation of the system.
+    pub target: String,
+    /// A group's name needs this, or topics.
+    pub all_topics: bool,
+    /// What becomes of the metadata of offsets.
+    pub metadata: Metadata,
+    /// What becomes of offsets that stay.
+    pub unchanged: Unchanged,
+}
+
+/// The offsets of a file.
+pub struct Import {
+    /// Its content.
+    pub file: OffsetFile,
+    /// The group, if the file names none.
+    pub group: Option<String>,
+    /// Old and new names of groups.
+    pub groups: Vec<(String, String)>,
+    /// Where the offsets go.
+    pub mapping: Mapping,
+}
+
+/// Where copied offsets go.
+pub struct Mapping {
+    /// Old and new names of topics.
+    pub topics: Vec<(String, String)>,
+    /// How positions are found there.
+    pub places: Places,
+    /// Whether a group with members is left out. Otherwise it refuses the change.
+    pub skip_non_empty: bool,
+}
+
+/// What all changes have.
+#[derive(Clone, Debug, Default)]
+pub struct Options {
+    /// Only these topics or partitions.
+    pub topics: Vec<TopicFilter>,
+    /// Only these lanes of a reader with an address.
+    pub lanes: Vec<String>,
+    /// The risks that the user accepts.
+    pub consent: Consent,
+    /// Whether the change saves nothing for an undo.
+    pub no_snapshot: bool,
+    /// Whether the plan is applied at once, without a person who reads it.
+    pub is_unattended: bool,
+}
+
+impl Options {
+    pub(super) fn lanes(&self) -> Lanes<'_> {
+        Lanes { names: &self.lanes, topics: &self.topics }
+    }
+
+    pub(super) fn takes(&self, partition: &TopicPartition) -> bool {
+        self.topics.is_empty() || self.topics.iter().any(|topic| topic.takes(partition))
+    }
+
+    /// Refuses a selection that would be ignored.
+    pub(super) fn check_for_groups(&self) -> Result<(), Error> {
+        if self.lanes.is_empty() {
+            return Ok(());
+        }
+        Err(Error::Usage("--lane applies to addresses; for a group, use --topic".to_owned()))
+    }
+}

@@ -1,0 +1,137 @@
+//! The steps of a change to the retention of a group's offsets. A shorter one can delete them.
+
+use milepost_admin::snapshot::{Header, Scope};
+use milepost_admin::{Reason, checkup, counted, gather, shown_name};
+use milepost_client::groups::{self, Retention};
+use milepost_client::{ClientError, Cluster};
+use milepost_doctor::{Position, expires};
+
+use super::steps::{Capture, Document, Notice, Report, Steps};
+use crate::documents::group_retention::GroupRetention;
+use crate::log::{State, Subject};
+use crate::pipeline::resolve_group;
+use crate::{Error, Session, clock, ledger};
+
+/// An expiry within this time counts as immediate: by default the server looks for expired offsets that often.
+const AT_ONCE_MS: i64 = 10 * 60_000;
+
+pub(super) struct RetentionChange {
+    session: Session,
+    cluster: Cluster,
+    /// `None` if the retention is only shown.
+    subject: Option<Subject>,
+    group: String,
+    /// What it is afterwards.
+    retention: groups::GroupRetention,
+    /// Whether offsets may expire at once.
+    is_risky: bool,
+    failure: Option<ClientError>,
+}
+
+impl RetentionChange {
+    pub(super) fn plan(session: &Session, name: &str, own: Option<Option<Retention>>) -> Result<Self, Error> {
+        let (session, group) = resolve_group(session, name)?;
+        if group.is_empty() {
+            return Err(Error::Usage(
+                "the name of the group is empty; only a group with a name can have settings".to_owned(),
+            ));
+        }
+        let mut cluster = session.connect()?;
+        let old = read(&mut cluster, &group)?;
+        if gather::group(&mut cluster, &group)?.absence().is_some() {
+            session.note(&format!(
+                "{}: the group does not exist; the retention applies once it does",
+                shown_name(&group)
+            ));
+        }
+        let retention = groups::GroupRetention { own: own.unwrap_or(old.own), ..old };
+        let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
+        let subject = own.map(|_| Subject {
+            name: group.clone(),
+            address: None,
+            cluster_id,
+            state: State::Started,
+            lanes: Vec::new(),
+        });
+        let mut change = Self { session, cluster, subject, group, retention, is_risky: false, failure: None };
+        if retention.effective() < old.effective()
+            && let Some(danger) = change.danger(retention.effective())?
+        {
+            change.session.note(&format!("{}: {danger}", shown_name(&change.group)));
+            change.is_risky = true;
+        }
+        Ok(change)
+    }
+
+    /// What a shorter retention does to the offsets, if it may do harm.
+    fn danger(&mut self, shorter: Retention) -> Result<Option<String>, Error> {
+        let mut found =
+            ledger::with_commits(&self.session, &mut self.cluster, std::slice::from_ref(&self.group))?;
+        let Some(mut group) = found.facts.groups.pop() else { return Ok(None) };
+        group.retention = checkup::retention(Some(shorter));
+        let soon = clock::now().plus_ms(AT_ONCE_MS);
+        let is_doomed = |one: &&_| expires(&found.facts, &group, one).is_some_and(|end| end <= soon);
+        let doomed = group.partitions.iter().filter(is_doomed).count();
+        if doomed > 0 {
+            return Ok(Some(format!(
+                "this retention lets {} expire at once",
+                counted(doomed, "committed offset")
+            )));
+        }
+        let is_unknown = group.kind.is_none()
+            || group.partitions.iter().any(|one| one.position != Position::Never && one.commits.is_none());
+        let why = found.unseen().into_iter().next().map(|reason| format!(" ({reason})")).unwrap_or_default();
+        Ok(is_unknown.then(|| format!("cannot tell whether this retention lets offsets expire at once{why}")))
+    }
+}
+
+impl Steps for RetentionChange {
+    fn document(&self, report: &Report) -> Document {
+        Document::Retention(GroupRetention::new(&self.group, self.retention, report.undo.clone()))
+    }
+
+    fn subjects(&self) -> Vec<Subject> {
+        Vec::from_iter(self.subject.clone())
+    }
+
+    fn is_harmless(&self) -> bool {
+        !self.is_risky
+    }
+
+    /// A later commit only delays the expiry.
+    fn recheck(&mut self, _: bool) -> Result<(), Error> {
+        Ok(())
+    }
+
+    fn capture(&mut self, header: Header) -> Result<Option<Capture>, Error> {
+        let parts = [(self.group.as_str(), Scope::Everything)];
+        self.is_risky
+            .then(|| super::groups::capture(&self.session, &mut self.cluster, header, &parts))
+            .transpose()
+    }
+
+    fn write(&mut self, _: &mut dyn FnMut(Notice)) {
+        self.failure = groups::set_retention(&mut self.cluster, &self.group, self.retention.own).err();
+        if let Some(subject) = &mut self.subject {
+            subject.state = match &self.failure {
+                None => State::Done,
+                Some(error) if error.code().is_some() => State::Unchanged,
+                Some(_) => State::Incomplete,
+            };
+        }
+    }
+
+    fn conclude(&mut self, _: State, report: &mut Report) {
+        report.errors.extend(self.failure.take().map(Error::from));
+    }
+}
+
+fn read(cluster: &mut Cluster, group: &str) -> Result<groups::GroupRetention, Error> {
+    let found = groups::retention(cluster, &[group])?.remove(group).transpose()?.flatten();
+    found.ok_or_else(|| {
+        Error::from(Reason::other(
+            "this cluster has no retention for single groups; only a current milepost server has. Set offsets.retention.minutes on \
+             its brokers, or save the offsets with `milepost group snapshot create`",
+        ))
+    })
+}

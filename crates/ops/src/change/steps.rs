@@ -1,0 +1,116 @@
+//! What differs between the kinds of changes. `prepared` calls these steps in their order.
+
+use milepost_admin::snapshot::{Header, Snapshot};
+use milepost_positions::Saved;
+
+use crate::Error;
+use crate::documents::group_delete::GroupDelete;
+use crate::documents::group_retention::GroupRetention;
+use crate::documents::offset_change::OffsetChange;
+use crate::documents::positions::changes::{Moves, Released};
+use crate::forecast::PlanForecast;
+use crate::log::{State, Subject};
+
+/// A plan or its result, in the form that its request has in JSON.
+#[derive(Debug, serde::Serialize)]
+#[serde(untagged)]
+pub enum Document {
+    /// Offsets of groups with names.
+    Offsets(OffsetChange),
+    /// Moves of readers with addresses.
+    Moves(Moves),
+    /// Deletions of groups.
+    Deletions(GroupDelete),
+    /// Releases of keepers.
+    Keepers(Released),
+    /// The retention of a group.
+    Retention(GroupRetention),
+}
+
+/// What a person must know before a write, in case the program is killed during it. Each has a command.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Notice {
+    /// This restores the snapshot.
+    Undo(String),
+    /// This releases the keeper that is made now.
+    Keeper(String),
+}
+
+impl std::fmt::Display for Notice {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Undo(command) => write!(f, "undo: {command}"),
+            Self::Keeper(command) => {
+                write!(f, "release the keeper when you no longer need the undo: {command}")
+            }
+        }
+    }
+}
+
+/// What there is to tell after a change, beside the result of each position.
+#[derive(Debug, Default)]
+pub struct Report {
+    /// The snapshot with the positions before.
+    pub snapshot: Option<String>,
+    /// The command that restores them.
+    pub undo: Option<String>,
+    /// The command that finishes an incomplete move.
+    pub finish: Option<String>,
+    /// What became of the keepers of restored positions.
+    pub keepers: Vec<String>,
+    /// Warnings, and what to do next.
+    pub notes: Vec<String>,
+    /// Why the change has failed, wholly or in part. The last one says how.
+    pub errors: Vec<Error>,
+}
+
+/// What is saved before a change.
+pub(super) struct Capture {
+    pub(super) snapshot: Snapshot,
+    /// The planned positions, so that a restore can finish a move that was killed. Empty if it needs none.
+    pub(super) targets: Vec<Saved>,
+    /// What a command that restores either of them needs, beside the folder.
+    pub(super) restore_flags: String,
+    pub(super) can_be_undone: bool,
+}
+
+/// A planned change. Only `write` and `conclude` change anything.
+pub(super) trait Steps: Send {
+    /// The plan, with the results so far.
+    fn document(&self, report: &Report) -> Document;
+
+    /// What it changes, and how far each change has come. Empty if there is nothing to write.
+    fn subjects(&self) -> Vec<Subject>;
+
+    /// Whether it can cost neither a position nor a record.
+    fn is_harmless(&self) -> bool {
+        false
+    }
+
+    /// Why it must not be applied.
+    fn refusals(&self) -> Vec<Error> {
+        Vec::new()
+    }
+
+    /// The parts of the request that it cannot do. It does the others.
+    fn shortfalls(&self) -> Vec<Error> {
+        Vec::new()
+    }
+
+    /// What the groups have to read afterwards.
+    fn forecasts(&mut self) -> Result<Vec<PlanForecast>, Error> {
+        Ok(Vec::new())
+    }
+
+    /// Refuses the plan if its facts have changed.
+    fn recheck(&mut self, is_unattended: bool) -> Result<(), Error>;
+
+    /// The present positions. `None` if nothing can be saved.
+    fn capture(&mut self, header: Header) -> Result<Option<Capture>, Error>;
+
+    /// Writes and reads back. A failure or a stop leaves its result for `conclude`.
+    fn write(&mut self, notify: &mut dyn FnMut(Notice));
+
+    /// Reports the results, and cleans up after a success. It also runs if there was nothing to write.
+    fn conclude(&mut self, state: State, report: &mut Report);
+}

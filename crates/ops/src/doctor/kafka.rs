@@ -1,0 +1,145 @@
+//! Checks one Kafka cluster.
+
+use std::time::Instant;
+
+use milepost_admin::Reason;
+use milepost_admin::checkup::{self, Checkup};
+use milepost_admin::recorded::witness::Witness;
+use milepost_admin::recorded::words;
+use milepost_client::Cluster;
+use milepost_doctor::{GroupFacts, examine};
+use milepost_history::{Gap, GapReason, SKIP_LASTS_MS};
+
+use super::{Examined, Query};
+use crate::ledger::{self, History};
+use crate::log::events;
+use crate::recorded::{self, Found, OffsetsLog, Wanted, past};
+use crate::{Error, Session, clock};
+
+/// The groups to check in one Kafka cluster; without names, all.
+pub(super) struct Scope<'a> {
+    pub(super) query: &'a Query,
+    pub(super) session: &'a Session,
+    pub(super) groups: &'a [String],
+}
+
+pub(super) fn examine_cluster(scope: &Scope<'_>) -> Result<Examined, Error> {
+    let Scope { query, groups, .. } = *scope;
+    let mut cluster = scope.session.connect()?;
+    let (names, refused) = if groups.is_empty() {
+        let listed = query.selection.filter.list(&mut cluster)?;
+        (listed.groups.into_keys().collect(), listed.refused)
+    } else {
+        (groups.to_vec(), Vec::new())
+    };
+    let begun = Instant::now();
+    let mut checkup = checkup::gather(&mut cluster, &names)?;
+    let (history, recorded) = read_logs(scope, &mut cluster, &checkup)?;
+    if let Some(between) = query.between {
+        let left = between.saturating_sub(begun.elapsed());
+        scope.session.note(&format!("first check done; checking again in {} s", left.as_secs_f32().ceil()));
+        cluster.pause(left)?;
+        let ms = i64::try_from(begun.elapsed().as_millis()).unwrap_or(i64::MAX);
+        let before = std::mem::replace(&mut checkup, checkup::gather(&mut cluster, &names)?);
+        checkup.note_earlier(before, ms);
+    }
+    checkup.look_at_suspect_commits(&mut cluster)?;
+    checkup.facts.now = Some(clock::now());
+    checkup.note(&history.ledger, &history.whole);
+    note_history(scope, &mut cluster, &recorded, &mut checkup)?;
+    for error in refused {
+        checkup.miss("some groups", error.into());
+    }
+    for (what, reason) in history.unseen {
+        checkup.miss(&what, reason);
+    }
+    Ok(Examined {
+        found: examine(&checkup.facts),
+        flags: scope.session.cluster_flags(),
+        history_flag: scope.session.history_flag(),
+        unseen: checkup.unseen(),
+        missed: groups
+            .iter()
+            .find(|name| checkup.absent.contains(*name))
+            .map(|name| Reason::no_such_group(name)),
+        checked: checkup.facts.groups.iter().filter(|group| is_seen(group)).count(),
+        readers: Vec::new(),
+        facts: checkup.facts,
+    })
+}
+
+/// Whether the cluster has told anything about a group.
+fn is_seen(group: &GroupFacts) -> bool {
+    group.state.is_some() || !group.partitions.is_empty()
+}
+
+/// Reads the history, and `__consumer_offsets`. Without a kept history, one pass over that topic serves both.
+fn read_logs(scope: &Scope<'_>, cluster: &mut Cluster, checkup: &Checkup) -> Result<(History, Found), Error> {
+    let query = scope.query;
+    let wanted = Wanted {
+        groups: (!scope.groups.is_empty()).then(|| scope.groups.iter().cloned().collect()),
+        offsets_log: if query.history.is_zero() {
+            OffsetsLog::Never
+        } else {
+            OffsetsLog::AfterKept(query.history)
+        },
+        ..Wanted::default()
+    };
+    let mut found = recorded::load(scope.session, cluster, &wanted)?;
+    if query.history.is_zero() {
+        return Ok((History::default(), found));
+    }
+    let retention_ms = checkup.facts.cluster.offsets_retention_ms;
+    let mut witness =
+        found.sources.is_empty().then(|| Witness::new(retention_ms, clock::now(), recorded::seed()));
+    let read =
+        ledger::read_with(scope.session, cluster, &checkup.homes(), Some(query.history), witness.as_mut())?;
+    if let Some(witness) = witness {
+        found.history = witness.finish(&read.whole);
+    }
+    Ok((read, found))
+}
+
+/// Adds the skips to the facts. Says what the history lacks, and what became of named groups that do not exist.
+fn note_history(
+    scope: &Scope<'_>,
+    cluster: &mut Cluster,
+    found: &Found,
+    checkup: &mut Checkup,
+) -> Result<(), Error> {
+    let query = scope.query;
+    found.notes.iter().filter(|note| !found.damage.contains(note)).for_each(|note| scope.session.note(note));
+    for damage in &found.damage {
+        checkup.miss("the history", Reason::other(damage.clone()));
+    }
+    let is_lack_of_memory =
+        |gap: &&Gap| gap.reason == GapReason::Memory && gap.until.plus_ms(SKIP_LASTS_MS) > clock::now();
+    if let Some(gap) = found.history.gaps.iter().find(is_lack_of_memory) {
+        checkup.miss("the history", Reason::other(format!("the history has a gap; {}", words::gap(gap))));
+    }
+    if !found.sources.is_empty() && !found.is_current {
+        checkup.miss("the history", Reason::other("the history may lack the newest skips and undos"));
+    }
+    if found.sources.is_empty()
+        && found.damage.is_empty()
+        && !checkup.facts.groups.is_empty()
+        && query.is_for_people
+    {
+        scope.session.note(
+            "found no recorded history, so skipped records show only until compaction; `milepost record` keeps one",
+        );
+    }
+    if !scope.groups.is_empty() {
+        past::note_departures(scope.session, &found.history, &checkup.absent);
+    }
+    let (now, cluster_id) = (clock::now(), cluster.metadata(Some(&[]))?.cluster_id);
+    let skips = match events::unconfirmed_skips(scope.session, &found.history, cluster_id.as_deref()) {
+        Ok(skips) => skips,
+        Err(error) => {
+            checkup.miss("snapshots", Reason::other(format!("which resets were confirmed: {error}")));
+            found.history.unconfirmed_skips(now, &[])
+        }
+    };
+    checkup.note_skips(&skips);
+    Ok(())
+}

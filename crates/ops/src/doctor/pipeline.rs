@@ -1,0 +1,130 @@
+//! Checks addresses in any systems, with the rules that compare them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Instant;
+
+use milepost_admin::{Cause, Reason};
+use milepost_doctor::Finding;
+use milepost_positions::{Address, Effort, Problem};
+
+use super::kafka::{Scope, examine_cluster};
+use super::{Examined, Query};
+use crate::addresses::is_kafka;
+use crate::pipeline::{Look, Looker, Pipeline};
+use crate::recorded::readers;
+use crate::{Error, clock};
+
+/// Kafka clusters get all of Kafka's rules, and the other systems their own. All are checked at the same time.
+pub(super) fn examine_pipeline(query: &Query, pipeline: &Pipeline) -> Result<Vec<Examined>, Error> {
+    let mut clusters: BTreeMap<String, Vec<&Address>> = BTreeMap::new();
+    for address in pipeline.addresses.iter().filter(|address| is_kafka(address)) {
+        clusters.entry(address.server()).or_default().push(address);
+    }
+    let of_cluster = |addresses: &[&Address]| {
+        let groups: Option<Vec<String>> =
+            addresses.iter().map(|address| address.path.first().cloned()).collect();
+        let (session, groups) = (pipeline.kafka_session(addresses[0]), groups.unwrap_or_default());
+        match examine_cluster(&Scope { query, session: &session, groups: &groups }) {
+            Err(failure @ (Error::Unreachable(_) | Error::Failed(_))) => {
+                let mut examined = Examined::default();
+                examined.fail(failure.into_problem().about(addresses[0]));
+                Ok(examined)
+            }
+            examined => examined,
+        }
+    };
+    std::thread::scope(|scope| {
+        let threads: Vec<_> =
+            clusters.values().map(|addresses| scope.spawn(|| of_cluster(addresses))).collect();
+        let others = (!pipeline.addresses.iter().all(is_kafka)).then(|| examine_readers(query, pipeline));
+        let failed = |_| Err(Error::Failed("a thread has failed".to_owned()));
+        threads.into_iter().map(|thread| thread.join().unwrap_or_else(failed)).chain(others).collect()
+    })
+}
+
+impl Examined {
+    fn miss(&mut self, problem: Problem) {
+        let cause = if problem.cause == milepost_positions::Cause::Unreachable {
+            Cause::Unreachable
+        } else {
+            Cause::Other
+        };
+        self.unseen.push(Reason { words: problem.words, cause });
+    }
+
+    /// Nothing is known about an address. Unless it is only unreachable, that is an error of the command.
+    fn fail(&mut self, problem: Problem) {
+        self.miss(problem);
+        self.missed = self.missed.take().or(self
+            .unseen
+            .last()
+            .filter(|reason| reason.cause != Cause::Unreachable)
+            .cloned());
+    }
+}
+
+/// Checks all readers but Kafka's groups. It reads those too, for the rules that compare.
+pub fn examine_readers(query: &Query, pipeline: &Pipeline) -> Result<Examined, Error> {
+    let (mut looker, begun) = (Looker::new(pipeline)?, Instant::now());
+    let mut look = looker.look(Effort::Thorough)?;
+    let mut earlier: Option<Look> = None;
+    if let Some(between) = query.between {
+        pipeline.session.note(&format!(
+            "first check done; checking again in {} s",
+            between.saturating_sub(begun.elapsed()).as_secs_f32().ceil()
+        ));
+        clock::pause_until(begun + between, &pipeline.session.stop);
+        earlier = Some(std::mem::replace(&mut look, looker.look(Effort::Thorough)?));
+    }
+    let found =
+        look.findings(earlier.as_ref()).into_iter().filter(|(listing, ..)| !is_kafka(&listing.address));
+    let mut examined = Examined {
+        found: found.map(|(.., finding)| finding).collect(),
+        flags: pipeline.login_flags(),
+        history_flag: pipeline.session.history_flag(),
+        ..Examined::default()
+    };
+
+    for address in pipeline.addresses.iter().filter(|address| !is_kafka(address)) {
+        match readers::losses(&pipeline.session, address) {
+            Ok(losses) => {
+                if losses.is_damaged {
+                    examined.miss(Problem::other(format!(
+                        "the history of {address} is damaged, and may lack a loss"
+                    )));
+                }
+                let is_shown = |(rule, past): &(String, Finding)| {
+                    examined.found.iter().any(|now| now.rule == rule && now.subject == past.subject)
+                };
+                let losses: Vec<Finding> = losses
+                    .found
+                    .into_iter()
+                    .filter(|loss| !is_shown(loss))
+                    .map(|(_, finding)| finding)
+                    .collect();
+                examined.found.extend(losses);
+            }
+            Err(failure) => examined.miss(failure.into_problem().about(format!("the history of {address}"))),
+        }
+    }
+    let (taken, hidden): (Vec<_>, Vec<_>) = look
+        .readers()
+        .map(|(_, reader)| reader)
+        .partition(|reader| query.selection.filter.takes_reader(reader));
+    let hidden: BTreeSet<String> = hidden.iter().map(|reader| reader.address.to_string()).collect();
+    examined.readers = taken.iter().map(|one| one.address.clone()).filter(|one| !is_kafka(one)).collect();
+    examined.checked = examined.readers.len();
+    let mut seen = BTreeSet::new();
+    examined.found.retain(|one| {
+        one.subject.group.as_ref().is_none_or(|reader| !hidden.contains(reader))
+            && seen.insert((one.rule, one.subject.group.clone(), one.says.clone()))
+    });
+    look.listings.retain(|listing| !is_kafka(&listing.address));
+    for (address, problem) in
+        std::mem::take(&mut look.failed).into_iter().filter(|(address, _)| !is_kafka(address))
+    {
+        examined.fail(problem.about(address));
+    }
+    look.errors().into_iter().chain(look.unseen()).for_each(|problem| examined.miss(problem));
+    Ok(examined)
+}

@@ -1,0 +1,102 @@
+//! The output of `milepost doctor`.
+
+use milepost_admin::Reason;
+use serde::Serialize;
+
+use super::{Problem, VERSION};
+
+/// Problems with groups and their offsets.
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Doctor {
+    /// Version of the document.
+    version: u32,
+    /// The severity of the worst finding; null if there are no findings.
+    worst: Option<Severity>,
+    /// The findings, the most severe first.
+    findings: Vec<Finding>,
+    /// Number of findings that `--ignore` has left out.
+    ignored: usize,
+    /// What could not be checked.
+    unseen: Vec<Problem>,
+}
+
+/// A finding.
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Finding {
+    /// Id of the rule that found it.
+    pub rule: &'static str,
+    /// How bad it is.
+    pub severity: Severity,
+    /// Group id, or the address of a reader; null if it is about the cluster.
+    pub group: Option<String>,
+    /// Topic name, or the lane of a reader; null if it is about more than that.
+    topic: Option<String>,
+    /// Partition number; null if it is about more than a partition.
+    partition: Option<i32>,
+    /// What was found.
+    pub says: String,
+    /// Why it matters.
+    pub why: &'static str,
+    /// How to fix it: a command, or what to do.
+    pub fix: String,
+    /// Whether `fix` is a command.
+    is_command: bool,
+    /// Command that prints the records in question; null if the finding is about none that exist.
+    pub read: Option<String>,
+}
+
+/// How bad a finding is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub enum Severity {
+    /// Worth knowing.
+    #[serde(rename = "notice")]
+    Notice,
+    /// Records or offsets may be lost, or the group may get stuck.
+    #[serde(rename = "warning")]
+    Warning,
+    /// Records or offsets are being lost, or the group is stuck.
+    #[serde(rename = "critical")]
+    Critical,
+}
+
+impl Doctor {
+    pub(crate) fn new(
+        worst: Option<Severity>,
+        findings: Vec<Finding>,
+        ignored: usize,
+        unseen: &[Reason],
+    ) -> Self {
+        Self { version: VERSION, worst, findings, ignored, unseen: Problem::of_all(unseen) }
+    }
+}
+
+impl Finding {
+    /// A finding, with its commands as they can be typed.
+    pub fn new(found: &milepost_doctor::Finding, fix: String, read: Option<String>) -> Self {
+        Self {
+            rule: found.rule,
+            severity: found.severity.into(),
+            group: found.subject.group.clone(),
+            topic: found.subject.topic.clone(),
+            partition: found.subject.partition.map(|partition| partition.0),
+            says: found.says.clone(),
+            why: found.why,
+            fix,
+            is_command: !matches!(found.fix, milepost_doctor::Fix::ByHand(_)),
+            read,
+        }
+    }
+}
+
+impl From<milepost_doctor::Severity> for Severity {
+    fn from(severity: milepost_doctor::Severity) -> Self {
+        match severity {
+            milepost_doctor::Severity::Notice => Self::Notice,
+            milepost_doctor::Severity::Warning => Self::Warning,
+            milepost_doctor::Severity::Critical => Self::Critical,
+        }
+    }
+}

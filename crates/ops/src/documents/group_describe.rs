@@ -1,0 +1,289 @@
+//! The output of `milepost group describe`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use milepost_admin::commit_metadata::done_map::DoneMap;
+use milepost_admin::commit_metadata::{self, CommitMetadata};
+use milepost_admin::{GroupFacts, PartitionFacts, Position, Reason};
+use milepost_client::TopicPartition;
+use milepost_client::groups::{MemberDescription, Work};
+use milepost_model::{Offset, Timestamp};
+use serde::Serialize;
+
+use super::{Groups, Identity, Optional, Owner, Problem, Standing, Totals, lag_number};
+
+/// Committed offsets and lag of groups.
+#[derive(Debug, Serialize)]
+#[serde(transparent)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct GroupDescribe(pub Groups<Group>);
+
+/// A group.
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Group {
+    /// Its name, type and state.
+    #[serde(flatten)]
+    pub identity: Identity<Option<String>>,
+    /// Number of members; null if it is not known.
+    members: Option<usize>,
+    /// Its partitions: all of each topic that it has committed offsets for or subscribes to. Absent with `--by topic` or `--by group`.
+    #[serde(skip_serializing_if = "Optional::is_absent")]
+    pub partitions: Optional<Vec<Partition>>,
+    /// Its topics; only with `--by topic`.
+    #[serde(skip_serializing_if = "Optional::is_absent")]
+    pub topics: Optional<Vec<Topic>>,
+    /// Sums over its partitions.
+    pub totals: Totals,
+    /// Why a group of Kafka Connect workers has no committed offsets, and which groups have them; or where the real position is, if
+    /// the offsets are only a copy. Only for such groups.
+    #[serde(skip_serializing_if = "Optional::is_absent")]
+    pub note: Optional<String>,
+}
+
+/// A topic of a group.
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Topic {
+    /// Topic name.
+    pub topic: String,
+    /// Sums over the group's partitions of this topic.
+    pub totals: Totals,
+}
+
+/// A partition of a group.
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Partition {
+    /// Topic name.
+    pub topic: String,
+    /// Partition number.
+    pub partition: i32,
+    /// Committed offset, which is the next offset to read; null if there is none or it is not known.
+    pub offset: Option<i64>,
+    /// Leader epoch committed with the offset; null if there is none.
+    pub leader_epoch: Option<i32>,
+    /// Metadata committed with the offset; null if there is no committed offset.
+    pub metadata: Option<String>,
+    /// The metadata decoded, if a parallel consumer or Kafka Streams wrote it, else null.
+    pub metadata_decoded: Option<Decoded>,
+    /// The share group's start offset, null if it has not read the partition yet; only for share groups.
+    #[serde(skip_serializing_if = "Optional::is_absent")]
+    pub share_start_offset: Optional<Option<i64>>,
+    /// How the committed offset relates to the log.
+    pub standing: Standing,
+    /// Records between the committed offset and the high watermark. Negative if the committed offset is beyond the log end;
+    /// null if there is none, or if the lag is not known.
+    pub lag: Option<i64>,
+    /// The same up to the last stable offset, for consumers with `isolation.level=read_committed`.
+    pub stable_lag: Option<i64>,
+    /// The lag, or all records of the log if there is no committed offset: what a consumer with `auto.offset.reset=earliest`
+    /// reads; null if it is not known.
+    pub waiting: Option<i64>,
+    /// Log start offset; null if it is not known.
+    pub log_start: Option<i64>,
+    /// Log end offset, which is the high watermark; null if it is not known.
+    pub log_end: Option<i64>,
+    /// Last stable offset; null if it is not known.
+    pub log_stable_end: Option<i64>,
+    /// How long the next record has been waiting, by its timestamp; null if it is not known. Without `--time-lag`, at most 500 records are
+    /// looked up.
+    pub time_lag_ms: Option<i64>,
+    /// How `time_lag_ms` was found: `next record`, or null.
+    time_lag_method: Option<&'static str>,
+    /// When the offset was committed, in milliseconds since 1970; null without `--commit-times`, or if it is not known.
+    pub committed_at_ms: Option<i64>,
+    /// When the offset expires; null without `--commit-times`, while it does not expire, or if it is not known.
+    pub expires_at_ms: Option<i64>,
+    /// The member that the partition is assigned to; null if there is none, and for share groups.
+    pub member: Option<Owner>,
+    /// How many members read the partition.
+    #[serde(skip)]
+    pub readers: usize,
+    /// Why a value is not known.
+    #[serde(flatten)]
+    pub problem: Option<Problem>,
+}
+
+/// Metadata of a known format.
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(tag = "kind")]
+pub enum Decoded {
+    /// Written by the parallel consumer.
+    #[serde(rename = "parallel-consumer")]
+    ParallelConsumer {
+        /// Name of the encoding.
+        encoding: &'static str,
+        /// End of the offsets that the metadata covers; records from here on are not processed.
+        map_end: i64,
+        /// Number of processed records after the committed offset.
+        done: i64,
+        /// First and last offset of ranges of processed records.
+        done_ranges: Vec<[i64; 2]>,
+        /// Number of further ranges.
+        more_done_ranges: usize,
+        /// Number of records that are not processed yet; null if it is not known.
+        remaining: Option<i64>,
+        /// Whether the metadata covers offsets beyond the log end, so it belongs to another log; null if it is not known.
+        beyond_log_end: Option<bool>,
+    },
+    /// Written by Kafka Streams.
+    #[serde(rename = "kafka-streams")]
+    Streams {
+        /// Version of the format.
+        version: u8,
+        /// Highest timestamp of a processed record, in milliseconds since 1970; null if there is none yet.
+        partition_time: Option<i64>,
+        /// What processors store, by their names: mostly times in milliseconds since 1970.
+        processors: BTreeMap<String, i64>,
+    },
+    /// The offset is only a copy; the real position is in a database.
+    #[serde(rename = "copy-of-table")]
+    CopyOfTable {
+        /// Name of the table that has the real position.
+        table: String,
+    },
+}
+
+/// When the offset of a partition was committed, and when it expires, as far as that is known.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Times {
+    /// The time of the last commit.
+    pub committed: Option<Timestamp>,
+    /// When the offset expires.
+    pub expires: Option<Timestamp>,
+}
+
+impl Group {
+    /// A group with its sums, to which the caller adds partitions or topics.
+    pub fn new(group: &GroupFacts) -> Self {
+        let known = group.known();
+        Self {
+            identity: Identity {
+                group: group.group.clone(),
+                kind: known.map(|known| known.kind.name().to_owned()),
+                state: known.map(|known| known.state.clone()),
+            },
+            members: known.map(|known| known.members.len()),
+            partitions: Optional(None),
+            topics: Optional(None),
+            totals: Totals::from(&group.totals()),
+            note: Optional(note(group)),
+        }
+    }
+}
+
+impl Topic {
+    /// The topics of a group, by name.
+    pub fn of(group: &GroupFacts) -> Vec<Self> {
+        let mut topics: BTreeMap<&str, Vec<&PartitionFacts>> = BTreeMap::new();
+        for one in &group.partitions {
+            topics.entry(&one.partition.topic).or_default().push(one);
+        }
+        let sums = |(topic, partitions): (&str, Vec<&PartitionFacts>)| Self {
+            topic: topic.to_owned(),
+            totals: Totals::from(&milepost_admin::Totals::of(partitions)),
+        };
+        topics.into_iter().map(sums).collect()
+    }
+}
+
+impl Partition {
+    pub(crate) fn new(group: &GroupFacts, one: &PartitionFacts, times: Times) -> Self {
+        let committed = one.position.committed();
+        let log = one.log.as_ref().ok();
+        let members = group.known().map(|known| known.members.as_slice()).unwrap_or_default();
+        let time_lag_ms = one.time_lag_ms();
+        Self {
+            topic: one.partition.topic.to_string(),
+            partition: one.partition.partition.0,
+            offset: committed.map(|committed| committed.offset.0),
+            leader_epoch: committed.and_then(|committed| committed.leader_epoch).map(|epoch| epoch.0),
+            metadata: committed.map(|committed| committed.metadata.clone()),
+            metadata_decoded: Decoded::of(one),
+            share_start_offset: match &one.position {
+                Position::Share(start) => Optional(Some(start.map(|start| start.offset.0))),
+                _ => Optional(None),
+            },
+            standing: one.standing().into(),
+            lag: lag_number(&one.lag()),
+            stable_lag: one.stable_lag().as_ref().and_then(lag_number),
+            waiting: one.waiting(),
+            log_start: log.map(|log| log.start.offset.0),
+            log_end: log.map(|log| log.end.offset.0),
+            log_stable_end: log.and_then(|log| log.stable_end).map(|offset| offset.0),
+            time_lag_ms,
+            // Records may have been compacted away, and producers set the timestamps.
+            time_lag_method: time_lag_ms.map(|_| "next record"),
+            committed_at_ms: times.committed.map(|time| time.0),
+            expires_at_ms: times.expires.map(|time| time.0),
+            member: one.member.and_then(|index| members.get(index)).map(|member| Owner {
+                member_id: member.member_id.clone(),
+                client_id: member.client_id.clone(),
+                host: member.host.clone(),
+            }),
+            readers: if one.member.is_some() { 1 } else { readers(members, &one.partition) },
+            problem: why(one).map(Problem::from),
+        }
+    }
+}
+
+fn readers(members: &[MemberDescription], partition: &TopicPartition) -> usize {
+    members.iter().filter(|member| member.assigned.contains(partition)).count()
+}
+
+/// Why the offset or the log of a partition is not known.
+fn why(one: &PartitionFacts) -> Option<&Reason> {
+    match (&one.position, &one.log) {
+        (Position::Unknown(reason), _) | (_, Err(reason)) => Some(reason),
+        _ => None,
+    }
+}
+
+/// Where the real position is; or why the group has no committed offsets, and which groups have them.
+fn note(group: &GroupFacts) -> Option<String> {
+    if let Some(elsewhere) = group.elsewhere() {
+        return Some(format!("{}: {}", milepost_admin::shown_name(&group.group), elsewhere.says()));
+    }
+    let known = group.known().filter(|known| known.is_connect())?;
+    let connectors: BTreeSet<&str> = known
+        .members
+        .iter()
+        .filter_map(|member| if let Some(Work::Connect(worker)) = &member.work { Some(worker) } else { None })
+        .flat_map(|worker| worker.assigned.iter().map(|one| one.connector.as_str()))
+        .collect();
+    let why = group.keeps_no_offsets()?.words;
+    if connectors.is_empty() {
+        return Some(why);
+    }
+    let names: Vec<String> = connectors.iter().map(|name| format!("connect-{name}")).collect();
+    Some(format!("{why}; of its connectors, where they are sinks: {}", names.join(", ")))
+}
+
+impl Decoded {
+    fn of(one: &PartitionFacts) -> Option<Self> {
+        let log_end = one.log.as_ref().ok().map(|log| log.end.offset);
+        Some(match commit_metadata::decode(one.position.committed()?)? {
+            CommitMetadata::Done(map) => Self::done(&map, log_end),
+            CommitMetadata::Streams(streams) => Self::Streams {
+                version: streams.version,
+                partition_time: streams.partition_time.map(|time| time.0),
+                processors: streams.processors,
+            },
+            CommitMetadata::CopyOfTable(table) => Self::CopyOfTable { table },
+        })
+    }
+
+    fn done(map: &DoneMap, log_end: Option<Offset>) -> Self {
+        Self::ParallelConsumer {
+            encoding: map.encoding,
+            map_end: map.end.0,
+            done: map.done,
+            done_ranges: map.ranges.iter().map(|range| [range.first.0, range.last.0]).collect(),
+            more_done_ranges: map.more_ranges,
+            remaining: log_end.and_then(|end| map.remaining(end)),
+            beyond_log_end: log_end.map(|end| map.remaining(end).is_none()),
+        }
+    }
+}

@@ -1,0 +1,130 @@
+//! The output of `milepost group peek`.
+
+use milepost_admin::Reason;
+use serde::Serialize;
+
+use super::{Optional, Problem, Standing, VERSION};
+
+/// The records around the committed offsets of a group.
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct GroupPeek {
+    /// Version of the document.
+    version: u32,
+    /// Group id.
+    group: String,
+    /// Its partitions that have a committed offset.
+    pub partitions: Vec<Partition>,
+    /// What could not be read.
+    errors: Vec<Problem>,
+}
+
+/// A partition of the group.
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Partition {
+    /// Topic name.
+    pub topic: String,
+    /// Partition number.
+    pub partition: i32,
+    /// Committed offset, or start offset of a share group: the next offset to read.
+    pub position: i64,
+    /// How that offset relates to the log.
+    pub standing: Standing,
+    /// Log start offset.
+    pub log_start: i64,
+    /// Log end offset, which is the high watermark.
+    pub log_end: i64,
+    /// The records, by offset. Compaction and transaction markers leave gaps.
+    pub records: Vec<Record>,
+}
+
+/// A record.
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Record {
+    /// Its offset.
+    pub offset: i64,
+    /// Where it lies.
+    pub place: Place,
+    /// Its timestamp in milliseconds since 1970; null if it has none.
+    pub timestamp: Option<i64>,
+    /// Its key; null if it has none. Absent if the key is not UTF-8.
+    #[serde(skip_serializing_if = "Optional::is_absent")]
+    pub key: Optional<Option<String>>,
+    /// The key in base64; only if it is not UTF-8.
+    #[serde(skip_serializing_if = "Optional::is_absent")]
+    pub key_base64: Optional<String>,
+    /// Its value; null if it has none. Absent if the value is not UTF-8.
+    #[serde(skip_serializing_if = "Optional::is_absent")]
+    pub value: Optional<Option<String>>,
+    /// The value in base64; only if it is not UTF-8.
+    #[serde(skip_serializing_if = "Optional::is_absent")]
+    pub value_base64: Optional<String>,
+    /// Why consumers with `isolation.level=read_committed` do not get it, or null if they do.
+    pub transaction: Option<Hidden>,
+}
+
+/// Where a record lies, seen from the committed offset.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub enum Place {
+    /// Before the committed offset.
+    #[serde(rename = "read")]
+    Read,
+    /// The next record that the group reads.
+    #[serde(rename = "next")]
+    Next,
+    /// After that.
+    #[serde(rename = "ahead")]
+    Ahead,
+}
+
+/// Why some consumers do not get a record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub enum Hidden {
+    /// Its transaction was aborted.
+    #[serde(rename = "aborted")]
+    Aborted,
+    /// It is at or after the start of an open transaction.
+    #[serde(rename = "open")]
+    Open,
+}
+
+impl GroupPeek {
+    /// The size of all keys and values.
+    pub fn size_bytes(&self) -> usize {
+        let records = self.partitions.iter().flat_map(|one| &one.records);
+        let texts = records.flat_map(|one| {
+            [one.key.0.as_ref(), one.value.0.as_ref(), Some(&one.key_base64.0), Some(&one.value_base64.0)]
+        });
+        texts.flatten().flatten().map(String::len).sum()
+    }
+
+    /// The document with these partitions.
+    pub fn new(group: &str, partitions: Vec<Partition>, errors: &[Reason]) -> Self {
+        Self { version: VERSION, group: group.to_owned(), partitions, errors: Problem::of_all(errors) }
+    }
+}
+
+impl Place {
+    /// Its word in JSON and tables.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Read => "read",
+            Self::Next => "next",
+            Self::Ahead => "ahead",
+        }
+    }
+}
+
+impl Hidden {
+    /// Its word in JSON and tables.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Aborted => "aborted",
+            Self::Open => "open",
+        }
+    }
+}

@@ -1,0 +1,41 @@
+//! The output of `milepost group retention`.
+
+use milepost_client::groups::{self, Retention};
+use serde::Serialize;
+
+use super::VERSION;
+
+/// How long the unused offsets of a group are kept: after the change, or in a dry run as it would be.
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct GroupRetention {
+    /// Version of the document.
+    version: u32,
+    /// Group id.
+    pub group: String,
+    /// The retention that applies, in minutes; -1 if the offsets never expire.
+    pub retention_minutes: i32,
+    /// Whether it was set for this group.
+    pub is_own: bool,
+    /// The retention of groups without their own, in minutes.
+    pub default_minutes: i32,
+    /// Command that restores the offsets that the change lets expire; null if no snapshot was saved.
+    undo: Option<String>,
+}
+
+impl GroupRetention {
+    pub(crate) fn new(group: &str, retention: groups::GroupRetention, undo: Option<String>) -> Self {
+        let minutes = |retention| match retention {
+            Retention::Minutes(minutes) => minutes,
+            Retention::Forever => -1,
+        };
+        Self {
+            version: VERSION,
+            group: group.to_owned(),
+            retention_minutes: minutes(retention.effective()),
+            is_own: retention.own.is_some(),
+            default_minutes: minutes(retention.default),
+            undo,
+        }
+    }
+}

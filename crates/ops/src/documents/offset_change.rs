@@ -1,0 +1,265 @@
+//! The output of commands that change committed offsets: the plan and its results.
+
+use std::collections::BTreeMap;
+
+use milepost_admin::execute::Outcome;
+use milepost_admin::outside::Outside;
+use milepost_admin::plan::{LeftOut, Move, OffsetPlan, Presence, Shift};
+use milepost_client::TopicPartition;
+use serde::Serialize;
+
+use super::{OldAndNew, Problem, VERSION};
+
+/// The plan of a change to committed offsets, and its result.
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct OffsetChange {
+    /// Version of the document.
+    version: u32,
+    /// How far the command came.
+    stage: Stage,
+    /// Name of the snapshot with the previous offsets; null if none was saved.
+    snapshot: Option<String>,
+    /// Command that restores the previous offsets; null if there is nothing to restore, or no snapshot.
+    undo: Option<String>,
+    /// The groups.
+    pub groups: Vec<Group>,
+}
+
+/// How far a command came.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub enum Stage {
+    /// Nothing was changed: it was a dry run, or there was nothing to do.
+    #[serde(rename = "planned")]
+    Planned,
+    /// The plan was carried out; `result` has the outcome for each partition.
+    #[serde(rename = "written")]
+    Written,
+}
+
+/// A group.
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Group {
+    /// Group id.
+    pub group: String,
+    /// Whether the group did not exist before.
+    creates: bool,
+    /// Number of records that the group reads again.
+    pub replayed: i64,
+    /// Number of records that the group does not read.
+    pub skipped: i64,
+    /// Time of the last commit of a consumer without membership that still seems to run, in milliseconds since 1970. Its next commit
+    /// overwrites the change, even if `result` is `ok`. Null if none was seen.
+    pub outside_commit_ms: Option<i64>,
+    /// True if the group's recent commits cannot be read, so that such a consumer may be running unseen.
+    pub outside_commit_unknown: bool,
+    /// True if a copy may skip records that `skipped` does not count. The warnings on standard error name the partitions.
+    may_skip: bool,
+    /// The partitions of the plan.
+    pub partitions: Vec<Partition>,
+    /// Partitions that the command cannot change.
+    left_out: Vec<Skipped>,
+}
+
+/// A partition of the plan.
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Partition {
+    /// Topic name.
+    pub topic: String,
+    /// Partition number.
+    pub partition: i32,
+    /// The offsets before and after.
+    #[serde(flatten)]
+    pub offsets: OldAndNew,
+    /// What the change means for the group.
+    pub change: Change,
+    /// Where the offset moves; absent if it is deleted.
+    #[serde(flatten)]
+    pub way: Option<Way>,
+    /// Outcome for this partition; null if nothing was written, because it was a dry run or nothing changes.
+    pub result: Option<Written>,
+    /// Whether the group may miss records here that the plan does not count.
+    #[serde(skip)]
+    pub may_skip: bool,
+    /// Why it failed; only if it did.
+    #[serde(flatten)]
+    pub problem: Option<Problem>,
+}
+
+/// How far an offset moves.
+#[derive(Clone, Copy, Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Way {
+    /// Number of records that the group reads again or does not read; null if there was no committed offset. Absent if the offset is
+    /// deleted.
+    pub records: Option<i64>,
+    /// The requested offset, if it was outside the log; else null. Absent if the offset is deleted.
+    pub clamped_from: Option<i64>,
+    /// Time of the first record between the old and the new offset, in milliseconds since 1970; null if it is not known. Absent if the
+    /// offset is deleted.
+    pub from_time_ms: Option<i64>,
+    /// Time of the last record between them; null if it is not known. Absent if the offset is deleted.
+    pub to_time_ms: Option<i64>,
+}
+
+/// What a change means for the group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub enum Change {
+    /// The group reads records again.
+    #[serde(rename = "replays")]
+    Replays,
+    /// The group does not read some records.
+    #[serde(rename = "skips")]
+    Skips,
+    /// The offset stays; its leader epoch or metadata may change.
+    #[serde(rename = "stays")]
+    Stays,
+    /// There was no committed offset.
+    #[serde(rename = "first")]
+    First,
+    /// The committed offset is deleted.
+    #[serde(rename = "deletes")]
+    Deletes,
+}
+
+/// Outcome for a partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub enum Written {
+    /// The cluster shows the new offset.
+    #[serde(rename = "ok")]
+    Ok,
+    /// It could not be written or verified.
+    #[serde(rename = "failed")]
+    Failed,
+}
+
+/// A partition that the command cannot change.
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+struct Skipped {
+    /// Topic name.
+    topic: String,
+    /// Partition number.
+    partition: i32,
+    #[serde(flatten)]
+    why: Problem,
+}
+
+impl OffsetChange {
+    /// The plans, with their results by group.
+    pub fn new(
+        stage: Stage,
+        plans: &[OffsetPlan],
+        outcomes: &BTreeMap<String, Vec<Outcome>>,
+        snapshot: Option<&String>,
+        undo: Option<&String>,
+    ) -> Self {
+        let group = |plan: &OffsetPlan| {
+            let outcomes = outcomes.get(&plan.group).map(Vec::as_slice).unwrap_or_default();
+            Group::new(plan, outcomes)
+        };
+        Self {
+            version: VERSION,
+            stage,
+            snapshot: snapshot.cloned(),
+            undo: undo.cloned(),
+            groups: plans.iter().map(group).collect(),
+        }
+    }
+}
+
+impl Group {
+    /// Whether a consumer without membership may overwrite the change.
+    pub fn may_be_overwritten(&self) -> bool {
+        self.outside_commit_ms.is_some() || self.outside_commit_unknown
+    }
+
+    fn new(plan: &OffsetPlan, outcomes: &[Outcome]) -> Self {
+        let (replayed, skipped) = plan.records();
+        let moves = plan.moves.iter().map(|one| Partition {
+            may_skip: plan.doubts.contains_key(&one.partition),
+            ..Partition::moved(one, outcomes)
+        });
+        let forgets = plan.forgets.iter().map(|(partition, old)| {
+            Partition::new(partition, OldAndNew::new(Some(old), None), Change::Deletes, None, outcomes)
+        });
+        Self {
+            group: plan.group.clone(),
+            creates: plan.presence == Presence::Absent,
+            replayed,
+            skipped,
+            outside_commit_ms: match plan.outside {
+                Outside::Committing(time) => Some(time.0),
+                Outside::NotSeen | Outside::Unknown => None,
+            },
+            outside_commit_unknown: plan.outside == Outside::Unknown,
+            may_skip: !plan.doubts.is_empty(),
+            partitions: moves.chain(forgets).collect(),
+            left_out: plan.left_out.iter().map(Skipped::from).collect(),
+        }
+    }
+}
+
+impl Partition {
+    fn moved(one: &Move, outcomes: &[Outcome]) -> Self {
+        let (change, records) = match one.shift() {
+            Shift::Replays(count) => (Change::Replays, Some(count)),
+            Shift::Skips(count) => (Change::Skips, Some(count)),
+            Shift::Stays => (Change::Stays, Some(0)),
+            Shift::First => (Change::First, None),
+        };
+        let way = Way {
+            records,
+            clamped_from: one.clamped.map(|clamped| clamped.asked.0),
+            from_time_ms: one.span.from.map(|time| time.0),
+            to_time_ms: one.span.to.map(|time| time.0),
+        };
+        let offsets = OldAndNew::new(one.old.as_ref(), Some(&one.new));
+        Self::new(&one.partition, offsets, change, Some(way), outcomes)
+    }
+
+    fn new(
+        partition: &TopicPartition,
+        offsets: OldAndNew,
+        change: Change,
+        way: Option<Way>,
+        outcomes: &[Outcome],
+    ) -> Self {
+        let result = outcomes.iter().find(|one| one.partition == *partition).map(|one| &one.result);
+        Self {
+            topic: partition.topic.to_string(),
+            partition: partition.partition.0,
+            offsets,
+            change,
+            way,
+            may_skip: false,
+            result: result.map(|result| if result.is_ok() { Written::Ok } else { Written::Failed }),
+            problem: result.and_then(|result| result.as_ref().err()).map(Problem::from),
+        }
+    }
+}
+
+impl From<&LeftOut> for Skipped {
+    fn from(one: &LeftOut) -> Self {
+        let (topic, partition) = (one.partition.topic.to_string(), one.partition.partition.0);
+        Self { topic, partition, why: Problem::from(&one.why) }
+    }
+}
+
+impl Change {
+    /// Its word in JSON and tables.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Replays => "replays",
+            Self::Skips => "skips",
+            Self::Stays => "stays",
+            Self::First => "first",
+            Self::Deletes => "deletes",
+        }
+    }
+}

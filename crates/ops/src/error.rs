@@ -1,0 +1,104 @@
+//! Why an operation failed.
+
+use std::fmt;
+
+use milepost_admin::history::kept::HistoryError;
+use milepost_admin::snapshot::StoreError;
+use milepost_admin::{Cause, Reason, TargetError};
+use milepost_client::ClientError;
+use milepost_positions::Problem;
+
+/// A failure, by what the caller can do about it.
+#[derive(Clone, Debug)]
+pub enum Error {
+    /// The request or the settings are invalid.
+    Usage(String),
+    /// The target of a move is invalid. A caller may know how to correct it.
+    Target(TargetError),
+    /// The operation failed.
+    Failed(String),
+    /// A server is unreachable or does not answer.
+    Unreachable(String),
+    /// The session was stopped.
+    Stopped,
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Usage(message) | Self::Failed(message) | Self::Unreachable(message) => f.write_str(message),
+            Self::Target(error) => error.fmt(f),
+            Self::Stopped => f.write_str("the command was interrupted"),
+        }
+    }
+}
+
+impl std::error::Error for Error {}
+
+impl Error {
+    /// The error as one of several problems.
+    pub fn into_problem(self) -> Problem {
+        match self {
+            Self::Usage(_) | Self::Target(_) => Problem::invalid(self.to_string()),
+            Self::Unreachable(message) => Problem::unreachable(message),
+            Self::Failed(_) | Self::Stopped => Problem::other(self.to_string()),
+        }
+    }
+}
+
+impl From<StoreError> for Error {
+    fn from(error: StoreError) -> Self {
+        Self::Failed(error.to_string())
+    }
+}
+
+impl From<TargetError> for Error {
+    fn from(error: TargetError) -> Self {
+        Self::Target(error)
+    }
+}
+
+impl From<ClientError> for Error {
+    fn from(error: ClientError) -> Self {
+        match error {
+            ClientError::Stopped => Self::Stopped,
+            ClientError::BadAddress { .. } | ClientError::Tls(_) => Self::Usage(error.to_string()),
+            error if error.is_connection() => Self::Unreachable(error.to_string()),
+            error => Self::Failed(error.to_string()),
+        }
+    }
+}
+
+impl From<Reason> for Error {
+    fn from(reason: Reason) -> Self {
+        match reason.cause {
+            Cause::Unreachable => Self::Unreachable(reason.words),
+            Cause::Refused(_) | Cause::Other => Self::Failed(reason.words),
+        }
+    }
+}
+
+impl From<Problem> for Error {
+    fn from(problem: Problem) -> Self {
+        use milepost_positions::Cause;
+        match problem.cause {
+            Cause::Invalid => Self::Usage(problem.words),
+            Cause::Unreachable => Self::Unreachable(problem.words),
+            Cause::Denied | Cause::NotFound | Cause::ReadOnly | Cause::Incomplete | Cause::Other => {
+                Self::Failed(problem.words)
+            }
+        }
+    }
+}
+
+impl From<HistoryError> for Error {
+    fn from(error: HistoryError) -> Self {
+        match error {
+            HistoryError::Cluster(error) => error.into(),
+            HistoryError::Format { .. } => Self::Failed(format!(
+                "{error}; it stays as it is, and --recorded selects another folder or topic"
+            )),
+            HistoryError::Io { .. } | HistoryError::Unusable(_) => Self::Failed(error.to_string()),
+        }
+    }
+}

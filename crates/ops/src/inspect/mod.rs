@@ -1,0 +1,22 @@
+//! What the command line and the page show of groups. Each function returns a document, and why parts of it are missing.
+
+mod commit_times;
+pub mod describe;
+pub mod history;
+pub mod peek;
+
+use milepost_admin::Reason;
+
+use crate::documents::Groups;
+use crate::documents::group_members::{Group, GroupMembers};
+use crate::select::Selection;
+use crate::{Error, Session};
+
+/// The members of groups.
+pub fn members(session: &Session, selection: &Selection) -> Result<(GroupMembers, Vec<Reason>), Error> {
+    let (session, selection) = selection.resolve_groups(session)?;
+    let mut groups = Vec::new();
+    let errors = selection
+        .describe(&session, &mut session.connect()?, |_, name, known| groups.push(Group::new(name, known)))?;
+    Ok((GroupMembers(Groups::new(groups, &errors)), errors))
+}

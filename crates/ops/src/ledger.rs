@@ -1,0 +1,215 @@
+//! Reads the log of committed offsets, to find out when and how often groups commit.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use milepost_admin::Reason;
+use milepost_admin::checkup::{self, Checkup};
+use milepost_admin::history::offsets_log::TOPIC;
+use milepost_admin::ledger::Ledger;
+use milepost_admin::recorded::witness::Witness;
+use milepost_batch::BatchView;
+use milepost_client::offsets::{self, Moment};
+use milepost_client::{ClientError, Cluster, Deadline, TopicPartition};
+use milepost_model::{Offset, PartitionIndex, Timestamp};
+
+use crate::Session;
+use crate::offsets_log::{self, Reached, Sink, Until};
+use crate::reporter::Progress;
+
+/// How many partitions are read at the same time. Only partitions that were read to the end count, so if the time is
+/// too short for all, it is better spent on a few.
+const PARTITIONS_AT_ONCE: usize = 8;
+
+/// What was read.
+#[derive(Default)]
+pub(crate) struct History {
+    pub(crate) ledger: Ledger,
+    /// The partitions that were read to the end.
+    pub(crate) whole: BTreeSet<PartitionIndex>,
+    /// What could not be read, and why.
+    pub(crate) unseen: Vec<(String, Reason)>,
+}
+
+/// Reads these partitions, for at most this long if there is a limit.
+///
+/// # Errors
+/// If the cluster is unreachable, or a signal stops the command.
+pub(crate) fn read(
+    session: &Session,
+    cluster: &mut Cluster,
+    partitions: &BTreeSet<PartitionIndex>,
+    time: Option<Duration>,
+) -> Result<History, ClientError> {
+    read_with(session, cluster, partitions, time, None)
+}
+
+/// As [`read`], and a witness also gets each batch.
+pub(crate) fn read_with(
+    session: &Session,
+    cluster: &mut Cluster,
+    partitions: &BTreeSet<PartitionIndex>,
+    time: Option<Duration>,
+    witness: Option<&mut Witness>,
+) -> Result<History, ClientError> {
+    let mut history = History::default();
+    let until = time.map_or(Until::End, |time| Until::EndOr(Deadline::after(time)));
+    let (mut starts, mut ends) = (BTreeMap::new(), BTreeMap::new());
+    for (one, bounds) in
+        offsets::bounds(cluster, partitions.iter().map(|index| TopicPartition::new(TOPIC, *index)))?
+    {
+        match bounds {
+            Ok(bounds) => {
+                starts.insert(one.clone(), bounds.start.offset);
+                ends.insert(one, bounds.end.offset);
+            }
+            Err(error) => history.unseen.push((one.to_string(), Reason::from(error))),
+        }
+    }
+    let offsets = ends.iter().map(|(one, end)| end.0 - starts[one].0);
+    let progress = session
+        .reporter
+        .progress("reading __consumer_offsets", usize::try_from(offsets.sum::<i64>()).unwrap_or_default());
+    let mut reading = Reading { witness, progress: Some(progress), ..Reading::default() };
+    let readable: Vec<TopicPartition> = ends.keys().cloned().collect();
+    for part in readable.chunks(PARTITIONS_AT_ONCE) {
+        let from = part.iter().map(|one| (one.clone(), starts[one])).collect();
+        match offsets_log::read_partitions(session, cluster, &from, &ends, until, &mut reading) {
+            Ok(Reached::End) => history.whole.extend(part.iter().map(|one| one.partition)),
+            Ok(Reached::Deadline) => break,
+            Err(ClientError::Stopped) => return Err(ClientError::Stopped),
+            Err(error) => {
+                let is_refused = error.code().is_some();
+                history.unseen.push((TOPIC.to_owned(), Reason::from(error)));
+                // A refusal, such as a missing right, applies to all partitions.
+                if is_refused {
+                    break;
+                }
+            }
+        }
+    }
+    history.sum_up(reading, readable.len(), time);
+    Ok(history)
+}
+
+/// Reads what these partitions got since a time. With a reason, the ledger has only a part of that.
+///
+/// # Errors
+/// If a partition cannot be read.
+pub(crate) fn read_since(
+    session: &Session,
+    cluster: &mut Cluster,
+    partitions: &BTreeSet<PartitionIndex>,
+    since: Timestamp,
+    time: Duration,
+) -> Result<(Ledger, Option<Reason>), ClientError> {
+    let mut at = |moment: Moment| {
+        let asked = partitions.iter().map(|index| (TopicPartition::new(TOPIC, *index), moment)).collect();
+        let found =
+            offsets::list(cluster, &asked)?.into_iter().filter_map(|(one, offset)| Some((one, offset?)));
+        Ok::<BTreeMap<_, _>, ClientError>(found.collect())
+    };
+    let (starts, mut ends) = (at(Moment::Time(since))?, at(Moment::Latest)?);
+    ends.retain(|one, _| starts.contains_key(one));
+    let mut reading = Reading::default();
+    let reached = offsets_log::read_partitions(
+        session,
+        cluster,
+        &starts,
+        &ends,
+        Until::EndOr(Deadline::after(time)),
+        &mut reading,
+    )?;
+    let why = match reached {
+        Reached::Deadline => "takes too long to read",
+        Reached::End if !reading.damaged.is_empty() => "has records that milepost cannot decode",
+        Reached::End if reading.ledger.left_out() > 0 => "has too many recent commits",
+        Reached::End => return Ok((reading.ledger, None)),
+    };
+    Ok((reading.ledger, Some(Reason::other(format!("{TOPIC} {why}")))))
+}
+
+impl History {
+    fn sum_up(&mut self, reading: Reading<'_>, readable: usize, time: Option<Duration>) {
+        let left = readable - self.whole.len();
+        if let Some(time) = time
+            && left > 0
+            && self.unseen.iter().all(|(_, reason)| reason.code().is_none())
+        {
+            self.miss(format!(
+                "{left} of {readable} partitions of {TOPIC} were not read within {} s; allow more time with --history",
+                time.as_secs_f64()
+            ));
+        }
+        for (log, reason) in reading.damaged {
+            self.miss(format!("{TOPIC}:{log}: skipped: {reason}"));
+        }
+        if reading.ledger.left_out() > 0 {
+            let count = reading.ledger.left_out();
+            self.miss(format!(
+                "{count} commits in {TOPIC} were ignored, because there are too many; check fewer groups at a time"
+            ));
+        }
+        self.ledger = reading.ledger;
+    }
+
+    fn miss(&mut self, words: String) {
+        self.unseen.push((TOPIC.to_owned(), Reason::other(words)));
+    }
+}
+
+#[derive(Default)]
+struct Reading<'a> {
+    ledger: Ledger,
+    witness: Option<&'a mut Witness>,
+    progress: Option<Progress>,
+    /// The last unreadable batch of each partition.
+    damaged: BTreeMap<PartitionIndex, String>,
+}
+
+impl Sink for Reading<'_> {
+    type Error = ClientError;
+
+    fn batch(
+        &mut self,
+        log: Option<PartitionIndex>,
+        _: Offset,
+        batch: &BatchView<'_>,
+    ) -> Result<(), ClientError> {
+        let log = log.unwrap_or_default();
+        if let Some(progress) = &self.progress {
+            progress(usize::try_from(batch.last_offset_delta()).unwrap_or_default() + 1);
+        }
+        if let Some(witness) = &mut self.witness {
+            witness.take(log, batch);
+        }
+        match self.ledger.take(log, batch) {
+            Ok(()) => Ok(()),
+            Err(error) => self.damaged(Some(log), &format!("the batch at {}: {error}", batch.base_offset())),
+        }
+    }
+
+    fn damaged(&mut self, log: Option<PartitionIndex>, reason: &str) -> Result<(), ClientError> {
+        self.damaged.insert(log.unwrap_or_default(), reason.to_owned());
+        Ok(())
+    }
+
+    fn pause(&mut self) -> Result<(), ClientError> {
+        Ok(())
+    }
+}
+
+/// The facts about these groups, with those from their partitions of the log, which are read to their ends.
+pub fn with_commits(
+    session: &Session,
+    cluster: &mut Cluster,
+    groups: &[String],
+) -> Result<Checkup, ClientError> {
+    let mut checkup = checkup::gather(cluster, groups)?;
+    let history = read(session, cluster, &checkup.homes(), None)?;
+    checkup.note(&history.ledger, &history.whole);
+    for (what, reason) in history.unseen {
+        checkup.miss(&what, reason);
+    }
+    Ok(checkup)
+}

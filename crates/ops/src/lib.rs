@@ -1,0 +1,34 @@
+//! What the command line and the web page do with positions: find them, judge them, and change them.
+//!
+//! This crate parses no flags, prints nothing and reads no environment variable. A [`Session`] brings all of that as values, so two
+//! sessions of one process can have different logins. `clippy.toml` checks it.
+
+pub mod addresses;
+pub mod change;
+pub mod clock;
+mod credentials;
+pub mod doctor;
+pub mod documents;
+pub mod environment;
+mod error;
+pub mod forecast;
+pub mod inspect;
+pub mod ledger;
+pub mod log;
+pub mod monitor;
+pub mod offsets_log;
+pub mod pipeline;
+pub mod quote;
+pub mod recorded;
+mod reporter;
+pub mod select;
+mod session;
+pub mod settings;
+pub mod silent;
+mod similar;
+pub mod snapshots;
+pub mod targets;
+
+pub use error::Error;
+pub use reporter::{Notes, Progress, Reporter};
+pub use session::{DEFAULT_BOOTSTRAP, Identity, OpenAdapter, Session, parse_history};

@@ -1,0 +1,171 @@
+//! An entry of the log, as files and `group operations` have it.
+
+use milepost_client::TopicPartition;
+use milepost_client::groups::Committed;
+use milepost_positions::Position;
+use milepost_systems::kafka::logs;
+use serde::{Deserialize, Serialize};
+
+/// A change that milepost has made or tried.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Operation {
+    /// Its name, which its snapshot has too.
+    pub id: String,
+    /// When it began, in milliseconds since 1970.
+    pub time_ms: i64,
+    /// The user of the machine, or the login of the page; null if it is not known.
+    pub user: Option<String>,
+    /// Where it was confirmed; null if only its snapshot exists.
+    pub origin: Option<Origin>,
+    /// What it was.
+    pub kind: Kind,
+    /// Why it was made; null if nobody said.
+    pub reason: Option<String>,
+    /// The snapshot with the positions before; null if none was saved.
+    pub snapshot: Option<String>,
+    /// The id of the operation, or else of the event, that it takes back; null if there is none.
+    pub undoes: Option<String>,
+    /// How far it came.
+    pub state: State,
+    /// The groups or readers that it was to change.
+    pub subjects: Vec<Subject>,
+}
+
+/// Where a change was confirmed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum Origin {
+    /// In a command.
+    CommandLine,
+    /// On the web page.
+    Page,
+}
+
+/// The kinds of changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum Kind {
+    /// `group reset`
+    Reset,
+    /// `group create`
+    Create,
+    /// `group copy`
+    Copy,
+    /// `group import`
+    Import,
+    /// `group undo`
+    Undo,
+    /// `group undelete`
+    Undelete,
+    /// `group snapshot restore`
+    Restore,
+    /// `group delete-offsets`
+    DeleteOffsets,
+    /// `group delete`
+    Delete,
+    /// `group retention`
+    Retention,
+}
+
+/// How far a change came.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum State {
+    /// Its end is not known: it still runs, it was killed, or only its snapshot exists.
+    Started,
+    /// Everything that the plan changes was written.
+    Done,
+    /// Something may have changed, but not everything is known to have.
+    Incomplete,
+    /// Nothing had changed when it ended.
+    Unchanged,
+}
+
+/// A group or reader of an operation.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Subject {
+    /// The name of a Kafka group, or the address of another reader.
+    pub name: String,
+    /// The address by which it was changed; null if it was changed by name.
+    pub address: Option<String>,
+    /// The id of its Kafka cluster; null if it has none, or that is not known.
+    pub cluster_id: Option<String>,
+    /// How far its change came.
+    pub state: State,
+    /// The partitions or lanes that the plan changes.
+    pub lanes: Vec<LaneChange>,
+}
+
+/// A planned change of one position.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct LaneChange {
+    /// `TOPIC:PARTITION`, or the name of the lane.
+    pub lane: String,
+    /// The position before; null if there was none.
+    pub from: Option<String>,
+    /// The planned position; null if it is deleted, or if only the snapshot exists.
+    pub to: Option<String>,
+}
+
+impl Kind {
+    /// Its name, with which the id of an operation begins.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Reset => "reset",
+            Self::Create => "create",
+            Self::Copy => "copy",
+            Self::Import => "import",
+            Self::Undo => "undo",
+            Self::Undelete => "undelete",
+            Self::Restore => "restore",
+            Self::DeleteOffsets => "delete-offsets",
+            Self::Retention => "retention",
+            Self::Delete => "delete",
+        }
+    }
+}
+
+impl State {
+    /// The state of a whole with these parts.
+    pub(crate) fn of_all(parts: impl IntoIterator<Item = Self>) -> Self {
+        parts
+            .into_iter()
+            .reduce(|all, one| if all == one { all } else { Self::Incomplete })
+            .unwrap_or(Self::Unchanged)
+    }
+}
+
+impl Operation {
+    /// Whether it takes back another change.
+    pub(crate) fn is_undo(&self) -> bool {
+        self.kind == Kind::Undo || self.undoes.is_some()
+    }
+
+    /// Its reason with its user, to follow the description of an event. Empty without a reason.
+    pub fn explanation(&self) -> String {
+        let of_user = self.user.as_ref().map(|user| format!(" of {user}")).unwrap_or_default();
+        self.reason.as_ref().map(|reason| format!("; reason{of_user}: {reason}")).unwrap_or_default()
+    }
+}
+
+impl LaneChange {
+    pub(crate) fn of_offsets(
+        partition: &TopicPartition,
+        from: Option<&Committed>,
+        to: Option<&Committed>,
+    ) -> Self {
+        let [from, to] = [from, to].map(|one| one.map(|one| one.offset.to_string()));
+        Self { lane: logs::name(partition), from, to }
+    }
+
+    pub(crate) fn of_positions(lane: &str, from: &Position, to: &Position) -> Self {
+        let [from, to] = [from, to].map(|one| (*one != Position::Never).then(|| one.to_string()));
+        Self { lane: lane.to_owned(), from, to }
+    }
+}

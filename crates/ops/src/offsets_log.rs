@@ -1,0 +1,110 @@
+//! Reads the batches of `__consumer_offsets` from a cluster, in order within each partition.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use milepost_admin::history::offsets_log::TOPIC;
+use milepost_batch::BatchView;
+use milepost_client::offsets::{self, Moment};
+use milepost_client::start::{self, Start};
+use milepost_client::{ClientError, Cluster, Deadline, Isolation, Reader, TopicPartition};
+use milepost_model::{Offset, PartitionIndex};
+
+use crate::{Error, Session};
+
+/// How long to wait for records before checking whether the output is still open.
+const WAIT: Duration = Duration::from_millis(500);
+/// Receives the batches.
+pub trait Sink {
+    /// Why reading must end.
+    type Error: From<ClientError>;
+
+    /// A complete batch with a valid checksum. Records before `from` are not wanted.
+    fn batch(
+        &mut self,
+        log: Option<PartitionIndex>,
+        from: Offset,
+        batch: &BatchView<'_>,
+    ) -> Result<(), Self::Error>;
+
+    /// A damaged batch, which is skipped.
+    fn damaged(&mut self, log: Option<PartitionIndex>, reason: &str) -> Result<(), Self::Error>;
+
+    /// There is nothing more to read for now.
+    fn pause(&mut self) -> Result<(), Self::Error>;
+}
+
+/// When to stop reading.
+#[derive(Clone, Copy, Debug)]
+pub enum Until {
+    /// At the current end of the log.
+    End,
+    /// At the current end of the log, or at this time.
+    EndOr(Deadline),
+    /// When a signal stops the command.
+    Stopped,
+}
+
+/// Where reading ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Reached {
+    /// At the end of the log as it was at the start, or at a signal.
+    End,
+    /// Before that, because the time was over.
+    Deadline,
+}
+
+/// Reads a cluster's log, or one partition of it.
+pub fn read_cluster<E: From<ClientError> + From<Error>>(
+    session: &Session,
+    only: Option<PartitionIndex>,
+    from: Start,
+    until: Until,
+    sink: &mut dyn Sink<Error = E>,
+) -> Result<(), E> {
+    let cluster = &mut session.connect()?;
+    let partitions = start::partitions(cluster, &[TOPIC.to_owned()], only)?;
+    let positions = start::positions(cluster, &partitions, from)?;
+    let asked = partitions.iter().map(|one| (one.clone(), Moment::Latest)).collect();
+    let ends: BTreeMap<TopicPartition, Offset> =
+        offsets::list(cluster, &asked)?.into_iter().filter_map(|(one, end)| Some((one, end?))).collect();
+    read_partitions(session, cluster, &positions, &ends, until, sink).map(drop)
+}
+
+/// Reads these partitions from these offsets on.
+pub(crate) fn read_partitions<E: From<ClientError>>(
+    session: &Session,
+    cluster: &mut Cluster,
+    positions: &BTreeMap<TopicPartition, Offset>,
+    ends: &BTreeMap<TopicPartition, Offset>,
+    until: Until,
+    sink: &mut dyn Sink<Error = E>,
+) -> Result<Reached, E> {
+    let goes_on = matches!(until, Until::Stopped);
+    let mut reader = Reader::new(cluster.options(), Isolation::ReadUncommitted);
+    reader.assign(positions.clone());
+    while goes_on || !reader.has_reached(ends) {
+        if let Until::EndOr(deadline) = until
+            && deadline.left().is_none()
+        {
+            return Ok(Reached::Deadline);
+        }
+        let polled = match reader.poll(cluster, WAIT) {
+            Ok(polled) => polled,
+            Err(ClientError::Stopped) if goes_on => return Ok(Reached::End),
+            Err(error) => return Err(error.into()),
+        };
+        for moved in &polled.moved {
+            session.note(&format!("{}: records from {} on no longer exist", moved.partition, moved.from));
+        }
+        for fetched in &polled.fetched {
+            let one = fetched.partition();
+            let from = positions.get(one).copied().unwrap_or(Offset::ZERO);
+            for batch in fetched.batches() {
+                sink.batch(Some(one.partition), from, &batch)?;
+            }
+        }
+        sink.pause()?;
+    }
+    Ok(Reached::End)
+}

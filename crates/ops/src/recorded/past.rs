@@ -1,0 +1,156 @@
+//! What several commands take from the history: the events of a group, its position at a time, and when it went.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use milepost_admin::recorded::past::{self, Density};
+use milepost_admin::recorded::{Earlier, removed, words};
+use milepost_admin::target::{PastTarget, write_time};
+use milepost_admin::{Reason, TopicFilter, gather, shown_name};
+use milepost_client::Cluster;
+use milepost_history::{Event, EventKind, History};
+use milepost_model::Timestamp;
+
+use super::{Found, OffsetsLog, Source, Wanted};
+use crate::{Error, Session, clock, quote};
+
+/// For how long after a time samples are read. The next sample tells how exact a position is.
+const COARSE_AFTER_MS: i64 = 2 * 3_600_000;
+const FINE_AFTER_MS: i64 = 15 * 60_000;
+/// For how long a command reads `__consumer_offsets` only to explain a missing group.
+const EXPLAINING: Duration = Duration::from_secs(2);
+
+/// All events of a group.
+pub(crate) fn events_of(group: &str) -> Wanted {
+    let groups = Some([group.to_owned()].into());
+    Wanted { groups, offsets_log: OffsetsLog::IfNeeded(None), ..Wanted::default() }
+}
+
+/// Reads the history for a command that cannot work without one, and says what it lacks.
+pub(crate) fn load(session: &Session, cluster: &mut Cluster, wanted: &Wanted) -> Result<Found, Error> {
+    let found = super::load(session, cluster, wanted)?;
+    found.notes.iter().for_each(|note| session.note(note));
+    match (found.is_current, found.sources.is_empty()) {
+        (true, _) => {}
+        (false, true) => {
+            return Err(Error::Failed(
+                "found no history of this cluster; `milepost record` keeps one".to_owned(),
+            ));
+        }
+        (false, false) => session.note("the history may lack the newest events"),
+    }
+    Ok(found)
+}
+
+/// Says the last gap of a group, if it ends after this time. It may hide the event that the user means.
+pub(crate) fn note_gap_after(session: &Session, history: &History, group: &str, time: Option<Timestamp>) {
+    if let Some(gap) = history.gaps_of(group).filter(|gap| Some(gap.until) > time).last() {
+        let (group, until) = (shown_name(group), write_time(gap.until));
+        session.note(&format!("{group}: the history has a gap until {until}; {}", words::gap(gap)));
+    }
+}
+
+/// The target `position@TIME`, with the history that it needs.
+pub struct Past {
+    target: PastTarget,
+    history: History,
+    density: Density,
+}
+
+impl Past {
+    /// Reads the history of the target's group, or else of the groups that are moved.
+    pub fn load(
+        session: &Session,
+        cluster: &mut Cluster,
+        target: &PastTarget,
+        moved: &[String],
+    ) -> Result<Self, Error> {
+        let time = target.time;
+        if time > clock::now() {
+            return Err(Error::Usage(format!("{} is in the future; use an earlier time", write_time(time))));
+        }
+        let groups: BTreeSet<String> =
+            target.group.as_ref().map_or(moved, std::slice::from_ref).iter().cloned().collect();
+        let is_one = groups.len() == 1;
+        let wanted = Wanted {
+            groups: Some(groups),
+            coarse: Some(time..time.plus_ms(COARSE_AFTER_MS)),
+            fine: Some(time..time.plus_ms(FINE_AFTER_MS)),
+            offsets_log: OffsetsLog::IfNeeded(None),
+            ..Wanted::default()
+        };
+        let found = load(session, cluster, &wanted)?;
+        if !found.is_current && found.history.through < Some(time) {
+            let time = write_time(time);
+            return Err(Error::Failed(format!("the history ends before {time}; use an earlier time")));
+        }
+        let has_all = is_one && found.sources == [Source::OffsetsLog];
+        let density = if has_all { Density::EveryCommit } else { Density::Sampled };
+        Ok(Self { target: target.clone(), history: found.history, density })
+    }
+
+    /// The positions for a group that is moved, or the reason if there are none. Says how exact they are.
+    pub fn positions(
+        &self,
+        session: &Session,
+        cluster: &mut Cluster,
+        moved: &str,
+        topics: &[TopicFilter],
+    ) -> Result<Result<Earlier, Reason>, Error> {
+        let group = gather::group(cluster, self.target.group.as_deref().unwrap_or(moved))?;
+        let (mut earlier, says) =
+            past::positions(&self.history, self.density, (&group, self.target.time), topics);
+        if earlier.partitions().next().is_none() {
+            let of_these = if topics.is_empty() { "" } else { " in these topics" };
+            let group = shown_name(&group.group);
+            return Ok(Err(Reason::other(format!(
+                "{group}: the history has no position of this group{of_these}"
+            ))));
+        }
+        says.iter().for_each(|sentence| session.note(sentence));
+        earlier.check_topics(cluster)?;
+        Ok(Ok(earlier))
+    }
+}
+
+/// Says when groups that do not exist have gone, if a history knows. Only a person waits for `__consumer_offsets`.
+pub(crate) fn explain_absence(
+    session: &Session,
+    cluster: &mut Cluster,
+    groups: &BTreeSet<String>,
+    is_for_people: bool,
+) -> Result<(), Error> {
+    if groups.is_empty() {
+        return Ok(());
+    }
+    let offsets_log = if is_for_people { OffsetsLog::IfNeeded(Some(EXPLAINING)) } else { OffsetsLog::Never };
+    let wanted = Wanted { groups: Some(groups.clone()), offsets_log, ..Wanted::default() };
+    match super::load(session, cluster, &wanted) {
+        Ok(found) => note_departures(session, &found.history, groups),
+        // The command has its own result.
+        Err(Error::Failed(why) | Error::Unreachable(why)) => session.note(&why),
+        Err(other) => return Err(other),
+    }
+    Ok(())
+}
+
+/// Says when these groups lost their offsets, and how to get them back.
+pub(crate) fn note_departures(session: &Session, history: &History, groups: &BTreeSet<String>) {
+    let sentence = |group: &String| {
+        let event = removed::departure(history, group)?;
+        let has_offsets = event.moves.iter().any(|one| one.before.is_some());
+        let back = if has_offsets && event.kind != EventKind::TopicDeletion {
+            format!("; to get its offsets back: {}", undo_command(session, event))
+        } else {
+            String::new()
+        };
+        Some(format!("{}: the group went with {}{back}", shown_name(group), words::headline(event)))
+    };
+    session.note_few(&groups.iter().filter_map(sentence).collect::<Vec<_>>());
+}
+
+/// The command that undoes an event.
+pub(crate) fn undo_command(session: &Session, event: &Event) -> String {
+    let flags = format!(" --event {}{}{}", event.id(), session.history_flag(), session.cluster_flags());
+    quote::command("group undo", [&*event.group], &flags)
+}

@@ -1,0 +1,42 @@
+//! Where notes and progress go while an operation runs.
+
+use std::sync::{Mutex, PoisonError};
+
+/// The most notes that [`Notes`] keeps.
+const NOTES_MAX: usize = 100;
+
+/// Advances a long step by so many units. Dropping it ends the step.
+pub type Progress = Box<dyn Fn(usize)>;
+
+/// Tells a person what happens. It cannot fail, so a closed output never ends a change.
+pub trait Reporter: Send + Sync {
+    /// A warning, or something else to know beside the result.
+    fn note(&self, message: &str);
+
+    /// Begins a long step.
+    fn progress(&self, _what: &'static str, _units: usize) -> Progress {
+        Box::new(|_| {})
+    }
+}
+
+/// A reporter that keeps the notes.
+#[derive(Debug, Default)]
+pub struct Notes(Mutex<Vec<String>>);
+
+impl Notes {
+    /// The notes since the last call.
+    pub fn take(&self) -> Vec<String> {
+        std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+}
+
+impl Reporter for Notes {
+    fn note(&self, message: &str) {
+        let mut notes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        match notes.len() {
+            ..NOTES_MAX => notes.push(message.to_owned()),
+            NOTES_MAX => notes.push("… and more; use the command line".to_owned()),
+            _ => {}
+        }
+    }
+}

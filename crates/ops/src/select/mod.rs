@@ -1,0 +1,248 @@
+//! Which groups and readers an operation is about.
+
+mod lanes;
+mod unused;
+
+use milepost_admin::Reason;
+use milepost_admin::collect::GROUPS_AT_ONCE;
+use milepost_client::groups::{self, GroupDescription, GroupKind, GroupListing, ListFilter, Listed};
+use milepost_client::{ClientError, Cluster};
+use milepost_positions::{Activity, Reader};
+use milepost_records::connect_protocol::PROTOCOL_TYPE;
+use regex::Regex;
+
+use crate::addresses::is_kafka;
+use crate::pipeline::{Pipeline, resolve_groups};
+use crate::{Error, Session};
+
+pub use lanes::Lanes;
+
+/// States in which a group has no members.
+const IDLE: [&str; 2] = ["Empty", "Dead"];
+
+/// Selects groups by their properties.
+#[derive(Clone, Debug, Default)]
+pub struct Filter {
+    /// What their names match.
+    pub pattern: Option<Regex>,
+    /// Their states; any if empty.
+    pub state: Vec<String>,
+    /// Their types; any if empty.
+    pub kind: Vec<String>,
+    /// Only those without members.
+    pub idle: bool,
+}
+
+/// Groups or addresses, given by name or selected by filters.
+#[derive(Clone, Debug, Default)]
+pub struct Selection {
+    /// Names of groups, or addresses. Filters select below an address.
+    pub names: Vec<String>,
+    /// All groups.
+    pub all: bool,
+    /// Those with these properties.
+    pub filter: Filter,
+    /// Those without members or commits for this long.
+    pub unused_for_ms: Option<i64>,
+}
+
+impl Filter {
+    /// Lists the selected groups.
+    pub fn list(&self, cluster: &mut Cluster) -> Result<Listed, ClientError> {
+        let trimmed = |names: &[String]| names.iter().map(|name| name.trim().to_owned()).collect();
+        let filter = ListFilter { states: trimmed(&self.state), kinds: self.kinds_asked() };
+        let mut listed = groups::list(cluster, &filter)?;
+        listed.groups.retain(|_, group| self.takes(group));
+        Ok(listed)
+    }
+
+    /// The types to request from brokers, for which the groups of Connect workers are classic groups.
+    fn kinds_asked(&self) -> Vec<String> {
+        let kinds = self.kind.iter().map(|kind| kind.trim());
+        kinds.map(|kind| if is_connect(kind) { GroupKind::Classic.name() } else { kind }.to_owned()).collect()
+    }
+
+    fn takes(&self, group: &GroupListing) -> bool {
+        let is_kind = |kind: &String| {
+            let kind = kind.trim();
+            let asked = if is_connect(kind) { GroupKind::Classic } else { GroupKind::from_name(kind) };
+            group.kind.as_ref() == Some(&asked) && (!is_connect(kind) || group.protocol_type == PROTOCOL_TYPE)
+        };
+        (self.kind.is_empty() || self.kind.iter().any(is_kind))
+            && self.takes_name(&group.group)
+            && (!self.idle || has_no_members(group))
+    }
+
+    /// Whether the pattern and `idle` select a reader. The pattern applies to the last part of its address.
+    pub fn takes_reader(&self, reader: &Reader) -> bool {
+        self.takes_name(reader.address.name())
+            && (!self.idle || matches!(reader.activity, Activity::Idle | Activity::SeemsIdle))
+    }
+
+    fn takes_name(&self, name: &str) -> bool {
+        self.pattern.as_ref().is_none_or(|pattern| pattern.is_match(name))
+    }
+
+    fn is_given(&self) -> bool {
+        self.pattern.is_some() || !self.state.is_empty() || !self.kind.is_empty() || self.idle
+    }
+}
+
+impl Selection {
+    /// One group or address.
+    pub fn one(name: &str) -> Self {
+        Self { names: vec![name.to_owned()], ..Self::default() }
+    }
+
+    /// Whether anything but names selects.
+    pub fn has_filters(&self) -> bool {
+        self.all || self.filter.is_given() || self.unused_for_ms.is_some()
+    }
+
+    /// The addresses, if there are any. The filters then select among their readers.
+    pub fn pipeline(&self, session: &Session) -> Result<Option<Pipeline>, Error> {
+        let pipeline = Pipeline::of(session, &self.names)?;
+        if pipeline.is_some() {
+            refuse(&[
+                ("--state", !self.filter.state.is_empty()),
+                ("--type", !self.filter.kind.is_empty()),
+                ("--unused-for", self.unused_for_ms.is_some()),
+            ])?;
+        } else if self.all {
+            self.check()?;
+        }
+        Ok(pipeline)
+    }
+
+    /// For an operation that knows only Kafka: the session of the cluster, and the selection in it.
+    pub fn resolve_groups(&self, session: &Session) -> Result<(Session, Self), Error> {
+        let mut resolved = self.clone();
+        if self.has_filters()
+            && self.is_one_name()
+            && let Some(pipeline) = Pipeline::of(session, &self.names)?
+            && let [address] = &pipeline.addresses[..]
+            && is_kafka(address)
+            && address.path.is_empty()
+        {
+            resolved.names.clear();
+            return Ok((pipeline.kafka_session(address), resolved));
+        }
+        let session = resolve_groups(session, &mut resolved.names)?;
+        resolved.check()?;
+        Ok((session, resolved))
+    }
+
+    /// Lists the groups that the filters select.
+    pub fn list(&self, session: &Session, cluster: &mut Cluster) -> Result<Listed, Error> {
+        let mut listed = self.filter.list(cluster)?;
+        if let Some(ms) = self.unused_for_ms {
+            unused::keep(session, cluster, ms, &mut listed)?;
+        }
+        Ok(listed)
+    }
+
+    /// The names of the groups in order, and the errors of brokers that did not list theirs.
+    pub fn names(
+        &self,
+        session: &Session,
+        cluster: &mut Cluster,
+    ) -> Result<(Vec<String>, Vec<ClientError>), Error> {
+        self.check()?;
+        if !self.is_by_name() && !self.has_filters() {
+            return Err(Error::Usage("no group given; name it, or use --all for all groups".to_owned()));
+        }
+        if self.unused_for_ms.is_some() {
+            let listed = self.list(session, cluster)?;
+            return Ok((listed.groups.into_keys().collect(), listed.refused));
+        }
+        Ok(self.names_or_all(cluster)?)
+    }
+
+    /// As [`Selection::names`] after its checks; without any names or flags it selects all groups.
+    pub fn names_or_all(
+        &self,
+        cluster: &mut Cluster,
+    ) -> Result<(Vec<String>, Vec<ClientError>), ClientError> {
+        if self.is_by_name() {
+            let mut names = self.names.clone();
+            names.sort();
+            names.dedup();
+            return Ok((names, Vec::new()));
+        }
+        let listed = self.filter.list(cluster)?;
+        Ok((listed.groups.into_keys().collect(), listed.refused))
+    }
+
+    /// Refuses names together with flags.
+    pub fn check(&self) -> Result<(), Error> {
+        if self.is_by_name() && self.has_filters() {
+            return Err(Error::Usage("give group names or filters, not both".to_owned()));
+        }
+        Ok(())
+    }
+
+    /// Describes the groups in order, some hundred at a time. Returns errors for groups that it could not describe and for named groups
+    /// that do not exist; `each` gets the latter too, as the cluster describes them.
+    pub fn describe(
+        &self,
+        session: &Session,
+        cluster: &mut Cluster,
+        mut each: impl FnMut(&mut Cluster, &str, &GroupDescription),
+    ) -> Result<Vec<Reason>, Error> {
+        let (names, refused) = self.names(session, cluster)?;
+        let names: Vec<&str> = names.iter().map(String::as_str).collect();
+        let mut errors: Vec<Reason> = refused.iter().map(Reason::from).collect();
+        for part in names.chunks(GROUPS_AT_ONCE) {
+            for (name, description) in groups::describe(cluster, part)? {
+                match description {
+                    Ok(known) => {
+                        if !known.exists() && self.is_by_name() {
+                            errors.push(Reason::no_such_group(&name));
+                        }
+                        each(cluster, &name, &known);
+                    }
+                    Err(error) => errors.push(Reason::from(error).of(&name)),
+                }
+            }
+        }
+        Ok(errors)
+    }
+
+    /// Why a listing of the selected groups is empty.
+    pub fn why_empty(&self) -> &'static str {
+        if self.filter.is_given() || self.unused_for_ms.is_some() {
+            "no group matches the filters"
+        } else {
+            "the cluster has no groups"
+        }
+    }
+
+    /// Whether exactly one group is given by name.
+    pub fn is_one_name(&self) -> bool {
+        self.names.len() == 1
+    }
+
+    /// Whether groups are given by name, so that a missing one is an error.
+    pub fn is_by_name(&self) -> bool {
+        !self.names.is_empty()
+    }
+}
+
+/// Whether its state means that it has no members.
+fn has_no_members(group: &GroupListing) -> bool {
+    group.state.as_deref().is_some_and(|state| IDLE.contains(&state))
+}
+
+fn is_connect(kind: &str) -> bool {
+    kind.eq_ignore_ascii_case(PROTOCOL_TYPE)
+}
+
+/// Refuses flags that only Kafka's groups have a meaning for: each is its name, and whether it is given.
+pub fn refuse(flags: &[(&str, bool)]) -> Result<(), Error> {
+    match flags.iter().find(|(_, is_given)| *is_given) {
+        Some((flag, _)) => Err(Error::Usage(format!(
+            "{flag} applies only to Kafka's groups; leave it out, or name the cluster with --bootstrap"
+        ))),
+        None => Ok(()),
+    }
+}

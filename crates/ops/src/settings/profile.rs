@@ -1,0 +1,33 @@
+//! Profiles: named clusters in a TOML file, below `[profiles.NAME]`, under the names of Kafka's clients.
+
+use std::path::Path;
+
+use milepost_admin::formats::text;
+
+use super::profile_text::{parse, tables};
+use super::{Properties, read};
+use crate::Error;
+
+/// A setting that only profiles have: a properties file with more settings.
+pub(super) const CLIENT_CONFIG: &str = "client.config";
+
+/// Reads a profile.
+pub(crate) fn profile(path: &Path, name: &str) -> Result<Properties, Error> {
+    if !path.exists() {
+        return Err(Error::Usage(format!(
+            "unknown profile {name:?}: {} does not exist; create it with a table [profiles.{name}], or use --bootstrap",
+            path.display()
+        )));
+    }
+    text::decode(&read(path)?)
+        .and_then(|text| parse(&text, name))
+        .map_err(|why| Error::Usage(format!("{}: {why}", path.display())))
+}
+
+/// The names of all profiles.
+pub(crate) fn profiles(path: &Path) -> Result<Vec<String>, Error> {
+    let all = text::decode(&read(path)?)
+        .and_then(|text| tables(&text))
+        .map_err(|why| Error::Usage(format!("{}: {why}", path.display())))?;
+    Ok(all.into_iter().map(|(name, _)| name).collect())
+}

@@ -1,0 +1,80 @@
+//! Takes and compares snapshots on request.
+
+mod diff;
+mod forms;
+
+use milepost_admin::snapshot::{self, Header, Scope, Snapshot};
+use milepost_admin::{Reason, shown_name};
+use milepost_client::groups::GroupKind;
+use milepost_positions::{Effort, Position, Problem, Saved, keeper};
+
+use crate::pipeline::{Looker, Pipeline};
+use crate::select::{Filter, Selection};
+use crate::{Error, Session};
+
+pub use diff::{Diff, diff};
+pub(crate) use forms::{as_groups, as_readers};
+
+/// Captures the committed offsets of the selected groups: all of them or none, because an incomplete backup is noticed
+/// too late.
+pub fn of_groups(session: &Session, selection: &Selection, header: Header) -> Result<Snapshot, Error> {
+    let cluster = &mut session.connect()?;
+    let (names, refused) = selection.names(session, cluster)?;
+    if names.is_empty() && refused.is_empty() {
+        return Err(Error::Failed(selection.why_empty().to_owned()));
+    }
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    let snapshot::Capture { mut snapshot, mut lacking, notes } =
+        snapshot::capture(cluster, header, &names, &Scope::default())?;
+    notes.iter().for_each(|note| session.note(&note.words));
+    lacking.extend(refused.iter().map(Reason::from));
+    if selection.is_by_name() {
+        let absent = snapshot.rows.iter().filter(|row| row.is_absent());
+        lacking.extend(absent.map(|row| Reason::no_such_group(&row.group)));
+    }
+    if !lacking.is_empty() {
+        session.note("nothing was saved, because the result would be incomplete");
+    }
+    session.fail(lacking)?;
+    milepost_admin::by_time::add_landmarks(cluster, &mut snapshot)?;
+    warn_about_share_groups(session, &snapshot);
+    Ok(snapshot)
+}
+
+/// Warns about share groups, whose rows have nothing to restore.
+fn warn_about_share_groups(session: &Session, snapshot: &Snapshot) {
+    let shares = snapshot.rows.iter().filter(|row| row.kind.as_deref() == Some(GroupKind::Share.name()));
+    for row in shares {
+        session.note(&format!(
+            "{}: a share group has no committed offsets; its start offsets are not saved",
+            shown_name(&row.group)
+        ));
+    }
+}
+
+/// Captures all selected readers or none, because an incomplete backup is noticed too late. It makes no keeper.
+pub fn of_readers(pipeline: &Pipeline, filter: &Filter, header: Header) -> Result<Snapshot, Error> {
+    let session = &pipeline.session;
+    let look = Looker::new(pipeline)?.look(Effort::Thorough)?;
+    let readers = look.readers().map(|(_, reader)| reader);
+    let readers: Vec<Saved> = readers
+        .filter(|one| filter.takes_reader(one) && keeper::made(&one.address).is_none())
+        .map(Saved::of)
+        .collect();
+    let mut lacking = look.errors();
+    for saved in &readers {
+        let unknown = saved
+            .lanes
+            .iter()
+            .find_map(|lane| if let Position::Unknown(why) = &lane.position { Some(why) } else { None });
+        lacking.extend(unknown.map(|why| Problem::other(why).about(&saved.address)));
+    }
+    if !lacking.is_empty() {
+        session.note("nothing was saved, because the result would be incomplete");
+    }
+    session.fail(lacking)?;
+    if readers.is_empty() {
+        return Err(Error::Failed("there is no reader to save".to_owned()));
+    }
+    Ok(Snapshot { header, readers, rows: Vec::new() })
+}

@@ -1,0 +1,155 @@
+//! Plans a change for the page, and keeps the plan until the click.
+
+use std::time::{Duration, Instant};
+
+use milepost_admin::Target;
+use milepost_admin::plan::Unchanged;
+use milepost_admin::plan::reset::Metadata;
+use milepost_ops::change::{self, Approval, Document, Notice, Options, Prepared, Request, Reset};
+use milepost_ops::select::Selection;
+use milepost_ops::{Error, Session, clock, quote};
+use milepost_positions::Consent;
+
+use super::setup::Subject;
+use crate::{Apply, Change, Problem, Wish};
+
+/// How long a plan waits for its answer.
+const PLAN_LIFETIME: Duration = Duration::from_secs(600);
+
+pub(super) fn plan(
+    mut subject: Subject,
+    wish: &Wish,
+    may_apply: bool,
+) -> Result<(Change, Option<Apply>), Problem> {
+    // A change has the client id of the commands, by which the server knows that a person has confirmed it.
+    subject.session.identity.client_id = None;
+    let (request, options) = (request(&subject, wish)?, options(&subject, wish)?);
+    let mut change = Change { command: command(&subject, wish), ..Change::default() };
+    let planned = change::plan(&subject.session, request, &options).and_then(|mut prepared| {
+        describe(&subject.session, &mut prepared, &mut change)?;
+        if may_apply && !prepared.subjects().is_empty() && prepared.refusals().is_empty() {
+            prepared.errors().iter().for_each(|error| subject.session.reporter.note(&error.to_string()));
+            return Ok(Some(prepared));
+        }
+        subject.session.fail(prepared.errors()).map(|()| None)
+    });
+    (change.notes, change.error) = (subject.notes.take(), planned.as_ref().err().map(Error::to_string));
+    let planned_at = Instant::now();
+    let on_click = |prepared| -> Apply {
+        Box::new(move |approval| {
+            let mut change = Change::default();
+            let error = if planned_at.elapsed() < PLAN_LIFETIME {
+                apply(&subject.session, prepared, approval, &mut change).err().map(|error| error.to_string())
+            } else {
+                Some("nothing was changed: the plan is too old; plan again".to_owned())
+            };
+            Change { notes: subject.notes.take(), error, ..change }
+        })
+    };
+    Ok((change, planned.ok().flatten().map(on_click)))
+}
+
+fn describe(session: &Session, prepared: &mut Prepared, change: &mut Change) -> Result<(), Error> {
+    change.forecast = prepared.forecasts()?.pop().map(|forecast| forecast.message);
+    if let Document::Moves(moves) = change.document.insert(prepared.document()) {
+        for one in &moves.readers {
+            one.sentences().iter().for_each(|sentence| session.reporter.note(sentence));
+        }
+    }
+    prepared.noop_note().into_iter().for_each(|note| session.reporter.note(note));
+    Ok(())
+}
+
+fn apply(
+    session: &Session,
+    prepared: Prepared,
+    approval: Approval,
+    change: &mut Change,
+) -> Result<(), Error> {
+    let outcome = prepared.apply(approval, &mut |notice| match notice {
+        Notice::Keeper(_) => session.reporter.note(&notice.to_string()),
+        // The outcome has it too.
+        Notice::Undo(_) => {}
+    })?;
+    let report = outcome.report;
+    (change.document, change.snapshot, change.undo) = (Some(outcome.document), report.snapshot, report.undo);
+    report.notes.iter().chain(&report.keepers).for_each(|note| session.reporter.note(note));
+    session.fail(report.errors)
+}
+
+fn request(subject: &Subject, wish: &Wish) -> Result<Request, Problem> {
+    let name = subject.name.clone();
+    Ok(match (wish.target.clone(), &wish.event, wish.snapshot.clone()) {
+        (Some(target), None, None) => {
+            check_target(&subject.session, &target)?;
+            Request::Reset(Reset {
+                selection: Selection::one(&name),
+                target,
+                all_topics: wish.lane.is_none(),
+                metadata: Metadata::Cleared,
+                unchanged: Unchanged::Skipped,
+            })
+        }
+        (None, Some(event), None) => {
+            let event =
+                event.parse().map_err(|why| Problem::new(format!("invalid event {event:?}: {why}")))?;
+            Request::Undo { name, event: Some(event) }
+        }
+        (None, None, Some(snapshot)) if subject.address.is_none() => {
+            Request::RestoreGroup { snapshot, group: name }
+        }
+        (None, None, Some(snapshot)) => Request::Restore { snapshot, names: vec![name] },
+        _ => return Err(Problem::new("the address names no change; give a target, such as to=earliest")),
+    })
+}
+
+fn options(subject: &Subject, wish: &Wish) -> Result<Options, Problem> {
+    let mut options = Options {
+        consent: Consent { irreversible: wish.is_drastic, recreate: wish.is_drastic },
+        ..Options::default()
+    };
+    match (&wish.lane, &subject.address) {
+        (Some(lane), None) => options.topics.push(lane.parse().map_err(Problem::new)?),
+        (lane, _) => options.lanes.extend(lane.clone()),
+    }
+    Ok(options)
+}
+
+/// The command that does the same; `None` if no shell can pass it.
+fn command(Subject { name, session, address, .. }: &Subject, wish: &Wish) -> Option<String> {
+    let mut flags = session.cluster_flags();
+    flags.extend(session.timeout.map(|timeout| format!(" --timeout {}", timeout.as_secs_f64())));
+    let (command, operands) = match (&wish.target, &wish.snapshot) {
+        (Some(target), _) => ("group reset", vec![name, target]),
+        (_, Some(snapshot)) => ("group snapshot restore", vec![snapshot, name]),
+        _ => ("group undo", vec![name]),
+    };
+    flags.extend(wish.event.iter().map(|event| quote::flag("--event", event)));
+    match &wish.lane {
+        Some(lane) => flags += &quote::flag(if address.is_none() { "--topic" } else { "--lane" }, lane),
+        None => flags.extend((address.is_none() && wish.target.is_some()).then_some(" --all-topics")),
+    }
+    flags.extend(wish.is_drastic.then_some(" --irreversible --recreate"));
+    flags.extend([session.history_flag(), session.snapshots_flag()]);
+    let operands = operands.iter().map(|operand| operand.as_str());
+    operands.clone().all(quote::can_be_passed).then(|| quote::command(command, operands, &flags))
+}
+
+/// Files, snapshots and kept histories know no rights, so people get only what the cluster lets them see.
+fn check_target(session: &Session, text: &str) -> Result<(), Problem> {
+    let is_shared = session.identity.login.is_none();
+    match Target::parse(text, clock::now()) {
+        Ok(Target::File(_)) => Err(Problem::new(format!(
+            "invalid target {text:?}: the page reads no files; use the command line"
+        ))),
+        Ok(Target::Snapshot(_)) if !is_shared => Err(of_others(text)),
+        Ok(Target::Position(past)) if past.group.is_some() && !is_shared => Err(of_others(text)),
+        _ => Ok(()),
+    }
+}
+
+pub(super) fn of_others(text: &str) -> Problem {
+    Problem::new(format!(
+        "invalid target {text:?}: it may have offsets that you may not see; use the command line"
+    ))
+}

@@ -1,0 +1,134 @@
+//! The results of `doctor`, by reader.
+
+use milepost_doctor::{self as doctor, Fix, GroupFacts, Retention, expires};
+use milepost_ops::doctor::{Examined, Query, examine_cluster, examine_readers};
+use milepost_ops::monitor::name_of;
+use milepost_ops::pipeline::Pipeline;
+use milepost_ops::select::Selection;
+use milepost_ops::{Notes, Session};
+use milepost_positions::Address;
+use milepost_systems::System;
+
+use crate::model::{Check, Checks, Finding, Severity, Skip, When};
+use crate::{Problem, Wish};
+
+/// A check with its notes. The most severe findings come first.
+pub(super) struct Checked {
+    examined: Examined,
+    notes: Vec<String>,
+}
+
+impl Checked {
+    fn new(mut examined: Examined, notes: &Notes) -> Self {
+        examined.found.sort_by_key(|one| std::cmp::Reverse(one.severity));
+        Self { examined, notes: notes.take() }
+    }
+}
+
+pub(super) fn check_readers(pipeline: &Pipeline) -> Result<Checked, Problem> {
+    let (mut pipeline, (session, notes)) = (pipeline.clone(), pipeline.session.with_notes());
+    pipeline.session = session;
+    Ok(Checked::new(examine_readers(&Query::default(), &pipeline)?, &notes))
+}
+
+/// Checks all groups of a cluster, or only this one.
+pub(super) fn of_groups(session: &Session, group: Option<&str>) -> Result<Checks, Problem> {
+    let (session, notes) = session.with_notes();
+    let query = Query { selection: group.map(Selection::one).unwrap_or_default(), ..Query::default() };
+    let checked = &Checked::new(examine_cluster(&session, &query)?, &notes);
+    let mut checks = without_findings(checked);
+    for group in &checked.examined.facts.groups {
+        let skip = |skip: &doctor::SkipFacts| Skip {
+            lane: format!("{}:{}", skip.topic, skip.partition),
+            from: skip.offsets.start.0.max(0).unsigned_abs(),
+            until: skip.offsets.end.0.max(0).unsigned_abs(),
+        };
+        let check = Check {
+            findings: Vec::new(),
+            expiry: expiry(checked, group),
+            skips: group.skips.iter().map(skip).collect(),
+        };
+        checks.readers.insert(group.group.clone(), check);
+    }
+    for found in &checked.examined.found {
+        match &found.subject.group {
+            Some(group) => {
+                checks.readers.entry(group.clone()).or_default().findings.push(finding(found, checked));
+            }
+            None => checks.general.push(finding(found, checked)),
+        }
+    }
+    Ok(checks)
+}
+
+/// Those below one address.
+pub(super) fn of_readers(checked: &Checked, base: &Address) -> Checks {
+    let mut checks = without_findings(checked);
+    let is_shown = |address: &Address| address.is_within(base) || base.is_within(address);
+    let readers = checked.examined.readers.iter().filter(|address| is_shown(address));
+    checks.readers.extend(readers.map(|address| (name_of(address), Check::default())));
+    for found in &checked.examined.found {
+        let address = found.subject.group.as_deref().and_then(|address| Address::parse(address).ok());
+        let Some(address) = address.filter(is_shown) else { continue };
+        if System::of(&address).is_ok_and(|system| system.names_one(&address)) {
+            checks.readers.entry(name_of(&address)).or_default().findings.push(finding(found, checked));
+        } else {
+            checks.general.push(finding(found, checked));
+        }
+    }
+    checks
+}
+
+fn without_findings(checked: &Checked) -> Checks {
+    let unseen = checked
+        .examined
+        .unseen
+        .iter()
+        .map(|reason| reason.words.clone())
+        .chain(checked.notes.iter().cloned());
+    Checks { unseen: unseen.collect(), ..Checks::default() }
+}
+
+fn expiry(checked: &Checked, group: &GroupFacts) -> When {
+    let first = group.partitions.iter().filter_map(|one| expires(&checked.examined.facts, group, one)).min();
+    first.map_or(if group.retention == Retention::Forever { When::Never } else { When::Unknown }, |time| {
+        When::At(time.0)
+    })
+}
+
+fn finding(found: &doctor::Finding, checked: &Checked) -> Finding {
+    Finding {
+        rule: found.rule,
+        severity: match found.severity {
+            doctor::Severity::Notice => Severity::Notice,
+            doctor::Severity::Warning => Severity::Warning,
+            doctor::Severity::Critical => Severity::Critical,
+        },
+        says: found.says.clone(),
+        why: found.why,
+        fix: checked.examined.fix(&found.fix),
+        is_command: !matches!(found.fix, Fix::ByHand(_)),
+        wish: wish(found),
+    }
+}
+
+/// The fix as a change, if the page would run exactly that command.
+fn wish(found: &doctor::Finding) -> Option<Wish> {
+    let Fix::Milepost(command) = &found.fix else { return None };
+    let (reader, rest) = command.operands.split_first()?;
+    let mut wish = match (command.name, rest) {
+        _ if Some(reader) != found.subject.group.as_ref() => return None,
+        ("group reset", [target]) => Wish { target: Some(target.clone()), ..Wish::default() },
+        ("group undo", []) => Wish::default(),
+        _ => return None,
+    };
+    for (flag, value) in &command.flags {
+        match *flag {
+            "--event" => wish.event.clone_from(value),
+            "--topic" | "--lane" if wish.lane.is_none() => wish.lane.clone_from(value),
+            "--all-topics" => {}
+            _ => return None,
+        }
+    }
+    (wish.target.is_some() || wish.event.is_some()).then_some(wish)
+}

@@ -1,0 +1,13 @@
+//! The [`crate::Source`] of a real page: it calls `ops` with the rights of one person.
+
+mod access;
+mod changes;
+mod checks;
+mod documents;
+mod past;
+mod principal;
+mod setup;
+mod trails;
+
+pub use access::MECHANISMS;
+pub use setup::Setup;

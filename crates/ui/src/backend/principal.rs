@@ -1,0 +1,197 @@
+//! The rights of one principal to what a page shows.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use milepost_client::{ClientError, Cluster, Login};
+use milepost_ops::documents::group_peek::GroupPeek;
+use milepost_ops::monitor::{GroupPoller, ReaderPoller};
+use milepost_ops::pipeline::Looker;
+use milepost_ops::{Identity, Session};
+use percent_encoding::percent_decode_str;
+use serde_json::Value;
+
+use super::checks::{self, Checked};
+use super::setup::{Origin, POLL_TIMEOUT, Setup, Subject};
+use super::trails::Trails;
+use super::{changes, documents, past};
+use crate::model::{Checks, Key, Place, Poll, Story};
+use crate::{Apply, Change, Document, Problem, Source, Wish, lock};
+
+/// One check covers all systems but Kafka, because rules compare them. It serves those that ask within this time.
+const SHARED_CHECK: Duration = Duration::from_secs(4);
+/// How many of their latest changes a person with a login can undo.
+const OWN_SNAPSHOTS_MAX: usize = 1_000;
+/// Reads have a client id of their own, so that quotas and the verdict of `milepost test` can tell them from those of commands.
+const CLIENT_ID: &str = "milepost-ui";
+
+enum Poller {
+    Groups(Box<GroupPoller>),
+    Readers(ReaderPoller),
+}
+
+pub(super) struct Principal {
+    setup: Arc<Setup>,
+    /// `None`: that of the profile.
+    login: Option<Login>,
+    /// One for each origin.
+    pollers: Vec<Mutex<Poller>>,
+    trails: Vec<Mutex<Trails>>,
+    readers_checked: Mutex<Option<(Instant, Arc<Checked>)>>,
+    /// The snapshots that its own changes have saved, the latest last.
+    snapshots: Arc<Mutex<VecDeque<String>>>,
+}
+
+impl Principal {
+    pub(super) fn new(setup: Arc<Setup>, login: Option<Login>) -> Self {
+        let poller = |origin: &Origin| match origin {
+            Origin::Kafka { .. } => Mutex::new(Poller::Groups(Box::default())),
+            Origin::Other(_) => Mutex::new(Poller::Readers(ReaderPoller::default())),
+        };
+        let (pollers, trails) = setup.origins.iter().map(|origin| (poller(origin), Mutex::default())).unzip();
+        Self { setup, login, pollers, trails, readers_checked: Mutex::default(), snapshots: Arc::default() }
+    }
+
+    /// Snapshots know no rights, so a person with a login gets only their own.
+    fn may_restore(&self, snapshot: &str) -> bool {
+        self.login.is_none() || lock(&self.snapshots).iter().any(|own| own == snapshot)
+    }
+
+    /// Lets a change note its snapshot.
+    fn remembering(&self, apply: Apply) -> Apply {
+        let snapshots = Arc::clone(&self.snapshots);
+        Box::new(move |approval| {
+            let change = apply(approval);
+            let mut snapshots = lock(&snapshots);
+            snapshots.extend(change.snapshot.clone());
+            if snapshots.len() > OWN_SNAPSHOTS_MAX {
+                snapshots.pop_front();
+            }
+            change
+        })
+    }
+
+    /// As [`Principal::subject`], if the cluster shows the group to this login.
+    fn visible_subject(&self, key: &Key) -> Result<Subject, Problem> {
+        let subject = self.subject(key)?;
+        if subject.address.is_none() && self.login.is_some() {
+            past::visible_group(&mut self.connect(key.source)?, &key.name)?;
+        }
+        Ok(subject)
+    }
+
+    /// A session with this login, for all but changes.
+    fn reading(&self, session: &Session) -> Session {
+        Session {
+            identity: Identity { login: self.login.clone(), client_id: Some(CLIENT_ID) },
+            ..session.clone()
+        }
+    }
+
+    pub(super) fn connect(&self, source: usize) -> Result<Cluster, Problem> {
+        let Origin::Kafka { session, .. } = &self.setup.origins[source] else {
+            return Err(Problem::new("this is not a Kafka cluster"));
+        };
+        let connected = self.reading(session).try_to_connect(POLL_TIMEOUT)?;
+        connected.map_err(|error| Problem {
+            is_denied: matches!(error, ClientError::Authentication { .. }),
+            ..error.into()
+        })
+    }
+
+    /// The reader that a request names, if the page shows it or could.
+    fn subject(&self, key: &Key) -> Result<Subject, Problem> {
+        let outside = || {
+            Problem::new(format!("{:?} is not within {}", key.name, self.setup.places[key.source].address))
+        };
+        let subject = |name, session, address| {
+            let (session, notes) = self.reading(session).with_notes();
+            Ok(Subject { name, session, notes, address })
+        };
+        let base = match &self.setup.origins[key.source] {
+            Origin::Kafka { group: Some(only), .. } if *only != key.name => return Err(outside()),
+            Origin::Kafka { session, .. } => {
+                return subject(key.name.clone(), session, None);
+            }
+            Origin::Other(base) => base,
+        };
+        let path = key.name.split('/').map(|name| percent_decode_str(name).decode_utf8_lossy().into_owned());
+        let address = base.with_path(path.filter(|name| !name.is_empty()));
+        // The path of an address without a host is that of a file.
+        let is_plain = |name: &String| !base.hosts.is_empty() || (name != ".." && !name.contains('/'));
+        if !address.is_within(base) || !address.path[base.path.len()..].iter().all(is_plain) {
+            return Err(outside());
+        }
+        subject(address.to_string(), &self.setup.session, Some(address))
+    }
+
+    fn check_readers(&self) -> Result<Arc<Checked>, Problem> {
+        let mut last = lock(&self.readers_checked);
+        if let Some((_, checked)) = last.as_ref().filter(|(time, _)| time.elapsed() < SHARED_CHECK) {
+            return Ok(Arc::clone(checked));
+        }
+        let checked = Arc::new(checks::check_readers(self.setup.pipeline()?)?);
+        *last = Some((Instant::now(), Arc::clone(&checked)));
+        Ok(checked)
+    }
+}
+
+impl Source for Principal {
+    fn places(&self) -> Vec<Place> {
+        self.setup.places.clone()
+    }
+
+    fn poll(&self, source: usize) -> Result<Poll, Problem> {
+        let mut poller = lock(&self.pollers[source]);
+        let mut polled = match (&mut *poller, &self.setup.origins[source]) {
+            (Poller::Groups(poller), Origin::Kafka { group, .. }) => {
+                poller.poll(|| self.connect(source), group.as_deref())?
+            }
+            (Poller::Readers(poller), Origin::Other(address)) => {
+                poller.poll(address, || Looker::new(&self.setup.only(address)?))?
+            }
+            _ => unreachable!("each poller was made for its origin"),
+        };
+        lock(&self.trails[source]).note(&mut polled);
+        Ok(polled)
+    }
+
+    fn check(&self, source: usize) -> Result<Checks, Problem> {
+        match &self.setup.origins[source] {
+            Origin::Kafka { session, group } => checks::of_groups(&self.reading(session), group.as_deref()),
+            Origin::Other(base) => Ok(checks::of_readers(&*self.check_readers()?, base)),
+        }
+    }
+
+    fn story(&self, key: &Key, span_ms: i64) -> Result<Story, Problem> {
+        let subject = self.subject(key)?;
+        let mut story = match &subject.address {
+            None => past::of_group(self.connect(key.source)?, &subject, span_ms)?,
+            Some(address) => {
+                let mut story = past::of_reader(&subject, address, span_ms)?;
+                story.check = self.check(key.source)?.readers.remove(&key.name).unwrap_or_default();
+                story
+            }
+        };
+        lock(&self.trails[key.source]).add_to(&mut story, &key.name);
+        Ok(story)
+    }
+
+    fn document(&self, key: &Key, document: &Document) -> Result<Value, Problem> {
+        documents::of(&self.visible_subject(key)?, document)
+    }
+
+    fn records(&self, key: &Key, lane: &str) -> Result<GroupPeek, Problem> {
+        documents::records(&self.visible_subject(key)?, Some(lane))
+    }
+
+    fn plan(&self, key: &Key, wish: &Wish, may_apply: bool) -> (Change, Option<Apply>) {
+        let planned = self.visible_subject(key).and_then(|subject| match &wish.snapshot {
+            Some(snapshot) if !self.may_restore(snapshot) => Err(changes::of_others(snapshot)),
+            _ => changes::plan(subject, wish, may_apply),
+        });
+        let planned = planned.map(|(change, apply)| (change, apply.map(|apply| self.remembering(apply))));
+        planned.unwrap_or_else(|problem| (Change { error: Some(problem.words), ..Change::default() }, None))
+    }
+}
