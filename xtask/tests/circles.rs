@@ -20,7 +20,7 @@ const CRATES_WITH_SHARED_PARENTS: &[&str] = &[
     "doctor",
     "groups",
     "http",
-    "admin",
+    "kafka-admin",
     "keys",
     "log",
     "login",
@@ -30,7 +30,7 @@ const CRATES_WITH_SHARED_PARENTS: &[&str] = &[
     "ops",
     "records",
     "server",
-    "settings",
+    "properties",
     "transactions",
 ];
 

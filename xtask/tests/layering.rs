@@ -18,13 +18,13 @@ const ALLOWED: &[(&str, &[&str])] = &[
     // Every user of TLS reads keys and verifies certificates in the same way.
     ("keys", &["login"]),
     // The server and the command line read properties files and placeholders in the same way.
-    ("settings", &[]),
+    ("properties", &[]),
     // It reads certificates as every other side of a connection does.
     ("http", &["login", "keys"]),
     // The crates of AWS send their requests through our HTTP client. They need tokio, so `client` gets a signer from its caller.
     ("aws", &["http"]),
     ("groups", &["model", "records"]),
-    // The rules work on facts that `admin` collected; they know no cluster.
+    // The rules work on facts that `kafka-admin` collected; they know no cluster.
     ("doctor", &["model"]),
     ("transactions", &["model", "records"]),
     // It reads the batches of `__consumer_offsets`, for the server and for the command line.
@@ -62,7 +62,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "login",
             "metadata",
             "model",
-            "settings",
+            "properties",
             "transactions",
         ],
     ),
@@ -124,11 +124,11 @@ const ALLOWED: &[(&str, &[&str])] = &[
     // It lists and changes ACLs as the values of `access`.
     ("client", &["model", "wire", "batch", "records", "login", "keys", "access"]),
     // It reads the history of a group from `__consumer_offsets`, so it knows batches and records.
-    ("admin", &["model", "batch", "records", "client", "doctor", "history", "metrics", "positions"]),
+    ("kafka-admin", &["model", "batch", "records", "client", "doctor", "history", "metrics", "positions"]),
     // Its rules give the findings of `doctor`, and its notes are entries of a history.
     ("positions", &["model", "doctor", "history"]),
-    // Kafka's adapter is `admin`, and that of PostgreSQL logs in as a store does.
-    ("systems", &["model", "positions", "client", "admin", "http", "login", "aws", "postgres"]),
+    // Kafka's adapter is `kafka-admin`, and that of PostgreSQL logs in as a store does.
+    ("systems", &["model", "positions", "client", "kafka-admin", "http", "login", "aws", "postgres"]),
     (
         "cli",
         &[
@@ -140,7 +140,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "client",
             "keys",
             "http",
-            "admin",
+            "kafka-admin",
             "doctor",
             "records",
             "batch",
@@ -162,7 +162,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     (
         "ops",
         &[
-            "admin",
+            "kafka-admin",
             "aws",
             "batch",
             "client",
@@ -174,12 +174,12 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "model",
             "positions",
             "records",
-            "settings",
+            "properties",
             "systems",
         ],
     ),
     // It reads and changes positions through `ops`, whose results have the types of the other crates.
-    ("ui", &["admin", "client", "doctor", "history", "model", "ops", "positions", "systems"]),
+    ("ui", &["kafka-admin", "client", "doctor", "history", "model", "ops", "positions", "systems"]),
     // The library for consumers works with any Kafka, and builds in seconds.
     ("consumer", &[]),
     ("measure", &[]),
@@ -192,7 +192,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "batch",
             "records",
             "client",
-            "admin",
+            "kafka-admin",
             "history",
             "measure",
             "shared-store",
@@ -237,11 +237,11 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "node",
             "server",
             "client",
-            "admin",
+            "kafka-admin",
             "engine-shared",
             "cluster",
             "testing",
-            "settings",
+            "properties",
             "systems",
         ],
     ),
@@ -258,7 +258,7 @@ const WITHOUT_ASYNC: &[&str] = &[
     "records",
     "login",
     "http",
-    "settings",
+    "properties",
     "groups",
     "transactions",
     "engine",
@@ -277,7 +277,7 @@ const WITHOUT_ASYNC: &[&str] = &[
     "metrics",
     "milepost",
     "client",
-    "admin",
+    "kafka-admin",
     "consumer",
     "positions",
 ];

@@ -43,7 +43,7 @@ pub(crate) struct Alteration<'a, Row> {
 
 impl AlterationFlags {
     /// Takes a change through all steps.
-    pub(crate) fn carry_out<Row: Serialize>(
+    pub(crate) fn apply<Row: Serialize>(
         &self,
         cluster: &mut Cluster,
         alteration: Alteration<'_, Row>,

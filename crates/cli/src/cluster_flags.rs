@@ -4,9 +4,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use milepost_admin::history::kept::Location;
-use milepost_admin::snapshot::Store;
 use milepost_client::{Cluster, Stop};
+use milepost_kafka_admin::history::kept::Location;
+use milepost_kafka_admin::snapshot::Store;
 use milepost_ops::environment::{
     BOOTSTRAP_VARIABLE, PROFILE_VARIABLE, RECORDED_VARIABLE, SNAPSHOTS_VARIABLE,
 };

@@ -3,11 +3,11 @@
 use std::io::{self, Write as _};
 use std::process::ExitCode;
 
-use milepost_admin::Reason;
-use milepost_admin::history::kept::HistoryError;
-use milepost_admin::snapshot::StoreError;
 use milepost_client::ClientError;
 use milepost_doctor::Severity;
+use milepost_kafka_admin::Reason;
+use milepost_kafka_admin::history::kept::HistoryError;
+use milepost_kafka_admin::snapshot::StoreError;
 use milepost_ops::Error;
 use milepost_positions::Problem;
 
@@ -30,7 +30,7 @@ pub(crate) enum Failure {
     /// A signal ended the command.
     Stopped,
     /// The reader of a stream closed standard output, which means that it has read enough.
-    NobodyReads,
+    BrokenPipe,
 }
 
 /// These errors mean the same here as in `ops`.
@@ -66,7 +66,7 @@ impl Failure {
             | Self::Failed(message)
             | Self::Unreachable(message)
             | Self::NotChecked(message) => message,
-            Self::Found(_) | Self::Stopped | Self::NobodyReads => Error::Stopped.to_string(),
+            Self::Found(_) | Self::Stopped | Self::BrokenPipe => Error::Stopped.to_string(),
         }
     }
 
@@ -84,14 +84,14 @@ impl Failure {
 
     /// The outcome of a stream, before it is combined with another one that a closed output must not hide.
     pub(crate) fn of_stream(outcome: Result<(), Self>) -> Result<(), Self> {
-        if matches!(outcome, Err(Self::NobodyReads)) { Ok(()) } else { outcome }
+        if matches!(outcome, Err(Self::BrokenPipe)) { Ok(()) } else { outcome }
     }
 }
 
 /// Reports the failure, if there is one, and returns the exit code.
 pub(crate) fn exit(outcome: Result<(), Failure>) -> ExitCode {
     let (message, code) = match outcome {
-        Ok(()) | Err(Failure::NobodyReads) => return exit_code::SUCCESS,
+        Ok(()) | Err(Failure::BrokenPipe) => return exit_code::SUCCESS,
         Err(Failure::Stopped) => return exit_code::stopped(),
         Err(Failure::Found(worst)) => return exit_code::found(worst),
         Err(Failure::Usage(message)) => {

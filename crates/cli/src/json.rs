@@ -16,6 +16,7 @@ mod tests {
     use serde_json::{Map, Value};
 
     use super::*;
+    use crate::documents::text_or_base64;
     use crate::json_input::take_bytes;
 
     #[test]

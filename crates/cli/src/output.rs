@@ -62,7 +62,7 @@ fn outcome(written: io::Result<()>) -> Result<(), Failure> {
 
 /// Ends a stream of which something was dropped.
 pub(crate) fn check_written() -> Result<(), Failure> {
-    if IS_CLOSED.load(Ordering::Relaxed) { Err(Failure::NobodyReads) } else { Ok(()) }
+    if IS_CLOSED.load(Ordering::Relaxed) { Err(Failure::BrokenPipe) } else { Ok(()) }
 }
 
 /// Ends a stream whose reader has closed the pipe. A write would notice that only at the next record.
@@ -72,7 +72,7 @@ pub(crate) fn check_open() -> Result<(), Failure> {
     let at_once = Timespec { tv_sec: 0, tv_nsec: 0 };
     let is_abandoned = poll(&mut watched, Some(&at_once)).is_ok_and(|ready| ready > 0)
         && watched[0].revents().intersects(PollFlags::ERR | PollFlags::NVAL);
-    if is_abandoned { Err(Failure::NobodyReads) } else { check_written() }
+    if is_abandoned { Err(Failure::BrokenPipe) } else { check_written() }
 }
 
 /// Prints a whole answer for people.

@@ -16,7 +16,7 @@
 use std::borrow::Borrow;
 
 use clap::{Args, ValueEnum};
-use milepost_admin::formats::{COMMENT, formula};
+use milepost_kafka_admin::formats::{COMMENT, formula};
 use serde::Serialize;
 use serde_json::Value;
 

@@ -2,7 +2,7 @@
 
 use std::borrow::{Borrow, Cow};
 
-use milepost_admin::{EMPTY_NAME, shown_name};
+use milepost_kafka_admin::{EMPTY_NAME, shown_name};
 use unicode_width::UnicodeWidthStr as _;
 
 use crate::palette::{Palette, Tone};

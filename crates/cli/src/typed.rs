@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 
-use milepost_admin::{TargetError, TimeError};
+use milepost_kafka_admin::{TargetError, TimeError};
 use milepost_ops::quote::quoted;
 
 /// Why a time is invalid, and on the next line the typed command with the time that was probably meant.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use milepost_login::PLAIN_MODULE;
-use milepost_settings::jaas;
+use milepost_properties::jaas;
 
 use crate::input::{FILE_BYTES_MAX, read_text};
 

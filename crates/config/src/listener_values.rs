@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use milepost_login::{Mechanism, OAUTH_MODULE, PLAIN_MODULE, Passwords, SCRAM_MODULE};
 use milepost_model::Secret;
-use milepost_settings::jaas::{self, Module};
+use milepost_properties::jaas::{self, Module};
 
 use super::error::{ConfigError, HIDDEN};
 use super::jaas_file::{JAAS_FILE, USER_PREFIX, plain_options};

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use milepost_settings::{PROVIDERS, Providers, has_placeholder, is_provider_setting};
+use milepost_properties::{PROVIDERS, Providers, has_placeholder, is_provider_setting};
 
 use super::adapted::{Adapted, adapt, check_copies};
 use super::connections::{OVERRIDES, with_addresses};

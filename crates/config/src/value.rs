@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use milepost_settings::{Providers, has_placeholder};
+use milepost_properties::{Providers, has_placeholder};
 
 use super::kind::Kind;
 use super::setting::Setting;

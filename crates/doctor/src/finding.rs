@@ -156,7 +156,7 @@ pub struct Finding {
     /// What it is about.
     pub subject: Subject,
     /// A description of the problem.
-    pub says: String,
+    pub message: String,
     /// Why it is a problem.
     pub why: &'static str,
     /// How to solve it.

@@ -2,7 +2,7 @@
 //!
 //! Each rule is a file in `rules/` with its id and explanation ([`RuleInfo`]), and a function that finds the problem in the
 //! facts, with the command that solves it. A rule reports nothing about unknown facts. The crate never asks a cluster, a clock or a
-//! person: `admin` collects the facts, and the command line prints the findings.
+//! person: `kafka-admin` collects the facts, and the command line prints the findings.
 
 mod elsewhere;
 mod expiry;

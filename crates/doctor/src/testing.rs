@@ -91,7 +91,7 @@ pub(crate) fn suspect(suspicion: Suspicion) -> SuspectFacts {
 pub(crate) fn findings(rule: &Rule, change: impl FnOnce(&mut Facts)) -> Vec<String> {
     let mut facts = well();
     change(&mut facts);
-    rule.find(&facts).into_iter().map(|finding| finding.says).collect()
+    rule.find(&facts).into_iter().map(|finding| finding.message).collect()
 }
 
 /// The findings of a rule if the first partition has these commits.

@@ -11,7 +11,7 @@ use milepost_login::{
     certificate_subject, pem,
 };
 use milepost_model::{Instant, Now, Secret, Timestamp};
-use milepost_settings::jaas;
+use milepost_properties::jaas;
 
 use crate::{Memory, Target};
 

@@ -5,8 +5,8 @@ use std::io::Write as _;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use milepost_admin::{commit_metadata, formats};
 use milepost_client::groups::Committed;
+use milepost_kafka_admin::{commit_metadata, formats};
 use milepost_model::Offset;
 use tempfile::NamedTempFile;
 

@@ -2,10 +2,10 @@
 
 use std::fmt;
 
-use milepost_admin::history::kept::HistoryError;
-use milepost_admin::snapshot::StoreError;
-use milepost_admin::{Cause, Reason, TargetError};
 use milepost_client::ClientError;
+use milepost_kafka_admin::history::kept::HistoryError;
+use milepost_kafka_admin::snapshot::StoreError;
+use milepost_kafka_admin::{Cause, Reason, TargetError};
 use milepost_positions::Problem;
 
 /// A failure, by what the caller can do about it.
@@ -72,8 +72,8 @@ impl From<ClientError> for Error {
 impl From<Reason> for Error {
     fn from(reason: Reason) -> Self {
         match reason.cause {
-            Cause::Unreachable => Self::Unreachable(reason.words),
-            Cause::Refused(_) | Cause::Other => Self::Failed(reason.words),
+            Cause::Unreachable => Self::Unreachable(reason.message),
+            Cause::Refused(_) | Cause::Other => Self::Failed(reason.message),
         }
     }
 }
@@ -82,10 +82,10 @@ impl From<Problem> for Error {
     fn from(problem: Problem) -> Self {
         use milepost_positions::Cause;
         match problem.cause {
-            Cause::Invalid => Self::Usage(problem.words),
-            Cause::Unreachable => Self::Unreachable(problem.words),
+            Cause::Invalid => Self::Usage(problem.message),
+            Cause::Unreachable => Self::Unreachable(problem.message),
             Cause::Denied | Cause::NotFound | Cause::ReadOnly | Cause::Incomplete | Cause::Other => {
-                Self::Failed(problem.words)
+                Self::Failed(problem.message)
             }
         }
     }

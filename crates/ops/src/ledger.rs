@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use milepost_admin::Reason;
-use milepost_admin::checkup::{self, Checkup};
-use milepost_admin::history::offsets_log::TOPIC;
-use milepost_admin::ledger::Ledger;
-use milepost_admin::recorded::witness::Witness;
 use milepost_batch::BatchView;
 use milepost_client::offsets::{self, Moment};
 use milepost_client::{ClientError, Cluster, Deadline, TopicPartition};
+use milepost_kafka_admin::Reason;
+use milepost_kafka_admin::checkup::{self, Checkup};
+use milepost_kafka_admin::history::offsets_log::TOPIC;
+use milepost_kafka_admin::ledger::Ledger;
+use milepost_kafka_admin::recorded::witness::Witness;
 use milepost_model::{Offset, PartitionIndex, Timestamp};
 
 use crate::Session;
@@ -153,8 +153,8 @@ impl History {
         self.ledger = reading.ledger;
     }
 
-    fn miss(&mut self, words: String) {
-        self.unseen.push((TOPIC.to_owned(), Reason::other(words)));
+    fn miss(&mut self, message: String) {
+        self.unseen.push((TOPIC.to_owned(), Reason::other(message)));
     }
 }
 

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use milepost_admin::history::offsets_log::TOPIC;
 use milepost_batch::BatchView;
 use milepost_client::offsets::{self, Moment};
 use milepost_client::start::{self, Start};
 use milepost_client::{ClientError, Cluster, Deadline, Isolation, Reader, TopicPartition};
+use milepost_kafka_admin::history::offsets_log::TOPIC;
 use milepost_model::{Offset, PartitionIndex};
 
 use crate::{Error, Session};

@@ -6,9 +6,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milepost_admin::history::kept::{DEFAULT_TOPIC, Location};
-use milepost_admin::snapshot::Store;
 use milepost_client::{Address, ClientError, Cluster, Login, Options, Stop};
+use milepost_kafka_admin::history::kept::{DEFAULT_TOPIC, Location};
+use milepost_kafka_admin::snapshot::Store;
 use milepost_systems::{Context, Opened, System};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use milepost_admin::{Cause, GroupFacts, Reason};
+use milepost_kafka_admin::{Cause, GroupFacts, Reason};
 
 /// By error: the first group or partition that is not known because of it, and the number of others.
 #[derive(Debug, Default)]
@@ -31,19 +31,19 @@ impl Silent {
 
     fn add(&mut self, reason: &Reason, what: impl FnOnce() -> String) {
         if reason.cause == Cause::Unreachable {
-            match self.by_words.get_mut(&reason.words) {
+            match self.by_words.get_mut(&reason.message) {
                 Some((_, more)) => *more += 1,
-                None => drop(self.by_words.insert(reason.words.clone(), (what(), 0))),
+                None => drop(self.by_words.insert(reason.message.clone(), (what(), 0))),
             }
         }
     }
 
     /// An error for each broker.
     pub fn reasons(self) -> impl Iterator<Item = Reason> {
-        self.by_words.into_iter().map(|(words, (first, more))| Reason {
-            words: match more {
-                0 => format!("{first}: {words}"),
-                _ => format!("{first} and {more} more: {words}"),
+        self.by_words.into_iter().map(|(message, (first, more))| Reason {
+            message: match more {
+                0 => format!("{first}: {message}"),
+                _ => format!("{first} and {more} more: {message}"),
             },
             cause: Cause::Unreachable,
         })
@@ -52,8 +52,8 @@ impl Silent {
 
 #[cfg(test)]
 mod tests {
-    use milepost_admin::{PartitionFacts, Position};
     use milepost_client::TopicPartition;
+    use milepost_kafka_admin::{PartitionFacts, Position};
     use milepost_model::PartitionIndex;
 
     use super::*;
@@ -72,12 +72,12 @@ mod tests {
 
     #[test]
     fn a_broker_that_does_not_answer_is_reported_once() {
-        let dead = Reason { words: "b:1 did not answer".to_owned(), cause: Cause::Unreachable };
+        let dead = Reason { message: "b:1 did not answer".to_owned(), cause: Cause::Unreachable };
         let mut silent = Silent::default();
         silent.note_whole(&group("g", 2, &dead));
         silent.note_whole(&GroupFacts { unknown: Some(dead.clone()), ..group("h", 0, &dead) });
         silent.note_whole(&group("refused", 1, &Reason::other("no")));
-        let reported: Vec<String> = silent.reasons().map(|reason| reason.words).collect();
+        let reported: Vec<String> = silent.reasons().map(|reason| reason.message).collect();
         assert_eq!(reported, ["g: t:0 and 2 more: b:1 did not answer"]);
     }
 }

@@ -1,8 +1,8 @@
 //! Finds the groups that a mistyped name may mean.
 
-use milepost_admin::{Reason, few, shown_name};
 use milepost_client::groups::{self, ListFilter};
 use milepost_client::{ClientError, Cluster};
+use milepost_kafka_admin::{Reason, few, shown_name};
 
 /// The Jaro-Winkler similarity from which a name may be meant.
 const SIMILAR_ENOUGH: f64 = 0.85;

@@ -67,6 +67,6 @@ pub trait Adapter: Send {
 }
 
 fn read_only() -> Problem {
-    let words = "milepost only reads these positions; `milepost group copy` copies them into a Kafka group";
-    Problem { cause: crate::Cause::ReadOnly, words: words.to_owned() }
+    let message = "milepost only reads these positions; `milepost group copy` copies them into a Kafka group";
+    Problem { cause: crate::Cause::ReadOnly, message: message.to_owned() }
 }

@@ -251,7 +251,7 @@ mod tests {
             "nats://h?hunter2",
             "connect+http://h?postgres=a:hunter2@db",
         ] {
-            let words = Address::parse(text).unwrap_err().words;
+            let words = Address::parse(text).unwrap_err().message;
             assert!(!words.contains("hunter2"), "{words}");
         }
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use milepost_model::Timestamp;
 
-use crate::{Activity, Holes, Lane, Measure, Position, Problem, Reader, Saved, SavedLane, Standing};
+use crate::{Activity, Holes, Lane, Measure, Position, PositionStatus, Problem, Reader, Saved, SavedLane};
 
 /// Where a reader goes on.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -127,10 +127,10 @@ impl Plan {
     }
 
     /// Notes something that the undo does not bring back.
-    pub fn limit_undo(&mut self, words: String) {
+    pub fn limit_undo(&mut self, message: String) {
         match &mut self.undo {
-            Undo::Exact => self.undo = Undo::Partial(words),
-            Undo::Partial(earlier) => *earlier = format!("{earlier}; {words}"),
+            Undo::Exact => self.undo = Undo::Partial(message),
+            Undo::Partial(earlier) => *earlier = format!("{earlier}; {message}"),
             Undo::Impossible(_) => {}
         }
     }
@@ -159,7 +159,7 @@ impl Plan {
 
     /// Whether it writes nothing.
     #[must_use]
-    pub fn is_void(&self) -> bool {
+    pub fn is_noop(&self) -> bool {
         self.changes().next().is_none()
     }
 
@@ -189,7 +189,7 @@ impl Plan {
     /// # Errors
     /// The first reason.
     pub fn check(&self, reader: &Reader, consent: Consent) -> Result<(), Problem> {
-        let refuse = |words: String| Err(Problem::other(words));
+        let refuse = |message: String| Err(Problem::other(message));
         for step in self.changes() {
             let lane = reader.lane(&step.lane);
             if let Position::Unknown(why) = &step.from {
@@ -207,7 +207,7 @@ impl Plan {
                 ));
             }
         }
-        if self.is_void() {
+        if self.is_noop() {
             return Ok(());
         }
         match &reader.activity {
@@ -259,7 +259,7 @@ impl Step {
                 Holes::Open(count) => *count > 0,
                 Holes::Done(ranges) => !ranges.is_empty(),
             };
-            matches!(lane.standing, Standing::Invalid(_)) || (is_in_place && has_holes)
+            matches!(lane.standing, PositionStatus::Invalid(_)) || (is_in_place && has_holes)
         };
         (found, !reader.lane(&self.lane).is_some_and(has_failed) && found.is_same(&self.to))
     }
@@ -302,7 +302,7 @@ mod tests {
     }
 
     fn refusal(plan: &Plan, reader: &Reader) -> String {
-        plan.check(reader, Consent::default()).unwrap_err().words
+        plan.check(reader, Consent::default()).unwrap_err().message
     }
 
     #[test]
@@ -338,14 +338,14 @@ mod tests {
         };
         assert_eq!(Plan::check_room(&[on("a"), on("b"), on("a").without_snapshot()]), Ok(()));
         let refusal = Plan::check_room(&[on("a"), on("b"), on("b")]).unwrap_err();
-        assert!(refusal.words.contains("need 2 keepers, but max of b leaves room for 1"), "{refusal}");
+        assert!(refusal.message.contains("need 2 keepers, but max of b leaves room for 1"), "{refusal}");
     }
 
     #[test]
     fn a_restore_that_stops_short_is_a_problem() {
         let target = Target::Saved(Saved::of(&reader()));
         assert_eq!(to(5).shortfall(&target), None);
-        assert!(to(7).shortfall(&target).unwrap().words.contains("are gone"));
+        assert!(to(7).shortfall(&target).unwrap().message.contains("are gone"));
         assert_eq!(to(7).shortfall(&Target::Latest), None);
     }
 
@@ -355,7 +355,7 @@ mod tests {
         (then.lanes[0].source, now.lanes[0].source) = (Some("a".to_owned()), Some("b".to_owned()));
         let target = Target::Saved(Saved::of(&then));
         assert_eq!(target.check(&then), Ok(()));
-        assert!(target.check(&now).unwrap_err().words.contains("was replaced"));
+        assert!(target.check(&now).unwrap_err().message.contains("was replaced"));
     }
 
     #[test]

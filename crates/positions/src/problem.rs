@@ -27,45 +27,45 @@ pub struct Problem {
     /// Its kind.
     pub cause: Cause,
     /// Its description.
-    pub words: String,
+    pub message: String,
 }
 
 impl Problem {
     /// See [`Cause::Invalid`].
-    pub fn invalid(words: impl Into<String>) -> Self {
-        Self { cause: Cause::Invalid, words: words.into() }
+    pub fn invalid(message: impl Into<String>) -> Self {
+        Self { cause: Cause::Invalid, message: message.into() }
     }
 
     /// See [`Cause::Unreachable`].
-    pub fn unreachable(words: impl Into<String>) -> Self {
-        Self { cause: Cause::Unreachable, words: words.into() }
+    pub fn unreachable(message: impl Into<String>) -> Self {
+        Self { cause: Cause::Unreachable, message: message.into() }
     }
 
     /// See [`Cause::Denied`].
-    pub fn denied(words: impl Into<String>) -> Self {
-        Self { cause: Cause::Denied, words: words.into() }
+    pub fn denied(message: impl Into<String>) -> Self {
+        Self { cause: Cause::Denied, message: message.into() }
     }
 
     /// See [`Cause::NotFound`].
-    pub fn not_found(words: impl Into<String>) -> Self {
-        Self { cause: Cause::NotFound, words: words.into() }
+    pub fn not_found(message: impl Into<String>) -> Self {
+        Self { cause: Cause::NotFound, message: message.into() }
     }
 
     /// See [`Cause::Other`].
-    pub fn other(words: impl Into<String>) -> Self {
-        Self { cause: Cause::Other, words: words.into() }
+    pub fn other(message: impl Into<String>) -> Self {
+        Self { cause: Cause::Other, message: message.into() }
     }
 
     /// Puts what the problem is about before its words.
     #[must_use]
     pub fn about(self, subject: impl fmt::Display) -> Self {
-        Self { words: format!("{subject}: {}", self.words), ..self }
+        Self { message: format!("{subject}: {}", self.message), ..self }
     }
 }
 
 impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.words)
+        f.write_str(&self.message)
     }
 }
 

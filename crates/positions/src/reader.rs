@@ -125,7 +125,7 @@ pub struct Lane {
     /// The place after the newest record.
     pub end: Known<Place>,
     /// Whether the position is usable.
-    pub standing: Standing,
+    pub standing: PositionStatus,
     /// What waits, in each unit that the system tells; the most useful first. Empty if it is unknown.
     pub lag: Vec<Measure>,
     /// The limits that would cost the reader something.
@@ -148,7 +148,7 @@ impl Lane {
             holes: Holes::Impossible,
             start: Known::NotInThisSystem,
             end: Known::NotInThisSystem,
-            standing: Standing::Unchecked,
+            standing: PositionStatus::Unchecked,
             lag: Vec::new(),
             margins: Vec::new(),
             has_unknown_margin: false,
@@ -201,7 +201,7 @@ pub enum Holes {
 
 /// How a position relates to the data.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Standing {
+pub enum PositionStatus {
     /// The reader can go on there.
     Within,
     /// Unread records were deleted. With [`crate::Quality::AtMost`], they may have been none that the reader wants.
@@ -216,7 +216,7 @@ pub enum Standing {
     Unchecked,
 }
 
-impl Standing {
+impl PositionStatus {
     /// Its name in tables and JSON.
     #[must_use]
     pub const fn name(&self) -> &'static str {

@@ -162,7 +162,7 @@ impl Rest {
             match answer {
                 Err(failure) if failure.problem.cause == Cause::Unreachable => {
                     is_transient |= failure.is_transient;
-                    failures.push(failure.problem.words);
+                    failures.push(failure.problem.message);
                 }
                 Ok(Response { status, .. }) if !is_last && UNAVAILABLE.contains(&status) => {
                     is_transient = true;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use milepost_ops::documents::group_peek::GroupPeek;
 use serde_json::Value;
 
-use crate::model::{Checks, Key, Place, Poll, Story};
+use crate::model::{Checks, Key, Place, Statuses, Story};
 use crate::shared::{Pace, Seen, Shared};
 use crate::{Apply, Document, Problem, Source, lock};
 
@@ -26,13 +26,13 @@ const DOCUMENTS: Pace = Pace { wait: Duration::from_secs(60), ..DETAILS };
 /// What is known about one place.
 pub(crate) struct Board {
     pub(crate) place: Place,
-    pub(crate) poll: Seen<Poll>,
+    pub(crate) poll: Seen<Statuses>,
     pub(crate) checks: Seen<Checks>,
 }
 
 struct Watch {
     place: Place,
-    poll: Arc<Shared<Poll>>,
+    poll: Arc<Shared<Statuses>>,
     checks: Arc<Shared<Checks>>,
 }
 
@@ -88,7 +88,7 @@ impl Collector {
     }
 
     /// Begins to read a place, if that is due.
-    pub(crate) fn refresh_poll(&self, index: usize) -> &Shared<Poll> {
+    pub(crate) fn refresh_poll(&self, index: usize) -> &Shared<Statuses> {
         let (source, poll) = (Arc::clone(&self.source), &self.watches[index].poll);
         poll.refresh(move || source.poll(index));
         poll

@@ -20,7 +20,7 @@ mod views;
 pub use backend::{MECHANISMS, Setup};
 pub use guard::Proxy;
 pub use server::{Options, Page};
-pub use source::{Access, Apply, Change, Document, LogIn, Problem, Source, Wish};
+pub use source::{Access, Apply, Change, ChangeRequest, Document, LogIn, Problem, Source};
 
 /// The time in milliseconds since 1970.
 fn now_ms() -> i64 {

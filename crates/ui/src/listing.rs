@@ -5,7 +5,7 @@ use std::cmp::{Ordering, Reverse};
 use serde::Serialize;
 
 use crate::collector::Board;
-use crate::model::{CatchUp, Check, Finding, Lag, Lane, Row, Severity, Skip, When};
+use crate::model::{CatchUp, Check, Finding, Lag, Lane, ReaderStatus, Severity, Skip, When};
 use crate::query::{Query, Show, Sort};
 
 /// The lines of one view. More would only make it slow.
@@ -20,7 +20,7 @@ const SKIPPED: &str = "skipped-records";
 pub(crate) struct Line<'a> {
     pub(crate) source: usize,
     #[serde(flatten)]
-    pub(crate) row: &'a Row,
+    pub(crate) row: &'a ReaderStatus,
     /// Whether its values are from before a failed poll, or incomplete.
     pub(crate) is_grey: bool,
     pub(crate) expiry: When,
@@ -39,7 +39,12 @@ pub(crate) enum Health {
 }
 
 impl<'a> Line<'a> {
-    pub(crate) fn new(source: usize, row: &'a Row, check: Option<&'a Check>, has_failed: bool) -> Self {
+    pub(crate) fn new(
+        source: usize,
+        row: &'a ReaderStatus,
+        check: Option<&'a Check>,
+        has_failed: bool,
+    ) -> Self {
         let expiry = if row.expiry == When::Unknown {
             check.map_or(When::Unknown, |one| one.expiry)
         } else {
@@ -164,7 +169,7 @@ impl<'a> Listing<'a> {
     pub(crate) fn new(boards: &'a [Board], query: &Query, now_ms: i64) -> Self {
         let mut lines = Vec::new();
         for (source, board) in boards.iter().enumerate() {
-            let check = |row: &Row| board.checks.value.as_ref()?.readers.get(&row.name);
+            let check = |row: &ReaderStatus| board.checks.value.as_ref()?.readers.get(&row.name);
             let rows = board.poll.value.iter().flat_map(|poll| &poll.rows);
             lines.extend(rows.map(|row| Line::new(source, row, check(row), board.poll.problem.is_some())));
         }

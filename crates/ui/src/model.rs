@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-pub use milepost_ops::monitor::{Bound, CatchUp, Lag, Lane, Member, Point, Poll, Row, When};
+pub use milepost_ops::monitor::{Bound, CatchUp, Lag, Lane, Member, Point, ReaderStatus, Statuses, When};
 
 /// A cluster or another server that the page shows.
 #[derive(Clone, Debug, Serialize)]
@@ -56,7 +56,8 @@ pub struct Finding {
     /// How bad it is.
     pub severity: Severity,
     /// What was found.
-    pub says: String,
+    #[serde(rename = "says")]
+    pub message: String,
     /// Why it matters.
     pub why: &'static str,
     /// What to do.
@@ -65,7 +66,7 @@ pub struct Finding {
     pub is_command: bool,
     /// The same as a change that the page can plan.
     #[serde(skip)]
-    pub wish: Option<crate::Wish>,
+    pub request: Option<crate::ChangeRequest>,
 }
 
 /// How bad a finding is.
@@ -112,7 +113,8 @@ pub struct Event {
     /// Its kind, as `group history` names it.
     pub kind: &'static str,
     /// What happened, and who caused it.
-    pub says: String,
+    #[serde(rename = "says")]
+    pub message: String,
     /// Its id, if `group undo` can take it back.
     pub id: Option<String>,
     /// Whether records were skipped because of it.

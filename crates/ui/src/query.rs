@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::Wish;
+use crate::ChangeRequest;
 use crate::model::Key;
 
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
@@ -85,21 +85,21 @@ impl Query {
         }
     }
 
-    pub(crate) fn of_wish(key: &Key, wish: Wish) -> Self {
-        let Wish { target, event, snapshot, lane, is_drastic } = wish;
-        Self { to: target, event, snapshot, lane, drastic: is_drastic.then_some(true), ..Self::of(key) }
+    pub(crate) fn of_request(key: &Key, request: ChangeRequest) -> Self {
+        let ChangeRequest { target, event, snapshot, lane, force } = request;
+        Self { to: target, event, snapshot, lane, drastic: force.then_some(true), ..Self::of(key) }
     }
 
-    pub(crate) fn wish(&self) -> Wish {
+    pub(crate) fn request(&self) -> ChangeRequest {
         let given = |text: &Option<String>| {
             text.as_deref().map(str::trim).filter(|text| !text.is_empty()).map(str::to_owned)
         };
-        Wish {
+        ChangeRequest {
             target: given(&self.to),
             event: given(&self.event),
             snapshot: given(&self.snapshot),
             lane: self.lane.clone().filter(|lane| !lane.is_empty()),
-            is_drastic: self.drastic == Some(true),
+            force: self.drastic == Some(true),
         }
     }
 

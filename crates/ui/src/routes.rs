@@ -57,7 +57,7 @@ impl From<Problem> for Refusal {
     fn from(problem: Problem) -> Self {
         Self(
             if problem.is_denied { StatusCode::UNAUTHORIZED } else { StatusCode::BAD_GATEWAY },
-            problem.words,
+            problem.message,
         )
     }
 }
@@ -188,23 +188,23 @@ impl Site {
                 view(views::reader::page(&Frame { now_ms: now_ms(), ..*frame }, &detail, &query))
             }
             (false, "/plan") => {
-                let (key, wish) = (key(collector, &query)?, query.wish());
-                let (change, apply) = collector.source.plan(&key, &wish, self.allows_changes);
+                let (key, asked) = (key(collector, &query)?, query.request());
+                let (change, apply) = collector.source.plan(&key, &asked, self.allows_changes);
                 let id = secret()?;
                 let id = apply.map(|apply| collector.keep_plan(id.clone(), key.clone(), apply)).map(|()| id);
                 view(views::plan::planned(
                     frame,
                     place(collector, key.source)?,
                     &key,
-                    &wish,
+                    &asked,
                     &change,
                     id.as_deref(),
                 ))
             }
             // The name stays in the address of the form, because a browser would change its line ends in a field.
             (true, "/plan") => {
-                let wish = parse::<Query>(request.body())?.wish();
-                Ok(redirect(&Query::of_wish(&key(collector, &query)?, wish).link("plan")))
+                let asked = parse::<Query>(request.body())?.request();
+                Ok(redirect(&Query::of_request(&key(collector, &query)?, asked).link("plan")))
             }
             (true, "/apply") => self.apply(collector, &parse(request.body())?, frame),
             (false, "/login") => Ok(redirect("./")),
@@ -244,7 +244,7 @@ impl Site {
         let document = match path {
             "/api/list" => return Ok(list_document(&self.boards(collector)?, query)),
             "/api/plan" => {
-                return Ok(json!(collector.source.plan(&key(collector, query)?, &query.wish(), false).0));
+                return Ok(json!(collector.source.plan(&key(collector, query)?, &query.request(), false).0));
             }
             "/api/describe" => Document::Describe,
             "/api/members" => Document::Members,
@@ -314,7 +314,8 @@ impl Site {
                 Ok(self.with_cookie(redirect(&next), &id, sessions::LIFETIME))
             }
             Err(problem) => {
-                Ok(self.html(StatusCode::UNAUTHORIZED, views::login(frame, &form.next, Some(&problem.words))))
+                Ok(self
+                    .html(StatusCode::UNAUTHORIZED, views::login(frame, &form.next, Some(&problem.message))))
             }
         }
     }
@@ -350,7 +351,7 @@ fn list_document(boards: &[Board], query: &Query) -> Value {
     let source = |board: &Board| {
         let partial = board.poll.value.iter().flat_map(|poll| &poll.problems);
         let errors: Vec<&String> =
-            board.poll.problem.iter().map(|problem| &problem.words).chain(partial).collect();
+            board.poll.problem.iter().map(|problem| &problem.message).chain(partial).collect();
         let read_ms = board.poll.value.as_ref().map(|_| board.poll.time_ms);
         json!({ "address": board.place.address, "system": board.place.system, "read_ms": read_ms, "errors": errors })
     };
@@ -389,8 +390,8 @@ fn response(status: StatusCode, kind: &'static str, body: Bytes) -> Response {
     response
 }
 
-pub(crate) fn text(status: StatusCode, words: &str) -> Response {
-    response(status, "text/plain; charset=utf-8", format!("{words}\n").into())
+pub(crate) fn text(status: StatusCode, message: &str) -> Response {
+    response(status, "text/plain; charset=utf-8", format!("{message}\n").into())
 }
 
 fn as_json(status: StatusCode, document: &Value) -> Response {

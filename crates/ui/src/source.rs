@@ -8,21 +8,21 @@ use milepost_ops::documents::group_peek::GroupPeek;
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::model::{Checks, Key, Place, Poll, Story};
+use crate::model::{Checks, Key, Place, Statuses, Story};
 
 /// Why something could not be read or done.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
     /// What is wrong, and what to do.
-    pub words: String,
+    pub message: String,
     /// Whether the name or the password was refused.
     pub is_denied: bool,
 }
 
 impl Problem {
     /// Any problem but a refused login.
-    pub fn new(words: impl Into<String>) -> Self {
-        Self { words: words.into(), is_denied: false }
+    pub fn new(message: impl Into<String>) -> Self {
+        Self { message: message.into(), is_denied: false }
     }
 }
 
@@ -41,7 +41,7 @@ pub trait Source: Send + Sync {
     ///
     /// # Errors
     /// If nothing could be read.
-    fn poll(&self, source: usize) -> Result<Poll, Problem>;
+    fn poll(&self, source: usize) -> Result<Statuses, Problem>;
 
     /// Runs `doctor` on a place.
     ///
@@ -68,7 +68,7 @@ pub trait Source: Send + Sync {
     fn records(&self, key: &Key, lane: &str) -> Result<GroupPeek, Problem>;
 
     /// Plans a change. It returns the way to apply it only if `may_apply`, and if nothing speaks against it.
-    fn plan(&self, key: &Key, wish: &Wish, may_apply: bool) -> (Change, Option<Apply>);
+    fn plan(&self, key: &Key, request: &ChangeRequest, may_apply: bool) -> (Change, Option<Apply>);
 }
 
 /// Applies exactly the plan with which it came, unless a position has moved. Dropping it changes nothing.
@@ -104,7 +104,7 @@ pub enum Document {
 
 /// A change that a person asks for.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Wish {
+pub struct ChangeRequest {
     /// A target of `group reset`.
     pub target: Option<String>,
     /// Or an event for `group undo`.
@@ -114,7 +114,7 @@ pub struct Wish {
     /// Only this lane.
     pub lane: Option<String>,
     /// Whether it may be impossible to undo, or recreate the reader.
-    pub is_drastic: bool,
+    pub force: bool,
 }
 
 /// A plan, or its result.

@@ -11,10 +11,12 @@ use serde_json::{Value, json};
 
 use crate::collector::Board;
 use crate::listing::Listing;
-use crate::model::{Bound, Check, Checks, Finding, Key, Lag, Place, Poll, Row, Severity, Story, When};
+use crate::model::{
+    Bound, Check, Checks, Finding, Key, Lag, Place, ReaderStatus, Severity, Statuses, Story, When,
+};
 use crate::query::{Query, Show, Sort};
 use crate::shared::{Pace, Seen, Shared};
-use crate::{Access, Apply, Change, Document, Options, Page, Problem, Source, Wish};
+use crate::{Access, Apply, Change, ChangeRequest, Document, Options, Page, Problem, Source};
 
 const HOUR: Duration = Duration::from_secs(3600);
 
@@ -30,14 +32,14 @@ fn place() -> Place {
     Place { address: "brokers".to_owned(), system: "kafka", targets: Some("`latest`") }
 }
 
-fn row(name: &str, loss: When) -> Row {
+fn row(name: &str, loss: When) -> ReaderStatus {
     let lag = Lag::Behind { amount: name.len() as u64, unit: "records", bound: Bound::Exact };
-    Row {
+    ReaderStatus {
         name: name.to_owned(),
         loss,
         lag,
         lags: (0..40).map(|lag| Some(lag * 997)).collect(),
-        ..Row::default()
+        ..ReaderStatus::default()
     }
 }
 
@@ -46,12 +48,12 @@ impl Source for Counting {
         vec![place()]
     }
 
-    fn poll(&self, _: usize) -> Result<Poll, Problem> {
+    fn poll(&self, _: usize) -> Result<Statuses, Problem> {
         self.polls.fetch_add(1, Ordering::SeqCst);
         if self.is_revoked.load(Ordering::SeqCst) {
-            return Err(Problem { words: "no such user".to_owned(), is_denied: true });
+            return Err(Problem { message: "no such user".to_owned(), is_denied: true });
         }
-        Ok(Poll {
+        Ok(Statuses {
             rows: self.names.iter().map(|name| row(name, When::Never)).collect(),
             problems: Vec::new(),
         })
@@ -73,7 +75,7 @@ impl Source for Counting {
         Ok(GroupPeek::new(&key.name, Vec::new(), &[]))
     }
 
-    fn plan(&self, _: &Key, _: &Wish, may_apply: bool) -> (Change, Option<Apply>) {
+    fn plan(&self, _: &Key, _: &ChangeRequest, may_apply: bool) -> (Change, Option<Apply>) {
         let applied = Arc::clone(&self.applied);
         let apply = move |_| {
             applied.fetch_add(1, Ordering::SeqCst);
@@ -296,27 +298,28 @@ fn the_list_begins_with_who_loses_data_first() {
     let rows = vec![
         row("well", When::Never),
         row("in-a-week", When::At(7 * DAY_MS)),
-        Row { lag: Lag::Unknown, ..row("unknown", When::Unknown) },
+        ReaderStatus { lag: Lag::Unknown, ..row("unknown", When::Unknown) },
         row("expires-tomorrow", When::Never),
         row("in-a-minute", When::At(60_000)),
         row("skipped", When::Never),
-        Row { has_lost: true, ..row("lost", When::At(0)) },
+        ReaderStatus { has_lost: true, ..row("lost", When::At(0)) },
     ];
-    let (says, fix) = (String::new(), String::new());
+    let (message, fix) = (String::new(), String::new());
     let skipped = Finding {
         rule: "skipped-records",
         severity: Severity::Critical,
-        says,
+        message,
         why: "",
         fix,
         is_command: false,
-        wish: None,
+        request: None,
     };
     let readers = [
         ("expires-tomorrow".to_owned(), Check { expiry: When::At(DAY_MS), ..Check::default() }),
         ("skipped".to_owned(), Check { findings: vec![skipped], ..Check::default() }),
     ];
-    let poll = Seen { value: Some(Arc::new(Poll { rows, problems: Vec::new() })), time_ms: 0, problem: None };
+    let poll =
+        Seen { value: Some(Arc::new(Statuses { rows, problems: Vec::new() })), time_ms: 0, problem: None };
     let checks = Seen {
         value: Some(Arc::new(Checks { readers: readers.into(), ..Checks::default() })),
         time_ms: 0,

@@ -2,10 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
-use milepost_admin::history::kept::{FolderLogs, FolderWriter, Limits, Writer as _};
-use milepost_admin::history::load::{self, Wanted};
 use milepost_batch::{BatchBuilder, BatchOptions, BatchView};
 use milepost_history::{LogEnds, NoContext, Place, Recorder, Settings, Tier};
+use milepost_kafka_admin::history::kept::{FolderLogs, FolderWriter, Limits, Writer as _};
+use milepost_kafka_admin::history::load::{self, Wanted};
 use milepost_model::{
     Budget, Generation, Instant, LeaderEpoch, Now, Offset, PartitionIndex, Timestamp, partition_for,
 };

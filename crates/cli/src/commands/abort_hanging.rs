@@ -1,10 +1,10 @@
 //! `milepost cluster abort-hanging`: ends transactions that no coordinator will end.
 
 use clap::Args;
-use milepost_admin::counted;
-use milepost_admin::time::{parse_span_ms, write_time};
 use milepost_client::transactions::{self, OpenTransaction};
 use milepost_client::{ClientError, Cluster};
+use milepost_kafka_admin::counted;
+use milepost_kafka_admin::time::{parse_span_ms, write_time};
 use milepost_model::Timestamp;
 use milepost_ops::clock;
 
@@ -73,7 +73,7 @@ pub(super) fn run(flags: &AbortHanging) -> Result<(), Failure> {
         let open = transactions::open(cluster, idle.iter().map(|one| one.partition.clone()))?;
         Ok(open.iter().all(|one| idle.iter().all(|aborted| key(aborted) != key(one))))
     };
-    flags.alteration.carry_out(&mut cluster, alteration, abort, have_ended)
+    flags.alteration.apply(&mut cluster, alteration, abort, have_ended)
 }
 
 /// The open transactions in these topics, or else in all.

@@ -4,13 +4,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 use clap::Args;
-use milepost_admin::counted;
 use milepost_client::Stop;
 use milepost_cluster::{Connect, running_owner};
 use milepost_config::Loader;
 use milepost_data_folder::check::Severity;
 use milepost_data_folder::import::{Damaged, Salvaged, read_covered, read_data_folder, salvage};
 use milepost_engine_shared::{ImportError, Remains, VolumeSettings, find_missing};
+use milepost_kafka_admin::counted;
 use milepost_server::SystemClock;
 use milepost_store_backends::RemoteStore;
 

@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use milepost_admin::counted;
 use milepost_data_folder::backup::{Backup, Copied, Source, backup};
 use milepost_engine_shared::export;
+use milepost_kafka_admin::counted;
 use milepost_ops::quote;
 use milepost_server::SystemClock;
 use milepost_store_backends::{Environment, RemoteStore, open_store};

@@ -3,10 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use milepost_admin::counted;
 use milepost_data_folder::backup::{BackupError, Source, backup};
 use milepost_data_folder::check::{Checked, check};
 use milepost_engine_shared::{export, find_missing};
+use milepost_kafka_admin::counted;
 use milepost_server::SystemClock;
 use milepost_store_backends::RemoteStore;
 

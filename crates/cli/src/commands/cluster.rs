@@ -1,8 +1,8 @@
 //! `milepost cluster`: the servers that share a store.
 
 use clap::{Args, Subcommand};
-use milepost_admin::time::write_time;
 use milepost_client::{ClientError, Cluster, servers};
+use milepost_kafka_admin::time::write_time;
 use milepost_model::Timestamp;
 
 use super::abort_hanging::{self, AbortHanging};

@@ -1,9 +1,9 @@
 //! `milepost topic config` and `milepost group config`.
 
 use clap::Args;
-use milepost_admin::counted;
-use milepost_admin::plan::settings::{Change, plan};
 use milepost_client::settings::{self, Kind, Mode};
+use milepost_kafka_admin::counted;
+use milepost_kafka_admin::plan::settings::{Change, plan};
 use milepost_ops::quote;
 
 use crate::alteration::{Alteration, AlterationFlags};
@@ -135,7 +135,7 @@ impl ConfigFlags {
             done: format!("changed {what}"),
             undo: self.undo(kind, name, &changes),
         };
-        self.alteration.carry_out(
+        self.alteration.apply(
             &mut cluster,
             alteration,
             |cluster| settings::alter(cluster, (kind, name), &pairs, Mode::Write),

@@ -4,8 +4,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use milepost_admin::time::parse_span_ms;
 use milepost_http::{Authorities, HttpError, Method, Request};
+use milepost_kafka_admin::time::parse_span_ms;
 use serde_json::{Value, json};
 
 use crate::cluster_flags::{CONTROL_VARIABLE, Format};

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use clap::Args;
-use milepost_admin::{Cause, counted};
 use milepost_doctor::{Finding, Fix, Severity};
+use milepost_kafka_admin::{Cause, counted};
 use milepost_ops::doctor::{Query, examine};
 use milepost_systems::rules;
 
@@ -95,7 +95,7 @@ pub(crate) fn run(doctor: &Doctor) -> Result<(), Failure> {
     // A listed group may have been deleted since. But for a named group that does not exist, no findings would be
     // misleading.
     if let Some(reason) = missed {
-        return Err(Failure::Failed(reason.words));
+        return Err(Failure::Failed(reason.message));
     }
     match examination.worst() {
         None if unseen.iter().any(|reason| reason.cause == Cause::Unreachable) => {
@@ -130,8 +130,9 @@ fn shown(doctor: &Doctor, found: &[Finding]) -> Vec<Finding> {
         let fixes: Vec<&Fix> = alike.iter().map(|finding| &finding.fix).collect();
         match (alike, Fix::merged(&fixes)) {
             ([first, others @ ..], Some(fix)) if alike.len() >= FOLDED_FROM => {
-                let says = format!("{} (and {} more; --format csv shows all)", first.says, others.len());
-                vec![Finding { says, fix, ..first.clone() }]
+                let message =
+                    format!("{} (and {} more; --format csv shows all)", first.message, others.len());
+                vec![Finding { message, fix, ..first.clone() }]
             }
             _ => alike.to_vec(),
         }
@@ -150,7 +151,7 @@ const COLUMNS: &[Column<documents::Finding>] = &[
     }),
     Column::new("RULE", |row| row.rule.into()),
     Column::new("GROUP", |row| row.group.as_ref().map_or_else(|| "-".into(), |group| Cell::name(group))),
-    Column::new("FOUND", |row| row.says.as_str().into()),
+    Column::new("FOUND", |row| row.message.as_str().into()),
     Column::new("FIX", |row| row.fix.as_str().into()),
     Column::wide("WHY", |row| row.why.into()),
     Column::if_any("READ", |row| row.read.is_some(), |row| Cell::or_dash(row.read.as_ref())),

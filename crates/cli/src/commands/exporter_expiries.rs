@@ -3,9 +3,9 @@
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use milepost_admin::checkup::Checkup;
-use milepost_admin::expiries::Expiries;
 use milepost_client::{ClientError, Cluster};
+use milepost_kafka_admin::checkup::Checkup;
+use milepost_kafka_admin::expiries::Expiries;
 use milepost_ops::ledger::with_commits;
 use milepost_ops::{Session, clock};
 
@@ -56,7 +56,7 @@ impl ExpiryReader {
         let problem = match read {
             Ok(checkup) => {
                 self.expiries.learn(&checkup.facts, clock::now());
-                checkup.unseen().into_iter().next().map(|reason| reason.words)
+                checkup.unseen().into_iter().next().map(|reason| reason.message)
             }
             Err(ClientError::Stopped) => return,
             Err(error) => Some(error.to_string()),

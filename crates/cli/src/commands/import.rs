@@ -4,7 +4,6 @@ use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use milepost_admin::counted;
 use milepost_config::Loader;
 use milepost_config::random::Random as _;
 use milepost_data_folder::backup::Copied;
@@ -12,6 +11,7 @@ use milepost_data_folder::import::{
     self, Import as Order, Imported, Mode, Progress, Scope, Stage, Unclean, is_data_folder, read_data_folder,
 };
 use milepost_engine_shared::VolumeSettings;
+use milepost_kafka_admin::counted;
 use milepost_node::FORMAT_LEVEL_MAX;
 use milepost_ops::quote;
 use milepost_server::{SystemClock, SystemRandom};

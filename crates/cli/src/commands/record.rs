@@ -3,17 +3,17 @@
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use milepost_admin::history::kept::{HistoryError, Limits, Location};
-use milepost_admin::history::load::INTERVAL_MS_MAX;
-use milepost_admin::history::offsets_log::cluster_id;
-use milepost_admin::history::recording::{Host, Options, Recording};
-use milepost_admin::time::{parse_span_ms, write_time};
-use milepost_admin::{few, shown_name};
 use milepost_client::{ClientError, Cluster};
 use milepost_history::{Event, Move, Position};
+use milepost_kafka_admin::history::kept::{HistoryError, Limits, Location};
+use milepost_kafka_admin::history::load::INTERVAL_MS_MAX;
+use milepost_kafka_admin::history::offsets_log::cluster_id;
+use milepost_kafka_admin::history::recording::{Host, Options, Recording};
+use milepost_kafka_admin::time::{parse_span_ms, write_time};
+use milepost_kafka_admin::{few, shown_name};
 use milepost_model::{Now, Timestamp};
 use milepost_ops::addresses::is_kafka;
-use milepost_ops::pipeline::{Looker, Pipeline, Recorder, RecorderOptions};
+use milepost_ops::pipeline::{Pipeline, Poller, Recorder, RecorderOptions};
 use milepost_ops::{Error, Session, clock, recorded};
 use milepost_positions::Effort;
 
@@ -217,7 +217,7 @@ pub(crate) fn run(record: &Record) -> Result<(), Failure> {
     let mut clusters: Vec<Session> = kafka.map(|address| pipeline.kafka_session(address)).collect();
     clusters.dedup_by(|one, other| one.bootstrap == other.bootstrap);
     pipeline.keep(|address| !is_kafka(address));
-    let looker = Looker::new(&pipeline)?;
+    let poller = Poller::new(&pipeline)?;
     let (pipeline, stop) = (&pipeline, &pipeline.session.stop);
     // The first failure ends all recorders, so that a supervisor notices it.
     let ending = |outcome: Result<(), Failure>| Failure::of_stream(outcome.inspect_err(|_| stop.set()));
@@ -225,7 +225,7 @@ pub(crate) fn run(record: &Record) -> Result<(), Failure> {
         let following = |kafka| scope.spawn(move || ending(follow_when_reachable(record, kafka, pipeline)));
         let threads: Vec<_> = clusters.iter().map(following).collect();
         let polled =
-            if pipeline.addresses.is_empty() { Ok(()) } else { ending(poll(record, pipeline, looker)) };
+            if pipeline.addresses.is_empty() { Ok(()) } else { ending(poll(record, pipeline, poller)) };
         let joined = threads.into_iter().map(|thread| {
             thread.join().unwrap_or_else(|_| Err(Failure::Failed("the recorder has failed".to_owned())))
         });
@@ -267,22 +267,22 @@ fn follow_when_reachable(record: &Record, kafka: &Session, pipeline: &Pipeline) 
     }
 }
 
-fn poll(record: &Record, pipeline: &Pipeline, mut looker: Looker) -> Result<(), Failure> {
+fn poll(record: &Record, pipeline: &Pipeline, mut poller: Poller) -> Result<(), Failure> {
     let options = record.recording.polled(&pipeline.session)?;
     let (mut recorder, mut reported) =
         (Recorder::open(&pipeline.session, &pipeline.addresses, &options)?, Vec::new());
     loop {
         let next = Instant::now() + options.poll_interval;
-        let look = match looker.look(Effort::Routine) {
+        let poll = match poller.poll(Effort::Routine) {
             Err(Error::Stopped) => break,
-            look => look?,
+            poll => poll?,
         };
         report(
             &pipeline.session,
             &mut reported,
-            look.errors().into_iter().map(|problem| problem.words).collect(),
+            poll.errors().into_iter().map(|problem| problem.message).collect(),
         );
-        for event in recorder.observe(&look)?.iter().map(PolledEvent::from) {
+        for event in recorder.observe(&poll)?.iter().map(PolledEvent::from) {
             let line = format!(
                 "{} {} {}: {}",
                 write_time(Timestamp(event.time_ms)),

@@ -19,7 +19,7 @@ use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::{Layer as _, SubscriberExt as _};
 use tracing_subscriber::util::SubscriberInitExt as _;
 
-use super::ui::{Beside, PageFlags};
+use super::ui::{PageFlags, UiProcess};
 use crate::cluster_flags::CLIENT_VARIABLES;
 use crate::palette::Palette;
 use crate::paths::folder;
@@ -411,7 +411,12 @@ fn listen_addresses(listeners: &[Listener]) -> String {
 }
 
 /// Prints the first line on standard output, which scripts wait for. `store` is an address without secrets.
-fn announce(bound: &Bound, serve: &Serve, store: Option<&str>, page: Option<&Beside>) -> Result<(), Failure> {
+fn announce(
+    bound: &Bound,
+    serve: &Serve,
+    store: Option<&str>,
+    page: Option<&UiProcess>,
+) -> Result<(), Failure> {
     let durability = match serve.durability {
         DurabilityFlag::Sync => "sync",
         DurabilityFlag::Os => "os",
@@ -422,7 +427,7 @@ fn announce(bound: &Bound, serve: &Serve, store: Option<&str>, page: Option<&Bes
         (Some(store), Some(node)) => format!("store={store} node={node}"),
         _ => format!("data={} durability={durability}", serve.data_dir.display()),
     };
-    let (page, mut out) = (Beside::words(page), std::io::stdout().lock());
+    let (page, mut out) = (UiProcess::words(page), std::io::stdout().lock());
     writeln!(
         out,
         "milepost ready listen={} {data}{metrics}{page}{kafka}",

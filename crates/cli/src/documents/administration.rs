@@ -1,8 +1,8 @@
 //! The output of the commands for users, ACLs, settings and brokers.
 
-use milepost_admin::plan::settings::Change;
 use milepost_client::acls::{Acl, PatternType, Permission, ResourceType};
 use milepost_client::transactions::OpenTransaction;
+use milepost_kafka_admin::plan::settings::Change;
 use serde::Serialize;
 
 /// The plan of a change, and its result.

@@ -1,9 +1,9 @@
-//! The lines of `milepost group export --as jsonl`, as the documentation describes them. `milepost_admin::snapshot` writes and reads
+//! The lines of `milepost group export --as jsonl`, as the documentation describes them. `milepost_kafka_admin::snapshot` writes and reads
 //! them; a test here compares the two.
 
-use milepost_admin::snapshot::{self, Captured, Place, Snapshot};
 use milepost_client::TopicPartition;
 use milepost_client::groups::Committed;
+use milepost_kafka_admin::snapshot::{self, Captured, Place, Snapshot};
 use milepost_model::{LeaderEpoch, Offset, PartitionIndex, Timestamp};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -1,7 +1,7 @@
 //! The output of `milepost group list`.
 
-use milepost_admin::Reason;
 use milepost_client::groups::GroupListing;
+use milepost_kafka_admin::Reason;
 use serde::Serialize;
 
 use super::{Groups, Identity, Optional, Problem, Totals};
@@ -34,7 +34,7 @@ impl Group {
     /// A group, with its sums if they were requested.
     pub(crate) fn new(
         listing: GroupListing,
-        totals: Option<&Result<milepost_admin::Totals, Reason>>,
+        totals: Option<&Result<milepost_kafka_admin::Totals, Reason>>,
     ) -> Self {
         Self {
             identity: Identity {

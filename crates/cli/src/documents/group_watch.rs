@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use milepost_admin::watch::{CatchUp, WatchedGroup, WatchedPartition};
-use milepost_admin::{Lag, Reason};
 use milepost_client::TopicPartition;
+use milepost_kafka_admin::watch::{CatchUp, WatchedGroup, WatchedPartition};
+use milepost_kafka_admin::{Lag, Reason};
 use serde::Serialize;
 
-use super::{Identity, Optional, Owner, Problem, Standing, Totals, VERSION, lag_number};
+use super::{Identity, Optional, Owner, PositionStatus, Problem, Totals, VERSION, lag_number};
 
 /// Lag and rates of groups. Rates are measured over the last 15 to 30 seconds.
 #[derive(Debug, Serialize)]
@@ -71,7 +71,7 @@ pub(crate) struct Partition {
     /// Log end offset, which is the high watermark; null if it is not known.
     log_end: Option<i64>,
     /// How the committed offset relates to the log.
-    standing: Standing,
+    standing: PositionStatus,
     /// Records between the committed offset and the high watermark. Negative if the committed offset is beyond the log end;
     /// null if there is none, or if the lag is not known.
     lag: Option<i64>,

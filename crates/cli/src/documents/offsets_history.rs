@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use milepost_admin::history::{self, History, Reach};
+use milepost_kafka_admin::history::{self, History, Reach};
 use milepost_model::Timestamp;
 use serde::Serialize;
 

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use milepost_admin::Reason;
 use milepost_client::TopicMetadata;
 use milepost_client::topics::{PartitionDescription, TopicDescription};
+use milepost_kafka_admin::Reason;
 use serde::Serialize;
 
 use super::{Optional, Problem};

@@ -4,9 +4,9 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use milepost_admin::history::kept::{FolderWriter, Limits, Writer as _};
 use milepost_client::{Cluster, Options};
 use milepost_history::{LogEnds, Members, NoContext, Place, Position, Recorder, Settings};
+use milepost_kafka_admin::history::kept::{FolderWriter, Limits, Writer as _};
 use milepost_model::{Budget, Instant, Now, Offset, PartitionIndex, Timestamp};
 use serde_json::{Value, json};
 

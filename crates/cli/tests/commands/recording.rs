@@ -8,10 +8,10 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc::{self, TryRecvError};
 use std::time::Duration;
 
-use milepost_admin::history::kept::{DEFAULT_TOPIC, Limits, Location};
-use milepost_admin::history::load::{self, Sequel, Wanted};
 use milepost_client::{Cluster, Options, groups};
 use milepost_history::{GapReason, History, NoContext, Query, Reader, Recorder, Settings, Tier};
+use milepost_kafka_admin::history::kept::{DEFAULT_TOPIC, Limits, Location};
+use milepost_kafka_admin::history::load::{self, Sequel, Wanted};
 use milepost_model::{Budget, ClockWatch, Instant, Now};
 use serde_json::Value;
 

@@ -29,11 +29,11 @@ fn hit(group: &GroupFacts, one: &PartitionFacts) -> Option<(String, Fix)> {
         return None;
     }
     let deleted = counted(start.0 - offset.0, "unread record");
-    let says = format!(
+    let message = format!(
         "retention deleted {deleted}: the committed offset is {offset}, but the log starts at {start}"
     );
     let reset = Command::new("group reset", &[&group.group, "earliest"]).of_topic(one.name());
-    Some((says, super::moving(group, reset)))
+    Some((message, super::moving(group, reset)))
 }
 
 #[cfg(test)]

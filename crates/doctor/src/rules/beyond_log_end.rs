@@ -29,7 +29,7 @@ fn hit(group: &GroupFacts, one: &PartitionFacts) -> Option<(String, Fix)> {
         return None;
     }
     // The log may belong to a recreated topic that the group has not read, so the fix must not skip its records.
-    let says = match end.0 - start.0 {
+    let message = match end.0 - start.0 {
         0 => format!("the committed offset is {offset}, but the log ends at {end}"),
         left => format!(
             "the committed offset is {offset}, but the log ends at {end}; a reset to earliest reads what the log has now ({}), latest would skip it",
@@ -37,7 +37,7 @@ fn hit(group: &GroupFacts, one: &PartitionFacts) -> Option<(String, Fix)> {
         ),
     };
     let reset = Command::new("group reset", &[&group.group, "earliest"]).of_topic(one.name());
-    Some((says, super::moving(group, reset)))
+    Some((message, super::moving(group, reset)))
 }
 
 #[cfg(test)]

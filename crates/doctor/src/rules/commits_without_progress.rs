@@ -28,13 +28,13 @@ fn check(facts: &Facts) -> Vec<Hit> {
 fn hit(group: &GroupFacts, one: &PartitionFacts) -> Option<(String, Fix)> {
     let commits = one.commits.filter(|commits| commits.unmoved >= UNMOVED_MIN)?;
     let lag = one.waiting()?;
-    let says = format!(
+    let message = format!(
         "{} was committed {} times at offset {} without progress (lag {lag})",
         one.name(),
         commits.unmoved,
         commits.offset
     );
-    Some((says, Command::new("group peek", &[&group.group]).of_topic(one.name()).into()))
+    Some((message, Command::new("group peek", &[&group.group]).of_topic(one.name()).into()))
 }
 
 #[cfg(test)]

@@ -32,7 +32,7 @@ fn check(facts: &Facts) -> Vec<Hit> {
         if group.kind != Some(GroupKind::Classic) || group.members? > 0 || lag == 0 {
             return None;
         }
-        let says = format!(
+        let message = format!(
             "no task of connector {name} is running (lag {lag}), though {} has workers",
             workers.group
         );
@@ -40,7 +40,7 @@ fn check(facts: &Facts) -> Vec<Hit> {
             "check its status on a worker (GET /connectors/{name}/status), then restart failed tasks \
              (POST /connectors/{name}/restart?includeTasks=true&onlyFailed=true)"
         );
-        Some((says, Fix::ByHand(fix)))
+        Some((message, Fix::ByHand(fix)))
     })
 }
 

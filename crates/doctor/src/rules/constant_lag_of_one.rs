@@ -29,9 +29,9 @@ fn hit(group: &GroupFacts) -> Option<(String, Fix)> {
     let begun = group.partitions.iter().filter(|one| one.position != Position::Never);
     let lags: Option<Vec<i64>> = begun.map(PartitionFacts::lag).collect();
     let lags = lags.filter(|lags| lags.len() >= PARTITIONS_MIN && lags.iter().all(|lag| *lag == 1))?;
-    let says = format!("all {} partitions have a lag of exactly 1", lags.len());
+    let message = format!("all {} partitions have a lag of exactly 1", lags.len());
     let fix = "commit the offset of the last processed record plus one";
-    Some((says, Fix::ByHand(fix.to_owned())))
+    Some((message, Fix::ByHand(fix.to_owned())))
 }
 
 #[cfg(test)]

@@ -36,13 +36,13 @@ fn check(facts: &Facts) -> Vec<Hit> {
     if litter.len() < GROUPS_MIN {
         return Vec::new();
     }
-    let says = format!(
+    let message = format!(
         "{} empty groups were probably created for a single run, such as {}",
         litter.len(),
         litter[0]
     );
     let fix = Fix::milepost("group delete", &litter);
-    vec![Hit::cluster(says, fix)]
+    vec![Hit::cluster(message, fix)]
 }
 
 #[cfg(test)]

@@ -33,13 +33,13 @@ fn hit(group: &GroupFacts, one: &PartitionFacts) -> Option<(String, Fix)> {
     if *epoch <= current {
         return None;
     }
-    let says = format!(
+    let message = format!(
         "{} was committed with leader epoch {}, but its log is at epoch {}",
         one.name(),
         epoch.0,
         current.0
     );
-    Some((says, Fix::commit_again(&group.group).of_topic(one.name()).into()))
+    Some((message, Fix::commit_again(&group.group).of_topic(one.name()).into()))
 }
 
 #[cfg(test)]

@@ -33,7 +33,7 @@ fn check(facts: &Facts) -> Vec<Hit> {
             ..=0 => "immediately".to_owned(),
             ms => format!("{} after its commit", span(ms)),
         };
-        let says = format!(
+        let message = format!(
             "the offsets of {} of {} partitions have an explicit expiry time, the first {} ({after})",
             explicit.len(),
             group.partitions.len(),
@@ -43,7 +43,7 @@ fn check(facts: &Facts) -> Vec<Hit> {
             "make the clients of {} commit without a retention time (OffsetCommit version 5 or later), or with -1",
             group.group
         );
-        Some((says, Fix::ByHand(fix)))
+        Some((message, Fix::ByHand(fix)))
     })
 }
 

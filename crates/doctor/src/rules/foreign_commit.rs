@@ -34,7 +34,7 @@ fn hit(group: &GroupFacts, one: &SuspectFacts) -> Option<(String, Fix)> {
             Fix::group_setting(&group.group, "milepost.commit.guard.enable=true"),
         ),
     };
-    let says = format!(
+    let message = format!(
         "member {} committed {} for {}:{}, which another member owned, and {outcome} ({})",
         one.member_id,
         one.offset,
@@ -42,7 +42,7 @@ fn hit(group: &GroupFacts, one: &SuspectFacts) -> Option<(String, Fix)> {
         one.partition,
         one.how_often()
     );
-    Some((says, fix))
+    Some((message, fix))
 }
 
 #[cfg(test)]

@@ -45,14 +45,14 @@ fn check(facts: &Facts) -> Vec<Hit> {
     if crowd.len() * 2 <= busy.len() {
         return Vec::new();
     }
-    let says = format!(
+    let message = format!(
         "{} of {} active groups, such as {}, are stored in partition {home} of __consumer_offsets",
         crowd.len(),
         busy.len(),
         crowd[0]
     );
     let fix = "rename some of them (milepost group copy copies their offsets)";
-    vec![Hit::offsets_topic(says, Fix::ByHand(fix.to_owned()))]
+    vec![Hit::offsets_topic(message, Fix::ByHand(fix.to_owned()))]
 }
 
 /// Whether the group has members or has committed within the last hour.

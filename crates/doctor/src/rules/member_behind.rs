@@ -35,11 +35,11 @@ fn check(facts: &Facts) -> Vec<Hit> {
             0 => String::new(),
             more => format!(" and {more} more"),
         };
-        let says = format!(
+        let message = format!(
             "member {first}{more} stayed at member epoch {its_epoch} for {}, but the group epoch is {epoch}",
             span(earlier.ms)
         );
-        Some((says, Fix::milepost("group members", &[&group.group])))
+        Some((message, Fix::milepost("group members", &[&group.group])))
     })
 }
 

@@ -24,7 +24,7 @@ fn check(facts: &Facts) -> Vec<Hit> {
 
 fn hit(_: &GroupFacts, one: &SuspectFacts) -> Option<(String, Fix)> {
     let before = one.before.filter(|_| one.suspicion == Suspicion::Rewind)?;
-    let says = format!(
+    let message = format!(
         "member {} moved {}:{} back from {before} to {} ({})",
         one.member_id,
         one.topic,
@@ -33,7 +33,7 @@ fn hit(_: &GroupFacts, one: &SuspectFacts) -> Option<(String, Fix)> {
         one.how_often()
     );
     let fix = "keep one commit in flight, and never repeat a commit after a newer one";
-    Some((says, Fix::ByHand(fix.to_owned())))
+    Some((message, Fix::ByHand(fix.to_owned())))
 }
 
 #[cfg(test)]

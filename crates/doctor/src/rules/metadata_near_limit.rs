@@ -31,9 +31,9 @@ fn check(facts: &Facts) -> Vec<Hit> {
         if length < max / 10 * 9 {
             return None;
         }
-        let says = format!("{} uses {length} of {max} bytes of commit metadata", one.name());
+        let message = format!("{} uses {length} of {max} bytes of commit metadata", one.name());
         let fix = "raise offset.metadata.max.bytes on every broker, or make the consumer process fewer records out of order";
-        Some((says, Fix::ByHand(fix.to_owned())))
+        Some((message, Fix::ByHand(fix.to_owned())))
     })
 }
 

@@ -129,7 +129,7 @@ impl Rule {
             rule: self.info.id,
             severity: self.info.severity,
             subject: hit.subject,
-            says: hit.says,
+            message: hit.message,
             why: self.info.why,
             fix: hit.fix,
             read: hit.read,
@@ -141,27 +141,27 @@ impl Rule {
 /// A finding without the constant parts of its rule.
 pub(crate) struct Hit {
     subject: Subject,
-    says: String,
+    message: String,
     fix: Fix,
     read: Option<Command>,
 }
 
 impl Hit {
-    fn cluster(says: String, fix: Fix) -> Self {
-        Self { subject: Subject::default(), says, fix, read: None }
+    fn cluster(message: String, fix: Fix) -> Self {
+        Self { subject: Subject::default(), message, fix, read: None }
     }
 
-    fn topic(topic: &str, says: String, fix: Fix) -> Self {
+    fn topic(topic: &str, message: String, fix: Fix) -> Self {
         Self {
             subject: Subject { topic: Some(topic.to_owned()), ..Subject::default() },
-            says,
+            message,
             fix,
             read: None,
         }
     }
 
-    fn offsets_topic(says: String, fix: Fix) -> Self {
-        Self::topic("__consumer_offsets", says, fix)
+    fn offsets_topic(message: String, fix: Fix) -> Self {
+        Self::topic("__consumer_offsets", message, fix)
     }
 }
 
@@ -173,10 +173,10 @@ fn moving(group: &GroupFacts, reset: Command) -> Fix {
 /// Applies a function to each group.
 fn groups(facts: &Facts, hit: impl Fn(&GroupFacts) -> Option<(String, Fix)>) -> Vec<Hit> {
     let of_one = |group: &GroupFacts| {
-        let (says, fix) = hit(group)?;
+        let (message, fix) = hit(group)?;
         Some(Hit {
             subject: Subject { group: Some(group.group.clone()), ..Subject::default() },
-            says,
+            message,
             fix,
             read: None,
         })
@@ -192,13 +192,13 @@ fn partitions(
     let of_group = |group| {
         let hit = &hit;
         let of_one = move |one: &PartitionFacts| {
-            let (says, fix) = hit(group, one)?;
+            let (message, fix) = hit(group, one)?;
             let subject = Subject {
                 group: Some(group.group.clone()),
                 topic: Some(one.topic.clone()),
                 partition: Some(one.partition),
             };
-            Some(Hit { subject, says, fix, read: None })
+            Some(Hit { subject, message, fix, read: None })
         };
         group.partitions.iter().filter_map(of_one)
     };
@@ -210,11 +210,11 @@ fn suspects(facts: &Facts, hit: fn(&GroupFacts, &SuspectFacts) -> Option<(String
     let all = facts.groups.iter().flat_map(|group| group.suspects.iter().map(move |one| (group, one)));
     let recent = all.filter(|(_, one)| facts.now.is_none_or(|now| now < one.time.plus_ms(DAY_MS)));
     let of_one = |(group, one): (&GroupFacts, &SuspectFacts)| {
-        let (says, fix) = hit(group, one)?;
+        let (message, fix) = hit(group, one)?;
         let (topic, partition) = (Some(one.topic.clone()), Some(one.partition));
         Some(Hit {
             subject: Subject { group: Some(group.group.clone()), topic, partition },
-            says,
+            message,
             fix,
             read: None,
         })

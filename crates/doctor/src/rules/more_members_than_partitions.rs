@@ -29,13 +29,13 @@ fn hit(group: &GroupFacts) -> Option<(String, Fix)> {
     if read == 0 || members <= read {
         return None;
     }
-    let says = format!("the group has {members} members for {}", counted(read, "partition"));
+    let message = format!("the group has {members} members for {}", counted(read, "partition"));
     let fix = format!(
         "stop {} of {}, or add partitions to its topics",
         counted(members - read, "member"),
         group.group
     );
-    Some((says, Fix::ByHand(fix)))
+    Some((message, Fix::ByHand(fix)))
 }
 
 #[cfg(test)]

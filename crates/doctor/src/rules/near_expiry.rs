@@ -40,14 +40,14 @@ fn check(facts: &Facts) -> Vec<Hit> {
         let ends = ends.filter_map(|one| Some(clock_start(group, one)?.0.saturating_add(retention_ms)));
         let soon: Vec<i64> = ends.filter(|end| end - now.0 < near_ms).collect();
         let first = *soon.iter().min()?;
-        let says = format!(
+        let message = format!(
             "the offsets of {} of {} partitions start to expire at {}, in {}",
             soon.len(),
             group.partitions.iter().filter(|one| one.position != Position::Never).count(),
             moment(Timestamp(first)),
             span((first - now.0).max(0))
         );
-        Some((says, fix(group)))
+        Some((message, fix(group)))
     })
 }
 

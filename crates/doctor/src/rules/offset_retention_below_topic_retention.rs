@@ -73,11 +73,11 @@ fn check(facts: &Facts) -> Vec<Hit> {
         } else {
             (group.group.as_str(), "raise the retention of the group with milepost group retention")
         };
-        let says = format!(
+        let message = format!(
             "{name} keeps records {keeps}, but committed offsets of {whose} expire after {}",
             duration(offsets_ms)
         );
-        Some(Hit::topic(name, says, Fix::ByHand(fix.to_owned())))
+        Some(Hit::topic(name, message, Fix::ByHand(fix.to_owned())))
     };
     facts.topics.iter().filter_map(hit).collect()
 }

@@ -25,11 +25,11 @@ fn check(facts: &Facts) -> Vec<Hit> {
     if short == 0 {
         return Vec::new();
     }
-    let says = format!(
+    let message = format!(
         "{short} of {} partitions of __consumer_offsets have fewer in-sync replicas than min.insync.replicas={min_in_sync}",
         topic.partitions.len()
     );
-    vec![Hit::offsets_topic(says, Fix::ByHand("start the missing brokers".to_owned()))]
+    vec![Hit::offsets_topic(message, Fix::ByHand("start the missing brokers".to_owned()))]
 }
 
 #[cfg(test)]

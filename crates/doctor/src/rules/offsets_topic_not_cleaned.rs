@@ -35,7 +35,7 @@ fn check(facts: &Facts) -> Vec<Hit> {
     };
     let large: Vec<_> = facts.logs.iter().filter(is_large).collect();
     let Some(worst) = large.iter().max_by_key(|log| log.bytes) else { return Vec::new() };
-    let says = format!(
+    let message = format!(
         "{} of __consumer_offsets grew too large, such as {}: {} records in {} KiB for {}",
         counted(large.len(), "partition"),
         worst.partition,
@@ -44,7 +44,7 @@ fn check(facts: &Facts) -> Vec<Hit> {
         counted(worst.live, "committed offset")
     );
     let fix = "look for the log cleaner's last error in the brokers' logs (log-cleaner.log); restarting the broker restarts the cleaner";
-    vec![Hit::offsets_topic(says, Fix::ByHand(fix.to_owned()))]
+    vec![Hit::offsets_topic(message, Fix::ByHand(fix.to_owned()))]
 }
 
 #[cfg(test)]

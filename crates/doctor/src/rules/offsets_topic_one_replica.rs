@@ -24,12 +24,12 @@ fn check(facts: &Facts) -> Vec<Hit> {
     if alone == 0 || facts.cluster.brokers < 2 {
         return Vec::new();
     }
-    let says = format!(
+    let message = format!(
         "{alone} of {} partitions of __consumer_offsets have only one replica",
         topic.partitions.len()
     );
     let fix = "add replicas to __consumer_offsets with kafka-reassign-partitions, and set offsets.topic.replication.factor=3";
-    vec![Hit::offsets_topic(says, Fix::ByHand(fix.to_owned()))]
+    vec![Hit::offsets_topic(message, Fix::ByHand(fix.to_owned()))]
 }
 
 #[cfg(test)]

@@ -22,11 +22,11 @@ fn check(facts: &Facts) -> Vec<Hit> {
     let there = facts.cluster.offsets_topic.as_ref().map(|topic| topic.partitions.len());
     match (there, facts.cluster.offsets_partitions) {
         (Some(there), Some(set)) if there != set => {
-            let says =
+            let message =
                 format!("__consumer_offsets has {there} partitions, but offsets.topic.num.partitions={set}");
             let fix =
                 format!("set offsets.topic.num.partitions={there} on every broker, and never change it");
-            vec![Hit::offsets_topic(says, Fix::ByHand(fix))]
+            vec![Hit::offsets_topic(message, Fix::ByHand(fix))]
         }
         _ => Vec::new(),
     }

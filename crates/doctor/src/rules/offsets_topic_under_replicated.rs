@@ -24,12 +24,12 @@ fn check(facts: &Facts) -> Vec<Hit> {
     if lacking == 0 {
         return Vec::new();
     }
-    let says = format!(
+    let message = format!(
         "{lacking} of {} partitions of __consumer_offsets are under-replicated",
         topic.partitions.len()
     );
     let fix = "start the missing brokers, or find out why their replicas do not catch up";
-    vec![Hit::offsets_topic(says, Fix::ByHand(fix.to_owned()))]
+    vec![Hit::offsets_topic(message, Fix::ByHand(fix.to_owned()))]
 }
 
 #[cfg(test)]

@@ -40,7 +40,7 @@ fn offsets_partition(one: &Replicas) -> Hit {
         partition: Some(one.partition),
         ..Subject::default()
     };
-    Hit { subject, says: says(OFFSETS_TOPIC, one.partition), fix: Fix::ByHand(FIX.to_owned()), read: None }
+    Hit { subject, message: says(OFFSETS_TOPIC, one.partition), fix: Fix::ByHand(FIX.to_owned()), read: None }
 }
 
 fn says(topic: &str, partition: PartitionIndex) -> String {

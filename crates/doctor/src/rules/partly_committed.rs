@@ -36,7 +36,7 @@ fn hit(group: &GroupFacts, partitions: &[PartitionFacts]) -> Option<Hit> {
     let records: i64 = lacking.iter().map(|(_, records)| records).sum();
     let numbers: Vec<String> = lacking.iter().map(|(one, _)| one.partition.to_string()).collect();
     let names = format!("{topic}:{}", numbers.join(","));
-    let says = format!(
+    let message = format!(
         "{names} has no committed offset, though the group committed other partitions of the topic; unread records: {records}"
     );
     let subject = Subject {
@@ -45,7 +45,7 @@ fn hit(group: &GroupFacts, partitions: &[PartitionFacts]) -> Option<Hit> {
         partition: (lacking.len() == 1).then_some(first.partition),
     };
     let fix = Command::new("group reset", &[&group.group, "earliest"]).of_topic(names).into();
-    Some(Hit { subject, says, fix, read: None })
+    Some(Hit { subject, message, fix, read: None })
 }
 
 /// The number of waiting records, if there are any and no offset is committed.

@@ -33,12 +33,12 @@ fn hit(group: &GroupFacts, one: &PartitionFacts, now_ms: i64) -> Option<(String,
     if !one.has_reader || ago_ms < LONG_MS {
         return None;
     }
-    let says = format!("{} was last committed {} ago (lag {lag})", one.name(), span(ago_ms));
+    let message = format!("{} was last committed {} ago (lag {lag})", one.name(), span(ago_ms));
     let fix = format!(
         "make sure that the members of {} process records and commit (enable.auto.commit, or a commit after each poll)",
         group.group
     );
-    Some((says, Fix::ByHand(fix)))
+    Some((message, Fix::ByHand(fix)))
 }
 
 #[cfg(test)]

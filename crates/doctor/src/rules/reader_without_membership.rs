@@ -40,13 +40,13 @@ fn check(facts: &Facts) -> Vec<Hit> {
         if ago_ms > RECENT_MS {
             return None;
         }
-        let says =
+        let message =
             format!("the group has no members, but offsets were committed for it {} ago", span(ago_ms));
         let fix = format!(
             "stop the program that reads for {} before you change its offsets, and change the positions that it stores itself too",
             group.group
         );
-        Some((says, Fix::ByHand(fix)))
+        Some((message, Fix::ByHand(fix)))
     })
 }
 

@@ -28,8 +28,8 @@ fn check(facts: &Facts) -> Vec<Hit> {
         if rounds < ROUNDS_MIN || lag == 0 {
             return None;
         }
-        let says = format!("the group rebalanced {rounds} times since its last progress (lag {lag})");
-        Some((says, Fix::milepost("group peek", &[&group.group])))
+        let message = format!("the group rebalanced {rounds} times since its last progress (lag {lag})");
+        Some((message, Fix::milepost("group peek", &[&group.group])))
     })
 }
 

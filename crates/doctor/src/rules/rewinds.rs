@@ -29,7 +29,7 @@ fn check(facts: &Facts) -> Vec<Hit> {
 fn hit(group: &GroupFacts, one: &PartitionFacts) -> Option<(String, Fix)> {
     let commits = one.commits.filter(|commits| commits.rewinds >= REWINDS_MIN)?;
     let (from, to, time) = commits.last_rewind?;
-    let says = format!(
+    let message = format!(
         "the committed offset of {} went back {} times, last from {from} to {to} at {}",
         one.name(),
         commits.rewinds,
@@ -37,7 +37,7 @@ fn hit(group: &GroupFacts, one: &PartitionFacts) -> Option<(String, Fix)> {
     );
     let fix = Command::new("offsets history", &[]).with("--group", group.group.as_str());
     let fix = fix.of_topic(one.topic.as_str()).into();
-    Some((says, fix))
+    Some((message, fix))
 }
 
 #[cfg(test)]

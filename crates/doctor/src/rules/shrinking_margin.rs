@@ -36,7 +36,7 @@ fn check(facts: &Facts) -> Vec<Hit> {
         if left_ms > SOON_MS {
             return None;
         }
-        let says = format!(
+        let message = format!(
             "retention came {} closer to the committed offset of {} within {}; at this rate it gets there in {}",
             counted(lost, "record"),
             one.name(),
@@ -44,7 +44,7 @@ fn check(facts: &Facts) -> Vec<Hit> {
             span(left_ms)
         );
         let fix = Fix::topic_setting(&one.topic, "retention.ms=-1");
-        Some((says, fix))
+        Some((message, fix))
     })
 }
 

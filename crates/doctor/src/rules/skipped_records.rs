@@ -126,7 +126,7 @@ fn hit(
         (1, _) => String::new(),
         (partitions, records) => format!("; {records} in all {partitions} partitions"),
     };
-    let says = format!(
+    let message = format!(
         "{verb} {} of {}:{} (offsets {first} to {}{in_all}) with {}; {state}",
         counted(count(skip), "record"),
         skip.topic,
@@ -148,7 +148,7 @@ fn hit(
         }
     };
     let (topic, partition) = (Some(skip.topic.clone()), Some(skip.partition));
-    Hit { subject: Subject { group: Some(group.group.clone()), topic, partition }, says, fix, read }
+    Hit { subject: Subject { group: Some(group.group.clone()), topic, partition }, message, fix, read }
 }
 
 #[cfg(test)]
@@ -197,8 +197,8 @@ mod tests {
         let mut facts = well();
         facts.groups[0].skips = vec![skip(1, 5), SkipFacts { partition: PartitionIndex(1), ..skip(3, 9) }];
         let found = RULE.find(&facts);
-        assert!(found[0].says.contains("(offsets 1 to 4; 10 in all 2 partitions)"), "{found:?}");
-        assert!(found[1].says.ends_with("whether they still exist is unknown"), "{found:?}");
+        assert!(found[0].message.contains("(offsets 1 to 4; 10 in all 2 partitions)"), "{found:?}");
+        assert!(found[1].message.ends_with("whether they still exist is unknown"), "{found:?}");
         assert_eq!(found[0].fix, Command::new("group undo", &["g"]).with("--event", "1").into());
         let read =
             Command::new("consume", &["t"]).with("--partition", "0").with("--from", "2").with("--count", "3");

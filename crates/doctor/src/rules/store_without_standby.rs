@@ -22,9 +22,9 @@ fn check(facts: &Facts) -> Vec<Hit> {
     if facts.cluster.store_has_standby != Some(false) {
         return Vec::new();
     }
-    let says = "the database of the cluster has no synchronous standby";
+    let message = "the database of the cluster has no synchronous standby";
     let fix = "name a standby in synchronous_standby_names of PostgreSQL, unless the service copies its disks synchronously";
-    vec![Hit::cluster(says.to_owned(), Fix::ByHand(fix.to_owned()))]
+    vec![Hit::cluster(message.to_owned(), Fix::ByHand(fix.to_owned()))]
 }
 
 #[cfg(test)]

@@ -34,8 +34,8 @@ fn check(facts: &Facts) -> Vec<Hit> {
         if ![then, now].iter().all(|state| REBALANCING.contains(state)) {
             return None;
         }
-        let says = format!("the group was in state {then}, and {} later in state {now}", span(earlier.ms));
-        Some((says, Fix::milepost("group members", &[&group.group])))
+        let message = format!("the group was in state {then}, and {} later in state {now}", span(earlier.ms));
+        Some((message, Fix::milepost("group members", &[&group.group])))
     })
 }
 

@@ -26,9 +26,9 @@ fn hit(group: &GroupFacts, one: &PartitionFacts) -> Option<(String, Fix)> {
     if one.log != Log::Gone {
         return None;
     }
-    let says = format!("{} does not exist", one.name());
+    let message = format!("{} does not exist", one.name());
     Some((
-        says,
+        message,
         Command::new("group delete-offsets", &[&group.group]).flag("--gone").flag("--rebuild").into(),
     ))
 }

@@ -21,12 +21,12 @@ pub(super) const RULE: Rule = Rule {
 fn check(facts: &Facts) -> Vec<Hit> {
     let hit = |log: &crate::facts::LogFacts| {
         let last = log.last_unreadable?;
-        let says = format!(
+        let message = format!(
             "__consumer_offsets:{} has unreadable records (batches: {}, the last at offset {last})",
             log.partition, log.unreadable
         );
         let fix = Command::new("offsets dump", &[]).with("--partition", log.partition.to_string());
-        Some(Hit::offsets_topic(says, fix.into()))
+        Some(Hit::offsets_topic(message, fix.into()))
     };
     facts.logs.iter().filter_map(hit).collect()
 }

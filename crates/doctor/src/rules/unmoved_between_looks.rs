@@ -34,13 +34,13 @@ fn check(facts: &Facts) -> Vec<Hit> {
         if has_moved || !(then.has_reader && one.has_reader) {
             return None;
         }
-        let says = format!(
+        let message = format!(
             "{} stayed at offset {} for {} (lag {lag})",
             one.name(),
             one.committed()?,
             span(earlier.ms)
         );
-        Some((says, Command::new("group peek", &[&group.group]).of_topic(one.name()).into()))
+        Some((message, Command::new("group peek", &[&group.group]).of_topic(one.name()).into()))
     })
 }
 

@@ -33,9 +33,9 @@ fn hit(facts: &Facts, group: &GroupFacts, one: &PartitionFacts) -> Option<(Strin
         let more = lag - earlier.partition(&group.group, one)?.lag()?;
         Some(format!(", {more} more than {} ago", span(earlier.ms)))
     });
-    let says =
+    let message =
         format!("no member reads {}, which has a lag of {lag}{}", one.topic, before.unwrap_or_default());
-    Some((says, Command::new("group delete-offsets", &[&group.group]).of_topic(one.topic.as_str()).into()))
+    Some((message, Command::new("group delete-offsets", &[&group.group]).of_topic(one.topic.as_str()).into()))
 }
 
 #[cfg(test)]

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use milepost_admin::collect::{self, Detail, GROUPS_AT_ONCE};
-use milepost_admin::plan::delete::{self, DeletePlan};
-use milepost_admin::snapshot::{Header, Scope};
-use milepost_admin::{Reason, execute, gather};
 use milepost_client::groups::Committed;
 use milepost_client::{ClientError, Cluster, TopicPartition};
+use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
+use milepost_kafka_admin::plan::delete::{self, DeletePlan};
+use milepost_kafka_admin::snapshot::{Header, Scope};
+use milepost_kafka_admin::{Reason, execute, gather};
 
 use super::groups;
 use crate::change::steps::{Capture, Document, Notice, Report, Steps};

@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use milepost_admin::collect::{self, Detail, GROUPS_AT_ONCE};
-use milepost_admin::execute::{self, Outcome};
-use milepost_admin::outside::Outside;
-use milepost_admin::plan::{Doubt, Move, OffsetPlan, Presence, restore};
-use milepost_admin::snapshot::{self, Header, Scope, Snapshot};
-use milepost_admin::{GroupFacts, Reason, counted, gather, shown_name};
 use milepost_client::groups::Committed;
 use milepost_client::{ClientError, Cluster, TopicPartition};
+use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
+use milepost_kafka_admin::execute::{self, Outcome};
+use milepost_kafka_admin::outside::Outside;
+use milepost_kafka_admin::plan::{Doubt, Move, OffsetPlan, Presence, restore};
+use milepost_kafka_admin::snapshot::{self, Header, Scope, Snapshot};
+use milepost_kafka_admin::{GroupFacts, Reason, counted, gather, shown_name};
 
 use super::outside;
 use crate::change::steps::{Capture, Document, Notice, Report, Steps};
@@ -186,7 +186,7 @@ impl Steps for GroupChange {
     fn write(&mut self, _: &mut dyn FnMut(Notice)) {
         self.outcomes = Some(BTreeMap::new());
         for index in 0..self.plans.len() {
-            if self.interruption.is_none() && !self.plans[index].is_void() {
+            if self.interruption.is_none() && !self.plans[index].is_noop() {
                 self.interruption = if self.session.stop.is_set() {
                     Some(Error::Stopped)
                 } else {
@@ -228,12 +228,12 @@ pub(super) fn capture(
     let mut notes = BTreeSet::new();
     for (group, scope) in groups {
         let part = snapshot::capture(cluster, whole.header.clone(), &[group], scope)?;
-        notes.extend(part.notes.into_iter().map(|note| note.words));
-        if let Some(Reason { words, cause }) = part.lacking.into_iter().next() {
+        notes.extend(part.notes.into_iter().map(|note| note.message));
+        if let Some(Reason { message, cause }) = part.lacking.into_iter().next() {
             let group = shown_name(group);
-            let words =
-                format!("cannot save the committed offsets of {group}, so nothing was changed: {words}");
-            return Err(Reason { words, cause }.into());
+            let message =
+                format!("cannot save the committed offsets of {group}, so nothing was changed: {message}");
+            return Err(Reason { message, cause }.into());
         }
         whole.header.cluster_id = part.snapshot.header.cluster_id;
         whole.rows.extend(part.snapshot.rows);
@@ -252,8 +252,8 @@ pub(super) fn refuse_outdated<'a>(
     group: &GroupFacts,
     mut shown: impl Iterator<Item = (&'a TopicPartition, Option<&'a Committed>)>,
 ) -> Result<(), Error> {
-    if let Some(Reason { words, cause }) = group.unknown.clone() {
-        return Err(Reason { words: format!("nothing was changed: {words}"), cause }.into());
+    if let Some(Reason { message, cause }) = group.unknown.clone() {
+        return Err(Reason { message: format!("nothing was changed: {message}"), cause }.into());
     }
     let now = gather::committed(group);
     match shown.find(|(partition, old)| now.get(*partition) != *old) {
@@ -267,7 +267,7 @@ pub(super) fn refuse_outdated<'a>(
 
 /// The plans that write something.
 fn changed(plans: &[OffsetPlan]) -> impl Iterator<Item = &OffsetPlan> {
-    plans.iter().filter(|plan| !plan.is_void())
+    plans.iter().filter(|plan| !plan.is_noop())
 }
 
 /// Warns if a group does not exist, or may have members.

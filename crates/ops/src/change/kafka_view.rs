@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use milepost_admin::gather;
-use milepost_admin::plan::OffsetPlan;
-use milepost_admin::plan::reset::{self, Destination, Metadata};
 use milepost_client::{Cluster, TopicPartition};
+use milepost_kafka_admin::gather;
+use milepost_kafka_admin::plan::OffsetPlan;
+use milepost_kafka_admin::plan::reset::{self, Destination, Metadata};
 use milepost_model::Offset;
 use milepost_positions::{
     Cause, Effect, Lane, Measure, Plan, Position, Problem, Reader, Saved, Step, Target, Undo, Unit,

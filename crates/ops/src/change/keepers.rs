@@ -1,6 +1,6 @@
 //! The release of keepers, after a restore or on request.
 
-use milepost_admin::snapshot::Header;
+use milepost_kafka_admin::snapshot::Header;
 use milepost_positions::{Address, Problem, keeper};
 
 use crate::addresses::check_one;

@@ -4,12 +4,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use milepost_admin::history::offsets_log::TOPIC;
-use milepost_admin::ledger::Ledger;
-use milepost_admin::outside::{LOOKBACK_MS, Outside};
-use milepost_admin::{Reason, checkup, few, shown_name};
 use milepost_client::groups::{self, GroupDescription, GroupKind};
 use milepost_client::{ClientError, Cluster};
+use milepost_kafka_admin::history::offsets_log::TOPIC;
+use milepost_kafka_admin::ledger::Ledger;
+use milepost_kafka_admin::outside::{LOOKBACK_MS, Outside};
+use milepost_kafka_admin::{Reason, checkup, few, shown_name};
 use milepost_model::partition_for;
 
 use crate::{Error, Session, clock, ledger};

@@ -1,6 +1,6 @@
 //! The procedure of every change: check again, save, log, write, read back.
 
-use milepost_admin::snapshot::{Header, Snapshot, StoreError, automatic_name};
+use milepost_kafka_admin::snapshot::{Header, Snapshot, StoreError, automatic_name};
 use milepost_model::Timestamp;
 use milepost_positions::Address;
 

@@ -1,13 +1,13 @@
 //! What a caller can ask for.
 
-use milepost_admin::TopicFilter;
-use milepost_admin::formats::any::OffsetFile;
-use milepost_admin::gather::Places;
-use milepost_admin::plan::reset::Metadata;
-use milepost_admin::plan::{Deletion, Unchanged};
 use milepost_client::TopicPartition;
 use milepost_client::groups::Retention;
 use milepost_history::EventId;
+use milepost_kafka_admin::TopicFilter;
+use milepost_kafka_admin::formats::any::OffsetFile;
+use milepost_kafka_admin::gather::Places;
+use milepost_kafka_admin::plan::reset::Metadata;
+use milepost_kafka_admin::plan::{Deletion, Unchanged};
 use milepost_positions::Consent;
 
 use crate::Error;

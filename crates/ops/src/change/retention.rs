@@ -1,10 +1,10 @@
 //! The steps of a change to the retention of a group's offsets. A shorter one can delete them.
 
-use milepost_admin::snapshot::{Header, Scope};
-use milepost_admin::{Reason, checkup, counted, gather, shown_name};
 use milepost_client::groups::{self, Retention};
 use milepost_client::{ClientError, Cluster};
 use milepost_doctor::{Position, expires};
+use milepost_kafka_admin::snapshot::{Header, Scope};
+use milepost_kafka_admin::{Reason, checkup, counted, gather, shown_name};
 
 use super::steps::{Capture, Document, Notice, Report, Steps};
 use crate::documents::group_retention::GroupRetention;

@@ -1,6 +1,6 @@
 //! What differs between the kinds of changes. `prepared` calls these steps in their order.
 
-use milepost_admin::snapshot::{Header, Snapshot};
+use milepost_kafka_admin::snapshot::{Header, Snapshot};
 use milepost_positions::Saved;
 
 use crate::Error;

@@ -5,10 +5,10 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use milepost_admin::plan::Unchanged;
-use milepost_admin::plan::reset::Metadata;
-use milepost_admin::snapshot::Store;
 use milepost_client::Stop;
+use milepost_kafka_admin::plan::Unchanged;
+use milepost_kafka_admin::plan::reset::Metadata;
+use milepost_kafka_admin::snapshot::Store;
 use milepost_positions::{
     Activity, Adapter, Address, Effort, Lane, Listing, Place, Plan, Position, Problem, Reader, Side, Step,
     Target, Undo,

@@ -2,13 +2,13 @@
 
 use std::time::Instant;
 
-use milepost_admin::Reason;
-use milepost_admin::checkup::{self, Checkup};
-use milepost_admin::recorded::witness::Witness;
-use milepost_admin::recorded::words;
 use milepost_client::Cluster;
 use milepost_doctor::{GroupFacts, examine};
 use milepost_history::{Gap, GapReason, SKIP_LASTS_MS};
+use milepost_kafka_admin::Reason;
+use milepost_kafka_admin::checkup::{self, Checkup};
+use milepost_kafka_admin::recorded::witness::Witness;
+use milepost_kafka_admin::recorded::words;
 
 use super::{Examined, Query};
 use crate::ledger::{self, History};

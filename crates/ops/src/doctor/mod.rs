@@ -5,8 +5,8 @@ mod pipeline;
 
 use std::time::Duration;
 
-use milepost_admin::Reason;
 use milepost_doctor::{Finding, Fix, Severity};
+use milepost_kafka_admin::Reason;
 use milepost_positions::Address;
 
 use crate::documents::doctor as documents;

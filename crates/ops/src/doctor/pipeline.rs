@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
-use milepost_admin::{Cause, Reason};
 use milepost_doctor::Finding;
+use milepost_kafka_admin::{Cause, Reason};
 use milepost_positions::{Address, Effort, Problem};
 
 use super::kafka::{Scope, examine_cluster};
 use super::{Examined, Query};
 use crate::addresses::is_kafka;
-use crate::pipeline::{Look, Looker, Pipeline};
+use crate::pipeline::{Pipeline, Poll, Poller};
 use crate::recorded::readers;
 use crate::{Error, clock};
 
@@ -49,7 +49,7 @@ impl Examined {
         } else {
             Cause::Other
         };
-        self.unseen.push(Reason { words: problem.words, cause });
+        self.unseen.push(Reason { message: problem.message, cause });
     }
 
     /// Nothing is known about an address. Unless it is only unreachable, that is an error of the command.
@@ -65,19 +65,19 @@ impl Examined {
 
 /// Checks all readers but Kafka's groups. It reads those too, for the rules that compare.
 pub fn examine_readers(query: &Query, pipeline: &Pipeline) -> Result<Examined, Error> {
-    let (mut looker, begun) = (Looker::new(pipeline)?, Instant::now());
-    let mut look = looker.look(Effort::Thorough)?;
-    let mut earlier: Option<Look> = None;
+    let (mut poller, begun) = (Poller::new(pipeline)?, Instant::now());
+    let mut poll = poller.poll(Effort::Thorough)?;
+    let mut earlier: Option<Poll> = None;
     if let Some(between) = query.between {
         pipeline.session.note(&format!(
             "first check done; checking again in {} s",
             between.saturating_sub(begun.elapsed()).as_secs_f32().ceil()
         ));
         clock::pause_until(begun + between, &pipeline.session.stop);
-        earlier = Some(std::mem::replace(&mut look, looker.look(Effort::Thorough)?));
+        earlier = Some(std::mem::replace(&mut poll, poller.poll(Effort::Thorough)?));
     }
     let found =
-        look.findings(earlier.as_ref()).into_iter().filter(|(listing, ..)| !is_kafka(&listing.address));
+        poll.findings(earlier.as_ref()).into_iter().filter(|(listing, ..)| !is_kafka(&listing.address));
     let mut examined = Examined {
         found: found.map(|(.., finding)| finding).collect(),
         flags: pipeline.login_flags(),
@@ -107,7 +107,7 @@ pub fn examine_readers(query: &Query, pipeline: &Pipeline) -> Result<Examined, E
             Err(failure) => examined.miss(failure.into_problem().about(format!("the history of {address}"))),
         }
     }
-    let (taken, hidden): (Vec<_>, Vec<_>) = look
+    let (taken, hidden): (Vec<_>, Vec<_>) = poll
         .readers()
         .map(|(_, reader)| reader)
         .partition(|reader| query.selection.filter.takes_reader(reader));
@@ -117,14 +117,14 @@ pub fn examine_readers(query: &Query, pipeline: &Pipeline) -> Result<Examined, E
     let mut seen = BTreeSet::new();
     examined.found.retain(|one| {
         one.subject.group.as_ref().is_none_or(|reader| !hidden.contains(reader))
-            && seen.insert((one.rule, one.subject.group.clone(), one.says.clone()))
+            && seen.insert((one.rule, one.subject.group.clone(), one.message.clone()))
     });
-    look.listings.retain(|listing| !is_kafka(&listing.address));
+    poll.listings.retain(|listing| !is_kafka(&listing.address));
     for (address, problem) in
-        std::mem::take(&mut look.failed).into_iter().filter(|(address, _)| !is_kafka(address))
+        std::mem::take(&mut poll.failed).into_iter().filter(|(address, _)| !is_kafka(address))
     {
         examined.fail(problem.about(address));
     }
-    look.errors().into_iter().chain(look.unseen()).for_each(|problem| examined.miss(problem));
+    poll.errors().into_iter().chain(poll.unseen()).for_each(|problem| examined.miss(problem));
     Ok(examined)
 }

@@ -1,6 +1,6 @@
 //! The output of `milepost doctor`.
 
-use milepost_admin::Reason;
+use milepost_kafka_admin::Reason;
 use serde::Serialize;
 
 use super::{Problem, VERSION};
@@ -36,7 +36,8 @@ pub struct Finding {
     /// Partition number; null if it is about more than a partition.
     partition: Option<i32>,
     /// What was found.
-    pub says: String,
+    #[serde(rename = "says")]
+    pub message: String,
     /// Why it matters.
     pub why: &'static str,
     /// How to fix it: a command, or what to do.
@@ -82,7 +83,7 @@ impl Finding {
             group: found.subject.group.clone(),
             topic: found.subject.topic.clone(),
             partition: found.subject.partition.map(|partition| partition.0),
-            says: found.says.clone(),
+            message: found.message.clone(),
             why: found.why,
             fix,
             is_command: !matches!(found.fix, milepost_doctor::Fix::ByHand(_)),

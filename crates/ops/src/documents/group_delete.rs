@@ -1,7 +1,7 @@
 //! The output of `milepost group delete`.
 
-use milepost_admin::Reason;
-use milepost_admin::plan::delete::DeletePlan;
+use milepost_kafka_admin::Reason;
+use milepost_kafka_admin::plan::delete::DeletePlan;
 use serde::Serialize;
 
 use super::{Problem, VERSION};

@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use milepost_admin::commit_metadata::done_map::DoneMap;
-use milepost_admin::commit_metadata::{self, CommitMetadata};
-use milepost_admin::{GroupFacts, PartitionFacts, Position, Reason};
 use milepost_client::TopicPartition;
 use milepost_client::groups::{MemberDescription, Work};
+use milepost_kafka_admin::commit_metadata::done_map::DoneMap;
+use milepost_kafka_admin::commit_metadata::{self, CommitMetadata};
+use milepost_kafka_admin::{GroupFacts, PartitionFacts, Position, Reason};
 use milepost_model::{Offset, Timestamp};
 use serde::Serialize;
 
-use super::{Groups, Identity, Optional, Owner, Problem, Standing, Totals, lag_number};
+use super::{Groups, Identity, Optional, Owner, PositionStatus, Problem, Totals, lag_number};
 
 /// Committed offsets and lag of groups.
 #[derive(Debug, Serialize)]
@@ -71,7 +71,7 @@ pub struct Partition {
     #[serde(skip_serializing_if = "Optional::is_absent")]
     pub share_start_offset: Optional<Option<i64>>,
     /// How the committed offset relates to the log.
-    pub standing: Standing,
+    pub standing: PositionStatus,
     /// Records between the committed offset and the high watermark. Negative if the committed offset is beyond the log end;
     /// null if there is none, or if the lag is not known.
     pub lag: Option<i64>,
@@ -183,7 +183,7 @@ impl Topic {
         }
         let sums = |(topic, partitions): (&str, Vec<&PartitionFacts>)| Self {
             topic: topic.to_owned(),
-            totals: Totals::from(&milepost_admin::Totals::of(partitions)),
+            totals: Totals::from(&milepost_kafka_admin::Totals::of(partitions)),
         };
         topics.into_iter().map(sums).collect()
     }
@@ -244,7 +244,7 @@ fn why(one: &PartitionFacts) -> Option<&Reason> {
 /// Where the real position is; or why the group has no committed offsets, and which groups have them.
 fn note(group: &GroupFacts) -> Option<String> {
     if let Some(elsewhere) = group.elsewhere() {
-        return Some(format!("{}: {}", milepost_admin::shown_name(&group.group), elsewhere.says()));
+        return Some(format!("{}: {}", milepost_kafka_admin::shown_name(&group.group), elsewhere.says()));
     }
     let known = group.known().filter(|known| known.is_connect())?;
     let connectors: BTreeSet<&str> = known
@@ -253,7 +253,7 @@ fn note(group: &GroupFacts) -> Option<String> {
         .filter_map(|member| if let Some(Work::Connect(worker)) = &member.work { Some(worker) } else { None })
         .flat_map(|worker| worker.assigned.iter().map(|one| one.connector.as_str()))
         .collect();
-    let why = group.keeps_no_offsets()?.words;
+    let why = group.keeps_no_offsets()?.message;
     if connectors.is_empty() {
         return Some(why);
     }

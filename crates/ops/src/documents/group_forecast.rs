@@ -1,7 +1,7 @@
 //! The output of `milepost group forecast`.
 
-use milepost_admin::Reason;
-use milepost_admin::forecast::{self, Basis, Forecast, PartitionForecast};
+use milepost_kafka_admin::Reason;
+use milepost_kafka_admin::forecast::{self, Basis, Forecast, PartitionForecast};
 use serde::Serialize;
 
 use super::{Problem, VERSION};

@@ -1,8 +1,8 @@
 //! The output of `milepost group history`.
 
-use milepost_admin::recorded::progress::Step;
-use milepost_admin::recorded::{committed, words};
 use milepost_history::{self as history, EventKind};
+use milepost_kafka_admin::recorded::progress::Step;
+use milepost_kafka_admin::recorded::{committed, words};
 use serde::Serialize;
 
 use super::{OldAndNew, VERSION};
@@ -52,7 +52,8 @@ pub struct Event {
     #[serde(skip)]
     pub name: &'static str,
     /// What happened, in words.
-    pub says: String,
+    #[serde(rename = "says")]
+    pub message: String,
     /// Whether the older offsets are certain to be those right before it.
     is_exact: bool,
     /// Whether the group had no committed offset left.
@@ -99,7 +100,8 @@ pub struct Actor {
     /// The address that it connected from.
     host: String,
     /// All of that in words.
-    pub says: String,
+    #[serde(rename = "says")]
+    pub message: String,
 }
 
 /// What an event did to a partition.
@@ -143,7 +145,8 @@ pub struct Gap {
     /// `compacted`, `replaced`, `unreadable`, `noisy-group`, `memory`, `not-polled` or `damaged`.
     reason: &'static str,
     /// The same in words.
-    pub says: String,
+    #[serde(rename = "says")]
+    pub message: String,
 }
 
 impl GroupHistory {
@@ -165,7 +168,7 @@ impl GroupHistory {
             until_ms: gap.until.0,
             group: gap.group.as_deref().map(str::to_owned),
             reason: gap.reason.name(),
-            says: words::gap(gap),
+            message: words::gap(gap),
         };
         Self {
             version: VERSION,
@@ -198,7 +201,7 @@ impl Event {
             principal: actor.principal.clone(),
             client_id: actor.client_id.clone(),
             host: actor.host.clone(),
-            says: words::who(actor),
+            message: words::who(actor),
         });
         Self {
             id: event.id().to_string(),
@@ -206,7 +209,7 @@ impl Event {
             group: event.group.to_string(),
             kind: event.kind.into(),
             name: event.kind.name(),
-            says: words::what(event) + &operation.map(Operation::explanation).unwrap_or_default(),
+            message: words::what(event) + &operation.map(Operation::explanation).unwrap_or_default(),
             operation: operation.map(|operation| operation.id.clone()),
             is_exact: event.is_exact,
             is_group_gone: event.is_group_gone,

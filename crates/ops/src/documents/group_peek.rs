@@ -1,9 +1,9 @@
 //! The output of `milepost group peek`.
 
-use milepost_admin::Reason;
+use milepost_kafka_admin::Reason;
 use serde::Serialize;
 
-use super::{Optional, Problem, Standing, VERSION};
+use super::{Optional, PositionStatus, Problem, VERSION};
 
 /// The records around the committed offsets of a group.
 #[derive(Debug, Serialize)]
@@ -30,7 +30,7 @@ pub struct Partition {
     /// Committed offset, or start offset of a share group: the next offset to read.
     pub position: i64,
     /// How that offset relates to the log.
-    pub standing: Standing,
+    pub standing: PositionStatus,
     /// Log start offset.
     pub log_start: i64,
     /// Log end offset, which is the high watermark.

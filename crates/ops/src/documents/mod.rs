@@ -16,7 +16,7 @@ pub mod snapshots;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use milepost_admin::{Lag, Reason};
+use milepost_kafka_admin::{Lag, Reason};
 use serde::Serialize;
 
 /// The version of all documents.
@@ -53,7 +53,7 @@ pub struct Problem {
 
 impl From<&Reason> for Problem {
     fn from(reason: &Reason) -> Self {
-        Self { error: reason.words.clone(), code: reason.code() }
+        Self { error: reason.message.clone(), code: reason.code() }
     }
 }
 
@@ -191,8 +191,8 @@ pub struct Totals {
     pub time_lag_ms: Option<i64>,
 }
 
-impl From<&milepost_admin::Totals> for Totals {
-    fn from(totals: &milepost_admin::Totals) -> Self {
+impl From<&milepost_kafka_admin::Totals> for Totals {
+    fn from(totals: &milepost_kafka_admin::Totals) -> Self {
         Self {
             partitions: totals.partitions,
             lag: totals.lag,
@@ -210,7 +210,7 @@ impl From<&milepost_admin::Totals> for Totals {
 /// How the committed offset of a partition relates to its log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub enum Standing {
+pub enum PositionStatus {
     /// The committed offset is in the log.
     #[serde(rename = "ok")]
     Inside,
@@ -237,17 +237,17 @@ pub enum Standing {
     Unknown,
 }
 
-impl From<milepost_admin::Standing> for Standing {
-    fn from(standing: milepost_admin::Standing) -> Self {
+impl From<milepost_kafka_admin::PositionStatus> for PositionStatus {
+    fn from(standing: milepost_kafka_admin::PositionStatus) -> Self {
         match standing {
-            milepost_admin::Standing::Inside => Self::Inside,
-            milepost_admin::Standing::BelowStart => Self::BelowStart,
-            milepost_admin::Standing::BeyondEnd => Self::BeyondEnd,
-            milepost_admin::Standing::NeverCommitted => Self::NeverCommitted,
-            milepost_admin::Standing::Negative => Self::Negative,
-            milepost_admin::Standing::NotBegun => Self::NotBegun,
-            milepost_admin::Standing::Gone => Self::Gone,
-            milepost_admin::Standing::Unknown => Self::Unknown,
+            milepost_kafka_admin::PositionStatus::Inside => Self::Inside,
+            milepost_kafka_admin::PositionStatus::BelowStart => Self::BelowStart,
+            milepost_kafka_admin::PositionStatus::BeyondEnd => Self::BeyondEnd,
+            milepost_kafka_admin::PositionStatus::NeverCommitted => Self::NeverCommitted,
+            milepost_kafka_admin::PositionStatus::Negative => Self::Negative,
+            milepost_kafka_admin::PositionStatus::NotBegun => Self::NotBegun,
+            milepost_kafka_admin::PositionStatus::Gone => Self::Gone,
+            milepost_kafka_admin::PositionStatus::Unknown => Self::Unknown,
         }
     }
 }

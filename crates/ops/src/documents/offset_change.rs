@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use milepost_admin::execute::Outcome;
-use milepost_admin::outside::Outside;
-use milepost_admin::plan::{LeftOut, Move, OffsetPlan, Presence, Shift};
 use milepost_client::TopicPartition;
+use milepost_kafka_admin::execute::Outcome;
+use milepost_kafka_admin::outside::Outside;
+use milepost_kafka_admin::plan::{LeftOut, Move, OffsetPlan, Presence, Shift};
 use serde::Serialize;
 
 use super::{OldAndNew, Problem, VERSION};

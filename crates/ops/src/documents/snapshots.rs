@@ -1,6 +1,6 @@
 //! The output of the commands of `milepost group snapshot`.
 
-use milepost_admin::snapshot::{self, Header, Snapshot};
+use milepost_kafka_admin::snapshot::{self, Header, Snapshot};
 use serde::Serialize;
 
 use super::{Committed, OldAndNew, VERSION};

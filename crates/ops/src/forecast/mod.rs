@@ -6,13 +6,13 @@ mod sentences;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use milepost_admin::forecast::gather::{self as facts, Depth};
-use milepost_admin::forecast::{self, Forecast};
-use milepost_admin::plan::OffsetPlan;
-use milepost_admin::plan::reset::{self, Metadata};
-use milepost_admin::{GroupFacts, Reason, Target, TopicFilter, collect, gather, shown_name};
 use milepost_client::{ClientError, Cluster, TopicPartition};
 use milepost_history::{History, Tier};
+use milepost_kafka_admin::forecast::gather::{self as facts, Depth};
+use milepost_kafka_admin::forecast::{self, Forecast};
+use milepost_kafka_admin::plan::OffsetPlan;
+use milepost_kafka_admin::plan::reset::{self, Metadata};
+use milepost_kafka_admin::{GroupFacts, Reason, Target, TopicFilter, collect, gather, shown_name};
 
 use crate::documents::group_forecast::GroupForecast as Document;
 use crate::pipeline::resolve_group;

@@ -3,11 +3,11 @@
 use std::sync::mpsc;
 use std::time::Duration;
 
-use milepost_admin::collect::{self, Detail};
-use milepost_admin::forecast::gather::Depth;
-use milepost_admin::plan::OffsetPlan;
 use milepost_client::{ClientError, Cluster, Stop};
 use milepost_history::History;
+use milepost_kafka_admin::collect::{self, Detail};
+use milepost_kafka_admin::forecast::gather::Depth;
+use milepost_kafka_admin::plan::OffsetPlan;
 
 use super::{all_partitions, make, sentences, wanted};
 use crate::recorded::{self, Wanted};

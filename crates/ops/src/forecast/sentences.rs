@@ -1,8 +1,8 @@
 //! A forecast in words.
 
-use milepost_admin::counted;
-use milepost_admin::forecast::{Basis, Forecast, Origin, Pace, Start, When};
-use milepost_admin::time::{write_duration as duration, write_time};
+use milepost_kafka_admin::counted;
+use milepost_kafka_admin::forecast::{Basis, Forecast, Origin, Pace, Start, When};
+use milepost_kafka_admin::time::{write_duration as duration, write_time};
 
 use crate::quote;
 

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use milepost_admin::Reason;
 use milepost_client::{Cluster, TopicPartition};
 use milepost_doctor::expires;
+use milepost_kafka_admin::Reason;
 
 use crate::documents::group_describe::Times;
 use crate::{Error, Session, ledger};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use milepost_admin::collect::{self, Detail, GROUPS_AT_ONCE};
-use milepost_admin::{GroupFacts, PartitionFacts, Reason, RecordTimes, TopicFilter, Totals};
+use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
+use milepost_kafka_admin::{GroupFacts, PartitionFacts, Reason, RecordTimes, TopicFilter, Totals};
 
 use super::commit_times::CommitTimes;
 use crate::documents::Optional;

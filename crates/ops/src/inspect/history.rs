@@ -1,9 +1,9 @@
 //! The events and the progress of a Kafka group, or the recent events of all.
 
-use milepost_admin::recorded::progress;
-use milepost_admin::target::write_time;
-use milepost_admin::{GroupFacts, counted, gather};
 use milepost_history::EventKind;
+use milepost_kafka_admin::recorded::progress;
+use milepost_kafka_admin::target::write_time;
+use milepost_kafka_admin::{GroupFacts, counted, gather};
 use milepost_model::Timestamp;
 
 use crate::documents::group_history::GroupHistory;

@@ -5,7 +5,7 @@ pub mod describe;
 pub mod history;
 pub mod peek;
 
-use milepost_admin::Reason;
+use milepost_kafka_admin::Reason;
 
 use crate::documents::Groups;
 use crate::documents::group_members::{Group, GroupMembers};

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-use milepost_admin::peek::{Window, window};
-use milepost_admin::{GroupFacts, LogFacts, Reason, Standing, TopicFilter, gather, shown_name};
 use milepost_client::{Cluster, Isolation, Reader, TopicPartition};
+use milepost_kafka_admin::peek::{Window, window};
+use milepost_kafka_admin::{GroupFacts, LogFacts, PositionStatus, Reason, TopicFilter, gather, shown_name};
 use milepost_model::{Offset, Timestamp};
 
 use crate::documents::group_peek::{GroupPeek, Hidden, Partition, Place, Record};
@@ -39,7 +39,7 @@ pub struct Query<'a> {
 /// A partition and the records around its committed offset.
 struct Excerpt {
     position: Offset,
-    standing: Standing,
+    standing: PositionStatus,
     log: LogFacts,
     window: Window,
     seen: Vec<Seen>,
@@ -168,11 +168,11 @@ impl Excerpt {
     fn outside(&self, one: &TopicPartition) -> Option<String> {
         let position = self.position;
         match self.standing {
-            Standing::BeyondEnd => Some(format!(
+            PositionStatus::BeyondEnd => Some(format!(
                 "{one}: the committed offset {position} is beyond the log end {}; showing the last records",
                 self.log.end.offset
             )),
-            Standing::BelowStart => Some(format!(
+            PositionStatus::BelowStart => Some(format!(
                 "{one}: the committed offset {position} is below the log start {}; showing the first records",
                 self.log.start.offset
             )),

@@ -1,6 +1,6 @@
 //! Up to version 0.1.2, a change left only its snapshot. This reads an operation from the name and the content of one.
 
-use milepost_admin::snapshot::{Row, Store, StoreError, automatic_time};
+use milepost_kafka_admin::snapshot::{Row, Store, StoreError, automatic_time};
 use milepost_positions::{Position, Saved};
 
 use super::{Kind, LaneChange, Operation, State, Subject, targets_name};

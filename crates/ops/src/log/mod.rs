@@ -8,7 +8,7 @@ mod operation;
 
 use std::path::PathBuf;
 
-use milepost_admin::snapshot::{Store, StoreError, automatic_time};
+use milepost_kafka_admin::snapshot::{Store, StoreError, automatic_time};
 use milepost_model::Timestamp;
 use milepost_positions::Address;
 use serde::{Deserialize, Serialize};

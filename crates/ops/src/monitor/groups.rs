@@ -5,17 +5,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use milepost_admin::collect::{self, Detail, GROUPS_AT_ONCE};
-use milepost_admin::commit_metadata::{self, CommitMetadata};
-use milepost_admin::forecast::{self, Deletion, Loss, Origin, Start};
-use milepost_admin::watch::{self, Coverage, Watched, WatchedGroup, WatchedPartition};
-use milepost_admin::{self as admin, GroupFacts, PartitionFacts, Position, Reason, RecordTimes, Standing};
 use milepost_client::groups::{self, ListFilter};
 use milepost_client::{ClientError, Cluster, TopicPartition, stamps, topics};
+use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
+use milepost_kafka_admin::commit_metadata::{self, CommitMetadata};
+use milepost_kafka_admin::forecast::{self, Deletion, Loss, Origin, Start};
+use milepost_kafka_admin::watch::{self, Coverage, Watched, WatchedGroup, WatchedPartition};
+use milepost_kafka_admin::{
+    self as admin, GroupFacts, PartitionFacts, Position, PositionStatus, Reason, RecordTimes,
+};
 use milepost_model::{Offset, Timestamp};
 
 use super::{GAP_MS, READERS_MAX};
-use crate::monitor::status::{Bound, CatchUp, Lag, Lane, Member, Point, Poll, Row, When};
+use crate::monitor::status::{Bound, CatchUp, Lag, Lane, Member, Point, ReaderStatus, Statuses, When};
 use crate::{Error, clock};
 
 /// After this time the poller logs in again, which ends the access of a removed user, and reads the settings of topics again.
@@ -57,7 +59,7 @@ impl GroupPoller {
         &mut self,
         connect: impl FnOnce() -> Result<Cluster, E>,
         only: Option<&str>,
-    ) -> Result<Poll, E> {
+    ) -> Result<Statuses, E> {
         let (since, mut cluster) = match self.connected.take().filter(|(since, _)| since.elapsed() < RENEWAL)
         {
             Some(connected) => connected,
@@ -88,10 +90,10 @@ impl GroupPoller {
         cluster: &mut Cluster,
         watching: &mut Watching,
         only: Option<&str>,
-    ) -> Result<Poll, ClientError> {
+    ) -> Result<Statuses, ClientError> {
         let listed = groups::list(cluster, &ListFilter::default())?;
         let mut poll =
-            Poll { rows: Vec::new(), problems: listed.refused.iter().map(ToString::to_string).collect() };
+            Statuses { rows: Vec::new(), problems: listed.refused.iter().map(ToString::to_string).collect() };
         let mut names: Vec<&str> = listed
             .groups
             .keys()
@@ -117,7 +119,7 @@ impl GroupPoller {
             }
         }
         let coverage = if listed.refused.is_empty() { Coverage::Whole } else { Coverage::Partial };
-        watching.watched.end_look(coverage);
+        watching.watched.end_poll(coverage);
         watching.shares = poll.rows.iter().map(|row| (row.name.clone(), unread_share(row))).collect();
         Ok(poll)
     }
@@ -155,7 +157,7 @@ impl GroupPoller {
         Ok(())
     }
 
-    fn row(&self, facts: &GroupFacts, watched: &WatchedGroup, now: Timestamp) -> Row {
+    fn row(&self, facts: &GroupFacts, watched: &WatchedGroup, now: Timestamp) -> ReaderStatus {
         let (figures, totals) = (&watched.figures, &watched.figures.totals);
         let is_reading = watched.members.as_ref().is_none_or(|members| !members.is_empty());
         let lane = |one: &PartitionFacts| {
@@ -167,7 +169,7 @@ impl GroupPoller {
         let is_complete = totals.unknown == 0 && totals.unbegun == 0 && totals.beyond_end == 0;
         let is_held = |one: &PartitionFacts| one.position.committed().is_none() || one.member.is_some();
         let is_known = watched.unknown.is_none();
-        Row {
+        ReaderStatus {
             name: facts.group.clone(),
             read_ms: now.0,
             unknown: watched.unknown.as_ref().or(unreachable).map(Reason::to_string),
@@ -221,7 +223,7 @@ impl GroupPoller {
                 admin::Lag::Unknown(_) => Lag::Unknown,
             },
             loss: loss(one, watched, retention, is_reading, now),
-            has_lost: one.standing() == Standing::BelowStart,
+            has_lost: one.standing() == PositionStatus::BelowStart,
             has_retention: retention.deletion.is_some_and(|deletion| deletion != Deletion::default()),
             done: Vec::new(),
             note: None,
@@ -244,7 +246,7 @@ impl GroupPoller {
 }
 
 /// The largest unread part of a log with retention, in thousandths.
-fn unread_share(row: &Row) -> u64 {
+fn unread_share(row: &ReaderStatus) -> u64 {
     let share = |lane: &Lane| {
         let size = lane.end.as_ref()?.number?.checked_sub(lane.start.as_ref()?.number?)?;
         lane.lag.amount()?.saturating_mul(1000).checked_div(size)
@@ -261,7 +263,7 @@ fn loss(
     now: Timestamp,
 ) -> When {
     let Ok(log) = &one.log else {
-        return if one.standing() == Standing::Gone { When::Never } else { When::Unknown };
+        return if one.standing() == PositionStatus::Gone { When::Never } else { When::Unknown };
     };
     let offset = match (&one.position, one.position.next()) {
         (Position::Unknown(_), _) => return When::Unknown,

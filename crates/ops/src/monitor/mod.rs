@@ -6,7 +6,7 @@ mod status;
 
 pub use groups::GroupPoller;
 pub use readers::ReaderPoller;
-pub use status::{Bound, CatchUp, Lag, Lane, Member, Point, Poll, Row, When, name_of, sums};
+pub use status::{Bound, CatchUp, Lag, Lane, Member, Point, ReaderStatus, Statuses, When, name_of, sums};
 
 /// The most readers of one place, as in `group watch`.
 pub const READERS_MAX: usize = 50_000;

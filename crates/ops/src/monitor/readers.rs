@@ -2,20 +2,20 @@
 
 use std::collections::BTreeMap;
 
-use milepost_admin::watch::CatchUp;
+use milepost_kafka_admin::watch::CatchUp;
 use milepost_positions::{
-    self as model, Activity, Address, Effort, Holes, Known, Loss, Margin, Place, Position, Quality, Reader,
-    Standing, Unit, keeper,
+    self as model, Activity, Address, Effort, Holes, Known, Loss, Margin, Place, Position, PositionStatus,
+    Quality, Reader, Unit, keeper,
 };
 use milepost_systems::{Moves, System};
 
 use super::groups::catch_up;
 use super::{GAP_MS, READERS_MAX, name_of, sums};
 use crate::Error;
-use crate::monitor::status::{Bound, Lag, Lane, Member, Point, Poll, Row, When};
-use crate::pipeline::{Look, Looker};
+use crate::monitor::status::{Bound, Lag, Lane, Member, Point, ReaderStatus, Statuses, When};
+use crate::pipeline::{Poll, Poller};
 
-/// Rates compare the present with a look that is one to two times this old, as those of `group watch` do.
+/// Rates compare the present with a poll that is one to two times this old, as those of `group watch` do.
 const PART_MS: i64 = 15_000;
 /// The most ranges that the note of a lane names.
 const RANGES_MAX: usize = 5;
@@ -23,9 +23,9 @@ const RANGES_MAX: usize = 5;
 /// Keeps its connection and its rates between polls.
 #[derive(Default)]
 pub struct ReaderPoller {
-    looker: Option<Looker>,
+    poller: Option<Poller>,
     /// At most two, the older first.
-    earlier: Vec<Look>,
+    earlier: Vec<Poll>,
 }
 
 impl ReaderPoller {
@@ -33,17 +33,17 @@ impl ReaderPoller {
     pub fn poll(
         &mut self,
         address: &Address,
-        open: impl FnOnce() -> Result<Looker, Error>,
-    ) -> Result<Poll, Error> {
-        let mut looker = self.looker.take().map_or_else(open, Ok)?;
-        // For offsets that another system keeps, only a thorough look asks Kafka how near retention is. Such readers are few.
+        open: impl FnOnce() -> Result<Poller, Error>,
+    ) -> Result<Statuses, Error> {
+        let mut poller = self.poller.take().map_or_else(open, Ok)?;
+        // For offsets that another system keeps, only a thorough poll asks Kafka how near retention is. Such readers are few.
         let has_offsets = System::of(address).is_ok_and(|system| system.moves == Moves::Copy);
-        let mut look = looker.look(if has_offsets { Effort::Thorough } else { Effort::Routine })?;
-        if let Some((_, why)) = look.failed.pop() {
+        let mut poll = poller.poll(if has_offsets { Effort::Thorough } else { Effort::Routine })?;
+        if let Some((_, why)) = poll.failed.pop() {
             return Err(why.into());
         }
-        self.looker = Some(looker);
-        let now_ms = look.time.0;
+        self.poller = Some(poller);
+        let now_ms = poll.time.0;
         self.earlier.retain(|earlier| (1..GAP_MS).contains(&(now_ms - earlier.time.0)));
         let then = self.earlier.first();
         let before: BTreeMap<_, _> =
@@ -51,17 +51,17 @@ impl ReaderPoller {
         let earlier = |reader: &Reader| {
             Some(Earlier { reader: before.get(&reader.address)?, ms: now_ms - then?.time.0 })
         };
-        let rows = look
+        let rows = poll
             .readers()
             .take(READERS_MAX)
             .map(|(_, reader)| row(reader, earlier(reader), now_ms))
             .collect();
-        let problems = look.errors().into_iter().map(|problem| problem.words).collect();
+        let problems = poll.errors().into_iter().map(|problem| problem.message).collect();
         if self.earlier.last().is_none_or(|last| now_ms - last.time.0 >= PART_MS) {
             self.earlier.drain(..self.earlier.len().saturating_sub(1));
-            self.earlier.push(look);
+            self.earlier.push(poll);
         }
-        Ok(Poll { rows, problems })
+        Ok(Statuses { rows, problems })
     }
 }
 
@@ -72,14 +72,14 @@ struct Earlier<'a> {
     ms: i64,
 }
 
-fn row(reader: &Reader, earlier: Option<Earlier<'_>>, now_ms: i64) -> Row {
+fn row(reader: &Reader, earlier: Option<Earlier<'_>>, now_ms: i64) -> ReaderStatus {
     let lanes: Vec<Lane> = reader.lanes.iter().map(|one| lane(reader, one, earlier, now_ms)).collect();
     let (lags, has_never) =
         (reader.lag(), !lanes.is_empty() && lanes.iter().all(|lane| lane.lag == Lag::NeverCommitted));
     let unknown =
         |one: &model::Lane| if let Position::Unknown(why) = &one.position { Some(why.clone()) } else { None };
     let expiries = reader.lanes.iter().map(|one| reaches(reader, one, Loss::Position, earlier, now_ms));
-    let mut row = Row {
+    let mut row = ReaderStatus {
         name: name_of(&reader.address),
         read_ms: now_ms,
         unknown: reader.lanes.iter().find_map(unknown),
@@ -103,14 +103,14 @@ fn row(reader: &Reader, earlier: Option<Earlier<'_>>, now_ms: i64) -> Row {
             Activity::SeemsIdle | Activity::Unknown(_) => None,
         },
         lanes,
-        ..Row::default()
+        ..ReaderStatus::default()
     };
     add_rates(&mut row, earlier);
     row
 }
 
 /// Rates need places that are numbers. Without them, the trend of the lag still tells when it will be 0.
-fn add_rates(row: &mut Row, earlier: Option<Earlier<'_>>) {
+fn add_rates(row: &mut ReaderStatus, earlier: Option<Earlier<'_>>) {
     let mut trend = (None, None);
     if let Some(Earlier { reader, ms }) = earlier {
         let rate =
@@ -156,17 +156,17 @@ fn lane(reader: &Reader, one: &model::Lane, earlier: Option<Earlier<'_>>, now_ms
         end: one.end.get().map(point),
         lag: match (&one.position, &one.standing) {
             (Position::Never, _) => Lag::NeverCommitted,
-            (_, Standing::BeyondEnd) => Lag::BeyondEnd,
+            (_, PositionStatus::BeyondEnd) => Lag::BeyondEnd,
             _ => one.lag.first().map_or(Lag::Unknown, behind),
         },
         loss: reaches(reader, one, Loss::Records, earlier, now_ms),
-        has_lost: matches!(one.standing, Standing::BelowStart(_) | Standing::Invalid(_)),
+        has_lost: matches!(one.standing, PositionStatus::BelowStart(_) | PositionStatus::Invalid(_)),
         has_retention: one.margins.iter().any(|margin| margin.loses == Loss::Records),
         done: Vec::new(),
         note: match (&one.position, &one.standing, &one.end) {
-            (Position::Unknown(why), ..) | (_, Standing::Invalid(why), _) | (.., Known::Unknown(why)) => {
-                Some(why.clone())
-            }
+            (Position::Unknown(why), ..)
+            | (_, PositionStatus::Invalid(why), _)
+            | (.., Known::Unknown(why)) => Some(why.clone()),
             _ => holes,
         },
     }

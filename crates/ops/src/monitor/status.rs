@@ -5,16 +5,16 @@ use serde::Serialize;
 
 /// The readers of one place at one time.
 #[derive(Clone, Debug, Default)]
-pub struct Poll {
+pub struct Statuses {
     /// The readers.
-    pub rows: Vec<Row>,
+    pub rows: Vec<ReaderStatus>,
     /// Why readers or facts are missing.
     pub problems: Vec<String>,
 }
 
 /// A group or another reader.
 #[derive(Clone, Debug, Default, Serialize)]
-pub struct Row {
+pub struct ReaderStatus {
     /// The id of a group, or the path of an address.
     pub name: String,
     /// When it was read.
@@ -135,9 +135,9 @@ pub struct Lane {
     pub end: Option<Point>,
     /// What waits.
     pub lag: Lag,
-    /// See [`Row::loss`].
+    /// See [`ReaderStatus::loss`].
     pub loss: When,
-    /// See [`Row::has_lost`].
+    /// See [`ReaderStatus::has_lost`].
     pub has_lost: bool,
     /// Whether the system deletes old records by itself.
     pub has_retention: bool,

@@ -3,7 +3,7 @@
 //! A name with a known scheme is an address, unless `--bootstrap` names Kafka brokers. An address can also stand in `--bootstrap`, in its
 //! variable, or in a profile; a plain name is then the rest of its path.
 
-mod look;
+mod poll;
 mod recorder;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,8 +18,8 @@ use crate::addresses::{is_address, is_kafka, is_other_system, of_brokers, only_k
 use crate::settings::{self, ADDRESSES, Properties};
 use crate::{DEFAULT_BOOTSTRAP, Error, Session};
 
-pub(crate) use look::waiting;
-pub use look::{Look, Looker};
+pub(crate) use poll::waiting;
+pub use poll::{Poll, Poller};
 pub use recorder::{Recorder, RecorderOptions};
 
 /// Addresses, with the settings that reach them.

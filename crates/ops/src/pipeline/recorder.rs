@@ -1,17 +1,17 @@
-//! Stores looks in the histories of their servers, for `record` and the exporter.
+//! Stores polls in the histories of their servers, for `record` and the exporter.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use milepost_admin::history::kept::Limits;
-use milepost_admin::history::polled::{self, Recording};
 use milepost_doctor::Severity;
+use milepost_kafka_admin::history::kept::Limits;
+use milepost_kafka_admin::history::polled::{self, Recording};
 use milepost_model::Now;
 use milepost_positions::history::{Loss, Note};
 use milepost_positions::{Address, Cause, Listing};
 
-use super::Look;
+use super::Poll;
 use crate::{Error, Session, clock};
 
 /// Where and how to record.
@@ -57,21 +57,24 @@ impl Recorder {
         Now { monotonic: milepost_model::Instant(elapsed_us), wall: clock::now() }
     }
 
-    /// Stores a look, and returns its events.
-    pub fn observe(&mut self, look: &Look) -> Result<Vec<Note>, Error> {
+    /// Stores a poll, and returns its events.
+    pub fn observe(&mut self, poll: &Poll) -> Result<Vec<Note>, Error> {
         let mut losses: BTreeMap<&Address, Vec<(Address, Loss)>> = BTreeMap::new();
-        for (listing, rule, finding) in look.findings(None) {
+        for (listing, rule, finding) in poll.findings(None) {
             let address = finding.subject.group.as_deref().map(Address::parse);
             if let (true, Severity::Critical, Some(address)) = (rule.is_loss, finding.severity, address) {
-                let loss =
-                    Loss { rule: rule.info.id.to_owned(), lane: finding.subject.topic, says: finding.says };
+                let loss = Loss {
+                    rule: rule.info.id.to_owned(),
+                    lane: finding.subject.topic,
+                    message: finding.message,
+                };
                 losses.entry(&listing.address).or_default().push((address?, loss));
             }
         }
-        let absent = look.failed.iter().filter(|(_, problem)| problem.cause == Cause::NotFound);
+        let absent = poll.failed.iter().filter(|(_, problem)| problem.cause == Cause::NotFound);
         let absent: Vec<Listing> = absent.map(|(address, _)| Listing::new("", address, Vec::new())).collect();
         let (now, mut events) = (self.now(), Vec::new());
-        for listing in look.listings.iter().chain(&absent) {
+        for listing in poll.listings.iter().chain(&absent) {
             if let Some(recording) = self.recordings.get_mut(&listing.address.server()) {
                 events.extend(recording.observe(
                     listing,

@@ -10,18 +10,18 @@ use std::io::ErrorKind;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use milepost_admin::history::kept::{self, DEFAULT_TOPIC, HistoryError, Location, Logs};
-use milepost_admin::history::load::{self, Extent, INTERVAL_MS_MAX, Sequel};
-use milepost_admin::history::offsets_log::{self, TOPIC};
-use milepost_admin::recorded::words;
-use milepost_admin::time::write_time;
 use milepost_client::{ClientError, Cluster};
 use milepost_history::{Damage, History, Reader};
+use milepost_kafka_admin::history::kept::{self, DEFAULT_TOPIC, HistoryError, Location, Logs};
+use milepost_kafka_admin::history::load::{self, Extent, INTERVAL_MS_MAX, Sequel};
+use milepost_kafka_admin::history::offsets_log::{self, TOPIC};
+use milepost_kafka_admin::recorded::words;
+use milepost_kafka_admin::time::write_time;
 use milepost_model::Timestamp;
 
 use crate::{Error, Session, clock};
 
-pub use milepost_admin::history::load::{OffsetsLog, Wanted};
+pub use milepost_kafka_admin::history::load::{OffsetsLog, Wanted};
 
 /// A recorder that has written nothing for this long has stopped.
 const STOPPED_AFTER_MS: i64 = INTERVAL_MS_MAX * 3 / 2;

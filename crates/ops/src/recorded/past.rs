@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use milepost_admin::recorded::past::{self, Density};
-use milepost_admin::recorded::{Earlier, removed, words};
-use milepost_admin::target::{PastTarget, write_time};
-use milepost_admin::{Reason, TopicFilter, gather, shown_name};
 use milepost_client::Cluster;
 use milepost_history::{Event, EventKind, History};
+use milepost_kafka_admin::recorded::past::{self, Density};
+use milepost_kafka_admin::recorded::{Earlier, removed, words};
+use milepost_kafka_admin::target::{PastTarget, write_time};
+use milepost_kafka_admin::{Reason, TopicFilter, gather, shown_name};
 use milepost_model::Timestamp;
 
 use super::{Found, OffsetsLog, Source, Wanted};
@@ -98,7 +98,7 @@ impl Past {
         topics: &[TopicFilter],
     ) -> Result<Result<Earlier, Reason>, Error> {
         let group = gather::group(cluster, self.target.group.as_deref().unwrap_or(moved))?;
-        let (mut earlier, says) =
+        let (mut earlier, message) =
             past::positions(&self.history, self.density, (&group, self.target.time), topics);
         if earlier.partitions().next().is_none() {
             let of_these = if topics.is_empty() { "" } else { " in these topics" };
@@ -107,7 +107,7 @@ impl Past {
                 "{group}: the history has no position of this group{of_these}"
             ))));
         }
-        says.iter().for_each(|sentence| session.note(sentence));
+        message.iter().for_each(|sentence| session.note(sentence));
         earlier.check_topics(cluster)?;
         Ok(Ok(earlier))
     }

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use milepost_admin::few;
-use milepost_admin::history::polled::Past;
-use milepost_admin::snapshot::StoreError;
-use milepost_admin::time::write_time;
 use milepost_doctor::{Finding, Fix, Subject};
 use milepost_history::SKIP_LASTS_MS;
+use milepost_kafka_admin::few;
+use milepost_kafka_admin::history::polled::Past;
+use milepost_kafka_admin::snapshot::StoreError;
+use milepost_kafka_admin::time::write_time;
 use milepost_model::Timestamp;
 use milepost_positions::history::{Change, Note, What, id_of};
 use milepost_positions::rules::shared::RECORDED_LOSS;
@@ -108,7 +108,7 @@ impl OwnMove {
             time_ms: self.operation.time_ms,
             address: self.address.to_string(),
             kind: "move",
-            says: Some(from + &self.operation.explanation()),
+            message: Some(from + &self.operation.explanation()),
             lanes: Vec::new(),
         }
     }
@@ -121,7 +121,7 @@ pub(crate) fn open(session: &Session, address: &Address) -> Result<Option<Past>,
 /// Says which of the logs that were read are damaged.
 pub(crate) fn note_damage(session: &Session, address: &Address, past: &Past) {
     for damage in past.damage() {
-        session.note(&format!("{address}: {}", milepost_admin::recorded::words::damage(*damage)));
+        session.note(&format!("{address}: {}", milepost_kafka_admin::recorded::words::damage(*damage)));
     }
 }
 
@@ -197,11 +197,11 @@ pub(crate) fn losses(session: &Session, address: &Address) -> Result<Losses, Err
             rule: RECORDED_LOSS.id,
             severity: RECORDED_LOSS.severity,
             subject: Subject { group: Some(note.address.to_string()), topic: loss.lane, partition: None },
-            says: format!(
+            message: format!(
                 "the recorder found {} at {}: {}",
                 loss.rule,
                 write_time(Timestamp(note.time_ms)),
-                loss.says
+                loss.message
             ),
             why: RECORDED_LOSS.why,
             fix: Fix::ByHand(RECORDED_LOSS.fix.to_owned()),
@@ -341,7 +341,7 @@ fn progress(past: &mut Past, since: Timestamp) -> Result<Vec<Event>, Error> {
             time_ms: *time_ms,
             address: address.to_string(),
             kind: "progress",
-            says: None,
+            message: None,
             lanes: Difference::all(address, &differences(before, lanes)),
         };
     Ok(shown

@@ -2,11 +2,11 @@
 
 use std::ops::Range;
 
-use milepost_admin::history::kept::HistoryError;
-use milepost_admin::history::load::CATCH_UP_MS;
 use milepost_client::ClientError;
 use milepost_client::history::{self, Asked, Cursor, Page, State};
 use milepost_history::{ChunkHeader, FormatError, Tier};
+use milepost_kafka_admin::history::kept::HistoryError;
+use milepost_kafka_admin::history::load::CATCH_UP_MS;
 use milepost_model::Timestamp;
 
 use super::{Loading, Source};

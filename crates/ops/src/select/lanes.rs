@@ -1,6 +1,6 @@
 //! Which lanes of a reader an operation is about.
 
-use milepost_admin::TopicFilter;
+use milepost_kafka_admin::TopicFilter;
 use milepost_systems::kafka::logs::partition_of;
 
 use crate::Error;
@@ -53,7 +53,7 @@ impl Lanes<'_> {
         match unused.or_else(topic) {
             Some(flag) => Err(Error::Usage(format!(
                 "{flag} selects no lane; the lanes are {}",
-                milepost_admin::few(lanes.iter().copied())
+                milepost_kafka_admin::few(lanes.iter().copied())
             ))),
             None => Ok(()),
         }

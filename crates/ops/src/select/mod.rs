@@ -3,10 +3,10 @@
 mod lanes;
 mod unused;
 
-use milepost_admin::Reason;
-use milepost_admin::collect::GROUPS_AT_ONCE;
 use milepost_client::groups::{self, GroupDescription, GroupKind, GroupListing, ListFilter, Listed};
 use milepost_client::{ClientError, Cluster};
+use milepost_kafka_admin::Reason;
+use milepost_kafka_admin::collect::GROUPS_AT_ONCE;
 use milepost_positions::{Activity, Reader};
 use milepost_records::connect_protocol::PROTOCOL_TYPE;
 use regex::Regex;

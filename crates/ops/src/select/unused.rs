@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use milepost_admin::few;
-use milepost_admin::history::offsets_log::TOPIC;
 use milepost_client::groups::Listed;
 use milepost_client::{Cluster, start};
+use milepost_kafka_admin::few;
+use milepost_kafka_admin::history::offsets_log::TOPIC;
 use milepost_model::{Timestamp, partition_for};
 
 use super::has_no_members;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use milepost_client::{Login, NameCheck, Roots, Security, Tls, TlsOptions};
 use milepost_keys::{KeyError, Passwords};
-use milepost_settings::Providers;
+use milepost_properties::Providers;
 
 use super::login::{TOKEN_COMMAND, login};
 use super::profile::CLIENT_CONFIG;

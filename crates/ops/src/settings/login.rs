@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use milepost_client::{Hash, Login, User};
 use milepost_http::Authorities;
-use milepost_settings::jaas;
+use milepost_properties::jaas;
 
 use super::Properties;
 use super::client::{TRUSTSTORE, authorities};

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use milepost_admin::formats::text;
+use milepost_kafka_admin::formats::text;
 
 use super::profile_text::{parse, tables};
 use super::{Properties, read};

@@ -4,7 +4,7 @@
 //! The tools of librdkafka read such files without escapes, so the settings that only librdkafka has are read verbatim.
 //! This matters for Windows paths and passwords.
 
-use milepost_admin::formats::text;
+use milepost_kafka_admin::formats::text;
 
 use super::Properties;
 
@@ -28,7 +28,7 @@ const VERBATIM: [&str; 8] = [
 pub(super) fn parse(bytes: &[u8]) -> Result<Properties, String> {
     let marked = text::marked(bytes).transpose()?;
     let text = marked.clone().unwrap_or_else(|| bytes.iter().copied().map(char::from).collect());
-    let mut settings = milepost_settings::properties::parse(&text, |line| {
+    let mut settings = milepost_properties::properties::parse(&text, |line| {
         let (name, value) = verbatim(line)?;
         Some((name.to_owned(), if marked.is_none() { utf8(value) } else { value.to_owned() }))
     })?;

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use milepost_admin::snapshot::{self, Header, Scope, Snapshot};
+use milepost_kafka_admin::snapshot::{self, Header, Scope, Snapshot};
 use milepost_positions::{Address, Cause, Effort, Problem, Saved, differences};
 
 use super::forms::{as_groups, groups_in};
 use crate::documents::VERSION;
 use crate::documents::positions::past::{Difference, Differences};
 use crate::documents::snapshots::SnapshotDiff;
-use crate::pipeline::{Looker, Pipeline};
+use crate::pipeline::{Pipeline, Poller};
 use crate::{Error, Session};
 
 /// Above this number of readers with one parent, a comparison lists the parent.
@@ -86,13 +86,13 @@ fn present(session: &Session, old: &[Saved]) -> Result<(Vec<Saved>, Vec<Problem>
     let addresses = siblings.into_iter().flat_map(|(parent, all)| {
         if all.len() > READ_SINGLY_MAX && !is_file(&parent) { vec![parent] } else { all }
     });
-    let mut look = Looker::new(&Pipeline::with(session, addresses.collect())?)?.look(Effort::Routine)?;
-    look.failed.retain(|(_, problem)| problem.cause != Cause::NotFound);
+    let mut poll = Poller::new(&Pipeline::with(session, addresses.collect())?)?.poll(Effort::Routine)?;
+    poll.failed.retain(|(_, problem)| problem.cause != Cause::NotFound);
     let incomplete =
-        look.listings.iter().filter(|listing| !listing.missing.is_empty()).map(|listing| &listing.address);
-    let unread: Vec<&Address> = look.failed.iter().map(|(address, _)| address).chain(incomplete).collect();
+        poll.listings.iter().filter(|listing| !listing.missing.is_empty()).map(|listing| &listing.address);
+    let unread: Vec<&Address> = poll.failed.iter().map(|(address, _)| address).chain(incomplete).collect();
     let found: BTreeMap<String, _> =
-        look.readers().map(|(_, reader)| (reader.address.key(), reader)).collect();
+        poll.readers().map(|(_, reader)| (reader.address.key(), reader)).collect();
     let now = |then: &Saved| match found.get(&then.address.key()) {
         Some(reader) => {
             let mut now = Saved::positions_of(reader);
@@ -101,5 +101,5 @@ fn present(session: &Session, old: &[Saved]) -> Result<(Vec<Saved>, Vec<Problem>
         }
         None => unread.iter().any(|address| then.address.is_within(address)).then(|| then.clone()),
     };
-    Ok((old.iter().filter_map(now).collect(), look.errors()))
+    Ok((old.iter().filter_map(now).collect(), poll.errors()))
 }

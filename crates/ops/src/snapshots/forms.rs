@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use milepost_admin::snapshot::{Captured, Header, Place, Row, Snapshot};
 use milepost_client::Cluster;
+use milepost_kafka_admin::snapshot::{Captured, Header, Place, Row, Snapshot};
 use milepost_positions::{Address, Position, Saved, SavedLane};
 use milepost_systems::kafka::{self, logs};
 

@@ -3,12 +3,12 @@
 mod diff;
 mod forms;
 
-use milepost_admin::snapshot::{self, Header, Scope, Snapshot};
-use milepost_admin::{Reason, shown_name};
 use milepost_client::groups::GroupKind;
+use milepost_kafka_admin::snapshot::{self, Header, Scope, Snapshot};
+use milepost_kafka_admin::{Reason, shown_name};
 use milepost_positions::{Effort, Position, Problem, Saved, keeper};
 
-use crate::pipeline::{Looker, Pipeline};
+use crate::pipeline::{Pipeline, Poller};
 use crate::select::{Filter, Selection};
 use crate::{Error, Session};
 
@@ -26,7 +26,7 @@ pub fn of_groups(session: &Session, selection: &Selection, header: Header) -> Re
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     let snapshot::Capture { mut snapshot, mut lacking, notes } =
         snapshot::capture(cluster, header, &names, &Scope::default())?;
-    notes.iter().for_each(|note| session.note(&note.words));
+    notes.iter().for_each(|note| session.note(&note.message));
     lacking.extend(refused.iter().map(Reason::from));
     if selection.is_by_name() {
         let absent = snapshot.rows.iter().filter(|row| row.is_absent());
@@ -36,7 +36,7 @@ pub fn of_groups(session: &Session, selection: &Selection, header: Header) -> Re
         session.note("nothing was saved, because the result would be incomplete");
     }
     session.fail(lacking)?;
-    milepost_admin::by_time::add_landmarks(cluster, &mut snapshot)?;
+    milepost_kafka_admin::by_time::add_landmarks(cluster, &mut snapshot)?;
     warn_about_share_groups(session, &snapshot);
     Ok(snapshot)
 }
@@ -55,13 +55,13 @@ fn warn_about_share_groups(session: &Session, snapshot: &Snapshot) {
 /// Captures all selected readers or none, because an incomplete backup is noticed too late. It makes no keeper.
 pub fn of_readers(pipeline: &Pipeline, filter: &Filter, header: Header) -> Result<Snapshot, Error> {
     let session = &pipeline.session;
-    let look = Looker::new(pipeline)?.look(Effort::Thorough)?;
-    let readers = look.readers().map(|(_, reader)| reader);
+    let poll = Poller::new(pipeline)?.poll(Effort::Thorough)?;
+    let readers = poll.readers().map(|(_, reader)| reader);
     let readers: Vec<Saved> = readers
         .filter(|one| filter.takes_reader(one) && keeper::made(&one.address).is_none())
         .map(Saved::of)
         .collect();
-    let mut lacking = look.errors();
+    let mut lacking = poll.errors();
     for saved in &readers {
         let unknown = saved
             .lanes

@@ -2,10 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use milepost_admin::plan::reset::{self, Destination, Facts, Metadata};
-use milepost_admin::plan::{OffsetPlan, Presence};
-use milepost_admin::{GroupFacts, PartitionFacts, Position, Reason, Target, TopicFilter, gather, shown_name};
 use milepost_client::{Cluster, TopicPartition};
+use milepost_kafka_admin::plan::reset::{self, Destination, Facts, Metadata};
+use milepost_kafka_admin::plan::{OffsetPlan, Presence};
+use milepost_kafka_admin::{
+    GroupFacts, PartitionFacts, Position, Reason, Target, TopicFilter, gather, shown_name,
+};
 
 use super::offsets::Source;
 use crate::{Error, Session, quote, similar};
@@ -72,8 +74,8 @@ impl Scope<'_> {
         if is_absent && (plan.left_out.is_empty() || !plan.moves.is_empty()) {
             return Ok(Err(similar::no_group(cluster, &group.group)?));
         }
-        let is_void = plan.meant().is_empty();
-        Ok(if is_void { Err(nothing()) } else { Ok((plan, too_late(&group.group, &destination))) })
+        let is_noop = plan.meant().is_empty();
+        Ok(if is_noop { Err(nothing()) } else { Ok((plan, too_late(&group.group, &destination))) })
     }
 
     /// Why a selected group is skipped, in the same words for all such groups.
@@ -82,7 +84,7 @@ impl Scope<'_> {
         if group.keeps_no_offsets().is_some() {
             "share groups and the groups of Kafka Connect workers commit no offsets".to_owned()
         } else if group.unknown.is_some() {
-            why.words
+            why.message
         } else if self.topics.is_empty() && !self.wanted.topics.is_empty() {
             "they do not use these topics".to_owned()
         } else if let Some(name) = lacking {

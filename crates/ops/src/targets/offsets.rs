@@ -3,15 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use milepost_admin::formats::any::{self, OffsetFile};
-use milepost_admin::formats::{OffsetRow, Rows};
-use milepost_admin::plan::EpochSource;
-use milepost_admin::plan::reset::Destination;
-use milepost_admin::recorded::Earlier;
-use milepost_admin::snapshot::Snapshot;
-use milepost_admin::{Reason, Target, TopicFilter, counted, few, gather, same_topic, shown_name};
 use milepost_client::groups::Committed;
 use milepost_client::{Cluster, TopicPartition};
+use milepost_kafka_admin::formats::any::{self, OffsetFile};
+use milepost_kafka_admin::formats::{OffsetRow, Rows};
+use milepost_kafka_admin::plan::EpochSource;
+use milepost_kafka_admin::plan::reset::Destination;
+use milepost_kafka_admin::recorded::Earlier;
+use milepost_kafka_admin::snapshot::Snapshot;
+use milepost_kafka_admin::{Reason, Target, TopicFilter, counted, few, gather, same_topic, shown_name};
 
 use crate::recorded::past::Past;
 use crate::{Error, Session, snapshots};
@@ -110,7 +110,7 @@ impl Source {
             Self::Past(_) => ("the history", BTreeSet::new()),
             Self::Rows(rows, name) => (name, rows.iter().filter_map(|row| row.group.as_deref()).collect()),
             Self::Snapshot(snapshot, name) => {
-                let has_offsets = |row: &&milepost_admin::snapshot::Row| {
+                let has_offsets = |row: &&milepost_kafka_admin::snapshot::Row| {
                     row.place.as_ref().is_some_and(|place| place.committed.is_some())
                 };
                 (name, snapshot.rows.iter().filter(has_offsets).map(|row| row.group.as_str()).collect())
@@ -131,7 +131,7 @@ impl Source {
                 (name, rows.iter().any(|row| row.group.as_deref().is_none_or(|named| named == group)))
             }
             Self::Snapshot(snapshot, name) => {
-                let has_offset = |row: &milepost_admin::snapshot::Row| {
+                let has_offset = |row: &milepost_kafka_admin::snapshot::Row| {
                     row.place.as_ref().is_some_and(|place| place.committed.is_some())
                 };
                 (name, snapshot.rows.iter().any(|row| row.group == group && has_offset(row)))

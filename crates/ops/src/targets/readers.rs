@@ -1,7 +1,7 @@
 //! The targets of `group reset`, for readers with addresses.
 
-use milepost_admin::time::write_time;
-use milepost_admin::{Target as Typed, TargetError};
+use milepost_kafka_admin::time::write_time;
+use milepost_kafka_admin::{Target as Typed, TargetError};
 use milepost_model::Timestamp;
 use milepost_positions::history::What;
 use milepost_positions::{Address, Problem, Saved, Target};
@@ -35,7 +35,7 @@ pub(crate) fn of(
             let unread = |why: String| Error::Usage(format!("{}: {why}", path.display()));
             let bytes = milepost_config::input::read(&path, FILE_BYTES_MAX)
                 .map_err(|error| unread(error.to_string()))?;
-            Target::File(milepost_admin::formats::text::decode(&bytes).map_err(unread)?)
+            Target::File(milepost_kafka_admin::formats::text::decode(&bytes).map_err(unread)?)
         }
         Ok(Typed::Snapshot(name)) => {
             let mut saved =

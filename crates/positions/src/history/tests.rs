@@ -70,21 +70,22 @@ fn a_restart_marks_a_gap_and_finds_what_changed_in_it() {
 fn a_loss_is_one_event_with_its_last_words() {
     let mut tracker = tracker();
     let mut events = Vec::new();
-    for (second, says) in
+    for (second, message) in
         [(0, Some("1 lost")), (10, Some("2 lost")), (20, Some("2 lost")), (30, None), (40, None)]
     {
-        let loss =
-            |says: &str| (reader().address, Loss { rule: "r".to_owned(), lane: None, says: says.to_owned() });
+        let loss = |message: &str| {
+            (reader().address, Loss { rule: "r".to_owned(), lane: None, message: message.to_owned() })
+        };
         let notes = tracker.observe(
             &look(Some(at(5))),
-            says.map(loss).into_iter().collect(),
+            message.map(loss).into_iter().collect(),
             Timestamp(second * 1000),
         );
         events.extend(notes.into_iter().filter(|(tier, _)| *tier == Tier::Events).map(|(_, note)| note));
     }
     let [first, last] = &events[..] else { panic!("{events:?}") };
     assert_eq!(first.id(), last.id());
-    assert!(matches!(&last.what, What::Loss(loss) if loss.says == "2 lost"));
+    assert!(matches!(&last.what, What::Loss(loss) if loss.message == "2 lost"));
 }
 
 /// The stored form of each kind of note. Later versions must read these lines.

@@ -24,7 +24,8 @@ pub struct Loss {
     /// The lane, if it is about one.
     pub lane: Option<String>,
     /// The evidence.
-    pub says: String,
+    #[serde(rename = "says")]
+    pub message: String,
 }
 
 /// What the recorder knows about a reader.

@@ -70,28 +70,28 @@ pub struct Alarm {
     /// How severe it is.
     pub severity: Severity,
     /// The evidence, in the system's own terms.
-    pub says: String,
+    pub message: String,
     /// How to solve it.
     pub fix: Fix,
 }
 
 impl Alarm {
     /// A problem whose remedy is not a command of milepost.
-    pub fn by_hand(severity: Severity, says: impl Into<String>, fix: impl Into<String>) -> Self {
-        Self { severity, says: says.into(), fix: Fix::ByHand(fix.into()) }
+    pub fn by_hand(severity: Severity, message: impl Into<String>, fix: impl Into<String>) -> Self {
+        Self { severity, message: message.into(), fix: Fix::ByHand(fix.into()) }
     }
 
     /// A problem that a command such as `group reset` solves.
     pub fn command(
         severity: Severity,
-        says: impl Into<String>,
+        message: impl Into<String>,
         name: &'static str,
         operands: &[&str],
     ) -> Self {
         let operands = operands.iter().map(|operand| (*operand).to_owned()).collect();
         Self {
             severity,
-            says: says.into(),
+            message: message.into(),
             fix: Fix::Milepost(Command { name, operands, flags: Vec::new() }),
         }
     }
@@ -105,7 +105,7 @@ impl Rule {
             rule: self.info.id,
             severity: hit.alarm.severity,
             subject: Subject { group: Some(hit.address.to_string()), topic: hit.lane, partition: None },
-            says: hit.alarm.says,
+            message: hit.alarm.message,
             why: self.info.why,
             fix: hit.alarm.fix,
             read: None,

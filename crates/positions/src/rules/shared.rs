@@ -2,7 +2,7 @@
 
 use super::{Alarm, Hit, Need, Rule, RuleInfo, Severity, each_lane};
 use crate::{
-    Activity, Lane, Loss, Margin, Measure, Position, Quality, Reader, Standing, Start, Unit, keeper,
+    Activity, Lane, Loss, Margin, Measure, Position, PositionStatus, Quality, Reader, Start, Unit, keeper,
 };
 
 /// A margin is small below this part of its limit.
@@ -24,7 +24,7 @@ pub const RECORDED_LOSS: RuleInfo = RuleInfo {
     fix: "check what the reader has missed, and get those records from their origin",
 };
 
-/// [`Standing::BelowStart`].
+/// [`PositionStatus::BelowStart`].
 pub const BELOW_LOG_START: Rule = Rule {
     info: RuleInfo {
         id: "below-log-start",
@@ -40,7 +40,7 @@ pub const BELOW_LOG_START: Rule = Rule {
 };
 
 fn below_start(_: &Reader, lane: &Lane) -> Option<Alarm> {
-    let Standing::BelowStart(lost) = &lane.standing else { return None };
+    let PositionStatus::BelowStart(lost) = &lane.standing else { return None };
     let (severity, verb) = match lost.map(|lost| lost.quality) {
         Some(Quality::AtMost) => (Severity::Warning, "may have deleted"),
         _ => (Severity::Critical, "deleted"),
@@ -48,12 +48,12 @@ fn below_start(_: &Reader, lane: &Lane) -> Option<Alarm> {
     let lost = lost.map_or_else(|| "records".to_owned(), |lost| lost.to_string());
     let start =
         lane.start.get().map_or_else(String::new, |start| format!(", but the data starts at {start}"));
-    let says =
+    let message =
         format!("retention {verb} {lost} of {} unread: the position is {}{start}", lane.name, lane.position);
-    Some(Alarm::by_hand(severity, says, "get the lost records from their origin, and raise the retention"))
+    Some(Alarm::by_hand(severity, message, "get the lost records from their origin, and raise the retention"))
 }
 
-/// [`Standing::BeyondEnd`].
+/// [`PositionStatus::BeyondEnd`].
 pub const BEYOND_LOG_END: Rule = Rule {
     info: RuleInfo {
         id: "beyond-log-end",
@@ -67,18 +67,18 @@ pub const BEYOND_LOG_END: Rule = Rule {
     is_loss: true,
     check: |listing, _| {
         each_lane(listing, |_, lane| {
-            let end = lane.end.get().filter(|_| lane.standing == Standing::BeyondEnd)?;
-            let says = format!("the position in {} is {}, but the end is {end}", lane.name, lane.position);
+            let end = lane.end.get().filter(|_| lane.standing == PositionStatus::BeyondEnd)?;
+            let message = format!("the position in {} is {}, but the end is {end}", lane.name, lane.position);
             Some(Alarm::by_hand(
                 Severity::Critical,
-                says,
+                message,
                 "move the reader back to the first record that it has not processed",
             ))
         })
     },
 };
 
-/// [`Standing::Invalid`].
+/// [`PositionStatus::Invalid`].
 pub const POSITION_INVALID: Rule = Rule {
     info: RuleInfo {
         id: "position-invalid",
@@ -92,7 +92,7 @@ pub const POSITION_INVALID: Rule = Rule {
     is_loss: true,
     check: |listing, _| {
         each_lane(listing, |_, lane| {
-            let Standing::Invalid(why) = &lane.standing else { return None };
+            let PositionStatus::Invalid(why) = &lane.standing else { return None };
             Some(Alarm::by_hand(
                 Severity::Critical,
                 why,
@@ -102,7 +102,7 @@ pub const POSITION_INVALID: Rule = Rule {
     },
 };
 
-/// [`Standing::Gone`].
+/// [`PositionStatus::Gone`].
 pub const TOPIC_GONE: Rule = Rule {
     info: RuleInfo {
         id: "topic-gone",
@@ -116,9 +116,9 @@ pub const TOPIC_GONE: Rule = Rule {
     is_loss: false,
     check: |listing, _| {
         each_lane(listing, |_, lane| {
-            let says = || format!("there is a position for {}, which does not exist", lane.name);
+            let message = || format!("there is a position for {}, which does not exist", lane.name);
             let fix = "check that the Kafka cluster is the right one; leave the topic out when you copy the positions";
-            (lane.standing == Standing::Gone).then(|| Alarm::by_hand(Severity::Warning, says(), fix))
+            (lane.standing == PositionStatus::Gone).then(|| Alarm::by_hand(Severity::Warning, message(), fix))
         })
     },
 };
@@ -137,12 +137,12 @@ pub const SHRINKING_MARGIN: Rule = Rule {
     is_loss: false,
     check: |listing, _| {
         each_lane(listing, |_, lane| {
-            let is_lost = matches!(lane.standing, Standing::BelowStart(_) | Standing::Invalid(_));
+            let is_lost = matches!(lane.standing, PositionStatus::BelowStart(_) | PositionStatus::Invalid(_));
             let Margin { left, setting, .. } = small_margin(lane, Loss::Records).filter(|_| !is_lost)?;
-            let says = format!("{left} left until {setting} deletes unread records of {}", lane.name);
+            let message = format!("{left} left until {setting} deletes unread records of {}", lane.name);
             Some(Alarm::by_hand(
                 Severity::Warning,
-                says,
+                message,
                 format!("let the reader catch up, or raise {setting}"),
             ))
         })
@@ -164,8 +164,8 @@ pub const NEAR_EXPIRY: Rule = Rule {
     check: |listing, _| {
         each_lane(listing, |_, lane| {
             let Margin { left, setting, .. } = small_margin(lane, Loss::Position)?;
-            let says = format!("{left} left until {setting} ends the position in {}", lane.name);
-            Some(Alarm::by_hand(Severity::Warning, says, format!("start the reader, or raise {setting}")))
+            let message = format!("{left} left until {setting} ends the position in {}", lane.name);
+            Some(Alarm::by_hand(Severity::Warning, message, format!("start the reader, or raise {setting}")))
         })
     },
 };
@@ -194,8 +194,12 @@ pub const NEVER_COMMITTED: Rule = Rule {
                 Start::Latest => (Severity::Warning, "skips all records that arrived since"),
                 Start::Earliest | Start::Elsewhere => (Severity::Notice, "reads the same records again"),
             };
-            let says = format!("the position in {} is {word}, so a restart {effect}", lane.name);
-            Some(Alarm::by_hand(severity, says, "let the reader store its position after the first records"))
+            let message = format!("the position in {} is {word}, so a restart {effect}", lane.name);
+            Some(Alarm::by_hand(
+                severity,
+                message,
+                "let the reader store its position after the first records",
+            ))
         })
     },
 };
@@ -221,11 +225,11 @@ pub const UNMOVED_BETWEEN_LOOKS: Rule = Rule {
             let lag =
                 lane.lag.first().filter(|_| earlier.has_lag() && earlier.position.is_same(&lane.position))?;
             let span = Measure::exact(survey.now.0.abs_diff(then.0), Unit::Milliseconds);
-            let says = format!(
+            let message = format!(
                 "the position in {} stayed {} for {span}, with a lag of {lag}",
                 lane.name, lane.position
             );
-            Some(Alarm::by_hand(Severity::Warning, says, "look at the log of the program that reads"))
+            Some(Alarm::by_hand(Severity::Warning, message, "look at the log of the program that reads"))
         })
     },
 };
@@ -249,12 +253,12 @@ pub const HOLDS_STORAGE: Rule = Rule {
             let kept =
                 lane.kept_bytes.filter(|kept| is_unread && !is_limited && *kept >= KEPT_BYTES_NOTICE)?;
             let severity = if kept >= KEPT_BYTES_WARNING { Severity::Warning } else { Severity::Notice };
-            let says = format!(
+            let message = format!(
                 "nothing reads it, and it holds {} of {}",
                 Measure::exact(kept, Unit::Bytes),
                 lane.name
             );
-            Some(Alarm::by_hand(severity, says, "start its reader, or delete it if nobody needs it"))
+            Some(Alarm::by_hand(severity, message, "start its reader, or delete it if nobody needs it"))
         })
     },
 };
@@ -288,8 +292,8 @@ pub const FORGOTTEN_KEEPER: Rule = Rule {
                 format!("; {left} left until {setting} deletes what it holds")
             });
             let age = Measure::exact(age_ms, Unit::Milliseconds);
-            let says = format!("milepost made this keeper {age} ago{kept}{near}");
-            let alarm = Alarm::command(severity, says, "group delete", &[&reader.address.to_string()]);
+            let message = format!("milepost made this keeper {age} ago{kept}{near}");
+            let alarm = Alarm::command(severity, message, "group delete", &[&reader.address.to_string()]);
             Some(Hit { address: reader.address.clone(), lane: None, alarm })
         };
         listing.readers.iter().filter_map(hit).collect()
@@ -334,14 +338,14 @@ mod tests {
     #[test]
     fn a_position_outside_the_data_is_found() {
         let with = |standing| found(|reader| reader.lanes[0].standing = standing);
-        assert_eq!(with(Standing::Within), []);
-        assert_eq!(with(Standing::Unchecked), []);
-        assert_eq!(with(Standing::BelowStart(None)), [("below-log-start", Severity::Critical)]);
-        let perhaps = Standing::BelowStart(Some(Measure::at_most(3, Unit::Messages)));
+        assert_eq!(with(PositionStatus::Within), []);
+        assert_eq!(with(PositionStatus::Unchecked), []);
+        assert_eq!(with(PositionStatus::BelowStart(None)), [("below-log-start", Severity::Critical)]);
+        let perhaps = PositionStatus::BelowStart(Some(Measure::at_most(3, Unit::Messages)));
         assert_eq!(with(perhaps), [("below-log-start", Severity::Warning)]);
-        assert_eq!(with(Standing::BeyondEnd), [("beyond-log-end", Severity::Critical)]);
-        assert_eq!(with(Standing::Invalid(String::new())), [("position-invalid", Severity::Critical)]);
-        assert_eq!(with(Standing::Gone), [("topic-gone", Severity::Warning)]);
+        assert_eq!(with(PositionStatus::BeyondEnd), [("beyond-log-end", Severity::Critical)]);
+        assert_eq!(with(PositionStatus::Invalid(String::new())), [("position-invalid", Severity::Critical)]);
+        assert_eq!(with(PositionStatus::Gone), [("topic-gone", Severity::Warning)]);
     }
 
     #[test]

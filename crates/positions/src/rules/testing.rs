@@ -1,7 +1,8 @@
 //! Values for the tests of this crate.
 
 use crate::{
-    Activity, Address, Known, Lane, Listing, Measure, Native, Place, Position, Reader, Side, Standing, Unit,
+    Activity, Address, Known, Lane, Listing, Measure, Native, Place, Position, PositionStatus, Reader, Side,
+    Unit,
 };
 
 pub(crate) fn place(next: u64) -> Place {
@@ -17,7 +18,7 @@ pub(crate) fn reader() -> Reader {
     let lane = Lane {
         start: Known::Is(place(0)),
         end: Known::Is(place(10)),
-        standing: Standing::Within,
+        standing: PositionStatus::Within,
         lag: vec![Measure::exact(5, Unit::Messages)],
         ..Lane::new("lane", at(5))
     };

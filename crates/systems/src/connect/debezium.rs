@@ -1,7 +1,7 @@
 //! What Debezium's settings and offsets mean. For PostgreSQL it has two positions: its offset, and the slot.
 
 use milepost_positions::{
-    Address, Effect, Effort, Measure, Plan, Position, Problem, Reader, Standing, Step, Undo, Unit,
+    Address, Effect, Effort, Measure, Plan, Position, PositionStatus, Problem, Reader, Step, Undo, Unit,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -169,7 +169,7 @@ pub(super) fn look_at_slot(
 pub(super) fn range(slot: &Address, reader: Option<&Reader>) -> Result<SlotRange, Problem> {
     let reader = reader.ok_or_else(|| Problem::not_found(format!("its slot {slot} does not exist")))?;
     let lane = reader.lanes.first();
-    if let Some(Standing::Invalid(why)) = lane.map(|lane| &lane.standing) {
+    if let Some(PositionStatus::Invalid(why)) = lane.map(|lane| &lane.standing) {
         return Err(Problem::other(why));
     }
     let range = lane.and_then(|lane| {

@@ -71,7 +71,7 @@ impl Connect {
                 let stored = self.topic.read(&self.worker).map_err(|problem| Problem {
                     // An orphan of an earlier look has not gone.
                     cause: if was_read { problem.cause } else { Cause::NotFound },
-                    words: format!("{absent}, and it is unknown whether it left offsets: {problem}"),
+                    message: format!("{absent}, and it is unknown whether it left offsets: {problem}"),
                 })?;
                 let offsets = stored.get(name).ok_or_else(|| Problem::not_found(absent))?;
                 connectors::orphan(&self.address, name, offsets)
@@ -156,7 +156,7 @@ impl Adapter for Connect {
         let stored: Offsets = self.worker.offsets(reader.address.name())?;
         let mut plan = plan::plan(reader, &facts, &stored, target)?;
         if let Some(source) =
-            facts.debezium.and_then(|debezium| debezium.postgres).filter(|_| !plan.is_void())
+            facts.debezium.and_then(|debezium| debezium.postgres).filter(|_| !plan.is_noop())
         {
             let is_saved = matches!(target, Target::Saved(_));
             match debezium::look_at_slot(&self.address, &self.context, &source)? {

@@ -18,14 +18,15 @@ type Wanted = BTreeMap<String, Position>;
 pub(super) fn movable(reader: &Reader) -> Result<Facts, Problem> {
     reader.native.get::<Facts>().filter(|facts| !facts.is_orphan).ok_or_else(|| Problem {
         cause: Cause::ReadOnly,
-        words: r#"the connector does not exist; create it with "initial_state": "STOPPED" first"#.to_owned(),
+        message: r#"the connector does not exist; create it with "initial_state": "STOPPED" first"#
+            .to_owned(),
     })
 }
 
 /// The plan of a restore that changes nothing, and so needs no connector.
 pub(super) fn already_restored(reader: &Reader, target: &Target) -> Result<Option<Plan>, Problem> {
     let Target::Saved(_) = target else { return Ok(None) };
-    Ok(Some(plan(reader, &Facts::default(), &Offsets::new(), target)?).filter(Plan::is_void))
+    Ok(Some(plan(reader, &Facts::default(), &Offsets::new(), target)?).filter(Plan::is_noop))
 }
 
 /// `stored` has all offsets of the connector, and the reader those that the user chose.

@@ -92,13 +92,13 @@ const PARTITION_RENAMED: Rule = Rule {
             let (old, new) = (debezium.other_prefix(&partition)?, debezium.topic_prefix.as_ref()?);
             let has_started =
                 reader.lanes.iter().filter_map(|lane| json(&lane.name)).any(|other| other["server"] == **new);
-            let says = format!("the offset belongs to the prefix {old}, but topic.prefix is {new}");
+            let message = format!("the offset belongs to the prefix {old}, but topic.prefix is {new}");
             Some(if has_started {
-                Alarm::by_hand(Severity::Notice, says, "delete it with a file that has null as its offset")
+                Alarm::by_hand(Severity::Notice, message, "delete it with a file that has null as its offset")
             } else {
                 Alarm::by_hand(
                     Severity::Warning,
-                    says,
+                    message,
                     "set topic.prefix back, or write the offset for the new prefix with a file",
                 )
             })
@@ -120,11 +120,11 @@ const NOT_COMPACTED: Rule = Rule {
     check: |listing, _| {
         of_topic(listing, |TopicFacts { topic, cleanup_policy, .. }| {
             let policy = cleanup_policy.as_ref().filter(|policy| *policy != "compact")?;
-            let (says, fix) = (
+            let (message, fix) = (
                 format!("{topic} has cleanup.policy={policy}"),
                 format!("set cleanup.policy=compact for {topic}"),
             );
-            Some(Alarm::by_hand(Severity::Critical, says, fix))
+            Some(Alarm::by_hand(Severity::Critical, message, fix))
         })
     },
 };
@@ -143,12 +143,12 @@ const BELOW_MIN_IN_SYNC: Rule = Rule {
     check: |listing, _| {
         of_topic(listing, |facts| {
             let min = facts.min_in_sync?;
-            let says = partitions(
+            let message = partitions(
                 facts,
                 |_, in_sync| in_sync < min,
                 "have fewer in-sync replicas than min.insync.replicas",
             )?;
-            Some(Alarm::by_hand(Severity::Critical, says, "start the missing brokers"))
+            Some(Alarm::by_hand(Severity::Critical, message, "start the missing brokers"))
         })
     },
 };
@@ -166,8 +166,8 @@ const UNDER_REPLICATED: Rule = Rule {
     is_loss: false,
     check: |listing, _| {
         of_topic(listing, |facts| {
-            let says = partitions(facts, |all, in_sync| in_sync < all, "are under-replicated")?;
-            Some(Alarm::by_hand(Severity::Warning, says, "start the missing brokers"))
+            let message = partitions(facts, |all, in_sync| in_sync < all, "are under-replicated")?;
+            Some(Alarm::by_hand(Severity::Warning, message, "start the missing brokers"))
         })
     },
 };
@@ -185,8 +185,8 @@ const ONE_REPLICA: Rule = Rule {
     is_loss: false,
     check: |listing, _| {
         of_topic(listing, |facts| {
-            let says = partitions(facts, |all, _| all == 1 && facts.brokers > 1, "have only one replica")?;
-            Some(Alarm::by_hand(Severity::Warning, says, "add replicas with kafka-reassign-partitions"))
+            let message = partitions(facts, |all, _| all == 1 && facts.brokers > 1, "have only one replica")?;
+            Some(Alarm::by_hand(Severity::Warning, message, "add replicas with kafka-reassign-partitions"))
         })
     },
 };

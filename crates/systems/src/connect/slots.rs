@@ -177,7 +177,7 @@ fn ahead(reader: &Reader, lane: &Lane, survey: &Survey<'_>) -> Option<Alarm> {
     };
     let severity =
         if candidate.is_certain && harmless.is_empty() { Severity::Critical } else { Severity::Warning };
-    let says = format!(
+    let message = format!(
         "{}the slot {} is at {confirmed}, {} ahead of the connector's offset ({offset}){harmless}",
         doubt(&source, candidate),
         candidate.slot.name(),
@@ -185,7 +185,7 @@ fn ahead(reader: &Reader, lane: &Lane, survey: &Survey<'_>) -> Option<Alarm> {
     );
     Some(Alarm::by_hand(
         severity,
-        says,
+        message,
         format!("if milepost moved the slot, undo that; otherwise {RESNAPSHOT}"),
     ))
 }
@@ -204,7 +204,7 @@ fn missing(reader: &Reader, lane: &Lane, survey: &Survey<'_>) -> Option<Alarm> {
         addresses.any(|address| address.part(0) == one.slot.part(0))
     };
     let candidate = candidates.iter().find(|one| one.is_certain || has_database(one))?;
-    let says = format!(
+    let message = format!(
         "{}the connector's offset is {}, but the database {} has no slot {}",
         doubt(&source, candidate),
         Lsn(lsns.highest),
@@ -212,7 +212,7 @@ fn missing(reader: &Reader, lane: &Lane, survey: &Survey<'_>) -> Option<Alarm> {
         candidate.slot.name()
     );
     let severity = if candidate.is_certain { Severity::Critical } else { Severity::Notice };
-    Some(Alarm::by_hand(severity, says, format!("delete the connector's offset, and {RESNAPSHOT}")))
+    Some(Alarm::by_hand(severity, message, format!("delete the connector's offset, and {RESNAPSHOT}")))
 }
 
 /// Any connector that could mean a slot counts as its user, whatever its host.

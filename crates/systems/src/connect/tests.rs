@@ -141,7 +141,7 @@ fn failures_renamed_partitions_and_orphans_are_found_without_secrets() {
         offsets.clone().into_iter().chain([(r#"{"server":"store"}"#.to_owned(), "{}".to_owned())]).collect();
     assert_eq!(renamed(&both), [("partition-renamed", Severity::Notice)]);
     let orphan = connectors::orphan(&cluster(), "old", &offsets);
-    assert!(plan::movable(&orphan).unwrap_err().words.contains("initial_state"));
+    assert!(plan::movable(&orphan).unwrap_err().message.contains("initial_state"));
     assert_eq!(found(&[listing(orphan)], None), [("orphaned-offsets", Severity::Notice)]);
 }
 
@@ -211,14 +211,15 @@ fn a_file_is_compared_with_what_the_connector_writes() {
         (Target::Latest, "file:PATH"),
     ] {
         let problem = planned(&other, &stored, &target).unwrap_err();
-        assert!(problem.cause == Cause::Invalid && problem.words.contains(why), "{problem}");
+        assert!(problem.cause == Cause::Invalid && problem.message.contains(why), "{problem}");
     }
     let plan = planned(&other, &stored, &file(SHOP, r#"{"position":9223372036854775807}"#)).unwrap();
     assert!(plan::request(&plan).unwrap().to_string().contains(":9223372036854775807}"));
     assert!(plan.notes[0].ends_with("drops name"));
     assert!(planned(&other, &stored, &file(r#"{"server":"x"}"#, "{}")).unwrap().notes[0].contains("is new"));
-    let debezium =
-        |partition, offset| planned(&json!({}), &Offsets::new(), &file(partition, offset)).unwrap_err().words;
+    let debezium = |partition, offset| {
+        planned(&json!({}), &Offsets::new(), &file(partition, offset)).unwrap_err().message
+    };
     assert!(debezium(r#"{"server":"shpo"}"#, r#"{"lsn":1}"#).ends_with(SHOP));
     assert!(debezium(SHOP, r#"{"lsn":"0/1"}"#).contains("not an LSN"));
 }
@@ -251,9 +252,9 @@ fn debezium_goes_back_only_as_far_as_its_slot() {
         (Some(SlotRange { confirmed: 400, end: Some(600) }), Some(Measure::exact(100, Unit::Bytes)));
     assert_eq!(limited(400, slot, false), Ok((Effect::Replays(bytes), String::new())));
     assert_eq!(limited(600, slot, false), Ok((Effect::Skips(bytes), String::new())));
-    assert!(limited(399, slot, true).unwrap_err().words.contains("cannot go back to the LSN 399"));
-    assert!(limited(601, slot, false).unwrap_err().words.contains("beyond the end"));
-    assert!(limited(400, None, false).unwrap_err().words.contains("?postgres="));
+    assert!(limited(399, slot, true).unwrap_err().message.contains("cannot go back to the LSN 399"));
+    assert!(limited(601, slot, false).unwrap_err().message.contains("beyond the end"));
+    assert!(limited(400, None, false).unwrap_err().message.contains("?postgres="));
     let (effect, note) = limited(400, None, true).unwrap();
     assert!(effect == Effect::Changes && note.contains("no change comes again"), "{note}");
 }
@@ -316,7 +317,7 @@ fn errors_name_their_cause() {
         read("", vec![("/", 200, json!({"version": version})), ("/connectors", 200, all)]).unwrap().missing
     };
     assert!(
-        old("3.4.1")[0].words.contains("needs Kafka 3.5")
+        old("3.4.1")[0].message.contains("needs Kafka 3.5")
             && old("7.4.0-ccs").len() == 1
             && old("7.5.0-ccs").is_empty()
     );
@@ -324,7 +325,7 @@ fn errors_name_their_cause() {
     assert_eq!(read("", vec![("/connectors", 401, Value::Null)]).unwrap_err().cause, Cause::Denied);
     assert_eq!(read("pg", Vec::new()).unwrap_err().cause, Cause::NotFound);
     let sink = read("out", vec![("/connectors/out", 200, json!({"type": "sink", "config": {}}))]);
-    assert!(sink.unwrap_err().words.ends_with("connect-out"));
+    assert!(sink.unwrap_err().message.ends_with("connect-out"));
     assert_eq!(read("pg?postgres=db/shop", Vec::new()).unwrap_err().cause, Cause::Invalid);
 }
 
@@ -343,7 +344,7 @@ fn a_deleted_connector_does_not_block_a_restore() {
     let mut adapter = open(&address, &Context::default()).unwrap();
     let orphan = |lsn| connectors::orphan(&address, "old", &at(&offset(lsn)));
     let saved = Target::Saved(Saved::of(&orphan(SLOT)));
-    assert!(adapter.plan(&orphan(SLOT), &saved).unwrap().is_void());
+    assert!(adapter.plan(&orphan(SLOT), &saved).unwrap().is_noop());
     for reader in [orphan(SLOT + 1), Reader::absent(&address)] {
         assert_eq!(adapter.plan(&reader, &saved).unwrap_err().cause, Cause::ReadOnly);
     }

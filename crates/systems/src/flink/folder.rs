@@ -151,5 +151,5 @@ fn problem(path: &Path, error: &io::Error) -> Problem {
         io::ErrorKind::PermissionDenied => Cause::Denied,
         _ => Cause::Other,
     };
-    Problem { cause, words: format!("cannot read {}: {error}", path.display()) }
+    Problem { cause, message: format!("cannot read {}: {error}", path.display()) }
 }

@@ -1,7 +1,7 @@
 //! Flink's own rules.
 
 use milepost_positions::rules::{Alarm, Hit, Rule, RuleInfo, Severity, Survey, each_lane, each_reader};
-use milepost_positions::{Address, Listing, Position, Reader, Standing, Start};
+use milepost_positions::{Address, Listing, Position, PositionStatus, Reader, Start};
 
 use super::reader::{COMMITTED, Facts};
 use crate::kafka;
@@ -20,7 +20,8 @@ pub(super) const BELOW_LOG_START: Rule = Rule {
     is_loss: true,
     check: |listing, _| {
         each_lane(listing, |_, lane| {
-            let (Standing::BelowStart(Some(lost)), Some(start)) = (&lane.standing, lane.start.get()) else {
+            let (PositionStatus::BelowStart(Some(lost)), Some(start)) = (&lane.standing, lane.start.get())
+            else {
                 return None;
             };
             let says = format!(
@@ -117,16 +118,16 @@ pub(super) const GROUP_IS_COPY: Rule = Rule {
 
 /// A checkpoint does not name the group. Unless the address does, the evidence is how Flink commits.
 fn copies(reader: &Reader, survey: &Survey<'_>) -> Vec<Hit> {
-    let hit = |group: &Address, says: String| {
+    let hit = |group: &Address, message: String| {
         let fix = "to move the job, stop it, reset the group, and start it without the state of this source (with a new uid) at the committed offsets";
-        Hit { address: group.clone(), lane: None, alarm: Alarm::by_hand(Severity::Notice, says, fix) }
+        Hit { address: group.clone(), lane: None, alarm: Alarm::by_hand(Severity::Notice, message, fix) }
     };
     let groups = survey.of(kafka::SYSTEM.name).flat_map(|listing: &Listing| &listing.readers);
     if let Some(name) = reader.address.option("group") {
-        let says = || format!("the group is only a copy of the positions in {}", reader.address);
+        let message = || format!("the group is only a copy of the positions in {}", reader.address);
         return groups
             .filter(|group| group.address.name() == name)
-            .map(|group| hit(&group.address, says()))
+            .map(|group| hit(&group.address, message()))
             .collect();
     }
     let placed = || reader.lanes.iter().filter(|lane| lane.position.place().is_some());
@@ -135,11 +136,11 @@ fn copies(reader: &Reader, survey: &Survey<'_>) -> Vec<Hit> {
             && placed().next().is_some()
             && placed().all(|lane| group.lane(&lane.name).is_some_and(kafka::is_committed_without_epoch))
     };
-    let says = || {
+    let message = || {
         format!(
             "the group seems to be only a copy of the positions in {}: it never had members, and has commits like Flink's for the same partitions",
             reader.address
         )
     };
-    groups.filter(fits).map(|group| hit(&group.address, says())).collect()
+    groups.filter(fits).map(|group| hit(&group.address, message())).collect()
 }

@@ -93,11 +93,11 @@ fn one_of_several_sources_is_chosen_by_uid_id_or_topic() {
         let path = fixture(version).join("several-sources");
         let problem = read(&path, "").unwrap_err();
         assert!(
-            problem.cause == Cause::Invalid && problem.words.contains("has 2 Kafka sources"),
+            problem.cause == Cause::Invalid && problem.message.contains("has 2 Kafka sources"),
             "{problem}"
         );
         let offered =
-            problem.words.split("source=").find(|choice| choice.contains("(reads refunds)")).unwrap();
+            problem.message.split("source=").find(|choice| choice.contains("(reads refunds)")).unwrap();
         let offered = offered.split(' ').next().unwrap();
         assert_eq!(offered == "refunds", version == "2.2");
         assert_eq!(positions(&path, &format!("?source={offered}")), ["refunds:0 2"]);
@@ -121,10 +121,10 @@ fn the_folder_of_a_job_means_its_newest_complete_checkpoint() {
         (&listing.readers[0].address, listing.readers[0].activity.name()),
         (&listing.address, "unknown")
     );
-    assert!(read(&half, "").unwrap_err().words.contains("ends too early"));
+    assert!(read(&half, "").unwrap_err().message.contains("ends too early"));
     // An older checkpoint never stands in for one that cannot be understood.
     fs::write(&half, b"\x49\x60\x67\x2d\0\0\0\x07").unwrap();
-    assert!(read(job.path(), "").unwrap_err().words.contains("unknown version of the metadata 7"));
+    assert!(read(job.path(), "").unwrap_err().message.contains("unknown version of the metadata 7"));
 }
 
 #[test]
@@ -148,7 +148,7 @@ fn what_is_unknown_is_refused_by_name() {
         let folder = tempfile::tempdir().unwrap();
         copy("2.2/savepoint", folder.path(), &[(old, &new)]);
         let problem = read(folder.path(), "").unwrap_err();
-        assert!(problem.words.contains(words), "{problem}");
+        assert!(problem.message.contains(words), "{problem}");
     }
 }
 
@@ -162,12 +162,12 @@ fn state_outside_the_checkpoint_is_not_read() {
     let beside = outer.path().join(&file[3..]);
     copy(name, &folder, &[(file.as_bytes(), format!("../{}", &file[3..]).as_bytes())]);
     fs::rename(folder.join(&file), &beside).unwrap();
-    assert!(read(&folder, "").unwrap_err().words.contains("copy all files of the checkpoint"));
+    assert!(read(&folder, "").unwrap_err().message.contains("copy all files of the checkpoint"));
     copy(name, &folder, &[]);
     assert_eq!(positions(&folder, ""), ORDERS);
     fs::remove_file(folder.join(&file)).unwrap();
     std::os::unix::fs::symlink(&beside, folder.join(&file)).unwrap();
-    assert!(read(&folder, "").unwrap_err().words.contains("is outside the checkpoint"));
+    assert!(read(&folder, "").unwrap_err().message.contains("is outside the checkpoint"));
 }
 
 fn found(listings: &[Listing]) -> Vec<(&'static str, Severity, String)> {

@@ -41,7 +41,7 @@ pub fn read(cluster: &mut Cluster, names: &[&str], unseen: &mut Vec<Problem>) ->
             path: Vec::new(),
             options: BTreeMap::new(),
         };
-        for part in names.chunks(milepost_admin::collect::GROUPS_AT_ONCE) {
+        for part in names.chunks(milepost_kafka_admin::collect::GROUPS_AT_ONCE) {
             for (name, commits) in groups::committed(cluster, part, Pending::Passed)? {
                 match commits.and_then(offsets) {
                     Ok(offsets) => {

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use milepost_admin::{LogFacts, Reason, collect};
 use milepost_client::stamps::{self, Next};
 use milepost_client::{ClientError, Cluster, Isolation, TopicPartition, topics};
+use milepost_kafka_admin::{LogFacts, Reason, collect};
 use milepost_model::{Offset, PartitionIndex, Timestamp};
 use milepost_positions::{
-    Effort, Known, Lane, Listing, Loss, Margin, Measure, Place, Position, Problem, Side, Standing, Unit,
+    Effort, Known, Lane, Listing, Loss, Margin, Measure, Place, Position, PositionStatus, Problem, Side, Unit,
 };
 
 use super::problem;
@@ -53,9 +53,9 @@ pub(super) fn set_log(lane: &mut Lane, log: Result<&LogFacts, &Reason>) {
     let log = match log {
         Ok(log) => log,
         Err(reason) => {
-            lane.standing = if reason.is_gone() { Standing::Gone } else { Standing::Unchecked };
+            lane.standing = if reason.is_gone() { PositionStatus::Gone } else { PositionStatus::Unchecked };
             (lane.start, lane.end) =
-                (Known::Unknown(reason.words.clone()), Known::Unknown(reason.words.clone()));
+                (Known::Unknown(reason.message.clone()), Known::Unknown(reason.message.clone()));
             return;
         }
     };
@@ -64,11 +64,11 @@ pub(super) fn set_log(lane: &mut Lane, log: Result<&LogFacts, &Reason>) {
     let Some(offset) = offset_of(&lane.position) else { return };
     let distance = |to: Offset| Measure::exact(to.0.abs_diff(offset.0), Unit::Offsets);
     (lane.standing, lane.lag) = match offset {
-        _ if offset > end => (Standing::BeyondEnd, Vec::new()),
-        _ if offset < start => (Standing::BelowStart(Some(distance(start))), vec![distance(end)]),
-        _ => (Standing::Within, vec![distance(end)]),
+        _ if offset > end => (PositionStatus::BeyondEnd, Vec::new()),
+        _ if offset < start => (PositionStatus::BelowStart(Some(distance(start))), vec![distance(end)]),
+        _ => (PositionStatus::Within, vec![distance(end)]),
     };
-    lane.has_unknown_margin = lane.standing == Standing::Within && lane.has_lag();
+    lane.has_unknown_margin = lane.standing == PositionStatus::Within && lane.has_lag();
 }
 
 /// Adds the ends, the standing and the lag to all lanes, and for a thorough look the margins. `cluster` keeps the connection between

@@ -5,11 +5,11 @@ pub mod logs;
 
 use std::collections::BTreeSet;
 
-use milepost_admin::collect::{self, Detail, GROUPS_AT_ONCE};
-use milepost_admin::plan::Presence;
-use milepost_admin::{GroupFacts, PartitionFacts, Reason, counted};
 use milepost_client::groups::{self, Committed, GroupDescription, ListFilter};
 use milepost_client::{Cluster, TopicPartition};
+use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
+use milepost_kafka_admin::plan::Presence;
+use milepost_kafka_admin::{GroupFacts, PartitionFacts, Reason, counted};
 use milepost_model::{LeaderEpoch, Offset};
 use milepost_positions::rules::shared;
 use milepost_positions::{
@@ -50,13 +50,13 @@ pub fn bootstrap(address: &Address) -> String {
 
 /// An error of the client as a problem.
 pub fn problem(reason: impl Into<Reason>) -> Problem {
-    let Reason { words, cause } = reason.into();
+    let Reason { message, cause } = reason.into();
     let cause = match cause {
-        milepost_admin::Cause::Unreachable => Cause::Unreachable,
-        milepost_admin::Cause::Refused(code) if code.ends_with("AUTHORIZATION_FAILED") => Cause::Denied,
-        milepost_admin::Cause::Refused(_) | milepost_admin::Cause::Other => Cause::Other,
+        milepost_kafka_admin::Cause::Unreachable => Cause::Unreachable,
+        milepost_kafka_admin::Cause::Refused(code) if code.ends_with("AUTHORIZATION_FAILED") => Cause::Denied,
+        milepost_kafka_admin::Cause::Refused(_) | milepost_kafka_admin::Cause::Other => Cause::Other,
     };
-    Problem { cause, words }
+    Problem { cause, message }
 }
 
 /// What a commit has beside its offset.
@@ -127,7 +127,7 @@ pub fn read(cluster: &mut Cluster, address: &Address) -> Result<Listing, Problem
             match (&group.unknown, group.absence()) {
                 (Some(reason), _) => listing.missing.push(problem(reason.clone())),
                 (None, Some(_)) if address.path.is_empty() => {}
-                (None, Some(reason)) => return Err(Problem::not_found(reason.words)),
+                (None, Some(reason)) => return Err(Problem::not_found(reason.message)),
                 (None, None) => listing.readers.push(reader(address, group, &metadata)),
             }
         }
@@ -147,11 +147,11 @@ fn reader(address: &Address, group: &GroupFacts, metadata: &milepost_client::Met
             Activity::Active(format!("the group has {}", counted(count, "member")))
         }
         Presence::Empty | Presence::Absent => Activity::Idle,
-        Presence::Unknown(reason) => Activity::Unknown(reason.words),
+        Presence::Unknown(reason) => Activity::Unknown(reason.message),
     };
     let lane = |one: &PartitionFacts| {
         let position = match (&one.position, one.position.next()) {
-            (milepost_admin::Position::Unknown(reason), _) => Position::Unknown(reason.words.clone()),
+            (milepost_kafka_admin::Position::Unknown(reason), _) => Position::Unknown(reason.message.clone()),
             (_, next) => at(next),
         };
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use milepost_model::Timestamp;
 use milepost_positions::{
-    Cause, Lane, Loss, Margin, Measure, Native, Position, Problem, Standing, Start, Unit,
+    Cause, Lane, Loss, Margin, Measure, Native, Position, PositionStatus, Problem, Start, Unit,
 };
 use serde::{Deserialize, Serialize};
 
@@ -129,31 +129,31 @@ impl Track {
             )
     }
 
-    pub(super) fn standing(&self, now: Timestamp) -> Standing {
+    pub(super) fn standing(&self, now: Timestamp) -> PositionStatus {
         let stream = match &self.stream {
-            _ if *self.position() == Position::Finished => return Standing::Within,
+            _ if *self.position() == Position::Finished => return PositionStatus::Within,
             Some(stream) => stream,
-            None if self.is_orphan => return Standing::Gone,
-            None => return Standing::Unchecked,
+            None if self.is_orphan => return PositionStatus::Gone,
+            None => return PositionStatus::Unchecked,
         };
         if self.shard().is_none() {
             // Ids only grow, so a stream that has a higher one has had this one.
             let has_expired = stream.shards.keys().next_back().is_some_and(|last| *last > self.shard_id);
-            return if has_expired { Standing::BelowStart(None) } else { Standing::Gone };
+            return if has_expired { PositionStatus::BelowStart(None) } else { PositionStatus::Gone };
         }
-        let Some(probe) = &self.probe else { return Standing::Unchecked };
+        let Some(probe) = &self.probe else { return PositionStatus::Unchecked };
         match (&probe.next, probe.had_checkpoint) {
-            (Next::Refused(words), _) => Standing::Invalid(words.clone()),
-            _ if self.position().place().is_none() => Standing::Within,
-            _ if probe.has_lost => Standing::BelowStart(None),
-            (_, Some(true)) => Standing::Within,
-            (_, Some(false)) if age_ms(stream.created, now) < RETENTION_MS_MIN => Standing::Invalid(
+            (Next::Refused(words), _) => PositionStatus::Invalid(words.clone()),
+            _ if self.position().place().is_none() => PositionStatus::Within,
+            _ if probe.has_lost => PositionStatus::BelowStart(None),
+            (_, Some(true)) => PositionStatus::Within,
+            (_, Some(false)) if age_ms(stream.created, now) < RETENTION_MS_MIN => PositionStatus::Invalid(
                 "the shard has no such record, and the stream is too young to have deleted one".to_owned(),
             ),
             (Next::Message(_, arrival), _) if age_ms(*arrival, now) + EXPIRING_MS >= stream.retention_ms => {
-                Standing::BelowStart(None)
+                PositionStatus::BelowStart(None)
             }
-            _ => Standing::Unchecked,
+            _ => PositionStatus::Unchecked,
         }
     }
 
@@ -172,10 +172,10 @@ impl Track {
             is_closed: self.shard().is_some_and(|shard| shard.is_closed),
             ..Facts::default()
         };
-        let is_invalid = matches!(lane.standing, Standing::Invalid(_));
+        let is_invalid = matches!(lane.standing, PositionStatus::Invalid(_));
         if let Some((probe, stream)) = self.probe.as_ref().zip(self.stream.as_ref()).filter(|_| !is_invalid) {
             facts.is_checkpoint_expired =
-                lane.standing == Standing::Unchecked && probe.had_checkpoint == Some(false);
+                lane.standing == PositionStatus::Unchecked && probe.had_checkpoint == Some(false);
             let time = |ms| Measure::exact(ms, Unit::Milliseconds);
             match &probe.next {
                 Next::Message(boundary, arrival) => {

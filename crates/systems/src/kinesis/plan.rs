@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_model::Timestamp;
 use milepost_positions::{
-    Activity, Effect, Measure, Plan, Position, Problem, Reader, Saved, Standing, Start, Step, Target, Undo,
-    Unit,
+    Activity, Effect, Measure, Plan, Position, PositionStatus, Problem, Reader, Saved, Start, Step, Target,
+    Undo, Unit,
 };
 
 use super::api::{Service, for_each};
@@ -99,7 +99,7 @@ impl<'a> Planner<'a> {
             _ if saved.is_some_and(|then| then.is_none_or(|then| then.position == Position::Never)) => {
                 Some("it had no lease when the positions were saved")
             }
-            (_, Some(name), None) if track.standing(self.now) != Standing::Gone => {
+            (_, Some(name), None) if track.standing(self.now) != PositionStatus::Gone => {
                 return Err(Problem::other(format!(
                     "the stream {name} cannot be read; group describe shows why"
                 )));
@@ -112,7 +112,7 @@ impl<'a> Planner<'a> {
     fn add(&self, plan: &mut Plan, track: &Track, goal: Goal) {
         let mut step = Step::new(&track.name, track.position(), goal.to, goal.distance);
         if step.effect != Effect::Nothing {
-            if matches!(track.standing(self.now), Standing::Invalid(_)) {
+            if matches!(track.standing(self.now), PositionStatus::Invalid(_)) {
                 step.effect = Effect::Changes;
                 plan.notes.push(format!(
                     "the checkpoint of {} is from another stream; check that the address names the right one",
@@ -214,7 +214,8 @@ impl<'a> Planner<'a> {
 
     /// The checkpoint, if the shard can be read from there.
     fn usable(&self, track: &Track) -> Option<Boundary> {
-        Boundary::of(track.position()).filter(|_| !matches!(track.standing(self.now), Standing::Invalid(_)))
+        Boundary::of(track.position())
+            .filter(|_| !matches!(track.standing(self.now), PositionStatus::Invalid(_)))
     }
 
     /// The time between the arrival of the first unread message and another arrival.
@@ -231,7 +232,8 @@ impl<'a> Planner<'a> {
     /// "After one record" and "before the next" are the same boundary, which only the probe knows.
     fn before(&self, track: &Track, boundary: &Boundary, arrival: Timestamp) -> Goal {
         let is_next = matches!(track.probe.as_ref().map(|probe| &probe.next), Some(Next::Message(next, _)) if next == boundary);
-        if is_next && track.position().place().is_some() && track.standing(self.now) == Standing::Within {
+        if is_next && track.position().place().is_some() && track.standing(self.now) == PositionStatus::Within
+        {
             return Goal::new(track.position().clone());
         }
         Goal { distance: self.distance(track, arrival), ..Goal::new(boundary.position()) }

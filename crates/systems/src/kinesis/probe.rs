@@ -51,7 +51,7 @@ pub(super) fn probe(
             return probe(cursor, checkpoint, None);
         }
         Err(failure) if checkpoint.is_some() && failure.kind == "InvalidArgumentException" => {
-            return Ok(Probe { next: Next::Refused(failure.problem.words), ..Probe::default() });
+            return Ok(Probe { next: Next::Refused(failure.problem.message), ..Probe::default() });
         }
         Err(failure) => return Err(failure.problem),
     }

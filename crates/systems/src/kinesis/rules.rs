@@ -1,7 +1,7 @@
 //! The rules for KCL.
 
 use milepost_positions::rules::{Alarm, Rule, RuleInfo, Severity, each_lane, each_reader, shared};
-use milepost_positions::{Lane, Measure, Position, Reader, Standing};
+use milepost_positions::{Lane, Measure, Position, PositionStatus, Reader};
 
 use super::TableFacts;
 use super::lanes::Facts;
@@ -34,21 +34,21 @@ const SOURCE_REPLACED: Rule = Rule {
     is_loss: true,
     check: |listing, _| {
         each_lane(listing, |_, lane| {
-            let (says, fix) = match &lane.standing {
-                Standing::Invalid(why) => (
+            let (message, fix) = match &lane.standing {
+                PositionStatus::Invalid(why) => (
                     format!(
                         "the checkpoint of {} ({}) is not from this stream: {why}",
                         lane.name, lane.position
                     ),
                     "check the stream in the address; if it is the right one, reset the application to earliest",
                 ),
-                Standing::Gone => (
+                PositionStatus::Gone => (
                     format!("there is a lease for {}, but no such shard", lane.name),
                     "check the stream in the address; if it is the right one, delete the row of this lease",
                 ),
                 _ => return None,
             };
-            Some(Alarm::by_hand(Severity::Critical, says, fix))
+            Some(Alarm::by_hand(Severity::Critical, message, fix))
         })
     },
 };
@@ -67,13 +67,13 @@ const CHECKPOINT_EXPIRED: Rule = Rule {
     check: |listing, _| {
         each_lane(listing, |_, lane| {
             lane.native.get::<Facts>().filter(|facts| facts.is_checkpoint_expired)?;
-            let says =
+            let message =
                 format!("the record at the checkpoint of {} ({}) has expired", lane.name, lane.position);
             let severity =
                 if waits_longer(lane, EXPIRED_LAG_MS_MAX) { Severity::Warning } else { Severity::Notice };
             Some(Alarm::by_hand(
                 severity,
-                says,
+                message,
                 "check whether producers wrote while the application did not read",
             ))
         })
@@ -101,7 +101,7 @@ fn parent_unfinished(reader: &Reader, lane: &Lane) -> Option<Alarm> {
     let is_child =
         |other: &&Lane| other.native.get::<Facts>().is_some_and(|facts| facts.parents.contains(&lane.name));
     let child = reader.lanes.iter().filter(|other| waits_longer(other, CHILD_LAG_MS_MAX)).find(is_child)?;
-    let says = format!(
+    let message = format!(
         "{} is closed and read to its end, but not finished, and the records of {} have waited for {}",
         lane.name,
         child.name,
@@ -109,7 +109,7 @@ fn parent_unfinished(reader: &Reader, lane: &Lane) -> Option<Alarm> {
     );
     Some(Alarm::by_hand(
         Severity::Warning,
-        says,
+        message,
         "run the application, and let it call checkpoint() in shardEnded()",
     ))
 }

@@ -286,7 +286,7 @@ fn refused(call: &str, refusal: &Refusal) -> Problem {
         (_, 503) => Cause::Unreachable,
         _ => Cause::Other,
     };
-    Problem { cause, words: format!("the server refused {call}: {description} (error {err_code})") }
+    Problem { cause, message: format!("the server refused {call}: {description} (error {err_code})") }
 }
 
 fn connect_problem(error: &ConnectError, hosts: &str) -> Problem {

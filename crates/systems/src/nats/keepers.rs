@@ -228,7 +228,7 @@ fn forgotten(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
             |keeper: &Reader| keeper.native.get::<Facts>().zip(keeper.lanes.first()?.native.get::<Log>());
         let Some((facts, log)) = listing.reader(address).and_then(facts) else { continue };
         if let Some(capacity) = &log.capacity {
-            alarm.says = format!("{}; {}", alarm.says, fullness(capacity));
+            alarm.message = format!("{}; {}", alarm.message, fullness(capacity));
             match capacity.percent() {
                 FULL_PERCENT_CRITICAL.. => alarm.severity = Severity::Critical,
                 FULL_PERCENT_WARNING.. => alarm.severity = Severity::Warning,

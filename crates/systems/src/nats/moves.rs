@@ -81,7 +81,7 @@ pub(super) fn plan(api: &mut Api, reader: &Reader, target: &Target) -> Result<Pl
         keepers::fit(&mut plan, &reader.address, &now)?;
     }
     limits::limit_undo(&mut plan, &now);
-    if saved_facts(target).is_some_and(|then| then.done_above_floor_max > 0) && !plan.is_void() {
+    if saved_facts(target).is_some_and(|then| then.done_above_floor_max > 0) && !plan.is_noop() {
         notes.push(
             "messages that were acknowledged above the saved floor come again, if they exist".to_owned(),
         );
@@ -215,7 +215,7 @@ fn recreate(
     // While the consumer is gone, the stream would delete its messages.
     api.create(stream, spare, &keepers::config(spare, &config, to))?;
     replace(api).and_then(|()| api.delete(stream, spare)).map_err(|problem| Problem {
-        words: format!("{problem}; the keeper {spare} still holds the messages"),
+        message: format!("{problem}; the keeper {spare} still holds the messages"),
         ..problem
     })
 }

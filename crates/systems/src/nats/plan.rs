@@ -33,7 +33,7 @@ impl Move<'_> {
             step.effect = Effect::Replays(Some(repeated));
         }
         let mut plan = Plan::new(vec![step], Undo::Exact);
-        if plan.is_void() {
+        if plan.is_noop() {
             return Ok(plan);
         }
         let again = self.done_from(self.to);

@@ -2,8 +2,8 @@
 
 use milepost_model::Timestamp;
 use milepost_positions::{
-    Activity, Address, Holes, Known, Lane, Loss, Margin, Measure, Native, Place, Position, Reader, Side,
-    Standing, Unit,
+    Activity, Address, Holes, Known, Lane, Loss, Margin, Measure, Native, Place, Position, PositionStatus,
+    Reader, Side, Unit,
 };
 use serde::{Deserialize, Serialize};
 
@@ -275,10 +275,10 @@ fn activity(consumer: &Consumer, now: Timestamp) -> Activity {
 }
 
 /// The server closes an open message when it deletes it, so only undelivered ones leave a trace.
-fn standing(config: &StreamConfig, log: &Log, consumer: &Consumer) -> Standing {
+fn standing(config: &StreamConfig, log: &Log, consumer: &Consumer) -> PositionStatus {
     let undelivered = consumer.delivered.stream_seq.saturating_add(1);
     if undelivered > log.end().max(consumer.config.opt_start_seq) {
-        return Standing::BeyondEnd;
+        return PositionStatus::BeyondEnd;
     }
     let lost = log.start().saturating_sub(undelivered);
     // With a filter, the position stays while only other subjects arrive.
@@ -287,10 +287,10 @@ fn standing(config: &StreamConfig, log: &Log, consumer: &Consumer) -> Standing {
         .any(|value| value > 0);
     let is_connected = consumer.num_waiting > 0 || consumer.push_bound;
     match (lost, log.is_filtered) {
-        (0, _) => Standing::Within,
-        (_, true) if !has_limit || (is_connected && consumer.num_pending == 0) => Standing::Within,
-        (_, true) => Standing::BelowStart(Some(Measure::at_most(lost, Unit::Messages))),
-        (_, false) => Standing::BelowStart(Some(Measure::exact(lost, Unit::Messages))),
+        (0, _) => PositionStatus::Within,
+        (_, true) if !has_limit || (is_connected && consumer.num_pending == 0) => PositionStatus::Within,
+        (_, true) => PositionStatus::BelowStart(Some(Measure::at_most(lost, Unit::Messages))),
+        (_, false) => PositionStatus::BelowStart(Some(Measure::exact(lost, Unit::Messages))),
     }
 }
 

@@ -130,8 +130,8 @@ impl Adapter for Postgres {
                         ),
                         None => "run this command again".to_owned(),
                     };
-                    let words = format!("the slot is dropped, but {keeper} still has its position; {next}: {problem}");
-                    Problem { words, ..problem }
+                    let message = format!("the slot is dropped, but {keeper} still has its position; {next}: {problem}");
+                    Problem { message, ..problem }
                 })?;
                 let Some(command) = Options::wanted(&look, reader, target).command(slot) else {
                     return Ok(());

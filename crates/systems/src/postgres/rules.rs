@@ -3,7 +3,7 @@
 use milepost_positions::rules::{
     Alarm, Hit, Rule, RuleInfo, Severity, Survey, each_lane, each_reader, shared,
 };
-use milepost_positions::{Activity, Listing, Loss, Standing, Unit};
+use milepost_positions::{Activity, Listing, Loss, PositionStatus, Unit};
 
 use super::{ServerFacts, Slot};
 
@@ -69,10 +69,10 @@ const BLOCKS_VACUUM: Rule = Rule {
     check: |listing, _| {
         each_lane(listing, |reader, lane| {
             let age = reader.native.get::<Slot>()?.catalog_xmin_age.filter(|age| *age >= XMIN_AGE_WARNING)?;
-            let says = format!("its catalog_xmin is {age} transactions old");
+            let message = format!("its catalog_xmin is {age} transactions old");
             let fix = "let its reader catch up, or drop the slot if nobody needs it";
-            (!matches!(lane.standing, Standing::Invalid(_)))
-                .then(|| Alarm::by_hand(Severity::Warning, says, fix))
+            (!matches!(lane.standing, PositionStatus::Invalid(_)))
+                .then(|| Alarm::by_hand(Severity::Warning, message, fix))
         })
     },
 };

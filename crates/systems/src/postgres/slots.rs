@@ -1,8 +1,8 @@
 //! The server's answers as readers.
 
 use milepost_positions::{
-    Activity, Address, Known, Lane, Listing, Loss, Margin, Measure, Native, Position, Problem, Reader,
-    Standing, Unit,
+    Activity, Address, Known, Lane, Listing, Loss, Margin, Measure, Native, Position, PositionStatus,
+    Problem, Reader, Unit,
 };
 use serde::{Deserialize, Serialize};
 
@@ -133,7 +133,7 @@ impl Look {
     }
 
     pub(super) fn why_no_end(&self) -> &str {
-        self.end_refusal.as_ref().map_or("the standby has replayed nothing", |refusal| &refusal.words)
+        self.end_refusal.as_ref().map_or("the standby has replayed nothing", |refusal| &refusal.message)
     }
 
     fn lane(&self, slot: &Slot) -> Lane {
@@ -151,16 +151,16 @@ impl Look {
             ..Lane::new(LANE, position)
         };
         if let Some(why) = slot.invalidity() {
-            return Lane { standing: Standing::Invalid(why), ..lane };
+            return Lane { standing: PositionStatus::Invalid(why), ..lane };
         }
         lane.kept_bytes = end.zip(slot.restart_lsn).map(|(end, restart)| end.0.saturating_sub(restart.0));
         lane.margins = self.margins(slot);
         match confirmed.zip(end) {
             Some((confirmed, end)) if confirmed <= end => {
-                (lane.standing, lane.lag) = (Standing::Within, vec![confirmed.distance(end)]);
+                (lane.standing, lane.lag) = (PositionStatus::Within, vec![confirmed.distance(end)]);
             }
             // A standby may get a position before it has replayed the WAL up to there.
-            Some(_) if !self.server.is_standby => lane.standing = Standing::BeyondEnd,
+            Some(_) if !self.server.is_standby => lane.standing = PositionStatus::BeyondEnd,
             _ => {}
         }
         lane

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use milepost_model::Timestamp;
 use milepost_positions::rules::{Severity, Survey};
-use milepost_positions::{Cause, Effect, Measure, Saved, Standing, Undo, Unit};
+use milepost_positions::{Cause, Effect, Measure, PositionStatus, Saved, Undo, Unit};
 use serde_json::{Value, json};
 
 use super::slots::Look;
@@ -84,7 +84,7 @@ fn an_lsn_has_two_halves_of_32_bits() {
 #[test]
 fn a_slot_has_a_lag_and_keeps_wal() {
     let lane = billing(&look(&json!({}), &[json!({})])).lanes.remove(0);
-    assert_eq!((lane.position.to_string(), lane.standing), ("0/19208E8".to_owned(), Standing::Within));
+    assert_eq!((lane.position.to_string(), lane.standing), ("0/19208E8".to_owned(), PositionStatus::Within));
     assert_eq!((lane.lag, lane.kept_bytes), (vec![Measure::exact(5536, Unit::Bytes)], Some(5592)));
     assert_eq!(found(&json!({}), json!({})), []);
 }
@@ -103,9 +103,9 @@ fn the_path_selects_logical_slots_and_an_error_names_the_right_database() {
         (2, 1, 0)
     );
     assert!(
-        read("postgres://u@db/shop/b", &look).unwrap_err().words.ends_with("use postgres://u@db/other/b")
+        read("postgres://u@db/shop/b", &look).unwrap_err().message.ends_with("use postgres://u@db/other/b")
     );
-    assert!(read("postgres://db/shop/p", &look).unwrap_err().words.contains("physical"));
+    assert!(read("postgres://db/shop/p", &look).unwrap_err().message.contains("physical"));
     assert_eq!(read("postgres://db/shop/x", &look).unwrap_err().cause, Cause::NotFound);
 }
 
@@ -185,10 +185,10 @@ fn the_undo_of_a_move_depends_on_the_version_the_free_slots_and_the_slot() {
         let (plan, _) = to_end(server, json!({})).unwrap();
         assert!(matches!((plan.undo, plan.keeper), (Undo::Impossible(_), None)));
     }
-    assert!(to_end(json!({"version": 100_023}), json!({})).unwrap_err().words.contains("11 or later"));
-    assert!(to_end(json!({}), json!({"wal_status": "lost"})).unwrap_err().words.contains("invalidated"));
+    assert!(to_end(json!({"version": 100_023}), json!({})).unwrap_err().message.contains("11 or later"));
+    assert!(to_end(json!({}), json!({"wal_status": "lost"})).unwrap_err().message.contains("invalidated"));
     assert!(
-        to_end(json!({"is_standby": true}), json!({"synced": true})).unwrap_err().words.contains("primary")
+        to_end(json!({"is_standby": true}), json!({"synced": true})).unwrap_err().message.contains("primary")
     );
 }
 
@@ -205,10 +205,10 @@ fn only_a_usable_keeper_takes_a_slot_back() {
         (json!({"slot_name": KEEPER, "wal_status": "lost"}), "invalidated"),
         (json!({"slot_name": KEEPER, "confirmed_flush_lsn": "0/1921000"}), "has moved"),
     ] {
-        assert!(with(keeper).unwrap_err().words.contains(why), "{why}");
+        assert!(with(keeper).unwrap_err().message.contains(why), "{why}");
     }
     let typed = planned(&look(&json!({}), &[moved]), &Target::Place("0/19208E8".to_owned()));
-    assert!(typed.unwrap_err().words.contains("cannot move it back"));
+    assert!(typed.unwrap_err().message.contains("cannot move it back"));
 }
 
 #[test]
@@ -226,9 +226,9 @@ fn a_dropped_or_invalid_slot_comes_back_from_its_keeper() {
     let keeper = json!({"slot_name": KEEPER});
     for slots in [vec![keeper.clone()], vec![json!({"wal_status": "lost"}), keeper]] {
         let (plan, way) = planned(&look(&json!({}), &slots), &undo()).unwrap();
-        assert_eq!((plan.is_void(), way), (false, Way::FromKeeper(KEEPER.to_owned())));
+        assert_eq!((plan.is_noop(), way), (false, Way::FromKeeper(KEEPER.to_owned())));
     }
-    assert!(planned(&look(&json!({}), &[]), &undo()).unwrap_err().words.contains("does not exist"));
+    assert!(planned(&look(&json!({}), &[]), &undo()).unwrap_err().message.contains("does not exist"));
 }
 
 #[test]
@@ -242,7 +242,7 @@ fn a_silent_server_is_unreachable_and_no_error_has_the_password() {
     let wrong = Address { options: [("sslmode".to_owned(), "x".to_owned())].into(), ..address };
     let problem = open(&wrong, &context).err().unwrap();
     assert!(
-        problem.words.starts_with("invalid setting sslmode") && !problem.words.contains("hunter2"),
+        problem.message.starts_with("invalid setting sslmode") && !problem.message.contains("hunter2"),
         "{problem}"
     );
 }

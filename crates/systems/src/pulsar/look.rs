@@ -212,6 +212,6 @@ fn summary<'a>(mut problems: impl Iterator<Item = &'a Problem>) -> Option<Proble
     let first = problems.next()?;
     Some(match problems.count() {
         0 => first.clone(),
-        more => Problem { cause: first.cause, words: format!("{first} (and {more} more)") },
+        more => Problem { cause: first.cause, message: format!("{first} (and {more} more)") },
     })
 }

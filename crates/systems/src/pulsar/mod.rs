@@ -129,7 +129,7 @@ impl Adapter for Pulsar {
                 // A part of a keeper would only hold storage. A request without an answer may have worked.
                 let made = reader.lanes[..=index].iter().map(|lane| &lane.name);
                 if let Err(left) = self.delete(&topic, made, name) {
-                    problem.words += &format!("; the keeper {name} may exist in some partitions: {left}");
+                    problem.message += &format!("; the keeper {name} may exist in some partitions: {left}");
                 }
                 return Err(problem);
             }

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_model::Timestamp;
 use milepost_positions::{
-    Activity, Address, Holes, Known, Lane, Loss, Margin, Measure, Native, Position, Problem, Reader,
-    Standing, Unit, keeper,
+    Activity, Address, Holes, Known, Lane, Loss, Margin, Measure, Native, Position, PositionStatus, Problem,
+    Reader, Unit, keeper,
 };
 use percent_encoding::percent_decode_str;
 use serde::{Deserialize, Serialize};
@@ -165,7 +165,7 @@ pub(super) fn reader(
     let mut lanes: Vec<Lane> = (topic.partitions.iter())
         .map(|(lane_name, partition)| match partition {
             Ok(partition) => lane(lane_name, partition, name, policies, now),
-            Err(problem) => Lane::new(lane_name, Position::Unknown(problem.words.clone())),
+            Err(problem) => Lane::new(lane_name, Position::Unknown(problem.message.clone())),
         })
         .collect();
     if keeper::made(&address).is_some() {
@@ -176,7 +176,7 @@ pub(super) fn reader(
     let unknown = topic.partitions.iter().find_map(|(_, partition)| partition.as_ref().err());
     let activity = match (stats.iter().find_map(|one| one.consumers.first()), unknown) {
         (Some(consumer), _) => Activity::Active(who(consumer)),
-        (None, Some(problem)) => Activity::Unknown(problem.words.clone()),
+        (None, Some(problem)) => Activity::Unknown(problem.message.clone()),
         (None, None) => Activity::Idle,
     };
     let facts = Facts {
@@ -236,7 +236,7 @@ fn lane(
         position: Position::At(ledgers.cursor(cursor.position)),
         holes: Holes::Done(cursor.done.clone()),
         // Pulsar deletes nothing after a cursor. It moves the cursor first.
-        standing: Standing::Within,
+        standing: PositionStatus::Within,
         lag: lag.into_iter().filter_map(|(amount, unit)| Some(Measure::exact(amount?, unit))).collect(),
         margins: policies.map(|policies| margins(stats, policies, now)).unwrap_or_default(),
         has_unknown_margin: stats.msg_backlog > 0 && policies.is_none(),

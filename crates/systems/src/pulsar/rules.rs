@@ -47,9 +47,9 @@ const RECORDS_EXPIRED: Rule = Rule {
         each_lane(listing, |_, lane| {
             let expired = lane.native.get::<LaneFacts>().filter(|facts| facts.expired_entries > 0)?;
             let expired = Measure::exact(expired.expired_entries, Unit::Entries);
-            let says = format!("{expired} of {} expired without an acknowledgement", lane.name);
+            let message = format!("{expired} of {} expired without an acknowledgement", lane.name);
             let fix = "raise messageTTL; then move the subscription back if retention still has them, or get them from their origin";
-            Some(Alarm::by_hand(Severity::Critical, says, fix))
+            Some(Alarm::by_hand(Severity::Critical, message, fix))
         })
     },
 };
@@ -68,9 +68,9 @@ const NOBODY_KEEPS_RECORDS: Rule = Rule {
     check: |listing, _| {
         let mut hits = each_lane(listing, |reader, lane| {
             (lane.position == Position::Never).then(|| {
-                let says = format!("the subscription does not exist in the partition {}", lane.name);
+                let message = format!("the subscription does not exist in the partition {}", lane.name);
                 let operands = [&reader.address.to_string(), "earliest"];
-                let mut alarm = Alarm::command(Severity::Warning, says, "group reset", &operands);
+                let mut alarm = Alarm::command(Severity::Warning, message, "group reset", &operands);
                 if let Fix::Milepost(command) = &mut alarm.fix {
                     command.flags.push(("--lane", Some(lane.name.clone())));
                 }
@@ -108,12 +108,12 @@ const TOO_MANY_HOLES: Rule = Rule {
             let count = Some(ranges.len() as u64).filter(|count| *count > 0)?;
             let known = reader.native.get::<Facts>()?.ranges_max;
             let (limit, verb) = known.map_or((RANGES_MAX_DEFAULT, "is by default"), |limit| (limit, "is"));
-            let says = format!(
+            let message = format!(
                 "{} has {count} acknowledged ranges after the position, and managedLedgerMaxUnackedRangesToPersist {verb} {limit}",
                 lane.name
             );
             let fix = "acknowledge the open messages, or send them to a retry or dead-letter topic";
-            is_near(count, limit).then(|| Alarm::by_hand(Severity::Warning, says, fix))
+            is_near(count, limit).then(|| Alarm::by_hand(Severity::Warning, message, fix))
         })
     },
 };
@@ -132,7 +132,7 @@ const STUCK_HOLE: Rule = Rule {
     check: |listing, _| {
         each_lane(listing, |_, lane| {
             let facts: LaneFacts = lane.native.get()?;
-            let says = if facts.is_blocked {
+            let message = if facts.is_blocked {
                 let open = Measure::exact(facts.unacked_messages, Unit::Messages);
                 format!("Pulsar has stopped delivering from {}, with {open} not acknowledged", lane.name)
             } else {
@@ -144,7 +144,7 @@ const STUCK_HOLE: Rule = Rule {
                 )
             };
             let fix = "look for the message after the position in the consumer's log, and give the consumer a dead-letter policy";
-            Some(Alarm::by_hand(Severity::Warning, says, fix))
+            Some(Alarm::by_hand(Severity::Warning, message, fix))
         })
     },
 };
@@ -166,10 +166,10 @@ const BACKLOG_QUOTA: Rule = Rule {
     check: |listing, _| {
         let mut hits = each_reader(listing, |reader| {
             let Policies { quota_bytes, quota_seconds, .. } = policies(reader)?;
-            let says = "the backlog quota has the policy consumer_backlog_eviction";
+            let message = "the backlog quota has the policy consumer_backlog_eviction";
             let fix = "choose producer_request_hold, unless messages may be lost";
             let evicts = quota_bytes.iter().chain(&quota_seconds).any(Quota::evicts);
-            evicts.then(|| Alarm::by_hand(Severity::Notice, says, fix))
+            evicts.then(|| Alarm::by_hand(Severity::Notice, message, fix))
         });
         hits.extend(stopping_producers(listing));
         hits
@@ -190,11 +190,11 @@ fn stopping_producers(listing: &Listing) -> impl Iterator<Item = Hit> {
             let used = used.filter(|used| is_near(*used, limit))?;
             let severity = if used >= limit { Severity::Critical } else { Severity::Warning };
             let [used, limit] = [used, limit].map(|amount| Measure::exact(amount, unit));
-            let says = format!(
+            let message = format!(
                 "the backlog in {} is {used}, and {policy} stops the producers at {limit}",
                 lane.name
             );
-            Some(Alarm::by_hand(severity, says, "let the consumer catch up, or raise the quota"))
+            Some(Alarm::by_hand(severity, message, "let the consumer catch up, or raise the quota"))
         })
     };
     listing.readers.iter().filter_map(|reader| Some((reader, policies(reader)?))).flat_map(
@@ -219,9 +219,9 @@ const NEAR_EXPIRY: Rule = Rule {
             let facts = reader.native.get::<Facts>().filter(|facts| !facts.is_replicated)?;
             let minutes = facts.policies?.subscription_expiration_minutes?;
             let is_told = reader.lanes.iter().flat_map(|lane| &lane.margins).any(|one| one.loses == Loss::Position);
-            let says = format!("it is idle since an unknown time, and subscriptionExpirationTime deletes it after {minutes} min");
+            let message = format!("it is idle since an unknown time, and subscriptionExpirationTime deletes it after {minutes} min");
             let fix = "start the consumer, or raise subscriptionExpirationTime";
-            (reader.activity == Activity::Idle && !is_told).then(|| Alarm::by_hand(Severity::Notice, says, fix))
+            (reader.activity == Activity::Idle && !is_told).then(|| Alarm::by_hand(Severity::Notice, message, fix))
         }));
         hits
     },

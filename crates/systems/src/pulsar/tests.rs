@@ -142,11 +142,11 @@ fn place(text: &str) -> Target {
 
 #[test]
 fn an_address_of_the_binary_protocol_is_told_the_admin_port() {
-    for (address, says) in
+    for (address, message) in
         [("pulsar://h:6650", "pulsar+http://HOST:8080/"), ("pulsar+ssl://h", "pulsar+https://HOST:8443/")]
     {
         let problem = open(&Address::parse(address).unwrap(), &Context::default()).err().unwrap();
-        assert!(problem.cause == Cause::Invalid && problem.words.contains(says), "{problem}");
+        assert!(problem.cause == Cause::Invalid && problem.message.contains(message), "{problem}");
     }
 }
 
@@ -203,9 +203,9 @@ fn a_partition_that_cannot_be_read_is_unknown_and_never_absent() {
     let server = Server::new();
     server.set("/o-partition-1/internalStats", &["lastConfirmedEntry"], json!("?"));
     let listing = server.open("t/n").read(Effort::Routine).unwrap();
-    assert!(listing.missing[0].words.contains("lastConfirmedEntry"));
+    assert!(listing.missing[0].message.contains("lastConfirmedEntry"));
     assert!(matches!(listing.readers[0].lanes[1].position, Position::Unknown(_)));
-    assert!(server.plan(&Target::Latest).unwrap_err().words.contains("cannot tell whether"));
+    assert!(server.plan(&Target::Latest).unwrap_err().message.contains("cannot tell whether"));
     assert_eq!(server.open("t/n/o/x").read(Effort::Routine).unwrap_err().cause, Cause::Other);
 }
 
@@ -217,7 +217,7 @@ fn a_look_gives_up_on_a_server_that_is_down() {
     assert_eq!(server.open("t/n/o").read(Effort::Routine).unwrap_err().cause, Cause::Unreachable);
     assert!(server.mock.lines().len() < 20);
     server.set("/o/partitions", &[], json!({ "partitions": u64::MAX }));
-    assert!(server.open("t/n/o").read(Effort::Routine).unwrap_err().words.contains("more than 100000"));
+    assert!(server.open("t/n/o").read(Effort::Routine).unwrap_err().message.contains("more than 100000"));
 }
 
 #[test]
@@ -266,13 +266,13 @@ fn each_target_counts_entries_and_what_is_acknowledged() {
     assert!(server.plan(&place("9:2")).unwrap().notes[0].ends_with("after the target: 2 entries come again"));
     assert!(server.plan(&Target::Shift(-3)).unwrap().notes[0].contains("only 2 entries before"));
     assert_eq!(server.cursor("7:1").plan(&Target::Latest).unwrap().undo, Undo::Exact);
-    assert!(server.plan(&place("7:2")).unwrap().is_void());
+    assert!(server.plan(&place("7:2")).unwrap().is_noop());
 }
 
 #[test]
 fn a_place_from_which_pulsar_would_go_elsewhere_is_refused() {
     let server = Server::new();
-    for (text, says) in [
+    for (text, message) in [
         ("10:3", "beyond the end"),
         ("11:0", "beyond the end"),
         ("3:0", "before the oldest entry of o-partition-0 (7:0)"),
@@ -280,11 +280,11 @@ fn a_place_from_which_pulsar_would_go_elsewhere_is_refused() {
         ("8:1", "use --lane o-partition-1"),
         ("7", "expected LEDGER:ENTRY"),
     ] {
-        let words = server.plan(&place(text)).unwrap_err().words;
-        assert!(words.contains(says), "{words}");
+        let words = server.plan(&place(text)).unwrap_err().message;
+        assert!(words.contains(message), "{words}");
     }
     let both = server.open("t/n/o/s").plan(&server.reader(), &place("9:1")).unwrap_err();
-    assert!(both.words.ends_with("use --lane o-partition-0"), "{both}");
+    assert!(both.message.ends_with("use --lane o-partition-0"), "{both}");
 }
 
 #[test]
@@ -300,12 +300,12 @@ fn latest_is_the_end_that_the_user_saw() {
 fn a_restore_says_what_comes_again_and_refuses_what_is_gone() {
     let server = Server::new();
     let saved = Target::Saved(Saved::of(&server.reader()));
-    assert!(server.plan(&saved).unwrap().is_void());
+    assert!(server.plan(&saved).unwrap().is_noop());
     let plan = server.cursor("10:1").plan(&saved).unwrap();
     assert_eq!(plan.steps[0].effect, Effect::Replays(entries(8)));
     assert!(plan.notes[0].ends_with("cannot be set: 4 entries come again"), "{plan:?}");
     server.set("/o-partition-0/internalStats", &["ledgers"], json!([{ "ledgerId": 10, "entries": 0 }]));
-    let words = server.plan(&saved).unwrap_err().words;
+    let words = server.plan(&saved).unwrap_err().message;
     assert!(
         words.contains("deleted the entries of o-partition-0 between") && words.contains("use earliest"),
         "{words}"
@@ -327,7 +327,7 @@ fn a_restore_creates_a_deleted_subscription() {
         [0, 1].map(|index| format!("PUT /o-partition-{index}/subscription/s?replicated=true"))
     );
     server.set("/o-partition-1/stats", &["topicCreationTimeStamp"], json!(7));
-    assert!(adapter.plan(&absent, &saved).unwrap_err().words.contains("o-partition-1 was replaced"));
+    assert!(adapter.plan(&absent, &saved).unwrap_err().message.contains("o-partition-1 was replaced"));
 }
 
 #[test]
@@ -342,7 +342,7 @@ fn a_signal_ends_a_move_and_a_failure_leaves_no_part_of_a_keeper() {
     assert_eq!(Vec::from_iter(methods), expected);
     let plan = adapter.plan(&reader, &Target::Earliest).unwrap();
     server.context.stop.set();
-    assert!(adapter.apply(&reader, &Target::Earliest, &plan).unwrap_err().words.starts_with("interrupted"));
+    assert!(adapter.apply(&reader, &Target::Earliest, &plan).unwrap_err().message.starts_with("interrupted"));
     assert_eq!(adapter.release().unwrap_err().cause, Cause::Invalid);
     assert_eq!(server.changes().len(), expected.len());
     assert_eq!(server.open(&format!("t/n/o/{KEEPER}")).release(), Ok(()));
@@ -441,7 +441,7 @@ fn a_plan_names_the_limits_of_its_keeper() {
     assert!(stopping.keeper.unwrap().ends_with("stops the producers when its backlog reaches 500 bytes"));
     for limit in ["/o/maxSubscriptionsPerTopic", "/admin/v2/namespaces/t/n/maxSubscriptionsPerTopic"] {
         assert_eq!(with(limit, &[], json!(3)).unwrap().room.unwrap().free, 2);
-        assert!(with(limit, &[], json!(1)).unwrap_err().words.contains("leaves no room for a keeper"));
+        assert!(with(limit, &[], json!(1)).unwrap_err().message.contains("leaves no room for a keeper"));
         assert_eq!(with(limit, &[], json!(0)).unwrap().room, None);
     }
 }

@@ -67,7 +67,7 @@ fn settings_that_cannot_work_are_refused_without_their_values() {
         ("x+http://127.0.0.1?ca=a.pem", &[], "write x+https://"),
         ("x+http:///a", &[], "no host"),
     ] {
-        let Problem { cause, words } = open(address, values).err().unwrap();
+        let Problem { cause, message: words } = open(address, values).err().unwrap();
         assert!(cause == Cause::Invalid && words.contains(says) && !words.contains("hunter2"), "{words}");
     }
 }
@@ -89,7 +89,7 @@ fn the_login_follows_a_redirect_only_to_a_named_server() {
     let owner = always(204, "");
     let first = redirecting(format!("http://127.0.0.1:{}/b?authoritative=true", owner.port));
     let refused = failure(&to(&[&first], &[TOKEN]));
-    assert!(refused.cause == Cause::Denied && refused.words.ends_with("redirects=127.0.0.1"), "{refused}");
+    assert!(refused.cause == Cause::Denied && refused.message.ends_with("redirects=127.0.0.1"), "{refused}");
     assert!(owner.lines().is_empty());
     let allowed = [TOKEN, ("redirects", "127.0.0.2, 127.0.0.1")];
     for rest in [to(&[&first], &allowed), to(&[&first, &owner], &[TOKEN]), to(&[&first], &[])] {
@@ -130,7 +130,7 @@ fn a_redirect_cannot_disguise_its_host_or_drop_the_encryption() {
 #[test]
 fn redirects_have_an_end() {
     let circle = redirecting("/a".to_owned());
-    assert!(failure(&to(&[&circle], &[TOKEN])).words.contains("more than 5 times"));
+    assert!(failure(&to(&[&circle], &[TOKEN])).message.contains("more than 5 times"));
     assert_eq!(circle.lines().len(), REDIRECTS_MAX + 1);
 }
 
@@ -140,7 +140,7 @@ fn a_read_passes_over_dead_hosts_once() {
     let rest = to(&[&dead, &starting, &good], &[]);
     assert_eq!((rest.get("/a"), rest.get("/a")), (Ok(1), Ok(1)));
     assert_eq!([&dead, &starting, &good].map(|mock| mock.lines().len()), [1, 1, 2]);
-    let Problem { cause, words } = failure(&to(&[&starting, &dead], &[]));
+    let Problem { cause, message: words } = failure(&to(&[&starting, &dead], &[]));
     assert_eq!(cause, Cause::Unreachable);
     assert!([starting.port, dead.port].iter().all(|port| words.contains(&format!(":{port}"))), "{words}");
 }
@@ -164,7 +164,7 @@ fn a_read_is_repeated_while_its_failure_can_pass() {
     let mock = Mock::with_statuses(&[0, 503, 429, 200, 500, 409], "1");
     let rest = with_retries(&mock);
     assert_eq!(rest.get("/a"), Ok(1));
-    assert!(failure(&rest).words.contains("status 500") && failure(&rest).words.contains("status 409"));
+    assert!(failure(&rest).message.contains("status 500") && failure(&rest).message.contains("status 409"));
 }
 
 #[test]
@@ -191,7 +191,7 @@ fn each_status_has_its_cause() {
         (200, "", Cause::Other, "check the port and the scheme"),
     ] {
         let problem = failure(&to(&[&always(status, body)], &[]));
-        assert!(problem.cause == cause && problem.words.ends_with(says), "{problem:?}");
+        assert!(problem.cause == cause && problem.message.ends_with(says), "{problem:?}");
     }
     assert_eq!(to(&[&always(204, "")], &[]).get::<Option<u8>>("/a"), Ok(None));
 }
@@ -203,24 +203,24 @@ fn an_error_repeats_no_secret_of_an_answer() {
         answer(401, &json!({ "reason": reason }).to_string())
     });
     for values in [&[TOKEN][..], &[("user", "u"), ("password", "hunter2")]] {
-        let words = failure(&to(&[&echo], values)).words;
+        let words = failure(&to(&[&echo], values)).message;
         assert!(words.contains(" *** or *** is wrong"), "{words}");
     }
-    assert!(!failure(&to(&[&always(200, r#""hunter2""#)], &[])).words.contains("hunter2"));
+    assert!(!failure(&to(&[&always(200, r#""hunter2""#)], &[])).message.contains("hunter2"));
 }
 
 #[test]
 fn an_answer_can_be_neither_huge_nor_late() {
     let huge = Mock::new(|_| answer(200, &" ".repeat(usize::try_from(ANSWER_BYTES_MAX).unwrap() + 1)));
-    assert!(failure(&to(&[&huge], &[])).words.ends_with("more than 67108864 bytes"));
+    assert!(failure(&to(&[&huge], &[])).message.ends_with("more than 67108864 bytes"));
     let wordy = Mock::new(|_| answer(500, &json!({ "reason": "é".repeat(9000) }).to_string()));
-    assert_eq!(failure(&to(&[&wordy], &[])).words.matches('é').count(), REASON_CHARS_MAX);
+    assert_eq!(failure(&to(&[&wordy], &[])).message.matches('é').count(), REASON_CHARS_MAX);
 
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = Address::parse(&format!("x+http://{}", silent.local_addr().unwrap())).unwrap();
     let context = Context { timeout: Duration::from_millis(50), ..Context::default() };
     let late = failure(&Rest::new(&address, &context, 1, "X").unwrap());
-    assert!(late.cause == Cause::Unreachable && late.words.ends_with("within 50ms"), "{late}");
+    assert!(late.cause == Cause::Unreachable && late.message.ends_with("within 50ms"), "{late}");
 }
 
 #[test]
@@ -257,8 +257,8 @@ fn a_client_certificate_is_a_login() {
 
     assert_eq!(failure(&open(&address, &[("ca", &ca)]).unwrap()).cause, Cause::Unreachable);
     assert!(
-        failure(&open(&address, &[("cert", &cert), ("key", &key)]).unwrap()).words.contains("certificate")
+        failure(&open(&address, &[("cert", &cert), ("key", &key)]).unwrap()).message.contains("certificate")
     );
     let unfit = open(&address, &[("cert", &cert), ("key", &path("server-key"))]).err().unwrap();
-    assert!(unfit.cause == Cause::Invalid && unfit.words.contains("do not fit"), "{unfit}");
+    assert!(unfit.cause == Cause::Invalid && unfit.message.contains("do not fit"), "{unfit}");
 }

@@ -120,7 +120,7 @@ mod tests {
         let host = silent.local_addr().unwrap();
         let problem = problem(&format!("zookeeper://{host}/billing"));
         assert_eq!(problem.cause, Cause::Unreachable, "{problem}");
-        assert!(problem.words.contains(&host.to_string()), "{problem}");
+        assert!(problem.message.contains(&host.to_string()), "{problem}");
     }
 
     /// Opens a session. Then it ends the connection at the first request, or says of each node that it does not exist.
@@ -166,7 +166,7 @@ mod tests {
             ("zookeeper://ops@127.0.0.1:1/billing", "set ZOOKEEPER_PASSWORD"),
         ] {
             let problem = problem(address);
-            assert!(problem.cause == Cause::Invalid && problem.words.contains(words), "{problem}");
+            assert!(problem.cause == Cause::Invalid && problem.message.contains(words), "{problem}");
         }
     }
 }

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use milepost_admin::counted;
 use milepost_client::TopicPartition;
+use milepost_kafka_admin::counted;
 use milepost_model::{Offset, PartitionIndex};
 use milepost_positions::{Activity, Address, Lane, Listing, Native, Position, Problem, Reader};
 use serde::{Deserialize, Serialize};
@@ -51,7 +51,7 @@ pub(super) fn listing(address: &Address, groups: Vec<Group>) -> Result<Listing, 
                 counted(ids.len(), "consumer"),
                 ids[0]
             )),
-            Err(problem) => Activity::Unknown(problem.words),
+            Err(problem) => Activity::Unknown(problem.message),
         };
         let (address, lanes) = (address.with_path([name]), lanes.into_values().collect());
         listing.readers.push(Reader { address, activity, lanes, native: Native::default() });
@@ -105,7 +105,7 @@ pub(super) mod tests {
             ["orders:2 none", "orders:3 none", "orders:4 unknown", "orders:10 7"]
         );
         assert_eq!(
-            listing.unseen[0].words,
+            listing.unseen[0].message,
             "billing: left out 1 node whose name is not the number of a partition"
         );
     }

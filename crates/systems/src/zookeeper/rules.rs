@@ -1,8 +1,8 @@
 //! The rules that compare a group in ZooKeeper with the Kafka group of the same name.
 
-use milepost_admin::counted;
+use milepost_kafka_admin::counted;
 use milepost_positions::rules::{Alarm, Rule, RuleInfo, Severity, each_reader};
-use milepost_positions::{Activity, Reader, Standing};
+use milepost_positions::{Activity, PositionStatus, Reader};
 
 use super::reader::Facts;
 use crate::kafka::commits::Commits;
@@ -24,7 +24,7 @@ pub(super) const NOT_MIGRATED: Rule = Rule {
             let placed = reader
                 .lanes
                 .iter()
-                .filter(|lane| lane.position.place().is_some() && lane.standing != Standing::Gone);
+                .filter(|lane| lane.position.place().is_some() && lane.standing != PositionStatus::Gone);
             let alone: Vec<_> = placed.filter(|lane| !group.offsets.contains_key(&lane.name)).collect();
             let says = format!(
                 "only ZooKeeper has the offset in {}, such as {}",
@@ -69,14 +69,14 @@ pub(super) const TWO_STORES_DIFFER: Rule = Rule {
 };
 
 /// While old consumers run, nothing is wrong yet, and a copy would be outdated at once.
-fn copy(reader: &Reader, group: &Commits, says: String) -> Alarm {
+fn copy(reader: &Reader, group: &Commits, message: String) -> Alarm {
     if matches!(reader.activity, Activity::Active(_)) {
         let fix = "before you change the client, stop the old consumers and copy the offsets with `milepost group copy`";
-        return Alarm::by_hand(Severity::Notice, says, fix);
+        return Alarm::by_hand(Severity::Notice, message, fix);
     }
     Alarm::command(
         Severity::Warning,
-        says,
+        message,
         "group copy",
         &[&reader.address.to_string(), &group.address.to_string()],
     )

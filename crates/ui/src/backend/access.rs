@@ -35,7 +35,7 @@ impl Access {
 
 /// The same words for a wrong name and a wrong password.
 fn denied() -> Problem {
-    Problem { words: "the name or the password is wrong".to_owned(), is_denied: true }
+    Problem { message: "the name or the password is wrong".to_owned(), is_denied: true }
 }
 
 /// Compares hashes under a new key, so that the time tells nothing about the password.

@@ -2,29 +2,29 @@
 
 use std::time::{Duration, Instant};
 
-use milepost_admin::Target;
-use milepost_admin::plan::Unchanged;
-use milepost_admin::plan::reset::Metadata;
+use milepost_kafka_admin::Target;
+use milepost_kafka_admin::plan::Unchanged;
+use milepost_kafka_admin::plan::reset::Metadata;
 use milepost_ops::change::{self, Approval, Document, Notice, Options, Prepared, Request, Reset};
 use milepost_ops::select::Selection;
 use milepost_ops::{Error, Session, clock, quote};
 use milepost_positions::Consent;
 
 use super::setup::Subject;
-use crate::{Apply, Change, Problem, Wish};
+use crate::{Apply, Change, ChangeRequest, Problem};
 
 /// How long a plan waits for its answer.
 const PLAN_LIFETIME: Duration = Duration::from_secs(600);
 
 pub(super) fn plan(
     mut subject: Subject,
-    wish: &Wish,
+    asked: &ChangeRequest,
     may_apply: bool,
 ) -> Result<(Change, Option<Apply>), Problem> {
     // A change has the client id of the commands, by which the server knows that a person has confirmed it.
     subject.session.identity.client_id = None;
-    let (request, options) = (request(&subject, wish)?, options(&subject, wish)?);
-    let mut change = Change { command: command(&subject, wish), ..Change::default() };
+    let (request, options) = (request(&subject, asked)?, options(&subject, asked)?);
+    let mut change = Change { command: command(&subject, asked), ..Change::default() };
     let planned = change::plan(&subject.session, request, &options).and_then(|mut prepared| {
         describe(&subject.session, &mut prepared, &mut change)?;
         if may_apply && !prepared.subjects().is_empty() && prepared.refusals().is_empty() {
@@ -77,15 +77,15 @@ fn apply(
     session.fail(report.errors)
 }
 
-fn request(subject: &Subject, wish: &Wish) -> Result<Request, Problem> {
+fn request(subject: &Subject, asked: &ChangeRequest) -> Result<Request, Problem> {
     let name = subject.name.clone();
-    Ok(match (wish.target.clone(), &wish.event, wish.snapshot.clone()) {
+    Ok(match (asked.target.clone(), &asked.event, asked.snapshot.clone()) {
         (Some(target), None, None) => {
             check_target(&subject.session, &target)?;
             Request::Reset(Reset {
                 selection: Selection::one(&name),
                 target,
-                all_topics: wish.lane.is_none(),
+                all_topics: asked.lane.is_none(),
                 metadata: Metadata::Cleared,
                 unchanged: Unchanged::Skipped,
             })
@@ -103,12 +103,12 @@ fn request(subject: &Subject, wish: &Wish) -> Result<Request, Problem> {
     })
 }
 
-fn options(subject: &Subject, wish: &Wish) -> Result<Options, Problem> {
+fn options(subject: &Subject, asked: &ChangeRequest) -> Result<Options, Problem> {
     let mut options = Options {
-        consent: Consent { irreversible: wish.is_drastic, recreate: wish.is_drastic },
+        consent: Consent { irreversible: asked.force, recreate: asked.force },
         ..Options::default()
     };
-    match (&wish.lane, &subject.address) {
+    match (&asked.lane, &subject.address) {
         (Some(lane), None) => options.topics.push(lane.parse().map_err(Problem::new)?),
         (lane, _) => options.lanes.extend(lane.clone()),
     }
@@ -116,20 +116,20 @@ fn options(subject: &Subject, wish: &Wish) -> Result<Options, Problem> {
 }
 
 /// The command that does the same; `None` if no shell can pass it.
-fn command(Subject { name, session, address, .. }: &Subject, wish: &Wish) -> Option<String> {
+fn command(Subject { name, session, address, .. }: &Subject, asked: &ChangeRequest) -> Option<String> {
     let mut flags = session.cluster_flags();
     flags.extend(session.timeout.map(|timeout| format!(" --timeout {}", timeout.as_secs_f64())));
-    let (command, operands) = match (&wish.target, &wish.snapshot) {
+    let (command, operands) = match (&asked.target, &asked.snapshot) {
         (Some(target), _) => ("group reset", vec![name, target]),
         (_, Some(snapshot)) => ("group snapshot restore", vec![snapshot, name]),
         _ => ("group undo", vec![name]),
     };
-    flags.extend(wish.event.iter().map(|event| quote::flag("--event", event)));
-    match &wish.lane {
+    flags.extend(asked.event.iter().map(|event| quote::flag("--event", event)));
+    match &asked.lane {
         Some(lane) => flags += &quote::flag(if address.is_none() { "--topic" } else { "--lane" }, lane),
-        None => flags.extend((address.is_none() && wish.target.is_some()).then_some(" --all-topics")),
+        None => flags.extend((address.is_none() && asked.target.is_some()).then_some(" --all-topics")),
     }
-    flags.extend(wish.is_drastic.then_some(" --irreversible --recreate"));
+    flags.extend(asked.force.then_some(" --irreversible --recreate"));
     flags.extend([session.history_flag(), session.snapshots_flag()]);
     let operands = operands.iter().map(|operand| operand.as_str());
     operands.clone().all(quote::can_be_passed).then(|| quote::command(command, operands, &flags))

@@ -10,7 +10,7 @@ use milepost_positions::Address;
 use milepost_systems::System;
 
 use crate::model::{Check, Checks, Finding, Severity, Skip, When};
-use crate::{Problem, Wish};
+use crate::{ChangeRequest, Problem};
 
 /// A check with its notes. The most severe findings come first.
 pub(super) struct Checked {
@@ -84,7 +84,7 @@ fn without_findings(checked: &Checked) -> Checks {
         .examined
         .unseen
         .iter()
-        .map(|reason| reason.words.clone())
+        .map(|reason| reason.message.clone())
         .chain(checked.notes.iter().cloned());
     Checks { unseen: unseen.collect(), ..Checks::default() }
 }
@@ -104,31 +104,33 @@ fn finding(found: &doctor::Finding, checked: &Checked) -> Finding {
             doctor::Severity::Warning => Severity::Warning,
             doctor::Severity::Critical => Severity::Critical,
         },
-        says: found.says.clone(),
+        message: found.message.clone(),
         why: found.why,
         fix: checked.examined.fix(&found.fix),
         is_command: !matches!(found.fix, Fix::ByHand(_)),
-        wish: wish(found),
+        request: request(found),
     }
 }
 
 /// The fix as a change, if the page would run exactly that command.
-fn wish(found: &doctor::Finding) -> Option<Wish> {
+fn request(found: &doctor::Finding) -> Option<ChangeRequest> {
     let Fix::Milepost(command) = &found.fix else { return None };
     let (reader, rest) = command.operands.split_first()?;
-    let mut wish = match (command.name, rest) {
+    let mut request = match (command.name, rest) {
         _ if Some(reader) != found.subject.group.as_ref() => return None,
-        ("group reset", [target]) => Wish { target: Some(target.clone()), ..Wish::default() },
-        ("group undo", []) => Wish::default(),
+        ("group reset", [target]) => {
+            ChangeRequest { target: Some(target.clone()), ..ChangeRequest::default() }
+        }
+        ("group undo", []) => ChangeRequest::default(),
         _ => return None,
     };
     for (flag, value) in &command.flags {
         match *flag {
-            "--event" => wish.event.clone_from(value),
-            "--topic" | "--lane" if wish.lane.is_none() => wish.lane.clone_from(value),
+            "--event" => request.event.clone_from(value),
+            "--topic" | "--lane" if request.lane.is_none() => request.lane.clone_from(value),
             "--all-topics" => {}
             _ => return None,
         }
     }
-    (wish.target.is_some() || wish.event.is_some()).then_some(wish)
+    (request.target.is_some() || request.event.is_some()).then_some(request)
 }

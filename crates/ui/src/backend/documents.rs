@@ -5,7 +5,7 @@ use milepost_ops::documents::group_describe::GroupDescribe;
 use milepost_ops::documents::group_peek::GroupPeek;
 use milepost_ops::documents::positions::{Reader, Readers};
 use milepost_ops::inspect::{self, describe, history, peek};
-use milepost_ops::pipeline::{Looker, Pipeline};
+use milepost_ops::pipeline::{Pipeline, Poller};
 use milepost_ops::select::Selection;
 use milepost_ops::{Error, doctor, forecast, recorded};
 use milepost_positions::Effort;
@@ -33,10 +33,10 @@ pub(super) fn of(subject: &Subject, document: &Document) -> Result<Value, Proble
             json!(GroupDescribe(Groups::new(groups, &described.errors)))
         }
         (Document::Describe, Some(address)) => {
-            let look =
-                Looker::new(&Pipeline::with(session, vec![address.clone()])?)?.look(Effort::Thorough)?;
-            let readers = look.readers().map(|(system, reader)| Reader::new(system, reader)).collect();
-            json!(Readers::new(&look, readers))
+            let poll =
+                Poller::new(&Pipeline::with(session, vec![address.clone()])?)?.poll(Effort::Thorough)?;
+            let readers = poll.readers().map(|(system, reader)| Reader::new(system, reader)).collect();
+            json!(Readers::new(&poll, readers))
         }
         (Document::History, None) => {
             let query = history::Query {

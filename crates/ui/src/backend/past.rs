@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use milepost_admin::recorded::{progress, words};
-use milepost_admin::time::write_time;
-use milepost_admin::{GroupFacts, gather};
 use milepost_client::Cluster;
 use milepost_history::{EventKind, Tier};
+use milepost_kafka_admin::recorded::{progress, words};
+use milepost_kafka_admin::time::write_time;
+use milepost_kafka_admin::{GroupFacts, gather};
 use milepost_model::Timestamp;
 use milepost_ops::clock;
 use milepost_ops::log::Operation;
@@ -52,24 +52,23 @@ pub(super) fn of_group(mut cluster: Cluster, subject: &Subject, span_ms: i64) ->
     let history = &found.history;
     let skipping: BTreeSet<String> =
         history.skips(now).iter().map(|skip| skip.event.id().to_string()).collect();
-    let event = |event: &milepost_history::Event| {
-        let id = event.id().to_string();
-        Event {
-            time_ms: event.time.0,
-            kind: event.kind.name(),
-            says: event
-                .actor
-                .iter()
-                .fold(words::what(event), |says, actor| format!("{says}, by {}", words::who(actor)))
-                + &causes.of(event).map(Operation::explanation).unwrap_or_default(),
-            has_skipped: skipping.contains(&id),
-            id: (!matches!(event.kind, EventKind::Start | EventKind::Overtaken)).then_some(id),
-        }
-    };
+    let event =
+        |event: &milepost_history::Event| {
+            let id = event.id().to_string();
+            Event {
+                time_ms: event.time.0,
+                kind: event.kind.name(),
+                message: event.actor.iter().fold(words::what(event), |message, actor| {
+                    format!("{message}, by {}", words::who(actor))
+                }) + &causes.of(event).map(Operation::explanation).unwrap_or_default(),
+                has_skipped: skipping.contains(&id),
+                id: (!matches!(event.kind, EventKind::Start | EventKind::Overtaken)).then_some(id),
+            }
+        };
     let gap = |gap: &milepost_history::Gap| Event {
         time_ms: gap.until.0,
         kind: "gap",
-        says: words::gap(gap),
+        message: words::gap(gap),
         id: None,
         has_skipped: false,
     };
@@ -114,7 +113,7 @@ pub(super) fn of_reader(subject: &Subject, address: &Address, span_ms: i64) -> R
     let event = |event: milepost_ops::documents::positions::past::Event| Event {
         time_ms: event.time_ms,
         kind: event.kind,
-        says: event.words(),
+        message: event.words(),
         has_skipped: event.kind == "loss",
         id: event.id,
     };

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use milepost_client::{ClientError, Cluster, Login};
 use milepost_ops::documents::group_peek::GroupPeek;
 use milepost_ops::monitor::{GroupPoller, ReaderPoller};
-use milepost_ops::pipeline::Looker;
+use milepost_ops::pipeline::Poller;
 use milepost_ops::{Identity, Session};
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
@@ -16,8 +16,8 @@ use super::checks::{self, Checked};
 use super::setup::{Origin, POLL_TIMEOUT, Setup, Subject};
 use super::trails::Trails;
 use super::{changes, documents, past};
-use crate::model::{Checks, Key, Place, Poll, Story};
-use crate::{Apply, Change, Document, Problem, Source, Wish, lock};
+use crate::model::{Checks, Key, Place, Statuses, Story};
+use crate::{Apply, Change, ChangeRequest, Document, Problem, Source, lock};
 
 /// One check covers all systems but Kafka, because rules compare them. It serves those that ask within this time.
 const SHARED_CHECK: Duration = Duration::from_secs(4);
@@ -26,7 +26,7 @@ const OWN_SNAPSHOTS_MAX: usize = 1_000;
 /// Reads have a client id of their own, so that quotas and the verdict of `milepost test` can tell them from those of commands.
 const CLIENT_ID: &str = "milepost-ui";
 
-enum Poller {
+enum Polling {
     Groups(Box<GroupPoller>),
     Readers(ReaderPoller),
 }
@@ -36,7 +36,7 @@ pub(super) struct Principal {
     /// `None`: that of the profile.
     login: Option<Login>,
     /// One for each origin.
-    pollers: Vec<Mutex<Poller>>,
+    pollers: Vec<Mutex<Polling>>,
     trails: Vec<Mutex<Trails>>,
     readers_checked: Mutex<Option<(Instant, Arc<Checked>)>>,
     /// The snapshots that its own changes have saved, the latest last.
@@ -46,8 +46,8 @@ pub(super) struct Principal {
 impl Principal {
     pub(super) fn new(setup: Arc<Setup>, login: Option<Login>) -> Self {
         let poller = |origin: &Origin| match origin {
-            Origin::Kafka { .. } => Mutex::new(Poller::Groups(Box::default())),
-            Origin::Other(_) => Mutex::new(Poller::Readers(ReaderPoller::default())),
+            Origin::Kafka { .. } => Mutex::new(Polling::Groups(Box::default())),
+            Origin::Other(_) => Mutex::new(Polling::Readers(ReaderPoller::default())),
         };
         let (pollers, trails) = setup.origins.iter().map(|origin| (poller(origin), Mutex::default())).unzip();
         Self { setup, login, pollers, trails, readers_checked: Mutex::default(), snapshots: Arc::default() }
@@ -142,14 +142,14 @@ impl Source for Principal {
         self.setup.places.clone()
     }
 
-    fn poll(&self, source: usize) -> Result<Poll, Problem> {
+    fn poll(&self, source: usize) -> Result<Statuses, Problem> {
         let mut poller = lock(&self.pollers[source]);
         let mut polled = match (&mut *poller, &self.setup.origins[source]) {
-            (Poller::Groups(poller), Origin::Kafka { group, .. }) => {
+            (Polling::Groups(poller), Origin::Kafka { group, .. }) => {
                 poller.poll(|| self.connect(source), group.as_deref())?
             }
-            (Poller::Readers(poller), Origin::Other(address)) => {
-                poller.poll(address, || Looker::new(&self.setup.only(address)?))?
+            (Polling::Readers(poller), Origin::Other(address)) => {
+                poller.poll(address, || Poller::new(&self.setup.only(address)?))?
             }
             _ => unreachable!("each poller was made for its origin"),
         };
@@ -186,12 +186,12 @@ impl Source for Principal {
         documents::records(&self.visible_subject(key)?, Some(lane))
     }
 
-    fn plan(&self, key: &Key, wish: &Wish, may_apply: bool) -> (Change, Option<Apply>) {
-        let planned = self.visible_subject(key).and_then(|subject| match &wish.snapshot {
+    fn plan(&self, key: &Key, request: &ChangeRequest, may_apply: bool) -> (Change, Option<Apply>) {
+        let planned = self.visible_subject(key).and_then(|subject| match &request.snapshot {
             Some(snapshot) if !self.may_restore(snapshot) => Err(changes::of_others(snapshot)),
-            _ => changes::plan(subject, wish, may_apply),
+            _ => changes::plan(subject, request, may_apply),
         });
         let planned = planned.map(|(change, apply)| (change, apply.map(|apply| self.remembering(apply))));
-        planned.unwrap_or_else(|problem| (Change { error: Some(problem.words), ..Change::default() }, None))
+        planned.unwrap_or_else(|problem| (Change { error: Some(problem.message), ..Change::default() }, None))
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use milepost_client::Login;
 use milepost_ops::addresses::{self, is_kafka};
-use milepost_ops::pipeline::{Looker, Pipeline};
+use milepost_ops::pipeline::{Pipeline, Poller};
 use milepost_ops::{DEFAULT_BOOTSTRAP, Error, Identity, Notes, Session};
 use milepost_positions::Address;
 use milepost_systems::{Moves, System, kafka};
@@ -95,7 +95,7 @@ impl Setup {
         for origin in &self.origins {
             match origin {
                 Origin::Kafka { session, .. } => session.check()?,
-                Origin::Other(address) => drop(Looker::new(&self.only(address)?)?),
+                Origin::Other(address) => drop(Poller::new(&self.only(address)?)?),
             }
         }
         Ok(())

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use milepost_ops::monitor::{GAP_MS, READERS_MAX, sums};
 
-use crate::model::{Poll, Row, Sample, Story};
+use crate::model::{ReaderStatus, Sample, Statuses, Story};
 
 /// The polls that are kept: as many as a spark line shows.
 const DOTS_MAX: usize = 40;
@@ -28,7 +28,7 @@ pub(super) struct Trails(BTreeMap<String, Trail>);
 
 impl Trails {
     /// Adds the recent lags to the rows. A reader that an incomplete poll lacks keeps a row, which says that it is unknown.
-    pub(super) fn note(&mut self, poll: &mut Poll) {
+    pub(super) fn note(&mut self, poll: &mut Statuses) {
         let mut before = std::mem::take(&mut self.0);
         for row in &mut poll.rows {
             let mut trail = before.remove(&row.name).unwrap_or_default();
@@ -38,11 +38,11 @@ impl Trails {
         }
         let Some(why) = poll.problems.first() else { return };
         for (name, trail) in before.into_iter().take(READERS_MAX.saturating_sub(self.0.len())) {
-            poll.rows.push(Row {
+            poll.rows.push(ReaderStatus {
                 name: name.clone(),
                 read_ms: trail.known_ms,
                 unknown: Some(why.clone()),
-                ..Row::default()
+                ..ReaderStatus::default()
             });
             self.0.insert(name, trail);
         }
@@ -69,7 +69,7 @@ impl Trails {
 }
 
 impl Trail {
-    fn add(&mut self, row: &Row) {
+    fn add(&mut self, row: &ReaderStatus) {
         if self.dots.back().is_some_and(|last| row.read_ms - last.time_ms >= GAP_MS) {
             self.dots.clear();
         }
@@ -90,10 +90,11 @@ mod tests {
 
     use super::*;
 
-    fn poll(names: &[&str], read_ms: i64, problems: &[&str]) -> Poll {
+    fn poll(names: &[&str], read_ms: i64, problems: &[&str]) -> Statuses {
         let lag = Lag::Behind { amount: 5, unit: "records", bound: Bound::Exact };
-        let row = |name: &&str| Row { name: (*name).to_owned(), read_ms, lag, ..Row::default() };
-        Poll {
+        let row =
+            |name: &&str| ReaderStatus { name: (*name).to_owned(), read_ms, lag, ..ReaderStatus::default() };
+        Statuses {
             rows: names.iter().map(row).collect(),
             problems: problems.iter().map(ToString::to_string).collect(),
         }

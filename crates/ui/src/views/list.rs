@@ -88,7 +88,7 @@ fn problems(board: &Board) -> Markup {
     let partial =
         board.poll.value.iter().filter(|_| board.poll.problem.is_none()).flat_map(|poll| &poll.problems);
     html! {
-        @if let Some(problem) = &board.poll.problem { p.notice.bad { strong { (board.place.address) } ": " (problem.words) } }
+        @if let Some(problem) = &board.poll.problem { p.notice.bad { strong { (board.place.address) } ": " (problem.message) } }
         @for words in partial.take(PROBLEMS_MAX) { p.notice.warn { (words) } }
     }
 }
@@ -189,7 +189,7 @@ fn finding(line: &Line<'_>, now_ms: i64) -> Markup {
                 @if line.row.unknown.is_none() || age_ms > 10_000 { "no answer for " (words::span(age_ms)) } @else { "not all known" }
             }
         } @else if let Some(finding) = line.finding() {
-            span class={ "chip " (words::severity(finding.severity)) } title=(finding.says) { (words::rule(finding.rule)) }
+            span class={ "chip " (words::severity(finding.severity)) } title=(finding.message) { (words::rule(finding.rule)) }
             @let others = line.findings.into_iter().flatten().filter(|one| one.rule != finding.rule);
             @let others = others.map(|one| one.rule).collect::<std::collections::BTreeSet<_>>().len();
             @if others > 0 { span.soft { " +" (others) } }
@@ -202,7 +202,7 @@ fn finding(line: &Line<'_>, now_ms: i64) -> Markup {
 fn general(frame: &Frame<'_>, board: &Board) -> Markup {
     let failed = board.checks.problem.as_ref().filter(|_| board.poll.problem.is_none());
     html! {
-        @if let Some(problem) = failed { p.notice.warn { "doctor could not check " (board.place.address) ": " (problem.words) } }
+        @if let Some(problem) = failed { p.notice.warn { "doctor could not check " (board.place.address) ": " (problem.message) } }
         @if let Some(checks) = &board.checks.value {
             details.checks open[checks.general.iter().any(|one| one.severity > Severity::Notice)] {
                 summary {
@@ -211,7 +211,7 @@ fn general(frame: &Frame<'_>, board: &Board) -> Markup {
                     @if !checks.unseen.is_empty() { ", with gaps" }
                 }
                 @for one in &checks.general {
-                    p { span class={ "chip " (words::severity(one.severity)) } { (words::rule(one.rule)) } " " (one.says) }
+                    p { span class={ "chip " (words::severity(one.severity)) } { (words::rule(one.rule)) } " " (one.message) }
                     @if one.is_command { (command(&one.fix)) } @else { p.soft { (one.fix) } }
                 }
                 @for words in checks.unseen.iter().take(PROBLEMS_MAX) { p { "Not checked: " (words) } }

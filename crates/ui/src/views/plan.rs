@@ -9,14 +9,14 @@ use milepost_ops::documents::positions::{Measure, Position};
 use super::{Frame, Motion, command, crumbs, figure, reader, words};
 use crate::model::{Key, Place};
 use crate::query::Query;
-use crate::{Change, Wish};
+use crate::{Change, ChangeRequest};
 
 /// `id` is that of a plan which can be applied.
 pub(crate) fn planned(
     frame: &Frame<'_>,
     place: &Place,
     key: &Key,
-    wish: &Wish,
+    request: &ChangeRequest,
     change: &Change,
     id: Option<&str>,
 ) -> Markup {
@@ -25,15 +25,15 @@ pub(crate) fn planned(
     let content = html! {
         (way_back(key))
         div.heading { h1 { span {
-            @match wish {
-                Wish { target: Some(target), .. } => { "Move to " code { (target) } }
-                Wish { event: Some(event), .. } => { "Go back to before event " code { (event) } }
-                Wish { snapshot: Some(_), .. } => "Undo the change",
+            @match request {
+                ChangeRequest { target: Some(target), .. } => { "Move to " code { (target) } }
+                ChangeRequest { event: Some(event), .. } => { "Go back to before event " code { (event) } }
+                ChangeRequest { snapshot: Some(_), .. } => "Undo the change",
                 _ => "Plan",
             }
         } } }
         @if let Some(error) = &change.error { p.notice.bad role="alert" { (error) } }
-        @if change.document.is_some() { (body(change)) } @else { (reader::target(place, key, &[], wish)) }
+        @if change.document.is_some() { (body(change)) } @else { (reader::target(place, key, &[], request)) }
         div.actions {
             @if let Some(id) = id {
                 form method="post" action="apply" {
@@ -41,8 +41,8 @@ pub(crate) fn planned(
                     input type="text" name="reason" maxlength=(REASON_CHARS_MAX) placeholder="Reason (optional)" aria-label="Reason, for the log of operations";
                     button.primary { "Apply this plan" }
                 }
-            } @else if needs_consent && !wish.is_drastic {
-                a.button href=(Query::of_wish(key, Wish { is_drastic: true, ..wish.clone() }).link("plan")) { "Accept that, and plan again" }
+            } @else if needs_consent && !request.force {
+                a.button href=(Query::of_request(key, ChangeRequest { force: true, ..request.clone() }).link("plan")) { "Accept that, and plan again" }
             }
             a.button href=(Query::of(key).link("reader")) { "Cancel" }
             p.soft {

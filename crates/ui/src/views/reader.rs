@@ -5,9 +5,9 @@ use milepost_ops::documents::Optional;
 use milepost_ops::documents::group_peek::{self, GroupPeek, Record};
 
 use super::{Frame, Motion, band, chart, command, crumbs, figure, words};
-use crate::Wish;
+use crate::ChangeRequest;
 use crate::listing::{Line, urgency};
-use crate::model::{Finding, Key, Lag, Lane, Place, Poll, Row, Story, When};
+use crate::model::{Finding, Key, Lag, Lane, Place, ReaderStatus, Statuses, Story, When};
 use crate::query::{Query, Span};
 use crate::shared::Seen;
 
@@ -22,7 +22,7 @@ const TEXT_CHARS_MAX: usize = 300;
 pub(crate) struct Detail {
     pub(crate) key: Key,
     pub(crate) place: Place,
-    pub(crate) poll: Seen<Poll>,
+    pub(crate) poll: Seen<Statuses>,
     pub(crate) story: Seen<Story>,
     /// The document of `group peek`, and its lane.
     pub(crate) records: Option<(Seen<GroupPeek>, String)>,
@@ -34,7 +34,7 @@ pub(crate) fn page(frame: &Frame<'_>, detail: &Detail, query: &Query) -> Markup 
     let check = story.value.as_ref().map(|story| &story.check);
     let line = row.map(|row| Line::new(key.source, row, check, poll.problem.is_some()));
     let problem =
-        poll.problem.as_ref().map(|problem| &problem.words).or(row.and_then(|row| row.unknown.as_ref()));
+        poll.problem.as_ref().map(|problem| &problem.message).or(row.and_then(|row| row.unknown.as_ref()));
     let content = html! {
         (band::patterns())
         (crumbs(&html! {}))
@@ -56,7 +56,7 @@ pub(crate) fn page(frame: &Frame<'_>, detail: &Detail, query: &Query) -> Markup 
         }
         div.columns {
             div { (history(frame, detail, row, query)) (records(detail)) }
-            div { @if row.is_some() || poll.value.is_none() { (findings(detail)) } (target(&detail.place, key, row.map_or(&[], |row| &row.lanes), &Wish::default())) @if let Some(row) = row { (members(row)) } }
+            div { @if row.is_some() || poll.value.is_none() { (findings(detail)) } (target(&detail.place, key, row.map_or(&[], |row| &row.lanes), &ChangeRequest::default())) @if let Some(row) = row { (members(row)) } }
         }
         footer {
             span.keys { kbd { "Esc" } " back" }
@@ -69,7 +69,7 @@ pub(crate) fn page(frame: &Frame<'_>, detail: &Detail, query: &Query) -> Markup 
     frame.around(words::name(&key.name), Motion::Live, &content)
 }
 
-fn unit(row: Option<&Row>) -> &'static str {
+fn unit(row: Option<&ReaderStatus>) -> &'static str {
     if let Some(Lag::Behind { unit, .. }) = row.map(|row| row.lag) { unit } else { "" }
 }
 
@@ -93,7 +93,7 @@ fn figures(frame: &Frame<'_>, line: &Line<'_>) -> Markup {
     }
 }
 
-fn lanes(frame: &Frame<'_>, detail: &Detail, row: &Row, query: &Query) -> Markup {
+fn lanes(frame: &Frame<'_>, detail: &Detail, row: &ReaderStatus, query: &Query) -> Markup {
     let mut lanes: Vec<&Lane> = row.lanes.iter().collect();
     if lanes.len() > ROWS_MAX {
         lanes.sort_by_key(|lane| urgency(lane));
@@ -148,8 +148,8 @@ fn shortened(text: &str) -> String {
 fn lacking<T>(seen: &Seen<T>) -> Markup {
     html! {
         @match (&seen.problem, &seen.value) {
-            (Some(problem), None) => p.empty { (problem.words) },
-            (Some(problem), Some(_)) => p.empty { "From " (words::time(seen.time_ms)) ": " (problem.words) },
+            (Some(problem), None) => p.empty { (problem.message) },
+            (Some(problem), Some(_)) => p.empty { "From " (words::time(seen.time_ms)) ": " (problem.message) },
             (None, None) => p.empty { "Reading…" },
             (None, Some(_)) => {}
         }
@@ -167,20 +167,20 @@ fn findings(detail: &Detail) -> Markup {
                 @let first = &alike[0];
                 article.found {
                     h3 { span class={ "chip " (words::severity(first.severity)) } { (words::severity(first.severity)) } (words::rule(first.rule)) }
-                    p { (first.says) }
+                    p { (first.message) }
                     @if alike.len() > 1 {
-                        details { summary { (alike.len() - 1) " more like this" } @for one in alike[1..].iter().take(ROWS_MAX) { p { (one.says) } } }
+                        details { summary { (alike.len() - 1) " more like this" } @for one in alike[1..].iter().take(ROWS_MAX) { p { (one.message) } } }
                     }
                     p.soft { (words::sentence(first.why)) }
                     @if first.is_command { (command(&first.fix)) } @else { p { strong { "Fix: " } (first.fix) } }
-                    @if let Some(wish) = &first.wish { a.button href=(Query::of_wish(&detail.key, wish.clone()).link("plan")) { "Plan this fix" } }
+                    @if let Some(request) = &first.request { a.button href=(Query::of_request(&detail.key, request.clone()).link("plan")) { "Plan this fix" } }
                 }
             }
         }
     }
 }
 
-fn history(frame: &Frame<'_>, detail: &Detail, row: Option<&Row>, query: &Query) -> Markup {
+fn history(frame: &Frame<'_>, detail: &Detail, row: Option<&ReaderStatus>, query: &Query) -> Markup {
     const SPANS: [(Span, &str); 4] =
         [(Span::Hour, "1 h"), (Span::Day, "24 h"), (Span::Week, "7 d"), (Span::Quarter, "90 d")];
     html! {
@@ -197,7 +197,7 @@ fn history(frame: &Frame<'_>, detail: &Detail, row: Option<&Row>, query: &Query)
                 (chart::chart(&detail.key, &story.samples, &story.events, unit(row)))
                 ol.events { @for event in story.events.iter().rev().take(ROWS_MAX) { li {
                     (words::time(event.time_ms))
-                    div { span.chip.warning[event.has_skipped] { (event.kind) } " " (event.says) }
+                    div { span.chip.warning[event.has_skipped] { (event.kind) } " " (event.message) }
                     @if let Some(id) = &event.id {
                         a.button href=(Query { event: Some(id.clone()), ..Query::of(&detail.key) }.link("plan")) { "Go back to before" }
                     }
@@ -254,8 +254,8 @@ fn record(record: &Record) -> Markup {
     }
 }
 
-/// The form that leads to a plan, filled with an earlier wish.
-pub(super) fn target(place: &Place, key: &Key, lanes: &[Lane], wish: &Wish) -> Markup {
+/// The form that leads to a plan, filled with an earlier request.
+pub(super) fn target(place: &Place, key: &Key, lanes: &[Lane], request: &ChangeRequest) -> Markup {
     let Some(targets) = place.targets else {
         return html! {
             section.card {
@@ -268,10 +268,10 @@ pub(super) fn target(place: &Place, key: &Key, lanes: &[Lane], wish: &Wish) -> M
         section.card {
             header { h2 { "Move" } }
             form.target method="post" action=(Query::of(key).link("plan")) {
-                label { "Target" input name="to" value=[&wish.target] required placeholder=[targets.split('`').nth(1)] autocomplete="off" autocapitalize="none" aria-describedby="targets"; }
+                label { "Target" input name="to" value=[&request.target] required placeholder=[targets.split('`').nth(1)] autocomplete="off" autocapitalize="none" aria-describedby="targets"; }
                 label { "Where" select name="lane" {
                     option value="" { "everywhere" }
-                    @if let Some(lane) = &wish.lane { option value=(lane) selected { (lane) } }
+                    @if let Some(lane) = &request.lane { option value=(lane) selected { (lane) } }
                     @for lane in lanes.iter().take(ROWS_MAX) { option value=(lane.name) { (lane.name) } }
                 } }
                 button { "Show the plan" }
@@ -281,7 +281,7 @@ pub(super) fn target(place: &Place, key: &Key, lanes: &[Lane], wish: &Wish) -> M
     }
 }
 
-fn members(row: &Row) -> Markup {
+fn members(row: &ReaderStatus) -> Markup {
     html! {
         section.card #members {
             header { h2 { "Members" } }

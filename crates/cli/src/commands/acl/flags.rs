@@ -3,10 +3,10 @@
 use std::net::IpAddr;
 
 use clap::Args;
-use milepost_admin::plan::acls::{Role, Rules};
 use milepost_client::acls::{
     Acl, AclOperation, CLUSTER_NAME, PatternType, Permission, ResourceType, WILDCARD,
 };
+use milepost_kafka_admin::plan::acls::{Role, Rules};
 use milepost_ops::quote;
 
 use crate::documents::administration::resource_word;
@@ -169,8 +169,8 @@ pub(super) fn check_new(rule: &Acl) -> Result<(), Failure> {
     Ok(())
 }
 
-fn usage(words: &str) -> Failure {
-    Failure::Usage(words.to_owned())
+fn usage(message: &str) -> Failure {
+    Failure::Usage(message.to_owned())
 }
 
 /// A command line that creates or deletes exactly these rules. `None` if no flag or no shell can name one of them.

@@ -3,9 +3,9 @@
 mod flags;
 
 use clap::{Args, Subcommand};
-use milepost_admin::counted;
 use milepost_client::acls::{self, Acl, AclFilter, PatternFilter, ResourceType};
 use milepost_client::{ClientError, Cluster};
+use milepost_kafka_admin::counted;
 
 use crate::alteration::{Alteration, AlterationFlags};
 use crate::cluster_flags::ClusterFlags;
@@ -126,7 +126,7 @@ fn create(command: &Create) -> Result<(), Failure> {
         done: format!("created {count}"),
         undo: flags::command_line("acl delete", &rules, &flags.cluster.words()),
     };
-    flags.carry_out(
+    flags.apply(
         &mut cluster,
         alteration,
         |cluster| acls::create(cluster, &rules),
@@ -158,7 +158,7 @@ fn delete(command: &Delete) -> Result<(), Failure> {
         done: format!("deleted {count}"),
         undo: flags::command_line("acl create", &rules, &flags.cluster.words()),
     };
-    flags.carry_out(
+    flags.apply(
         &mut cluster,
         alteration,
         |cluster| acls::delete(cluster, &rules),

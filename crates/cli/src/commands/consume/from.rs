@@ -1,8 +1,8 @@
 //! Parses where to start.
 
-use milepost_admin::target::PastTarget;
-use milepost_admin::time::{TIMES, parse_time};
 use milepost_client::start::Start;
+use milepost_kafka_admin::target::PastTarget;
+use milepost_kafka_admin::time::{TIMES, parse_time};
 use milepost_model::Offset;
 use milepost_ops::clock;
 

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use milepost_admin::few;
-use milepost_admin::target::write_time;
 use milepost_client::groups::{self, Pending};
 use milepost_client::start::Start;
 use milepost_client::{
     ClientError, Cluster, CommitOutcome, GroupEvent, GroupMember, GroupOptions, Isolation, Polled,
     ResetPolicy, TopicPartition, explain, offsets,
 };
+use milepost_kafka_admin::few;
+use milepost_kafka_admin::target::write_time;
 use milepost_model::Offset;
 use milepost_ops::quote;
 

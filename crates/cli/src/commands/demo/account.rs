@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use milepost_admin::counted;
 use milepost_client::TopicPartition;
+use milepost_kafka_admin::counted;
 use milepost_model::Offset;
 
 use crate::failure::Failure;

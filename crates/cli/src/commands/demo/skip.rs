@@ -6,11 +6,11 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use milepost_admin::history::offsets_log::TOPIC;
 use milepost_client::groups::{self, Committed};
 use milepost_client::{
     Address, Cluster, CommitOutcome, GroupEvent, GroupMember, GroupOptions, Producer, ResetPolicy, explain,
 };
+use milepost_kafka_admin::history::offsets_log::TOPIC;
 use serde_json::Value;
 
 use super::story::{GROUP, line, order, step, value};

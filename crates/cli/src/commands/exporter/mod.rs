@@ -9,14 +9,14 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use clap::Args;
-use milepost_admin::Reason;
-use milepost_admin::expiries::Expiries;
-use milepost_admin::exported::{self, Exported};
 use milepost_client::{ClientError, Cluster};
 use milepost_config::{Endpoint, parse_metrics_address};
+use milepost_kafka_admin::Reason;
+use milepost_kafka_admin::expiries::Expiries;
+use milepost_kafka_admin::exported::{self, Exported};
 use milepost_metrics::{Health, Metric, Source, render, write_kafka, write_process};
 use milepost_ops::addresses::is_kafka;
-use milepost_ops::pipeline::{self, Look, Looker, Pipeline};
+use milepost_ops::pipeline::{self, Pipeline, Poll, Poller};
 use milepost_ops::{Session, clock};
 use milepost_positions::{Effort, Problem};
 
@@ -102,8 +102,8 @@ struct Last {
 struct PageCache(Mutex<Option<Last>>);
 
 impl PageCache {
-    fn with<T>(&self, look: impl FnOnce(Option<&Last>) -> T) -> T {
-        look(self.0.lock().unwrap_or_else(PoisonError::into_inner).as_ref())
+    fn with<T>(&self, poll: impl FnOnce(Option<&Last>) -> T) -> T {
+        poll(self.0.lock().unwrap_or_else(PoisonError::into_inner).as_ref())
     }
 
     fn replace(&self, last: Last) {
@@ -165,17 +165,17 @@ pub(crate) fn run(exporter: &Exporter) -> Result<(), Failure> {
         let begun = Instant::now();
         let collected =
             kafka.as_mut().map(|(session, connected)| Connected::collect(connected, exporter, session));
-        let look = others.as_mut().map(|others| others.look(exporter));
+        let poll = others.as_mut().map(|others| others.poll(exporter));
         if stop.is_set() {
             break;
         }
         let mut connected = kafka.as_mut().and_then(|(_, connected)| connected.as_mut());
         let is_recorder_current =
             connected.as_ref().and_then(|one| one.recorder.as_ref()).map(Recorder::is_current);
-        let looked =
-            Looked { collected, look: look.transpose()?, took: begun.elapsed(), is_recorder_current };
-        record::report(&session, &mut reported, looked.reasons());
-        cache.replace(looked.last(started_at, exporter.series_max));
+        let polled =
+            Polled { collected, poll: poll.transpose()?, took: begun.elapsed(), is_recorder_current };
+        record::report(&session, &mut reported, polled.reasons());
+        cache.replace(polled.last(started_at, exporter.series_max));
         connected.iter_mut().for_each(|one| one.expiries.step(&session, &one.cluster));
         if !clock::pause_until(begun + exporter.interval, &stop) {
             break;
@@ -223,7 +223,7 @@ impl Connected {
 
 /// The other addresses.
 struct Others {
-    looker: Looker,
+    poller: Poller,
     recorder: Option<pipeline::Recorder>,
 }
 
@@ -240,20 +240,20 @@ impl Others {
             )
             .map_err(Failure::from)
         };
-        Ok(Self { looker: Looker::new(pipeline)?, recorder: exporter.record.then(open).transpose()? })
+        Ok(Self { poller: Poller::new(pipeline)?, recorder: exporter.record.then(open).transpose()? })
     }
 
     /// The recorder gets all readers: one that a filter hides would seem removed.
-    fn look(&mut self, exporter: &Exporter) -> Result<Look, Failure> {
-        let mut look = self.looker.look(Effort::Routine)?;
+    fn poll(&mut self, exporter: &Exporter) -> Result<Poll, Failure> {
+        let mut poll = self.poller.poll(Effort::Routine)?;
         if let Some(recorder) = &mut self.recorder {
-            recorder.observe(&look)?;
+            recorder.observe(&poll)?;
         }
         let filter = exporter.filter.with_names(&[]).filter;
-        look.listings
+        poll.listings
             .iter_mut()
             .for_each(|listing| listing.readers.retain(|reader| filter.takes_reader(reader)));
-        Ok(look)
+        Ok(poll)
     }
 }
 
@@ -274,24 +274,24 @@ fn collect(
 }
 
 /// The result of one round.
-struct Looked {
+struct Polled {
     /// `None` without a Kafka cluster.
     collected: Option<Result<Exported, String>>,
-    look: Option<Look>,
+    poll: Option<Poll>,
     took: Duration,
     is_recorder_current: Option<bool>,
 }
 
-impl Looked {
+impl Polled {
     /// Why something is missing.
     fn reasons(&self) -> Vec<String> {
         let of_kafka = match &self.collected {
-            Some(Ok(exported)) => exported.reasons.iter().map(|reason| reason.words.clone()).collect(),
-            Some(Err(words)) => vec![words.clone()],
+            Some(Ok(exported)) => exported.reasons.iter().map(|reason| reason.message.clone()).collect(),
+            Some(Err(message)) => vec![message.clone()],
             None => Vec::new(),
         };
-        let problems = self.look.iter().flat_map(|look| look.errors().into_iter().chain(look.unseen()));
-        of_kafka.into_iter().chain(problems.map(|Problem { words, .. }| words)).collect()
+        let problems = self.poll.iter().flat_map(|poll| poll.errors().into_iter().chain(poll.unseen()));
+        of_kafka.into_iter().chain(problems.map(|Problem { message, .. }| message)).collect()
     }
 
     /// The page. Without an answer it shows no groups, because old numbers would look like new ones. The exporter is ready if anything
@@ -299,9 +299,9 @@ impl Looked {
     fn last(self, started_at: SystemTime, series_max: usize) -> Last {
         let is_up = match &self.collected {
             Some(collected) => collected.is_ok(),
-            None => self.look.as_ref().is_some_and(|look| look.failed.is_empty()),
+            None => self.poll.as_ref().is_some_and(|poll| poll.failed.is_empty()),
         };
-        let is_ready = is_up || self.look.as_ref().is_some_and(|look| !look.listings.is_empty());
+        let is_ready = is_up || self.poll.as_ref().is_some_and(|poll| !poll.listings.is_empty());
         let problem = self.reasons().into_iter().next().filter(|_| !is_ready);
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let page = render(move |page| {
@@ -315,7 +315,7 @@ impl Looked {
                 page.write_one(&MISSING, exported.missing)?;
                 write_kafka(page, &exported.collected)?;
             }
-            self.look.as_ref().map_or(Ok(()), |look| readers::write(page, look, series_max))
+            self.poll.as_ref().map_or(Ok(()), |poll| readers::write(page, poll, series_max))
         });
         Last { page: page.into(), problem }
     }

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use milepost_metrics::{Label, Metric, Page, Value};
-use milepost_ops::pipeline::Look;
+use milepost_ops::pipeline::Poll;
 use milepost_positions::{Activity, Holes, Lane, Measure, Reader, Unit};
 
 const READER: &[&str] = &["system", "reader"];
@@ -63,12 +63,12 @@ fn value(measure: Measure) -> Value {
 }
 
 /// Writes at most `series_max` series about readers.
-pub(super) fn write(page: &mut Page<'_>, look: &Look, series_max: usize) -> fmt::Result {
+pub(super) fn write(page: &mut Page<'_>, poll: &Poll, series_max: usize) -> fmt::Result {
     let series = |reader: &Reader| {
         2 + reader.lanes.iter().map(|lane| 2 + lane.lag.len() + lane.margins.len()).sum::<usize>()
     };
     let (mut readers, mut left, mut omitted) = (Vec::new(), series_max, 0_usize);
-    for (system, reader) in look.readers() {
+    for (system, reader) in poll.readers() {
         match left.checked_sub(series(reader)) {
             Some(rest) => {
                 left = rest;
@@ -77,9 +77,9 @@ pub(super) fn write(page: &mut Page<'_>, look: &Look, series_max: usize) -> fmt:
             None => omitted += 1,
         }
     }
-    let read = look.listings.iter().map(|listing| (listing.address.to_string(), listing.missing.is_empty()));
+    let read = poll.listings.iter().map(|listing| (listing.address.to_string(), listing.missing.is_empty()));
     let addresses: Vec<(String, bool)> =
-        read.chain(look.failed.iter().map(|(address, _)| (address.to_string(), false))).collect();
+        read.chain(poll.failed.iter().map(|(address, _)| (address.to_string(), false))).collect();
     page.write(&UP, addresses.iter().map(|(address, is_up)| ([address.as_str().into()], (*is_up).into())))?;
     page.write_one(&OMITTED, omitted)?;
     let of_readers = || {
@@ -113,11 +113,11 @@ pub(super) fn write(page: &mut Page<'_>, look: &Look, series_max: usize) -> fmt:
             }),
         )?;
     }
-    write_findings(page, look, series_max)
+    write_findings(page, poll, series_max)
 }
 
-fn write_findings(page: &mut Page<'_>, look: &Look, series_max: usize) -> fmt::Result {
-    let mut found = look.findings(None);
+fn write_findings(page: &mut Page<'_>, poll: &Poll, series_max: usize) -> fmt::Result {
+    let mut found = poll.findings(None);
     found.sort_by_key(|(_, _, finding)| std::cmp::Reverse(finding.severity));
     let mut counts = std::collections::BTreeMap::new();
     for (listing, rule, finding) in found.iter().take(series_max) {

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use milepost_admin::history::recording::{Options, Recording};
 use milepost_client::Cluster;
+use milepost_kafka_admin::history::recording::{Options, Recording};
 use milepost_ops::clock;
 
 use crate::commands::record::Console;

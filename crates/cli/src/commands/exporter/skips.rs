@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use milepost_admin::Reason;
 use milepost_client::Cluster;
 use milepost_history::Evidence;
+use milepost_kafka_admin::Reason;
 use milepost_metrics::Skipped;
 use milepost_ops::Session;
 use milepost_ops::log::events::unconfirmed_skips;

@@ -1,7 +1,7 @@
 //! What all commands that change positions do around `ops`: they show the plan, ask, and print the result.
 
 use clap::Args;
-use milepost_admin::{TopicFilter, few, shown_name};
+use milepost_kafka_admin::{TopicFilter, few, shown_name};
 use milepost_ops::Session;
 use milepost_ops::change::{self, Approval, Document, Options, Prepared, Request};
 use milepost_ops::log::Origin;

@@ -1,8 +1,8 @@
 //! `milepost group copy`.
 
 use clap::Args;
-use milepost_admin::TopicFilter;
-use milepost_admin::gather::Places;
+use milepost_kafka_admin::TopicFilter;
+use milepost_kafka_admin::gather::Places;
 use milepost_ops::change::{self as ops, Request};
 
 use super::change::ChangeFlags;

@@ -1,8 +1,8 @@
 //! `milepost group delete-offsets`.
 
 use clap::Args;
-use milepost_admin::TopicFilter;
-use milepost_admin::plan::Deletion;
+use milepost_kafka_admin::TopicFilter;
+use milepost_kafka_admin::plan::Deletion;
 use milepost_ops::change::Request;
 
 use super::change::ChangeFlags;

@@ -1,7 +1,7 @@
 //! `milepost group describe`.
 
 use clap::{Args, ValueEnum};
-use milepost_admin::{TopicFilter, counted};
+use milepost_kafka_admin::{TopicFilter, counted};
 use milepost_ops::Session;
 use milepost_ops::inspect::describe::{self as ops, Query};
 use milepost_ops::select::{Lanes, Selection, refuse};

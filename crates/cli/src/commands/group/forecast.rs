@@ -1,7 +1,7 @@
 //! `milepost group forecast`.
 
 use clap::Args;
-use milepost_admin::TopicFilter;
+use milepost_kafka_admin::TopicFilter;
 use milepost_ops::forecast;
 
 use super::words;

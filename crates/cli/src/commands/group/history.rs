@@ -1,8 +1,8 @@
 //! `milepost group history`: the events and the progress of a group, or the recent events of all.
 
 use clap::Args;
-use milepost_admin::target::write_time;
-use milepost_admin::{counted, shown_name};
+use milepost_kafka_admin::target::write_time;
+use milepost_kafka_admin::{counted, shown_name};
 use milepost_model::Timestamp;
 use milepost_ops::Session;
 use milepost_ops::addresses::is_kafka;
@@ -150,17 +150,17 @@ impl<'a> Row<'a> {
 
     fn details(self) -> Cell {
         match self {
-            Self::Gap(gap) => gap.says.as_str().into(),
+            Self::Gap(gap) => gap.message.as_str().into(),
             Self::Progress(progress) => {
                 let lag = progress.lag.map(|lag| format!("; lag {lag}")).unwrap_or_default();
                 format!("read {}{lag}", counted(progress.consumed, "record")).into()
             }
-            Self::Event(event) => event.says.as_str().into(),
+            Self::Event(event) => event.message.as_str().into(),
         }
     }
 
     fn who(self) -> Option<&'a str> {
-        Some(&self.event()?.actor.as_ref()?.says)
+        Some(&self.event()?.actor.as_ref()?.message)
     }
 }
 

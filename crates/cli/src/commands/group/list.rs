@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use clap::{Args, ValueEnum};
-use milepost_admin::collect::{self, Detail, GROUPS_AT_ONCE};
-use milepost_admin::{Reason, RecordTimes, TopicFilter, Totals, few};
 use milepost_client::Cluster;
 use milepost_client::groups::GroupListing;
+use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
+use milepost_kafka_admin::{Reason, RecordTimes, TopicFilter, Totals, few};
 use milepost_ops::clock;
 use milepost_ops::inspect::describe::TIME_LAG_IS_CUT;
 use milepost_ops::select::{Lanes, Selection, refuse};
@@ -201,8 +201,8 @@ fn keep_readers(
     }
     if let Some((_, reason)) = unknown.first() {
         let names = few(unknown.iter().map(|(group, _)| group.as_str()));
-        let words = format!("cannot tell the topics of {names}: {}", reason.words);
-        errors.push(Reason { words, ..reason.clone() });
+        let message = format!("cannot tell the topics of {names}: {}", reason.message);
+        errors.push(Reason { message, ..reason.clone() });
     }
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! The metadata that known programs commit with an offset, in a few words.
 
-use milepost_admin::target::write_time;
+use milepost_kafka_admin::target::write_time;
 use milepost_model::Timestamp;
 
 use crate::documents::group_describe::Decoded;

@@ -1,7 +1,7 @@
 //! `milepost group operations`: the log of milepost's own changes.
 
 use clap::Args;
-use milepost_admin::few;
+use milepost_kafka_admin::few;
 use milepost_model::Timestamp;
 use milepost_ops::log::{Log, Operation, State};
 

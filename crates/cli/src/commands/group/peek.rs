@@ -1,7 +1,7 @@
 //! `milepost group peek`: shows the records just before and after the committed offset.
 
 use clap::Args;
-use milepost_admin::TopicFilter;
+use milepost_kafka_admin::TopicFilter;
 use milepost_ops::inspect::peek::{self, Query};
 
 use super::words;

@@ -1,7 +1,7 @@
 //! Shows plans and their results.
 
-use milepost_admin::target::write_time;
-use milepost_admin::{counted, shown_name};
+use milepost_kafka_admin::target::write_time;
+use milepost_kafka_admin::{counted, shown_name};
 use milepost_model::Timestamp;
 use milepost_ops::change::{Document, Outcome, Prepared};
 use milepost_ops::log::State;
@@ -88,10 +88,10 @@ impl<'a> PartitionRow<'a> {
 const STEPS: &[Column<Step>] = &[
     Column::new("READER", |row| row.address.as_str().into()),
     Column::new("LANE", |row| Cell::name(&row.lane)),
-    Column::new("FROM", |row| row.from.words.as_str().into()),
-    Column::new("TO", |row| row.to.words.as_str().into()),
+    Column::new("FROM", |row| row.from.message.as_str().into()),
+    Column::new("TO", |row| row.to.message.as_str().into()),
     Column::new("EFFECT", |row| {
-        let amount = row.amount.as_ref().map_or_else(String::new, |amount| format!(" {}", amount.words));
+        let amount = row.amount.as_ref().map_or_else(String::new, |amount| format!(" {}", amount.message));
         Cell::toned(
             format!("{}{amount}", row.effect.name()),
             if row.effect == Effect::Skips { Tone::Warning } else { Tone::Plain },
@@ -100,7 +100,7 @@ const STEPS: &[Column<Step>] = &[
     Column::if_any(
         "DELETES",
         |row| row.deletes.is_some(),
-        |row| Cell::or_dash(row.deletes.as_ref().map(|one| &one.words)),
+        |row| Cell::or_dash(row.deletes.as_ref().map(|one| &one.message)),
     ),
     Column::if_any(
         "RESULT",
@@ -109,7 +109,7 @@ const STEPS: &[Column<Step>] = &[
             (None, _) => "-".into(),
             (Some(ReadBack::Ok), _) => Cell::toned("ok", Tone::Good),
             (Some(ReadBack::Elsewhere), Some(found)) => {
-                Cell::toned(format!("FAILED: found {}", found.words), Tone::Bad)
+                Cell::toned(format!("FAILED: found {}", found.message), Tone::Bad)
             }
             (Some(result), _) => Cell::toned(format!("FAILED: {}", result.name()), Tone::Bad),
         },

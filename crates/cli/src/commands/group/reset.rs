@@ -1,9 +1,9 @@
 //! `milepost group reset`, and `milepost group create`, which does the same for a new group.
 
 use clap::Args;
-use milepost_admin::plan::Unchanged;
-use milepost_admin::plan::reset::Metadata;
-use milepost_admin::{Target, TargetError, TopicFilter, shown_name};
+use milepost_kafka_admin::plan::Unchanged;
+use milepost_kafka_admin::plan::reset::Metadata;
+use milepost_kafka_admin::{Target, TargetError, TopicFilter, shown_name};
 use milepost_ops::addresses::is_address;
 use milepost_ops::change::{self as ops, Request};
 use milepost_ops::clock;

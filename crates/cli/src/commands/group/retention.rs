@@ -1,8 +1,8 @@
 //! `milepost group retention`.
 
 use clap::Args;
-use milepost_admin::time::parse_span_ms;
 use milepost_client::groups::Retention;
+use milepost_kafka_admin::time::parse_span_ms;
 use milepost_ops::change::Request;
 
 use super::change::ChangeFlags;

@@ -1,7 +1,7 @@
 //! The flags that select groups.
 
 use clap::Args;
-use milepost_admin::time::parse_span_ms;
+use milepost_kafka_admin::time::parse_span_ms;
 use milepost_ops::select::{Filter, Selection};
 use milepost_records::connect_protocol::PROTOCOL_TYPE;
 use regex::Regex;

@@ -1,10 +1,10 @@
 //! `milepost group snapshot`.
 
 use clap::{Args, Subcommand};
-use milepost_admin::snapshot::{Header, StoreError, is_name};
-use milepost_admin::target::write_time;
-use milepost_admin::{Reason, TopicFilter, counted};
 use milepost_client::Stop;
+use milepost_kafka_admin::snapshot::{Header, StoreError, is_name};
+use milepost_kafka_admin::target::write_time;
+use milepost_kafka_admin::{Reason, TopicFilter, counted};
 use milepost_model::Timestamp;
 use milepost_ops::change::Request;
 use milepost_ops::{clock, snapshots};
@@ -205,7 +205,7 @@ const ROWS: &[Column<Row>] = &[
 const LANES: &[Column<SavedLane>] = &[
     Column::new("READER", |row| row.address.as_str().into()),
     Column::new("LANE", |row| Cell::name(&row.lane)),
-    Column::new("POSITION", |row| row.position.words.as_str().into()),
+    Column::new("POSITION", |row| row.position.message.as_str().into()),
     Column::if_any("KEEPER", |row| row.keeper.is_some(), |row| Cell::or_dash(row.keeper.as_ref())),
     Column::wide("DONE", |row| row.done.join(" ").into()),
 ];
@@ -241,8 +241,8 @@ const DIFFERENCES: &[Column<Difference>] = &[
 const LANE_DIFFERENCES: &[Column<past::Difference>] = &[
     Column::new("READER", |row| row.address.as_str().into()),
     Column::new("LANE", |row| Cell::name(&row.lane)),
-    Column::new("OLD", |row| row.old.words.as_str().into()),
-    Column::new("NEW", |row| row.new.words.as_str().into()),
+    Column::new("OLD", |row| row.old.message.as_str().into()),
+    Column::new("NEW", |row| row.new.message.as_str().into()),
     Column::new("MOVED", |row| row.moved.into()),
 ];
 

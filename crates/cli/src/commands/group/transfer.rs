@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
-use milepost_admin::formats::{OffsetRow, formula, kafka_csv, rpk};
-use milepost_admin::snapshot::{self, Header, Snapshot};
-use milepost_admin::{TopicFilter, few};
+use milepost_kafka_admin::formats::{OffsetRow, formula, kafka_csv, rpk};
+use milepost_kafka_admin::snapshot::{self, Header, Snapshot};
+use milepost_kafka_admin::{TopicFilter, few};
 use milepost_ops::change::{self as ops, Request};
 use milepost_ops::{clock, snapshots, targets};
 

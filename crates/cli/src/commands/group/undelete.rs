@@ -1,7 +1,7 @@
 //! `milepost group undelete`: restores deleted and expired offsets that the history has.
 
 use clap::Args;
-use milepost_admin::TopicFilter;
+use milepost_kafka_admin::TopicFilter;
 use milepost_ops::change::Request;
 
 use super::change::ChangeFlags;

@@ -1,8 +1,8 @@
 //! `milepost group undo`: takes back an event of the history, also one of another tool.
 
 use clap::Args;
-use milepost_admin::TopicFilter;
 use milepost_history::EventId;
+use milepost_kafka_admin::TopicFilter;
 use milepost_ops::change::Request;
 
 use super::change::ChangeFlags;

@@ -1,14 +1,14 @@
 //! How tables show states, lags and times.
 
-use milepost_admin::target::write_time;
+use milepost_kafka_admin::target::write_time;
 use milepost_model::Timestamp;
 
-use crate::documents::Standing;
+use crate::documents::PositionStatus;
 use crate::documents::group_describe::Partition;
 use crate::palette::Tone;
 use crate::table::Cell;
 
-pub(super) use milepost_admin::time::write_duration as duration;
+pub(super) use milepost_kafka_admin::time::write_duration as duration;
 
 /// A state, coloured by what it means.
 pub(super) fn state(state: Option<&str>) -> Cell {
@@ -50,19 +50,21 @@ pub(super) fn status(one: &Partition) -> Cell {
 }
 
 /// A status in words.
-pub(super) fn standing(standing: Standing, problem: Option<&str>) -> Cell {
+pub(super) fn standing(standing: PositionStatus, problem: Option<&str>) -> Cell {
     let (words, tone) = match standing {
-        Standing::Inside => ("ok", Tone::Good),
-        Standing::BelowStart => ("below start", Tone::Bad),
-        Standing::BeyondEnd => ("beyond end", Tone::Bad),
-        Standing::NeverCommitted => ("never committed", Tone::Plain),
-        Standing::Negative => ("negative offset", Tone::Warning),
-        Standing::NotBegun => ("not begun", Tone::Plain),
-        Standing::Gone => ("gone", Tone::Bad),
-        Standing::Unknown => ("unknown", Tone::Warning),
+        PositionStatus::Inside => ("ok", Tone::Good),
+        PositionStatus::BelowStart => ("below start", Tone::Bad),
+        PositionStatus::BeyondEnd => ("beyond end", Tone::Bad),
+        PositionStatus::NeverCommitted => ("never committed", Tone::Plain),
+        PositionStatus::Negative => ("negative offset", Tone::Warning),
+        PositionStatus::NotBegun => ("not begun", Tone::Plain),
+        PositionStatus::Gone => ("gone", Tone::Bad),
+        PositionStatus::Unknown => ("unknown", Tone::Warning),
     };
     match problem {
-        Some(problem) if standing == Standing::Unknown => Cell::toned(format!("{words}: {problem}"), tone),
+        Some(problem) if standing == PositionStatus::Unknown => {
+            Cell::toned(format!("{words}: {problem}"), tone)
+        }
         _ => Cell::toned(words, tone),
     }
 }

@@ -4,12 +4,12 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::Args;
-use milepost_admin::history::offsets_log::TOPIC;
-use milepost_admin::history::{Event, History, Reach};
-use milepost_admin::target::{parse_time, write_time};
-use milepost_admin::{counted, shown_name};
 use milepost_batch::BatchView;
 use milepost_client::start::Start;
+use milepost_kafka_admin::history::offsets_log::TOPIC;
+use milepost_kafka_admin::history::{Event, History, Reach};
+use milepost_kafka_admin::target::{parse_time, write_time};
+use milepost_kafka_admin::{counted, shown_name};
 use milepost_model::{Offset, PartitionIndex, Timestamp};
 use milepost_ops::offsets_log::{Sink, Until, read_cluster};
 use milepost_ops::{Session, clock, quote};

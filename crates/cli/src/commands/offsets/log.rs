@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use milepost_admin::history::offsets_log::TOPIC;
 use milepost_data_folder::import::Batches;
 use milepost_data_folder::storage::{self, Unwritten};
+use milepost_kafka_admin::history::offsets_log::TOPIC;
 use milepost_model::{Offset, PartitionIndex};
 use milepost_ops::offsets_log::Sink;
 

@@ -6,9 +6,9 @@ mod lines;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use milepost_admin::counted;
 use milepost_batch::Codec;
 use milepost_client::{Cluster, Partitioning, Producer, ProducerOptions};
+use milepost_kafka_admin::counted;
 use milepost_model::PartitionIndex;
 use milepost_ops::clock;
 

@@ -17,7 +17,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 
-use super::ui::{Beside, PageFlags};
+use super::ui::{PageFlags, UiProcess};
 use crate::cluster_flags::SWEEP_SERVER_VARIABLE;
 use crate::failure::{self, Failure};
 use crate::{exit_code, output};
@@ -166,12 +166,12 @@ fn run_with_server(test: &Test) -> Result<ExitCode, Failure> {
     Ok(if code == exit_code::SUCCESS && !verdict.passed { exit_code::verdict_failed() } else { code })
 }
 
-fn announce(server: &Server, page: Option<&Beside>) -> Result<(), Failure> {
+fn announce(server: &Server, page: Option<&UiProcess>) -> Result<(), Failure> {
     output::print(&format!(
         "milepost ready listen={} control={}{}\n",
         server.bootstrap_servers(),
         server.control_url(),
-        Beside::words(page)
+        UiProcess::words(page)
     ))
 }
 

@@ -1,9 +1,9 @@
 //! `milepost topic alter`.
 
 use clap::Args;
-use milepost_admin::counted;
-use milepost_admin::plan::add_partitions::{self, PartitionsPlan, Topic};
 use milepost_client::topics;
+use milepost_kafka_admin::counted;
+use milepost_kafka_admin::plan::add_partitions::{self, PartitionsPlan, Topic};
 
 use crate::cluster_flags::{ClusterFlags, Format};
 use crate::documents::topics::TopicAlter;

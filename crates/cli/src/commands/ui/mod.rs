@@ -1,6 +1,6 @@
 //! `milepost ui`: the flags of the web page, which the crate `ui` serves.
 
-mod beside;
+mod process;
 
 use std::io;
 use std::net::{SocketAddr, TcpListener, ToSocketAddrs as _};
@@ -17,7 +17,7 @@ use crate::cluster_flags::{ClusterFlags, RecordedFlags, StoreFlags, parse_second
 use crate::failure::Failure;
 use crate::{output, visible};
 
-pub(super) use beside::{Beside, PageFlags};
+pub(super) use process::{PageFlags, UiProcess};
 
 const SECURITY: &str = "Security options";
 /// Rates need two polls that are not far apart.

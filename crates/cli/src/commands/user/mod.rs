@@ -162,7 +162,7 @@ impl NewPassword {
             false => Some(password::read(self.password_file.as_deref(), &cluster.options().stop)?),
         };
         let rows = rows(&self.user, &new);
-        self.alteration.carry_out(
+        self.alteration.apply(
             cluster,
             Alteration { columns: COLUMNS, rows, if_empty: "", question, done, undo },
             |cluster| {
@@ -204,7 +204,7 @@ fn delete(command: &Delete) -> Result<(), Failure> {
         done: format!("deleted {what}"),
         undo: None,
     };
-    command.alteration.carry_out(
+    command.alteration.apply(
         &mut cluster,
         alteration,
         |cluster| doomed.keys().try_for_each(|hash| users::delete_password(cluster, user, *hash)),

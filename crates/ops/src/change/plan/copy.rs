@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use milepost_admin::gather::{self, Origin};
-use milepost_admin::plan::{LeftOut, OffsetPlan, Presence, copy};
-use milepost_admin::{GroupFacts, NameMap, Reason, TopicFilter, counted, shown_name};
 use milepost_client::groups::Committed;
 use milepost_client::{Cluster, TopicPartition};
+use milepost_kafka_admin::gather::{self, Origin};
+use milepost_kafka_admin::plan::{LeftOut, OffsetPlan, Presence, copy};
+use milepost_kafka_admin::{GroupFacts, NameMap, Reason, TopicFilter, counted, shown_name};
 use milepost_positions::{Activity, Effort, Known};
 use milepost_systems::kafka::logs;
 
@@ -15,7 +15,7 @@ use crate::addresses::{check_one, is_kafka};
 use crate::change::groups::GroupChange;
 use crate::change::{Mapping, Options, Prepared};
 use crate::log::Kind;
-use crate::pipeline::{Looker, Pipeline, resolve_groups};
+use crate::pipeline::{Pipeline, Poller, resolve_groups};
 use crate::{Error, Session};
 
 /// The offsets of a source, and the partitions for which it has none that can be copied.
@@ -83,10 +83,10 @@ fn of_reader(pipeline: &Pipeline) -> Result<Offsets, Error> {
     check_one(address)?;
     let mut alone = pipeline.clone();
     alone.keep(|other| other == address);
-    let look = Looker::new(&alone)?.look(Effort::Routine)?;
-    session.fail(look.errors())?;
+    let poll = Poller::new(&alone)?.poll(Effort::Routine)?;
+    session.fail(poll.errors())?;
     let (mut committed, mut unknown) = Offsets::default();
-    for (_, reader) in look.readers() {
+    for (_, reader) in poll.readers() {
         if let Activity::Active(who) = &reader.activity {
             session.note(&format!("{address}: {who}, so the copy may be outdated at once"));
         }

@@ -1,9 +1,9 @@
 //! Plans the deletion of groups, of some of their offsets, or of keepers.
 
-use milepost_admin::plan::Deletion;
-use milepost_admin::plan::delete_offsets::{self, Choice};
-use milepost_admin::{GroupFacts, Reason, TopicFilter, gather, shown_name};
 use milepost_client::TopicPartition;
+use milepost_kafka_admin::plan::Deletion;
+use milepost_kafka_admin::plan::delete_offsets::{self, Choice};
+use milepost_kafka_admin::{GroupFacts, Reason, TopicFilter, gather, shown_name};
 
 use super::filtered;
 use crate::addresses::is_kafka;

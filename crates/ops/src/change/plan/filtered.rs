@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use milepost_positions::{Address, Effort, Reader, keeper};
 
 use crate::addresses::{is_address, is_kafka, is_other_system};
-use crate::pipeline::{Looker, Pipeline};
+use crate::pipeline::{Pipeline, Poller};
 use crate::select::{Lanes, Selection};
 use crate::{Error, Session};
 
@@ -48,12 +48,12 @@ pub(super) fn readers(
 ) -> Result<Vec<Address>, Error> {
     // It refuses the filters that only groups have.
     selection.pipeline(&pipeline.session)?;
-    let look = Looker::new(pipeline)?.look(Effort::Routine)?;
-    pipeline.session.fail(look.errors())?;
+    let poll = Poller::new(pipeline)?.poll(Effort::Routine)?;
+    pipeline.session.fail(poll.errors())?;
     let is_chosen = |reader: &&Reader| {
         selection.filter.takes_reader(reader) && keeper::made(&reader.address).is_some() == are_keepers
     };
-    let mut chosen: Vec<&Reader> = look.readers().map(|(_, reader)| reader).filter(is_chosen).collect();
+    let mut chosen: Vec<&Reader> = poll.readers().map(|(_, reader)| reader).filter(is_chosen).collect();
     if chosen.is_empty() {
         let which = if are_keepers { "keeper" } else { "reader" };
         return Err(Error::Failed(format!(

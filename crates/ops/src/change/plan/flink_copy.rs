@@ -5,10 +5,10 @@
 
 use std::time::Duration;
 
-use milepost_admin::collect::{self, Detail};
-use milepost_admin::{GroupFacts, checkup, shown_name};
 use milepost_client::groups::GroupDescription;
 use milepost_client::{ClientError, Cluster};
+use milepost_kafka_admin::collect::{self, Detail};
+use milepost_kafka_admin::{GroupFacts, checkup, shown_name};
 
 use crate::{Error, Session, clock, ledger};
 

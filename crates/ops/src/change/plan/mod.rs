@@ -9,7 +9,7 @@ mod reset;
 mod restore;
 mod undo;
 
-use milepost_admin::plan::delete_offsets::{self, Gone, Unsubscribed};
+use milepost_kafka_admin::plan::delete_offsets::{self, Gone, Unsubscribed};
 
 use crate::change::retention::RetentionChange;
 use crate::change::{Options, Prepared, Request};

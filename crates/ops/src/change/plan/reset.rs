@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use milepost_admin::collect::{self, Detail, GROUPS_AT_ONCE};
-use milepost_admin::plan::reset::Metadata;
-use milepost_admin::plan::{OffsetPlan, Unchanged, create};
-use milepost_admin::{Cause, Target, TopicFilter, few, gather};
+use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
+use milepost_kafka_admin::plan::reset::Metadata;
+use milepost_kafka_admin::plan::{OffsetPlan, Unchanged, create};
+use milepost_kafka_admin::{Cause, Target, TopicFilter, few, gather};
 
 use super::{check_new_name, filtered, flink_copy};
 use crate::addresses::{is_address, is_kafka};
@@ -118,7 +118,7 @@ fn of_groups(
                     plan.unchanged = reset.unchanged;
                     planned.late.extend(late);
                     planned.uncommitted.extend(scope.uncommitted(&group));
-                    if !plan.is_void() && flink_copy::is_possible(&group) {
+                    if !plan.is_noop() && flink_copy::is_possible(&group) {
                         planned.like_flinks.push(group.group.clone());
                     }
                     planned.plans.push(plan);

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use milepost_admin::plan::{OffsetPlan, restore};
-use milepost_admin::snapshot::Snapshot;
-use milepost_admin::{Position, TopicFilter, gather, shown_name};
 use milepost_client::TopicPartition;
 use milepost_client::groups::Committed;
+use milepost_kafka_admin::plan::{OffsetPlan, restore};
+use milepost_kafka_admin::snapshot::Snapshot;
+use milepost_kafka_admin::{Position, TopicFilter, gather, shown_name};
 use milepost_positions::{Address, Saved, Target};
 
 use crate::addresses::{self, is_address};
@@ -83,7 +83,7 @@ fn of_groups(
             Ok(now) => now,
             // Such a group had no offsets in the snapshot either, and must not prevent restoring the others.
             Err(reason) if partitions.is_empty() && names.is_empty() => {
-                session.note(&reason.words);
+                session.note(&reason.message);
                 continue;
             }
             Err(reason) => return Err(reason.into()),

@@ -2,13 +2,13 @@
 //!
 //! An undo is an event too, so a second one takes back the first. Without a person who reads the plan, it must not skip records again.
 
-use milepost_admin::plan::EpochSource;
-use milepost_admin::plan::reset::{self, Destination, Metadata};
-use milepost_admin::recorded::removed;
-use milepost_admin::recorded::undo::{self, Effects};
-use milepost_admin::{TopicFilter, counted, gather, shown_name};
 use milepost_client::Cluster;
 use milepost_history::{Event, EventId};
+use milepost_kafka_admin::plan::EpochSource;
+use milepost_kafka_admin::plan::reset::{self, Destination, Metadata};
+use milepost_kafka_admin::recorded::removed;
+use milepost_kafka_admin::recorded::undo::{self, Effects};
+use milepost_kafka_admin::{TopicFilter, counted, gather, shown_name};
 
 use crate::addresses::{check_one, is_kafka};
 use crate::change::groups::GroupChange;

@@ -5,9 +5,9 @@ mod planning;
 
 use std::collections::BTreeMap;
 
-use milepost_admin::outside::Outside;
-use milepost_admin::plan::OffsetPlan;
-use milepost_admin::snapshot::{Header, Snapshot};
+use milepost_kafka_admin::outside::Outside;
+use milepost_kafka_admin::plan::OffsetPlan;
+use milepost_kafka_admin::snapshot::{Header, Snapshot};
 use milepost_positions::{Cause, Effect, Plan, Problem, Saved, Undo, keeper};
 
 use crate::Error;
@@ -94,7 +94,7 @@ impl Steps for ReaderChange {
                 .collect();
             Subject { name: address.clone(), address: Some(address), cluster_id: None, state, lanes }
         };
-        self.moves.iter().filter(|one| !one.plan.is_void()).map(subject).collect()
+        self.moves.iter().filter(|one| !one.plan.is_noop()).map(subject).collect()
     }
 
     fn refusals(&self) -> Vec<Error> {
@@ -200,5 +200,5 @@ impl Steps for ReaderChange {
 }
 
 fn changed(all: &mut [Move]) -> impl Iterator<Item = &mut Move> {
-    all.iter_mut().filter(|one| !one.plan.is_void())
+    all.iter_mut().filter(|one| !one.plan.is_noop())
 }

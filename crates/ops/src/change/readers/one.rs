@@ -155,7 +155,7 @@ impl Move {
         let (Some(name), Writer::Adapter(adapter)) = (&self.keeper, &mut self.writer) else { return Ok(()) };
         notify(Notice::Keeper(keepers::command(&self.reader.address.sibling(name), pipeline)));
         adapter.keep(&self.reader, &self.plan, name).map_err(|problem| Problem {
-            words: format!(
+            message: format!(
                 "cannot make the keeper: {problem}; --no-snapshot --irreversible moves without one"
             ),
             ..problem

@@ -8,7 +8,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::{Problem, VERSION};
-use crate::pipeline::Look;
+use crate::pipeline::Poll;
 
 /// The readers that addresses name: slots, connectors, consumers, subscriptions, tables of leases, savepoints and groups.
 #[derive(Debug, Serialize)]
@@ -90,7 +90,7 @@ pub struct Position {
     pub side: Option<&'static str>,
     /// The same for a table.
     #[serde(skip)]
-    pub words: String,
+    pub message: String,
 }
 
 /// An amount.
@@ -105,7 +105,7 @@ pub struct Measure {
     pub quality: &'static str,
     /// The same for a table.
     #[serde(skip)]
-    pub words: String,
+    pub message: String,
 }
 
 /// The distance to a limit.
@@ -122,21 +122,21 @@ struct Margin {
 
 impl Readers {
     /// The document with these readers, and the problems of their poll.
-    pub fn new(look: &Look, readers: Vec<Reader>) -> Self {
+    pub fn new(poll: &Poll, readers: Vec<Reader>) -> Self {
         let problems = |all: Vec<model::Problem>| all.iter().map(Problem::from).collect();
         Self {
             version: VERSION,
-            time_ms: look.time.0,
+            time_ms: poll.time.0,
             readers,
-            errors: problems(look.errors()),
-            unseen: problems(look.unseen()),
+            errors: problems(poll.errors()),
+            unseen: problems(poll.unseen()),
         }
     }
 }
 
 impl From<&model::Problem> for Problem {
     fn from(problem: &model::Problem) -> Self {
-        Self { error: problem.words.clone(), code: None }
+        Self { error: problem.message.clone(), code: None }
     }
 }
 
@@ -198,7 +198,7 @@ impl From<&model::Position> for Position {
             Side::After => "after",
             Side::Between => "between",
         });
-        Self { kind, text, side, words: position.to_string() }
+        Self { kind, text, side, message: position.to_string() }
     }
 }
 
@@ -209,6 +209,6 @@ impl From<model::Measure> for Measure {
             model::Quality::AtMost => "at-most",
             model::Quality::AtLeast => "at-least",
         };
-        Self { amount: measure.amount, unit: measure.unit.name(), quality, words: measure.to_string() }
+        Self { amount: measure.amount, unit: measure.unit.name(), quality, message: measure.to_string() }
     }
 }

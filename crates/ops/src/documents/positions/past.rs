@@ -1,6 +1,6 @@
 //! Snapshots and histories of readers with addresses.
 
-use milepost_admin::snapshot::Snapshot;
+use milepost_kafka_admin::snapshot::Snapshot;
 use milepost_positions::history::{Note, What};
 use milepost_positions::{self as model, Address};
 use serde::Serialize;
@@ -86,7 +86,8 @@ pub struct Event {
     /// `move` (by milepost), `rewind`, `removal`, `replacement`, `loss`, `gap` or `progress`.
     pub kind: &'static str,
     /// Details in words; null if the lanes say all.
-    pub says: Option<String>,
+    #[serde(rename = "says")]
+    pub message: Option<String>,
     /// The lanes that changed.
     pub lanes: Vec<Difference>,
 }
@@ -126,19 +127,26 @@ impl Difference {
 
 impl From<&Note> for Event {
     fn from(note: &Note) -> Self {
-        let (mut id, mut says, mut lanes) = (None, None, Vec::new());
+        let (mut id, mut message, mut lanes) = (None, None, Vec::new());
         match &note.what {
             What::Change { differences, .. } => {
                 (id, lanes) = (Some(note.id()), Difference::all(&note.address, differences));
             }
-            What::Loss(loss) => says = Some(format!("{}: {}", loss.rule, loss.says)),
+            What::Loss(loss) => message = Some(format!("{}: {}", loss.rule, loss.message)),
             What::Gap(from_ms) => {
-                let from = milepost_admin::time::write_time(milepost_model::Timestamp(*from_ms));
-                says = Some(format!("the recorder saw nothing since {from}"));
+                let from = milepost_kafka_admin::time::write_time(milepost_model::Timestamp(*from_ms));
+                message = Some(format!("the recorder saw nothing since {from}"));
             }
             What::Sample(_) | What::Heartbeat => {}
         }
-        Self { id, time_ms: note.time_ms, address: note.address.to_string(), kind: note.kind(), says, lanes }
+        Self {
+            id,
+            time_ms: note.time_ms,
+            address: note.address.to_string(),
+            kind: note.kind(),
+            message,
+            lanes,
+        }
     }
 }
 
@@ -146,10 +154,10 @@ impl Event {
     /// Its details in one line.
     pub fn words(&self) -> String {
         let lane = |one: &Difference| match self.kind {
-            "progress" => format!("{} {}", one.lane, one.new.words),
-            _ => format!("{} {} -> {}", one.lane, one.old.words, one.new.words),
+            "progress" => format!("{} {}", one.lane, one.new.message),
+            _ => format!("{} {} -> {}", one.lane, one.old.message, one.new.message),
         };
         let lanes: Vec<String> = self.lanes.iter().map(lane).collect();
-        self.says.clone().unwrap_or_else(|| milepost_admin::few(lanes.iter().map(String::as_str)))
+        self.message.clone().unwrap_or_else(|| milepost_kafka_admin::few(lanes.iter().map(String::as_str)))
     }
 }

@@ -44,7 +44,7 @@ pub(super) fn limit(
         Err(why) => {
             let note = format!("milepost could not check the connector's slot: {why}");
             debezium::limit(plan, None, is_saved)
-                .map_err(|problem| Problem { words: format!("{problem}; {note}"), ..problem })?;
+                .map_err(|problem| Problem { message: format!("{problem}; {note}"), ..problem })?;
             plan.notes.push(note);
             Ok(())
         }
@@ -71,7 +71,7 @@ fn find_slot(context: &Context, connector: &Address, source: &Source) -> Result<
                 address.server(),
                 postgres::ALIAS
             )),
-            Err(problem) => reasons.push(problem.words),
+            Err(problem) => reasons.push(problem.message),
         }
     }
     Err(reasons.join("; "))
@@ -79,7 +79,7 @@ fn find_slot(context: &Context, connector: &Address, source: &Source) -> Result<
 
 /// Names the connectors that use a slot in its plan. `slots` is a listing of the slot's server.
 pub(crate) fn with_connectors(mut plan: Plan, context: &Context, slot: &Address, slots: &Listing) -> Plan {
-    if plan.is_void() {
+    if plan.is_noop() {
         return plan;
     }
     let skips = plan.changes().any(|step| matches!(step.effect, Effect::Skips(_)));

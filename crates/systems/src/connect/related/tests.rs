@@ -39,7 +39,7 @@ fn moved(config: &Value, related: &[&str], to: &Value, is_saved: bool) -> Result
     let source = debezium(config).native.get::<Facts>().unwrap().debezium.unwrap().postgres.unwrap();
     let mut plan = planned(config, &at(&offset(SLOT + 100)), &file(SHOP, &to.to_string())).unwrap();
     let limited = limit(&mut plan, &context(config, related), &cluster(), &source, is_saved);
-    limited.map(|()| plan.notes.join("\n")).map_err(|problem| problem.words)
+    limited.map(|()| plan.notes.join("\n")).map_err(|problem| problem.message)
 }
 
 #[test]

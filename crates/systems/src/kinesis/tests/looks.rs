@@ -1,5 +1,5 @@
 use milepost_positions::rules::Severity::{Critical, Notice, Warning};
-use milepost_positions::{Activity, Cause, Lane, Measure, Position, Standing, Unit};
+use milepost_positions::{Activity, Cause, Lane, Measure, Position, PositionStatus, Unit};
 use serde_json::json;
 
 use super::*;
@@ -18,7 +18,7 @@ fn lag_is_the_age_of_the_first_unread_record_and_costs_one_read() {
     let listing = look(&mut open(&fake, APP));
     let lane = &listing.readers[0].lanes[0];
     assert_eq!(lane.position.to_string(), format!("after {}", sequence(4)));
-    assert_eq!((lag_hours(lane), &lane.standing), (Some(6), &Standing::Within));
+    assert_eq!((lag_hours(lane), &lane.standing), (Some(6), &PositionStatus::Within));
     assert_eq!(lane.margins[0].left.amount + lane.lag[0].amount, 24 * HOUR.unsigned_abs());
     assert_eq!((fake.count("GetRecords"), findings(&listing)), (1, Vec::new()));
     fake.lease(&shard(0), &sequence(10));
@@ -54,7 +54,7 @@ fn all_pages_are_read_and_rows_that_are_no_leases_are_left_out() {
     );
     assert!(lanes.iter().all(|lane| lag_hours(lane) == Some(1)));
     (41..250).for_each(|number| fake.lease(&shard(number), "LATEST"));
-    assert!(open(&fake, APP).read(Effort::Routine).unwrap_err().words.contains("more than 100 pages"));
+    assert!(open(&fake, APP).read(Effort::Routine).unwrap_err().message.contains("more than 100 pages"));
 }
 
 #[test]
@@ -65,7 +65,7 @@ fn the_keys_of_an_application_with_several_streams_name_them() {
     fake.lease(&format!("123:returns:1:{}", shard(0)), &sequence(4));
     let listing = look(&mut open(&fake, "kcl://cn-north-1/app"));
     let lanes = &listing.readers[0].lanes;
-    assert_eq!((lag_hours(&lanes[0]), &lanes[1].standing), (Some(6), &Standing::Gone));
+    assert_eq!((lag_hours(&lanes[0]), &lanes[1].standing), (Some(6), &PositionStatus::Gone));
     assert_eq!(
         fake.state().calls.last().unwrap().1["StreamARN"],
         "arn:aws-cn:kinesis:cn-north-1:123:stream/orders"
@@ -81,8 +81,8 @@ fn positions_are_shown_without_the_stream_and_the_reason_is_named() {
         assert!(lane.position.place().is_some() && lane.lag.is_empty() && findings(&listing).is_empty());
         listing.unseen[0].clone()
     };
-    assert!(why("kcl://eu-west-1/app").words.contains("add ?stream=NAME"));
-    assert!(why("kcl://eu-west-1/app?stream=typo").words.starts_with("the stream typo: "));
+    assert!(why("kcl://eu-west-1/app").message.contains("add ?stream=NAME"));
+    assert!(why("kcl://eu-west-1/app?stream=typo").message.starts_with("the stream typo: "));
     fake.state().errors.insert("GetRecords", "AccessDeniedException");
     assert_eq!(why(APP).cause, Cause::Denied);
 }

@@ -123,10 +123,10 @@ fn latest_is_never_written_and_a_search_is_bounded() {
     let fake = Fake::new();
     fake.shard(0, None, []);
     fake.lease(&shard(0), "LATEST");
-    assert!(refusal(&fake, &Target::Shift(1)).words.contains("cannot count from LATEST"));
+    assert!(refusal(&fake, &Target::Shift(1)).message.contains("cannot count from LATEST"));
     assert_eq!(goes_to(&fake, &Target::Latest), "TRIM_HORIZON");
     fake.change(0, |one| one.quiet_reads = 2000);
-    assert!(refusal(&fake, &Target::Latest).words.contains("too many reads"));
+    assert!(refusal(&fake, &Target::Latest).message.contains("too many reads"));
 }
 
 #[test]
@@ -140,12 +140,12 @@ fn a_typed_place_must_be_a_message_of_one_shard() {
         ("123".to_owned(), "InvalidArgumentException"),
     ] {
         let problem = refusal(&fake, &Target::Place(text));
-        assert!(problem.words.contains(words), "{problem}");
+        assert!(problem.message.contains(words), "{problem}");
     }
     assert_eq!(refusal(&fake, &Target::Place("nonsense".to_owned())).cause, Cause::Invalid);
     fake.shard(1, None, []);
     fake.lease(&shard(1), "TRIM_HORIZON");
-    assert!(refusal(&fake, &Target::Place(sequence(8))).words.contains("--lane"));
+    assert!(refusal(&fake, &Target::Place(sequence(8))).message.contains("--lane"));
 }
 
 #[test]
@@ -163,7 +163,7 @@ fn a_restore_is_exact_or_says_what_is_not() {
     fake.state().created += 1000;
     assert!(saved.check(&reader(&fake)).is_err());
     fake.state().rows.clear();
-    assert!(refusal(&fake, &saved).words.contains("has no lease"));
+    assert!(refusal(&fake, &saved).message.contains("has no lease"));
 }
 
 #[test]
@@ -188,7 +188,7 @@ fn no_move_goes_back_across_a_reshard() {
     for _ in ["finished", "deleted"] {
         fake.lease(&shard(1), &sequence(2));
         for target in [&saved, &ago(&fake, 2 * HOUR)] {
-            assert!(refusal(&fake, target).words.contains("across a reshard"));
+            assert!(refusal(&fake, target).message.contains("across a reshard"));
         }
         assert_eq!(goes_to(&fake, &ago(&fake, 1500)), "02");
         let plan = moved(&fake, &Target::Earliest);
@@ -205,8 +205,8 @@ fn a_move_stops_at_a_changed_lease_or_a_signal_and_can_be_finished() {
     let (mut kcl, before, plan) = planned(&fake, &Target::Earliest).unwrap();
     fake.set(&shard(1), "leaseCounter", json!({"N": "5"}));
     let problem = kcl.apply(&before, &Target::Earliest, &plan).unwrap_err();
-    assert!(problem.words.starts_with(&format!("{}: its lease has changed", shard(1))), "{problem}");
+    assert!(problem.message.starts_with(&format!("{}: its lease has changed", shard(1))), "{problem}");
     kcl.context.stop.set();
-    assert!(kcl.apply(&before, &Target::Earliest, &plan).unwrap_err().words.starts_with("interrupted"));
+    assert!(kcl.apply(&before, &Target::Earliest, &plan).unwrap_err().message.starts_with("interrupted"));
     assert_eq!(moved(&fake, &Target::Earliest).changes().count(), 1);
 }

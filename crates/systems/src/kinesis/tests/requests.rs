@@ -68,7 +68,7 @@ fn a_throttled_call_is_repeated_after_a_growing_pause() {
     assert!(begun.elapsed() >= Duration::from_millis(600));
     let throttling = serve(|_, _| (400, json!({"__type": "ThrottlingException"}).to_string()));
     throttling.1.stop.set();
-    assert!(opened(&throttling).read(Effort::Routine).unwrap_err().words.contains("a longer --timeout"));
+    assert!(opened(&throttling).read(Effort::Routine).unwrap_err().message.contains("a longer --timeout"));
 }
 
 #[test]
@@ -134,14 +134,14 @@ fn a_wrong_answer_is_explained_without_secrets() {
     ] {
         let problem = problem(status, body);
         assert!(
-            problem.cause == cause && problem.words.contains(words) && !problem.words.contains("hidden"),
+            problem.cause == cause && problem.message.contains(words) && !problem.message.contains("hidden"),
             "{problem}"
         );
     }
     let (_hold, held) = std::sync::mpsc::channel::<()>();
     let mut silent = serve(move |_, _| (200, format!("{:?}", held.recv())));
     silent.1.timeout = Duration::from_millis(100);
-    assert!(opened(&silent).read(Effort::Routine).unwrap_err().words.contains("no answer within"));
+    assert!(opened(&silent).read(Effort::Routine).unwrap_err().message.contains("no answer within"));
 }
 
 /// Nothing is sent.
@@ -165,7 +165,7 @@ fn the_endpoint_comes_from_the_address_the_variables_or_the_region() {
     let variables = [("AWS_ENDPOINT_URL".to_owned(), "http://u:hidden@h".to_owned())].into();
     let with_login =
         endpoint(&Address::parse(APP).unwrap(), &Context { variables, ..Context::default() }, "kinesis");
-    assert!(!with_login.unwrap_err().words.contains("hidden"));
+    assert!(!with_login.unwrap_err().message.contains("hidden"));
     for wrong in ["localhost:4566/t", "/t", "a-1/t?endpoint=mine", "a-1?stream=s", "a-1/t?failover=0"] {
         let problem = (SYSTEM.open)(&Address::parse(&format!("kcl://{wrong}")).unwrap(), &Context::default())
             .err()

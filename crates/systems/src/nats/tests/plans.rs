@@ -36,7 +36,7 @@ fn a_plan_counts_around_open_messages() {
     assert_eq!(effects, expected);
     assert!(to(9).notes[0].contains("up to 2 messages will come again") && to(15).notes.is_empty());
     assert!(matches!(to(15).undo, Undo::Partial(words) if words.starts_with("5 messages")));
-    assert!(planned(&json!({}), &done(3, &json!({})), 4).unwrap().is_void());
+    assert!(planned(&json!({}), &done(3, &json!({})), 4).unwrap().is_noop());
 }
 
 #[test]
@@ -82,8 +82,8 @@ fn a_plan_heeds_the_limits_of_the_stream() {
     for plan in [fitted(most(1), "all", 8), fitted(most(2), "new", 8)].map(Result::unwrap) {
         assert!(matches!((plan.undo, plan.keeper), (Undo::Impossible(_), None)));
     }
-    assert!(fitted(most(1), "all", 2).unwrap_err().words.contains("after a move back"));
-    assert!(fitted(most(1), "new", 8).unwrap_err().words.contains("a trial"));
+    assert!(fitted(most(1), "all", 2).unwrap_err().message.contains("after a move back"));
+    assert!(fitted(most(1), "new", 8).unwrap_err().message.contains("a trial"));
     let brief = fitted(json!({ "consumer_limits": { "inactive_threshold": 60 * SECOND_NS } }), "all", 8);
     assert!(matches!(brief.unwrap().undo, Undo::Partial(words) if words.contains("after 1.0 min")));
     let small = fitted(json!({ "discard": "new", "max_msgs": 30 }), "all", 8).unwrap();
@@ -121,7 +121,7 @@ fn a_consumer_is_recreated_only_where_no_reset_exists() {
     assert!(why("2.12.4", json!({}), 5).contains("opt_start_seq 5"));
     assert!(why("2.12.4", json!({}), 1).contains("stays the same"));
     let queue = super::merged(server("2.12.4"), &json!({ "config": { "retention": "workqueue" } }));
-    assert!(planned(&queue, &done(0, &json!({})), 5).unwrap_err().words.contains("work queue"));
+    assert!(planned(&queue, &done(0, &json!({})), 5).unwrap_err().message.contains("work queue"));
 }
 
 fn log(last_seq: u64, is_filtered: bool) -> Log {
@@ -158,5 +158,5 @@ fn a_shift_counts_only_the_messages_of_the_consumer() {
     assert_eq!([-10, -9, 11, 12].map(dense), [None, Some(1), Some(21), None]);
     let many: Vec<u64> = (1..30_000).collect();
     let refusal = seek::shifted(&log(30_000, true), 1, 20_000, &mut lookup(&many)).unwrap_err();
-    assert!(refusal.words.contains(&seek::COUNTED_MAX.to_string()));
+    assert!(refusal.message.contains(&seek::COUNTED_MAX.to_string()));
 }

@@ -1,7 +1,7 @@
 //! Answers as readers, and the rules about those.
 
 use milepost_positions::rules::{Severity, Survey};
-use milepost_positions::{Address, Holes, Listing, Measure, Reader, Standing, Unit};
+use milepost_positions::{Address, Holes, Listing, Measure, PositionStatus, Reader, Unit};
 use serde_json::{Value, json};
 
 use super::super::{SYSTEM, reader};
@@ -41,7 +41,7 @@ fn the_floor_0_of_an_old_server_is_no_position_and_no_loss() {
     let open = json!({ "config": { "opt_start_seq": 8 }, "ack_floor": floor, "delivered": { "consumer_seq": 2, "stream_seq": 9 } });
     for consumer in [done(7, &json!({ "ack_floor": floor })), open] {
         let lane = &read(&trimmed, &consumer).lanes[0];
-        assert_eq!((lane.position.to_string(), &lane.standing), ("after 7".into(), &Standing::Within));
+        assert_eq!((lane.position.to_string(), &lane.standing), ("after 7".into(), &PositionStatus::Within));
     }
 }
 
@@ -91,7 +91,7 @@ fn a_loss_is_certain_unless_a_filter_leaves_messages_out() {
     for filter in ["A.x", "*", "A.*.>"] {
         assert_eq!(with(filter), [("below-log-start", Severity::Warning)], "{filter}");
     }
-    let lost = Standing::BelowStart(Some(Measure::exact(8, Unit::Messages)));
+    let lost = PositionStatus::BelowStart(Some(Measure::exact(8, Unit::Messages)));
     assert_eq!(read(&limited, &done(2, &json!({}))).lanes[0].standing, lost);
     let waiting = json!({ "config": { "filter_subject": "A.x" }, "num_waiting": 1, "num_pending": 0 });
     assert_eq!(findings(&limited, &done(2, &waiting)), []);

@@ -65,7 +65,7 @@ fn a_list_that_is_short_or_endless_says_so() {
             "STREAM.INFO.A" => long_stream(0),
             _ => Reply::Json(json!({ "total": u32::MAX, "consumers": consumers })),
         });
-        assert!(look(&mock, "/A").missing[0].words.contains("has more than"));
+        assert!(look(&mock, "/A").missing[0].message.contains("has more than"));
         assert_eq!(mock.calls().len(), 1 + calls);
     }
 }
@@ -96,7 +96,7 @@ fn one_stream_hides_no_other() {
     let listing = look(&mock, "");
     let causes: Vec<Cause> = listing.missing.iter().map(|problem| problem.cause).collect();
     assert_eq!((listing.readers.len(), causes), (2, vec![Cause::Unreachable, Cause::Denied]));
-    assert!(listing.unseen[0].words.contains("$JS.API.STREAM.MSG.GET.C"), "{:?}", listing.unseen);
+    assert!(listing.unseen[0].message.contains("$JS.API.STREAM.MSG.GET.C"), "{:?}", listing.unseen);
 }
 
 #[test]
@@ -109,7 +109,7 @@ fn a_look_gives_up_when_no_stream_answers() {
         })
     });
     let listing = mock.open("", &without_retries()).read(Effort::Routine).unwrap();
-    assert!(listing.missing[3].words.contains("from S3 on were not read"));
+    assert!(listing.missing[3].message.contains("from S3 on were not read"));
     assert_eq!(mock.calls().len(), 4);
 }
 
@@ -119,7 +119,7 @@ fn silence_and_nonsense_are_named() {
     let silent = Mock::new(|_, _| Reply::Silence).open("", &impatient).read(Effort::Routine);
     assert_eq!(silent.unwrap_err().cause, Cause::Unreachable);
     let other = Mock::new(|_, _| Reply::Json(json!({}))).open("", &Context::default()).read(Effort::Routine);
-    assert!(other.unwrap_err().words.contains("is not JetStream's"));
+    assert!(other.unwrap_err().message.contains("is not JetStream's"));
 }
 
 #[test]

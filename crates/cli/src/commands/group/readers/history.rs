@@ -1,6 +1,6 @@
 //! `group history`, for readers with addresses.
 
-use milepost_admin::time::write_time;
+use milepost_kafka_admin::time::write_time;
 use milepost_model::Timestamp;
 use milepost_ops::pipeline::Pipeline;
 

@@ -1,8 +1,8 @@
 //! `group list` and `group describe`.
 
-use milepost_ops::pipeline::{Look, Looker, Pipeline};
+use milepost_ops::pipeline::{Pipeline, Poll, Poller};
 use milepost_ops::select::{Filter, Lanes};
-use milepost_positions::{Effort, Holes, Lane, Measure, Reader, Standing, Unit, keeper};
+use milepost_positions::{Effort, Holes, Lane, Measure, PositionStatus, Reader, Unit, keeper};
 use milepost_systems::System;
 
 use crate::documents::positions::{self as documents, Readers};
@@ -20,12 +20,12 @@ pub(in crate::commands::group) struct Shown<'a> {
 }
 
 impl Shown<'_> {
-    /// Removes the others from a look.
-    pub(in crate::commands::group) fn select(self, look: &mut Look) {
+    /// Removes the others from a poll.
+    pub(in crate::commands::group) fn select(self, poll: &mut Poll) {
         let is_behind = |lane: &Lane| {
             lane.has_lag() || (lane.lag.is_empty() && lane.position != milepost_positions::Position::Finished)
         };
-        for readers in look.listings.iter_mut().map(|listing| &mut listing.readers) {
+        for readers in poll.listings.iter_mut().map(|listing| &mut listing.readers) {
             readers.iter_mut().for_each(|reader| reader.lanes.retain(|lane| self.lanes.takes(&lane.name)));
             readers.retain(|reader| {
                 self.filter.takes_reader(reader)
@@ -127,10 +127,12 @@ fn status(lane: &Lane) -> Cell {
         (milepost_positions::Position::Unknown(why), _) => {
             Cell::toned(format!("unknown: {why}"), Tone::Warning)
         }
-        (_, Standing::Unchecked) => "-".into(),
-        (_, Standing::Within) => name.into(),
-        (_, Standing::Invalid(why)) => Cell::toned(format!("{name}: {why}"), Tone::Bad),
-        (_, Standing::BelowStart(_) | Standing::BeyondEnd | Standing::Gone) => Cell::toned(name, Tone::Bad),
+        (_, PositionStatus::Unchecked) => "-".into(),
+        (_, PositionStatus::Within) => name.into(),
+        (_, PositionStatus::Invalid(why)) => Cell::toned(format!("{name}: {why}"), Tone::Bad),
+        (_, PositionStatus::BelowStart(_) | PositionStatus::BeyondEnd | PositionStatus::Gone) => {
+            Cell::toned(name, Tone::Bad)
+        }
     }
 }
 
@@ -165,16 +167,16 @@ pub(in crate::commands::group) fn run(
         Rows::Lanes => report.check_columns(&lane_columns())?,
         Rows::Readers | Rows::ReadersByLag => report.check_columns(&reader_columns())?,
     }
-    let mut look = Looker::new(pipeline)?.look(effort)?;
-    let is_none = look.readers().next().is_none();
-    shown.select(&mut look);
-    let mut readers: Vec<ReaderRow<'_>> = look.readers().collect();
+    let mut poll = Poller::new(pipeline)?.poll(effort)?;
+    let is_none = poll.readers().next().is_none();
+    shown.select(&mut poll);
+    let mut readers: Vec<ReaderRow<'_>> = poll.readers().collect();
     if rows == Rows::ReadersByLag {
         readers.sort_by_cached_key(|(_, reader)| {
             std::cmp::Reverse(reader.lag().first().map(|lag| (lag.unit, lag.amount)))
         });
     }
-    let errors = look.errors();
+    let errors = poll.errors();
     let if_empty = match (errors.is_empty(), is_none) {
         (false, _) => IfEmpty::Reported,
         (true, true) => IfEmpty::Say("no readers"),
@@ -182,13 +184,13 @@ pub(in crate::commands::group) fn run(
     };
     let described = readers.iter().map(|(system, reader)| documents::Reader::new(system, reader));
     if report.format == ReportFormat::Json {
-        let document = Readers::new(&look, Vec::new());
+        let document = Readers::new(&poll, Vec::new());
         let mut long = LongDocument::new(Layout::Indented, "readers", &document)?;
         described.into_iter().try_for_each(|reader| long.push(&reader))?;
         long.end(&document)?;
     } else {
         let document = Readers::new(
-            &look,
+            &poll,
             if report.format == ReportFormat::Yaml { described.collect() } else { Vec::new() },
         );
         let lanes =
@@ -201,7 +203,7 @@ pub(in crate::commands::group) fn run(
     }
     pipeline
         .session
-        .note_few(&look.unseen().iter().map(|problem| format!("not read: {problem}")).collect::<Vec<_>>());
+        .note_few(&poll.unseen().iter().map(|problem| format!("not read: {problem}")).collect::<Vec<_>>());
     Failure::of_all(errors)
 }
 

@@ -1,7 +1,7 @@
 //! Draws the screen: a function of the state, and of nothing else.
 
-use milepost_admin::watch::WatchedGroup;
-use milepost_admin::{counted, shown_name};
+use milepost_kafka_admin::watch::WatchedGroup;
+use milepost_kafka_admin::{counted, shown_name};
 use ratatui::Frame;
 use ratatui::layout::Rect;
 use ratatui::style::{Color, Modifier, Style};

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use milepost_admin::Standing;
-use milepost_admin::watch::{CatchUp, WatchedGroup};
+use milepost_kafka_admin::PositionStatus;
+use milepost_kafka_admin::watch::{CatchUp, WatchedGroup};
 
 use crate::commands::group::words;
 use crate::documents;
@@ -53,7 +53,7 @@ pub(super) fn group_lag(lag: Option<i64>) -> Cell {
 /// How many partitions of a group have a committed offset that is not in the log, or none.
 pub(super) fn group_status(group: &WatchedGroup) -> Cell {
     if let Some(reason) = &group.unknown {
-        return words::standing(documents::Standing::Unknown, Some(&reason.words));
+        return words::standing(documents::PositionStatus::Unknown, Some(&reason.message));
     }
     let totals = &group.figures.totals;
     if totals.partitions == 0 {
@@ -65,13 +65,13 @@ pub(super) fn group_status(group: &WatchedGroup) -> Cell {
         };
     }
     let counted = [
-        (totals.beyond_end, Standing::BeyondEnd.words(), Tone::Bad),
-        (totals.below_start, Standing::BelowStart.words(), Tone::Bad),
+        (totals.beyond_end, PositionStatus::BeyondEnd.words(), Tone::Bad),
+        (totals.below_start, PositionStatus::BelowStart.words(), Tone::Bad),
         (group.figures.stuck, "stuck", Tone::Bad),
-        (totals.unknown, Standing::Unknown.words(), Tone::Warning),
+        (totals.unknown, PositionStatus::Unknown.words(), Tone::Warning),
         (
             totals.never,
-            Standing::NeverCommitted.words(),
+            PositionStatus::NeverCommitted.words(),
             if totals.unbegun > 0 { Tone::Warning } else { Tone::Plain },
         ),
     ];
@@ -92,7 +92,7 @@ fn milliseconds(span: Duration) -> i64 {
 
 #[cfg(test)]
 mod tests {
-    use milepost_admin::Totals;
+    use milepost_kafka_admin::Totals;
 
     use super::*;
 

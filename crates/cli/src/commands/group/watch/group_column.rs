@@ -2,8 +2,8 @@
 
 use std::cmp::Ordering;
 
-use milepost_admin::watch::WatchedGroup;
-use milepost_admin::{Standing, shown_name};
+use milepost_kafka_admin::watch::WatchedGroup;
+use milepost_kafka_admin::{PositionStatus, shown_name};
 
 use super::column::{Column, Key, Order, Side, Spec};
 use super::figures;
@@ -133,7 +133,7 @@ fn worst(group: &WatchedGroup) -> Cell {
     let Some(partition) = &group.figures.worst else { return "-".into() };
     let Some(one) = group.partitions.get(partition) else { return "-".into() };
     match one.standing {
-        Standing::BeyondEnd => Cell::toned(format!("{partition} {}", one.standing.words()), Tone::Bad),
+        PositionStatus::BeyondEnd => Cell::toned(format!("{partition} {}", one.standing.words()), Tone::Bad),
         _ => format!("{partition} {}", words::lag(lag_number(&one.lag)).text).into(),
     }
 }

@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use milepost_admin::watch::{Coverage, Watched};
-use milepost_admin::{Reason, RecordTimes};
 use milepost_client::{ClientError, Cluster, Stop};
+use milepost_kafka_admin::watch::{Coverage, Watched};
+use milepost_kafka_admin::{Reason, RecordTimes};
 use milepost_ops::clock;
 
 use super::Watch;
@@ -33,13 +33,13 @@ pub(super) fn run(watch: &Watch, mut cluster: Cluster, subject: &Subject) -> Res
         });
         let errors = match looked {
             Ok(ended) => {
-                watched.end_look(ended.coverage);
+                watched.end_poll(ended.coverage);
                 write_line(Some(&watched), watch, &ended.errors)?;
                 ended.errors
             }
             Err(ClientError::Stopped) => return stopped(watch),
             Err(error) => {
-                watched.end_look(Coverage::Partial);
+                watched.end_poll(Coverage::Partial);
                 let errors = vec![Reason::from(error)];
                 write_line(None, watch, &errors)?;
                 errors

@@ -27,7 +27,7 @@ use std::io::{self, IsTerminal as _};
 use std::time::Duration;
 
 use clap::Args;
-use milepost_admin::TopicFilter;
+use milepost_kafka_admin::TopicFilter;
 use milepost_ops::select::Lanes;
 
 use super::readers::show::Shown;

@@ -2,9 +2,9 @@
 
 use std::cmp::Ordering;
 
-use milepost_admin::watch::{WatchedMember, WatchedPartition};
-use milepost_admin::{Lag, Standing};
 use milepost_client::TopicPartition;
+use milepost_kafka_admin::watch::{WatchedMember, WatchedPartition};
+use milepost_kafka_admin::{Lag, PositionStatus};
 
 use super::column::{Column, Key, Order, Side, Spec};
 use super::figures;
@@ -83,7 +83,7 @@ impl Column for PartitionColumn {
             Self::Lag => words::lag(lag_number(&one.lag)),
             Self::TimeLag => words::time_lag(one.time_lag_ms),
             Self::Status => {
-                let reason = if let Lag::Unknown(reason) = &one.lag { Some(&*reason.words) } else { None };
+                let reason = if let Lag::Unknown(reason) = &one.lag { Some(&*reason.message) } else { None };
                 let cell = words::standing(one.standing.into(), reason);
                 match one.waiting.filter(|_| one.is_unbegun) {
                     Some(count) => Cell::toned(format!("{}, {count} waiting", cell.text), Tone::Warning),
@@ -136,13 +136,13 @@ impl PartitionColumn {
     }
 }
 
-fn severity(standing: Standing) -> f64 {
+fn severity(standing: PositionStatus) -> f64 {
     match standing {
-        Standing::Inside => 0.0,
-        Standing::NeverCommitted | Standing::Negative | Standing::NotBegun => 1.0,
-        Standing::Unknown => 2.0,
-        Standing::Gone => 3.0,
-        Standing::BelowStart => 4.0,
-        Standing::BeyondEnd => 5.0,
+        PositionStatus::Inside => 0.0,
+        PositionStatus::NeverCommitted | PositionStatus::Negative | PositionStatus::NotBegun => 1.0,
+        PositionStatus::Unknown => 2.0,
+        PositionStatus::Gone => 3.0,
+        PositionStatus::BelowStart => 4.0,
+        PositionStatus::BeyondEnd => 5.0,
     }
 }

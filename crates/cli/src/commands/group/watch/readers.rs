@@ -5,8 +5,8 @@ use std::sync::mpsc::{self, TryRecvError};
 use std::time::{Duration, Instant};
 
 use crossterm::event::Event;
-use milepost_admin::time::write_time;
-use milepost_ops::pipeline::{Look, Looker, Pipeline};
+use milepost_kafka_admin::time::write_time;
+use milepost_ops::pipeline::{Pipeline, Poll, Poller};
 use milepost_ops::{Error, clock};
 use milepost_positions::{Address, Effort, Measure, Reader, Unit};
 use ratatui::text::Line;
@@ -31,32 +31,32 @@ const KEY_TIMEOUT: Duration = Duration::from_millis(100);
 const ERRORS_SHOWN_MAX: usize = 3;
 
 pub(super) fn run(watch: &Watch, pipeline: &Pipeline, shown: Shown<'_>) -> Result<(), Failure> {
-    let looker = Looker::new(pipeline)?;
+    let poller = Poller::new(pipeline)?;
     match watch.format {
-        Format::Json => print_lines(watch, pipeline, looker, shown),
-        Format::Text => show_screen(watch, pipeline, looker, shown),
+        Format::Json => print_lines(watch, pipeline, poller, shown),
+        Format::Text => show_screen(watch, pipeline, poller, shown),
     }
 }
 
 fn print_lines(
     watch: &Watch,
     pipeline: &Pipeline,
-    mut looker: Looker,
+    mut poller: Poller,
     shown: Shown<'_>,
 ) -> Result<(), Failure> {
     let mut done = 0;
     loop {
         let next = Instant::now() + watch.interval;
-        let mut look = match looker.look(Effort::Routine) {
+        let mut poll = match poller.poll(Effort::Routine) {
             Err(Error::Stopped) => return lines::stopped(watch),
-            look => look?,
+            poll => poll?,
         };
-        shown.select(&mut look);
-        let readers = look.readers().map(|(system, reader)| documents::Reader::new(system, reader));
-        output::print_line(&Readers::new(&look, readers.collect()))?;
+        shown.select(&mut poll);
+        let readers = poll.readers().map(|(system, reader)| documents::Reader::new(system, reader));
+        output::print_line(&Readers::new(&poll, readers.collect()))?;
         done += 1;
         if watch.count.is_some_and(|count| done >= count) {
-            return Failure::of_all(look.errors());
+            return Failure::of_all(poll.errors());
         }
         if !lines::wait(next, &pipeline.session.stop)? {
             return lines::stopped(watch);
@@ -67,14 +67,14 @@ fn print_lines(
 fn show_screen(
     watch: &Watch,
     pipeline: &Pipeline,
-    mut looker: Looker,
+    mut poller: Poller,
     shown: Shown<'_>,
 ) -> Result<(), Failure> {
-    let (sender, looks) = mpsc::sync_channel(1);
+    let (sender, polls) = mpsc::sync_channel(1);
     let (interval, stop) = (watch.interval, pipeline.session.stop.clone());
     let refresh = move || loop {
         let next = Instant::now() + interval;
-        if sender.send(looker.look(Effort::Routine)).is_err() || !clock::pause_until(next, &stop) {
+        if sender.send(poller.poll(Effort::Routine)).is_err() || !clock::pause_until(next, &stop) {
             return;
         }
     };
@@ -84,12 +84,12 @@ fn show_screen(
         .map_err(|error| Failure::Failed(format!("cannot start a thread: {error}")))?;
     let (mut screen, mut view, mut first) = (Screen::open()?, View::default(), 0_usize);
     while !pipeline.session.stop.is_set() {
-        match looks.try_recv() {
+        match polls.try_recv() {
             Ok(Err(Error::Stopped)) | Err(TryRecvError::Disconnected) => break,
-            Ok(look) => {
-                let mut look = look?;
-                shown.select(&mut look);
-                view.take(&look);
+            Ok(poll) => {
+                let mut poll = poll?;
+                shown.select(&mut poll);
+                view.take(&poll);
             }
             Err(TryRecvError::Empty) => {}
         }
@@ -124,16 +124,16 @@ struct View {
 }
 
 impl View {
-    fn take(&mut self, look: &Look) {
+    fn take(&mut self, poll: &Poll) {
         let mut before = std::mem::take(&mut self.lags);
         let mut rows: Vec<(&Reader, String)> = Vec::new();
-        for (_, reader) in look.readers() {
+        for (_, reader) in poll.readers() {
             let mut lags = before.remove(&reader.address).unwrap_or_default();
             match reader.lag().first() {
-                Some(lag) => lags.push_back((look.time.0, *lag)),
+                Some(lag) => lags.push_back((poll.time.0, *lag)),
                 None => lags.clear(),
             }
-            while lags.len() > 2 && lags[0].0 < look.time.0 - TREND_MS {
+            while lags.len() > 2 && lags[0].0 < poll.time.0 - TREND_MS {
                 lags.pop_front();
             }
             rows.push((reader, catch_up(&lags)));
@@ -150,20 +150,20 @@ impl View {
         let table = report::table(&columns, &rows, Palette::Plain);
         let mut lines = table.lines().map(str::to_owned);
         (self.heading, self.rows) = (lines.next().unwrap_or_default(), lines.collect());
-        self.errors = look
+        self.errors = poll
             .errors()
             .iter()
             .take(ERRORS_SHOWN_MAX)
-            .map(|problem| visible(&problem.words).into_owned())
+            .map(|problem| visible(&problem.message).into_owned())
             .collect();
-        self.time = Some(write_time(look.time));
+        self.time = Some(write_time(poll.time));
     }
 
     fn lines(&self, first: usize, page: usize) -> Vec<Line<'_>> {
         use ratatui::style::Stylize as _;
         let rows = self.rows.iter().skip(first).map(String::as_str).chain(std::iter::repeat("")).take(page);
         let state = self.time.as_ref().map_or("reading".to_owned(), |time| {
-            format!("{} at {time}", milepost_admin::counted(self.rows.len(), "reader"))
+            format!("{} at {time}", milepost_kafka_admin::counted(self.rows.len(), "reader"))
         });
         let below = rows.chain(self.errors.iter().map(String::as_str)).map(Line::from);
         [Line::from(self.heading.as_str()).bold()]

@@ -4,11 +4,11 @@ use std::sync::mpsc::{Receiver, Sender, SyncSender, TryRecvError, channel, sync_
 use std::thread;
 use std::time::{Duration, Instant};
 
-use milepost_admin::collect::{self, Detail, GROUPS_AT_ONCE};
-use milepost_admin::plan::Presence;
-use milepost_admin::watch::Coverage;
-use milepost_admin::{GroupFacts, Reason, RecordTimes, TopicFilter};
 use milepost_client::{ClientError, Cluster};
+use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
+use milepost_kafka_admin::plan::Presence;
+use milepost_kafka_admin::watch::Coverage;
+use milepost_kafka_admin::{GroupFacts, Reason, RecordTimes, TopicFilter};
 use milepost_ops::clock;
 use milepost_ops::select::Selection;
 use milepost_ops::silent::Silent;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use milepost_admin::Reason;
+use milepost_kafka_admin::Reason;
 
 use super::refresher::Ended;
 use crate::commands::group::words;

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use milepost_admin::watch::{Coverage, Watched, WatchedGroup};
-use milepost_admin::{GroupFacts, Reason};
 use milepost_client::TopicPartition;
+use milepost_kafka_admin::watch::{Coverage, Watched, WatchedGroup};
+use milepost_kafka_admin::{GroupFacts, Reason};
 
 use super::column::sort;
 use super::draw::Regions;
@@ -109,7 +109,7 @@ impl State {
                 None
             }
             Event::Update(Update::End(ended)) => {
-                self.end_look(ended);
+                self.end_poll(ended);
                 None
             }
             Event::Tick => self.refreshes.is_due(now).then_some(Effect::Refresh),
@@ -134,11 +134,11 @@ impl State {
         self.relist();
     }
 
-    fn end_look(&mut self, ended: Result<Ended, Reason>) {
+    fn end_poll(&mut self, ended: Result<Ended, Reason>) {
         self.refreshes.end(self.now, ended.as_ref());
         // Groups that the refresh did not reach keep their values.
         let coverage = ended.map_or(Coverage::Partial, |ended| ended.coverage);
-        self.watched.end_look(coverage);
+        self.watched.end_poll(coverage);
         self.relist();
     }
 

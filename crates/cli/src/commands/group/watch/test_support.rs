@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use milepost_admin::watch::Coverage;
-use milepost_admin::{GroupFacts, PartitionFacts, Position, Reason};
 use milepost_client::TopicPartition;
 use milepost_client::groups::{Committed, GroupDescription, GroupKind, MemberDescription};
 use milepost_client::offsets::{Bounds, Found};
+use milepost_kafka_admin::watch::Coverage;
+use milepost_kafka_admin::{GroupFacts, PartitionFacts, Position, Reason};
 use milepost_model::{Offset, PartitionIndex};
 
 use super::keys::Press;

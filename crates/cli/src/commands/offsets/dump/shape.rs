@@ -4,7 +4,7 @@ use std::io::{self, Write};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use milepost_admin::target::write_time;
+use milepost_kafka_admin::target::write_time;
 use milepost_model::TransactionEnd;
 use milepost_records::DecodeError;
 use milepost_records::offsets::Record;

@@ -4,9 +4,9 @@ use std::path::PathBuf;
 
 use clap::{Args, value_parser};
 use milepost::{CommittedOffset, NextOffset, OffsetStore};
-use milepost_admin::counted;
 use milepost_client::Stop;
 use milepost_client::groups::Committed;
+use milepost_kafka_admin::counted;
 use milepost_model::{LeaderEpoch, Offset, PartitionIndex};
 use milepost_ops::quote;
 

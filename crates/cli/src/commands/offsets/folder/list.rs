@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use milepost::{CommittedPartition, OffsetStore};
-use milepost_admin::time::write_time;
+use milepost_kafka_admin::time::write_time;
 use milepost_model::Timestamp;
 
 use super::open;

@@ -1,0 +1,479 @@
+//! Collects the facts for the rules of `doctor`. It needs only permissions to describe, and reports what it could not read.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use milepost_client::groups::{
+    self, GroupDescription, GroupKind, Pending, Retention, SuspectCommits, Suspicion,
+};
+use milepost_client::topics::{self, Settings};
+use milepost_client::{ClientError, Cluster, Metadata, TopicPartition, servers};
+use milepost_doctor as doctor;
+use milepost_history::Skip;
+use milepost_model::{PartitionIndex, partition_for};
+
+use crate::collect::{self, Detail, GROUPS_AT_ONCE};
+use crate::facts::{GroupFacts, PartitionFacts, Position};
+use crate::lag::PositionStatus;
+use crate::ledger::Ledger;
+use crate::reason::{Cause, Reason};
+use crate::recorded;
+
+const OFFSETS_TOPIC: &str = "__consumer_offsets";
+/// The error of brokers for an offset that an open transaction is about to change.
+const UNSTABLE: &str = "UNSTABLE_OFFSET_COMMIT";
+/// The error of brokers for a topic that the user may not describe.
+const FORBIDDEN_TOPIC: &str = "TOPIC_AUTHORIZATION_FAILED";
+/// Redpanda begins the id of each cluster like this.
+pub const REDPANDA_PREFIX: &str = "redpanda.";
+const MINUTE_MS: i64 = 60_000;
+/// How many of the groups and topics are named that a broker gave no answer about.
+const NAMES_SHOWN: usize = 5;
+
+/// The collected facts, and the gaps in them.
+#[derive(Debug, Default)]
+pub struct Checkup {
+    /// The known facts.
+    pub facts: doctor::Facts,
+    /// Why facts are missing, except for brokers that did not answer. Each message has its position in the order of discovery, and
+    /// its cause.
+    refused: BTreeMap<String, (usize, Cause)>,
+    /// Groups that do not exist.
+    pub absent: BTreeSet<String>,
+    /// The groups and topics that a broker gave no answer about, by the error of that broker.
+    unanswered: BTreeMap<String, BTreeSet<String>>,
+    /// Whether the brokers are milepost's, on which a group can have its own retention.
+    is_milepost: bool,
+}
+
+/// Collects the facts about a cluster and these groups. Changes nothing.
+///
+/// # Errors
+/// If the cluster does not answer.
+pub fn gather(cluster: &mut Cluster, names: &[String]) -> Result<Checkup, ClientError> {
+    let mut checkup = Checkup::default();
+    checkup.look_at_cluster(cluster)?;
+    checkup.look_at_store(cluster)?;
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    for part in names.chunks(GROUPS_AT_ONCE) {
+        checkup.look_at_groups(cluster, part)?;
+    }
+    checkup.look_at_retentions(cluster)?;
+    checkup.look_at_topics(cluster)?;
+    Ok(checkup)
+}
+
+/// A group's own retention, if it has one, as the rules take it.
+#[must_use]
+pub fn retention(own: Option<Retention>) -> doctor::Retention {
+    match own {
+        None => doctor::Retention::OfCluster,
+        Some(Retention::Minutes(minutes)) => doctor::Retention::OwnMs(i64::from(minutes) * MINUTE_MS),
+        Some(Retention::Forever) => doctor::Retention::Forever,
+    }
+}
+
+impl Checkup {
+    /// Notes that facts about `what` are missing.
+    pub fn miss(&mut self, what: &str, reason: Reason) {
+        match reason.cause {
+            Cause::Unreachable => {
+                self.unanswered.entry(reason.message).or_default().insert(what.to_owned());
+            }
+            Cause::Refused(_) | Cause::Other => {
+                let place = self.refused.len();
+                self.refused.entry(reason.message).or_insert((place, reason.cause));
+            }
+        }
+    }
+
+    /// The missing facts, and why. Everything that one broker did not answer is a single reason.
+    #[must_use]
+    pub fn unseen(&self) -> Vec<Reason> {
+        let mut refused: Vec<_> = self.refused.iter().collect();
+        refused.sort_by_key(|(_, (place, _))| *place);
+        let reason = |(message, (_, cause)): (&String, &(usize, Cause))| Reason {
+            message: message.clone(),
+            cause: cause.clone(),
+        };
+        let mut unseen: Vec<Reason> = refused.into_iter().map(reason).collect();
+        for (message, what) in &self.unanswered {
+            let named: Vec<&str> = what.iter().map(String::as_str).take(NAMES_SHOWN).collect();
+            let more = match what.len() - named.len() {
+                0 => String::new(),
+                more => format!(" and {more} more"),
+            };
+            let message = format!("{}{more}: {message}", named.join(", "));
+            unseen.push(Reason { message, cause: Cause::Unreachable });
+        }
+        unseen
+    }
+
+    fn look_at_cluster(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
+        let metadata = cluster.metadata(Some(&[OFFSETS_TOPIC]))?;
+        // With a topic, a cluster of milepost also lists its absent servers.
+        let brokers = cluster.metadata(Some(&[]))?.brokers;
+        let broker = brokers.first();
+        let facts = &mut self.facts.cluster;
+        facts.brokers = brokers.len();
+        facts.address = broker.map(|broker| broker.address.to_string()).unwrap_or_default();
+        let settings = match topics::settings_of_a_broker(cluster, &brokers) {
+            Some(Ok(settings)) => settings,
+            Some(Err(ClientError::Stopped)) => return Err(ClientError::Stopped),
+            Some(Err(error)) => {
+                self.miss("broker settings", Reason::from(error));
+                Settings::new()
+            }
+            None => Settings::new(),
+        };
+        // The topic is created with the first commit, so it may not exist yet.
+        if let Some(error) = metadata.partitions_of(OFFSETS_TOPIC).err().map(Reason::from)
+            && !error.is_gone()
+        {
+            self.miss(OFFSETS_TOPIC, error);
+        }
+        self.note_brokers(metadata.cluster_id.as_deref(), &settings);
+        self.facts.cluster.offsets_topic =
+            self.topics(cluster, &[OFFSETS_TOPIC], &metadata)?.remove(OFFSETS_TOPIC);
+        Ok(())
+    }
+
+    /// A setting that the brokers do not report stays unknown.
+    fn note_brokers(&mut self, cluster_id: Option<&str>, settings: &Settings) {
+        self.is_milepost = settings.keys().any(|name| name.starts_with("milepost."));
+        let facts = &mut self.facts.cluster;
+        let number = |name: &str| settings.get(name).and_then(|value| value.parse::<i64>().ok());
+        facts.offsets_retention_ms =
+            number("offsets.retention.minutes").map(|minutes| minutes.saturating_mul(MINUTE_MS));
+        facts.metadata_max_bytes = number("offset.metadata.max.bytes");
+        facts.offsets_partitions =
+            number("offsets.topic.num.partitions").and_then(|count| usize::try_from(count).ok());
+        facts.is_redpanda = !self.is_milepost && cluster_id.is_some_and(|id| id.starts_with(REDPANDA_PREFIX));
+        if facts.is_redpanda {
+            let words = "the log and the replicas of __consumer_offsets, and the expiry of offsets: Redpanda's differ from Kafka's";
+            self.miss(OFFSETS_TOPIC, Reason::other(words));
+        }
+    }
+
+    fn look_at_store(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
+        match servers::status(cluster) {
+            Ok(status) => self.facts.cluster.store_has_standby = status.store_has_standby,
+            // Only a milepost cluster has a store.
+            Err(ClientError::NoVersion { .. }) => {}
+            Err(ClientError::Stopped) => return Err(ClientError::Stopped),
+            Err(error) => self.miss("the store", Reason::from(error)),
+        }
+        Ok(())
+    }
+
+    fn look_at_groups(&mut self, cluster: &mut Cluster, names: &[&str]) -> Result<(), ClientError> {
+        let mut stable = groups::committed(cluster, names, Pending::Refused)?;
+        for group in collect::groups(cluster, names, Detail::Members)? {
+            let pending: BTreeSet<_> = match stable.remove(&group.group) {
+                Some(Ok(commits)) => {
+                    let is_pending = |error: &ClientError| Reason::from(error).code() == Some(UNSTABLE);
+                    let refused =
+                        commits.into_iter().filter(|(_, commit)| commit.as_ref().is_err_and(is_pending));
+                    refused.map(|(one, _)| one).collect()
+                }
+                // The group's own error is reported below.
+                Some(Err(_)) | None => BTreeSet::new(),
+            };
+            let description = group.description.as_ref().and_then(|description| description.as_ref().err());
+            for reason in group.unknown.iter().chain(description) {
+                self.miss(&group.group, reason.clone());
+            }
+            if group.known().is_some_and(|description| !description.exists()) {
+                self.miss(&group.group, Reason::no_such_group(&group.group));
+                self.absent.insert(group.group);
+                continue;
+            }
+            for one in &group.partitions {
+                let log =
+                    one.log.as_ref().err().filter(|reason| group.unknown.is_none() && !reason.is_gone());
+                match log {
+                    // Report a topic that the user may not describe once, not for each partition.
+                    Some(reason) if reason.code() == Some(FORBIDDEN_TOPIC) => {
+                        let message =
+                            reason.message.replace(&one.partition.to_string(), &one.partition.topic);
+                        self.miss(&one.partition.topic, Reason { message, cause: reason.cause.clone() });
+                    }
+                    // A rule of `doctor` reports these.
+                    Some(reason) if reason.is_offline() => {}
+                    Some(reason) => self.miss(&one.partition.to_string(), reason.clone()),
+                    None => {}
+                }
+            }
+            let partitions = group.partitions.iter();
+            let partitions = partitions.map(|one| partition(one, pending.contains(&one.partition))).collect();
+            self.facts.groups.push(of_group(&group, partitions));
+        }
+        Ok(())
+    }
+
+    /// Asks only about groups that have settings, so that nobody needs the right to read the settings of the others.
+    fn look_at_retentions(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
+        if !self.is_milepost {
+            return Ok(());
+        }
+        let special = groups::with_settings(cluster)?;
+        let names = self.facts.groups.iter().map(|group| group.group.as_str());
+        let names: Vec<&str> = names.filter(|name| special.contains(*name)).collect();
+        let mut found = groups::retention(cluster, &names)?;
+        for index in 0..self.facts.groups.len() {
+            let Some((name, found)) = found.remove_entry(&self.facts.groups[index].group) else { continue };
+            self.facts.groups[index].retention = match found {
+                Ok(found) => retention(found.and_then(|found| found.own)),
+                Err(error) => {
+                    self.miss(&name, Reason::from(error));
+                    doctor::Retention::Unknown
+                }
+            };
+        }
+        Ok(())
+    }
+
+    /// Adds the commits of members that the coordinators have found suspect.
+    ///
+    /// # Errors
+    /// If the cluster does not answer.
+    pub fn look_at_suspect_commits(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
+        // The reason why a group has no state is reported already.
+        let described = self.facts.groups.iter().filter(|group| group.state.is_some());
+        let names: Vec<&str> = described.map(|group| group.group.as_str()).collect();
+        let mut found = groups::suspect_commits(cluster, &names)?;
+        for index in 0..self.facts.groups.len() {
+            match found.remove_entry(&self.facts.groups[index].group) {
+                Some((_, Ok(found))) => {
+                    self.facts.groups[index].suspects = found.into_iter().map(suspect).collect();
+                }
+                Some((name, Err(error))) => self.miss(&name, Reason::from(error)),
+                None => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// The partitions of `__consumer_offsets` with the records of the collected groups, and of those that do not exist.
+    #[must_use]
+    pub fn homes(&self) -> BTreeSet<PartitionIndex> {
+        let home = self.home();
+        let groups = self.facts.groups.iter().map(|group| &group.group).chain(&self.absent);
+        groups.filter_map(|group| Some((home.as_ref()?)(group))).collect()
+    }
+
+    /// Returns a function that finds the partition of `__consumer_offsets` for a group; `None` if the topic is not known, or is
+    /// not Kafka's.
+    fn home(&self) -> Option<impl Fn(&str) -> PartitionIndex + use<>> {
+        let cluster = &self.facts.cluster;
+        let partitions = cluster.offsets_topic.as_ref().filter(|_| !cluster.is_redpanda)?.partitions.len();
+        let count = u32::try_from(partitions).ok().filter(|count| *count > 0)?;
+        Some(move |group: &str| partition_for(group, count))
+    }
+
+    /// Adds the facts of an earlier collection, `ms` milliseconds before this one.
+    pub fn note_earlier(&mut self, before: Self, ms: i64) {
+        self.facts.earlier = Some(doctor::Earlier::new(ms, before.facts.groups));
+    }
+
+    /// Adds the facts from the records of `__consumer_offsets`. Only the partitions in `whole` were read to their end.
+    pub fn note(&mut self, ledger: &Ledger, whole: &BTreeSet<PartitionIndex>) {
+        let Some(home) = self.home() else { return };
+        for group in &mut self.facts.groups {
+            if !whole.contains(&home(&group.group)) {
+                continue;
+            }
+            let rounds = ledger.rounds(&group.group);
+            (group.empty_since, group.rounds_without_progress) =
+                (rounds.empty_since, rounds.without_progress);
+            for one in &mut group.partitions {
+                let partition = TopicPartition::new(one.topic.as_str(), one.partition);
+                one.commits = ledger.commit(&group.group, &partition).copied();
+            }
+        }
+        self.facts.logs = ledger.logs(home);
+        self.facts.logs.retain(|log| whole.contains(&log.partition));
+    }
+
+    /// Adds the records that the groups have skipped.
+    pub fn note_skips(&mut self, skips: &[Skip<'_>]) {
+        let mut by_group: BTreeMap<&str, Vec<doctor::SkipFacts>> = BTreeMap::new();
+        for skip in skips {
+            by_group.entry(&skip.event.group).or_default().push(recorded::skips::facts(skip));
+        }
+        for group in &mut self.facts.groups {
+            group.skips = by_group.remove(group.group.as_str()).unwrap_or_default();
+        }
+    }
+
+    /// Collects facts about the existing topics for which groups have committed offsets.
+    fn look_at_topics(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
+        let partitions = self.facts.groups.iter().flat_map(|group| &group.partitions);
+        let names: BTreeSet<String> =
+            partitions.filter(|one| one.log != doctor::Log::Gone).map(|one| one.topic.clone()).collect();
+        let names: Vec<&str> = names.iter().map(String::as_str).collect();
+        if !names.is_empty() {
+            let metadata = cluster.metadata(Some(&names))?;
+            self.facts.topics = self.topics(cluster, &names, &metadata)?;
+        }
+        Ok(())
+    }
+
+    fn topics(
+        &mut self,
+        cluster: &mut Cluster,
+        names: &[&str],
+        metadata: &Metadata,
+    ) -> Result<BTreeMap<String, doctor::TopicFacts>, ClientError> {
+        let present: Vec<&str> = names
+            .iter()
+            .copied()
+            .filter(|name| metadata.topic(name).is_some_and(|topic| !topic.partitions.is_empty()))
+            .collect();
+        let mut found = BTreeMap::new();
+        for (name, settings) in topics::settings_of_topics(cluster, &present)? {
+            let settings = settings.unwrap_or_else(|error| {
+                self.miss(&name, Reason::from(error));
+                Settings::new()
+            });
+            let partitions = metadata.topic(&name).into_iter().flat_map(|topic| &topic.partitions);
+            let partitions = partitions.map(|one| doctor::Replicas {
+                partition: one.index,
+                all: one.replicas.len(),
+                in_sync: one.in_sync.len(),
+                has_leader: one.leader.is_some(),
+            });
+            let facts = doctor::TopicFacts {
+                cleanup_policy: settings.get("cleanup.policy").cloned(),
+                retention_ms: settings.get("retention.ms").and_then(|value| value.parse().ok()),
+                min_in_sync: settings.get("min.insync.replicas").and_then(|value| value.parse().ok()),
+                segment_bytes: settings.get("segment.bytes").and_then(|value| value.parse().ok()),
+                partitions: partitions.collect(),
+            };
+            found.insert(name, facts);
+        }
+        Ok(found)
+    }
+}
+
+fn of_group(group: &GroupFacts, partitions: Vec<doctor::PartitionFacts>) -> doctor::GroupFacts {
+    let known = group.known();
+    doctor::GroupFacts {
+        group: group.group.clone(),
+        state: known.map(|description| description.state.clone()),
+        members: known.map(|description| description.members.len()),
+        subscribed: known.and_then(GroupDescription::subscribed),
+        kind: known.and_then(kind),
+        elsewhere: group.elsewhere(),
+        epoch: known.and_then(|description| description.epochs).map(|epochs| epochs.group),
+        members_behind: known.map(members_behind).unwrap_or_default(),
+        partitions,
+        ..doctor::GroupFacts::default()
+    }
+}
+
+fn suspect(commits: SuspectCommits) -> doctor::SuspectFacts {
+    doctor::SuspectFacts {
+        suspicion: match commits.suspicion {
+            Suspicion::ForeignStored => doctor::Suspicion::ForeignStored,
+            Suspicion::ForeignRefused => doctor::Suspicion::ForeignRefused,
+            Suspicion::Rewind => doctor::Suspicion::Rewind,
+        },
+        count: commits.count,
+        time: commits.time,
+        member_id: commits.member_id,
+        topic: commits.partition.topic.to_string(),
+        partition: commits.partition.partition,
+        offset: commits.offset,
+        before: commits.before,
+    }
+}
+
+/// Members that have not reached the epoch of the group. A member that is temporarily away has a negative epoch.
+fn members_behind(description: &GroupDescription) -> BTreeMap<String, i32> {
+    let Some(epochs) = description.epochs else { return BTreeMap::new() };
+    let behind = description.members.iter().filter_map(|member| {
+        let epoch = member.epoch.filter(|epoch| (0..epochs.group).contains(epoch))?;
+        Some((member.member_id.clone(), epoch))
+    });
+    behind.collect()
+}
+
+/// The kind of a group, as far as the expiry of its offsets depends on it.
+fn kind(description: &GroupDescription) -> Option<doctor::GroupKind> {
+    match (&description.kind, description.protocol_type.as_str()) {
+        (GroupKind::Classic, "") => Some(doctor::GroupKind::OffsetsOnly),
+        (GroupKind::Classic, "consumer") => Some(doctor::GroupKind::Classic),
+        (GroupKind::Classic, "connect") => Some(doctor::GroupKind::Connect),
+        (GroupKind::Classic, _) => Some(doctor::GroupKind::ClassicOther),
+        (GroupKind::Consumer | GroupKind::Streams, _) => Some(doctor::GroupKind::Consumer),
+        (GroupKind::Share | GroupKind::Other(_), _) => None,
+    }
+}
+
+fn partition(one: &PartitionFacts, is_pending: bool) -> doctor::PartitionFacts {
+    let position = match &one.position {
+        _ if is_pending => doctor::Position::Pending,
+        Position::Committed(committed) => doctor::Position::Committed {
+            offset: committed.offset,
+            leader_epoch: committed.leader_epoch,
+            metadata: committed.metadata.clone(),
+        },
+        Position::Never => doctor::Position::Never,
+        Position::Negative => doctor::Position::Negative,
+        // The rules only check committed offsets.
+        Position::Share(_) | Position::Unknown(_) => doctor::Position::Unknown,
+    };
+    let log = match &one.log {
+        _ if one.standing() == PositionStatus::Gone => doctor::Log::Gone,
+        Ok(log) => doctor::Log::Ends {
+            start: log.start.offset,
+            end: log.end.offset,
+            leader_epoch: log.end.leader_epoch,
+        },
+        Err(reason) if reason.is_offline() => doctor::Log::Offline,
+        Err(_) => doctor::Log::Unknown,
+    };
+    doctor::PartitionFacts {
+        topic: one.partition.topic.to_string(),
+        partition: one.partition.partition,
+        position,
+        log,
+        has_reader: one.member.is_some(),
+        commits: None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_log_of_redpanda_is_not_read_and_its_missing_settings_are_unknown() {
+        let checkup = |cluster_id| {
+            let mut checkup = Checkup::default();
+            let settings = Settings::from([("log.retention.ms".to_owned(), "604800000".to_owned())]);
+            checkup.note_brokers(Some(cluster_id), &settings);
+            let replicas = |index| doctor::Replicas {
+                partition: PartitionIndex(index),
+                all: 3,
+                in_sync: 3,
+                has_leader: true,
+            };
+            checkup.facts.cluster.offsets_topic = Some(doctor::TopicFacts {
+                partitions: (0..16).map(replicas).collect(),
+                ..doctor::TopicFacts::default()
+            });
+            checkup.absent.insert("billing".to_owned());
+            checkup
+        };
+        let kafka = checkup("MkU3OEVBNTcwNTJENDM2Qk");
+        assert_eq!(
+            (kafka.facts.cluster.is_redpanda, kafka.homes().len(), kafka.unseen().len()),
+            (false, 1, 0)
+        );
+        let redpanda = checkup("redpanda.0b5c1f0e-7d2a-4c1e-9a55-3f6d8e2b7c10");
+        let facts = &redpanda.facts.cluster;
+        assert_eq!((facts.is_redpanda, redpanda.homes().len(), redpanda.unseen().len()), (true, 0, 1));
+        assert_eq!((facts.offsets_retention_ms, facts.offsets_partitions), (None, None));
+    }
+}

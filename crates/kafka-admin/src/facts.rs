@@ -1,0 +1,313 @@
+//! The known facts about groups and logs at one moment. Plans and views are made from these alone.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use milepost_client::TopicPartition;
+use milepost_client::groups::{Committed, GroupDescription, GroupKind, ShareStart};
+use milepost_client::offsets::Bounds;
+use milepost_model::{Offset, Timestamp};
+
+use crate::commit_metadata::{self, Elsewhere};
+use crate::lag::{Lag, PositionStatus};
+use crate::reason::Reason;
+use crate::words::shown_name;
+
+/// The first and last offsets of a log.
+pub type LogFacts = Bounds;
+
+/// The first and last offsets of several logs, or why they are unknown.
+pub type Logs = BTreeMap<TopicPartition, Result<LogFacts, Reason>>;
+
+/// The position of a group in a partition. No committed offset, an unknown one and offset 0 are three different things.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Position {
+    /// The group has committed this offset.
+    Committed(Committed),
+    /// The group never committed an offset, or the committed offset has expired or was deleted.
+    Never,
+    /// The committed offset is negative. Brokers store it, and consumers treat it like none.
+    Negative,
+    /// A share group, which commits no offsets: the broker stores its start offset. `None` if it has not read the partition yet.
+    Share(Option<ShareStart>),
+    /// The position is unknown, for this reason.
+    Unknown(Reason),
+}
+
+impl Position {
+    /// The committed offset, if it is known and not negative.
+    #[must_use]
+    pub fn committed(&self) -> Option<&Committed> {
+        if let Self::Committed(committed) = self { Some(committed) } else { None }
+    }
+
+    /// The offset of the next record to read: the committed offset, or the start offset of a share group.
+    #[must_use]
+    pub fn next(&self) -> Option<Offset> {
+        let committed = self.committed().map(|committed| committed.offset);
+        committed.or_else(|| self.share_start().map(|start| start.offset))
+    }
+
+    /// The start offset of a share group.
+    #[must_use]
+    pub fn share_start(&self) -> Option<&ShareStart> {
+        if let Self::Share(start) = self { start.as_ref() } else { None }
+    }
+}
+
+/// One partition of a group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PartitionFacts {
+    /// The partition.
+    pub partition: TopicPartition,
+    /// The position of the group.
+    pub position: Position,
+    /// The first and last offsets of the log, read after the position.
+    pub log: Result<LogFacts, Reason>,
+    /// The member to which the partition is assigned, as an index in the description. `None` if several members of a share group
+    /// read it.
+    pub member: Option<usize>,
+    /// The next record to read, if it was looked up and found.
+    pub next_record: Option<NextRecord>,
+}
+
+/// The next record that a group reads in a partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct NextRecord {
+    /// Its timestamp, if it was fetched.
+    pub timestamp: Option<Timestamp>,
+    /// How long it has been waiting; 0 if the lag consists of markers of transactions.
+    pub age_ms: i64,
+}
+
+impl PartitionFacts {
+    /// A partition without any facts yet.
+    pub(crate) fn unasked(partition: TopicPartition) -> Self {
+        Self {
+            position: Position::Never,
+            log: Err(Reason::other(format!("no data about {partition}"))),
+            member: None,
+            next_record: None,
+            partition,
+        }
+    }
+
+    /// The lag to the high watermark.
+    #[must_use]
+    pub fn lag(&self) -> Lag {
+        Lag::between(&self.position, self.log.as_ref().map(|log| log.end.offset))
+    }
+
+    /// The lag to the last stable offset, where readers of committed records stop. `None` if the broker does not report that
+    /// offset, and for a share group, whose lag the broker counts.
+    #[must_use]
+    pub fn stable_lag(&self) -> Option<Lag> {
+        if matches!(self.position, Position::Share(_)) {
+            return None;
+        }
+        match &self.log {
+            Ok(log) => {
+                let stable = log.stable_end?;
+                // Readers of uncommitted records may be after the last stable offset.
+                Some(match Lag::between(&self.position, Ok(stable)) {
+                    Lag::BeyondEnd(_) if self.lag().behind().is_some() => Lag::Behind(0),
+                    lag => lag,
+                })
+            }
+            Err(reason) => Some(Lag::between(&self.position, Err(reason))),
+        }
+    }
+
+    /// The number of waiting records: the lag, or all records of the log if no offset is committed. In that case
+    /// `auto.offset.reset` decides whether the group reads them, so they are not lag. `None` if unknown.
+    #[must_use]
+    pub fn waiting(&self) -> Option<i64> {
+        match self.lag() {
+            Lag::Behind(count) => Some(count),
+            Lag::Never => self.log.as_ref().ok().map(|log| (log.end.offset.0 - log.start.offset.0).max(0)),
+            Lag::BeyondEnd(_) | Lag::Unknown(_) => None,
+        }
+    }
+
+    /// Whether no offset is committed although the log has records. The group will read them from the beginning or from the end,
+    /// depending on its configuration.
+    #[must_use]
+    pub fn is_unbegun(&self) -> bool {
+        self.lag() == Lag::Never && self.waiting().is_some_and(|count| count > 0)
+    }
+
+    /// How long the next record to read has been waiting, or 0 if none waits. `None` if unknown. Compaction and producers' clocks
+    /// make this an estimate, so show how it was determined.
+    #[must_use]
+    pub fn time_lag_ms(&self) -> Option<i64> {
+        match (self.lag().behind()?, self.next_record) {
+            (0, _) => Some(0),
+            (_, next) => next.map(|next| next.age_ms),
+        }
+    }
+
+    /// The state of the position.
+    #[must_use]
+    pub fn standing(&self) -> PositionStatus {
+        PositionStatus::of(&self.position, self.log.as_ref())
+    }
+}
+
+/// One group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GroupFacts {
+    /// The group id.
+    pub group: String,
+    /// Its state and members, if they were requested.
+    pub description: Option<Result<GroupDescription, Reason>>,
+    /// Why all of its offsets are unknown.
+    pub unknown: Option<Reason>,
+    /// Its partitions, in order: all partitions of each topic with a committed offset or a subscription.
+    pub partitions: Vec<PartitionFacts>,
+}
+
+/// Sums over partitions. Unknown values are counted, not estimated.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Totals {
+    /// The number of partitions.
+    pub partitions: usize,
+    /// The lag, over the partitions whose lag is known. `None` if it is known for none of them.
+    pub lag: Option<i64>,
+    /// The same for the lag to the last stable offset.
+    pub stable_lag: Option<i64>,
+    /// Waiting records: the lag, and all records of partitions without a committed offset. `None` if unknown for all partitions.
+    pub waiting: Option<i64>,
+    /// Partitions without a committed offset.
+    pub never: usize,
+    /// Partitions whose committed offset is after the end of the log.
+    pub beyond_end: usize,
+    /// Partitions whose lag is unknown.
+    pub unknown: usize,
+    /// Partitions whose committed offset is before the first record. Their lag counts too.
+    pub below_start: usize,
+    /// Partitions with records and without a committed offset.
+    pub unbegun: usize,
+    /// The longest known lag in time. See [`Totals::time_lag_ms`].
+    pub longest_wait_ms: Option<i64>,
+    /// Partitions with lag, whose lag in time is unknown.
+    pub untimed: usize,
+}
+
+/// The values of a partition that enter the sums.
+#[derive(Clone, Debug)]
+pub(crate) struct Counted<'a> {
+    /// The lag to the high watermark.
+    pub(crate) lag: &'a Lag,
+    /// The lag to the last stable offset, if it is known.
+    pub(crate) stable_lag: Option<i64>,
+    /// The number of waiting records, if it is known.
+    pub(crate) waiting: Option<i64>,
+    pub(crate) standing: PositionStatus,
+    /// Whether there are records and no offset is committed.
+    pub(crate) is_unbegun: bool,
+    pub(crate) time_lag_ms: Option<i64>,
+}
+
+impl Totals {
+    /// Sums over these partitions.
+    #[must_use]
+    pub fn of<'a>(partitions: impl IntoIterator<Item = &'a PartitionFacts>) -> Self {
+        let mut totals = Self::default();
+        for one in partitions {
+            totals.count(&Counted {
+                lag: &one.lag(),
+                stable_lag: one.stable_lag().and_then(|lag| lag.behind()),
+                waiting: one.waiting(),
+                standing: one.standing(),
+                is_unbegun: one.is_unbegun(),
+                time_lag_ms: one.time_lag_ms(),
+            });
+        }
+        totals
+    }
+
+    /// Whether the group needs attention: it has lag, or is after an end, or its lag is unknown.
+    #[must_use]
+    pub fn is_behind(&self) -> bool {
+        self.lag.is_some_and(|lag| lag > 0) || self.beyond_end > 0 || self.unknown > 0 || self.unbegun > 0
+    }
+
+    /// How long the oldest waiting record has been waiting. `None` if that is unknown for a partition, which could have the oldest.
+    #[must_use]
+    pub fn time_lag_ms(&self) -> Option<i64> {
+        self.longest_wait_ms.filter(|_| self.untimed + self.unknown == 0)
+    }
+
+    /// Adds one partition.
+    pub(crate) fn count(&mut self, one: &Counted<'_>) {
+        let add = |sum: &mut Option<i64>, count: i64| *sum = Some(sum.unwrap_or(0).saturating_add(count));
+        self.partitions += 1;
+        self.below_start += usize::from(one.standing == PositionStatus::BelowStart);
+        self.unbegun += usize::from(one.is_unbegun);
+        self.longest_wait_ms = self.longest_wait_ms.max(one.time_lag_ms);
+        self.untimed += usize::from(one.lag.behind().is_some() && one.time_lag_ms.is_none());
+        if let Some(count) = one.stable_lag {
+            add(&mut self.stable_lag, count);
+        }
+        if let Some(count) = one.waiting {
+            add(&mut self.waiting, count);
+        }
+        match one.lag {
+            Lag::Behind(count) => add(&mut self.lag, *count),
+            Lag::BeyondEnd(_) => self.beyond_end += 1,
+            Lag::Never => self.never += 1,
+            Lag::Unknown(_) => self.unknown += 1,
+        }
+    }
+}
+
+impl GroupFacts {
+    /// Where its real position is, if its committed offsets are only a copy.
+    #[must_use]
+    pub fn elsewhere(&self) -> Option<Elsewhere> {
+        commit_metadata::elsewhere(self.partitions.iter().filter_map(|one| one.position.committed()))
+    }
+
+    /// Every topic with a committed offset, an assignment or a subscription, as far as known.
+    #[must_use]
+    pub fn topics(&self) -> BTreeSet<&str> {
+        let of_partitions = self.partitions.iter().map(|one| &*one.partition.topic);
+        let members = self.known().into_iter().flat_map(|known| &known.members);
+        let subscribed = members.filter_map(|member| member.subscribed.as_ref()).flatten();
+        of_partitions.chain(subscribed.map(String::as_str)).collect()
+    }
+
+    /// Sums over all its partitions.
+    #[must_use]
+    pub fn totals(&self) -> Totals {
+        Totals::of(&self.partitions)
+    }
+
+    /// Why committed offsets cannot be written for the group, if it has none by design.
+    #[must_use]
+    pub fn keeps_no_offsets(&self) -> Option<Reason> {
+        let known = self.known()?;
+        let why = if known.kind == GroupKind::Share {
+            "share groups have no committed offsets, the broker tracks each record; \
+             use kafka-share-groups --reset-offsets to move the group"
+        } else if known.is_connect() {
+            "Kafka Connect workers commit no offsets in this group: each sink connector has its own group, connect-NAME, \
+             and source connectors store their offsets in a topic"
+        } else {
+            return None;
+        };
+        Some(Reason::other(format!("{}: {why}", shown_name(&self.group))))
+    }
+
+    /// The error for a group that does not exist and has no committed offsets.
+    #[must_use]
+    pub fn absence(&self) -> Option<Reason> {
+        let is_absent = self.known().is_some_and(|known| !known.exists()) && self.partitions.is_empty();
+        is_absent.then(|| Reason::no_such_group(&self.group))
+    }
+
+    /// Its description, if it is known.
+    #[must_use]
+    pub fn known(&self) -> Option<&GroupDescription> {
+        self.description.as_ref().and_then(|description| description.as_ref().ok())
+    }
+}

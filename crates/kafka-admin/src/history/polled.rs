@@ -1,0 +1,179 @@
+//! The histories of other systems than Kafka: a folder for each server, with the same three logs.
+
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+use std::path::{Path, PathBuf};
+
+use milepost_history::{Damage, Tier};
+use milepost_model::{ClockWatch, Now, Timestamp};
+use milepost_positions::history::{self, Loss, Note, Tracker, What};
+use milepost_positions::{Address, Listing};
+
+use super::kept::{
+    FolderLogs, FolderWriter, HistoryError, Limits, Logs, SYSTEMS_FOLDER, Writer as _, last_written,
+};
+
+/// The folder for the server of an address, below a folder of histories.
+#[must_use]
+pub fn folder(root: &Path, address: &Address) -> PathBuf {
+    const NAME_BYTES_MAX: usize = 120;
+    let server = address.server();
+    let plain = |letter: char| if letter.is_ascii_alphanumeric() || letter == '.' { letter } else { '-' };
+    let name: String = server.replace("://", "-").chars().take(NAME_BYTES_MAX).map(plain).collect();
+    root.join(SYSTEMS_FOLDER).join(format!("{name}-{}", history::id_of(&server)))
+}
+
+/// The stored history of an address.
+pub struct Past {
+    logs: FolderLogs,
+    address: Address,
+    damage: Vec<Damage>,
+}
+
+impl Past {
+    /// Opens it for reading. `None` if nobody has recorded the server.
+    ///
+    /// # Errors
+    /// If the folder cannot be read.
+    pub fn open(root: &Path, address: &Address) -> Result<Option<Self>, HistoryError> {
+        Ok(FolderLogs::open(&folder(root, address))?.map(|logs| Self {
+            logs,
+            address: address.clone(),
+            damage: Vec::new(),
+        }))
+    }
+
+    /// The events from a time on, the oldest first.
+    ///
+    /// # Errors
+    /// If the log cannot be read.
+    pub fn events(&mut self, since: Option<Timestamp>) -> Result<Vec<Note>, HistoryError> {
+        let mut events = BTreeMap::new();
+        self.read(Tier::Events, since, |note| {
+            events.insert((note.time_ms, note.id()), note);
+        })?;
+        Ok(events.into_values().collect())
+    }
+
+    /// Visits the samples and heartbeats from a time on, with enough earlier ones to know the positions at that time. They come in no order.
+    ///
+    /// # Errors
+    /// If a log cannot be read.
+    pub fn samples(&mut self, since: Timestamp, mut visit: impl FnMut(Note)) -> Result<(), HistoryError> {
+        for tier in [Tier::Coarse, Tier::Fine] {
+            let from = tier
+                .lookback_ms()
+                .zip(self.logs.newest(tier))
+                .map(|(ms, newest)| since.min(newest).plus_ms(-ms));
+            self.read(tier, from, &mut visit)?;
+        }
+        Ok(())
+    }
+
+    /// The last sample of the reader at or before a time.
+    ///
+    /// # Errors
+    /// If a log cannot be read.
+    pub fn sample_at(&mut self, time: Timestamp) -> Result<Option<Note>, HistoryError> {
+        let mut last: Option<Note> = None;
+        self.samples(time, |note| {
+            let is_later = last.as_ref().is_none_or(|last| last.time_ms <= note.time_ms);
+            if matches!(note.what, What::Sample(_)) && note.time_ms <= time.0 && is_later {
+                last = Some(note);
+            }
+        })?;
+        Ok(last)
+    }
+
+    /// The latest damage of each log, as far as it was read. The notes there are missing.
+    #[must_use]
+    pub fn damage(&self) -> &[Damage] {
+        &self.damage
+    }
+
+    fn read(
+        &mut self,
+        tier: Tier,
+        from: Option<Timestamp>,
+        mut visit: impl FnMut(Note),
+    ) -> Result<(), HistoryError> {
+        self.logs.read(tier, from, &mut |_, chunk| {
+            match Damage::of_chunk(chunk) {
+                Some(damage) => damage.add_to(&mut self.damage),
+                None => history::read(chunk, &self.address, &mut visit)?,
+            }
+            Ok(ControlFlow::Continue(()))
+        })
+    }
+}
+
+/// The one writer of the history of a server.
+pub struct Recording {
+    server: String,
+    writer: FolderWriter,
+    clock: ClockWatch,
+    trackers: BTreeMap<Address, Tracker>,
+}
+
+impl Recording {
+    /// Locks the folder of one server, and continues the history of these addresses on it. There must be at least one.
+    ///
+    /// # Errors
+    /// If the folder cannot be used.
+    pub fn open(
+        root: &Path,
+        addresses: &[&Address],
+        limits: Limits,
+        (sample_interval_ms, poll_interval_ms): (i64, i64),
+        now: Now,
+    ) -> Result<Self, HistoryError> {
+        let (writer, logs) = FolderWriter::open(&folder(root, addresses[0]), limits)?;
+        let clock = ClockWatch::of_old_data(now, last_written(&logs));
+        let mut past = Past { logs, address: addresses[0].clone(), damage: Vec::new() };
+        let mut trackers = BTreeMap::new();
+        for address in addresses {
+            let mut tracker = Tracker::new(address, sample_interval_ms, poll_interval_ms);
+            past.address.clone_from(address);
+            past.events(None)?.into_iter().for_each(|note| tracker.restore(note));
+            past.samples(now.wall, |note| tracker.restore(note))?;
+            trackers.insert((*address).clone(), tracker);
+        }
+        Ok(Self { server: addresses[0].server(), writer, clock, trackers })
+    }
+
+    /// Stores what a look at one of its addresses adds, and returns the events.
+    ///
+    /// # Errors
+    /// If the history cannot be written. The caller then opens it again.
+    pub fn observe(
+        &mut self,
+        listing: &Listing,
+        losses: Vec<(Address, Loss)>,
+        now: Now,
+    ) -> Result<Vec<Note>, HistoryError> {
+        let Some(tracker) = self.trackers.get_mut(&listing.address) else { return Ok(Vec::new()) };
+        let notes = tracker.observe(listing, losses, now.wall);
+        self.append(&notes, now.wall)?;
+        self.writer.thin(self.clock.look(now).settled())?;
+        Ok(notes.into_iter().filter(|(tier, _)| *tier == Tier::Events).map(|(_, note)| note).collect())
+    }
+
+    /// Stores the last samples.
+    ///
+    /// # Errors
+    /// If the history cannot be written.
+    pub fn finish(mut self, now: Timestamp) -> Result<(), HistoryError> {
+        let notes: Vec<(Tier, Note)> =
+            std::mem::take(&mut self.trackers).into_values().flat_map(Tracker::finish).collect();
+        self.append(&notes, now)
+    }
+
+    fn append(&mut self, notes: &[(Tier, Note)], now: Timestamp) -> Result<(), HistoryError> {
+        for tier in Tier::ALL {
+            let of_tier = notes.iter().filter(|(found, _)| *found == tier).map(|(_, note)| note);
+            let chunks = history::seal(tier, now, &self.server, of_tier);
+            self.writer.append(chunks.map_err(|problem| HistoryError::Unusable(problem.message))?)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,178 @@
+//! Copies committed offsets from one group to another: to topics with other names if wanted, within the range of the log, and by
+//! timestamp if the offsets are not valid there.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use milepost_client::TopicPartition;
+use milepost_client::groups::Committed;
+use milepost_client::offsets::Found;
+
+use super::offsets::{Doubt, EpochSource, LeftOut, Move, OffsetPlan, Presence, Span};
+use super::reset::carried;
+use crate::facts::Logs;
+use crate::reason::Reason;
+
+/// An offset to copy, and the offset that was found by its timestamp.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Copied {
+    /// The committed offset of the other group. Its leader epoch is valid only in the same topic of the same cluster.
+    pub committed: Committed,
+    /// The offset that was found by the timestamp of the record, if offsets are copied by time.
+    pub by_time: Option<Found>,
+}
+
+/// The facts for a copy.
+#[derive(Clone, Debug)]
+pub struct Facts {
+    /// The group to change.
+    pub group: String,
+    /// Whether it exists.
+    pub presence: Presence,
+    /// Its committed offsets.
+    pub committed: BTreeMap<TopicPartition, Committed>,
+    /// Partitions that cannot be changed, because their committed offset is unknown or the topic was recreated.
+    pub left_out: BTreeMap<TopicPartition, Reason>,
+    /// The offsets to copy, by their new partition.
+    pub copied: BTreeMap<TopicPartition, Copied>,
+    /// The first and last offsets of the logs.
+    pub logs: Logs,
+    /// Partitions in which the copied leader epoch is not valid, because it is from another topic or cluster.
+    pub foreign: BTreeSet<TopicPartition>,
+    /// Partitions in which the new offset may not be that of the same record.
+    pub doubts: BTreeMap<TopicPartition, Doubt>,
+}
+
+/// Plans a copy. Never writes an offset after the end of a log.
+#[must_use]
+pub fn plan(facts: &Facts) -> OffsetPlan {
+    let mut plan = OffsetPlan::new(&facts.group, facts.presence.clone());
+    for (partition, copied) in &facts.copied {
+        match one(facts, partition, copied) {
+            Ok(planned) => {
+                plan.moves.push(planned);
+                plan.doubts.extend(facts.doubts.get(partition).map(|doubt| (partition.clone(), *doubt)));
+            }
+            Err(why) => plan.left_out.push(LeftOut { partition: partition.clone(), why }),
+        }
+    }
+    let topics: BTreeSet<&str> = facts.copied.keys().map(|one| &*one.topic).collect();
+    let kept =
+        facts.committed.keys().filter(|one| topics.contains(&*one.topic) && !facts.copied.contains_key(one));
+    plan.doubts.extend(kept.map(|one| (one.clone(), Doubt::NotCopied)));
+    plan
+}
+
+fn one(facts: &Facts, partition: &TopicPartition, copied: &Copied) -> Result<Move, Reason> {
+    if let Some(why) = facts.left_out.get(partition) {
+        return Err(why.clone());
+    }
+    let log = match facts.logs.get(partition) {
+        Some(log) => log.clone()?,
+        None => return Err(Reason::other(format!("no data about {partition}"))),
+    };
+    let mut wanted = copied.committed.clone();
+    let mut epoch = EpochSource::AsGiven;
+    if let Some(found) = copied.by_time {
+        if found.offset != wanted.offset {
+            // It may list processed records by their offsets in the other log.
+            wanted.metadata.clear();
+        }
+        wanted.offset = found.offset;
+        wanted.leader_epoch = found.leader_epoch;
+        epoch = EpochSource::Log;
+    } else if facts.foreign.contains(partition) && wanted.leader_epoch.take().is_some() {
+        epoch = EpochSource::Log;
+    }
+    let (new, clamped) = carried(&wanted, &log);
+    if clamped.is_some() {
+        epoch = EpochSource::Log;
+    }
+    Ok(Move {
+        partition: partition.clone(),
+        old: facts.committed.get(partition).cloned(),
+        new,
+        epoch,
+        clamped,
+        log: Some(log),
+        span: Span::default(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use milepost_client::offsets::Bounds;
+    use milepost_model::{LeaderEpoch, Offset, PartitionIndex};
+
+    use super::*;
+
+    fn place(topic: &str) -> TopicPartition {
+        TopicPartition::new(topic, PartitionIndex(0))
+    }
+
+    fn found(offset: i64, epoch: i32) -> Found {
+        Found { offset: Offset(offset), timestamp: None, leader_epoch: Some(LeaderEpoch(epoch)) }
+    }
+
+    fn copied(offset: i64, by_time: Option<Found>) -> Copied {
+        let leader_epoch = Some(LeaderEpoch(3));
+        let committed = Committed { offset: Offset(offset), leader_epoch, metadata: "m".to_owned() };
+        Copied { committed, by_time }
+    }
+
+    fn facts() -> Facts {
+        let log = Bounds { start: found(10, 1), end: found(100, 7), stable_end: None };
+        let names = ["same", "other", "short", "timed", "unread", "bare"];
+        let mut bare = copied(42, None);
+        bare.committed.leader_epoch = None;
+        Facts {
+            group: "to".to_owned(),
+            presence: Presence::Absent,
+            committed: BTreeMap::new(),
+            left_out: BTreeMap::from([(place("unread"), Reason::other("unread"))]),
+            copied: BTreeMap::from([
+                (place("same"), copied(42, None)),
+                (place("other"), copied(42, None)),
+                (place("short"), copied(420, None)),
+                (place("timed"), copied(420, Some(found(33, 2)))),
+                (place("gone"), copied(1, None)),
+                (place("unread"), copied(1, None)),
+                (place("bare"), bare),
+            ]),
+            logs: names
+                .iter()
+                .map(|name| (place(name), Ok(log)))
+                .chain([(place("gone"), Err(Reason::other("gone")))])
+                .collect(),
+            foreign: BTreeSet::from([place("other"), place("bare")]),
+            doubts: BTreeMap::new(),
+        }
+    }
+
+    #[test]
+    fn a_leader_epoch_is_copied_only_where_it_is_valid() {
+        let plan = plan(&facts());
+        let of = |topic: &str| plan.moves.iter().find(|one| one.partition == place(topic)).unwrap();
+        assert_eq!(of("same").new.leader_epoch, Some(LeaderEpoch(3)));
+        assert_eq!((of("other").new.offset, of("other").new.leader_epoch), (Offset(42), None));
+        assert_eq!(
+            plan.without_epoch(),
+            BTreeMap::from([(place("other"), Offset(42))]),
+            "an offset without an epoch gets none"
+        );
+    }
+
+    #[test]
+    fn no_offset_is_written_after_the_end_and_a_timestamp_has_precedence() {
+        let plan = plan(&facts());
+        let of = |topic: &str| plan.moves.iter().find(|one| one.partition == place(topic)).unwrap();
+        assert_eq!((of("short").new.offset, of("short").new.metadata.as_str()), (Offset(100), ""));
+        assert_eq!(of("short").clamped.map(|clamped| clamped.asked), Some(Offset(420)));
+        assert_eq!(
+            (of("timed").new.offset, of("timed").new.leader_epoch),
+            (Offset(33), Some(LeaderEpoch(2)))
+        );
+        assert_eq!(of("timed").new.metadata, "");
+        let left_out: Vec<&str> = plan.left_out.iter().map(|one| one.why.message.as_str()).collect();
+        assert_eq!(left_out, ["gone", "unread"], "the committed offset that would be replaced is unknown");
+    }
+}

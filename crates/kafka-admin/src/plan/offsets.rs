@@ -1,0 +1,367 @@
+//! The plan of every command that writes committed offsets: the old and the new offset of each partition.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use milepost_client::TopicPartition;
+use milepost_client::groups::{Committed, GroupDescription};
+use milepost_client::stamps::Stamp;
+use milepost_model::{LeaderEpoch, Offset, Timestamp};
+
+use crate::commit_metadata::{self, Elsewhere};
+use crate::facts::LogFacts;
+use crate::outside::Outside;
+use crate::reason::Reason;
+
+/// Whether a group exists, and whether the cluster accepts a change of its offsets.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Presence {
+    /// It does not exist; a commit creates it.
+    Absent,
+    /// It exists and has no members.
+    Empty,
+    /// It has members, so the cluster will refuse the change.
+    Members {
+        /// Number of members.
+        count: usize,
+        /// State of the group.
+        state: String,
+    },
+    /// Not known; the cluster decides.
+    Unknown(Reason),
+}
+
+impl Presence {
+    /// The presence that a description shows. Brokers describe a group that does not exist as `Dead`, and some clusters
+    /// describe an existing group without members like this too.
+    #[must_use]
+    pub fn of(description: Option<&Result<GroupDescription, Reason>>) -> Self {
+        match description {
+            None => Self::Unknown(Reason::other("no data about the group")),
+            Some(Err(reason)) => Self::Unknown(reason.clone()),
+            Some(Ok(description)) if !description.exists() => Self::Absent,
+            Some(Ok(description)) if description.members.is_empty() => Self::Empty,
+            Some(Ok(description)) => {
+                Self::Members { count: description.members.len(), state: description.state.clone() }
+            }
+        }
+    }
+}
+
+/// The target was outside the log, so the plan uses the nearest end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Clamped {
+    /// The requested offset.
+    pub asked: Offset,
+}
+
+/// The times of the records between the old and the new offset.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Span {
+    /// Time of the first record, if there is one and it has a time.
+    pub from: Option<Timestamp>,
+    /// Time of the last record, likewise.
+    pub to: Option<Timestamp>,
+}
+
+/// What a move means for the consumers of the group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Shift {
+    /// They read this many offsets again.
+    Replays(i64),
+    /// They do not read this many offsets.
+    Skips(i64),
+    /// The offset stays; its leader epoch or metadata may change.
+    Stays,
+    /// There was no committed offset.
+    First,
+}
+
+/// Where the leader epoch of an offset comes from if the source has none.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum EpochSource {
+    /// From the log at that offset.
+    #[default]
+    Log,
+    /// The offset gets no epoch, because it was committed without one.
+    AsGiven,
+}
+
+/// The move of one partition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Move {
+    /// The partition.
+    pub partition: TopicPartition,
+    /// The committed offset now.
+    pub old: Option<Committed>,
+    /// The offset to commit. Its leader epoch is the one that the log has there, or none, never that of another offset.
+    pub new: Committed,
+    /// Where its leader epoch comes from, if it has none yet.
+    pub epoch: EpochSource,
+    /// Set if the target was outside the log.
+    pub clamped: Option<Clamped>,
+    /// The ends of the log, if they are known.
+    pub log: Option<LogFacts>,
+    /// The times of the records in between, if they were looked up.
+    pub span: Span,
+}
+
+impl Move {
+    fn lacks_epoch(&self) -> bool {
+        self.new.leader_epoch.is_none() && self.epoch == EpochSource::Log
+    }
+
+    /// What it means for the consumers.
+    #[must_use]
+    pub fn shift(&self) -> Shift {
+        let Some(old) = &self.old else { return Shift::First };
+        // Records that the log no longer has are neither read again nor skipped.
+        let inside = |offset: Offset| match &self.log {
+            Some(log) => offset.0.clamp(log.start.offset.0, log.end.offset.0.max(log.start.offset.0)),
+            None => offset.0,
+        };
+        if old.offset == self.new.offset {
+            return Shift::Stays;
+        }
+        let ahead = inside(self.new.offset) - inside(old.offset);
+        if self.new.offset > old.offset {
+            Shift::Skips(ahead.max(0))
+        } else {
+            Shift::Replays((-ahead).max(0))
+        }
+    }
+
+    /// Whether the new offset, leader epoch or metadata differs from the old.
+    #[must_use]
+    pub fn changes(&self) -> bool {
+        self.old.as_ref() != Some(&self.new)
+    }
+}
+
+/// A partition that the plan cannot change.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LeftOut {
+    /// The partition.
+    pub partition: TopicPartition,
+    /// The reason.
+    pub why: Reason,
+}
+
+/// How offsets are deleted.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Deletion {
+    /// Each by itself. Brokers refuse this for topics that do not exist.
+    #[default]
+    ByPartition,
+    /// With the whole group, which the remaining offsets create again. The plan has all of them.
+    WithGroup,
+}
+
+/// What happens to committed offsets that the plan does not change.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Unchanged {
+    /// Nothing.
+    #[default]
+    Skipped,
+    /// They are committed again, which renews the time of the commit.
+    Renewed,
+}
+
+/// The plan for one group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OffsetPlan {
+    /// The group.
+    pub group: String,
+    /// Whether it exists.
+    pub presence: Presence,
+    /// The new offsets, by partition.
+    pub moves: Vec<Move>,
+    /// What happens to those of them that change nothing.
+    pub unchanged: Unchanged,
+    /// Partitions whose committed offset is deleted, with that offset.
+    pub forgets: Vec<(TopicPartition, Committed)>,
+    /// How these are deleted.
+    pub deletion: Deletion,
+    /// Partitions that the plan cannot change.
+    pub left_out: Vec<LeftOut>,
+    /// Why the group may miss records in a partition, although the change works.
+    pub doubts: BTreeMap<TopicPartition, Doubt>,
+    /// Whether a consumer without membership still commits. Its next commit overwrites the change.
+    pub outside: Outside,
+}
+
+/// Why a copy may make a group miss records that its source would read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Doubt {
+    /// The search by time did not end at the record at the source's position. If the log lacks that one, unread records with
+    /// earlier timestamps may lie before the match.
+    OtherRecord,
+    /// The offset is from another topic or cluster, and was not translated.
+    OtherLog,
+    /// The source has no offset in this partition of a copied topic, and the group keeps its own.
+    NotCopied,
+}
+
+impl OffsetPlan {
+    /// Where the real position of the group is, if the offsets to change are only a copy.
+    #[must_use]
+    pub fn elsewhere(&self) -> Option<Elsewhere> {
+        commit_metadata::elsewhere(self.moves.iter().filter_map(|one| one.old.as_ref()))
+    }
+
+    /// A plan that does nothing yet.
+    #[must_use]
+    pub fn new(group: impl Into<String>, presence: Presence) -> Self {
+        Self {
+            group: group.into(),
+            presence,
+            moves: Vec::new(),
+            unchanged: Unchanged::Skipped,
+            forgets: Vec::new(),
+            deletion: Deletion::ByPartition,
+            left_out: Vec::new(),
+            doubts: BTreeMap::new(),
+            outside: Outside::NotSeen,
+        }
+    }
+
+    /// The moves that are written.
+    pub fn written(&self) -> impl Iterator<Item = &Move> {
+        self.moves.iter().filter(|one| self.unchanged == Unchanged::Renewed || one.changes())
+    }
+
+    /// Whether there is nothing to write.
+    #[must_use]
+    pub fn is_noop(&self) -> bool {
+        self.forgets.is_empty() && self.written().next().is_none()
+    }
+
+    /// The numbers of records that the group reads again and that it does not read, over all partitions.
+    #[must_use]
+    pub fn records(&self) -> (i64, i64) {
+        self.moves.iter().fold((0_i64, 0_i64), |(replayed, skipped), one| match one.shift() {
+            Shift::Replays(count) => (replayed.saturating_add(count), skipped),
+            Shift::Skips(count) => (replayed, skipped.saturating_add(count)),
+            Shift::Stays | Shift::First => (replayed, skipped),
+        })
+    }
+
+    /// The offsets whose leader epoch must be looked up in the log.
+    #[must_use]
+    pub fn without_epoch(&self) -> BTreeMap<TopicPartition, Offset> {
+        let lacking = self.moves.iter().filter(|one| one.lacks_epoch() && one.log.is_some());
+        lacking.map(|one| (one.partition.clone(), one.new.offset)).collect()
+    }
+
+    /// Sets the leader epochs that were looked up.
+    pub fn set_epochs(&mut self, epochs: &BTreeMap<TopicPartition, Option<LeaderEpoch>>) {
+        for one in &mut self.moves {
+            if one.lacks_epoch() {
+                one.new.leader_epoch = epochs.get(&one.partition).copied().flatten();
+            }
+        }
+    }
+
+    /// The first or the last offset between the old and the new one of each partition, to look up the time of its record.
+    #[must_use]
+    pub fn span_ends(&self, end: SpanEnd) -> BTreeMap<TopicPartition, Offset> {
+        let mut places = BTreeMap::new();
+        for one in &self.moves {
+            let (Some(old), Some(log)) = (&one.old, &one.log) else { continue };
+            let (low, high) = (old.offset.min(one.new.offset), old.offset.max(one.new.offset));
+            let place = match end {
+                SpanEnd::From => low.max(log.start.offset),
+                SpanEnd::To => Offset(high.min(log.end.offset).0 - 1),
+            };
+            if low < high && (log.start.offset..log.end.offset).contains(&place) {
+                places.insert(one.partition.clone(), place);
+            }
+        }
+        places
+    }
+
+    /// Sets the times that were looked up.
+    pub fn set_span(&mut self, end: SpanEnd, stamps: &BTreeMap<TopicPartition, Option<Stamp>>) {
+        for one in &mut self.moves {
+            let time = stamps.get(&one.partition).copied().flatten().and_then(|stamp| stamp.timestamp);
+            match end {
+                SpanEnd::From => one.span.from = time,
+                SpanEnd::To => one.span.to = time,
+            }
+        }
+    }
+
+    /// Every partition in the plan, including those that it does not or cannot change.
+    #[must_use]
+    pub fn meant(&self) -> BTreeSet<TopicPartition> {
+        let others = self.moves.iter().map(|one| &one.partition);
+        let others = others.chain(self.left_out.iter().map(|one| &one.partition)).cloned();
+        self.touched().into_iter().chain(others).collect()
+    }
+
+    /// Every partition whose committed offset is written or deleted.
+    #[must_use]
+    pub fn touched(&self) -> BTreeSet<TopicPartition> {
+        let written = self.written().map(|one| one.partition.clone());
+        written.chain(self.forgets.iter().map(|(one, _)| one.clone())).collect()
+    }
+}
+
+/// One of the two ends of the records between the old and the new offset.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SpanEnd {
+    /// The first record.
+    From,
+    /// The last record.
+    To,
+}
+
+/// The nearest offset in the log, and a note if that is another one.
+pub(super) fn clamp(asked: Offset, log: &LogFacts) -> (Offset, Option<Clamped>) {
+    let inside = asked.max(log.start.offset).min(log.end.offset.max(log.start.offset));
+    (inside, (inside != asked).then_some(Clamped { asked }))
+}
+
+/// The commit for this offset. At an end of the log it has the leader epoch of that end; elsewhere the epoch must be
+/// looked up.
+pub(super) fn at(offset: Offset, log: &LogFacts, metadata: String) -> Committed {
+    let leader_epoch = [&log.start, &log.end]
+        .into_iter()
+        .find(|found| found.offset == offset)
+        .and_then(|found| found.leader_epoch);
+    Committed { offset, leader_epoch, metadata }
+}
+
+#[cfg(test)]
+mod tests {
+    use milepost_model::PartitionIndex;
+
+    use super::*;
+
+    fn planned(partition: i32, old: i64, new: i64) -> Move {
+        let committed =
+            |offset| Committed { offset: Offset(offset), leader_epoch: None, metadata: String::new() };
+        Move {
+            partition: TopicPartition::new("t", PartitionIndex(partition)),
+            old: Some(committed(old)),
+            new: committed(new),
+            epoch: EpochSource::AsGiven,
+            clamped: None,
+            log: None,
+            span: Span::default(),
+        }
+    }
+
+    #[test]
+    fn only_what_changes_is_written_unless_commits_are_renewed() {
+        let mut plan = OffsetPlan::new("g", Presence::Empty);
+        plan.moves = vec![planned(0, 5, 5), planned(1, 5, 7)];
+        let touched =
+            |plan: &OffsetPlan| plan.touched().iter().map(|one| one.partition.0).collect::<Vec<_>>();
+        assert_eq!((touched(&plan), plan.meant().len(), plan.is_noop()), (vec![1], 2, false));
+        plan.moves.pop();
+        assert!(plan.is_noop() && touched(&plan).is_empty());
+        plan.unchanged = Unchanged::Renewed;
+        assert!(!plan.is_noop());
+        assert_eq!(touched(&plan), [0]);
+    }
+}

@@ -1,0 +1,135 @@
+//! Restores the committed offsets in a snapshot with their leader epochs and metadata. Offsets that did not exist are deleted.
+
+use std::collections::BTreeMap;
+
+use milepost_client::TopicPartition;
+use milepost_client::groups::Committed;
+
+use super::offsets::{EpochSource, LeftOut, Move, OffsetPlan, Presence, Span};
+use crate::facts::Logs;
+use crate::reason::Reason;
+
+/// The facts for a restore.
+#[derive(Clone, Debug)]
+pub struct Facts {
+    /// The group.
+    pub group: String,
+    /// Whether it exists.
+    pub presence: Presence,
+    /// Its committed offsets.
+    pub committed: BTreeMap<TopicPartition, Committed>,
+    /// The committed offsets in the snapshot; `None` for a partition that had none.
+    pub snapshot: BTreeMap<TopicPartition, Option<Committed>>,
+    /// Partitions that cannot be changed, because their committed offset is unknown or the topic was recreated.
+    pub left_out: BTreeMap<TopicPartition, Reason>,
+    /// The first and last offsets of the logs.
+    pub logs: Logs,
+}
+
+/// Plans the restore. Each offset is restored exactly, even if the log has moved on, because an undo must not change it.
+/// Nothing can be written for deleted topics.
+#[must_use]
+pub fn plan(facts: &Facts) -> OffsetPlan {
+    let mut plan = OffsetPlan::new(&facts.group, facts.presence.clone());
+    for (partition, saved) in &facts.snapshot {
+        let old = facts.committed.get(partition).cloned();
+        if let Some(why) = facts.left_out.get(partition) {
+            plan.left_out.push(LeftOut { partition: partition.clone(), why: why.clone() });
+            continue;
+        }
+        if saved.is_none() && old.is_none() {
+            continue;
+        }
+        let log = match facts.logs.get(partition) {
+            Some(Err(why)) if why.is_gone() && (saved.is_some() || old.is_some()) => {
+                plan.left_out.push(LeftOut { partition: partition.clone(), why: why.clone() });
+                continue;
+            }
+            Some(Ok(log)) => Some(*log),
+            Some(Err(_)) | None => None,
+        };
+        match (saved, old) {
+            (Some(new), old) => plan.moves.push(Move {
+                partition: partition.clone(),
+                old,
+                new: new.clone(),
+                epoch: EpochSource::AsGiven,
+                clamped: None,
+                log,
+                span: Span::default(),
+            }),
+            (None, Some(old)) => plan.forgets.push((partition.clone(), old)),
+            (None, None) => {}
+        }
+    }
+    plan
+}
+
+/// Warnings about offsets that are outside of the log now.
+#[must_use]
+pub fn warnings(plan: &OffsetPlan) -> Vec<Reason> {
+    let outside = |one: &Move| {
+        let log = one.log?;
+        let (offset, start, end) = (one.new.offset, log.start.offset, log.end.offset);
+        (offset < start || offset > end).then(|| {
+            Reason::other(format!("{}: offset {offset} is outside the log ({start} to {end})", one.partition))
+        })
+    };
+    plan.moves.iter().filter_map(outside).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use milepost_client::offsets::{Bounds, Found};
+    use milepost_model::{LeaderEpoch, Offset, PartitionIndex};
+
+    use super::*;
+    use crate::reason::Cause;
+
+    fn t(index: i32) -> TopicPartition {
+        TopicPartition::new("t", PartitionIndex(index))
+    }
+
+    fn committed(offset: i64) -> Committed {
+        let leader_epoch = (offset != 12).then_some(LeaderEpoch(2));
+        Committed { offset: Offset(offset), leader_epoch, metadata: "m".to_owned() }
+    }
+
+    #[test]
+    fn every_offset_is_restored_exactly() {
+        let found = |offset| Found { offset: Offset(offset), timestamp: None, leader_epoch: None };
+        let log = Bounds { start: found(10), end: found(20), stable_end: None };
+        let gone = Reason { message: "gone".to_owned(), cause: Cause::Refused("UNKNOWN_TOPIC_OR_PARTITION") };
+        let facts = Facts {
+            group: "g".to_owned(),
+            presence: Presence::Empty,
+            committed: BTreeMap::from([(t(0), committed(20)), (t(1), committed(20)), (t(3), committed(20))]),
+            snapshot: BTreeMap::from([
+                (t(0), Some(committed(12))),
+                (t(1), None),
+                (t(2), None),
+                (t(3), Some(committed(5))),
+                (t(4), Some(committed(5))),
+                (t(5), Some(committed(5))),
+                (t(6), None),
+            ]),
+            left_out: BTreeMap::from([(t(5), Reason::other("another"))]),
+            logs: BTreeMap::from([
+                (t(0), Ok(log)),
+                (t(1), Ok(log)),
+                (t(3), Ok(log)),
+                (t(4), Err(gone.clone())),
+                (t(6), Err(gone)),
+            ]),
+        };
+        let plan = plan(&facts);
+        let moves: Vec<(TopicPartition, Committed)> =
+            plan.moves.iter().map(|one| (one.partition.clone(), one.new.clone())).collect();
+        assert_eq!(moves, [(t(0), committed(12)), (t(3), committed(5))]);
+        assert_eq!(plan.forgets, [(t(1), committed(20))]);
+        let left_out: Vec<&str> = plan.left_out.iter().map(|one| one.why.message.as_str()).collect();
+        assert_eq!(left_out, ["gone", "another"]);
+        assert!(plan.without_epoch().is_empty(), "an offset without an epoch gets none");
+        assert!(warnings(&plan)[0].message.starts_with("t:3: offset 5 is outside the log"));
+    }
+}

@@ -1,0 +1,214 @@
+use std::collections::BTreeMap;
+
+use milepost_client::offsets::{Bounds, Found};
+use milepost_history::{
+    Confirmation, Event, EventKind, History, Members, Move, Place, Position, Query, Reader, RecordId,
+};
+use milepost_model::{Offset, PartitionIndex, Timestamp};
+
+use super::past::{self, Density};
+use super::undo::{self, Effects};
+use super::{committed, partition, progress, removed, skips, words};
+use crate::facts::{self, GroupFacts, PartitionFacts};
+use crate::plan::reset::{self, Destination, Metadata};
+use crate::plan::{OffsetPlan, Presence};
+
+fn place() -> Place {
+    Place::new("t", PartitionIndex(0))
+}
+
+/// An event of `g` in `t:0` at this second.
+fn event(second: i64, kind: EventKind, before: Option<i64>, after: Option<i64>) -> Event {
+    let position = |offset: Option<i64>| offset.map(|offset| Position::at(Offset(offset)));
+    let is_member = matches!(kind, EventKind::Start | EventKind::Rewind);
+    Event {
+        group: "g".into(),
+        kind,
+        time: Timestamp(second * 1000),
+        previous: None,
+        record: Some(RecordId { source: PartitionIndex(0), offset: Offset(second) }),
+        members: if is_member { Members::Active } else { Members::Empty },
+        is_exact: true,
+        is_group_gone: false,
+        actor: None,
+        moves: vec![Move {
+            place: place(),
+            before: position(before),
+            after: position(after),
+            began: None,
+            resumed: None,
+        }],
+    }
+}
+
+fn moved(second: i64, before: i64, after: i64) -> Event {
+    event(second, EventKind::Reset, Some(before), Some(after))
+}
+
+fn history(events: impl IntoIterator<Item = Event>) -> History {
+    let mut reader = Reader::new(Query::default());
+    events.into_iter().for_each(|event| reader.take_event(event));
+    reader.finish()
+}
+
+fn group(now: Option<i64>) -> GroupFacts {
+    let position = now.map(|offset| facts::Position::Committed(committed(&Position::at(Offset(offset)))));
+    let one = PartitionFacts {
+        position: position.unwrap_or(facts::Position::Never),
+        ..PartitionFacts::unasked(partition(&place()))
+    };
+    GroupFacts { group: "g".to_owned(), description: None, unknown: None, partitions: vec![one] }
+}
+
+/// Plans the undo of the last event, for a group at this offset in a log with these ends.
+fn undone(history: &History, now: i64, (start, end): (i64, i64)) -> (OffsetPlan, Effects) {
+    let event = undo::choose(history, "g", None, &[]).unwrap();
+    let earlier = undo::before(history, event, &[]);
+    let found = |offset| Found { offset: Offset(offset), timestamp: None, leader_epoch: None };
+    let log = Bounds { start: found(start), end: found(end), stable_end: None };
+    let facts = reset::Facts {
+        group: "g".to_owned(),
+        presence: Presence::Empty,
+        committed: crate::gather::committed(&group(Some(now))),
+        scope: earlier.partitions().cloned().collect(),
+        left_out: earlier.left_out,
+        logs: BTreeMap::from([(partition(&place()), Ok(log))]),
+    };
+    let plan = reset::plan(&facts, &Destination::Earlier(earlier.positions), Metadata::Kept);
+    let effects = undo::effects(history, event, &plan, &facts.logs);
+    (plan, effects)
+}
+
+#[test]
+fn an_undo_stays_in_the_log_so_that_no_consumer_resets_itself() {
+    let history = history([moved(1, 10, 100)]);
+    let (plan, effects) = undone(&history, 120, (40, 200));
+    assert_eq!(plan.moves[0].new.offset, Offset(40));
+    assert_eq!(
+        effects.gone,
+        ["t:0: no undo brings back 30 records that retention has deleted (offsets 10 to 39)"]
+    );
+    assert_eq!(
+        effects.replays,
+        [
+            "t:0: the undo brings back 60 skipped records (offsets 40 to 99); the group reads 20 records twice (offsets 100 to 119)"
+        ]
+    );
+    let (plan, _) = undone(&history, 2, (0, 5));
+    assert!(
+        plan.moves.is_empty() && plan.left_out[0].why.message.contains("beyond the log end 5"),
+        "{plan:?}"
+    );
+}
+
+#[test]
+fn an_undo_warns_of_exactly_the_records_that_were_never_read() {
+    let (_, effects) = undone(&history([moved(1, 10, 100), moved(9, 120, 0)]), 30, (0, 200));
+    assert_eq!(
+        effects.warnings,
+        ["WARNING: t:0: the undo skips 70 records that the group may never have read (offsets 30 to 99)"]
+    );
+    assert_eq!((effects.skipped_again, effects.brought_back_by_others), (70, 0));
+    let read_later = history([moved(1, 10, 100), moved(9, 120, 10), moved(19, 150, 0)]);
+    assert!(undone(&read_later, 30, (0, 200)).1.warnings.is_empty());
+    // The group has chosen its first position itself.
+    let (_, effects) =
+        undone(&history([event(1, EventKind::Start, None, Some(50)), moved(9, 60, 0)]), 0, (0, 200));
+    assert_eq!((effects.warnings.len(), effects.skipped_again), (1, 0));
+}
+
+#[test]
+fn an_event_that_is_not_exact_deletes_no_offset() {
+    let history = history([Event { is_exact: false, ..event(1, EventKind::Reset, None, Some(5)) }]);
+    let (plan, effects) = undone(&history, 5, (0, 10));
+    assert!(plan.forgets.is_empty() && plan.left_out.len() == 1, "{plan:?}");
+    assert!(effects.summary[1].contains("not exact"), "{effects:?}");
+}
+
+#[test]
+fn an_overtaking_is_never_undone_and_a_deleted_topic_never_restored() {
+    let overtaken = history([moved(1, 10, 20), event(9, EventKind::Overtaken, Some(20), Some(30))]);
+    assert_eq!(undo::choose(&overtaken, "g", None, &[]).unwrap().kind, EventKind::Reset);
+    assert!(undo::choose(&overtaken, "g", Some(overtaken.events[1].id()), &[]).is_err());
+    assert_eq!(
+        words::what(&overtaken.events[1]),
+        "t:0: retention deleted 10 unread records (offsets 20 to 29)"
+    );
+    let deleted = history([moved(1, 10, 20), event(9, EventKind::TopicDeletion, Some(20), None)]);
+    assert!(undo::before(&deleted, &deleted.events[0], &[]).positions.is_empty());
+    assert!(removed::of_group(&deleted, &group(None), &[]).earlier.positions.is_empty());
+}
+
+#[test]
+fn a_removed_offset_is_restored_only_where_there_is_none() {
+    let history = history([
+        event(1, EventKind::Expiry, Some(5), None),
+        Event { is_exact: false, ..event(9, EventKind::Removal, None, None) },
+    ]);
+    let restored = |now| {
+        removed::of_group(&history, &group(now), &[]).earlier.positions.into_values().collect::<Vec<_>>()
+    };
+    assert_eq!(restored(None), [Some(committed(&Position::at(Offset(5))))]);
+    assert_eq!(restored(Some(7)), []);
+}
+
+#[test]
+fn a_position_between_samples_is_the_earlier_one_and_says_how_far_off_it_is() {
+    let history = history([moved(1, 0, 10), moved(9, 50, 90)]);
+    let (earlier, message) =
+        past::positions(&history, Density::Sampled, (&group(Some(90)), Timestamp(5000)), &[]);
+    assert_eq!(earlier.positions[&partition(&place())].as_ref().unwrap().offset, Offset(10));
+    assert!(
+        message.len() == 1 && message[0].ends_with("further on, by at most 40 records in total"),
+        "{message:?}"
+    );
+}
+
+fn saved(second: i64, from: Option<i64>) -> Confirmation {
+    Confirmation {
+        group: "g".to_owned(),
+        place: place(),
+        from: from.map(Offset),
+        time: Timestamp(second * 1000),
+    }
+}
+
+#[test]
+fn an_operation_confirms_only_the_move_that_follows_it() {
+    let left =
+        |history: &History, confirmation| history.unconfirmed_skips(Timestamp(0), &[confirmation]).len();
+    let twice = history([moved(10, 5, 50), moved(20, 50, 5), moved(30, 5, 50)]);
+    assert_eq!([9, 29, 999].map(|second| left(&twice, saved(second, Some(5)))), [1, 0, 1]);
+    assert_eq!(left(&twice, saved(29, Some(6))), 1);
+
+    // The plan of a deletion does not show where the consumer will start.
+    let resumed =
+        |kind| history([event(10, EventKind::Deletion, Some(5), None), event(20, kind, None, Some(50))]);
+    assert_eq!(left(&resumed(EventKind::Start), saved(9, Some(5))), 1);
+    assert_eq!(left(&resumed(EventKind::Start), saved(19, None)), 1);
+    assert_eq!(left(&resumed(EventKind::Reset), saved(19, None)), 0);
+
+    // The reset that `below-log-start` recommends ends the matter.
+    let overtaken = history([event(10, EventKind::Overtaken, Some(5), Some(50)), moved(9000, 5, 50)]);
+    assert_eq!([8999, 9].map(|second| left(&overtaken, saved(second, Some(5)))), [0, 1]);
+}
+
+#[test]
+fn the_first_commit_after_an_overtaking_is_a_possible_skip_and_no_progress() {
+    let history = history([
+        event(1, EventKind::Start, None, Some(10)),
+        event(10, EventKind::Overtaken, Some(10), Some(50)),
+        event(20, EventKind::Start, Some(10), Some(100)),
+    ]);
+    assert_eq!(
+        words::what(&history.events[1]),
+        "t:0: retention deleted 40 unread records (offsets 10 to 49), next commit at 100"
+    );
+    let facts = history.skips(Timestamp(0)).iter().map(skips::facts).collect::<Vec<_>>();
+    let found: Vec<_> =
+        facts.iter().map(|one| (one.offsets.end.0, one.is_certain, one.is_overtaken)).collect();
+    assert_eq!(found, [(50, true, true), (100, false, false)]);
+    assert!(!facts[1].is_undoable && facts[1].cause.starts_with("the first commit after the loss"));
+    let steps = progress::steps(&history, "g", Timestamp(0), Some((&group(Some(105)), Timestamp(30_000))));
+    assert_eq!(steps.iter().map(|step| step.consumed).sum::<u64>(), 5);
+}

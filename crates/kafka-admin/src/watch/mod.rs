@@ -1,0 +1,61 @@
+//! Watches groups over time: how fast they read, how fast their logs grow, and when they will have no lag.
+//!
+//! The caller passes the facts of each refresh with the time since the first one; there is no clock
+//! here. The memory for a partition does not grow, however long it is watched.
+
+mod catch_up;
+mod group;
+mod meter;
+mod partition;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+pub use catch_up::CatchUp;
+pub use group::{Figures, HISTORY_POLLS_MAX, WatchedGroup, WatchedMember};
+pub use partition::WatchedPartition;
+
+use crate::facts::GroupFacts;
+
+/// Whether a refresh has returned every existing group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Coverage {
+    /// It has: a group that is missing was deleted.
+    Whole,
+    /// Some brokers did not answer: a missing group may be on one of them.
+    Partial,
+}
+
+/// All watched groups.
+#[derive(Debug, Default)]
+pub struct Watched {
+    groups: BTreeMap<String, WatchedGroup>,
+    looks: u64,
+}
+
+impl Watched {
+    /// Adds the facts about a group. Call it once for each group and refresh. `at` is the time since the first refresh.
+    pub fn note(&mut self, at: Duration, facts: GroupFacts) {
+        let group = self.groups.entry(facts.group.clone()).or_default();
+        group.note(at, facts);
+        group.seen_in = self.looks;
+    }
+
+    /// Ends a refresh.
+    pub fn end_poll(&mut self, coverage: Coverage) {
+        if coverage == Coverage::Whole {
+            let look = self.looks;
+            self.groups.retain(|_, group| group.seen_in == look);
+        }
+        self.looks += 1;
+    }
+
+    /// The groups by name.
+    #[must_use]
+    pub fn groups(&self) -> &BTreeMap<String, WatchedGroup> {
+        &self.groups
+    }
+}
+
+#[cfg(test)]
+mod tests;
