@@ -43,10 +43,11 @@ impl Landmark {
         known.unwrap_or_else(|| Self::without_time(offset))
     }
 
-    /// Whether a search passed over records of this log, and found none with this timestamp.
+    /// Whether a search found no record with this timestamp, so that the group may miss records. A log may well begin after the last
+    /// record that the group has read, but not after the next one.
     pub(crate) fn is_missed(&self, found: &Found, log_start: Offset) -> bool {
         let (Self::Next(time) | Self::Previous(time)) = self else { return false };
-        found.offset > log_start && found.timestamp != Some(*time)
+        (found.offset > log_start || matches!(self, Self::Next(_))) && found.timestamp != Some(*time)
     }
 
     fn unknown(offset: Offset, why: Reason) -> Self {

@@ -50,12 +50,26 @@ pub struct Checkup {
 /// # Errors
 /// If the cluster does not answer.
 pub fn gather(cluster: &mut Cluster, names: &[String]) -> Result<Checkup, ClientError> {
+    gather_with(cluster, names, &mut |_, _| Ok(()))
+}
+
+/// As [`gather`], with an observer.
+///
+/// # Errors
+/// Also those of the observer.
+pub fn gather_with(
+    cluster: &mut Cluster,
+    names: &[String],
+    observer: collect::Observer<'_>,
+) -> Result<Checkup, ClientError> {
     let mut checkup = Checkup::default();
     checkup.look_at_cluster(cluster)?;
     checkup.look_at_store(cluster)?;
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     for part in names.chunks(GROUPS_AT_ONCE) {
-        checkup.look_at_groups(cluster, part)?;
+        let groups = collect::groups(cluster, part, Detail::Members)?;
+        observer(cluster, &groups)?;
+        checkup.look_at_groups(cluster, part, groups)?;
     }
     checkup.look_at_retentions(cluster)?;
     checkup.look_at_topics(cluster)?;
@@ -165,9 +179,14 @@ impl Checkup {
         Ok(())
     }
 
-    fn look_at_groups(&mut self, cluster: &mut Cluster, names: &[&str]) -> Result<(), ClientError> {
+    fn look_at_groups(
+        &mut self,
+        cluster: &mut Cluster,
+        names: &[&str],
+        collected: Vec<crate::GroupFacts>,
+    ) -> Result<(), ClientError> {
         let mut stable = groups::committed(cluster, names, Pending::Refused)?;
-        for group in collect::groups(cluster, names, Detail::Members)? {
+        for group in collected {
             let pending: BTreeSet<_> = match stable.remove(&group.group) {
                 Some(Ok(commits)) => {
                     let is_pending = |error: &ClientError| Reason::from(error).code() == Some(UNSTABLE);

@@ -213,6 +213,9 @@ fn without_logs(
     GroupFacts { group, description, unknown, partitions }
 }
 
+/// Gets the facts about groups while another function collects them, so that nobody asks for them twice.
+pub type Observer<'a> = &'a mut dyn FnMut(&mut Cluster, &[GroupFacts]) -> Result<(), ClientError>;
+
 #[cfg(test)]
 mod tests {
     use milepost_client::groups::Committed;

@@ -38,6 +38,7 @@ pub fn collect(
     skipped: &[Skipped],
     series_max: usize,
     expiries: &mut Expiries,
+    observer: collect::Observer<'_>,
 ) -> Result<Exported, ClientError> {
     let mut collected = Collected::new(series_max);
     let names: BTreeSet<&str> = groups.iter().copied().collect();
@@ -47,7 +48,9 @@ pub fn collect(
         .for_each(|one| collected.add_skipped(one.clone()));
     let mut exported = Exported { collected, missing: 0, reasons: Vec::new() };
     for part in groups.chunks(GROUPS_AT_ONCE) {
-        for facts in collect::groups(cluster, part, Detail::Members)? {
+        let found = collect::groups(cluster, part, Detail::Members)?;
+        observer(cluster, &found)?;
+        for facts in found {
             exported.add_group(facts, expiries);
         }
     }

@@ -2,16 +2,15 @@
 
 use std::cmp::{Ordering, Reverse};
 
+use milepost_ops::monitor::NEAR_MS;
 use serde::Serialize;
 
 use crate::collector::Board;
-use crate::model::{CatchUp, Check, Finding, Lag, Lane, ReaderStatus, Severity, Skip, When};
+use crate::model::{CatchUp, Check, Finding, Lane, ReaderStatus, Severity, Skip, When};
 use crate::query::{Query, Show, Sort};
 
 /// The lines of one view. More would only make it slow.
 pub(crate) const PAGE_LINES: usize = 100;
-/// Trouble within this time is a risk.
-const RISK_MS: i64 = 86_400_000;
 /// The rule of `doctor` about records that a reader has passed.
 const SKIPPED: &str = "skipped-records";
 
@@ -45,11 +44,8 @@ impl<'a> Line<'a> {
         check: Option<&'a Check>,
         has_failed: bool,
     ) -> Self {
-        let expiry = if row.expiry == When::Unknown {
-            check.map_or(When::Unknown, |one| one.expiry)
-        } else {
-            row.expiry
-        };
+        let expiry =
+            if row.expiry.why().is_some() { check.map_or(row.expiry, |one| one.expiry) } else { row.expiry };
         let findings = check.map(|check| &check.findings[..]);
         Self {
             source,
@@ -79,16 +75,16 @@ impl<'a> Line<'a> {
 
     /// When it loses records or its position. An unknown expiry does not hide that it keeps up.
     pub(crate) fn trouble(&self) -> When {
-        if self.expiry == When::Unknown { self.row.loss } else { self.row.loss.min(self.expiry) }
+        if self.expiry.why().is_some() { self.row.loss } else { self.row.loss.min(self.expiry) }
     }
 
     /// Whether a lane may lose records before that.
     pub(crate) fn may_be_sooner(&self) -> bool {
-        self.row.loss == When::Unknown || self.row.lanes.iter().any(|lane| lane.loss == When::Unknown)
+        self.row.unknown_loss().is_some()
     }
 
     fn is_at_risk(&self, now_ms: i64) -> bool {
-        !self.is_losing() && self.trouble() <= When::At(now_ms + RISK_MS)
+        !self.is_losing() && self.trouble() <= When::At(now_ms + NEAR_MS)
     }
 
     pub(crate) fn health(&self, now_ms: i64) -> Health {
@@ -108,7 +104,11 @@ impl<'a> Line<'a> {
             Show::Losing => self.is_losing(),
             Show::AtRisk => self.is_at_risk(now_ms),
             Show::Behind => self.row.catch_up == CatchUp::Never,
-            Show::Unknown => self.is_grey || self.row.lag == Lag::Unknown,
+            Show::Unknown => {
+                self.is_grey
+                    || self.row.lag.why().is_some()
+                    || (self.may_be_sooner() && self.row.lag.amount() > Some(0))
+            }
         }
     }
 
@@ -137,9 +137,9 @@ impl<'a> Line<'a> {
             Sort::Name => Ordering::Equal,
             Sort::State => own.state.cmp(&theirs.state),
             Sort::Lag => theirs.lag.amount().cmp(&own.lag.amount()),
-            Sort::TimeLag => theirs.time_lag_ms.cmp(&own.time_lag_ms),
-            Sort::Read => rate(own.consumed_per_second, theirs.consumed_per_second),
-            Sort::Written => rate(own.produced_per_second, theirs.produced_per_second),
+            Sort::TimeLag => theirs.time_lag_ms.get().cmp(&own.time_lag_ms.get()),
+            Sort::Read => rate(own.consumed_per_second.get(), theirs.consumed_per_second.get()),
+            Sort::Written => rate(own.produced_per_second.get(), theirs.produced_per_second.get()),
             Sort::CatchUp => theirs.catch_up.cmp(&own.catch_up),
             Sort::Expiry => self.expiry.cmp(&other.expiry),
             Sort::Finding => other.severity().cmp(&self.severity()),

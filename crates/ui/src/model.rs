@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-pub use milepost_ops::monitor::{Bound, CatchUp, Lag, Lane, Member, Point, ReaderStatus, Statuses, When};
+pub use milepost_ops::monitor::{Bound, CatchUp, Lag, Lane, Member, Point, ReaderStatus, When, Why};
 
 /// A cluster or another server that the page shows.
 #[derive(Clone, Debug, Serialize)]
@@ -26,6 +26,15 @@ pub struct Key {
     pub name: String,
 }
 
+/// The readers of one place at one time.
+#[derive(Clone, Debug, Default)]
+pub struct Statuses {
+    /// The readers.
+    pub rows: Vec<ReaderStatus>,
+    /// Why readers or facts are missing.
+    pub problems: Vec<String>,
+}
+
 /// What `doctor` has found in one place.
 #[derive(Clone, Debug, Default)]
 pub struct Checks {
@@ -38,7 +47,7 @@ pub struct Checks {
 }
 
 /// What `doctor` knows about one reader.
-#[derive(Clone, Debug, Default, Serialize)]
+#[derive(Clone, Debug, Serialize)]
 pub struct Check {
     /// The most severe first.
     pub findings: Vec<Finding>,
@@ -46,6 +55,12 @@ pub struct Check {
     pub expiry: When,
     /// The records that it has skipped.
     pub skips: Vec<Skip>,
+}
+
+impl Default for Check {
+    fn default() -> Self {
+        Self { findings: Vec::new(), expiry: When::Unknown(Why::NotTold), skips: Vec::new() }
+    }
 }
 
 /// A finding of `doctor`.

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use crate::collector::Board;
 use crate::listing::Listing;
 use crate::model::{
-    Bound, Check, Checks, Finding, Key, Lag, Place, ReaderStatus, Severity, Statuses, Story, When,
+    Bound, Check, Checks, Finding, Key, Lag, Place, ReaderStatus, Severity, Statuses, Story, When, Why,
 };
 use crate::query::{Query, Show, Sort};
 use crate::shared::{Pace, Seen, Shared};
@@ -35,11 +35,10 @@ fn place() -> Place {
 fn row(name: &str, loss: When) -> ReaderStatus {
     let lag = Lag::Behind { amount: name.len() as u64, unit: "records", bound: Bound::Exact };
     ReaderStatus {
-        name: name.to_owned(),
         loss,
         lag,
         lags: (0..40).map(|lag| Some(lag * 997)).collect(),
-        ..ReaderStatus::default()
+        ..ReaderStatus::unread(name.to_owned(), 0)
     }
 }
 
@@ -298,7 +297,7 @@ fn the_list_begins_with_who_loses_data_first() {
     let rows = vec![
         row("well", When::Never),
         row("in-a-week", When::At(7 * DAY_MS)),
-        ReaderStatus { lag: Lag::Unknown, ..row("unknown", When::Unknown) },
+        ReaderStatus { lag: Lag::Unknown(Why::NotRead), ..row("unknown", When::Unknown(Why::NotRead)) },
         row("expires-tomorrow", When::Never),
         row("in-a-minute", When::At(60_000)),
         row("skipped", When::Never),

@@ -78,9 +78,11 @@ pub(crate) fn run(doctor: &Doctor) -> Result<(), Failure> {
         history: doctor.history,
         between: doctor.between,
         ignored: doctor.ignore.clone(),
+        with_statuses: true,
         is_for_people: doctor.report.is_for_people(),
     };
-    let examination = examine(&doctor.cluster.session_with(&doctor.recorded, &doctor.store)?, &query)?;
+    let session = doctor.cluster.session_with(&doctor.recorded, &doctor.store)?;
+    let examination = examine(&session, &query)?;
     let (parts, unseen) = (&examination.parts, examination.unseen());
     let missed = parts.iter().find_map(|part| part.missed.clone());
     for reason in unseen.iter().filter(|reason| Some(*reason) != missed.as_ref()) {
@@ -88,6 +90,9 @@ pub(crate) fn run(doctor: &Doctor) -> Result<(), Failure> {
     }
     let rows = examination.findings(|found| shown(doctor, found));
     doctor.report.show(&examination.document(), COLUMNS, rows, IfEmpty::Reported)?;
+    if query.is_for_people {
+        session.note_few(&examination.near_losses());
+    }
     if examination.ignored > 0 {
         say(&format!("ignored {}", counted(examination.ignored, "finding")));
     }

@@ -7,6 +7,7 @@ use milepost_kafka_admin::watch::{CatchUp, WatchedGroup, WatchedPartition};
 use milepost_kafka_admin::{Lag, Reason};
 use serde::Serialize;
 
+use super::status::Status;
 use super::{Identity, Optional, Owner, PositionStatus, Problem, Totals, VERSION, lag_number};
 
 /// Lag and rates of groups. Rates are measured over the last 15 to 30 seconds.
@@ -41,6 +42,8 @@ pub(crate) struct Group {
     stuck: usize,
     /// The partition in the worst state: beyond the log end, else the one with the largest lag; null if no lag is known.
     worst: Option<Place>,
+    /// How it is doing now; null if this refresh has not reached it, so that its other values are older.
+    status: Option<Status>,
     /// Its partitions.
     partitions: Vec<Partition>,
     /// Why its offsets are not known; only if they are not.
@@ -127,7 +130,7 @@ impl GroupWatch {
 }
 
 impl Group {
-    pub(crate) fn new(name: &str, group: &WatchedGroup) -> Self {
+    pub(crate) fn new(name: &str, group: &WatchedGroup, status: Option<Status>) -> Self {
         let figures = &group.figures;
         Self {
             identity: Identity {
@@ -140,6 +143,7 @@ impl Group {
             lag: figures.lag,
             pace: Pace::new(figures.consumption, figures.production, figures.catch_up),
             stuck: figures.stuck,
+            status,
             worst: figures
                 .worst
                 .as_ref()

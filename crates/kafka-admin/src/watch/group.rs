@@ -30,6 +30,8 @@ pub struct WatchedGroup {
     pub partitions: BTreeMap<TopicPartition, WatchedPartition>,
     /// Sums over its partitions.
     pub figures: Figures,
+    /// The time until retention may delete a record that it has not read, if the caller has found that to be near.
+    pub near_loss_ms: Option<i64>,
     /// Its lag at the last refreshes, oldest first; `None` where it was unknown. At most [`HISTORY_POLLS_MAX`].
     pub lags: VecDeque<Option<i64>>,
     pub(super) seen_in: u64,
@@ -172,9 +174,11 @@ fn figures(partitions: &BTreeMap<TopicPartition, WatchedPartition>) -> Figures {
     let catch_up = partitions.values().fold(catch_up, |catch_up, one| one.correct(catch_up));
     let is_reading = consumption.is_some_and(|rate| rate > 0.0);
     let stuck = partitions.values().filter(|one| is_reading && one.is_stuck()).count();
-    // Records wait in partitions without a committed offset. It is unknown whether the group will read them.
-    let catch_up =
-        catch_up.filter(|one| !matches!(one, CatchUp::Even | CatchUp::KeepsUp) || totals.unbegun == 0);
+    // Records wait in partitions without a committed offset. It is unknown whether the group will read them. And a
+    // partition whose lag is unknown may have any.
+    let catch_up = catch_up.filter(|one| {
+        !matches!(one, CatchUp::Even | CatchUp::KeepsUp) || totals.unbegun + totals.unknown == 0
+    });
     let worst = worst.map(|(_, _, partition)| partition.clone());
     Figures { totals, lag, consumption, production, catch_up, stuck, worst }
 }

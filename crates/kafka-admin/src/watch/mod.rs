@@ -11,11 +11,11 @@ mod partition;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::facts::GroupFacts;
+
 pub use catch_up::CatchUp;
 pub use group::{Figures, HISTORY_POLLS_MAX, WatchedGroup, WatchedMember};
 pub use partition::WatchedPartition;
-
-use crate::facts::GroupFacts;
 
 /// Whether a refresh has returned every existing group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,24 +30,30 @@ pub enum Coverage {
 #[derive(Debug, Default)]
 pub struct Watched {
     groups: BTreeMap<String, WatchedGroup>,
-    looks: u64,
+    polls: u64,
 }
 
 impl Watched {
     /// Adds the facts about a group. Call it once for each group and refresh. `at` is the time since the first refresh.
-    pub fn note(&mut self, at: Duration, facts: GroupFacts) {
+    pub fn note(&mut self, at: Duration, facts: GroupFacts) -> &mut WatchedGroup {
         let group = self.groups.entry(facts.group.clone()).or_default();
         group.note(at, facts);
-        group.seen_in = self.looks;
+        group.seen_in = self.polls;
+        group
+    }
+
+    /// Takes a group that was watched elsewhere, in place of [`Watched::note`].
+    pub fn put(&mut self, name: String, group: WatchedGroup) {
+        self.groups.insert(name, WatchedGroup { seen_in: self.polls, ..group });
     }
 
     /// Ends a refresh.
     pub fn end_poll(&mut self, coverage: Coverage) {
         if coverage == Coverage::Whole {
-            let look = self.looks;
-            self.groups.retain(|_, group| group.seen_in == look);
+            let poll = self.polls;
+            self.groups.retain(|_, group| group.seen_in == poll);
         }
-        self.looks += 1;
+        self.polls += 1;
     }
 
     /// The groups by name.

@@ -310,7 +310,7 @@ fn of_doubts(plan: &OffsetPlan) -> Vec<String> {
     let group = shown_name(&plan.group);
     let warning = |(partition, doubt): (&TopicPartition, &Doubt)| match doubt {
         Doubt::OtherRecord => format!(
-            "{group} {partition}: the search did not end at the timestamp of the position; if this topic has lost that record and its timestamps are out of order, the group may skip records; to be safe, move it further back with group reset"
+            "{group} {partition}: the search did not end at the timestamp of the position; if this topic begins after that record or has lost it, the group may skip records; check with group peek, and move it further back with group reset"
         ),
         Doubt::OtherLog => format!(
             "{group} {partition}: the offset is from another topic or cluster; if the records have other offsets here, the group may skip some; group import and group copy translate offsets with --by-time"

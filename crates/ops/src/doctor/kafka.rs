@@ -2,17 +2,19 @@
 
 use std::time::Instant;
 
-use milepost_client::Cluster;
+use milepost_client::{ClientError, Cluster};
 use milepost_doctor::{GroupFacts, examine};
 use milepost_history::{Gap, GapReason, SKIP_LASTS_MS};
-use milepost_kafka_admin::Reason;
 use milepost_kafka_admin::checkup::{self, Checkup};
 use milepost_kafka_admin::recorded::witness::Witness;
 use milepost_kafka_admin::recorded::words;
+use milepost_kafka_admin::watch::Coverage;
+use milepost_kafka_admin::{Reason, Totals};
 
 use super::{Examined, Query};
 use crate::ledger::{self, History};
 use crate::log::events;
+use crate::monitor::{Monitor, ReaderStatus};
 use crate::recorded::{self, Found, OffsetsLog, Wanted, past};
 use crate::{Error, Session, clock};
 
@@ -33,14 +35,16 @@ pub(super) fn examine_cluster(scope: &Scope<'_>) -> Result<Examined, Error> {
         (groups.to_vec(), Vec::new())
     };
     let begun = Instant::now();
-    let mut checkup = checkup::gather(&mut cluster, &names)?;
+    let mut monitor = Monitor::default();
+    let (mut checkup, mut statuses) = gather(scope, &mut cluster, &names, &mut monitor)?;
     let (history, recorded) = read_logs(scope, &mut cluster, &checkup)?;
     if let Some(between) = query.between {
         let left = between.saturating_sub(begun.elapsed());
         scope.session.note(&format!("first check done; checking again in {} s", left.as_secs_f32().ceil()));
         cluster.pause(left)?;
         let ms = i64::try_from(begun.elapsed().as_millis()).unwrap_or(i64::MAX);
-        let before = std::mem::replace(&mut checkup, checkup::gather(&mut cluster, &names)?);
+        let before = checkup;
+        (checkup, statuses) = gather(scope, &mut cluster, &names, &mut monitor)?;
         checkup.note_earlier(before, ms);
     }
     checkup.look_at_suspect_commits(&mut cluster)?;
@@ -64,8 +68,35 @@ pub(super) fn examine_cluster(scope: &Scope<'_>) -> Result<Examined, Error> {
             .map(|name| Reason::no_such_group(name)),
         checked: checkup.facts.groups.iter().filter(|group| is_seen(group)).count(),
         readers: Vec::new(),
+        statuses,
         facts: checkup.facts,
     })
+}
+
+/// The facts for the rules, and the statuses of the groups that were named or are near a loss.
+fn gather(
+    scope: &Scope<'_>,
+    cluster: &mut Cluster,
+    names: &[String],
+    monitor: &mut Monitor,
+) -> Result<(Checkup, Vec<ReaderStatus>), ClientError> {
+    let (is_named, mut statuses) = (!scope.groups.is_empty(), Vec::new());
+    monitor.begin_poll();
+    let checkup = checkup::gather_with(cluster, names, &mut |cluster, groups| {
+        if scope.query.with_statuses {
+            let wanted = groups.iter().filter(|group| {
+                group.absence().is_none() && (is_named || Totals::of(&group.partitions).is_behind())
+            });
+            let all = monitor.observe_groups(cluster, wanted.cloned().collect())?;
+            statuses.extend(all.into_iter().filter(|one| is_named || one.near_loss_ms().is_some()));
+        }
+        // Without a second check, no rates need these groups.
+        if scope.query.between.is_none() {
+            monitor.end_poll(Coverage::Whole);
+        }
+        Ok(())
+    })?;
+    Ok((checkup, statuses))
 }
 
 /// Whether the cluster has told anything about a group.

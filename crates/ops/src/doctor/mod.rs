@@ -3,13 +3,16 @@
 mod kafka;
 mod pipeline;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use milepost_doctor::{Finding, Fix, Severity};
-use milepost_kafka_admin::Reason;
+use milepost_kafka_admin::time::write_duration;
+use milepost_kafka_admin::{Reason, shown_name};
 use milepost_positions::Address;
 
 use crate::documents::doctor as documents;
+use crate::monitor::ReaderStatus;
 use crate::select::Selection;
 use crate::{Error, Session, quote};
 
@@ -25,6 +28,8 @@ pub struct Query {
     pub between: Option<Duration>,
     /// The ids of the rules whose findings are left out.
     pub ignored: Vec<String>,
+    /// Whether to get the statuses too. A caller with a monitor of its own has them already.
+    pub with_statuses: bool,
     /// Whether a note says that nothing records the cluster.
     pub is_for_people: bool,
 }
@@ -36,6 +41,7 @@ impl Default for Query {
             history: Duration::from_secs(10),
             between: None,
             ignored: Vec::new(),
+            with_statuses: false,
             is_for_people: false,
         }
     }
@@ -57,6 +63,8 @@ pub struct Examined {
     pub checked: usize,
     /// The readers that were checked in systems other than Kafka.
     pub readers: Vec<Address>,
+    /// The groups and readers that were named or are near a loss, each with its name or its whole address.
+    pub statuses: Vec<ReaderStatus>,
     /// The facts about a Kafka cluster.
     pub facts: milepost_doctor::Facts,
 }
@@ -94,6 +102,19 @@ impl Examination {
         self.parts.iter().flat_map(|part| &part.found).map(|finding| finding.severity).max()
     }
 
+    /// A sentence for each reader that may soon lose unread records, the soonest first.
+    pub fn near_losses(&self) -> Vec<String> {
+        let statuses = self.parts.iter().flat_map(|part| &part.statuses).filter(|one| !one.has_lost);
+        let near: BTreeSet<(i64, &str)> =
+            statuses.filter_map(|one| Some((one.near_loss_ms()?, one.name.as_str()))).collect();
+        let sentence = |(ms, name)| {
+            let when =
+                if ms < 1000 { "any time now".to_owned() } else { format!("in {}", write_duration(ms)) };
+            format!("{}: if it goes on as now, retention may delete unread records {when}", shown_name(name))
+        };
+        near.into_iter().map(sentence).collect()
+    }
+
     /// What could not be checked.
     pub fn unseen(&self) -> Vec<Reason> {
         self.parts.iter().flat_map(|part| part.unseen.clone()).collect()
@@ -101,12 +122,14 @@ impl Examination {
 
     /// All findings, as a document.
     pub fn document(&self) -> documents::Doctor {
-        documents::Doctor::new(
-            self.worst().map(Into::into),
-            self.findings(<[Finding]>::to_vec),
-            self.ignored,
-            &self.unseen(),
-        )
+        let findings = self.findings(<[Finding]>::to_vec);
+        let mut document =
+            documents::Doctor::new(self.worst().map(Into::into), findings, self.ignored, &self.unseen());
+        let statuses = self.parts.iter().flat_map(|part| &part.statuses);
+        document
+            .readers
+            .extend(statuses.map(|one| documents::Reader { group: one.name.clone(), status: one.into() }));
+        document
     }
 
     /// What `choose` makes of the findings of each part, the most severe first.

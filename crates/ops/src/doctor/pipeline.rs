@@ -1,6 +1,7 @@
 //! Checks addresses in any systems, with the rules that compare them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Instant;
 
 use milepost_doctor::Finding;
@@ -10,6 +11,7 @@ use milepost_positions::{Address, Effort, Problem};
 use super::kafka::{Scope, examine_cluster};
 use super::{Examined, Query};
 use crate::addresses::is_kafka;
+use crate::monitor::{Monitor, ReaderStatus};
 use crate::pipeline::{Pipeline, Poll, Poller};
 use crate::recorded::readers;
 use crate::{Error, clock};
@@ -52,6 +54,20 @@ impl Examined {
         self.unseen.push(Reason { message: problem.message, cause });
     }
 
+    /// Kafka's clusters have a check of their own.
+    fn note_problems(&mut self, poll: &Poll) {
+        for (address, problem) in poll.failed.iter().filter(|(address, _)| !is_kafka(address)) {
+            self.fail(problem.clone().about(address));
+        }
+        for listing in poll.listings.iter().filter(|listing| !is_kafka(&listing.address)) {
+            listing
+                .missing
+                .iter()
+                .chain(&listing.unseen)
+                .for_each(|problem| self.miss(problem.clone().about(&listing.address)));
+        }
+    }
+
     /// Nothing is known about an address. Unless it is only unreachable, that is an error of the command.
     fn fail(&mut self, problem: Problem) {
         self.miss(problem);
@@ -66,22 +82,23 @@ impl Examined {
 /// Checks all readers but Kafka's groups. It reads those too, for the rules that compare.
 pub fn examine_readers(query: &Query, pipeline: &Pipeline) -> Result<Examined, Error> {
     let (mut poller, begun) = (Poller::new(pipeline)?, Instant::now());
-    let mut poll = poller.poll(Effort::Thorough)?;
-    let mut earlier: Option<Poll> = None;
+    let mut poll = Arc::new(poller.poll(Effort::Thorough)?);
+    let mut earlier: Option<Arc<Poll>> = None;
     if let Some(between) = query.between {
         pipeline.session.note(&format!(
             "first check done; checking again in {} s",
             between.saturating_sub(begun.elapsed()).as_secs_f32().ceil()
         ));
         clock::pause_until(begun + between, &pipeline.session.stop);
-        earlier = Some(std::mem::replace(&mut poll, poller.poll(Effort::Thorough)?));
+        earlier = Some(std::mem::replace(&mut poll, Arc::new(poller.poll(Effort::Thorough)?)));
     }
     let found =
-        poll.findings(earlier.as_ref()).into_iter().filter(|(listing, ..)| !is_kafka(&listing.address));
+        poll.findings(earlier.as_deref()).into_iter().filter(|(listing, ..)| !is_kafka(&listing.address));
     let mut examined = Examined {
         found: found.map(|(.., finding)| finding).collect(),
         flags: pipeline.login_flags(),
         history_flag: pipeline.session.history_flag(),
+        statuses: statuses(query, pipeline, earlier.as_ref(), &poll),
         ..Examined::default()
     };
 
@@ -119,12 +136,25 @@ pub fn examine_readers(query: &Query, pipeline: &Pipeline) -> Result<Examined, E
         one.subject.group.as_ref().is_none_or(|reader| !hidden.contains(reader))
             && seen.insert((one.rule, one.subject.group.clone(), one.message.clone()))
     });
-    poll.listings.retain(|listing| !is_kafka(&listing.address));
-    for (address, problem) in
-        std::mem::take(&mut poll.failed).into_iter().filter(|(address, _)| !is_kafka(address))
-    {
-        examined.fail(problem.about(address));
-    }
-    poll.errors().into_iter().chain(poll.unseen()).for_each(|problem| examined.miss(problem));
+    examined.note_problems(&poll);
     Ok(examined)
+}
+
+/// Those of the readers that were named or are near a loss.
+fn statuses(
+    query: &Query,
+    pipeline: &Pipeline,
+    earlier: Option<&Arc<Poll>>,
+    poll: &Arc<Poll>,
+) -> Vec<ReaderStatus> {
+    let (mut monitor, mut last) = (Monitor::default(), Vec::new());
+    for poll in earlier.into_iter().chain([poll]).filter(|_| query.with_statuses) {
+        last = monitor.observe_readers(poll);
+    }
+    let all = poll.readers().zip(last).filter(|((_, reader), status)| {
+        let is_shown = status.near_loss_ms().is_some()
+            || pipeline.addresses.iter().any(|one| one.is_same(&reader.address));
+        is_shown && !is_kafka(&reader.address) && query.selection.filter.takes_reader(reader)
+    });
+    all.map(|((_, reader), status)| ReaderStatus { name: reader.address.to_string(), ..status }).collect()
 }

@@ -3,6 +3,7 @@
 use milepost_kafka_admin::Reason;
 use serde::Serialize;
 
+use super::status::Status;
 use super::{Problem, VERSION};
 
 /// Problems with groups and their offsets.
@@ -17,8 +18,20 @@ pub struct Doctor {
     findings: Vec<Finding>,
     /// Number of findings that `--ignore` has left out.
     ignored: usize,
+    /// The groups and readers that were named, and all that may lose unread records within a day. Rates need `--for`.
+    pub(crate) readers: Vec<Reader>,
     /// What could not be checked.
     unseen: Vec<Problem>,
+}
+
+/// A group or another reader.
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub(crate) struct Reader {
+    /// Group id, or the address of the reader.
+    pub(crate) group: String,
+    /// How it is doing now.
+    pub(crate) status: Status,
 }
 
 /// A finding.
@@ -70,7 +83,14 @@ impl Doctor {
         ignored: usize,
         unseen: &[Reason],
     ) -> Self {
-        Self { version: VERSION, worst, findings, ignored, unseen: Problem::of_all(unseen) }
+        Self {
+            version: VERSION,
+            worst,
+            findings,
+            ignored,
+            readers: Vec::new(),
+            unseen: Problem::of_all(unseen),
+        }
     }
 }
 

@@ -4,6 +4,7 @@ use milepost_kafka_admin::Reason;
 use milepost_kafka_admin::forecast::{self, Basis, Forecast, PartitionForecast};
 use serde::Serialize;
 
+use super::status::Status;
 use super::{Problem, VERSION};
 
 /// What a group will read if it starts now, and how long that takes.
@@ -12,6 +13,8 @@ use super::{Problem, VERSION};
 pub struct GroupForecast {
     /// Version of the document.
     version: u32,
+    /// How the group is doing now, whatever the target is. One poll shows no rates.
+    status: Status,
     /// Group id.
     group: String,
     /// Records to read; null if they are not known for every partition.
@@ -89,9 +92,10 @@ impl From<forecast::When> for When {
 }
 
 impl GroupForecast {
-    pub(crate) fn new(group: &str, forecast: &Forecast, errors: &[Reason]) -> Self {
+    pub(crate) fn new(group: &str, status: Status, forecast: &Forecast, errors: &[Reason]) -> Self {
         Self {
             version: VERSION,
+            status,
             group: group.to_owned(),
             records: forecast.records,
             bytes: forecast.bytes,

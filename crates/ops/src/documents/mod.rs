@@ -13,6 +13,7 @@ pub mod group_retention;
 pub mod offset_change;
 pub mod positions;
 pub mod snapshots;
+pub mod status;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;

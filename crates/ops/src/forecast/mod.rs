@@ -15,6 +15,7 @@ use milepost_kafka_admin::plan::reset::{self, Metadata};
 use milepost_kafka_admin::{GroupFacts, Reason, Target, TopicFilter, collect, gather, shown_name};
 
 use crate::documents::group_forecast::GroupForecast as Document;
+use crate::monitor::Monitor;
 use crate::pipeline::resolve_group;
 use crate::recorded::{self, OffsetsLog, Wanted};
 use crate::targets::offsets::Source;
@@ -75,7 +76,10 @@ pub fn of_group(
     let left_out = plan.iter().flat_map(|plan| &plan.left_out).map(|one| one.why.clone());
     let unknown = forecast.partitions.iter().filter_map(|one| one.start.log.clone().err());
     let errors: Vec<Reason> = left_out.chain(unknown).collect();
-    let document = Document::new(&group.group, &forecast, &errors);
+    let mut monitor = Monitor::default();
+    monitor.begin_poll();
+    let statuses = monitor.observe_groups(&mut cluster, vec![group.clone()])?;
+    let document = Document::new(&group.group, (&statuses[0]).into(), &forecast, &errors);
     let summary =
         sentences::summary(&group.group, &forecast, &(session.history_flag() + &session.cluster_flags()));
     Ok(GroupForecast { document, summary, errors })

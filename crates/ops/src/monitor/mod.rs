@@ -1,14 +1,173 @@
-//! Polls readers, and gives each a status.
+//! The one judgement of how a reader is doing: lag, rates, catch-up, and the time until a loss.
+//!
+//! `watch`, `doctor`, `forecast`, the exporter and the page each give their facts to a [`Monitor`], and show the [`ReaderStatus`] that it
+//! returns. Findings and skips take a pass over the history, so [`crate::doctor`] gives them at a slower pace.
 
 mod groups;
 mod readers;
+mod retentions;
 mod status;
 
-pub use groups::GroupPoller;
-pub use readers::ReaderPoller;
-pub use status::{Bound, CatchUp, Lag, Lane, Member, Point, ReaderStatus, Statuses, When, name_of, sums};
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Instant;
 
-/// The most readers of one place, as in `group watch`.
+use milepost_client::{ClientError, Cluster};
+use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
+use milepost_kafka_admin::plan::Presence;
+use milepost_kafka_admin::watch::{Coverage, Watched};
+use milepost_kafka_admin::{GroupFacts, Reason, RecordTimes, TopicFilter};
+
+use crate::clock;
+use crate::pipeline::Poll;
+use crate::select::Selection;
+use crate::silent::Silent;
+use readers::EarlierPolls;
+use retentions::Retentions;
+
+pub use status::{
+    Bound, CatchUp, Lag, Lane, Measured, Member, NEAR_MS, Point, ReaderStatus, When, Why, name_of, sums,
+};
+
+/// The most groups that are watched. Their history still fits into memory beside other programs.
 pub const READERS_MAX: usize = 50_000;
-/// After this time without a poll, trends begin again.
-pub const GAP_MS: i64 = 120_000;
+
+/// The groups to poll.
+#[derive(Clone, Debug, Default)]
+pub struct Scope {
+    /// All groups if it selects nothing.
+    pub selection: Selection,
+    /// Only these topics or partitions.
+    pub topics: Vec<TopicFilter>,
+}
+
+/// The end of a poll of groups.
+#[derive(Debug)]
+pub struct Ended {
+    /// Whether every group was listed.
+    pub coverage: Coverage,
+    /// Why groups may be missing.
+    pub unlisted: Vec<Reason>,
+    /// That, named groups that do not exist, and brokers that did not answer.
+    pub errors: Vec<Reason>,
+}
+
+/// Remembers between polls what rates and trends need: of the groups of one Kafka cluster, and of readers with addresses.
+pub struct Monitor {
+    begun: Instant,
+    watched: Watched,
+    times: RecordTimes,
+    retentions: Retentions,
+    /// For each group, the largest unread part of a log with retention.
+    shares: BTreeMap<String, u64>,
+    earlier: EarlierPolls,
+}
+
+impl Default for Monitor {
+    fn default() -> Self {
+        Self {
+            begun: Instant::now(),
+            watched: Watched::default(),
+            times: RecordTimes::watching(),
+            retentions: Retentions::default(),
+            shares: BTreeMap::new(),
+            earlier: EarlierPolls::default(),
+        }
+    }
+}
+
+impl Monitor {
+    /// Polls groups, and passes their statuses on in parts of some hundred, with all that is known of groups so far.
+    pub fn poll_groups(
+        &mut self,
+        cluster: &mut Cluster,
+        scope: &Scope,
+        mut each: impl FnMut(Vec<ReaderStatus>, &Watched),
+    ) -> Result<Ended, ClientError> {
+        let (mut names, refused) = scope.selection.names_or_all(cluster)?;
+        let coverage = if refused.is_empty() { Coverage::Whole } else { Coverage::Partial };
+        let mut unlisted: Vec<Reason> = refused.iter().map(Reason::from).collect();
+        if names.len() > READERS_MAX {
+            unlisted.push(Reason::other(format!(
+                "watching the first {READERS_MAX} of {} groups; group watch --match selects others",
+                names.len()
+            )));
+            names.truncate(READERS_MAX);
+        }
+        // A poll looks up the age of only some records, so it begins with the groups that are nearest to retention.
+        names.sort_by_cached_key(|name| Reverse(self.shares.get(name).copied()));
+        let names: Vec<&str> = names.iter().map(String::as_str).collect();
+        let (mut errors, mut silent) = (unlisted.clone(), Silent::default());
+        self.begin_poll();
+        for part in names.chunks(GROUPS_AT_ONCE) {
+            let mut groups = collect::groups(cluster, part, Detail::Members)?;
+            for group in &mut groups {
+                let is_absent = group.partitions.is_empty()
+                    && Presence::of(group.description.as_ref()) == Presence::Absent;
+                errors.extend(
+                    (is_absent && scope.selection.is_by_name()).then(|| Reason::no_such_group(&group.group)),
+                );
+                silent.note_whole(group);
+                group.partitions.retain(|one| {
+                    scope.topics.is_empty() || scope.topics.iter().any(|topic| topic.takes(&one.partition))
+                });
+            }
+            let statuses = self.observe_groups(cluster, groups)?;
+            self.shares
+                .extend(statuses.iter().map(|status| (status.name.clone(), groups::unread_share(status))));
+            each(statuses, &self.watched);
+        }
+        self.end_poll(coverage);
+        errors.extend(silent.reasons());
+        Ok(Ended { coverage, unlisted, errors })
+    }
+
+    /// Begins a poll whose facts the caller collects itself.
+    pub fn begin_poll(&mut self) {
+        self.times.begin_refresh(clock::now());
+        self.retentions.forget_old();
+        self.shares.clear();
+    }
+
+    /// The statuses of groups whose facts were just read. It adds the retention of their topics, and the age of some next records.
+    ///
+    /// # Errors
+    /// Only after a stop. If the cluster does not answer, the statuses say what is not known.
+    pub fn observe_groups(
+        &mut self,
+        cluster: &mut Cluster,
+        mut groups: Vec<GroupFacts>,
+    ) -> Result<Vec<ReaderStatus>, ClientError> {
+        let (at, now) = (self.begun.elapsed(), clock::now());
+        let added = self
+            .times
+            .add_to(cluster, &mut groups, now)
+            .and_then(|()| self.retentions.learn(cluster, &groups));
+        if let Err(ClientError::Stopped) = added {
+            return Err(ClientError::Stopped);
+        }
+        let status = |facts: &GroupFacts| {
+            let watched = self.watched.note(at, facts.clone());
+            let status = groups::status(&self.retentions, facts, watched, now);
+            watched.near_loss_ms = status.near_loss_ms();
+            status
+        };
+        Ok(groups.iter().map(status).collect())
+    }
+
+    /// Ends such a poll. After a whole one, the monitor forgets the groups that it did not get.
+    pub fn end_poll(&mut self, coverage: Coverage) {
+        self.watched.end_poll(coverage);
+    }
+
+    /// Kafka's own facts and figures behind the statuses of groups.
+    pub fn groups(&self) -> &Watched {
+        &self.watched
+    }
+
+    /// The statuses of readers with addresses, in the order of [`Poll::readers`].
+    pub fn observe_readers(&mut self, poll: &Arc<Poll>) -> Vec<ReaderStatus> {
+        self.earlier.statuses(poll)
+    }
+}

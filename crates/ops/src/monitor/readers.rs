@@ -1,67 +1,44 @@
-//! Polls the readers at an address in any system but Kafka.
+//! The status of a reader with an address, as a function of its last polls.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use milepost_kafka_admin::watch::CatchUp;
+use milepost_kafka_admin::watch;
 use milepost_positions::{
-    self as model, Activity, Address, Effort, Holes, Known, Loss, Margin, Place, Position, PositionStatus,
-    Quality, Reader, Unit, keeper,
+    self as model, Activity, Holes, Known, Loss, Margin, Place, Position, PositionStatus, Quality, Reader,
+    Unit, keeper,
 };
-use milepost_systems::{Moves, System};
 
-use super::groups::catch_up;
-use super::{GAP_MS, READERS_MAX, name_of, sums};
-use crate::Error;
-use crate::monitor::status::{Bound, Lag, Lane, Member, Point, ReaderStatus, Statuses, When};
-use crate::pipeline::{Poll, Poller};
+use super::{name_of, sums};
+use crate::addresses::is_kafka;
+use crate::monitor::status::{Bound, CatchUp, Lag, Lane, Measured, Member, Point, ReaderStatus, When, Why};
+use crate::pipeline::Poll;
 
 /// Rates compare the present with a poll that is one to two times this old, as those of `group watch` do.
 const PART_MS: i64 = 15_000;
 /// The most ranges that the note of a lane names.
 const RANGES_MAX: usize = 5;
 
-/// Keeps its connection and its rates between polls.
+/// At most two polls, the older first.
 #[derive(Default)]
-pub struct ReaderPoller {
-    poller: Option<Poller>,
-    /// At most two, the older first.
-    earlier: Vec<Poll>,
-}
+pub(super) struct EarlierPolls(Vec<Arc<Poll>>);
 
-impl ReaderPoller {
-    /// Reads all readers at the address.
-    pub fn poll(
-        &mut self,
-        address: &Address,
-        open: impl FnOnce() -> Result<Poller, Error>,
-    ) -> Result<Statuses, Error> {
-        let mut poller = self.poller.take().map_or_else(open, Ok)?;
-        // For offsets that another system keeps, only a thorough poll asks Kafka how near retention is. Such readers are few.
-        let has_offsets = System::of(address).is_ok_and(|system| system.moves == Moves::Copy);
-        let mut poll = poller.poll(if has_offsets { Effort::Thorough } else { Effort::Routine })?;
-        if let Some((_, why)) = poll.failed.pop() {
-            return Err(why.into());
-        }
-        self.poller = Some(poller);
+impl EarlierPolls {
+    pub(super) fn statuses(&mut self, poll: &Arc<Poll>) -> Vec<ReaderStatus> {
         let now_ms = poll.time.0;
-        self.earlier.retain(|earlier| (1..GAP_MS).contains(&(now_ms - earlier.time.0)));
-        let then = self.earlier.first();
+        self.0.retain(|earlier| earlier.time.0 < now_ms);
+        let then = self.0.first();
         let before: BTreeMap<_, _> =
             then.iter().flat_map(|then| then.readers()).map(|(_, one)| (&one.address, one)).collect();
         let earlier = |reader: &Reader| {
             Some(Earlier { reader: before.get(&reader.address)?, ms: now_ms - then?.time.0 })
         };
-        let rows = poll
-            .readers()
-            .take(READERS_MAX)
-            .map(|(_, reader)| row(reader, earlier(reader), now_ms))
-            .collect();
-        let problems = poll.errors().into_iter().map(|problem| problem.message).collect();
-        if self.earlier.last().is_none_or(|last| now_ms - last.time.0 >= PART_MS) {
-            self.earlier.drain(..self.earlier.len().saturating_sub(1));
-            self.earlier.push(poll);
+        let statuses = poll.readers().map(|(_, reader)| status(reader, earlier(reader), now_ms)).collect();
+        if self.0.last().is_none_or(|last| now_ms - last.time.0 >= PART_MS) {
+            self.0.drain(..self.0.len().saturating_sub(1));
+            self.0.push(Arc::clone(poll));
         }
-        Ok(Statuses { rows, problems })
+        statuses
     }
 }
 
@@ -72,26 +49,33 @@ struct Earlier<'a> {
     ms: i64,
 }
 
-fn row(reader: &Reader, earlier: Option<Earlier<'_>>, now_ms: i64) -> ReaderStatus {
+fn status(reader: &Reader, earlier: Option<Earlier<'_>>, now_ms: i64) -> ReaderStatus {
     let lanes: Vec<Lane> = reader.lanes.iter().map(|one| lane(reader, one, earlier, now_ms)).collect();
     let (lags, has_never) =
         (reader.lag(), !lanes.is_empty() && lanes.iter().all(|lane| lane.lag == Lag::NeverCommitted));
     let unknown =
         |one: &model::Lane| if let Position::Unknown(why) = &one.position { Some(why.clone()) } else { None };
     let expiries = reader.lanes.iter().map(|one| reaches(reader, one, Loss::Position, earlier, now_ms));
-    let mut row = ReaderStatus {
-        name: name_of(&reader.address),
-        read_ms: now_ms,
+    let mut status = ReaderStatus {
         unknown: reader.lanes.iter().find_map(unknown),
         state: Some(
             if keeper::made(&reader.address).is_some() { "keeper" } else { reader.activity.name() }
                 .to_owned(),
         ),
-        lag: if has_never { Lag::NeverCommitted } else { lags.first().map_or(Lag::Unknown, behind) },
-        time_lag_ms: lags
-            .iter()
-            .find(|lag| lag.unit == Unit::Milliseconds || lag.amount == 0)
-            .and_then(|lag| lag.amount.try_into().ok()),
+        lag: if has_never {
+            Lag::NeverCommitted
+        } else {
+            lags.first().map_or(
+                Lag::Unknown(lanes.iter().find_map(|lane| lane.lag.why()).unwrap_or(Why::NoPosition)),
+                behind,
+            )
+        },
+        time_lag_ms: Measured::or(
+            lags.iter()
+                .find(|lag| lag.unit == Unit::Milliseconds || lag.amount == 0)
+                .and_then(|lag| lag.amount.try_into().ok()),
+            Why::NotTold,
+        ),
         loss: lanes.iter().map(|lane| lane.loss).min().unwrap_or(When::Never),
         has_lost: lanes.iter().any(|lane| lane.has_lost),
         expiry: expiries.min().unwrap_or(When::Never),
@@ -103,34 +87,43 @@ fn row(reader: &Reader, earlier: Option<Earlier<'_>>, now_ms: i64) -> ReaderStat
             Activity::SeemsIdle | Activity::Unknown(_) => None,
         },
         lanes,
-        ..ReaderStatus::default()
+        ..ReaderStatus::unread(name_of(&reader.address), now_ms)
     };
-    add_rates(&mut row, earlier);
-    row
+    add_rates(&mut status, earlier);
+    status
 }
 
 /// Rates need places that are numbers. Without them, the trend of the lag still tells when it will be 0.
-fn add_rates(row: &mut ReaderStatus, earlier: Option<Earlier<'_>>) {
-    let mut trend = (None, None);
+fn add_rates(status: &mut ReaderStatus, earlier: Option<Earlier<'_>>) {
+    let (mut rates, mut trend) = ((None, None), (None, None));
     if let Some(Earlier { reader, ms }) = earlier {
         let rate =
             |then: Option<u64>, now: Option<u64>| Some(now?.checked_sub(then?)? as f64 * 1000.0 / ms as f64);
         let then: Vec<Lane> = reader.lanes.iter().map(|one| lane(reader, one, None, 0)).collect();
-        if then.len() == row.lanes.len() {
-            let (then, now) = (sums(&then), sums(&row.lanes));
-            (row.consumed_per_second, row.produced_per_second) = (rate(then.0, now.0), rate(then.1, now.1));
+        if then.len() == status.lanes.len() {
+            let (then, now) = (sums(&then), sums(&status.lanes));
+            rates = (rate(then.0, now.0), rate(then.1, now.1));
         }
-        if let (Some(then), Some(now)) = (reader.lag().first().map(|lag| lag.amount), row.lag.amount()) {
+        if let (Some(then), Some(now)) = (reader.lag().first().map(|lag| lag.amount), status.lag.amount()) {
             trend = (rate(Some(now.min(then)), Some(then)), Some(0.0));
         }
     }
-    let (consumed, produced) = row
-        .consumed_per_second
-        .zip(row.produced_per_second)
-        .map_or(trend, |rates| (Some(rates.0), Some(rates.1)));
-    let lag =
-        row.lag.amount().filter(|_| !matches!(row.lag, Lag::Behind { amount: 0, bound: Bound::AtLeast, .. }));
-    row.catch_up = catch_up(lag.and_then(|lag| CatchUp::estimate(lag.try_into().ok()?, consumed, produced)));
+    let why = if status.lag.amount().is_some() && sums(&status.lanes).1.is_none() {
+        Why::NotTold
+    } else {
+        status.lag.why_no_rate()
+    };
+    (status.consumed_per_second, status.produced_per_second) =
+        (Measured::or(rates.0, why), Measured::or(rates.1, why));
+    let (consumed, produced) = if let (Some(_), Some(_)) = rates { rates } else { trend };
+    let lag = status
+        .lag
+        .amount()
+        .filter(|_| !matches!(status.lag, Lag::Behind { amount: 0, bound: Bound::AtLeast, .. }));
+    status.catch_up = CatchUp::or(
+        lag.and_then(|lag| watch::CatchUp::estimate(lag.try_into().ok()?, consumed, produced)),
+        status.lag.why_no_rate(),
+    );
 }
 
 fn lane(reader: &Reader, one: &model::Lane, earlier: Option<Earlier<'_>>, now_ms: i64) -> Lane {
@@ -157,7 +150,7 @@ fn lane(reader: &Reader, one: &model::Lane, earlier: Option<Earlier<'_>>, now_ms
         lag: match (&one.position, &one.standing) {
             (Position::Never, _) => Lag::NeverCommitted,
             (_, PositionStatus::BeyondEnd) => Lag::BeyondEnd,
-            _ => one.lag.first().map_or(Lag::Unknown, behind),
+            _ => one.lag.first().map_or(Lag::Unknown(why_no_lag(one)), behind),
         },
         loss: reaches(reader, one, Loss::Records, earlier, now_ms),
         has_lost: matches!(one.standing, PositionStatus::BelowStart(_) | PositionStatus::Invalid(_)),
@@ -193,14 +186,29 @@ fn reaches(
         let is_same = |other: &&Margin| (other.loses, other.setting) == (loss, margin.setting);
         let then = before.and_then(|(then, ms)| Some((then.margins.iter().find(is_same)?, ms)));
         match then.map(|(then, ms)| (then.left.amount.saturating_sub(left), ms)) {
-            None => When::Unknown,
+            None => When::Unknown(Why::NoRates),
             Some((0, _)) => When::Never,
             Some((used, ms)) => after(left as f64 / used as f64 * ms as f64),
         }
     };
-    let is_blind = lane.has_unknown_margin || (lane.lag.is_empty() && lane.position != Position::Finished);
-    let otherwise = if loss == Loss::Records && is_blind { When::Unknown } else { When::Never };
+    let otherwise = match loss {
+        // This model has nothing about the retention of Kafka's topics, nor about the expiry of offsets.
+        _ if is_kafka(&reader.address) => When::Unknown(Why::NoLimits),
+        Loss::Records if lane.has_unknown_margin => When::Unknown(Why::NoLimits),
+        Loss::Records if lane.lag.is_empty() && lane.position != Position::Finished => {
+            When::Unknown(why_no_lag(lane))
+        }
+        _ => When::Never,
+    };
     lane.margins.iter().filter(|margin| margin.loses == loss).map(of_margin).fold(otherwise, When::min)
+}
+
+fn why_no_lag(lane: &model::Lane) -> Why {
+    match (&lane.position, &lane.end) {
+        (Position::Unknown(_), _) | (_, Known::Unknown(_)) => Why::NotRead,
+        (Position::Never, _) => Why::NoPosition,
+        _ => Why::NotTold,
+    }
 }
 
 fn behind(measure: &model::Measure) -> Lag {
@@ -214,8 +222,8 @@ fn behind(measure: &model::Measure) -> Lag {
 
 #[cfg(test)]
 mod tests {
-    use crate::monitor::status::CatchUp;
-    use milepost_positions::{Measure, Side};
+
+    use milepost_positions::{Address, Measure, Side};
 
     use super::*;
 
@@ -237,11 +245,14 @@ mod tests {
             reader(Activity::Active(String::new()), places, Measure::exact(left, Unit::Messages))
         };
         let (then, now) = (at((100, 0), 500), at((200, 200), 400));
-        assert_eq!(row(&now, None, 0).loss, When::Unknown);
-        let falling = row(&now, Some(Earlier { reader: &then, ms: 10_000 }), 0);
+        assert_eq!(status(&now, None, 0).loss, When::Unknown(Why::NoRates));
+        let falling = status(&now, Some(Earlier { reader: &then, ms: 10_000 }), 0);
         assert_eq!((falling.loss, falling.catch_up), (When::At(40_000), CatchUp::Never));
-        assert_eq!((falling.consumed_per_second, falling.produced_per_second), (Some(10.0), Some(20.0)));
-        let gaining = row(&at((400, 0), 800), Some(Earlier { reader: &then, ms: 10_000 }), 0);
+        assert_eq!(
+            (falling.consumed_per_second, falling.produced_per_second),
+            (Measured::Is(10.0), Measured::Is(20.0))
+        );
+        let gaining = status(&at((400, 0), 800), Some(Earlier { reader: &then, ms: 10_000 }), 0);
         assert_eq!((gaining.loss, gaining.catch_up), (When::Never, CatchUp::After(20_000)));
     }
 
@@ -249,7 +260,7 @@ mod tests {
     fn time_runs_out_for_an_idle_reader_at_the_first_look() {
         for activity in [Activity::Idle, Activity::SeemsIdle] {
             let idle = reader(activity, (100, 0), Measure::exact(5000, Unit::Milliseconds));
-            assert_eq!(row(&idle, None, 1000).loss, When::At(6000));
+            assert_eq!(status(&idle, None, 1000).loss, When::At(6000));
         }
     }
 
@@ -257,15 +268,15 @@ mod tests {
     fn time_runs_out_for_a_stalled_reader_also_if_its_system_repeats_an_answer() {
         let stalled =
             reader(Activity::Active(String::new()), (100, 0), Measure::exact(5000, Unit::Milliseconds));
-        assert_eq!(row(&stalled, Some(Earlier { reader: &stalled, ms: 2000 }), 1000).loss, When::At(6000));
+        assert_eq!(status(&stalled, Some(Earlier { reader: &stalled, ms: 2000 }), 1000).loss, When::At(6000));
     }
 
     #[test]
     fn a_limit_that_was_not_measured_leaves_the_loss_unknown() {
         let mut steady = reader(Activity::Idle, (100, 0), Measure::exact(500, Unit::Messages));
-        let loss = |one: &Reader| row(one, Some(Earlier { reader: one, ms: 2000 }), 0).loss;
+        let loss = |one: &Reader| status(one, Some(Earlier { reader: one, ms: 2000 }), 0).loss;
         assert_eq!(loss(&steady), When::Never);
         steady.lanes[0].has_unknown_margin = true;
-        assert_eq!(loss(&steady), When::Unknown);
+        assert_eq!(loss(&steady), When::Unknown(Why::NoLimits));
     }
 }

@@ -1,19 +1,14 @@
 //! The status of a reader, in the same form for every system. Times are milliseconds since 1970.
 
+use milepost_kafka_admin::watch;
 use milepost_positions::Address;
 use serde::Serialize;
 
-/// The readers of one place at one time.
-#[derive(Clone, Debug, Default)]
-pub struct Statuses {
-    /// The readers.
-    pub rows: Vec<ReaderStatus>,
-    /// Why readers or facts are missing.
-    pub problems: Vec<String>,
-}
+/// A loss within this time is near.
+pub const NEAR_MS: i64 = 86_400_000;
 
 /// A group or another reader.
-#[derive(Clone, Debug, Default, Serialize)]
+#[derive(Clone, Debug, Serialize)]
 pub struct ReaderStatus {
     /// The id of a group, or the path of an address.
     pub name: String,
@@ -26,13 +21,13 @@ pub struct ReaderStatus {
     /// What waits for it.
     pub lag: Lag,
     /// How long the oldest unread record has waited.
-    pub time_lag_ms: Option<i64>,
+    pub time_lag_ms: Measured<i64>,
     /// Its recent lags, the oldest first.
     pub lags: Vec<Option<u64>>,
     /// How fast it reads, in the unit of its lag.
-    pub consumed_per_second: Option<f64>,
+    pub consumed_per_second: Measured<f64>,
     /// How fast its logs grow.
-    pub produced_per_second: Option<f64>,
+    pub produced_per_second: Measured<f64>,
     /// When it has read everything.
     pub catch_up: CatchUp,
     /// When the system may delete a record that it has not read, if it goes on as now.
@@ -50,8 +45,110 @@ pub struct ReaderStatus {
     pub members: Option<Vec<Member>>,
 }
 
+impl ReaderStatus {
+    /// A reader of which nothing is known.
+    pub fn unread(name: String, read_ms: i64) -> Self {
+        let why = Why::NotRead;
+        Self {
+            name,
+            read_ms,
+            unknown: None,
+            state: None,
+            lag: Lag::Unknown(why),
+            time_lag_ms: Measured::Unknown(why),
+            lags: Vec::new(),
+            consumed_per_second: Measured::Unknown(why),
+            produced_per_second: Measured::Unknown(why),
+            catch_up: CatchUp::Unknown(why),
+            loss: When::Unknown(why),
+            has_lost: false,
+            expiry: When::Unknown(why),
+            lanes: Vec::new(),
+            members: None,
+        }
+    }
+
+    /// Why a lane may lose records sooner than [`ReaderStatus::loss`] says. A time there is then only a bound.
+    pub fn unknown_loss(&self) -> Option<Why> {
+        self.loss.why().or_else(|| self.lanes.iter().find_map(|lane| lane.loss.why()))
+    }
+
+    /// The time until a loss, if one is expected.
+    pub fn loss_in_ms(&self) -> Option<i64> {
+        if let When::At(time_ms) = self.loss {
+            Some(time_ms.saturating_sub(self.read_ms).max(0))
+        } else {
+            None
+        }
+    }
+
+    /// The same, if that is near and records wait.
+    pub fn near_loss_ms(&self) -> Option<i64> {
+        self.loss_in_ms().filter(|ms| *ms <= NEAR_MS && self.lag.amount() != Some(0))
+    }
+}
+
+/// Why a value is not known.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum Why {
+    /// A position or a log could not be read.
+    NotRead,
+    /// The limits of retention could not be read, or not be measured.
+    NoLimits,
+    /// The next record was not fetched, so its age or size is not known.
+    NoRecord,
+    /// The system does not tell.
+    NotTold,
+    /// The reader has no position within the log.
+    NoPosition,
+    /// It takes more polls to measure the rates.
+    NoRates,
+}
+
+impl Why {
+    /// Its word in JSON and in labels, and a sentence for people.
+    pub const fn texts(self) -> (&'static str, &'static str) {
+        match self {
+            Self::NotRead => ("not-read", "a position or a log could not be read"),
+            Self::NoLimits => ("no-limits", "the limits of retention could not be read"),
+            Self::NoRecord => ("no-record", "the next record was not fetched"),
+            Self::NotTold => ("not-told", "the system does not tell"),
+            Self::NoPosition => ("no-position", "there is no position within the log"),
+            Self::NoRates => ("no-rates", "the rates are not measured yet"),
+        }
+    }
+}
+
+/// A number, or why there is none.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+#[serde(untagged)]
+pub enum Measured<T> {
+    /// It is known.
+    Is(T),
+    /// It is not. JSON has null.
+    Unknown(#[serde(skip)] Why),
+}
+
+impl<T: Copy> Measured<T> {
+    pub(super) fn or(value: Option<T>, why: Why) -> Self {
+        value.map_or(Self::Unknown(why), Self::Is)
+    }
+
+    /// The number, if it is known.
+    pub const fn get(self) -> Option<T> {
+        if let Self::Is(value) = self { Some(value) } else { None }
+    }
+
+    /// Why it is not.
+    pub const fn why(self) -> Option<Why> {
+        if let Self::Unknown(why) = self { Some(why) } else { None }
+    }
+}
+
 /// A lag. 0, no position and no answer are three different things.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 pub enum Lag {
     /// This much waits.
@@ -68,11 +165,24 @@ pub enum Lag {
     /// The position is after the end of the log.
     BeyondEnd,
     /// Nobody has told.
-    #[default]
-    Unknown,
+    Unknown(#[serde(skip)] Why),
 }
 
 impl Lag {
+    /// Why it is not known, if it is not.
+    pub const fn why(self) -> Option<Why> {
+        if let Self::Unknown(why) = self { Some(why) } else { None }
+    }
+
+    /// The most likely reason why a rate of such a lag is not known.
+    pub(super) const fn why_no_rate(self) -> Why {
+        match self {
+            Self::Behind { .. } => Why::NoRates,
+            Self::NeverCommitted | Self::BeyondEnd => Why::NoPosition,
+            Self::Unknown(why) => why,
+        }
+    }
+
     /// The number, if there is one.
     #[must_use]
     pub const fn amount(self) -> Option<u64> {
@@ -92,26 +202,31 @@ pub enum Bound {
     AtLeast,
 }
 
-/// When something happens. The earliest sorts first.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+/// When something happens. The earliest sorts first, and "unknown" before "never", so the minimum of several is never too good.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(tag = "kind", content = "time_ms", rename_all = "kebab-case")]
 pub enum When {
     /// At this time.
     At(i64),
     /// The facts do not tell.
-    #[default]
-    Unknown,
+    Unknown(#[serde(skip)] Why),
     /// Not while things stay as they are.
     Never,
 }
 
+impl When {
+    /// Why it is not known, if it is not.
+    pub const fn why(self) -> Option<Why> {
+        if let Self::Unknown(why) = self { Some(why) } else { None }
+    }
+}
+
 /// When a lag will be 0. The worst sorts last.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(tag = "kind", content = "after_ms", rename_all = "kebab-case")]
 pub enum CatchUp {
     /// The rates do not tell yet.
-    #[default]
-    Unknown,
+    Unknown(#[serde(skip)] Why),
     /// It is 0.
     Even,
     /// It is small, and does not grow.
@@ -122,8 +237,27 @@ pub enum CatchUp {
     Never,
 }
 
+impl CatchUp {
+    /// Why it is not known, if it is not.
+    pub const fn why(self) -> Option<Why> {
+        if let Self::Unknown(why) = self { Some(why) } else { None }
+    }
+
+    pub(super) fn or(estimate: Option<watch::CatchUp>, why: Why) -> Self {
+        match estimate {
+            None => Self::Unknown(why),
+            Some(watch::CatchUp::Even) => Self::Even,
+            Some(watch::CatchUp::KeepsUp) => Self::KeepsUp,
+            Some(watch::CatchUp::After(span)) => {
+                Self::After(i64::try_from(span.as_millis()).unwrap_or(i64::MAX))
+            }
+            Some(watch::CatchUp::Never) => Self::Never,
+        }
+    }
+}
+
 /// A partition, a shard or a stream of a reader.
-#[derive(Clone, Debug, Default, Serialize)]
+#[derive(Clone, Debug, Serialize)]
 pub struct Lane {
     /// Its name, as `--topic` or `--lane` takes it.
     pub name: String,

@@ -9,7 +9,7 @@ use milepost_ops::{Notes, Session};
 use milepost_positions::Address;
 use milepost_systems::System;
 
-use crate::model::{Check, Checks, Finding, Severity, Skip, When};
+use crate::model::{Check, Checks, Finding, Severity, Skip, When, Why};
 use crate::{ChangeRequest, Problem};
 
 /// A check with its notes. The most severe findings come first.
@@ -91,9 +91,10 @@ fn without_findings(checked: &Checked) -> Checks {
 
 fn expiry(checked: &Checked, group: &GroupFacts) -> When {
     let first = group.partitions.iter().filter_map(|one| expires(&checked.examined.facts, group, one)).min();
-    first.map_or(if group.retention == Retention::Forever { When::Never } else { When::Unknown }, |time| {
-        When::At(time.0)
-    })
+    first.map_or(
+        if group.retention == Retention::Forever { When::Never } else { When::Unknown(Why::NotTold) },
+        |time| When::At(time.0),
+    )
 }
 
 fn finding(found: &doctor::Finding, checked: &Checked) -> Finding {

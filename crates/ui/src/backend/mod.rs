@@ -5,6 +5,7 @@ mod changes;
 mod checks;
 mod documents;
 mod past;
+mod polling;
 mod principal;
 mod setup;
 mod trails;

@@ -6,13 +6,13 @@ use std::time::{Duration, Instant};
 
 use milepost_client::{ClientError, Cluster, Login};
 use milepost_ops::documents::group_peek::GroupPeek;
-use milepost_ops::monitor::{GroupPoller, ReaderPoller};
 use milepost_ops::pipeline::Poller;
 use milepost_ops::{Identity, Session};
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
 
 use super::checks::{self, Checked};
+use super::polling::Polling;
 use super::setup::{Origin, POLL_TIMEOUT, Setup, Subject};
 use super::trails::Trails;
 use super::{changes, documents, past};
@@ -25,11 +25,6 @@ const SHARED_CHECK: Duration = Duration::from_secs(4);
 const OWN_SNAPSHOTS_MAX: usize = 1_000;
 /// Reads have a client id of their own, so that quotas and the verdict of `milepost test` can tell them from those of commands.
 const CLIENT_ID: &str = "milepost-ui";
-
-enum Polling {
-    Groups(Box<GroupPoller>),
-    Readers(ReaderPoller),
-}
 
 pub(super) struct Principal {
     setup: Arc<Setup>,
@@ -45,11 +40,7 @@ pub(super) struct Principal {
 
 impl Principal {
     pub(super) fn new(setup: Arc<Setup>, login: Option<Login>) -> Self {
-        let poller = |origin: &Origin| match origin {
-            Origin::Kafka { .. } => Mutex::new(Polling::Groups(Box::default())),
-            Origin::Other(_) => Mutex::new(Polling::Readers(ReaderPoller::default())),
-        };
-        let (pollers, trails) = setup.origins.iter().map(|origin| (poller(origin), Mutex::default())).unzip();
+        let (pollers, trails) = setup.origins.iter().map(|_| (Mutex::default(), Mutex::default())).unzip();
         Self { setup, login, pollers, trails, readers_checked: Mutex::default(), snapshots: Arc::default() }
     }
 
@@ -144,14 +135,9 @@ impl Source for Principal {
 
     fn poll(&self, source: usize) -> Result<Statuses, Problem> {
         let mut poller = lock(&self.pollers[source]);
-        let mut polled = match (&mut *poller, &self.setup.origins[source]) {
-            (Polling::Groups(poller), Origin::Kafka { group, .. }) => {
-                poller.poll(|| self.connect(source), group.as_deref())?
-            }
-            (Polling::Readers(poller), Origin::Other(address)) => {
-                poller.poll(address, || Poller::new(&self.setup.only(address)?))?
-            }
-            _ => unreachable!("each poller was made for its origin"),
+        let mut polled = match &self.setup.origins[source] {
+            Origin::Kafka { group, .. } => poller.groups(|| self.connect(source), group.as_deref())?,
+            Origin::Other(address) => poller.readers(address, || Poller::new(&self.setup.only(address)?))?,
         };
         lock(&self.trails[source]).note(&mut polled);
         Ok(polled)

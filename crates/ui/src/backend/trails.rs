@@ -2,10 +2,12 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use milepost_ops::monitor::{GAP_MS, READERS_MAX, sums};
+use milepost_ops::monitor::{READERS_MAX, sums};
 
 use crate::model::{ReaderStatus, Sample, Statuses, Story};
 
+/// After this time without a poll, trends begin again.
+pub(super) const GAP_MS: i64 = 120_000;
 /// The polls that are kept: as many as a spark line shows.
 const DOTS_MAX: usize = 40;
 
@@ -39,10 +41,8 @@ impl Trails {
         let Some(why) = poll.problems.first() else { return };
         for (name, trail) in before.into_iter().take(READERS_MAX.saturating_sub(self.0.len())) {
             poll.rows.push(ReaderStatus {
-                name: name.clone(),
-                read_ms: trail.known_ms,
                 unknown: Some(why.clone()),
-                ..ReaderStatus::default()
+                ..ReaderStatus::unread(name.clone(), trail.known_ms)
             });
             self.0.insert(name, trail);
         }
@@ -92,8 +92,7 @@ mod tests {
 
     fn poll(names: &[&str], read_ms: i64, problems: &[&str]) -> Statuses {
         let lag = Lag::Behind { amount: 5, unit: "records", bound: Bound::Exact };
-        let row =
-            |name: &&str| ReaderStatus { name: (*name).to_owned(), read_ms, lag, ..ReaderStatus::default() };
+        let row = |name: &&str| ReaderStatus { lag, ..ReaderStatus::unread((*name).to_owned(), read_ms) };
         Statuses {
             rows: names.iter().map(row).collect(),
             problems: problems.iter().map(ToString::to_string).collect(),

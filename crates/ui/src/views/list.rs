@@ -172,8 +172,8 @@ fn line(frame: &Frame<'_>, line: &Line<'_>, boards: &[Board]) -> Markup {
             td.lag.number { (words::lag(row.lag)) }
             td."time-lag".number { (words::time_lag(line)) }
             td.trend.calm[line.health(now_ms) == Health::Well] { (chart::spark(&row.lags)) }
-            td.rate.number { (words::rate(row.consumed_per_second, row.lag)) }
-            td.rate.number { (words::rate(row.produced_per_second, row.lag)) }
+            td.rate.number { (words::rate(row.consumed_per_second.get(), row.lag)) }
+            td.rate.number { (words::rate(row.produced_per_second.get(), row.lag)) }
             td."catch-up" { (words::catch_up(line)) }
             td.expiry { (words::when(line.expiry, now_ms, "no")) }
             td.finding { (finding(line, now_ms)) }

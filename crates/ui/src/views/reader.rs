@@ -77,15 +77,15 @@ fn figures(frame: &Frame<'_>, line: &Line<'_>) -> Markup {
     let (row, (trouble, what)) = (line.row, words::trouble(line, frame.now_ms));
     let unit =
         Some(unit(Some(row))).filter(|unit| !matches!(*unit, "bytes" | "milliseconds")).unwrap_or_default();
-    let expiry = html! { @match line.expiry { When::At(ms) => (words::time(ms)), When::Never => "while things stay as they are", When::Unknown => {} } };
+    let expiry = html! { @match line.expiry { When::At(ms) => (words::time(ms)), When::Never => "while things stay as they are", When::Unknown(_) => {} } };
     html! {
         dl.figures {
             (figure("Trouble", &trouble, &html! { (what) }))
             (figure("Lag", &html! { (words::lag(row.lag)) " " small { (unit) } }, &html! { "time lag " (words::time_lag(line)) }))
             (figure(
                 "Read per second",
-                &words::rate(row.consumed_per_second, row.lag),
-                &html! { "written " (words::rate(row.produced_per_second, row.lag)) },
+                &words::rate(row.consumed_per_second.get(), row.lag),
+                &html! { "written " (words::rate(row.produced_per_second.get(), row.lag)) },
             ))
             (figure("Catches up", &words::catch_up(line), &html! { "at the present rates" }))
             (figure("Expires", &words::when(line.expiry, frame.now_ms, "no"), &expiry))

@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 
 use crate::listing::{Health, Line};
-use crate::model::{Bound, CatchUp, Lag, Severity, When};
+use crate::model::{Bound, CatchUp, Lag, Severity, When, Why};
 
 /// With separators: `12,345`.
 pub(super) fn number(number: u64) -> String {
@@ -91,6 +91,10 @@ pub(super) fn time(ms: i64) -> Markup {
     }
 }
 
+fn unknown_because(why: Why) -> Markup {
+    html! { span.unknown title=(why.texts().1) { "unknown" } }
+}
+
 pub(super) fn unknown() -> Markup {
     html! { span.unknown { "unknown" } }
 }
@@ -104,14 +108,14 @@ pub(super) fn lag(lag: Lag) -> Markup {
             }
             Lag::NeverCommitted => span.never { "never committed" },
             Lag::BeyondEnd => span.bad { "beyond the end" },
-            Lag::Unknown => (unknown()),
+            Lag::Unknown(why) => (unknown_because(why)),
         }
     }
 }
 
 /// The lag in time. Without a position there is none, which is not the same as unknown.
 pub(super) fn time_lag(line: &Line<'_>) -> Markup {
-    match (line.row.time_lag_ms, line.row.lag) {
+    match (line.row.time_lag_ms.get(), line.row.lag) {
         (Some(ms), _) => html! { (span(ms)) },
         (None, Lag::NeverCommitted | Lag::BeyondEnd) => none(),
         (None, _) => unknown(),
@@ -135,8 +139,8 @@ pub(super) fn rate(rate: Option<f64>, lag: Lag) -> Markup {
 pub(super) fn catch_up(line: &Line<'_>) -> Markup {
     html! {
         @match line.row.catch_up {
-            CatchUp::Unknown if line.row.lag == Lag::NeverCommitted => (none()),
-            CatchUp::Unknown => (unknown()),
+            CatchUp::Unknown(_) if line.row.lag == Lag::NeverCommitted => (none()),
+            CatchUp::Unknown(why) => (unknown_because(why)),
             CatchUp::Even => span.soft { "caught up" },
             CatchUp::KeepsUp => span.soft { "keeps up" },
             CatchUp::After(ms) => { "in " (span(ms)) }
@@ -150,7 +154,7 @@ pub(super) fn when(when: When, now_ms: i64, never: &str) -> Markup {
         @match when {
             When::At(ms) if ms - now_ms < 1000 => "any time now",
             When::At(ms) => { "in " (span(ms - now_ms)) }
-            When::Unknown => (unknown()),
+            When::Unknown(why) => (unknown_because(why)),
             When::Never => span.soft { (never) },
         }
     }
@@ -175,7 +179,7 @@ pub(super) fn trouble(line: &Line<'_>, now_ms: i64) -> (Markup, &'static str) {
             };
             (html! { span.warn[ms - now_ms < 86_400_000] title=(what) { (time) } }, what)
         }
-        When::Unknown => (time, "the facts do not tell yet"),
+        When::Unknown(why) => (time, why.texts().1),
         When::Never => (time, "at the present rates"),
     }
 }

@@ -3,6 +3,7 @@
 mod readers;
 mod recorder;
 mod skips;
+mod statuses;
 
 use std::net::TcpListener;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -11,11 +12,12 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use clap::Args;
 use milepost_client::{ClientError, Cluster};
 use milepost_config::{Endpoint, parse_metrics_address};
-use milepost_kafka_admin::Reason;
-use milepost_kafka_admin::expiries::Expiries;
 use milepost_kafka_admin::exported::{self, Exported};
+use milepost_kafka_admin::watch::Coverage;
+use milepost_kafka_admin::{GroupFacts, Reason};
 use milepost_metrics::{Health, Metric, Source, render, write_kafka, write_process};
 use milepost_ops::addresses::is_kafka;
+use milepost_ops::monitor::Monitor;
 use milepost_ops::pipeline::{self, Pipeline, Poll, Poller};
 use milepost_ops::{Session, clock};
 use milepost_positions::{Effort, Problem};
@@ -28,6 +30,7 @@ use crate::failure::Failure;
 use crate::output;
 use recorder::Recorder;
 use skips::Skips;
+use statuses::Statuses;
 
 const UP: Metric = Metric::gauge("milepost_exporter_up", &[], "1 if the cluster answered the last time.");
 const MISSING: Metric = Metric::gauge(
@@ -162,18 +165,24 @@ pub(crate) fn run(exporter: &Exporter) -> Result<(), Failure> {
     let started_at = SystemTime::now();
     let mut reported = Vec::new();
     loop {
-        let begun = Instant::now();
-        let collected =
-            kafka.as_mut().map(|(session, connected)| Connected::collect(connected, exporter, session));
-        let poll = others.as_mut().map(|others| others.poll(exporter));
+        let (begun, mut statuses) = (Instant::now(), Statuses::default());
+        let collected = kafka
+            .as_mut()
+            .map(|(session, connected)| Connected::collect(connected, exporter, session, &mut statuses));
+        let poll = others.as_mut().map(|others| others.poll(exporter, &mut statuses));
         if stop.is_set() {
             break;
         }
         let mut connected = kafka.as_mut().and_then(|(_, connected)| connected.as_mut());
         let is_recorder_current =
             connected.as_ref().and_then(|one| one.recorder.as_ref()).map(Recorder::is_current);
-        let polled =
-            Polled { collected, poll: poll.transpose()?, took: begun.elapsed(), is_recorder_current };
+        let polled = Polled {
+            collected,
+            statuses,
+            poll: poll.transpose()?,
+            took: begun.elapsed(),
+            is_recorder_current,
+        };
         record::report(&session, &mut reported, polled.reasons());
         cache.replace(polled.last(started_at, exporter.series_max));
         connected.iter_mut().for_each(|one| one.expiries.step(&session, &one.cluster));
@@ -191,6 +200,7 @@ pub(crate) fn run(exporter: &Exporter) -> Result<(), Failure> {
 /// The Kafka cluster, once it has answered.
 struct Connected {
     cluster: Cluster,
+    monitor: Monitor,
     skips: Skips,
     expiries: ExpiryReader,
     recorder: Option<Recorder>,
@@ -207,23 +217,34 @@ impl Connected {
             recorder = Some(Recorder::start(&cluster, options)?);
         }
         let skips = Skips::new(session);
-        Ok(Self { cluster, skips, expiries: ExpiryReader::every(exporter.expiry_interval), recorder })
+        Ok(Self {
+            cluster,
+            monitor: Monitor::default(),
+            skips,
+            expiries: ExpiryReader::every(exporter.expiry_interval),
+            recorder,
+        })
     }
 
     /// Connects first if necessary: beside other systems, the exporter also starts while Kafka is down.
-    fn collect(slot: &mut Option<Self>, exporter: &Exporter, session: &Session) -> Result<Exported, String> {
+    fn collect(
+        slot: &mut Option<Self>,
+        exporter: &Exporter,
+        session: &Session,
+        statuses: &mut Statuses,
+    ) -> Result<Exported, String> {
         let this = match slot {
             Some(this) => this,
             None => slot.insert(Self::open(exporter, session).map_err(Failure::into_message)?),
         };
-        collect(&mut this.cluster, exporter, &mut this.skips, &mut this.expiries.expiries)
-            .map_err(|error| error.to_string())
+        collect(this, exporter, statuses).map_err(|error| error.to_string())
     }
 }
 
 /// The other addresses.
 struct Others {
     poller: Poller,
+    monitor: Monitor,
     recorder: Option<pipeline::Recorder>,
 }
 
@@ -240,11 +261,15 @@ impl Others {
             )
             .map_err(Failure::from)
         };
-        Ok(Self { poller: Poller::new(pipeline)?, recorder: exporter.record.then(open).transpose()? })
+        Ok(Self {
+            poller: Poller::new(pipeline)?,
+            monitor: Monitor::default(),
+            recorder: exporter.record.then(open).transpose()?,
+        })
     }
 
     /// The recorder gets all readers: one that a filter hides would seem removed.
-    fn poll(&mut self, exporter: &Exporter) -> Result<Poll, Failure> {
+    fn poll(&mut self, exporter: &Exporter, statuses: &mut Statuses) -> Result<Arc<Poll>, Failure> {
         let mut poll = self.poller.poll(Effort::Routine)?;
         if let Some(recorder) = &mut self.recorder {
             recorder.observe(&poll)?;
@@ -253,20 +278,40 @@ impl Others {
         poll.listings
             .iter_mut()
             .for_each(|listing| listing.readers.retain(|reader| filter.takes_reader(reader)));
+        let poll = Arc::new(poll);
+        for ((system, reader), status) in poll.readers().zip(self.monitor.observe_readers(&poll)) {
+            statuses.add(system, &reader.address, &status);
+        }
         Ok(poll)
     }
 }
 
 fn collect(
-    cluster: &mut Cluster,
+    connected: &mut Connected,
     exporter: &Exporter,
-    skips: &mut Skips,
-    expiries: &mut Expiries,
+    statuses: &mut Statuses,
 ) -> Result<Exported, ClientError> {
+    let Connected { cluster, monitor, skips, expiries, .. } = connected;
     let listed = exporter.filter.with_names(&[]).filter.list(cluster)?;
     let names: Vec<&str> = listed.groups.keys().map(String::as_str).collect();
     skips.refresh(cluster);
-    let mut exported = exported::collect(cluster, &names, &skips.skipped, exporter.series_max, expiries)?;
+    monitor.begin_poll();
+    let mut observe = |cluster: &mut Cluster, groups: &[GroupFacts]| {
+        monitor
+            .observe_groups(cluster, groups.to_vec())?
+            .iter()
+            .for_each(|status| statuses.add("kafka", &status.name, status));
+        Ok(())
+    };
+    let mut exported = exported::collect(
+        cluster,
+        &names,
+        &skips.skipped,
+        exporter.series_max,
+        &mut expiries.expiries,
+        &mut observe,
+    )?;
+    monitor.end_poll(Coverage::Whole);
     exported.missing += listed.refused.len();
     exported.reasons.extend(listed.refused.iter().map(Reason::from));
     exported.reasons.extend(skips.reasons.iter().cloned());
@@ -277,7 +322,8 @@ fn collect(
 struct Polled {
     /// `None` without a Kafka cluster.
     collected: Option<Result<Exported, String>>,
-    poll: Option<Poll>,
+    poll: Option<Arc<Poll>>,
+    statuses: Statuses,
     took: Duration,
     is_recorder_current: Option<bool>,
 }
@@ -315,6 +361,7 @@ impl Polled {
                 page.write_one(&MISSING, exported.missing)?;
                 write_kafka(page, &exported.collected)?;
             }
+            self.statuses.write(page, series_max)?;
             self.poll.as_ref().map_or(Ok(()), |poll| readers::write(page, poll, series_max))
         });
         Last { page: page.into(), problem }

@@ -7,7 +7,8 @@ use milepost_positions::{self as model, Activity, Holes, Side, keeper};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::{Problem, VERSION};
+use super::status::Status;
+use super::{Optional, Problem, VERSION};
 use crate::pipeline::Poll;
 
 /// The readers that addresses name: slots, connectors, consumers, subscriptions, tables of leases, savepoints and groups.
@@ -46,6 +47,9 @@ pub struct Reader {
     lanes: Vec<Lane>,
     /// The system's own fields; they may change with its version.
     native: Value,
+    /// How it is doing now; only in `group watch`.
+    #[serde(skip_serializing_if = "Optional::is_absent")]
+    pub status: Optional<Status>,
 }
 
 /// A lane.
@@ -148,6 +152,7 @@ impl Reader {
             Activity::Idle | Activity::SeemsIdle | Activity::Absent => None,
         };
         Self {
+            status: Optional(None),
             address: reader.address.to_string(),
             system,
             activity: reader.activity.name(),

@@ -76,6 +76,10 @@ pub(super) fn group_status(group: &WatchedGroup) -> Cell {
         ),
     ];
     let counted: Vec<(usize, &str, Tone)> = counted.into_iter().filter(|(count, ..)| *count > 0).collect();
+    if let Some(loss) = group.near_loss_ms.filter(|_| totals.below_start == 0).map(loss) {
+        let others: String = counted.iter().map(|(count, words, _)| format!(", {count} {words}")).collect();
+        return Cell::toned(loss + &others, Tone::Bad);
+    }
     match counted.first() {
         None => Cell::toned("ok", Tone::Good),
         Some((_, _, tone)) => {
@@ -84,6 +88,11 @@ pub(super) fn group_status(group: &WatchedGroup) -> Cell {
             Cell::toned(words.join(", "), *tone)
         }
     }
+}
+
+/// When retention may delete unread records.
+pub(super) fn loss(ms: i64) -> String {
+    if ms < 1000 { "loss any time".to_owned() } else { format!("loss in {}", words::duration(ms)) }
 }
 
 fn milliseconds(span: Duration) -> i64 {

@@ -1,15 +1,17 @@
 //! Prints a JSON object for each refresh, for programs.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use milepost_client::{ClientError, Cluster, Stop};
+use milepost_kafka_admin::Reason;
 use milepost_kafka_admin::watch::{Coverage, Watched};
-use milepost_kafka_admin::{Reason, RecordTimes};
 use milepost_ops::clock;
+use milepost_ops::monitor::{Monitor, Scope};
 
 use super::Watch;
-use super::refresher::{self, Subject};
 use crate::documents::group_watch::{Group, GroupWatch};
+use crate::documents::status::Status;
 use crate::failure::Failure;
 use crate::output;
 use crate::report::{Layout, LongDocument};
@@ -18,30 +20,26 @@ use crate::report::{Layout, LongDocument};
 const SLICE: Duration = Duration::from_millis(50);
 
 /// Refreshes and prints until `--count` is reached, a signal comes, or the reader closes the pipe.
-pub(super) fn run(watch: &Watch, mut cluster: Cluster, subject: &Subject) -> Result<(), Failure> {
+pub(super) fn run(watch: &Watch, mut cluster: Cluster, scope: &Scope) -> Result<(), Failure> {
     let stop = cluster.options().stop.clone();
-    let begin = Instant::now();
-    let mut watched = Watched::default();
-    let mut times = RecordTimes::watching();
+    let mut monitor = Monitor::default();
     let mut done = 0;
     loop {
         let next = Instant::now() + watch.interval;
-        let looked = refresher::refresh(&mut cluster, subject, begin, &mut times, |at, groups| {
-            for group in groups {
-                watched.note(at, group);
-            }
+        let mut statuses = BTreeMap::new();
+        let polled = monitor.poll_groups(&mut cluster, scope, |part, _| {
+            statuses.extend(part.iter().map(|one| (one.name.clone(), Status::from(one))));
         });
-        let errors = match looked {
+        let errors = match polled {
             Ok(ended) => {
-                watched.end_poll(ended.coverage);
-                write_line(Some(&watched), watch, &ended.errors)?;
+                write_line(Some(monitor.groups()), statuses, watch, &ended.errors)?;
                 ended.errors
             }
             Err(ClientError::Stopped) => return stopped(watch),
             Err(error) => {
-                watched.end_poll(Coverage::Partial);
+                monitor.end_poll(Coverage::Partial);
                 let errors = vec![Reason::from(error)];
-                write_line(None, watch, &errors)?;
+                write_line(None, statuses, watch, &errors)?;
                 errors
             }
         };
@@ -75,12 +73,17 @@ pub(super) fn wait(until: Instant, stop: &Stop) -> Result<bool, Failure> {
 }
 
 /// Writes a line group by group, so that a line with ten thousand groups is never in memory as a whole.
-fn write_line(watched: Option<&Watched>, watch: &Watch, errors: &[Reason]) -> Result<(), Failure> {
+fn write_line(
+    watched: Option<&Watched>,
+    mut statuses: BTreeMap<String, Status>,
+    watch: &Watch,
+    errors: &[Reason],
+) -> Result<(), Failure> {
     let document = GroupWatch::new(clock::now().0, errors);
     let mut line = LongDocument::new(Layout::Line, "groups", &document)?;
     let groups = watched.into_iter().flat_map(Watched::groups);
     for (name, group) in groups.filter(|(_, group)| !watch.only_with_lag || group.is_behind()) {
-        line.push(&Group::new(name, group))?;
+        line.push(&Group::new(name, group, statuses.remove(name)))?;
     }
     line.end(&document)
 }

@@ -28,13 +28,13 @@ use std::time::Duration;
 
 use clap::Args;
 use milepost_kafka_admin::TopicFilter;
+use milepost_ops::monitor::Scope;
 use milepost_ops::select::Lanes;
 
 use super::readers::show::Shown;
 use crate::cluster_flags::{ClusterFlags, Format, parse_seconds};
 use crate::commands::group::select::SelectionFlags;
 use crate::failure::Failure;
-use refresher::Subject;
 
 const HELP: &str = "\
 The screen shows a line for each group. Enter opens a group and shows its partitions, Esc goes back, ? shows all keys, q quits.
@@ -54,7 +54,8 @@ CATCH-UP is the lag divided by (consumed - produced), over the partitions whose 
   -                   not known
 
 STATUS counts the partitions whose committed offset is not in the log; `milepost group describe --help` explains the words. \
-`stuck` counts those whose offset stands still with records older than ten seconds, while the group reads others.
+`stuck` counts those whose offset stands still with records older than ten seconds, while the group reads others. \
+`loss in 14m` says when retention may delete an unread record, if that is within a day.
 
 If a refresh fails, the screen keeps the last values. The line above the keys shows their age and the error.";
 
@@ -123,10 +124,10 @@ pub(super) fn run(watch: &Watch) -> Result<(), Failure> {
         return readers::run(watch, &pipeline.with_timeout(STEP), shown);
     }
     let cluster = session.connect_for_steps_of(STEP)?;
-    let subject = Subject { selection, topics: watch.topics.clone() };
+    let scope = Scope { selection, topics: watch.topics.clone() };
     match watch.format {
-        Format::Text => screen::run(watch, cluster, subject),
-        Format::Json => lines::run(watch, cluster, &subject),
+        Format::Text => screen::run(watch, cluster, scope),
+        Format::Json => lines::run(watch, cluster, &scope),
     }
 }
 

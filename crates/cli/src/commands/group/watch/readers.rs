@@ -1,31 +1,31 @@
 //! The live view of readers with addresses: a table that a thread refreshes, or a JSON object for each refresh.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 use std::sync::mpsc::{self, TryRecvError};
 use std::time::{Duration, Instant};
 
 use crossterm::event::Event;
 use milepost_kafka_admin::time::write_time;
+use milepost_ops::monitor::{CatchUp, Monitor, ReaderStatus};
 use milepost_ops::pipeline::{Pipeline, Poll, Poller};
 use milepost_ops::{Error, clock};
-use milepost_positions::{Address, Effort, Measure, Reader, Unit};
+use milepost_positions::{Effort, Reader};
 use ratatui::text::Line;
 use ratatui::widgets::Paragraph;
 
 use super::keys::{Press, press};
 use super::terminal::Screen;
-use super::{Watch, lines};
+use super::{Watch, figures, lines};
 use crate::cluster_flags::Format;
 use crate::commands::group::readers::show::{self, Shown};
+use crate::commands::group::words;
 use crate::documents::positions::{self as documents, Readers};
 use crate::failure::Failure;
 use crate::palette::Palette;
-use crate::table::Column;
+use crate::table::{Cell, Column};
 use crate::visible::visible;
 use crate::{output, report};
 
-/// The time over which the trend of a lag is measured.
-const TREND_MS: i64 = 30_000;
 const KEY_TIMEOUT: Duration = Duration::from_millis(100);
 /// The lines for errors below the table.
 const ERRORS_SHOWN_MAX: usize = 3;
@@ -44,7 +44,7 @@ fn print_lines(
     mut poller: Poller,
     shown: Shown<'_>,
 ) -> Result<(), Failure> {
-    let mut done = 0;
+    let (mut monitor, mut done) = (Monitor::default(), 0);
     loop {
         let next = Instant::now() + watch.interval;
         let mut poll = match poller.poll(Effort::Routine) {
@@ -52,7 +52,12 @@ fn print_lines(
             poll => poll?,
         };
         shown.select(&mut poll);
-        let readers = poll.readers().map(|(system, reader)| documents::Reader::new(system, reader));
+        let poll = Arc::new(poll);
+        let readers = poll.readers().zip(monitor.observe_readers(&poll)).map(|((system, reader), status)| {
+            let mut reader = documents::Reader::new(system, reader);
+            reader.status.0 = Some((&status).into());
+            reader
+        });
         output::print_line(&Readers::new(&poll, readers.collect()))?;
         done += 1;
         if watch.count.is_some_and(|count| done >= count) {
@@ -89,7 +94,7 @@ fn show_screen(
             Ok(poll) => {
                 let mut poll = poll?;
                 shown.select(&mut poll);
-                view.take(&poll);
+                view.take(&Arc::new(poll));
             }
             Err(TryRecvError::Empty) => {}
         }
@@ -119,31 +124,23 @@ struct View {
     rows: Vec<String>,
     errors: Vec<String>,
     time: Option<String>,
-    /// The recent lags of each reader, with their times in milliseconds.
-    lags: BTreeMap<Address, VecDeque<(i64, Measure)>>,
+    monitor: Monitor,
 }
 
 impl View {
-    fn take(&mut self, poll: &Poll) {
-        let mut before = std::mem::take(&mut self.lags);
-        let mut rows: Vec<(&Reader, String)> = Vec::new();
-        for (_, reader) in poll.readers() {
-            let mut lags = before.remove(&reader.address).unwrap_or_default();
-            match reader.lag().first() {
-                Some(lag) => lags.push_back((poll.time.0, *lag)),
-                None => lags.clear(),
-            }
-            while lags.len() > 2 && lags[0].0 < poll.time.0 - TREND_MS {
-                lags.pop_front();
-            }
-            rows.push((reader, catch_up(&lags)));
-            self.lags.insert(reader.address.clone(), lags);
-        }
-        let columns: [Column<(&Reader, String)>; 6] = [
+    fn take(&mut self, poll: &Arc<Poll>) {
+        let rows: Vec<_> =
+            poll.readers().map(|(_, reader)| reader).zip(self.monitor.observe_readers(poll)).collect();
+        let columns: [Column<(&Reader, ReaderStatus)>; 7] = [
             Column::new("READER", |(reader, _)| reader.address.to_string().into()),
             Column::new("STATE", |(reader, _)| show::state(reader)),
             Column::new("LAG", |(reader, _)| show::lag(&reader.lag())),
-            Column::new("CATCH-UP", |(_, words)| words.as_str().into()),
+            Column::new("CATCH-UP", |(_, status)| catch_up(status.catch_up).into()),
+            Column::if_any(
+                "RETENTION",
+                |(_, status)| status.near_loss_ms().is_some(),
+                |(_, status)| Cell::or_dash(status.near_loss_ms().map(figures::loss)),
+            ),
             Column::new("STATUS", |(reader, _)| show::worst_status(reader)),
             Column::new("POSITION", |(reader, _)| show::position(reader)),
         ];
@@ -174,37 +171,12 @@ impl View {
     }
 }
 
-/// When the lag will be 0, by its own trend in its own unit.
-fn catch_up(lags: &VecDeque<(i64, Measure)>) -> String {
-    match (lags.front(), lags.back()) {
-        (_, Some((_, now))) if now.amount == 0 && now.quality == milepost_positions::Quality::Exact => {
-            "caught up".to_owned()
-        }
-        (Some((then_ms, then)), Some((now_ms, now))) if now_ms > then_ms && then.unit == now.unit => {
-            match now
-                .amount
-                .saturating_mul(now_ms.abs_diff(*then_ms))
-                .checked_div(then.amount.saturating_sub(now.amount))
-            {
-                Some(ms) => Measure::exact(ms, Unit::Milliseconds).to_string(),
-                None => "never at this rate".to_owned(),
-            }
-        }
-        _ => "-".to_owned(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_time_to_catch_up_follows_from_the_lag_alone() {
-        let of = |lags: &[(i64, u64)]| {
-            catch_up(&lags.iter().map(|(ms, lag)| (*ms, Measure::exact(*lag, Unit::Entries))).collect())
-        };
-        assert_eq!([of(&[]), of(&[(0, 5)]), of(&[(0, 0)])], ["-", "-", "caught up"]);
-        assert_eq!(of(&[(0, 100), (10_000, 80)]), "40.0 s");
-        assert_eq!(of(&[(0, 80), (10_000, 80)]), "never at this rate");
+fn catch_up(catch_up: CatchUp) -> String {
+    match catch_up {
+        CatchUp::Unknown(_) => "-".to_owned(),
+        CatchUp::Even => "caught up".to_owned(),
+        CatchUp::KeepsUp => "keeps up".to_owned(),
+        CatchUp::After(ms) => words::duration(ms.max(1000)),
+        CatchUp::Never => "never at this rate".to_owned(),
     }
 }

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use milepost_kafka_admin::Reason;
+use milepost_ops::monitor::Ended;
 
-use super::refresher::Ended;
 use crate::commands::group::words;
 use crate::palette::Tone;
 use crate::table::Cell;

@@ -4,13 +4,13 @@ use std::time::{Duration, Instant};
 
 use crossterm::event::Event as Input;
 use milepost_client::{Cluster, Stop};
+use milepost_ops::monitor::Scope;
 
-use super::Watch;
 use super::draw::draw;
-use super::keys;
-use super::refresher::{Refresher, Subject};
+use super::refresher::Refresher;
 use super::state::{Effect, Event, LagFilter, State};
 use super::terminal::Screen;
+use super::{Watch, keys};
 use crate::failure::Failure;
 use crate::palette::Palette;
 
@@ -22,7 +22,7 @@ const INPUTS_AT_ONCE_MAX: usize = 256;
 const AGEING: Duration = Duration::from_secs(1);
 
 /// Watches until the user quits.
-pub(super) fn run(watch: &Watch, cluster: Cluster, subject: Subject) -> Result<(), Failure> {
+pub(super) fn run(watch: &Watch, cluster: Cluster, scope: Scope) -> Result<(), Failure> {
     let stop = cluster.options().stop.clone();
     let addresses: Vec<String> = cluster.bootstrap().iter().map(ToString::to_string).collect();
     let lag_filter = if watch.only_with_lag { LagFilter::Behind } else { LagFilter::All };
@@ -30,7 +30,7 @@ pub(super) fn run(watch: &Watch, cluster: Cluster, subject: Subject) -> Result<(
     let begin = Instant::now();
     let mut watching = Watching {
         state: State::new(addresses.join(","), lag_filter, watch.interval),
-        refresher: Refresher::start(cluster, subject, begin),
+        refresher: Refresher::start(cluster, scope),
         stop: stop.clone(),
         begin,
         is_changed: true,

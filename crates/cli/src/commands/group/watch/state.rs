@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use milepost_client::TopicPartition;
+use milepost_kafka_admin::Reason;
 use milepost_kafka_admin::watch::{Coverage, Watched, WatchedGroup};
-use milepost_kafka_admin::{GroupFacts, Reason};
+use milepost_ops::monitor::Ended;
 
 use super::column::sort;
 use super::draw::Regions;
@@ -12,7 +13,7 @@ use super::group_column::GroupColumn;
 use super::keys::Press;
 use super::listing::{Listing, Step};
 use super::partition_column::{PartitionColumn, PartitionRow};
-use super::refresher::{Ended, Update};
+use super::refresher::Update;
 use super::refreshes::Refreshes;
 
 /// How long a filter may be.
@@ -104,8 +105,8 @@ impl State {
                 self.relist();
                 None
             }
-            Event::Update(Update::Part { at, groups }) => {
-                self.note(at, groups);
+            Event::Update(Update::Part(groups)) => {
+                self.note(groups);
                 None
             }
             Event::Update(Update::End(ended)) => {
@@ -127,9 +128,9 @@ impl State {
         if self.open.is_some() { &self.partitions.filter } else { &self.groups.filter }
     }
 
-    fn note(&mut self, at: Duration, groups: Vec<GroupFacts>) {
-        for group in groups {
-            self.watched.note(at, group);
+    fn note(&mut self, groups: Vec<(String, WatchedGroup)>) {
+        for (name, group) in groups {
+            self.watched.put(name, group);
         }
         self.relist();
     }

@@ -5,25 +5,27 @@ use std::time::Duration;
 use milepost_client::TopicPartition;
 use milepost_client::groups::{Committed, GroupDescription, GroupKind, MemberDescription};
 use milepost_client::offsets::{Bounds, Found};
-use milepost_kafka_admin::watch::Coverage;
+use milepost_kafka_admin::watch::{Coverage, Watched};
 use milepost_kafka_admin::{GroupFacts, PartitionFacts, Position, Reason};
 use milepost_model::{Offset, PartitionIndex};
+use milepost_ops::monitor::Ended;
 
 use super::keys::Press;
-use super::refresher::{Ended, Update};
+use super::refresher::Update;
 use super::state::{Effect, Event, LagFilter, State};
 
 /// A state and its time.
 pub(super) struct Played {
     pub(super) state: State,
     pub(super) now: Duration,
+    watched: Watched,
 }
 
 impl Played {
     /// A screen of this size, before the first refresh.
     pub(super) fn on_screen(width: u16, height: u16) -> Self {
         let state = State::new("127.0.0.1:9092".to_owned(), LagFilter::All, Duration::from_secs(2));
-        let mut played = Self { state, now: Duration::ZERO };
+        let mut played = Self { state, now: Duration::ZERO, watched: Watched::default() };
         played.on(Event::Resized { width, height });
         played
     }
@@ -42,9 +44,16 @@ impl Played {
         assert_eq!(self.on(Event::Tick), Some(Effect::Refresh));
         let at = self.now;
         self.now += Duration::from_millis(120);
-        self.on(Event::Update(Update::Part { at, groups }));
-        self.end(Ok(Ended { coverage: Coverage::Whole, errors: Vec::new() }));
+        self.part(at, groups);
+        self.watched.end_poll(Coverage::Whole);
+        self.end(Ok(Ended { coverage: Coverage::Whole, unlisted: Vec::new(), errors: Vec::new() }));
         self.now = at;
+    }
+
+    pub(super) fn part(&mut self, at: Duration, groups: Vec<GroupFacts>) {
+        let groups =
+            groups.into_iter().map(|one| (one.group.clone(), self.watched.note(at, one).clone())).collect();
+        self.on(Event::Update(Update::Part(groups)));
     }
 
     pub(super) fn end(&mut self, ended: Result<Ended, Reason>) {
