@@ -3,56 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::TopicPartition;
-use milepost_client::groups::{Committed, GroupDescription, GroupKind, ShareStart};
-use milepost_client::offsets::Bounds;
-use milepost_model::{Offset, Timestamp};
+use milepost_client::groups::{GroupDescription, GroupKind};
+use milepost_model::Timestamp;
 
 use crate::commit_metadata::{self, Elsewhere};
 use crate::lag::{Lag, PositionStatus};
 use crate::reason::Reason;
 use crate::words::shown_name;
 
-/// The first and last offsets of a log.
-pub type LogFacts = Bounds;
+pub use crate::position::{LogFacts, Position};
 
 /// The first and last offsets of several logs, or why they are unknown.
 pub type Logs = BTreeMap<TopicPartition, Result<LogFacts, Reason>>;
-
-/// The position of a group in a partition. No committed offset, an unknown one and offset 0 are three different things.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Position {
-    /// The group has committed this offset.
-    Committed(Committed),
-    /// The group never committed an offset, or the committed offset has expired or was deleted.
-    Never,
-    /// The committed offset is negative. Brokers store it, and consumers treat it like none.
-    Negative,
-    /// A share group, which commits no offsets: the broker stores its start offset. `None` if it has not read the partition yet.
-    Share(Option<ShareStart>),
-    /// The position is unknown, for this reason.
-    Unknown(Reason),
-}
-
-impl Position {
-    /// The committed offset, if it is known and not negative.
-    #[must_use]
-    pub fn committed(&self) -> Option<&Committed> {
-        if let Self::Committed(committed) = self { Some(committed) } else { None }
-    }
-
-    /// The offset of the next record to read: the committed offset, or the start offset of a share group.
-    #[must_use]
-    pub fn next(&self) -> Option<Offset> {
-        let committed = self.committed().map(|committed| committed.offset);
-        committed.or_else(|| self.share_start().map(|start| start.offset))
-    }
-
-    /// The start offset of a share group.
-    #[must_use]
-    pub fn share_start(&self) -> Option<&ShareStart> {
-        if let Self::Share(start) = self { start.as_ref() } else { None }
-    }
-}
 
 /// One partition of a group.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 
 use milepost_model::Offset;
 
-use crate::facts::{LogFacts, Position};
+use crate::position::{LogFacts, Position};
 use crate::reason::Reason;
 
 /// The distance between a position and an end of the log.

@@ -25,6 +25,7 @@ mod name_map;
 pub mod outside;
 pub mod peek;
 pub mod plan;
+mod position;
 mod reason;
 mod record_times;
 pub mod recorded;

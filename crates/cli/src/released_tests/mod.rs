@@ -85,7 +85,10 @@ fn settings_and_their_defaults_stay() {
     today.extend(LISTENER_SETTINGS.iter().map(|one| (format!("listener {}", one.name), Vec::new())));
     today.extend(TOPIC_SETTINGS.iter().map(|one| (format!("topic {}", one.name), default(one.default))));
     today.extend(GROUP_SETTINGS.iter().map(|one| (format!("group {}", one.name), Vec::new())));
-    let of_clients = sources::literals(&["crates/ops/src/settings"], r"[a-z]+(?:\.[a-z]+)+");
+    let of_clients = sources::literals(
+        &["crates/ops/src/settings", "crates/ops/src/environment.rs"],
+        r"[a-z]+(?:\.[a-z]+)+",
+    );
     today.extend(of_clients.into_iter().map(|name| (format!("client {name}"), Vec::new())));
     check("settings.txt", &today);
 }

@@ -70,17 +70,14 @@ fn some_lanes_are_moved_and_only_those_are_restored() {
 }
 
 #[test]
-fn a_snapshot_of_addresses_is_never_taken_for_groups_or_for_other_data() {
+fn a_snapshot_of_addresses_is_never_taken_for_other_data() {
     let (server, address) = with_group();
     let path = server.run(&["group", "snapshot", "create", &address, "--name", "s"]).ok();
     let path = path.trim().rsplit(' ').next().unwrap();
     assert!(server.run(&["group", "import", path, "--yes"]).stderr.contains("snapshot of addresses"));
-    assert!(
-        server
-            .run(&["group", "reset", "g", "snapshot:s", "--all-topics", "--yes"])
-            .stderr
-            .contains("is of addresses")
-    );
+    let by_name = ["group", "reset", "g", "snapshot:s", "--all-topics", "--yes"];
+    assert!(server.run(&by_name).stderr.contains("nothing to change"));
+    assert!(with_group().0.run(&by_name).stderr.contains("another system or cluster"));
     server.run(&["group", "delete", &address, "--yes"]).ok();
     assert_eq!(
         server.run(&["group", "snapshot", "diff", "s", "--columns", "new", "--no-headers"]).lines(),

@@ -7,18 +7,8 @@ use std::path::Path;
 use milepost_client::TopicPartition;
 use milepost_model::Offset;
 
-use super::{Rows, first_line, is_commented, json, kafka_csv, rpk, table, text};
-use crate::snapshot::Snapshot;
+use super::{OffsetFile, Rows, first_line, is_commented, json, kafka_csv, rpk, table, text};
 use crate::words::shown_name;
-
-/// The content of a file.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum OffsetFile {
-    /// Our own format.
-    Snapshot(Snapshot),
-    /// Rows in the format of another tool.
-    Rows(Rows),
-}
 
 /// The path that means standard input.
 const STANDARD_INPUT: &str = "-";

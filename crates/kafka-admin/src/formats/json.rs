@@ -5,10 +5,9 @@ use std::io::BufRead;
 
 use serde_json::{Map, Value};
 
-use super::any::OffsetFile;
 use super::columns::{Columns, NOTHING};
 use super::json_values::Values;
-use super::{OffsetRow, Rows, add, formula};
+use super::{OffsetFile, OffsetRow, Rows, add, formula};
 use crate::snapshot;
 
 /// The maximum size of a document, which is in memory as a whole, and of all documents of a file.

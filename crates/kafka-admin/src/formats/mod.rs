@@ -13,6 +13,8 @@ pub mod text;
 use milepost_client::TopicPartition;
 use milepost_model::{Offset, PartitionIndex};
 
+use crate::snapshot::Snapshot;
+
 /// The maximum number of rows.
 const ROWS_MAX: usize = 10_000_000;
 /// The maximum length of a topic name, as in Kafka.
@@ -92,4 +94,13 @@ fn add(rows: &mut Vec<OffsetRow>, line: usize, row: Result<Option<OffsetRow>, St
         return Err(format!("the file has too many rows; the limit is {ROWS_MAX}"));
     }
     Ok(())
+}
+
+/// The content of a file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum OffsetFile {
+    /// Our own format.
+    Snapshot(Snapshot),
+    /// Rows in the format of another tool.
+    Rows(Rows),
 }

@@ -4,7 +4,7 @@ use milepost_client::TopicPartition;
 use milepost_client::groups::Retention;
 use milepost_history::EventId;
 use milepost_kafka_admin::TopicFilter;
-use milepost_kafka_admin::formats::any::OffsetFile;
+use milepost_kafka_admin::formats::OffsetFile;
 use milepost_kafka_admin::gather::Places;
 use milepost_kafka_admin::plan::reset::Metadata;
 use milepost_kafka_admin::plan::{Deletion, Unchanged};

@@ -1,7 +1,10 @@
 use milepost_client::{Hash, Login};
 
+use milepost_client::Tls;
+
 use super::*;
 use crate::Error;
+use crate::settings::tls::{KEYSTORE, KEYSTORE_PASSWORD, TRUSTSTORE, TRUSTSTORE_PASSWORD, authorities};
 
 fn settings(pairs: &[(&str, &str)]) -> Properties {
     pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()

@@ -7,8 +7,8 @@ use milepost_http::Authorities;
 use milepost_properties::jaas;
 
 use super::Properties;
-use super::client::{TRUSTSTORE, authorities};
 use super::properties::utf8;
+use super::tls::{TRUSTSTORE, authorities};
 use crate::credentials::{Endpoint, TokenOrigin, aws_login};
 
 const MECHANISMS: &str = "use PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or AWS_MSK_IAM";

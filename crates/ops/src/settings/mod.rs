@@ -6,6 +6,7 @@ mod login;
 mod profile;
 mod profile_text;
 mod properties;
+mod tls;
 
 use std::collections::BTreeMap;
 

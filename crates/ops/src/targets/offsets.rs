@@ -5,8 +5,7 @@ use std::path::Path;
 
 use milepost_client::groups::Committed;
 use milepost_client::{Cluster, TopicPartition};
-use milepost_kafka_admin::formats::any::{self, OffsetFile};
-use milepost_kafka_admin::formats::{OffsetRow, Rows};
+use milepost_kafka_admin::formats::{OffsetFile, OffsetRow, Rows, any};
 use milepost_kafka_admin::plan::EpochSource;
 use milepost_kafka_admin::plan::reset::Destination;
 use milepost_kafka_admin::recorded::Earlier;

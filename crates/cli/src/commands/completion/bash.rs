@@ -15,8 +15,6 @@ use super::typed::{self, Quotes, Typed};
 
 /// Set by the script: the index of the word at the cursor.
 const INDEX_VARIABLE: &str = "_CLAP_COMPLETE_INDEX";
-/// Set by the script, and only by that of bash: the type of the completion.
-const TYPE_VARIABLE: &str = "_CLAP_COMPLETE_COMP_TYPE";
 /// Set by the script: the separator between names.
 const SEPARATOR_VARIABLE: &str = "_CLAP_IFS";
 
@@ -27,11 +25,6 @@ const WORD_WITH_QUOTE: &str = r#"words[COMP_CWORD]="$2"
         if [[ "$2" != [\"\']* && "${COMP_WORDS[COMP_CWORD]}" == [\"\']* ]]; then
             words[COMP_CWORD]="${COMP_WORDS[COMP_CWORD]:0:1}$2"
         fi"#;
-
-/// Whether bash runs the completion.
-pub(super) fn is_asking() -> bool {
-    std::env::var_os(TYPE_VARIABLE).is_some()
-}
 
 /// Bash.
 pub(super) struct Bash;

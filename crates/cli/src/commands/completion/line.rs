@@ -4,7 +4,7 @@ use std::ffi::OsString;
 
 use clap::{Args, Command, FromArgMatches as _};
 
-use super::{bash, typed};
+use super::typed;
 use crate::cluster_flags::{ClusterFlags, StoreFlags};
 
 /// How long a completion waits for the cluster.
@@ -28,7 +28,7 @@ pub(super) fn read() -> Option<Line> {
     let words: Vec<String> = words.filter_map(|word| word.into_string().ok()).collect();
     let words = join(&words, 0).0.into_iter();
     // Bash passes words as typed.
-    parse(words.map(|word| if bash::is_asking() { typed::read(&word).text } else { word }))
+    parse(words.map(|word| if is_bash_asking() { typed::read(&word).text } else { word }))
 }
 
 fn parse(words: impl IntoIterator<Item = String>) -> Option<Line> {
@@ -66,6 +66,14 @@ pub(super) fn join(words: &[String], index: usize) -> (Vec<String>, usize) {
         }
     }
     (joined, cursor)
+}
+
+/// Set by the script, and only by that of bash: the type of the completion.
+pub(super) const TYPE_VARIABLE: &str = "_CLAP_COMPLETE_COMP_TYPE";
+
+/// Whether bash runs the completion.
+fn is_bash_asking() -> bool {
+    std::env::var_os(TYPE_VARIABLE).is_some()
 }
 
 #[cfg(test)]

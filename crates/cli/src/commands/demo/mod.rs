@@ -6,6 +6,7 @@
 
 mod account;
 mod member;
+mod parts;
 mod shop;
 mod skip;
 mod story;
@@ -16,8 +17,7 @@ use clap::Args;
 use tempfile::TempDir;
 
 use crate::failure::Failure;
-use crate::interrupt;
-use crate::output;
+use crate::{interrupt, output};
 
 /// The flags of `demo`.
 #[derive(Debug, Args)]

@@ -10,10 +10,9 @@ use milepost_client::groups::{self, Committed};
 use milepost_client::{
     Address, Cluster, CommitOutcome, GroupEvent, GroupMember, GroupOptions, Producer, ResetPolicy, explain,
 };
-use milepost_kafka_admin::history::offsets_log::TOPIC;
 use serde_json::Value;
 
-use super::story::{GROUP, line, order, step, value};
+use super::parts::{GROUP, TOPIC, line, order, step, value};
 use crate::failure::Failure;
 
 /// Records that arrive while the group has no offsets.

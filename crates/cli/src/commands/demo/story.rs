@@ -6,14 +6,13 @@ use std::thread::{self, ScopedJoinHandle};
 
 use milepost_client::topics::{self, NewTopic};
 use milepost_client::{
-    Address, Cluster, Options, OutgoingRecord, Producer, ProducerOptions, Stop, TopicPartition, committed,
-    offsets,
+    Address, Cluster, Options, Producer, ProducerOptions, Stop, TopicPartition, committed, offsets,
 };
 use milepost_model::{Offset, PartitionIndex};
-use milepost_ops::clock;
 
 use super::account::{self, Read, Sum};
 use super::member::{Member, SESSION};
+use super::parts::{GROUP, TOPIC, line, order, step, value};
 use super::skip;
 use crate::failure::Failure;
 use crate::output;
@@ -21,8 +20,6 @@ use crate::palette::Palette;
 use crate::private_server::Server;
 use crate::table::{self, Cell, Headings};
 
-pub(super) const TOPIC: &str = "orders";
-pub(super) const GROUP: &str = "billing";
 const PARTITIONS: i32 = 2;
 /// Records that are acknowledged before the crash, and records in flight during it.
 const BEFORE: usize = 40;
@@ -69,28 +66,8 @@ pub(super) fn tell(folder: &Path, stop: &Stop) -> Result<(), Failure> {
     tell_group(&mut cluster)
 }
 
-pub(super) fn step(number: u32, text: &str) -> Result<(), Failure> {
-    output::print(&format!("{number}. {text}\n"))
-}
-
-pub(super) fn line(text: &str) -> Result<(), Failure> {
-    output::print(&format!("   {text}\n"))
-}
-
 fn connect(address: &Address, stop: &Stop) -> Result<Cluster, Failure> {
     Ok(Cluster::connect(vec![address.clone()], Options { stop: stop.clone(), ..Options::default() })?)
-}
-
-pub(super) fn value(number: usize) -> String {
-    format!("order {number}")
-}
-
-pub(super) fn order(number: usize) -> OutgoingRecord {
-    OutgoingRecord {
-        timestamp: clock::now(),
-        value: Some(value(number).into_bytes()),
-        ..OutgoingRecord::default()
-    }
 }
 
 /// Creates the topic, and writes the records before the crash.

@@ -5,8 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use milepost_client::TopicPartition;
 use milepost_client::groups::Committed;
 use milepost_kafka_admin::by_time::Landmark;
-use milepost_kafka_admin::formats::Rows;
-use milepost_kafka_admin::formats::any::OffsetFile;
+use milepost_kafka_admin::formats::{OffsetFile, Rows};
 use milepost_kafka_admin::gather::{self, Origin, Source};
 use milepost_kafka_admin::{NameMap, TopicFilter, shown_name};
 

@@ -12,6 +12,7 @@ use super::column::{Column, Side};
 use super::fit::{Fitted, GAP, fit};
 use super::listing::Listing;
 use super::partition_column::PartitionRow;
+use super::regions::Regions;
 use super::sparkline::sparkline;
 use super::state::{LagFilter, Mode, State};
 use super::{figures, help};
@@ -19,44 +20,9 @@ use crate::commands::group::words;
 use crate::palette::{Palette, Tone};
 use crate::table::Cell;
 
-/// The smallest terminal that can show something useful.
-const LEAST_WIDTH: u16 = 24;
-const LEAST_HEIGHT: u16 = 5;
-/// The least height at which a group's lag over time has a line of its own.
-const TREND_FROM_HEIGHT: u16 = 10;
 /// The marks before the selected row and before all others.
 const SELECTED_MARK: &str = "▸ ";
 const MARK: &str = "  ";
-
-/// The heights of the parts of the screen.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Regions {
-    title: u16,
-    trend: u16,
-    table: u16,
-    status: u16,
-    keys: u16,
-}
-
-impl Regions {
-    /// On a screen of this size, for the overview or an open group.
-    pub(super) fn of(width: u16, height: u16, is_open: bool) -> Self {
-        if width < LEAST_WIDTH || height < LEAST_HEIGHT {
-            return Self { title: 0, trend: 0, table: 0, status: 0, keys: 0 };
-        }
-        let trend = u16::from(is_open && height >= TREND_FROM_HEIGHT);
-        Self { title: 1, trend, table: height - 3 - trend, status: 1, keys: 1 }
-    }
-
-    /// How many rows of a table fit below its headings.
-    pub(super) fn table_rows(self) -> u16 {
-        self.table.saturating_sub(1)
-    }
-
-    fn is_too_small(self) -> bool {
-        self.title == 0
-    }
-}
 
 /// Draws the screen.
 pub(super) fn draw(frame: &mut Frame<'_>, state: &State, palette: Palette) {

@@ -16,6 +16,7 @@ mod partition_column;
 mod readers;
 mod refresher;
 mod refreshes;
+mod regions;
 mod screen;
 mod sparkline;
 mod state;

@@ -8,13 +8,13 @@ use milepost_kafka_admin::watch::{Coverage, Watched, WatchedGroup};
 use milepost_ops::monitor::Ended;
 
 use super::column::sort;
-use super::draw::Regions;
 use super::group_column::GroupColumn;
 use super::keys::Press;
 use super::listing::{Listing, Step};
 use super::partition_column::{PartitionColumn, PartitionRow};
 use super::refresher::Update;
 use super::refreshes::Refreshes;
+use super::regions::Regions;
 
 /// How long a filter may be.
 const FILTER_CHARS_MAX: usize = 200;
