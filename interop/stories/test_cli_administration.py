@@ -239,7 +239,6 @@ def test_the_readers_of_a_topic_are_listed(admin: Cli, name: str) -> None:
     [group] = run(admin, f"group list --topic {name} --lag --format json").json()["groups"]
     assert (group["group"], group["totals"]["lag"]) == (f"{name}-both", 2)
     assert "does not exist" in run(admin, f"group list --topic {name}-none").err
-    assert "--topic applies only" in run(admin, f"group list nats://127.0.0.1:{free_port()} --topic {name}").err
 
 
 @pytest.mark.own_binary

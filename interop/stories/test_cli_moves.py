@@ -184,6 +184,17 @@ def test_a_match_by_time_with_another_record_is_not_verified(cli, server, name, 
     judge(check, server, name, mirror, skips=1)
 
 
+def test_a_mirror_that_begins_after_the_position_is_not_verified(cli, server, name):
+    for topic in (name, f"{name}-mirror"):
+        cli.run("topic", "create", topic, "-p", "1").ok()
+    write(server, name, [1, 2, 3])
+    assert list(read(server, name, name, 1)) == [1]
+    write(server, f"{name}-mirror", [3])
+    ran = by_time(cli, name, "copy", name, name)
+    assert "the group may skip records" in ran.err and "verified" not in ran.ok(), ran
+    assert list(read(server, name, f"{name}-mirror", 3)) == [3]
+
+
 def test_a_copy_names_an_offset_that_the_target_keeps(cli, server, name):
     cli.run("topic", "create", name, "-p", "2").ok()
     check = RecordCheck()

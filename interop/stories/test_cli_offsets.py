@@ -96,7 +96,11 @@ def test_the_doctor_finds_what_is_wrong_and_nothing_else(cli, shell, name, tmp_p
     shell.create(name)
     shell.type_records(name, "one", "two", "three")
     cli.run("group", "create", name, "latest", "--topic", name, "--yes").ok()
-    assert cli.run("doctor", name, "--format", "json").json() == {
+    found = cli.run("doctor", name, "--format", "json").json()
+    assert [one["status"]["lag"] for one in found.pop("readers")] == [0]
+    assert found == {
+        "ignored": 0,
+        "unknown_losses": 0,
         "version": 1,
         "worst": None,
         "findings": [],

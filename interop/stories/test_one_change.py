@@ -232,13 +232,12 @@ def moved(cli: Cli, *arguments: str) -> list[str]:
 address_as = pytest.mark.parametrize("flag", [[], ["--bootstrap"]], ids=["operand", "bootstrap"])
 
 
-@address_as
-def test_flags_choose_groups_below_an_address(own: Cli, own_server: Server, flag: list[str]) -> None:
+def test_flags_choose_groups_below_an_address(own: Cli, own_server: Server) -> None:
     audit, billing = Group(own_server, "audit"), Group(own_server, "billing")
-    cluster = [*flag, f"kafka://{own_server.bootstrap}"]
-    assert moved(own, *cluster, "2", "--match", "^bill.*") == [billing.address]
+    cluster = f"kafka://{own_server.bootstrap}"
+    assert moved(own, cluster, "2", "--match", "^bill.*") == [billing.address]
     assert (audit.offsets(), billing.offsets()) == (START, [2, 2])
-    assert moved(own, *cluster, "1", "--all-groups") == [audit.address, billing.address]
+    assert moved(own, cluster, "1", "--all-groups") == [audit.address, billing.address]
     assert audit.offsets() == billing.offsets() == [1, 1]
 
 

@@ -99,7 +99,7 @@ def test_a_killed_undo_can_run_again_and_a_finished_one_cannot(cli, database):
         proxy.lost = None
         cli.run(*undo).ok()
         ran = cli.run(*undo)
-    assert ran.code == 1 and "the last move was an undo" in ran.err, ran
+    assert ran.code == 1 and "takes back an undo" in ran.err, ran
     assert ".targets" not in cli.run("group", "snapshot", "list").ok()
 
     def read_on():

@@ -217,7 +217,11 @@ def test_a_read_only_page_gives_the_command_and_the_documents(page: Page, own: C
     url = serve(own)
     for name in ("members", "peek", "doctor"):
         command = [name] if name == "doctor" else ["group", name]
-        assert get(f"{url}/api/{name}?name=billing") == json.loads(own.run(*command, "billing", "--format", "json").out)
+        served, printed = get(f"{url}/api/{name}?name=billing"), json.loads(own.run(*command, "billing", "--format", "json").out)
+        for reader in served.get("readers", []) + printed.get("readers", []):
+            # Time passes between the two.
+            assert reader["status"].pop("loss_ms") > 0
+        assert served == printed
     dry_run = own.run("group", "reset", "billing", "1", "--all-topics", "--dry-run", "--format", "json").json()
     assert get(f"{url}/api/plan?name=billing&to=1")["document"] == dry_run
     assert "reads no files" in get(f"{url}/api/plan?name=billing&to=file:{own_server.log_path}")["error"]

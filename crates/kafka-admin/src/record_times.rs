@@ -16,6 +16,8 @@ use crate::reason::Reason;
 const UNASKED_MAX: usize = 500;
 /// The positions that one refresh of a watch looks up.
 const PER_REFRESH_MAX: usize = 100;
+/// For how long a watch leaves a topic alone that it may not read.
+const FORBIDDEN_MS: i64 = 900_000;
 /// The most positions that are remembered.
 const KNOWN_MAX: usize = 200_000;
 /// A watch does not fetch a record that it saw arrive within this time. So groups that keep up cause no Fetch.
@@ -33,6 +35,8 @@ pub struct RecordTimes {
     known: BTreeMap<(TopicPartition, Offset), (Next, bool)>,
     /// Topics that the user may not read. Each further attempt would be another line in the cluster's audit log.
     forbidden: BTreeSet<Arc<str>>,
+    /// When a watch tries them again.
+    forbidden_until: Timestamp,
     lookups_left: usize,
     is_cut: bool,
     /// Only for a watch.
@@ -55,6 +59,10 @@ impl RecordTimes {
     /// Allows new lookups, and forgets the positions that groups have left.
     pub fn begin_refresh(&mut self, now: Timestamp) {
         self.lookups_left = PER_REFRESH_MAX;
+        if now >= self.forbidden_until {
+            self.forbidden.clear();
+            self.forbidden_until = now.plus_ms(FORBIDDEN_MS);
+        }
         self.known.retain(|_, (next, is_used)| std::mem::take(is_used) && !matches!(next, Next::Unknown(_)));
         if let Some(logs) = &mut self.ends {
             logs.retain(|_, ends| {

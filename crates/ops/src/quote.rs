@@ -56,11 +56,11 @@ pub fn command<'a>(
     flags: &str,
 ) -> String {
     let operands = operands.into_iter();
-    let message: String = operands.clone().map(|operand| format!(" {}", quoted(operand))).collect();
+    let words: String = operands.clone().map(|operand| format!(" {}", quoted(operand))).collect();
     if operands.into_iter().any(|operand| operand.starts_with('-')) {
-        format!("milepost {name}{flags} --{message}")
+        format!("milepost {name}{flags} --{words}")
     } else {
-        format!("milepost {name}{message}{flags}")
+        format!("milepost {name}{words}{flags}")
     }
 }
 

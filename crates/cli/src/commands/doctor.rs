@@ -92,6 +92,7 @@ pub(crate) fn run(doctor: &Doctor) -> Result<(), Failure> {
     doctor.report.show(&examination.document(), COLUMNS, rows, IfEmpty::Reported)?;
     if query.is_for_people {
         session.note_few(&examination.near_losses());
+        examination.unknown_losses().iter().for_each(|note| say(note));
     }
     if examination.ignored > 0 {
         say(&format!("ignored {}", counted(examination.ignored, "finding")));

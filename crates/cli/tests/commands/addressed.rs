@@ -77,7 +77,15 @@ fn a_snapshot_of_addresses_is_never_taken_for_other_data() {
     assert!(server.run(&["group", "import", path, "--yes"]).stderr.contains("snapshot of addresses"));
     let by_name = ["group", "reset", "g", "snapshot:s", "--all-topics", "--yes"];
     assert!(server.run(&by_name).stderr.contains("nothing to change"));
-    assert!(with_group().0.run(&by_name).stderr.contains("another system or cluster"));
+    let (other, _) = with_group();
+    assert!(
+        server
+            .run(&[&by_name[..], &["--bootstrap", &other.bootstrap]].concat())
+            .stderr
+            .contains("another system or cluster")
+    );
+    let elsewhere = ["group", "snapshot", "restore", "s", "g", "--yes", "--bootstrap", &other.bootstrap];
+    assert!(server.run(&elsewhere).stderr.contains("another system or cluster"));
     server.run(&["group", "delete", &address, "--yes"]).ok();
     assert_eq!(
         server.run(&["group", "snapshot", "diff", "s", "--columns", "new", "--no-headers"]).lines(),
@@ -210,4 +218,14 @@ fn a_move_without_a_snapshot_needs_its_own_consent() {
     let ran = server.run(&["group", "reset", &address, "2", "--no-snapshot", "--yes"]);
     assert!(ran.code == 1 && ran.stdout.contains("the undo is impossible"), "{}", ran.stdout);
     assert_eq!(positions(&server, &address), ["1", "1"]);
+}
+
+#[test]
+fn a_reset_to_a_snapshot_of_names_deletes_no_later_offset() {
+    let (server, address) = with_group();
+    server.run(&["group", "delete-offsets", "g", "--topic", "t:1", "--yes"]).ok();
+    server.run(&["group", "snapshot", "create", "g", "--name", "s"]).ok();
+    server.run(&["group", "reset", "g", "0", "--topic", "t", "--yes"]).ok();
+    server.run(&["group", "reset", &address, "snapshot:s", "--yes"]).ok();
+    assert_eq!(positions(&server, &address), ["1", "0"]);
 }

@@ -388,3 +388,22 @@ fn filters_move_readers_only_below_an_address_of_the_request() {
     bench.succeed(all(&["nats://fake/S"]));
     assert_eq!(bench.positions(), [5, 5]);
 }
+
+#[test]
+fn an_undo_does_not_skip_what_a_reset_or_an_undo_of_a_restore_has_brought_back() {
+    let bench = Bench::new();
+    let is_refused =
+        || bench.run(undo("a")).is_err_and(|error| error.to_string().contains("skip records again"));
+    bench.succeed(reset(&["a"], 50));
+    bench.succeed(reset(&["a"], 20));
+    assert!(is_refused());
+
+    let store = bench.session().store().unwrap();
+    let mut at_50 = store.load(&bench.operations()[1].id).unwrap();
+    at_50.header.name = "named".to_owned();
+    store.save(&at_50).unwrap();
+    bench.succeed(Request::Restore { snapshot: "named".to_owned(), names: Vec::new() });
+    bench.succeed(undo("a"));
+    assert!(is_refused());
+    assert_eq!(bench.positions(), [20, 10]);
+}

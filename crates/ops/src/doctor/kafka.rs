@@ -11,10 +11,10 @@ use milepost_kafka_admin::recorded::words;
 use milepost_kafka_admin::watch::Coverage;
 use milepost_kafka_admin::{Reason, Totals};
 
-use super::{Examined, Query};
+use super::{Examined, Query, Statuses};
 use crate::ledger::{self, History};
 use crate::log::events;
-use crate::monitor::{Monitor, ReaderStatus};
+use crate::monitor::Monitor;
 use crate::recorded::{self, Found, OffsetsLog, Wanted, past};
 use crate::{Error, Session, clock};
 
@@ -79,16 +79,16 @@ fn gather(
     cluster: &mut Cluster,
     names: &[String],
     monitor: &mut Monitor,
-) -> Result<(Checkup, Vec<ReaderStatus>), ClientError> {
-    let (is_named, mut statuses) = (!scope.groups.is_empty(), Vec::new());
+) -> Result<(Checkup, Statuses), ClientError> {
+    let (is_named, mut statuses) = (!scope.groups.is_empty(), Statuses::default());
     monitor.begin_poll();
-    let checkup = checkup::gather_with(cluster, names, &mut |cluster, groups| {
+    let mut checkup = checkup::gather_with(cluster, names, &mut |cluster, groups| {
         if scope.query.with_statuses {
             let wanted = groups.iter().filter(|group| {
                 group.absence().is_none() && (is_named || Totals::of(&group.partitions).is_behind())
             });
             let all = monitor.observe_groups(cluster, wanted.cloned().collect())?;
-            statuses.extend(all.into_iter().filter(|one| is_named || one.near_loss_ms().is_some()));
+            all.into_iter().for_each(|status| statuses.add(status, is_named));
         }
         // Without a second check, no rates need these groups.
         if scope.query.between.is_none() {
@@ -96,6 +96,9 @@ fn gather(
         }
         Ok(())
     })?;
+    if let Some(problem) = monitor.problem() {
+        checkup.miss("the time until a loss", problem.clone());
+    }
     Ok((checkup, statuses))
 }
 

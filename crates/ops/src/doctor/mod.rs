@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use milepost_doctor::{Finding, Fix, Severity};
 use milepost_kafka_admin::time::write_duration;
-use milepost_kafka_admin::{Reason, shown_name};
+use milepost_kafka_admin::{Reason, counted, shown_name};
 use milepost_positions::Address;
 
 use crate::documents::doctor as documents;
-use crate::monitor::ReaderStatus;
+use crate::monitor::{ReaderStatus, Why};
 use crate::select::Selection;
 use crate::{Error, Session, quote};
 
@@ -63,10 +63,25 @@ pub struct Examined {
     pub checked: usize,
     /// The readers that were checked in systems other than Kafka.
     pub readers: Vec<Address>,
-    /// The groups and readers that were named or are near a loss, each with its name or its whole address.
-    pub statuses: Vec<ReaderStatus>,
+    statuses: Statuses,
     /// The facts about a Kafka cluster.
     pub facts: milepost_doctor::Facts,
+}
+
+/// What the monitor says.
+#[derive(Default)]
+struct Statuses {
+    /// The groups and readers that were named or are near a loss, each with its name or its whole address.
+    shown: Vec<ReaderStatus>,
+    /// Why the time until a loss is not known, for each one with lag.
+    unknown: Vec<Why>,
+}
+
+impl Statuses {
+    fn add(&mut self, status: ReaderStatus, is_named: bool) {
+        self.unknown.extend(status.unknown_loss().filter(|_| status.lag.amount() > Some(0)));
+        self.shown.extend((is_named || status.near_loss_ms().is_some()).then_some(status));
+    }
 }
 
 /// All that a check has found.
@@ -102,9 +117,23 @@ impl Examination {
         self.parts.iter().flat_map(|part| &part.found).map(|finding| finding.severity).max()
     }
 
+    /// Says for how many readers the time until a loss is unknown, for another reason than their rates.
+    pub fn unknown_losses(&self) -> Option<String> {
+        let mut all = self
+            .parts
+            .iter()
+            .flat_map(|part| &part.statuses.unknown)
+            .filter(|why| matches!(why, Why::NoRecord | Why::NoLimits));
+        let why = all.next()?.texts().1;
+        Some(format!(
+            "the time until a loss is unknown for {} with lag: {why}",
+            counted(1 + all.count(), "reader")
+        ))
+    }
+
     /// A sentence for each reader that may soon lose unread records, the soonest first.
     pub fn near_losses(&self) -> Vec<String> {
-        let statuses = self.parts.iter().flat_map(|part| &part.statuses).filter(|one| !one.has_lost);
+        let statuses = self.parts.iter().flat_map(|part| &part.statuses.shown).filter(|one| !one.has_lost);
         let near: BTreeSet<(i64, &str)> =
             statuses.filter_map(|one| Some((one.near_loss_ms()?, one.name.as_str()))).collect();
         let sentence = |(ms, name)| {
@@ -125,7 +154,8 @@ impl Examination {
         let findings = self.findings(<[Finding]>::to_vec);
         let mut document =
             documents::Doctor::new(self.worst().map(Into::into), findings, self.ignored, &self.unseen());
-        let statuses = self.parts.iter().flat_map(|part| &part.statuses);
+        let statuses = self.parts.iter().flat_map(|part| &part.statuses.shown);
+        document.unknown_losses = self.parts.iter().map(|part| part.statuses.unknown.len()).sum();
         document
             .readers
             .extend(statuses.map(|one| documents::Reader { group: one.name.clone(), status: one.into() }));

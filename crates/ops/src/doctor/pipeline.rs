@@ -9,7 +9,7 @@ use milepost_kafka_admin::{Cause, Reason};
 use milepost_positions::{Address, Effort, Problem};
 
 use super::kafka::{Scope, examine_cluster};
-use super::{Examined, Query};
+use super::{Examined, Query, Statuses};
 use crate::addresses::is_kafka;
 use crate::monitor::{Monitor, ReaderStatus};
 use crate::pipeline::{Pipeline, Poll, Poller};
@@ -141,20 +141,17 @@ pub fn examine_readers(query: &Query, pipeline: &Pipeline) -> Result<Examined, E
 }
 
 /// Those of the readers that were named or are near a loss.
-fn statuses(
-    query: &Query,
-    pipeline: &Pipeline,
-    earlier: Option<&Arc<Poll>>,
-    poll: &Arc<Poll>,
-) -> Vec<ReaderStatus> {
+fn statuses(query: &Query, pipeline: &Pipeline, earlier: Option<&Arc<Poll>>, poll: &Arc<Poll>) -> Statuses {
     let (mut monitor, mut last) = (Monitor::default(), Vec::new());
     for poll in earlier.into_iter().chain([poll]).filter(|_| query.with_statuses) {
         last = monitor.observe_readers(poll);
     }
-    let all = poll.readers().zip(last).filter(|((_, reader), status)| {
-        let is_shown = status.near_loss_ms().is_some()
-            || pipeline.addresses.iter().any(|one| one.is_same(&reader.address));
-        is_shown && !is_kafka(&reader.address) && query.selection.filter.takes_reader(reader)
-    });
-    all.map(|((_, reader), status)| ReaderStatus { name: reader.address.to_string(), ..status }).collect()
+    let mut statuses = Statuses::default();
+    for ((_, reader), status) in poll.readers().zip(last) {
+        if !is_kafka(&reader.address) && query.selection.filter.takes_reader(reader) {
+            let is_named = pipeline.addresses.iter().any(|one| one.is_same(&reader.address));
+            statuses.add(ReaderStatus { name: reader.address.to_string(), ..status }, is_named);
+        }
+    }
+    statuses
 }

@@ -20,6 +20,8 @@ pub struct Doctor {
     ignored: usize,
     /// The groups and readers that were named, and all that may lose unread records within a day. Rates need `--for`.
     pub(crate) readers: Vec<Reader>,
+    /// Number of groups and readers with lag for which the time until a loss is not known, so that `readers` may lack them.
+    pub(crate) unknown_losses: usize,
     /// What could not be checked.
     unseen: Vec<Problem>,
 }
@@ -89,6 +91,7 @@ impl Doctor {
             findings,
             ignored,
             readers: Vec::new(),
+            unknown_losses: 0,
             unseen: Problem::of_all(unseen),
         }
     }

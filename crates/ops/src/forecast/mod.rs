@@ -78,7 +78,12 @@ pub fn of_group(
     let errors: Vec<Reason> = left_out.chain(unknown).collect();
     let mut monitor = Monitor::default();
     monitor.begin_poll();
-    let statuses = monitor.observe_groups(&mut cluster, vec![group.clone()])?;
+    let mut chosen = group.clone();
+    chosen
+        .partitions
+        .retain(|one| topics.is_empty() || topics.iter().any(|topic| topic.takes(&one.partition)));
+    let statuses = monitor.observe_groups(&mut cluster, vec![chosen])?;
+    monitor.problem().iter().for_each(|problem| session.note(&problem.message));
     let document = Document::new(&group.group, (&statuses[0]).into(), &forecast, &errors);
     let summary =
         sentences::summary(&group.group, &forecast, &(session.history_flag() + &session.cluster_flags()));

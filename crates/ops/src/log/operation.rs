@@ -111,6 +111,10 @@ pub struct LaneChange {
     pub from: Option<String>,
     /// The planned position; null if it is deleted, or if only the snapshot exists.
     pub to: Option<String>,
+    /// The planned position in a form that can be compared, if it skips records. Only the file has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(skip))]
+    pub skips_to: Option<Position>,
 }
 
 impl Kind {
@@ -161,11 +165,12 @@ impl LaneChange {
         to: Option<&Committed>,
     ) -> Self {
         let [from, to] = [from, to].map(|one| one.map(|one| one.offset.to_string()));
-        Self { lane: logs::name(partition), from, to }
+        Self { lane: logs::name(partition), from, to, skips_to: None }
     }
 
     pub(crate) fn of_positions(lane: &str, from: &Position, to: &Position) -> Self {
+        let skips_to = to.compare(from).filter(|order| order.is_gt()).map(|_| to.clone());
         let [from, to] = [from, to].map(|one| (*one != Position::Never).then(|| one.to_string()));
-        Self { lane: lane.to_owned(), from, to }
+        Self { lane: lane.to_owned(), from, to, skips_to }
     }
 }

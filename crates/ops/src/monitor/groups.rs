@@ -43,6 +43,11 @@ pub(super) fn status(
         None if is_known && totals.unknown == 0 => Lag::NeverCommitted,
         None => Lag::Unknown(Why::NotRead),
     };
+    let of_no_lane = match facts.absence() {
+        _ if !is_known => When::Unknown(Why::NotRead),
+        Some(_) => When::Unknown(Why::NoPosition),
+        None => When::Never,
+    };
     let why = if totals.unknown > 0 {
         Why::NotRead
     } else if totals.unbegun > 0 {
@@ -64,11 +69,7 @@ pub(super) fn status(
         consumed_per_second: Measured::or(figures.consumption, lag.why_no_rate()),
         produced_per_second: Measured::or(figures.production, lag.why_no_rate()),
         catch_up: CatchUp::or(figures.catch_up, why),
-        loss: lanes.iter().map(|lane| lane.loss).min().unwrap_or(When::Never).min(if is_known {
-            When::Never
-        } else {
-            When::Unknown(Why::NotRead)
-        }),
+        loss: lanes.iter().map(|lane| lane.loss).fold(of_no_lane, When::min),
         has_lost: totals.below_start > 0,
         expiry: if is_known && facts.partitions.iter().all(is_held) {
             When::Never
@@ -89,6 +90,22 @@ fn lane(
 ) -> Lane {
     let point = |offset: Offset| Point { text: None, number: u64::try_from(offset.0).ok() };
     let (log, committed) = (one.log.as_ref(), one.position.committed());
+    let (mut first, mut unknown_limit) = (loss(one, watched, retention, is_reading, now), None);
+    if let (When::Unknown(why), Some(both @ Deletion { after_ms: Some(_), above_bytes: Some(_) })) =
+        (first, retention.deletion)
+    {
+        // One limit alone gives a bound.
+        unknown_limit = Some(why);
+        for deletion in [Deletion { after_ms: None, ..both }, Deletion { above_bytes: None, ..both }] {
+            first = first.min(loss(
+                one,
+                watched,
+                Retention { deletion: Some(deletion), ..retention },
+                is_reading,
+                now,
+            ));
+        }
+    }
     let mut lane = Lane {
         name: lane_name(&one.partition),
         start: log.ok().map(|log| point(log.start.offset)),
@@ -100,7 +117,8 @@ fn lane(
             admin::Lag::Never => Lag::NeverCommitted,
             admin::Lag::Unknown(_) => Lag::Unknown(Why::NotRead),
         },
-        loss: loss(one, watched, retention, is_reading, now),
+        loss: first,
+        unknown_limit,
         has_lost: one.standing() == PositionStatus::BelowStart,
         has_retention: retention.deletion.is_some_and(|deletion| deletion != Deletion::default()),
         done: Vec::new(),
@@ -121,13 +139,17 @@ fn lane(
     lane
 }
 
-/// The largest unread part of a log with retention, in thousandths.
-pub(super) fn unread_share(status: &ReaderStatus) -> u64 {
-    let share = |lane: &Lane| {
-        let size = lane.end.as_ref()?.number?.checked_sub(lane.start.as_ref()?.number?)?;
-        lane.lag.amount()?.saturating_mul(1000).checked_div(size)
+/// The largest unread part of a log that may have retention, in thousandths.
+pub(super) fn unread_share(retentions: &Retentions, group: &GroupFacts) -> i64 {
+    let share = |one: &PartitionFacts| {
+        let log = one
+            .log
+            .as_ref()
+            .ok()
+            .filter(|_| retentions.of(&one.partition.topic).deletion != Some(Deletion::default()))?;
+        one.lag().behind()?.saturating_mul(1000).checked_div(log.end.offset.0 - log.start.offset.0)
     };
-    status.lanes.iter().filter(|lane| lane.has_retention).filter_map(share).max().unwrap_or(0)
+    group.partitions.iter().filter_map(share).max().unwrap_or(0)
 }
 
 /// The forecast of `group forecast`, with the present rates in place of the recorded ones.
@@ -149,6 +171,10 @@ fn loss(
         (Position::Unknown(_), _) => return When::Unknown(Why::NotRead),
         // Nothing says that the group wants these records.
         (_, None) => return When::Never,
+        // Only markers of transactions are left.
+        _ if one.next_record.is_some_and(|next| next.timestamp.is_none() && next.age_ms == 0) => {
+            log.end.offset
+        }
         (_, Some(offset)) => offset,
     };
     // Between two commits, the rates of a reader that keeps up can look like those of one that does not.
@@ -173,6 +199,7 @@ fn loss(
         Some(forecast::When::Never) => When::Never,
         None if retention.deletion.is_none() => When::Unknown(Why::NoLimits),
         None if offset > log.end.offset => When::Unknown(Why::NoPosition),
+        None if facts.next_time.is_none() && offset < log.end.offset => When::Unknown(Why::NoRecord),
         None if speed.is_none() || watched.production().is_none() => When::Unknown(Why::NoRates),
         None => When::Unknown(Why::NoRecord),
     }

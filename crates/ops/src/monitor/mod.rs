@@ -18,9 +18,11 @@ use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
 use milepost_kafka_admin::plan::Presence;
 use milepost_kafka_admin::watch::{Coverage, Watched};
 use milepost_kafka_admin::{GroupFacts, Reason, RecordTimes, TopicFilter};
+use milepost_positions::Address;
 
+use crate::addresses::is_kafka;
 use crate::clock;
-use crate::pipeline::Poll;
+use crate::pipeline::{Pipeline, Poll};
 use crate::select::Selection;
 use crate::silent::Silent;
 use readers::EarlierPolls;
@@ -60,8 +62,12 @@ pub struct Monitor {
     times: RecordTimes,
     retentions: Retentions,
     /// For each group, the largest unread part of a log with retention.
-    shares: BTreeMap<String, u64>,
+    shares: BTreeMap<String, i64>,
     earlier: EarlierPolls,
+    /// For the groups among readers with addresses, by server.
+    clusters: BTreeMap<String, (Cluster, Monitor)>,
+    /// Why this poll lacks retentions or records.
+    problem: Option<Reason>,
 }
 
 impl Default for Monitor {
@@ -73,6 +79,8 @@ impl Default for Monitor {
             retentions: Retentions::default(),
             shares: BTreeMap::new(),
             earlier: EarlierPolls::default(),
+            clusters: BTreeMap::new(),
+            problem: None,
         }
     }
 }
@@ -113,13 +121,16 @@ impl Monitor {
                     scope.topics.is_empty() || scope.topics.iter().any(|topic| topic.takes(&one.partition))
                 });
             }
+            self.shares.extend(
+                groups
+                    .iter()
+                    .map(|group| (group.group.clone(), groups::unread_share(&self.retentions, group))),
+            );
             let statuses = self.observe_groups(cluster, groups)?;
-            self.shares
-                .extend(statuses.iter().map(|status| (status.name.clone(), groups::unread_share(status))));
             each(statuses, &self.watched);
         }
         self.end_poll(coverage);
-        errors.extend(silent.reasons());
+        errors.extend(self.problem.take().into_iter().chain(silent.reasons()));
         Ok(Ended { coverage, unlisted, errors })
     }
 
@@ -128,24 +139,28 @@ impl Monitor {
         self.times.begin_refresh(clock::now());
         self.retentions.forget_old();
         self.shares.clear();
+        self.problem = None;
     }
 
-    /// The statuses of groups whose facts were just read. It adds the retention of their topics, and the age of some next records.
+    /// The statuses of groups whose facts were just read, in any order. It adds the retention of their topics, and the age of some next records.
     ///
     /// # Errors
-    /// Only after a stop. If the cluster does not answer, the statuses say what is not known.
+    /// Only after a stop. If the cluster does not answer, the statuses say what is not known, and [`Monitor::problem`] why.
     pub fn observe_groups(
         &mut self,
         cluster: &mut Cluster,
         mut groups: Vec<GroupFacts>,
     ) -> Result<Vec<ReaderStatus>, ClientError> {
         let (at, now) = (self.begun.elapsed(), clock::now());
-        let added = self
-            .times
-            .add_to(cluster, &mut groups, now)
-            .and_then(|()| self.retentions.learn(cluster, &groups));
-        if let Err(ClientError::Stopped) = added {
-            return Err(ClientError::Stopped);
+        let learned = self.retentions.learn(cluster, &groups);
+        groups.sort_by_cached_key(|group| Reverse(groups::unread_share(&self.retentions, group)));
+        for error in
+            [learned, self.times.add_to(cluster, &mut groups, now)].into_iter().filter_map(Result::err)
+        {
+            match error {
+                ClientError::Stopped => return Err(error),
+                error => self.problem = Some(error.into()),
+            }
         }
         let status = |facts: &GroupFacts| {
             let watched = self.watched.note(at, facts.clone());
@@ -154,6 +169,11 @@ impl Monitor {
             status
         };
         Ok(groups.iter().map(status).collect())
+    }
+
+    /// Why such a poll lacks retentions or records, beside a missing right.
+    pub fn problem(&self) -> Option<&Reason> {
+        self.problem.as_ref()
     }
 
     /// Ends such a poll. After a whole one, the monitor forgets the groups that it did not get.
@@ -169,5 +189,50 @@ impl Monitor {
     /// The statuses of readers with addresses, in the order of [`Poll::readers`].
     pub fn observe_readers(&mut self, poll: &Arc<Poll>) -> Vec<ReaderStatus> {
         self.earlier.statuses(poll)
+    }
+
+    /// The same for a poll that may have `kafka://` addresses. It reads those groups again, so that they have the status of their names.
+    /// If that fails, their loss stays unknown, and the next call connects again.
+    pub fn observe_addresses(
+        &mut self,
+        pipeline: &Pipeline,
+        poll: &Arc<Poll>,
+        topics: &[TopicFilter],
+    ) -> Vec<ReaderStatus> {
+        let mut statuses = self.observe_readers(poll);
+        let mut servers: BTreeMap<String, (&Address, BTreeMap<String, usize>)> = BTreeMap::new();
+        for (index, address) in
+            poll.readers().map(|(_, reader)| &reader.address).enumerate().filter(|(_, one)| is_kafka(one))
+        {
+            servers
+                .entry(address.server())
+                .or_insert((address, BTreeMap::new()))
+                .1
+                .insert(address.name().to_owned(), index);
+        }
+        for (server, (address, indexes)) in servers {
+            let connect = || {
+                Some((
+                    pipeline.kafka_session(address).connect_for_steps_of(pipeline.timeout).ok()?,
+                    Self::default(),
+                ))
+            };
+            let Some((mut cluster, mut monitor)) = self.clusters.remove(&server).or_else(connect) else {
+                continue;
+            };
+            let selection = Selection { names: indexes.keys().cloned().collect(), ..Selection::default() };
+            let polled = monitor.poll_groups(
+                &mut cluster,
+                &Scope { selection, topics: topics.to_vec() },
+                |part, _| {
+                    for status in part {
+                        let index = indexes[&status.name];
+                        statuses[index] = status;
+                    }
+                },
+            );
+            self.clusters.extend(polled.is_ok().then_some((server, (cluster, monitor))));
+        }
+        statuses
     }
 }

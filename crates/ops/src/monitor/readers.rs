@@ -153,6 +153,7 @@ fn lane(reader: &Reader, one: &model::Lane, earlier: Option<Earlier<'_>>, now_ms
             _ => one.lag.first().map_or(Lag::Unknown(why_no_lag(one)), behind),
         },
         loss: reaches(reader, one, Loss::Records, earlier, now_ms),
+        unknown_limit: one.has_unknown_margin.then_some(Why::NoLimits),
         has_lost: matches!(one.standing, PositionStatus::BelowStart(_) | PositionStatus::Invalid(_)),
         has_retention: one.margins.iter().any(|margin| margin.loses == Loss::Records),
         done: Vec::new(),

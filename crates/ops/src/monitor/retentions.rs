@@ -47,10 +47,13 @@ impl Retentions {
         for (topic, settings) in topics::settings_of_topics(cluster, &Vec::from_iter(new))? {
             let is_refused =
                 settings.as_ref().is_err_and(|error| error.code().is_some() && !error.is_transient());
-            let until = Instant::now() + if is_refused { RENEWAL_AFTER_REFUSAL } else { RENEWAL };
+            let mut until = Instant::now() + if is_refused { RENEWAL_AFTER_REFUSAL } else { RENEWAL };
             let deletion = settings.ok().as_ref().and_then(Deletion::of);
-            if deletion.is_some_and(|deletion| deletion.above_bytes.is_some()) && samples.len() < SAMPLES_MAX
-            {
+            let needs_sample = deletion.is_some_and(|deletion| deletion.above_bytes.is_some());
+            if needs_sample && samples.len() >= SAMPLES_MAX {
+                // The next poll samples it.
+                until = Instant::now();
+            } else if needs_sample {
                 let newest = |one: &PartitionFacts| {
                     let log =
                         one.log.as_ref().ok().filter(|log| {

@@ -70,7 +70,7 @@ impl ReaderStatus {
 
     /// Why a lane may lose records sooner than [`ReaderStatus::loss`] says. A time there is then only a bound.
     pub fn unknown_loss(&self) -> Option<Why> {
-        self.loss.why().or_else(|| self.lanes.iter().find_map(|lane| lane.loss.why()))
+        self.loss.why().or_else(|| self.lanes.iter().find_map(|lane| lane.loss.why().or(lane.unknown_limit)))
     }
 
     /// The time until a loss, if one is expected.
@@ -99,6 +99,8 @@ pub enum Why {
     NoLimits,
     /// The next record was not fetched, so its age or size is not known.
     NoRecord,
+    /// The monitor watches as many partitions as it may.
+    TooMany,
     /// The system does not tell.
     NotTold,
     /// The reader has no position within the log.
@@ -114,6 +116,7 @@ impl Why {
             Self::NotRead => ("not-read", "a position or a log could not be read"),
             Self::NoLimits => ("no-limits", "the limits of retention could not be read"),
             Self::NoRecord => ("no-record", "the next record was not fetched"),
+            Self::TooMany => ("too-many", "too many partitions are watched"),
             Self::NotTold => ("not-told", "the system does not tell"),
             Self::NoPosition => ("no-position", "there is no position within the log"),
             Self::NoRates => ("no-rates", "the rates are not measured yet"),
@@ -271,6 +274,8 @@ pub struct Lane {
     pub lag: Lag,
     /// See [`ReaderStatus::loss`].
     pub loss: When,
+    /// Why another limit may be reached sooner.
+    pub unknown_limit: Option<Why>,
     /// See [`ReaderStatus::has_lost`].
     pub has_lost: bool,
     /// Whether the system deletes old records by itself.

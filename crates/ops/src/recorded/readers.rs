@@ -1,5 +1,6 @@
 //! What happened to readers with addresses. The log of operations has milepost's own moves, and the recorder the rest.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -12,7 +13,7 @@ use milepost_kafka_admin::time::write_time;
 use milepost_model::Timestamp;
 use milepost_positions::history::{Change, Note, What, id_of};
 use milepost_positions::rules::shared::RECORDED_LOSS;
-use milepost_positions::{Address, Saved, SavedLane, differences};
+use milepost_positions::{Address, Effect, Position, Saved, SavedLane, Step, differences};
 use milepost_systems::System;
 
 use crate::addresses::is_kafka;
@@ -84,14 +85,27 @@ impl OwnMove {
 
     /// Whether it leaves a change taken back: it is an undo or a restore, and not the undo of such a one.
     fn is_taking_back(&self, earlier: &[Self]) -> bool {
+        // The restore of a named snapshot may take back anything, or nothing.
+        if self.operation.kind == Kind::Restore {
+            return true;
+        }
         let (mut undone, mut count) = (Some(&self.operation.id), 0);
-        for one in earlier.iter().rev().filter(|one| matches!(one.operation.kind, Kind::Undo | Kind::Restore))
-        {
+        for one in earlier.iter().rev().filter(|one| one.operation.is_undo()) {
             if undone == Some(&one.operation.id) {
                 (undone, count) = (one.operation.undoes.as_ref(), count + 1);
             }
         }
         count % 2 == 1
+    }
+
+    /// The positions to which it has skipped, by lane. An undo only returns to where the reader was.
+    fn skips(&self) -> BTreeMap<String, Position> {
+        let address = Some(self.address.to_string());
+        let own =
+            self.operation.subjects.iter().filter(|one| one.address == address && !self.operation.is_undo());
+        own.flat_map(|one| &one.lanes)
+            .filter_map(|one| Some((one.lane.clone(), one.skips_to.clone()?)))
+            .collect()
     }
 
     fn event(&self) -> Event {
@@ -222,7 +236,25 @@ pub(crate) struct Undoable {
     /// Our own operation that it is.
     pub(crate) operation: Option<Operation>,
     /// Whether its undo repeats a change that it has taken back.
-    pub(crate) is_taking_back: bool,
+    is_taking_back: bool,
+    /// Where our last move before it had skipped to.
+    skipped_before: BTreeMap<String, Position>,
+}
+
+impl Undoable {
+    /// Whether this step of its undo may skip records that it has brought back.
+    pub(crate) fn is_skipped_again(&self, step: &Step) -> bool {
+        let is_in_skip = self
+            .skipped_before
+            .get(&step.lane)
+            .and_then(|end| step.from.compare(end))
+            .is_some_and(Ordering::is_lt);
+        match step.effect {
+            Effect::Skips(_) => self.is_taking_back || is_in_skip,
+            Effect::Changes => self.is_taking_back,
+            Effect::Nothing | Effect::Replays(_) => false,
+        }
+    }
 }
 
 /// The event with this id; by default the last one that is not an unfinished undo. Also returns the unfinished undos since.
@@ -232,6 +264,9 @@ pub(crate) fn to_undo(
     id: Option<&str>,
 ) -> Result<(Undoable, Vec<Operation>), Error> {
     let (notes, moves) = (recorded(session, address, None)?.1, own_moves(session, address, id.is_some())?);
+    let skipped_before = |time_ms| {
+        moves.iter().rfind(|one| one.operation.time_ms < time_ms).map(OwnMove::skips).unwrap_or_default()
+    };
     let mut events = Vec::new();
     for note in &notes {
         let What::Change { kind: Change::Rewind | Change::Removal, previous_ms, before, .. } = &note.what
@@ -251,6 +286,7 @@ pub(crate) fn to_undo(
                 before,
                 operation: None,
                 is_taking_back: false,
+                skipped_before: skipped_before(note.time_ms),
             });
         }
     }
@@ -263,6 +299,7 @@ pub(crate) fn to_undo(
             before: Saved { address: address.clone(), ..one.before.clone()? },
             operation: Some(Operation::clone(&one.operation)),
             is_taking_back: one.is_taking_back(&moves),
+            skipped_before: skipped_before(one.operation.time_ms),
         })
     }));
     let chosen = events

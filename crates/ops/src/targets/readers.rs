@@ -4,7 +4,7 @@ use milepost_kafka_admin::time::write_time;
 use milepost_kafka_admin::{Target as Typed, TargetError};
 use milepost_model::Timestamp;
 use milepost_positions::history::What;
-use milepost_positions::{Address, Problem, Saved, Target};
+use milepost_positions::{Address, Position, Problem, Saved, Target};
 
 use crate::addresses::check_one;
 use crate::pipeline::Pipeline;
@@ -38,8 +38,13 @@ pub(crate) fn of(
             Target::File(milepost_kafka_admin::formats::text::decode(&bytes).map_err(unread)?)
         }
         Ok(Typed::Snapshot(name)) => {
-            let mut saved =
-                snapshots::as_readers(pipeline, &pipeline.session.store()?.load(&name)?, addresses)?;
+            let snapshot = pipeline.session.store()?.load(&name)?;
+            let mut saved = snapshots::as_readers(pipeline, &snapshot, addresses)?;
+            // As a target, a snapshot of names deletes no offset.
+            for one in saved.values_mut().filter(|_| snapshot.readers.is_empty()) {
+                one.lanes.retain(|lane| lane.position != Position::Never);
+                one.is_partial = true;
+            }
             let of_one = |address: &Address| match saved.remove(&address.key()) {
                 Some(saved) => Ok(Target::Saved(Saved { address: address.clone(), ..saved })),
                 None => Err(Problem::not_found(format!("the snapshot {name} has no reader {address}"))),

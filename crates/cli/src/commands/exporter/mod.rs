@@ -105,8 +105,8 @@ struct Last {
 struct PageCache(Mutex<Option<Last>>);
 
 impl PageCache {
-    fn with<T>(&self, poll: impl FnOnce(Option<&Last>) -> T) -> T {
-        poll(self.0.lock().unwrap_or_else(PoisonError::into_inner).as_ref())
+    fn with<T>(&self, read: impl FnOnce(Option<&Last>) -> T) -> T {
+        read(self.0.lock().unwrap_or_else(PoisonError::into_inner).as_ref())
     }
 
     fn replace(&self, last: Last) {
@@ -243,6 +243,7 @@ impl Connected {
 
 /// The other addresses.
 struct Others {
+    pipeline: Pipeline,
     poller: Poller,
     monitor: Monitor,
     recorder: Option<pipeline::Recorder>,
@@ -262,6 +263,7 @@ impl Others {
             .map_err(Failure::from)
         };
         Ok(Self {
+            pipeline: pipeline.clone(),
             poller: Poller::new(pipeline)?,
             monitor: Monitor::default(),
             recorder: exporter.record.then(open).transpose()?,
@@ -279,7 +281,9 @@ impl Others {
             .iter_mut()
             .for_each(|listing| listing.readers.retain(|reader| filter.takes_reader(reader)));
         let poll = Arc::new(poll);
-        for ((system, reader), status) in poll.readers().zip(self.monitor.observe_readers(&poll)) {
+        for ((system, reader), status) in
+            poll.readers().zip(self.monitor.observe_addresses(&self.pipeline, &poll, &[]))
+        {
             statuses.add(system, &reader.address, &status);
         }
         Ok(poll)
@@ -296,13 +300,8 @@ fn collect(
     let names: Vec<&str> = listed.groups.keys().map(String::as_str).collect();
     skips.refresh(cluster);
     monitor.begin_poll();
-    let mut observe = |cluster: &mut Cluster, groups: &[GroupFacts]| {
-        monitor
-            .observe_groups(cluster, groups.to_vec())?
-            .iter()
-            .for_each(|status| statuses.add("kafka", &status.name, status));
-        Ok(())
-    };
+    let mut observe =
+        |cluster: &mut Cluster, groups: &[GroupFacts]| statuses.observe(monitor, cluster, groups);
     let mut exported = exported::collect(
         cluster,
         &names,
@@ -311,6 +310,7 @@ fn collect(
         &mut expiries.expiries,
         &mut observe,
     )?;
+    exported.reasons.extend(monitor.problem().cloned());
     monitor.end_poll(Coverage::Whole);
     exported.missing += listed.refused.len();
     exported.reasons.extend(listed.refused.iter().map(Reason::from));

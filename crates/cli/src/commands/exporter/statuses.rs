@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use milepost_client::{ClientError, Cluster};
+use milepost_kafka_admin::{GroupFacts, Position};
 use milepost_metrics::{Label, Metric, Page};
-use milepost_ops::monitor::{ReaderStatus, Why};
+use milepost_ops::monitor::{Monitor, ReaderStatus, Why};
 
 const LOSS: Metric = Metric::gauge(
     "milepost_reader_loss_seconds",
@@ -18,6 +20,9 @@ const UNKNOWN: Metric = Metric::gauge(
 );
 /// The most readers with such a series. Those that lose records first have one.
 const LOSSES_MAX: usize = 1_000;
+/// The most partitions whose rates the exporter keeps, about 40 MiB. A group takes as much memory as so many more.
+const PARTITIONS_MAX: usize = 100_000;
+const PARTITIONS_PER_GROUP: usize = 12;
 
 /// What one poll has shown.
 #[derive(Default)]
@@ -25,9 +30,41 @@ pub(super) struct Statuses {
     /// Milliseconds, system and reader.
     losses: BTreeSet<(i64, &'static str, String)>,
     unknown: BTreeMap<(&'static str, Why), usize>,
+    /// How many partitions the monitor has got.
+    partitions: usize,
 }
 
 impl Statuses {
+    /// Gives the monitor the groups that may have lag. One with members stays there when it has caught up, so that it keeps its rates.
+    pub(super) fn observe(
+        &mut self,
+        monitor: &mut Monitor,
+        cluster: &mut Cluster,
+        groups: &[GroupFacts],
+    ) -> Result<(), ClientError> {
+        let mut watched = Vec::new();
+        for group in groups {
+            let placed = || group.partitions.iter().filter(|one| one.position != Position::Never);
+            let may_lag = group.unknown.is_some() || placed().any(|one| one.lag().behind() != Some(0));
+            let stays = || {
+                placed().any(|one| one.member.is_some())
+                    && monitor.groups().groups().contains_key(&group.group)
+            };
+            let partitions = self.partitions + PARTITIONS_PER_GROUP + placed().count();
+            if partitions <= PARTITIONS_MAX && (may_lag || stays()) {
+                self.partitions = partitions;
+                watched.push(GroupFacts { partitions: placed().cloned().collect(), ..group.clone() });
+            } else if may_lag {
+                *self.unknown.entry(("kafka", Why::TooMany)).or_default() += 1;
+            }
+        }
+        monitor
+            .observe_groups(cluster, watched)?
+            .iter()
+            .for_each(|status| self.add("kafka", &status.name, status));
+        Ok(())
+    }
+
     pub(super) fn add(&mut self, system: &'static str, reader: &dyn fmt::Display, status: &ReaderStatus) {
         if status.lag.amount() == Some(0) && status.unknown.is_none() {
             return;

@@ -62,6 +62,8 @@ pub(super) fn run(flags: &Operations) -> Result<(), Failure> {
     if let Some(name) = &flags.group {
         log.keep(name)?;
     }
+    let subjects = log.operations.iter_mut().flat_map(|operation| &mut operation.subjects);
+    subjects.flat_map(|subject| &mut subject.lanes).for_each(|lane| lane.skips_to = None);
     let document = group_operations::Operations { version: VERSION, operations: log.operations };
     let if_empty = if log.unreadable.is_empty() { IfEmpty::Say("no operations") } else { IfEmpty::Reported };
     flags.report.show(&document, COLUMNS, &document.operations, if_empty)?;

@@ -9,7 +9,7 @@ use milepost_kafka_admin::snapshot::Snapshot;
 use milepost_kafka_admin::{Position, TopicFilter, gather, shown_name};
 use milepost_positions::{Address, Saved, Target};
 
-use crate::addresses::{self, is_address};
+use crate::addresses::{self, is_address, is_kafka, is_other_system};
 use crate::change::groups::GroupChange;
 use crate::change::readers::{Choice, ReaderChange};
 use crate::change::steps::Steps;
@@ -25,24 +25,34 @@ pub(super) fn plan(
     options: &Options,
 ) -> Result<Prepared, Error> {
     let snapshot = session.store()?.load(name)?;
-    let named = if names.iter().any(|name| is_address(name)) { Pipeline::of(session, names)? } else { None };
-    if snapshot.readers.is_empty() && named.is_none() {
+    let has_addresses = names.iter().any(|name| is_address(name)) && Pipeline::of(session, names)?.is_some();
+    if snapshot.readers.is_empty() && !has_addresses {
         return prepared(session, name, options, of_groups(session, &snapshot, names, options)?);
     }
-    let mut saved = snapshot.readers.clone();
-    if let Some(pipeline) = &named {
-        let addresses: Vec<Address> = names
-            .iter()
-            .filter(|name| is_address(name))
-            .map(|name| addresses::parse(name))
-            .collect::<Result<_, _>>()?;
-        let mut all = snapshots::as_readers(pipeline, &snapshot, &addresses)?;
-        saved.iter().for_each(|one| drop(all.remove(&one.address.key())));
-        saved.extend(all.into_values());
-    }
+    let names = &with_cluster(session, &snapshot, names)?;
+    let addresses = names.iter().filter(|name| is_address(name)).map(|name| addresses::parse(name));
+    let named = Pipeline::with(session, addresses.collect::<Result<_, _>>()?)?;
+    let mut converted = snapshots::as_readers(&named, &snapshot, &named.addresses)?;
+    let mut saved = snapshot.readers;
+    saved.iter().for_each(|one| drop(converted.remove(&one.address.key())));
+    saved.extend(converted.into_values());
     let wanted = chosen_readers(saved, names)?;
     let pipeline = Pipeline::with(session, wanted.iter().map(|(address, _)| address.clone()).collect())?;
     prepared(session, name, options, ReaderChange::plan(&pipeline, options, wanted, Choice::InSnapshot)?)
+}
+
+/// Beside brokers that the request names, the name of a saved group means the group there, and not at the saved address.
+fn with_cluster(session: &Session, snapshot: &Snapshot, names: &[String]) -> Result<Vec<String>, Error> {
+    let Some(brokers) = session.bootstrap.as_deref().filter(|text| !is_other_system(text)) else {
+        return Ok(names.to_vec());
+    };
+    let cluster = addresses::of_brokers(brokers)?;
+    let groups: BTreeSet<&str> =
+        snapshot.readers.iter().filter(|one| is_kafka(&one.address)).map(|one| one.address.name()).collect();
+    let whole = |name: &String| {
+        if groups.contains(name.as_str()) { cluster.with_path([name]).to_string() } else { name.clone() }
+    };
+    Ok(names.iter().map(whole).collect())
 }
 
 pub(super) fn plan_group(

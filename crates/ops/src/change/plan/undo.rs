@@ -41,9 +41,9 @@ fn of_reader(pipeline: &Pipeline, id: Option<EventId>, options: &Options) -> Res
     check_one(address)?;
     let (event, unfinished) = readers::to_undo(session, address, id.map(|id| id.to_string()).as_deref())?;
     note_repeated(session, &address.to_string(), event.operation.as_ref());
-    let wanted = vec![(address.clone(), milepost_positions::Target::Saved(event.before))];
+    let wanted = vec![(address.clone(), milepost_positions::Target::Saved(event.before.clone()))];
     let change = ReaderChange::plan(pipeline, options, wanted, Choice::Named)?;
-    if event.is_taking_back && change.may_skip() && options.is_unattended && id.is_none() {
+    if options.is_unattended && id.is_none() && change.steps().any(|step| event.is_skipped_again(step)) {
         return Err(Error::Failed(format!(
             "{address}: nothing was changed, because the undo may skip records again; to do it anyway, add --event {}",
             event.id

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use milepost_kafka_admin::outside::Outside;
 use milepost_kafka_admin::plan::OffsetPlan;
 use milepost_kafka_admin::snapshot::{Header, Snapshot};
-use milepost_positions::{Cause, Effect, Plan, Problem, Saved, Undo, keeper};
+use milepost_positions::{Cause, Plan, Problem, Saved, Step, Undo, keeper};
 
 use crate::Error;
 use crate::change::groups::GroupChange;
@@ -33,10 +33,8 @@ pub(super) struct ReaderChange {
 }
 
 impl ReaderChange {
-    /// Whether a lane moves forward, or in no known direction.
-    pub(super) fn may_skip(&self) -> bool {
-        let mut steps = self.moves.iter().flat_map(|one| &one.plan.steps);
-        steps.any(|step| matches!(step.effect, Effect::Skips(_) | Effect::Changes))
+    pub(super) fn steps(&self) -> impl Iterator<Item = &Step> {
+        self.moves.iter().flat_map(|one| &one.plan.steps)
     }
 
     /// The change of a Kafka cluster that has the plan of this move, and that plan.

@@ -40,6 +40,8 @@ impl ReaderChange {
             clusters: BTreeMap::new(),
             problems: None,
         };
+        // Each adapter gets a copy of the pipeline, and none needs the thousands of groups that it may have.
+        change.pipeline.keep(|address| !is_kafka(address));
         let mut problems = Vec::new();
         for (address, target) in wanted {
             check_one(&address)?;

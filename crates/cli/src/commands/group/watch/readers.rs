@@ -8,6 +8,7 @@ use crossterm::event::Event;
 use milepost_kafka_admin::time::write_time;
 use milepost_ops::monitor::{CatchUp, Monitor, ReaderStatus};
 use milepost_ops::pipeline::{Pipeline, Poll, Poller};
+use milepost_ops::select::Lanes;
 use milepost_ops::{Error, clock};
 use milepost_positions::{Effort, Reader};
 use ratatui::text::Line;
@@ -53,11 +54,13 @@ fn print_lines(
         };
         shown.select(&mut poll);
         let poll = Arc::new(poll);
-        let readers = poll.readers().zip(monitor.observe_readers(&poll)).map(|((system, reader), status)| {
-            let mut reader = documents::Reader::new(system, reader);
-            reader.status.0 = Some((&status).into());
-            reader
-        });
+        let readers = poll.readers().zip(monitor.observe_addresses(pipeline, &poll, &watch.topics)).map(
+            |((system, reader), status)| {
+                let mut reader = documents::Reader::new(system, reader);
+                reader.status.0 = Some((&status).into());
+                reader
+            },
+        );
         output::print_line(&Readers::new(&poll, readers.collect()))?;
         done += 1;
         if watch.count.is_some_and(|count| done >= count) {
@@ -77,9 +80,18 @@ fn show_screen(
 ) -> Result<(), Failure> {
     let (sender, polls) = mpsc::sync_channel(1);
     let (interval, stop) = (watch.interval, pipeline.session.stop.clone());
+    let (own, filter, topics, only_with_lag) =
+        (pipeline.clone(), shown.filter.clone(), watch.topics.clone(), shown.only_with_lag);
+    let mut monitor = Monitor::default();
     let refresh = move || loop {
         let next = Instant::now() + interval;
-        if sender.send(poller.poll(Effort::Routine)).is_err() || !clock::pause_until(next, &stop) {
+        let observed = poller.poll(Effort::Routine).map(|mut poll| {
+            Shown { filter: &filter, lanes: Lanes { names: &[], topics: &topics }, only_with_lag }
+                .select(&mut poll);
+            let poll = Arc::new(poll);
+            (monitor.observe_addresses(&own, &poll, &topics), poll)
+        });
+        if sender.send(observed).is_err() || !clock::pause_until(next, &stop) {
             return;
         }
     };
@@ -91,11 +103,7 @@ fn show_screen(
     while !pipeline.session.stop.is_set() {
         match polls.try_recv() {
             Ok(Err(Error::Stopped)) | Err(TryRecvError::Disconnected) => break,
-            Ok(poll) => {
-                let mut poll = poll?;
-                shown.select(&mut poll);
-                view.take(&Arc::new(poll));
-            }
+            Ok(observed) => observed.map(|(statuses, poll)| view.take(&poll, statuses))?,
             Err(TryRecvError::Empty) => {}
         }
         let page = usize::from(screen.size()?.1).saturating_sub(2 + view.errors.len());
@@ -124,13 +132,11 @@ struct View {
     rows: Vec<String>,
     errors: Vec<String>,
     time: Option<String>,
-    monitor: Monitor,
 }
 
 impl View {
-    fn take(&mut self, poll: &Arc<Poll>) {
-        let rows: Vec<_> =
-            poll.readers().map(|(_, reader)| reader).zip(self.monitor.observe_readers(poll)).collect();
+    fn take(&mut self, poll: &Poll, statuses: Vec<ReaderStatus>) {
+        let rows: Vec<_> = poll.readers().map(|(_, reader)| reader).zip(statuses).collect();
         let columns: [Column<(&Reader, ReaderStatus)>; 7] = [
             Column::new("READER", |(reader, _)| reader.address.to_string().into()),
             Column::new("STATE", |(reader, _)| show::state(reader)),

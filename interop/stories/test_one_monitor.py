@@ -1,0 +1,123 @@
+"""Every view gives the same time until a loss: the one that follows from the age of the next record and the retention of its topic."""
+
+import json
+import re
+import time
+import urllib.error
+import urllib.request
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+from confluent_kafka import Producer
+
+from harness import batches, wire
+from harness.asked import BESIDE
+from harness.cli import Cli
+from harness.groups import stop_at
+from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.server import Server
+from harness.web import Web
+
+pytestmark = pytest.mark.own_binary
+
+HOUR_MS = 3_600_000
+
+
+@pytest.fixture
+def own(pytestconfig: pytest.Config, own_server: Server) -> Iterator[Cli]:
+    cli = Cli(pytestconfig.getoption("--cli"), own_server)
+    yield cli
+    cli.end()
+
+
+def topic(cli: Cli, name: str, partitions: int = 1, *settings: str) -> None:
+    """It keeps records for two hours."""
+    flags = [word for setting in (f"retention.ms={2 * HOUR_MS}", *settings) for word in ("--config", setting)]
+    cli.run("topic", "create", name, "--partitions", str(partitions), *flags).ok()
+
+
+def behind(cli: Cli, server: Server, name: str, partitions: int = 1, *settings: str) -> int:
+    """Stops a group before records that are an hour old. Returns when they may be deleted."""
+    topic(cli, name, partitions, *settings)
+    written_ms = int(time.time() * 1000) - HOUR_MS
+    with server.connect() as connection:
+        for partition in range(partitions):
+            assert wire.produce(connection, name, partition, batches.batch([b"x"] * 3, timestamp=written_ms))[0] == wire.NO_ERROR
+    stop_at(server, name, name, [1] * partitions)
+    return written_ms + 2 * HOUR_MS
+
+
+def document(cli: Cli, *words: str) -> Any:
+    return json.loads(cli.run(*words, "--format", "json").out)
+
+
+def exported_ms(cli: Cli, *addresses: str) -> float:
+    url = f"http://{cli.start('exporter', *addresses, '--listen', '0', '--interval', '0.5').line().rpartition('=')[2]}/metrics"
+
+    def series() -> list[str]:
+        try:
+            with urllib.request.urlopen(url, timeout=PATIENCE_SECONDS) as answer:
+                return re.findall(r"(?m)^milepost_reader_loss_seconds\{.*\} (\S+)$", answer.read().decode())
+        except urllib.error.HTTPError:
+            # The first poll has not ended.
+            return []
+
+    [seconds] = wait_until(series, "the exporter shows no loss")
+    return float(seconds) * 1000
+
+
+def test_all_views_agree(own: Cli, own_server: Server) -> None:
+    loss_ms, address = behind(own, own_server, "g"), f"kafka://{own_server.bootstrap}/g"
+    most_ms = loss_ms - time.time() * 1000
+    forecast, web = document(own, "group", "forecast", "g"), Web(own)
+    statuses = [
+        document(own, "group", "watch", "g", "--count", "1")["groups"][0]["status"],
+        document(own, "group", "watch", address, "--count", "1")["readers"][0]["status"],
+        document(own, "doctor")["readers"][0]["status"],
+        document(own, "doctor", address)["readers"][0]["status"],
+        forecast["status"],
+    ]
+    assert {(one["lag"], one["loss"]) for one in statuses} == {(2, "after")}
+    [line] = wait_until(lambda: json.loads(web.get("/api/list")[1])["readers"], "the page shows no group")
+    times = [one["loss_ms"] for one in statuses] + [exported_ms(own), exported_ms(own, address)]
+    times += [line["loss"]["time_ms"] - line["read_ms"], forecast["partitions"][0]["loss_if_stopped"]["after_ms"]]
+    assert all(loss_ms - time.time() * 1000 - 1000 <= ms <= most_ms + 1000 for ms in times), times
+    assert "g: if it goes on as now, retention may delete unread records in 5" in own.run("doctor").err
+
+
+def test_what_is_not_known_is_a_bound_or_has_a_reason(own: Cli, own_server: Server) -> None:
+    behind(own, own_server, "sized", 1, "retention.bytes=1000000000")
+    behind(own, own_server, "wide", 101)
+    for name, reason in [("sized", "no-rates"), ("wide", "no-record")]:
+        found = document(own, "doctor", name)
+        status = found["readers"][0]["status"]
+        assert (status["loss"], found["unknown_losses"]) == ("within", 1)
+        assert {"field": "loss", "reason": reason} in status["unknown"]
+    assert "the time until a loss is unknown for 1 reader" in own.run("doctor", "wide").err
+    assert document(own, "group", "watch", "absent", "--count", "1")["groups"][0]["status"]["loss"] == "unknown"
+
+
+def test_the_marker_of_a_transaction_is_no_record_to_lose(own: Cli, own_server: Server) -> None:
+    topic(own, "t")
+    producer = Producer({"bootstrap.servers": own_server.bootstrap, "transactional.id": "writer", **BESIDE})
+    producer.init_transactions(PATIENCE_SECONDS)
+    producer.begin_transaction()
+    producer.produce("t", b"x")
+    producer.commit_transaction(PATIENCE_SECONDS)
+    stop_at(own_server, "t", "t", [1])
+    wait_until(lambda: document(own, "group", "describe", "t")["groups"][0]["totals"]["lag"] == 1, "there is no marker")
+    last = own.run("group", "watch", "t", "--count", "2", "--interval", "0.1", "--format", "json").json_lines()[-1]
+    assert last["groups"][0]["status"]["loss"] == "never"
+
+
+def test_a_rule_is_explained_and_ignored(own: Cli, own_server: Server) -> None:
+    topic(own, "t")
+    stop_at(own_server, "t", "t", [50])
+    findings = document(own, "doctor", "t")["findings"]
+    [beyond] = [one for one in findings if one["rule"] == "beyond-log-end"]
+    assert beyond["why"] in " ".join(own.run("doctor", "--explain", "beyond-log-end").ok().split())
+    rest = own.run("doctor", "t", "--ignore", ",".join(one["rule"] for one in findings), "--format", "json").json()
+    assert (rest["findings"], rest["worst"], rest["ignored"]) == ([], None, len(findings))
+    mistyped = own.run("doctor", "--ignore", "beyond-log-ends")
+    assert mistyped.code == 2 and "the most similar one is beyond-log-end" in mistyped.err
