@@ -183,6 +183,9 @@ def test_doctor_does_not_report_a_confirmed_reset(way: Way, group: Group, tmp_pa
     elsewhere = way.cli.run("doctor", group.name, "--snapshots", str(tmp_path / "other"))
     assert "skipped-records" in elsewhere.out, "only the folder of snapshots may tell that the reset was confirmed"
     assert "skipped-records" not in way.findings()
+    [logged] = pathlib.Path(way.cli.folder.name).rglob("*.operation")
+    logged.write_text(logged.read_text().replace('"done"', '"started"'))
+    assert "skipped-records" in way.cli.run("doctor", group.name).out, "a killed operation may have written nothing"
 
 
 def test_the_log_has_each_operation(way: Way, group: Group, tmp_path: pathlib.Path) -> None:

@@ -9,7 +9,8 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from confluent_kafka import Producer
+from confluent_kafka import Producer, TopicPartition
+from confluent_kafka.admin import AdminClient
 
 from harness import batches, wire
 from harness.asked import BESIDE
@@ -96,6 +97,23 @@ def test_what_is_not_known_is_a_bound_or_has_a_reason(own: Cli, own_server: Serv
         assert {"field": "loss", "reason": reason} in status["unknown"]
     assert "the time until a loss is unknown for 1 reader" in own.run("doctor", "wide").err
     assert document(own, "group", "watch", "absent", "--count", "1")["groups"][0]["status"]["loss"] == "unknown"
+
+
+def test_neither_a_reset_nor_the_loss_itself_ends_the_warning(own: Cli, own_server: Server) -> None:
+    behind(own, own_server, "g")
+    watch = own.start("group", "watch", "g", "--interval", "0.2", "--format", "json")
+
+    def status() -> Any:
+        return json.loads(watch.line())["groups"][0]["status"]
+
+    assert status()["lag"] == 2
+    own.run("group", "reset", "g", "2", "--all-topics", "--yes").ok()
+    assert next(one for one in iter(status, None) if one["lag"] == 1)["loss"] == "after"
+    admin = AdminClient({"bootstrap.servers": own_server.bootstrap, **BESIDE})
+    for deleted in admin.delete_records([TopicPartition("g", 0, 3)]).values():
+        deleted.result(PATIENCE_SECONDS)
+    assert next(one for one in iter(status, None) if one["has_lost"])["loss_ms"] == 0
+    assert exported_ms(own) == 0
 
 
 def test_the_marker_of_a_transaction_is_no_record_to_lose(own: Cli, own_server: Server) -> None:

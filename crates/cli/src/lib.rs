@@ -124,8 +124,9 @@ enum Command {
     /// Show the lag of all groups to Prometheus
     ///
     /// The exporter runs until Ctrl-C or SIGTERM. Without --record it only reads, and needs the rights to describe groups and topics. For
-    /// the time until a loss, it also needs to read the topics and their settings. The metrics have the names of Kafka's usual exporters, so existing dashboards work. A milepost server needs no exporter:
-    /// see `milepost serve --metrics`.
+    /// the time until a loss, it also needs to read the topics and their settings. The metrics have
+    /// the names of Kafka's usual exporters, so existing dashboards work. A milepost server
+    /// serves lag and offsets itself, but not that time: see `milepost serve --metrics`.
     Exporter(commands::exporter::Exporter),
     /// Keep a history of all groups' positions, on any cluster
     ///

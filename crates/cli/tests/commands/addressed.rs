@@ -229,3 +229,19 @@ fn a_reset_to_a_snapshot_of_names_deletes_no_later_offset() {
     server.run(&["group", "reset", &address, "snapshot:s", "--yes"]).ok();
     assert_eq!(positions(&server, &address), ["1", "0"]);
 }
+
+#[test]
+fn a_partition_without_an_offset_moves_if_it_is_chosen() {
+    let (server, address) = with_group();
+    server.run(&["group", "delete-offsets", "g", "--topic", "t:1", "--yes"]).ok();
+    assert!(
+        server
+            .run(&["group", "reset", &address, "earliest", "--yes"])
+            .ok()
+            .contains("leaves out 1 partition")
+    );
+    server.run(&["group", "reset", &address, "earliest", "--topic", "t", "--yes"]).ok();
+    assert_eq!(positions(&server, &address), ["0", "0"]);
+    let elsewhere = ["group", "operations", "kafka://another-name/g", "--columns", "what", "--no-headers"];
+    assert!(server.run(&elsewhere).ok().ends_with("delete-offsets\nreset\nreset\n"));
+}

@@ -21,6 +21,8 @@ pub(super) struct Meter {
 struct Part {
     elapsed: Duration,
     records: i64,
+    /// The refreshes at which the offset had moved.
+    moves: u32,
 }
 
 impl Meter {
@@ -35,8 +37,13 @@ impl Meter {
         if self.newer.elapsed >= PART {
             self.older = std::mem::take(&mut self.newer);
         }
+        self.newer.moves += u32::from(records > 0);
         self.newer.elapsed += at.saturating_sub(before);
         self.newer.records = self.newer.records.saturating_add(records);
+    }
+
+    pub(super) fn moves(&self) -> u32 {
+        self.older.moves + self.newer.moves
     }
 
     /// The offset does not exist any more.

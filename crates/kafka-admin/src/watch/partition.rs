@@ -142,6 +142,12 @@ impl WatchedPartition {
         self.committed.and_then(|_| self.consumed.rate())
     }
 
+    /// Whether that rate comes from several commits. A single one may be a reset.
+    #[must_use]
+    pub fn keeps_moving(&self) -> bool {
+        self.consumed.moves() > 1
+    }
+
     /// The rate at which the log grows, in records a second.
     #[must_use]
     pub fn production(&self) -> Option<f64> {

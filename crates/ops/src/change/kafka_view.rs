@@ -12,11 +12,20 @@ use milepost_positions::{
 };
 use milepost_systems::kafka::{at, committed, logs, problem, source};
 
-pub(super) fn plan(cluster: &mut Cluster, reader: &Reader, target: &Target) -> Result<OffsetPlan, Problem> {
+use crate::select::Lanes;
+
+/// As by name, a partition without a committed offset moves only if the user has chosen it.
+pub(super) fn plan(
+    cluster: &mut Cluster,
+    reader: &Reader,
+    target: &Target,
+    chosen: Lanes<'_>,
+) -> Result<OffsetPlan, Problem> {
     let group = gather::group_to_write(cluster, reader.address.name())
         .map_err(problem)?
         .map_err(|why| Problem { cause: Cause::ReadOnly, ..problem(why) })?;
-    let lanes = reader.lanes.iter().filter(|lane| lane.position != Position::Never);
+    let takes_all = !chosen.is_all() && !matches!(target, Target::Shift(_) | Target::Saved(_));
+    let lanes = reader.lanes.iter().filter(|lane| takes_all || lane.position != Position::Never);
     let mut scope: BTreeSet<TopicPartition> =
         lanes.filter_map(|lane| logs::partition_of(&lane.name)).collect();
     let destination = match target {

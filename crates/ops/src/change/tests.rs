@@ -407,3 +407,35 @@ fn an_undo_does_not_skip_what_a_reset_or_an_undo_of_a_restore_has_brought_back()
     assert!(is_refused());
     assert_eq!(bench.positions(), [20, 10]);
 }
+
+#[test]
+fn the_undo_of_a_later_skip_does_not_repeat_an_earlier_one() {
+    let bench = Bench::new();
+    bench.succeed(reset(&["a"], 30));
+    bench.succeed(reset(&["a"], 60));
+    let history = crate::recorded::readers::history(
+        &bench.session(),
+        &[Address::parse(&address("a")).unwrap()],
+        None,
+        9,
+    )
+    .unwrap();
+    let of_event = |index: usize| Request::Undo {
+        name: address("a"),
+        event: history.events[index].id.as_ref().map(|id| id.parse().unwrap()),
+    };
+    bench.succeed(of_event(0));
+    assert!(bench.run(of_event(1)).unwrap_err().to_string().contains("leave out --yes"));
+    assert_eq!(bench.positions(), [10, 10]);
+}
+
+#[test]
+fn a_damaged_operation_is_still_the_last_move() {
+    let bench = Bench::new();
+    bench.succeed(reset(&["a"], 2));
+    bench.succeed(reset(&["a"], 5));
+    std::fs::write(bench.folder.path().join(format!("snapshots/{}.operation", bench.operations()[1].id)), "")
+        .unwrap();
+    bench.succeed(undo("a"));
+    assert_eq!(bench.positions(), [2, 10]);
+}

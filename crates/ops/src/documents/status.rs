@@ -25,7 +25,7 @@ pub struct Status {
     loss: &'static str,
     /// The time until then if `loss` is `after` or `within`, else null.
     loss_ms: Option<i64>,
-    /// Whether unread records are deleted already.
+    /// Whether unread records are deleted already; `loss_ms` is 0 then.
     has_lost: bool,
     /// The values that are not known, wholly or in part.
     unknown: Vec<Unknown>,

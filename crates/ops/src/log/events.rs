@@ -22,7 +22,7 @@ pub fn unconfirmed_skips<'a>(
     let Some(first) = skips.iter().map(|skip| skip.event.time).min() else { return Ok(skips) };
     let log = Log::read(session, Some(first.plus_ms(-CONFIRMED_WITHIN_MS)))?;
     let mut confirmations = Vec::new();
-    for (operation, subject) in changed(&log, cluster_id) {
+    for (operation, subject) in changed(&log, cluster_id).filter(|(operation, _)| has_ended(operation)) {
         let (group, time) = (&subject.name, Timestamp(operation.time_ms));
         let moves = subject.lanes.iter().filter_map(offsets);
         confirmations.extend(moves.map(|(place, [from, _])| Confirmation {
@@ -52,6 +52,7 @@ impl Causes {
         for operation in Log::read_or_note(session, Some(first.plus_ms(-CONFIRMED_WITHIN_MS)))
             .operations
             .into_iter()
+            .filter(has_ended)
             .map(Arc::new)
         {
             for subject in operation.subjects.iter().filter(|one| has_changed(one, cluster_id.as_deref())) {
@@ -96,6 +97,11 @@ pub(crate) fn changed<'a>(
         .iter()
         .flat_map(|operation| operation.subjects.iter().map(move |one| (operation, one)));
     all.filter(move |(_, subject)| has_changed(subject, cluster_id))
+}
+
+/// A command that was killed may have written nothing, so it explains no commit. Earlier versions did not log their end.
+fn has_ended(operation: &Operation) -> bool {
+    operation.state != State::Started || operation.origin.is_none()
 }
 
 fn has_changed(subject: &Subject, cluster_id: Option<&str>) -> bool {

@@ -6,6 +6,7 @@ pub mod events;
 mod legacy;
 mod operation;
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use milepost_kafka_admin::snapshot::{Store, StoreError, automatic_time};
@@ -51,16 +52,25 @@ impl Log {
         // An id ends with its time, so older files need not be opened.
         let is_wanted = |id: &&String| automatic_time(id).is_some_and(|time| Some(time) >= since);
         let (ids, snapshots) = (store.names_with(EXTENSION)?, store.names()?);
-        let unlogged = snapshots.iter().filter(is_wanted).filter(|name| ids.binary_search(name).is_err());
-        let older = unlogged.filter_map(|name| legacy::operation(store, name));
-        for read in ids.iter().filter(is_wanted).map(|id| load(store, id)).chain(older) {
-            match read {
-                Ok(operation) => log.operations.push(operation),
-                Err(error) => log.unreadable.push(error.into()),
+        let mut unlogged: BTreeSet<&String> = snapshots.iter().filter(is_wanted).collect();
+        for id in ids.iter().filter(is_wanted) {
+            if log.add(load(store, id)) {
+                unlogged.remove(id);
             }
+        }
+        // That includes a damaged operation: without it, an undo would take back the one before.
+        for read in unlogged.into_iter().filter_map(|name| legacy::operation(store, name)) {
+            log.add(read);
         }
         log.operations.sort_by_key(|operation| operation.time_ms);
         Ok(log)
+    }
+
+    /// Returns whether there was one.
+    fn add(&mut self, read: Result<Operation, StoreError>) -> bool {
+        read.map(|operation| self.operations.push(operation))
+            .map_err(|error| self.unreadable.push(error.into()))
+            .is_ok()
     }
 
     /// As [`Log::read`], for a caller that can do without. What is missing becomes a note.
@@ -73,20 +83,23 @@ impl Log {
 
     pub(crate) fn note_unreadable(&self, session: &Session) {
         let notes: Vec<String> =
-            self.unreadable.iter().map(|error| format!("skipped an operation: {error}")).collect();
+            self.unreadable.iter().map(|error| format!("cannot read an operation: {error}")).collect();
         session.note_few(&notes);
     }
 
-    /// Keeps the operations on a group of this name, or on readers at or below this address.
+    /// Keeps the operations on a group of this name, or on readers at or below this address. Only a cluster can tell which hosts
+    /// are its own, so a `kafka://` address stands for its group in any.
     pub fn keep(&mut self, name: &str) -> Result<(), Error> {
         let wanted = is_address(name).then(|| addresses::parse(name)).transpose()?;
-        let is_meant = |subject: &Subject| match (&wanted, &subject.address) {
-            (None, _) => subject.name == name,
-            (Some(wanted), Some(address)) => {
-                Address::parse(address).is_ok_and(|address| address.is_within(wanted))
-            }
-            (Some(wanted), None) => {
-                is_kafka(wanted) && wanted.path.iter().all(|group| *group == subject.name)
+        let is_meant = |subject: &Subject| {
+            let address = subject.address.as_ref().and_then(|address| Address::parse(address).ok());
+            match &wanted {
+                None => subject.name == name,
+                Some(wanted) if is_kafka(wanted) => {
+                    address.as_ref().is_none_or(is_kafka)
+                        && wanted.path.iter().all(|group| *group == subject.name)
+                }
+                Some(wanted) => address.is_some_and(|address| address.is_within(wanted)),
             }
         };
         self.operations.retain(|operation| operation.subjects.iter().any(is_meant));

@@ -171,6 +171,7 @@ fn loss(
         (Position::Unknown(_), _) => return When::Unknown(Why::NotRead),
         // Nothing says that the group wants these records.
         (_, None) => return When::Never,
+        (_, Some(offset)) if offset < log.start.offset => return When::At(now.0),
         // Only markers of transactions are left.
         _ if one.next_record.is_some_and(|next| next.timestamp.is_none() && next.age_ms == 0) => {
             log.end.offset
@@ -193,7 +194,7 @@ fn loss(
         stamped_per_second: None,
         deletion: retention.deletion,
     };
-    let speed = watched.consumption().or((!is_reading).then_some(0.0));
+    let speed = if is_reading || watched.keeps_moving() { watched.consumption() } else { Some(0.0) };
     match Loss::of(&facts, watched.production(), speed, false, now).at_pace {
         Some(forecast::When::After(ms)) => When::At(now.0.saturating_add(ms)),
         Some(forecast::When::Never) => When::Never,

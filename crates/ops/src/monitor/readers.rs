@@ -136,6 +136,7 @@ fn lane(reader: &Reader, one: &model::Lane, earlier: Option<Earlier<'_>>, now_ms
         }
         Holes::Impossible | Holes::Open(_) | Holes::Done(_) => None,
     };
+    let has_lost = matches!(one.standing, PositionStatus::BelowStart(_) | PositionStatus::Invalid(_));
     Lane {
         name: one.name.clone(),
         start: one.start.get().map(point),
@@ -152,9 +153,9 @@ fn lane(reader: &Reader, one: &model::Lane, earlier: Option<Earlier<'_>>, now_ms
             (_, PositionStatus::BeyondEnd) => Lag::BeyondEnd,
             _ => one.lag.first().map_or(Lag::Unknown(why_no_lag(one)), behind),
         },
-        loss: reaches(reader, one, Loss::Records, earlier, now_ms),
+        loss: if has_lost { When::At(now_ms) } else { reaches(reader, one, Loss::Records, earlier, now_ms) },
         unknown_limit: one.has_unknown_margin.then_some(Why::NoLimits),
-        has_lost: matches!(one.standing, PositionStatus::BelowStart(_) | PositionStatus::Invalid(_)),
+        has_lost,
         has_retention: one.margins.iter().any(|margin| margin.loses == Loss::Records),
         done: Vec::new(),
         note: match (&one.position, &one.standing, &one.end) {

@@ -237,12 +237,14 @@ pub(crate) struct Undoable {
     pub(crate) operation: Option<Operation>,
     /// Whether its undo repeats a change that it has taken back.
     is_taking_back: bool,
+    /// Whether we have moved the reader since.
+    pub(crate) is_superseded: bool,
     /// Where our last move before it had skipped to.
     skipped_before: BTreeMap<String, Position>,
 }
 
 impl Undoable {
-    /// Whether this step of its undo may skip records that it has brought back.
+    /// Whether this step of its undo may skip records that were brought back.
     pub(crate) fn is_skipped_again(&self, step: &Step) -> bool {
         let is_in_skip = self
             .skipped_before
@@ -286,6 +288,7 @@ pub(crate) fn to_undo(
                 before,
                 operation: None,
                 is_taking_back: false,
+                is_superseded: false,
                 skipped_before: skipped_before(note.time_ms),
             });
         }
@@ -299,6 +302,7 @@ pub(crate) fn to_undo(
             before: Saved { address: address.clone(), ..one.before.clone()? },
             operation: Some(Operation::clone(&one.operation)),
             is_taking_back: one.is_taking_back(&moves),
+            is_superseded: false,
             skipped_before: skipped_before(one.operation.time_ms),
         })
     }));
@@ -323,7 +327,8 @@ pub(crate) fn to_undo(
     session.note(&format!("taking back the {} of {}", event.kind, write_time(Timestamp(event.time_ms))));
     let unfinished =
         later().filter(|one| one.is_unfinished_undo()).map(|one| Operation::clone(&one.operation)).collect();
-    Ok((event, unfinished))
+    let is_superseded = later().any(|one| !one.is_unfinished_undo());
+    Ok((Undoable { is_superseded, ..event }, unfinished))
 }
 
 /// Our moves of a reader. Another host may be a node of the same cluster, or a copy with the same source. Only the user can tell, by

@@ -66,7 +66,7 @@ impl Statuses {
     }
 
     pub(super) fn add(&mut self, system: &'static str, reader: &dyn fmt::Display, status: &ReaderStatus) {
-        if status.lag.amount() == Some(0) && status.unknown.is_none() {
+        if status.lag.amount() == Some(0) && status.unknown.is_none() && !status.has_lost {
             return;
         }
         self.losses.extend(status.loss_in_ms().map(|ms| (ms, system, reader.to_string())));

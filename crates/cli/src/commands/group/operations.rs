@@ -1,5 +1,7 @@
 //! `milepost group operations`: the log of milepost's own changes.
 
+use std::collections::BTreeSet;
+
 use clap::Args;
 use milepost_kafka_admin::few;
 use milepost_model::Timestamp;
@@ -28,7 +30,9 @@ STATE:
 #[derive(Debug, Args)]
 #[command(after_long_help = HELP)]
 pub(crate) struct Operations {
-    /// Only this group in any cluster, or the readers at this address
+    /// Only this group, or the readers at this address
+    ///
+    /// A name, and also kafka://HOST/GROUP, means the groups of that name in all clusters.
     group: Option<String>,
     /// Begin at this time, such as -2h or 2026-01-31T12:00Z
     #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = history_time)]
@@ -54,7 +58,6 @@ const COLUMNS: &[Column<Operation>] = &[
     Column::if_any("UNDOES", |row| row.undoes.is_some(), |row| Cell::or_dash(row.undoes.as_ref())),
     Column::if_any("REASON", |row| row.reason.is_some(), |row| Cell::or_dash(row.reason.as_ref())),
     Column::wide("SNAPSHOT", |row| Cell::or_dash(row.snapshot.as_ref())),
-    Column::wide("CLUSTER", |row| Cell::or_dash(row.subjects.iter().find_map(|one| one.cluster_id.as_ref()))),
 ];
 
 pub(super) fn run(flags: &Operations) -> Result<(), Failure> {
@@ -66,6 +69,12 @@ pub(super) fn run(flags: &Operations) -> Result<(), Failure> {
     subjects.flat_map(|subject| &mut subject.lanes).for_each(|lane| lane.skips_to = None);
     let document = group_operations::Operations { version: VERSION, operations: log.operations };
     let if_empty = if log.unreadable.is_empty() { IfEmpty::Say("no operations") } else { IfEmpty::Reported };
-    flags.report.show(&document, COLUMNS, &document.operations, if_empty)?;
+    let clusters: BTreeSet<&String> = document.operations.iter().filter_map(cluster_id).collect();
+    let cluster = Column::asked(clusters.len() > 1, "CLUSTER", |row| Cell::or_dash(cluster_id(row)));
+    flags.report.show(&document, &[COLUMNS, &[cluster]].concat(), &document.operations, if_empty)?;
     Failure::of_all(log.unreadable)
+}
+
+fn cluster_id(operation: &Operation) -> Option<&String> {
+    operation.subjects.iter().find_map(|one| one.cluster_id.as_ref())
 }

@@ -22,7 +22,7 @@ the command finds only what Kafka has not yet compacted in __consumer_offsets.
 
 An undo is an event too, so a second undo takes back the first. For example, a reset skips 50 records, and an undo brings them back: a \
 second undo would skip them again. To protect scripts that run twice, the command then refuses --yes, unless --event names the event. \
-If the undo of a Kafka group would skip records that a different event has brought back, it always refuses --yes: leave it out, and confirm the plan.
+If the undo would skip records that a different event has brought back, it always refuses --yes: leave it out, and confirm the plan.
 
 The command does not change topics that were deleted and created again.";
 

@@ -20,6 +20,9 @@ use crate::pipeline::{Pipeline, resolve_group};
 use crate::recorded::{past, readers};
 use crate::{Error, Session, quote};
 
+/// The way past a refusal if another event has brought the records back.
+const CONFIRM: &str = "leave out --yes and confirm the plan, or use `milepost group reset`";
+
 pub(super) fn plan(
     session: &Session,
     name: &str,
@@ -43,10 +46,12 @@ fn of_reader(pipeline: &Pipeline, id: Option<EventId>, options: &Options) -> Res
     note_repeated(session, &address.to_string(), event.operation.as_ref());
     let wanted = vec![(address.clone(), milepost_positions::Target::Saved(event.before.clone()))];
     let change = ReaderChange::plan(pipeline, options, wanted, Choice::Named)?;
-    if options.is_unattended && id.is_none() && change.steps().any(|step| event.is_skipped_again(step)) {
+    let is_named = id.is_some() && !event.is_superseded;
+    if options.is_unattended && !is_named && change.steps().any(|step| event.is_skipped_again(step)) {
+        let remedy =
+            if event.is_superseded { CONFIRM.to_owned() } else { format!("add --event {}", event.id) };
         return Err(Error::Failed(format!(
-            "{address}: nothing was changed, because the undo may skip records again; to do it anyway, add --event {}",
-            event.id
+            "{address}: nothing was changed, because the undo may skip records again; to do it anyway, {remedy}"
         )));
     }
     let mut prepared = Prepared::new(session, options, Kind::Undo, change);
@@ -133,7 +138,7 @@ fn refuse_unseen_skip(event: &Event, effects: &Effects, is_named: bool) -> Resul
     let remedy = if effects.brought_back_by_others == 0 {
         format!("add --event {}", event.id())
     } else {
-        "leave out --yes and confirm the plan, or use `milepost group reset`".to_owned()
+        CONFIRM.to_owned()
     };
     Err(Error::Failed(format!(
         "{}: nothing was changed, because the undo would skip {} again; to do it anyway, {remedy}",

@@ -118,7 +118,12 @@ impl Move {
             let again = match &mut self.writer {
                 Writer::Adapter(adapter) => adapter.plan(&now, &self.target)?,
                 Writer::Group(_) => kafka_view::view(
-                    &kafka_view::plan(&mut cluster_of(clusters, address).cluster, &now, &self.target)?,
+                    &kafka_view::plan(
+                        &mut cluster_of(clusters, address).cluster,
+                        &now,
+                        &self.target,
+                        options.lanes(),
+                    )?,
                     false,
                 ),
             };

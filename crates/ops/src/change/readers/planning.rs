@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
+use milepost_kafka_admin::counted;
 use milepost_positions::{Activity, Address, Cause, Effort, Problem, Reader, Target, keeper};
 use milepost_systems::kafka;
 
@@ -129,10 +130,17 @@ impl ReaderChange {
             Err(problem) => return Ok(Err(problem)),
         };
         let is_partial = narrow(&mut reader, &mut target, self.options.lanes(), choice)?;
-        let planned =
-            target.check(&reader).and_then(|()| kafka_view::plan(&mut groups.cluster, &reader, &target));
+        let planned = target
+            .check(&reader)
+            .and_then(|()| kafka_view::plan(&mut groups.cluster, &reader, &target, self.options.lanes()));
         Ok(planned.and_then(|plan| groups.add(plan).map_err(kafka::problem)).map(|index| {
-            let plan = kafka_view::view(&groups.plans[index], matches!(target, Target::Place(_)));
+            let mut plan = kafka_view::view(&groups.plans[index], matches!(target, Target::Place(_)));
+            if !matches!(target, Target::Saved(_)) && plan.steps.len() < reader.lanes.len() {
+                plan.notes.push(format!(
+                    "the plan leaves out {} without a committed offset; to set one, choose the partition with --topic and give a fixed target",
+                    counted(reader.lanes.len() - plan.steps.len(), "partition")
+                ));
+            }
             Move {
                 writer: Writer::Group(index),
                 reader,
