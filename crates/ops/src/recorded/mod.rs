@@ -1,4 +1,4 @@
-//! Finds the history of a cluster, and reads what a command needs from it. Every command gets a history through [`load`].
+//! Finds the history of a cluster, and reads what a command needs from it. Every command gets a history through [`load()`].
 
 pub mod past;
 pub mod readers;
