@@ -56,13 +56,14 @@ class Scene:
 
     def commit(self, groups: list[str], offset: int, metadata: str = "") -> None:
         with self.server.connect() as connection:
-            wire.find_coordinator(connection, groups[0])
             for group in groups:
+                wire.find_coordinator(connection, group)
                 assert wire.commit(connection, group, {(TOPIC, 0): (offset, metadata)}) == {(TOPIC, 0): wire.NO_ERROR}
 
     def delete(self, groups: list[str]) -> None:
         with self.server.connect() as connection:
-            wire.find_coordinator(connection, groups[0])
+            for group in groups:
+                wire.find_coordinator(connection, group)
             answer = connection.ask(DELETE_GROUPS, 1, wire.array([wire.text(group) for group in groups]))
             answer.i32()
             assert set(answer.array(lambda: (answer.text(), answer.i16())[1])) == {wire.NO_ERROR}
