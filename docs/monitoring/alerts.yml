@@ -51,6 +51,11 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} records no history of positions, because a log of it is damaged"
+      - alert: MilepostHistoryGap
+        expr: increase(milepost_history_gaps_total[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "The history of {{ $labels.instance }} has a new gap"
       - alert: MilepostSlowCommits
         expr: >
           histogram_quantile(0.99,
@@ -142,7 +147,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The offsets of {{ $labels.consumergroup }} in {{ $labels.topic }} expire in {{ $value | humanizeDuration }}, and records wait"
-      # It ends with the undo, or after seven days.
+      # It ends with the undo, with `milepost group acknowledge`, or after seven days.
       - alert: GroupSkippedRecords
         expr: milepost_group_skipped_records > 0
         for: 2m
@@ -152,6 +157,24 @@ groups:
           summary: >-
             {{ $labels.group }} {{ if eq $labels.evidence "certain" }}skipped{{ else }}may have skipped up to{{ end }}
             {{ $value | printf "%.0f" }} records of {{ $labels.topic }}
+      - alert: ReaderLosesRecordsSoon
+        expr: milepost_reader_loss_seconds < 3600
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.reader }} may lose unread records in {{ $value | humanizeDuration }}"
+      - alert: HistoryBehind
+        expr: milepost_exporter_recorder_current == 0 or milepost_history_behind_seconds > 60
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The history of {{ $labels.instance }} lacks the newest commits"
+      - alert: HistoryBlind
+        expr: milepost_exporter_history_blind == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The history that {{ $labels.instance }} reads may lack skips: {{ $labels.cause }}"
       - alert: GroupRebalances
         expr: milepost_consumergroup_state{state=~"PreparingRebalance|CompletingRebalance"} == 1
         for: 5m

@@ -87,3 +87,23 @@ def test_only_a_damaged_history_is_an_alert(state: str, tmp_path: pathlib.Path) 
         "exp_samples": [{"labels": "{}", "value": 1}] if state == "damaged" else [],
     }
     play({"input_series": series, "promql_expr_test": [query]}, tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("series", "quiet", "alarming", "alert"),
+    [
+        ("milepost_reader_loss_seconds", "90000x60", "3000x60", "ReaderLosesRecordsSoon"),
+        ("milepost_exporter_history_blind", "0x60", "1x60", "HistoryBlind"),
+        ("milepost_exporter_recorder_current", "1x58 0 0", "0x60", "HistoryBehind"),
+        ("milepost_history_behind_seconds", "1x60", "0+60x60", "HistoryBehind"),
+        ("milepost_history_gaps_total", "2x60", "2x50 3x9", "MilepostHistoryGap"),
+    ],
+)
+def test_a_near_loss_and_a_blind_history_are_alerts(series: str, quiet: str, alarming: str, alert: str, tmp_path: pathlib.Path) -> None:
+    inputs = [{"series": f'{series}{{instance="{name}"}}', "values": values} for name, values in [("a", quiet), ("b", alarming)]]
+    query = {
+        "expr": 'count by (alertname, instance) (ALERTS{alertstate="firing"})',
+        "eval_time": "1h",
+        "exp_samples": [{"labels": f'{{alertname="{alert}",instance="b"}}', "value": 1}],
+    }
+    play({"input_series": inputs, "promql_expr_test": [query]}, tmp_path)

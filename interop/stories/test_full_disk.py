@@ -113,7 +113,7 @@ def check_nothing_is_lost(server, load):
         assert load.records <= wire.end_offset(connection, load.topic) <= load.records + load.timed_out + 1
 
 
-def test_filled_by_another_program(server, small_disk, name):
+def test_filled_by_another_program(server, cli, small_disk, name):
     load = Load(server, name)
     assert load.once() == (wire.NO_ERROR, wire.NO_ERROR)
     idle = f"{name}-idle"
@@ -134,6 +134,9 @@ def test_filled_by_another_program(server, small_disk, name):
     assert wire.end_offset(connection, topic) == load.records
     error, _, data = wire.fetch(connection, topic, 0, load.records - 1)
     assert error == wire.NO_ERROR and [base for base, *_ in batches.headers(data)] == [load.records - 1]
+
+    found = cli.run("doctor", idle)
+    assert found.code == 12 and "commits-refused" in found.out, found
 
     os.remove(filler)
     load.until_taken()

@@ -18,7 +18,7 @@ const PROGRAM: Headings = &[
 const GROUP: Headings = &[
     ("Inspect", &["list", "describe", "watch", "members", "state", "peek", "forecast"]),
     ("Change", &["reset", "create", "copy", "delete", "delete-offsets"]),
-    ("Go back", &["history", "undo", "operations"]),
+    ("Go back", &["history", "undo", "acknowledge", "operations"]),
     ("Save and restore", &["snapshot", "export", "import", "undelete"]),
     ("Configure", &["retention", "config"]),
     ("Get help", &["help"]),

@@ -1,12 +1,15 @@
 //! The history of positions that milepost's server keeps. Its chunks are only bytes here.
 
 use milepost_model::Timestamp;
+use milepost_wire::messages::acknowledge_skips::{AcknowledgeSkipsRequest, AcknowledgeSkipsResponse};
 use milepost_wire::messages::read_history::{
     BELOW_FORMAT_LEVEL, NAMES_MAX, RECORDING, ReadHistoryRequest, ReadHistoryResponse,
 };
 use milepost_wire::{ApiKey, ErrorCode};
 
 use crate::{ClientError, Cluster, Target};
+
+pub use milepost_wire::messages::acknowledge_skips::SkippedRange;
 
 /// The longest time that the server waits for the newest events or for a download, in milliseconds.
 const WAIT_MS_MAX: i32 = 5_000;
@@ -46,6 +49,8 @@ pub enum State {
 pub struct Page {
     /// Whether the server records.
     pub state: State,
+    /// Whether it has no space, and so refuses commits.
+    pub is_disk_full: bool,
     /// On the first page of events: whether the log has each event from before the request, or a gap.
     pub is_current: bool,
     /// The time until which it has.
@@ -93,10 +98,32 @@ pub fn page(cluster: &mut Cluster, asked: &Asked<'_>) -> Result<Option<Page>, Cl
                 _ => State::Disabled,
             },
             is_current: answer.is_current,
+            is_disk_full: answer.is_disk_full,
             through: (answer.through_timestamp >= 0).then_some(Timestamp(answer.through_timestamp)),
             refused_groups: answer.refused_groups.iter().map(|group| group.group_id.to_owned()).collect(),
             chunks: answer.chunks.iter().map(|chunk| chunk.to_vec()).collect(),
             next: answer.has_more.then_some(Cursor(Some(answer.next_offset))),
         }))
+    })
+}
+
+/// Notes in the server's history that a person accepts skips of a group until a time.
+///
+/// # Errors
+/// If the cluster refuses, does not answer, or does not know the request.
+pub fn acknowledge(
+    cluster: &mut Cluster,
+    group_id: &str,
+    until: Timestamp,
+    (user, reason): (&str, &str),
+    ranges: Vec<SkippedRange<'_>>,
+) -> Result<(), ClientError> {
+    let request = AcknowledgeSkipsRequest { group_id, until_timestamp: until.0, user, reason, ranges };
+    let deadline = cluster.deadline();
+    cluster.with(Target::Any, deadline, |connection| {
+        let version = connection.version(ApiKey::AcknowledgeSkips)?;
+        let answer = connection.call(&request, version, deadline)?;
+        let answer: AcknowledgeSkipsResponse<'_> = answer.decode()?;
+        ClientError::of_code("cannot store the acknowledgement", answer.error_code, answer.error_message)
     })
 }

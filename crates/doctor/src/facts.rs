@@ -44,6 +44,28 @@ pub struct ClusterFacts {
     pub offsets_topic: Option<TopicFacts>,
     /// For a milepost cluster on a database: whether commits of that database wait for a standby.
     pub store_has_standby: Option<bool>,
+    /// Whether a milepost server has no space for commits.
+    pub is_disk_full: bool,
+    /// What is wrong with the recorded history.
+    pub blindness: Vec<Blindness>,
+}
+
+/// Why a recorded history may lack skips.
+#[derive(Clone, Debug)]
+pub enum Blindness {
+    /// Its recorder has stopped at this time.
+    Stale(Timestamp),
+    /// It is damaged, as these words say.
+    Damaged(String),
+    /// It has gaps that nobody has acknowledged.
+    Gap {
+        /// When the first one begins.
+        from: Timestamp,
+        /// The last one in words.
+        words: String,
+        /// The groups that they may concern, in words.
+        groups: String,
+    },
 }
 
 /// The groups in an earlier collection.
@@ -276,6 +298,10 @@ pub struct SkipFacts {
     pub offsets: Range<Offset>,
     /// Whether the history proves it. If not, a consumer may have read them without a commit.
     pub is_certain: bool,
+    /// Whether the group may have read some of them.
+    pub is_bound: bool,
+    /// The number of committed records that the log has at these offsets.
+    pub records_left: Option<i64>,
     /// Whether the cause is that retention deleted them.
     pub is_overtaken: bool,
     /// Whether `group undo` takes the event back.

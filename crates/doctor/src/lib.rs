@@ -18,8 +18,8 @@ mod words;
 pub use elsewhere::Elsewhere;
 pub use expiry::expires;
 pub use facts::{
-    ClusterFacts, CommitFacts, Earlier, Facts, GroupFacts, GroupKind, Log, LogFacts, PartitionFacts,
-    Position, Replicas, Retention, SkipFacts, SuspectFacts, Suspicion, TopicFacts,
+    Blindness, ClusterFacts, CommitFacts, Earlier, Facts, GroupFacts, GroupKind, Log, LogFacts,
+    PartitionFacts, Position, Replicas, Retention, SkipFacts, SuspectFacts, Suspicion, TopicFacts,
 };
 pub use finding::{Command, Finding, Fix, Severity, Subject};
 pub use info::{Need, RuleInfo};

@@ -27,6 +27,8 @@ pub(crate) fn well() -> Facts {
     };
     Facts {
         cluster: ClusterFacts {
+            is_disk_full: false,
+            blindness: Vec::new(),
             address: "broker:9092".to_owned(),
             is_redpanda: false,
             brokers: 3,

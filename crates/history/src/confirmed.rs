@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_model::{Offset, Timestamp};
 
+use crate::event::OWN_CLIENT_ID;
+use crate::reader::Evidence;
 use crate::{Event, EventKind, History, Members, Move, Place, Skip};
 
 /// How far the time of an operation may be from that of its commit. They come from different clocks.
 pub const CONFIRMED_WITHIN_MS: i64 = 5 * 60_000;
-/// The client id with which the commands commit, unless the user sets another.
-pub const OWN_CLIENT_ID: &str = "milepost";
 
 /// A person has confirmed a plan that moves a partition. It stands for one commit: that from this offset which is nearest in time.
 #[derive(Clone, Debug)]
@@ -41,7 +41,7 @@ impl Event {
 }
 
 impl History {
-    /// The skips of [`History::skips`] without those that a plan of milepost has shown.
+    /// The skips of [`History::skips`] without those that a plan of milepost has shown, or that somebody has acknowledged.
     #[must_use]
     pub fn unconfirmed_skips(&self, now: Timestamp, confirmations: &[Confirmation]) -> Vec<Skip<'_>> {
         let mut skips = self.skips(now);
@@ -50,10 +50,14 @@ impl History {
         for event in events.values().flatten().filter(|event| event.is_own()) {
             confirmed.extend(event.moves.iter().map(|one| (&*event.group, &one.place, event.time)));
         }
-        for Confirmation { group, place, from, time } in confirmations {
-            let Some(events) = events.get(group.as_str()) else { continue };
+        let plans = self.acknowledgements.iter().filter(|one| one.until.is_none());
+        let shared = plans
+            .flat_map(|plan| plan.ranges.iter().map(|one| (&*plan.group, &one.place, one.from, plan.time)));
+        let own = confirmations.iter().map(|one| (&*one.group, &one.place, one.from, one.time));
+        for (group, place, from, time) in shared.chain(own) {
+            let Some(events) = events.get(group) else { continue };
             let distance = |commit: &Commit| commit.time.0.abs_diff(time.0);
-            let nearest = commits(events, place).filter(|commit| commit.from == *from).min_by_key(distance);
+            let nearest = commits(events, place).filter(|commit| commit.from == from).min_by_key(distance);
             if let Some(commit) = nearest.filter(|one| distance(one) <= CONFIRMED_WITHIN_MS.unsigned_abs()) {
                 confirmed.insert((group, place, commit.time));
             }
@@ -62,7 +66,36 @@ impl History {
             !commit_of(skip, &events)
                 .is_some_and(|commit| confirmed.contains(&(&*skip.event.group, skip.place, commit.time)))
         });
+        self.drop_acknowledged(&mut skips);
+        // A row of small resets has one cause, and the undo of the first brings all back.
+        skips.dedup_by(|later, earlier| {
+            let is_row = [later.event.kind, earlier.event.kind] == [EventKind::Reset; 2]
+                && later.evidence != Evidence::Certain
+                && (&later.event.group, later.place, later.evidence, later.offsets.start)
+                    == (&earlier.event.group, earlier.place, earlier.evidence, earlier.offsets.end);
+            if is_row {
+                (earlier.offsets.end, earlier.time) = (later.offsets.end, later.time);
+            }
+            is_row
+        });
         skips
+    }
+
+    fn drop_acknowledged(&self, skips: &mut Vec<Skip<'_>>) {
+        let mut ranges: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for one in &self.acknowledgements {
+            for range in &one.ranges {
+                ranges.entry((&*one.group, &range.place)).or_default().push((one.until, range));
+            }
+        }
+        skips.retain(|skip| {
+            let mut of_place = ranges.get(&(&*skip.event.group, skip.place)).into_iter().flatten();
+            !of_place.any(|(until, range)| {
+                Some(skip.time) <= *until
+                    && range.from <= Some(skip.offsets.start)
+                    && skip.offsets.end <= range.to
+            })
+        });
     }
 }
 
@@ -113,7 +146,8 @@ fn commit_of(skip: &Skip<'_>, events: &ByGroup<'_>) -> Option<Commit> {
                 .filter_map(|event| moved(event, skip.place))
                 .find(|one| one.from == Some(skip.offsets.start))
         }
-        kind if kind.is_removal() => resumed(skip.event, skip.place),
+        EventKind::Jump => None,
+        _ if skip.event.move_in(skip.place)?.resumed.is_some() => resumed(skip.event, skip.place),
         _ => moved(skip.event, skip.place),
     }
 }

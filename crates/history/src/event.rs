@@ -6,7 +6,24 @@ use std::sync::Arc;
 
 use milepost_model::{Offset, PartitionIndex, Timestamp};
 
+use crate::delivery::Delivery;
 use crate::{Members, Place, Position, RecordId};
+
+/// The client id with which the commands commit, unless the user sets another.
+pub const OWN_CLIENT_ID: &str = "milepost";
+
+/// Whether this is the default client id of our command line, or of Java's admin client, which Kafka's tools use.
+#[inline]
+#[must_use]
+pub fn is_tool(client_id: &str) -> bool {
+    client_id == OWN_CLIENT_ID || client_id.starts_with("adminclient-")
+}
+
+/// Whether this is the client id with which MirrorMaker 2 copies offsets.
+#[must_use]
+pub fn is_mirror(client_id: &str) -> bool {
+    client_id.contains("checkpoint-target-admin")
+}
 
 /// A change of the positions of a group that is not ordinary progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,6 +73,8 @@ pub enum EventKind {
     /// Commits from outside come steadily, so consumers use `assign()`. What looked like resets since [`Event::previous`] was their
     /// progress. A [`crate::History`] has neither those nor this event.
     SelfAssigned,
+    /// A consumer's commit passed offsets that the server had not given to the group.
+    Jump,
 }
 
 impl EventKind {
@@ -71,6 +90,7 @@ impl EventKind {
             Self::Removal => "removal",
             Self::TopicDeletion => "topic-deletion",
             Self::Overtaken => "overtaken",
+            Self::Jump => "jump",
             Self::SelfAssigned => "self-assigned",
         }
     }
@@ -91,21 +111,46 @@ pub struct Move {
     pub before: Option<Position>,
     /// The position after. `None`: it was removed.
     pub after: Option<Position>,
-    /// For a first commit: where the consumer began to read, if the server saw that.
+    /// From where the consumer has read on to this commit, if the server saw that.
     pub began: Option<Offset>,
-    /// For a removal or an overtaking: the first commit after it. The reader sets it.
+    /// What the group was given before that.
+    pub delivery: Delivery,
+    /// For a first commit: whether all records of the partition were written after the group began.
+    pub is_new_log: bool,
+    /// For a reset: whether the same committer went on steadily from there. The reader sets it.
+    pub is_continued: bool,
+    /// For a removal, an overtaking or an offset outside the log: the first commit after it. The reader sets it.
     pub resumed: Option<Resumed>,
 }
 
 impl Move {
-    pub(crate) fn new(place: Place, before: Option<Position>, after: Option<Position>) -> Self {
-        Self { place, before, after, began: None, resumed: None }
+    /// From this many commits from outside in a row, the committer is a mirror or a consumer, and no person.
+    pub(crate) const LONG_ROW: u8 = 20;
+
+    /// A move of which only the positions are known.
+    #[must_use]
+    pub fn new(place: Place, before: Option<Position>, after: Option<Position>) -> Self {
+        Self {
+            place,
+            before,
+            after,
+            began: None,
+            delivery: Delivery::Unknown,
+            is_new_log: false,
+            is_continued: false,
+            resumed: None,
+        }
     }
 
     /// The offsets before and after, if it has both.
     #[must_use]
     pub fn offsets(&self) -> Option<(Offset, Offset)> {
         Some((self.before.as_ref()?.offset, self.after.as_ref()?.offset))
+    }
+
+    /// Whether the server saw a consumer leave offsets out, and read on to this commit.
+    pub(crate) fn is_jump(&self) -> bool {
+        self.delivery.is_miss() && self.began < self.after.as_ref().map(|after| after.offset)
     }
 
     /// Whether it lowered the offset.
@@ -115,7 +160,7 @@ impl Move {
     }
 }
 
-/// The first commit after a removal or an overtaking.
+/// The first commit after a group had no usable position.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Resumed {
     /// Its time.
@@ -124,6 +169,8 @@ pub struct Resumed {
     pub position: Position,
     /// Where the consumer began to read, if the server saw that.
     pub began: Option<Offset>,
+    /// What the group was given before that.
+    pub delivery: Delivery,
     /// Whether the group had members.
     pub members: Members,
 }
@@ -148,7 +195,10 @@ impl Event {
     #[must_use]
     pub fn id(&self) -> EventId {
         let numbers = [self.time.0, self.record.map_or(-1, |record| record.offset.0)];
-        let start = crc32c::crc32c_append(u32::from(self.kind.is_removal()), self.group.as_bytes());
+        let start = crc32c::crc32c_append(
+            if self.kind == EventKind::Jump { 2 } else { u32::from(self.kind.is_removal()) },
+            self.group.as_bytes(),
+        );
         EventId(numbers.iter().fold(start, |sum, number| crc32c::crc32c_append(sum, &number.to_be_bytes())))
     }
 }

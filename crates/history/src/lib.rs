@@ -6,7 +6,9 @@
 //! The crate does no I/O and reads no clock. The server keeps the three logs in its journal, and `milepost record` in a folder or a
 //! topic.
 
+mod acknowledgement;
 mod confirmed;
+mod delivery;
 mod event;
 mod format;
 mod planted_bug;
@@ -17,13 +19,17 @@ mod series;
 pub mod settled;
 mod tier;
 
-pub use confirmed::{CONFIRMED_WITHIN_MS, Confirmation, OWN_CLIENT_ID};
-pub use event::{Actor, Event, EventId, EventKind, Gap, GapReason, Move, Resumed};
+pub use acknowledgement::{AcknowledgedRange, Acknowledgement};
+pub use confirmed::{CONFIRMED_WITHIN_MS, Confirmation};
+pub use delivery::{Advance, Delivery};
+pub use event::{
+    Actor, Event, EventId, EventKind, Gap, GapReason, Move, OWN_CLIENT_ID, Resumed, is_mirror, is_tool,
+};
 pub use format::damage::Damage;
 pub use format::notes::{NOTE_BYTES_MAX, for_each_note, seal_notes};
 pub use format::{CHUNK_BYTES_MAX, Chunk, ChunkHeader, Filter, FormatError, HEADER_BYTES, extract};
 pub use planted_bug::PlantedBug;
 pub use position::{LogEnds, Members, Place, Position, RecordId};
 pub use reader::{Evidence, History, LogPoint, PastPosition, Point, Query, Reader, SKIP_LASTS_MS, Skip};
-pub use recorder::{Cause, Context, NoContext, Recorder, Restore, Settings};
+pub use recorder::{Cause, Context, NoContext, Recorder, Restore, Settings, Stored};
 pub use tier::Tier;

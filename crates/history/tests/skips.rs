@@ -1,7 +1,7 @@
 //! Which events are skips, and how sure they are.
 
-use milepost_history::Evidence::{Certain, Possible};
-use milepost_history::{Actor, Context, EventKind, Evidence, LogEnds, Place};
+use milepost_history::Evidence::{self, Certain, Possible};
+use milepost_history::{Actor, Context, EventKind, LogEnds, Place};
 use milepost_model::{Offset, PartitionIndex};
 
 use crate::rig::{DAY_MS, HOUR_MS, MINUTE_MS, Rig};
@@ -13,6 +13,13 @@ fn skips(rig: &mut Rig) -> Vec<(i64, i64, Evidence)> {
         .iter()
         .map(|skip| (skip.offsets.start.0, skip.offsets.end.0, skip.evidence))
         .collect()
+}
+
+/// A tool commits without a leader epoch.
+fn reset(rig: &mut Rig, offset: i64) {
+    let epoch = rig.leader_epoch.take();
+    rig.commit("g", &[(0, offset)]);
+    rig.leader_epoch = epoch;
 }
 
 fn note_start(rig: &mut Rig, start: i64) {
@@ -30,14 +37,14 @@ fn note_start(rig: &mut Rig, start: i64) {
 fn a_jump_of_an_empty_group_is_a_skip_until_it_is_undone() {
     let mut rig = Rig::new();
     rig.consume("g", &[(0, 100)]);
-    rig.commit("g", &[(0, 610)]);
+    reset(&mut rig, 610);
     rig.consume("g", &[(0, 700)]);
     assert_eq!(skips(&mut rig), [(100, 610, Certain)]);
     rig.commit("g", &[(0, 400)]);
     assert_eq!(skips(&mut rig), [(100, 400, Certain)]);
     rig.commit("g", &[(0, 100)]);
     assert_eq!(skips(&mut rig), []);
-    rig.commit("g", &[(0, 650)]);
+    reset(&mut rig, 650);
     rig.wait(6 * DAY_MS);
     assert_eq!(skips(&mut rig), [(100, 650, Certain)]);
     rig.wait(DAY_MS);
@@ -52,7 +59,7 @@ fn the_undo_of_a_rewind_skips_nothing() {
     rig.commit("g", &[(0, 100)]);
     assert_eq!(skips(&mut rig), []);
     rig.commit("g", &[(0, 0)]);
-    rig.commit("g", &[(0, 130)]);
+    reset(&mut rig, 130);
     assert_eq!(skips(&mut rig), [(100, 130, Certain)]);
 }
 
@@ -144,4 +151,37 @@ fn a_day_of_ordinary_load_gives_no_false_alarm() {
     rig.wait(2 * HOUR_MS);
     rig.commit("assigns-since-noon", &[(0, 3_000_000)]);
     assert_eq!(skips(&mut rig).len(), 1);
+}
+
+#[test]
+fn a_row_of_resets_proves_less_the_longer_it_gets() {
+    let mut rig = Rig::new();
+    rig.consume("g", &[(0, 100)]);
+    for step in 1..=30 {
+        reset(&mut rig, 100 + 20 * step);
+        let history = rig.history();
+        let found: Vec<_> = history
+            .unconfirmed_skips(rig.now, &[])
+            .iter()
+            .map(|skip| (skip.count(), skip.evidence))
+            .collect();
+        match step {
+            2 => assert_eq!(found, [(20, Certain); 2]),
+            7 => assert_eq!(found, [(140, Possible)]),
+            30 => assert_eq!(found, [(20, Evidence::Unverified)]),
+            _ => {}
+        }
+    }
+}
+
+#[test]
+fn the_members_of_a_streams_group_are_followed() {
+    let (group, member) = (b"\0\x11\0\x01g".to_vec(), b"\0\x13\0\x01g\0\x01m".to_vec());
+    let mut rig = Rig::new();
+    rig.append(None, &[(group, Some(vec![0])), (member.clone(), Some(vec![0]))]);
+    rig.leader_epoch = None;
+    (1..=10).for_each(|step| rig.commit("g", &[(0, 10 * step)]));
+    rig.append(None, &[(member, None)]);
+    reset(&mut rig, 300);
+    assert_eq!(skips(&mut rig), [(100, 300, Possible)]);
 }

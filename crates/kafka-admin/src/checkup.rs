@@ -314,7 +314,10 @@ impl Checkup {
     }
 
     /// Adds the records that the groups have skipped.
-    pub fn note_skips(&mut self, skips: &[Skip<'_>]) {
+    ///
+    /// # Errors
+    /// [`ClientError::Stopped`].
+    pub fn note_skips(&mut self, cluster: &mut Cluster, skips: &[Skip<'_>]) -> Result<(), ClientError> {
         let mut by_group: BTreeMap<&str, Vec<doctor::SkipFacts>> = BTreeMap::new();
         for skip in skips {
             by_group.entry(&skip.event.group).or_default().push(recorded::skips::facts(skip));
@@ -322,6 +325,7 @@ impl Checkup {
         for group in &mut self.facts.groups {
             group.skips = by_group.remove(group.group.as_str()).unwrap_or_default();
         }
+        recorded::skips::count(cluster, &mut self.facts.groups)
     }
 
     /// Collects facts about the existing topics for which groups have committed offsets.

@@ -2,7 +2,7 @@
 //!
 //! What cannot be read is missing and counted. A broker that does not answer hides its own groups and partitions, and no others.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use milepost_client::{ClientError, Cluster, Metadata, PartitionMetadata, TopicPartition};
@@ -40,17 +40,21 @@ pub fn collect(
     expiries: &mut Expiries,
     observer: collect::Observer<'_>,
 ) -> Result<Exported, ClientError> {
-    let mut collected = Collected::new(series_max);
-    let names: BTreeSet<&str> = groups.iter().copied().collect();
-    skipped
-        .iter()
-        .filter(|one| names.contains(&*one.group))
-        .for_each(|one| collected.add_skipped(one.clone()));
+    let collected = Collected::new(series_max);
+    let mut skips: BTreeMap<&str, Vec<&Skipped>> = BTreeMap::new();
+    skipped.iter().for_each(|one| skips.entry(&one.group).or_default().push(one));
     let mut exported = Exported { collected, missing: 0, reasons: Vec::new() };
     for part in groups.chunks(GROUPS_AT_ONCE) {
         let found = collect::groups(cluster, part, Detail::Members)?;
         observer(cluster, &found)?;
         for facts in found {
+            let is_open = |one: &&Skipped| {
+                facts.unknown.is_some()
+                    || facts.partitions.iter().any(|known| known.partition.topic == one.topic)
+            };
+            for one in skips.remove(facts.group.as_str()).into_iter().flatten().filter(is_open) {
+                exported.collected.add_skipped(one.clone());
+            }
             exported.add_group(facts, expiries);
         }
     }

@@ -82,6 +82,7 @@ apis! {
     DeleteGroups: delete_groups, InOrder, ByWrite, [group: DELETE], groups::deleted;
     DescribeSuspectCommits: describe_suspect_commits, InOrder, Needed, [group: DESCRIBE, topic: DESCRIBE], nothing;
     ReadHistory: read_history, Reads, Needed, [group: DESCRIBE, topic: DESCRIBE], nothing;
+    AcknowledgeSkips: acknowledge_skips, InOrder, Needed, [group: READ, topic: READ], nothing;
 
     // Transactions
     InitProducerId: init_producer_id, InOrder, ByWrite, [transactional_id: WRITE, cluster: WRITE_IDEMPOTENTLY], nothing;

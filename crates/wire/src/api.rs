@@ -4,9 +4,10 @@ use std::fmt;
 
 use crate::errors::DecodeError;
 use crate::messages::{
-    add_offsets_to_txn::AddOffsetsToTxnRequest, add_partitions_to_txn::AddPartitionsToTxnRequest,
-    alter_client_quotas::AlterClientQuotasRequest, alter_cluster::AlterClusterRequest,
-    alter_configs::AlterConfigsRequest, alter_partition_reassignments::AlterPartitionReassignmentsRequest,
+    acknowledge_skips::AcknowledgeSkipsRequest, add_offsets_to_txn::AddOffsetsToTxnRequest,
+    add_partitions_to_txn::AddPartitionsToTxnRequest, alter_client_quotas::AlterClientQuotasRequest,
+    alter_cluster::AlterClusterRequest, alter_configs::AlterConfigsRequest,
+    alter_partition_reassignments::AlterPartitionReassignmentsRequest,
     alter_replica_log_dirs::AlterReplicaLogDirsRequest,
     alter_user_scram_credentials::AlterUserScramCredentialsRequest, api_versions::ApiVersionsRequest,
     consumer_group_describe::ConsumerGroupDescribeRequest,
@@ -213,6 +214,7 @@ apis! {
     AlterCluster         = 32001, advertised 0, served 0 - 0, flexible Some(0), AlterClusterRequest<'a>;
     ReadHistory          = 32002, advertised 0, served 0 - 0, flexible Some(0), ReadHistoryRequest<'a>;
     DescribeSuspectCommits = 32003, advertised 0, served 0 - 0, flexible Some(0), DescribeSuspectCommitsRequest<'a>;
+    AcknowledgeSkips     = 32004, advertised 0, served 0 - 0, flexible Some(0), AcknowledgeSkipsRequest<'a>;
 
     @known
     ShareGroupDescribe   = 77, known 1 - 1, flexible Some(0);

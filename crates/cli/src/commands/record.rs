@@ -60,9 +60,12 @@ pub(super) struct RecordingFlags {
     sample_interval: Duration,
     /// Time between two polls
     ///
-    /// The recorder polls other systems, and Kafka if __consumer_offsets is forbidden.
+    /// The recorder polls other systems, and Kafka if __consumer_offsets is forbidden or hidden.
     #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = parse_interval, help_heading = HEADING, hide_short_help = true)]
     poll_interval: Duration,
+    /// Poll a Kafka cluster, even if __consumer_offsets can be read
+    #[arg(long, help_heading = HEADING, hide_short_help = true)]
+    poll: bool,
     /// Keep events and coarse samples for this long
     #[arg(long, value_name = "DURATION", default_value = "90d", value_parser = parse_retention::<RETENTION_HOURS_MIN>, help_heading = HEADING, hide_short_help = true)]
     retention: i64,
@@ -117,6 +120,7 @@ impl RecordingFlags {
         Ok(Options {
             location: location.ok_or_else(|| Failure::Usage(NO_HOME.to_owned()))?,
             limits: self.limits(),
+            always_polls: self.poll,
             interval: self.sample_interval,
             poll_interval: self.poll_interval,
         })

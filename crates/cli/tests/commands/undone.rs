@@ -41,8 +41,11 @@ fn offsets(offsets: &[(i32, i64)], is_member: bool) -> BTreeMap<TopicPartition, 
     offsets.iter().map(one).collect()
 }
 
-/// A member of `g` commits these offsets of `t` without reading, and leaves.
+/// A member of `g` commits these offsets of `t` for another program that has read them, and leaves.
 fn consume(server: &Server, to: &[(i32, i64)]) {
+    let config = server.folder.path().join("worker.properties");
+    std::fs::write(&config, "client.id=worker\n").unwrap();
+    server.run(&["consume", "t", "--until-end", "--client-config", config.to_str().unwrap()]).ok();
     let mut cluster = client(server);
     let mut member = GroupMember::new(&mut cluster, GroupOptions::new("g"), &["t".to_owned()]).unwrap();
     while !matches!(member.poll(&mut cluster, Duration::from_secs(1)).unwrap(), GroupEvent::Assigned(_)) {}

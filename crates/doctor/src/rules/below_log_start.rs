@@ -10,7 +10,10 @@ pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
         id: "below-log-start",
         severity: Severity::Critical,
-        exceptions: &[],
+        exceptions: &[(
+            Severity::Warning,
+            "for a single offset, which may have been the marker of a transaction",
+        )],
         needs: None,
         finds: "the next record to read is already deleted",
         why: "the records in between are lost; when the group next starts, auto.offset.reset applies, which may skip or repeat many more",
@@ -20,7 +23,14 @@ pub(super) const RULE: Rule = Rule {
 };
 
 fn check(facts: &Facts) -> Vec<Hit> {
-    super::partitions(facts, hit)
+    let is_single = |one: &PartitionFacts| one.ends().map(|(start, _)| start.plus(-1)) == one.committed();
+    let mut hits = super::partitions(facts, |group, one| hit(group, one).filter(|_| !is_single(one)));
+    // Only if records wait can `auto.offset.reset` skip any.
+    let singles = super::partitions(facts, |group, one| {
+        hit(group, one).filter(|_| is_single(one) && one.waiting().is_some())
+    });
+    hits.extend(singles.into_iter().map(|hit| Hit { severity: Some(Severity::Warning), ..hit }));
+    hits
 }
 
 fn hit(group: &GroupFacts, one: &PartitionFacts) -> Option<(String, Fix)> {
@@ -30,7 +40,7 @@ fn hit(group: &GroupFacts, one: &PartitionFacts) -> Option<(String, Fix)> {
     }
     let deleted = counted(start.0 - offset.0, "unread record");
     let message = format!(
-        "retention deleted {deleted}: the committed offset is {offset}, but the log starts at {start}"
+        "retention deleted up to {deleted}: the committed offset is {offset}, but the log starts at {start}"
     );
     let reset = Command::new("group reset", &[&group.group, "earliest"]).of_topic(one.name());
     Some((message, super::moving(group, reset)))
@@ -47,7 +57,7 @@ mod tests {
         let at = |offset| findings(&RULE, |facts| facts.groups[0].partitions = vec![partition(0, offset)]);
         assert_eq!(
             at(1),
-            ["retention deleted 1 unread record: the committed offset is 1, but the log starts at 2"]
+            ["retention deleted up to 1 unread record: the committed offset is 1, but the log starts at 2"]
         );
         assert!(at(2).is_empty());
     }

@@ -2,8 +2,10 @@
 
 mod below_log_start;
 mod beyond_log_end;
+mod blind_history;
 mod commit_storm;
 mod commit_without_epoch;
+mod commits_refused;
 mod commits_without_progress;
 mod connector_not_running;
 mod constant_lag_of_one;
@@ -44,7 +46,7 @@ mod unmoved_between_looks;
 mod unread_topic;
 
 use crate::facts::{Facts, GroupFacts, PartitionFacts, SuspectFacts};
-use crate::finding::{Command, Finding, Fix, Subject};
+use crate::finding::{Command, Finding, Fix, Severity, Subject};
 use crate::info::RuleInfo;
 use crate::time::DAY_MS;
 
@@ -60,6 +62,7 @@ pub struct Rule {
 pub const RULES: &[Rule] = &[
     offsets_topic_one_replica::RULE,
     store_without_standby::RULE,
+    commits_refused::RULE,
     offsets_topic_below_min_in_sync::RULE,
     offsets_topic_under_replicated::RULE,
     offsets_topic_not_compacted::RULE,
@@ -73,6 +76,7 @@ pub const RULES: &[Rule] = &[
     partition_offline::RULE,
     below_log_start::RULE,
     skipped_records::RULE,
+    blind_history::RULE,
     shrinking_margin::RULE,
     beyond_log_end::RULE,
     topic_gone::RULE,
@@ -127,7 +131,7 @@ impl Rule {
     pub(crate) fn find(&self, facts: &Facts) -> Vec<Finding> {
         let finding = |hit: Hit| Finding {
             rule: self.info.id,
-            severity: self.info.severity,
+            severity: hit.severity.unwrap_or(self.info.severity),
             subject: hit.subject,
             message: hit.message,
             why: self.info.why,
@@ -144,11 +148,13 @@ pub(crate) struct Hit {
     message: String,
     fix: Fix,
     read: Option<Command>,
+    /// If it is not that of the rule.
+    severity: Option<Severity>,
 }
 
 impl Hit {
     fn cluster(message: String, fix: Fix) -> Self {
-        Self { subject: Subject::default(), message, fix, read: None }
+        Self { subject: Subject::default(), message, fix, read: None, severity: None }
     }
 
     fn topic(topic: &str, message: String, fix: Fix) -> Self {
@@ -157,6 +163,7 @@ impl Hit {
             message,
             fix,
             read: None,
+            severity: None,
         }
     }
 
@@ -179,6 +186,7 @@ fn groups(facts: &Facts, hit: impl Fn(&GroupFacts) -> Option<(String, Fix)>) -> 
             message,
             fix,
             read: None,
+            severity: None,
         })
     };
     facts.groups.iter().filter_map(of_one).collect()
@@ -198,7 +206,7 @@ fn partitions(
                 topic: Some(one.topic.clone()),
                 partition: Some(one.partition),
             };
-            Some(Hit { subject, message, fix, read: None })
+            Some(Hit { subject, message, fix, read: None, severity: None })
         };
         group.partitions.iter().filter_map(of_one)
     };
@@ -217,6 +225,7 @@ fn suspects(facts: &Facts, hit: fn(&GroupFacts, &SuspectFacts) -> Option<(String
             message,
             fix,
             read: None,
+            severity: None,
         })
     };
     recent.filter_map(of_one).collect()

@@ -40,7 +40,13 @@ fn offsets_partition(one: &Replicas) -> Hit {
         partition: Some(one.partition),
         ..Subject::default()
     };
-    Hit { subject, message: says(OFFSETS_TOPIC, one.partition), fix: Fix::ByHand(FIX.to_owned()), read: None }
+    Hit {
+        subject,
+        message: says(OFFSETS_TOPIC, one.partition),
+        fix: Fix::ByHand(FIX.to_owned()),
+        read: None,
+        severity: None,
+    }
 }
 
 fn says(topic: &str, partition: PartitionIndex) -> String {

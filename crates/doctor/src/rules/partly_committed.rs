@@ -45,7 +45,7 @@ fn hit(group: &GroupFacts, partitions: &[PartitionFacts]) -> Option<Hit> {
         partition: (lacking.len() == 1).then_some(first.partition),
     };
     let fix = Command::new("group reset", &[&group.group, "earliest"]).of_topic(names).into();
-    Some(Hit { subject, message, fix, read: None })
+    Some(Hit { subject, message, fix, read: None, severity: None })
 }
 
 /// The number of waiting records, if there are any and no offset is committed.

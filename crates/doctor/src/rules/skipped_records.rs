@@ -14,11 +14,11 @@ pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
         id: "skipped-records",
         severity: Severity::Critical,
-        exceptions: &[],
+        exceptions: &[(Severity::Warning, "if it only may have")],
         needs: Some(Need::History),
-        finds: "the group [skipped records](../history.md#skipped-records), or may have, after a reset, a deletion, an expiry or retention; [some skips leave no finding](../history.md#skips-that-milepost-does-not-notice)",
+        finds: "the group [skipped records](../history.md#skipped-records), or may have, after a reset, a deletion, an expiry, retention or a jump of its consumer; [some skips leave no finding](../history.md#skips-that-milepost-does-not-notice)",
         why: "the group continues after these records and will not read them; its lag does not show that",
-        fix: "if the records still exist, go back with the `group undo` or `group reset` in the finding; otherwise produce them again from their source",
+        fix: "if the records still exist, go back with the `group undo` or `group reset` in the finding; otherwise produce them again from their source; `milepost group acknowledge` accepts the loss",
     },
     check,
 };
@@ -35,11 +35,12 @@ fn of_group(group: &GroupFacts) -> Vec<Hit> {
     };
     let skips = group.skips.iter().map(|skip| (skip, partition(skip)));
     let skips = skips.map(|(skip, one)| (within_log(skip, one), one));
-    let skips: Vec<_> = skips.filter(|(skip, one)| !skip.offsets.is_empty() && is_open(skip, *one)).collect();
+    let skips: Vec<_> =
+        skips.filter(|(skip, one)| count(skip, *one) > 0 && is_open(group, skip, *one)).collect();
     let mut totals: BTreeMap<(&str, bool), (usize, i64)> = BTreeMap::new();
-    for (skip, _) in &skips {
+    for (skip, one) in &skips {
         let (partitions, records) = totals.entry((&skip.event, skip.is_overtaken)).or_default();
-        (*partitions, *records) = (*partitions + 1, records.saturating_add(count(skip)));
+        (*partitions, *records) = (*partitions + 1, records.saturating_add(count(skip, *one)));
     }
     let fixes = fixes(&group.group, &skips);
     let hit = |(skip, one): &(SkipFacts, Option<&PartitionFacts>)| {
@@ -88,13 +89,19 @@ fn first_left(skip: &SkipFacts, one: Option<&PartitionFacts>) -> Option<Offset> 
     Some(one?.ends()?.0.clamp(skip.offsets.start, skip.offsets.end))
 }
 
-fn count(skip: &SkipFacts) -> i64 {
-    skip.offsets.end.0 - skip.offsets.start.0
+/// The records in the log, and each offset of which it is not known whether it had one.
+fn count(skip: &SkipFacts, one: Option<&PartitionFacts>) -> i64 {
+    match skip.records_left {
+        Some(left) => left + first_left(skip, one).map_or(0, |first| first.0 - skip.offsets.start.0),
+        None => skip.offsets.end.0 - skip.offsets.start.0,
+    }
 }
 
 /// Whether a skip is still worth a finding.
-fn is_open(skip: &SkipFacts, one: Option<&PartitionFacts>) -> bool {
-    let Some(one) = one else { return true };
+fn is_open(group: &GroupFacts, skip: &SkipFacts, one: Option<&PartitionFacts>) -> bool {
+    let Some(one) = one else {
+        return group.state.is_none() || group.partitions.iter().any(|one| one.topic == skip.topic);
+    };
     let start = one.ends().map(|(start, _)| start);
     if skip.is_overtaken {
         // `below-log-start` reports a group that is still there.
@@ -121,14 +128,18 @@ fn hit(
         Some(_) if left == end => "retention has deleted them".to_owned(),
         Some(_) => format!("retention has deleted {} of them", left.0 - first.0),
     };
-    let verb = if skip.is_certain { "skipped" } else { "may have skipped up to" };
+    let verb = match skip.records_left {
+        _ if !skip.is_certain => "may have skipped up to",
+        Some(_) if left == first && !skip.is_bound => "skipped",
+        _ => "skipped up to",
+    };
     let in_all = match total {
         (1, _) => String::new(),
         (partitions, records) => format!("; {records} in all {partitions} partitions"),
     };
     let message = format!(
         "{verb} {} of {}:{} (offsets {first} to {}{in_all}) with {}; {state}",
-        counted(count(skip), "record"),
+        counted(count(skip, one), "record"),
         skip.topic,
         skip.partition,
         end.plus(-1),
@@ -138,8 +149,8 @@ fn hit(
         let command = Command::new("consume", &[&skip.topic]).with("--partition", skip.partition.to_string());
         command
             .with("--from", left.to_string())
-            .with("--count", (end.0 - left.0).to_string())
-            .flag("--until-end")
+            .with("--until", end.to_string())
+            .with("--isolation", "read-committed")
     });
     let fix = match fix.filter(|_| read.is_some()) {
         Some(command) => command.clone().into(),
@@ -148,7 +159,13 @@ fn hit(
         }
     };
     let (topic, partition) = (Some(skip.topic.clone()), Some(skip.partition));
-    Hit { subject: Subject { group: Some(group.group.clone()), topic, partition }, message, fix, read }
+    Hit {
+        subject: Subject { group: Some(group.group.clone()), topic, partition },
+        message,
+        fix,
+        read,
+        severity: (!skip.is_certain).then_some(Severity::Warning),
+    }
 }
 
 #[cfg(test)]
@@ -163,6 +180,8 @@ mod tests {
             partition: PartitionIndex(0),
             offsets: Offset(first)..Offset(end),
             is_certain: true,
+            is_bound: false,
+            records_left: None,
             is_overtaken: false,
             is_undoable: true,
             has_gone_back: false,
@@ -177,9 +196,11 @@ mod tests {
 
     #[test]
     fn a_skip_has_its_range_its_evidence_and_the_fate_of_its_records() {
+        assert!(found(skip(2, 5))[0].starts_with("skipped up to 3 records"));
+        assert!(found(SkipFacts { records_left: Some(0), ..skip(2, 5) }).is_empty());
         assert_eq!(
-            found(skip(2, 5)),
-            ["skipped 3 records of t:0 (offsets 2 to 4) with the reset; they still exist"]
+            found(SkipFacts { records_left: Some(2), ..skip(2, 5) }),
+            ["skipped 2 records of t:0 (offsets 2 to 4) with the reset; they still exist"]
         );
         assert_eq!(
             found(SkipFacts { is_certain: false, ..skip(1, 5) }),
@@ -201,15 +222,15 @@ mod tests {
         assert!(found[1].message.ends_with("whether they still exist is unknown"), "{found:?}");
         assert_eq!(found[0].fix, Command::new("group undo", &["g"]).with("--event", "1").into());
         let read =
-            Command::new("consume", &["t"]).with("--partition", "0").with("--from", "2").with("--count", "3");
-        assert_eq!(found[0].read, Some(read.flag("--until-end")));
+            Command::new("consume", &["t"]).with("--partition", "0").with("--from", "2").with("--until", "5");
+        assert_eq!(found[0].read, Some(read.with("--isolation", "read-committed")));
     }
 
     #[test]
     fn offsets_beyond_the_end_of_the_log_are_no_records() {
         assert_eq!(
             found(skip(2, 5000)),
-            ["skipped 8 records of t:0 (offsets 2 to 9) with the reset; they still exist"]
+            ["skipped up to 8 records of t:0 (offsets 2 to 9) with the reset; they still exist"]
         );
         assert!(found(skip(10, 5000)).is_empty());
     }

@@ -1,4 +1,7 @@
 //! The bodies of events and gaps. They depend on no other entry.
+//!
+//! Format level 5 adds jumps and deliveries, in bits that version 0.1.2 ignores. It takes a jump for a start with an earlier position,
+//! which it leaves out.
 
 use std::sync::Arc;
 
@@ -6,6 +9,7 @@ use milepost_model::{LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId};
 
 use super::bytes::{Input, put_bytes, put_optional, put_signed};
 use super::{Entry, FormatError, KAFKA_NOTATION, Kind, check_notation};
+use crate::delivery::Delivery;
 use crate::{Actor, Event, EventKind, Gap, GapReason, Members, Move, Place, Position, RecordId};
 
 // The index in each table is the stored number, so new values go to the end.
@@ -20,6 +24,8 @@ const KINDS: [EventKind; 9] = [
     EventKind::Overtaken,
     EventKind::SelfAssigned,
 ];
+const DELIVERIES: [Delivery; 5] =
+    [Delivery::Unknown, Delivery::All, Delivery::Nothing, Delivery::Part, Delivery::ToOthers];
 const MEMBERS: [Members; 3] = [Members::Never, Members::Empty, Members::Active];
 const REASONS: [GapReason; 6] = [
     GapReason::Compacted,
@@ -84,10 +90,14 @@ pub(super) fn topic_id(input: &mut Input<'_>) -> Result<Option<TopicId>, FormatE
 }
 
 pub(crate) fn encode_event(event: &Event, out: &mut Vec<u8>) {
-    put_choice(out, &KINDS, &event.kind);
+    let is_jump = event.kind == EventKind::Jump;
+    put_choice(out, &KINDS, if is_jump { &EventKind::Start } else { &event.kind });
     put_choice(out, &MEMBERS, &event.members);
     let principal = event.actor.as_ref().and_then(|actor| actor.principal.as_ref());
-    put_flags(out, [event.is_exact, event.is_group_gone, event.actor.is_some(), principal.is_some()]);
+    put_flags(
+        out,
+        [event.is_exact, event.is_group_gone, event.actor.is_some(), principal.is_some(), is_jump],
+    );
     put_signed(out, event.time.0);
     put_optional(out, event.previous.map(|time| event.time.0.wrapping_sub(time.0)));
     put_record(out, event.record);
@@ -98,7 +108,10 @@ pub(crate) fn encode_event(event: &Event, out: &mut Vec<u8>) {
         put_bytes(out, one.place.topic.as_bytes());
         put_signed(out, one.place.partition.0);
         put_optional(out, one.began.map(|offset| offset.0));
-        put_flags(out, [one.before.is_some(), one.after.is_some()]);
+        let delivery =
+            DELIVERIES.iter().position(|known| *known == one.delivery).expect("the table has all values");
+        let [low, middle, high] = [1, 2, 4].map(|bit| delivery & bit != 0);
+        put_flags(out, [one.before.is_some(), one.after.is_some(), one.is_new_log, low, middle, high]);
         for position in one.before.iter().chain(&one.after) {
             put_signed(out, position.offset.0);
             put_detail(out, position.leader_epoch, position.metadata.as_deref());
@@ -110,7 +123,8 @@ pub(crate) fn encode_event(event: &Event, out: &mut Vec<u8>) {
 pub(crate) fn decode_event(entry: Entry<'_>) -> Result<Event, FormatError> {
     let input = &mut Input(entry.body);
     let (kind, members) = (choice(input, &KINDS)?, choice(input, &MEMBERS)?);
-    let [is_exact, is_group_gone, has_actor, has_principal] = flags(input)?;
+    let [is_exact, is_group_gone, has_actor, has_principal, is_jump] = flags(input)?;
+    let kind = if is_jump { EventKind::Jump } else { kind };
     let time = Timestamp(input.signed()?);
     let previous = input.optional()?.map(|age_ms| Timestamp(time.0.wrapping_sub(age_ms)));
     let record = record(input)?;
@@ -128,10 +142,12 @@ pub(crate) fn decode_event(entry: Entry<'_>) -> Result<Event, FormatError> {
         let place =
             Place::new(known.map_or_else(|| name.into(), Arc::clone), PartitionIndex(input.signed()?));
         let began = input.optional()?.map(Offset);
-        let [has_before, has_after] = flags(input)?;
+        let [has_before, has_after, is_new_log, low, middle, high] = flags(input)?;
+        let delivery = usize::from(low) + 2 * usize::from(middle) + 4 * usize::from(high);
+        let delivery = DELIVERIES.get(delivery).copied().unwrap_or_default();
         let before = has_before.then(|| position(input)).transpose()?;
         let after = has_after.then(|| position(input)).transpose()?;
-        moves.push(Move { began, ..Move::new(place, before, after) });
+        moves.push(Move { began, delivery, is_new_log, ..Move::new(place, before, after) });
     }
     let group = entry.name.into();
     Ok(Event { group, kind, time, previous, record, members, is_exact, is_group_gone, actor, moves })

@@ -26,9 +26,16 @@ pub fn extract(chunk: &[u8], filter: &mut dyn Filter) -> Result<Option<Chunk>, F
         match entry.kind {
             Kind::Gap | Kind::Cursor => entry.put(&mut kept),
             Kind::LogSample if filter.keeps_logs_of(entry.name) => entry.put(&mut kept),
-            Kind::LogSample | Kind::Note => {}
+            Kind::LogSample => {}
             _ if !filter.keeps_group(entry.name) => {}
             Kind::GroupGap => entry.put(&mut kept),
+            Kind::Note => {
+                if let Some(mut one) = super::acknowledgements::decode(entry)? {
+                    one.ranges.retain(|range| filter.keeps_positions_in(&range.place.topic));
+                    super::acknowledgements::encode(&one, &mut body);
+                    Entry { body: &body, ..entry }.put(&mut kept);
+                }
+            }
             Kind::GroupSample => {
                 samples::copy_lists(entry.body, |topic| filter.keeps_positions_in(topic), &mut body)?;
                 Entry { body: &body, ..entry }.put(&mut kept);

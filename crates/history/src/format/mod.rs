@@ -16,6 +16,7 @@
 //! Numbers in the header are big-endian. An entry is its kind, the name of its group or topic, and its body; both have a length, so a
 //! reader skips what it does not need. `events`, `samples`, `cursor` and `notes` describe the bodies.
 
+pub(crate) mod acknowledgements;
 mod bytes;
 pub(crate) mod cursor;
 pub(crate) mod damage;
@@ -28,6 +29,7 @@ use milepost_model::Timestamp;
 
 use crate::Tier;
 use bytes::{Input, put_bytes};
+
 pub use filter::{Filter, extract};
 
 const MAGIC: &[u8; 3] = b"MPH";
@@ -138,7 +140,7 @@ pub(crate) enum Kind {
     Cursor,
     GroupSample,
     LogSample,
-    /// About another system than Kafka.
+    /// About another system than Kafka, or an acknowledgement.
     Note,
 }
 

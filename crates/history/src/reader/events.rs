@@ -1,6 +1,6 @@
 //! Turns the events that recorders wrote into those that people see.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use milepost_model::Offset;
@@ -14,7 +14,14 @@ const PARTS_WITHIN_MS: i64 = 2_000;
 pub(super) fn in_order(mut events: Vec<Event>) -> Vec<Event> {
     let key = |event: &Event| {
         let first = event.moves.first().map(|one| one.place.clone());
-        (event.time, event.record, event.kind != EventKind::Overtaken, Arc::clone(&event.group), first)
+        (
+            event.time,
+            event.record,
+            event.kind != EventKind::Overtaken,
+            [EventKind::Jump, EventKind::SelfAssigned].map(|kind| event.kind == kind),
+            Arc::clone(&event.group),
+            first,
+        )
     };
     events.sort_by_cached_key(|event| (key(event), !event.is_exact, event.actor.is_none()));
     events.dedup_by(|later, earlier| key(later) == key(earlier));
@@ -29,6 +36,8 @@ struct Open {
     /// For each partition: the event that has removed its offset, or says that the start of the log has passed it.
     removed: BTreeMap<Place, usize>,
     overtaken: BTreeMap<Place, usize>,
+    /// For each partition: the last event, if it has moved the offset back.
+    lowered: BTreeMap<Place, usize>,
 }
 
 /// Joins the parts of an event, and a removal or an overtaking with the first commit after it. Drops the progress of consumers that use `assign()`.
@@ -55,6 +64,10 @@ pub(super) fn joined(events: Vec<Event>) -> Vec<Event> {
             open.removed.extend(places);
         } else if event.kind == EventKind::Overtaken {
             open.overtaken.extend(places);
+        } else {
+            open.lowered.extend(
+                event.moves.iter().filter(|one| one.is_backward()).map(|one| (one.place.clone(), index)),
+            );
         }
         if let Some(whole) = all.get_mut(index) {
             (whole.is_exact, whole.is_group_gone) = (whole.is_exact && event.is_exact, event.is_group_gone);
@@ -82,18 +95,29 @@ fn is_part(earlier: &Event, later: &Event) -> bool {
         && later.moves.iter().all(is_new)
 }
 
-/// Adds first commits to the removals and overtakings before them. Those of a start move there; a reset stays an event of its own.
+/// Adds first commits to the events that left a partition without a usable offset. Those of a start move there; a reset stays an event of its own.
 fn resume(event: &mut Event, open: &mut Open, all: &mut [Event]) {
     let Event { kind, time, members, .. } = *event;
     event.moves.retain(|one| {
         let Some(position) = &one.after else { return true };
-        let resumed = Resumed { time, position: position.clone(), began: one.began, members };
-        if kind == EventKind::Start && one.before.is_some() {
-            let passed =
-                open.overtaken.remove(&one.place).and_then(|index| find(&mut all[index], &one.place));
-            if let Some(passed) = passed.filter(|passed| offset_before(passed) == offset_before(one)) {
-                passed.resumed = Some(resumed);
-            }
+        let resumed =
+            Resumed { time, position: position.clone(), began: one.began, delivery: one.delivery, members };
+        let (lowered, overtaken) = (open.lowered.remove(&one.place), open.overtaken.remove(&one.place));
+        let is_consumer = matches!(kind, EventKind::Start | EventKind::Jump) && one.before.is_some();
+        if let Some(back) = lowered.and_then(|index| find(&mut all[index], &one.place))
+            && let Some((old, new)) = back.offsets().filter(|(_, new)| Some(*new) == offset_before(one))
+            && (new < Offset::ZERO || (is_consumer && one.began.unwrap_or(position.offset) > old))
+        {
+            // The consumer did not begin at the lower offset, so the way back leads to the one before.
+            back.resumed = Some(resumed);
+            return !is_consumer;
+        }
+        if is_consumer {
+            let passed = overtaken.and_then(|index| find(&mut all[index], &one.place));
+            let Some(passed) = passed.filter(|passed| offset_before(passed) == offset_before(one)) else {
+                return kind == EventKind::Jump;
+            };
+            passed.resumed = Some(resumed);
             return false;
         }
         let Some(index) = open.removed.remove(&one.place) else { return true };
@@ -104,12 +128,17 @@ fn resume(event: &mut Event, open: &mut Open, all: &mut [Event]) {
     });
 }
 
-/// Lets an earlier overtaking of the same position reach further. Returns whether there is one.
+/// Updates an earlier overtaking that the group has not left yet. Returns whether there is one.
 fn extend_overtaken(moved: &Move, open: &Open, all: &mut [Event]) -> bool {
     let earlier = open.overtaken.get(&moved.place).and_then(|index| find(&mut all[*index], &moved.place));
-    let Some(earlier) = earlier.filter(|earlier| offset_before(earlier) == offset_before(moved)) else {
-        return false;
+    let is_within = |earlier: &&mut Move| {
+        earlier
+            .offsets()
+            .zip(offset_before(moved))
+            .is_some_and(|((from, start), now)| (from..start).contains(&now))
     };
+    let Some(earlier) = earlier.filter(is_within) else { return false };
+    earlier.before.clone_from(&moved.before);
     if moved.offsets() > earlier.offsets() {
         earlier.after.clone_from(&moved.after);
     }
@@ -120,21 +149,42 @@ fn offset_before(moved: &Move) -> Option<Offset> {
     moved.before.as_ref().map(|position| position.offset)
 }
 
-/// Empties the resets that were the first commits of a consumer.
+/// Empties the resets that were the first commits of a consumer, except where it may have skipped records.
 fn retract(proof: &Event, open: &Open, all: &mut [Event]) {
     let client = |event: &Event| event.actor.as_ref().map(|actor| actor.client_id.clone());
     let has_epoch = |event: &Event| {
         event.moves.iter().flat_map(|one| &one.after).any(|after| after.leader_epoch.is_some())
     };
+    let overtakings =
+        open.events.iter().map(|index| &all[*index]).filter(|event| event.kind == EventKind::Overtaken);
+    let overtaken: BTreeSet<_> = overtakings
+        .flat_map(|event| &event.moves)
+        .map(|one| (one.place.clone(), offset_before(one)))
+        .collect();
+    let is_mirror = proof.moves.iter().any(|one| one.delivery.is_miss());
+    let may_skip = |one: &Move| {
+        one.is_jump()
+            || one.is_new_log
+            || (one.delivery.is_miss() && !is_mirror)
+            || overtaken.contains(&(one.place.clone(), offset_before(one)))
+    };
+    let mut continued = BTreeMap::new();
     for index in open.events.iter().rev() {
         let event = &mut all[*index];
-        if Some(event.time) < proof.previous {
-            break;
-        }
         let is_of_other = client(event).zip(client(proof)).is_some_and(|(one, other)| one != other)
             || has_epoch(event) != has_epoch(proof);
-        if event.kind == EventKind::Reset && !is_of_other && !event.moves.iter().any(Move::is_backward) {
-            event.moves.clear();
+        let is_alike =
+            event.kind == EventKind::Reset && !is_of_other && !event.moves.iter().any(Move::is_backward);
+        if Some(event.time) < proof.previous {
+            // The first commit of a mirror drops the leader epoch, as that of a tool does.
+            for one in event.moves.iter_mut().filter(|_| is_alike) {
+                one.is_continued |= continued.get(&one.place) == Some(&one.after);
+            }
+            break;
+        }
+        if is_alike {
+            continued
+                .extend(event.moves.extract_if(.., |one| !may_skip(one)).map(|one| (one.place, one.before)));
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The one reader of a history. It takes chunks from a folder, a topic, a server or a recorder in memory.
 
 mod events;
+mod evidence;
 mod gaps;
 mod past;
 mod skips;
@@ -10,12 +11,15 @@ use std::sync::Arc;
 
 use milepost_model::{PartitionIndex, Timestamp};
 
+use crate::acknowledgement::Acknowledgement;
 use crate::format::cursor::Cursor;
 use crate::format::{self, ChunkHeader, Entry, Kind, Opened, samples};
 use crate::series::{ENDS, STARTS, Series};
 use crate::{Damage, Event, FormatError, Gap, GapReason, LogEnds, Place, Position, RecordId, Tier};
+
+pub use evidence::Evidence;
 pub use past::{LogPoint, PastPosition, Point};
-pub use skips::{Evidence, SKIP_LASTS_MS, Skip};
+pub use skips::{SKIP_LASTS_MS, Skip};
 
 /// The most moves of events that a reader keeps, about 200 MB. It drops the oldest.
 const MOVES_MAX: usize = 1_000_000;
@@ -23,6 +27,9 @@ const MOVES_MAX: usize = 1_000_000;
 const POINTS_MAX: usize = 4_000_000;
 /// The most gaps that a reader keeps apart. The last one covers all further ones.
 const GAPS_MAX: usize = 100_000;
+
+/// The most acknowledgements that a reader keeps, each counted with its ranges. It drops the oldest.
+const ACKNOWLEDGED_MAX: usize = 200_000;
 
 /// What to read.
 #[derive(Clone, Debug, Default)]
@@ -55,6 +62,7 @@ pub struct Reader {
     events: VecDeque<Event>,
     moves: usize,
     points: usize,
+    acknowledged: usize,
     /// By tier, kind and name: the state of the last sample.
     chains: [[BTreeMap<Arc<str>, Series>; 2]; 3],
     history: History,
@@ -65,6 +73,8 @@ pub struct Reader {
 pub struct History {
     /// The events, the oldest first. A removal includes the first commit after it.
     pub events: Vec<Event>,
+    /// What people have accepted.
+    pub acknowledgements: VecDeque<Acknowledgement>,
     /// The times in which events may be missing. [`History::gaps_of`] has those of one group.
     pub gaps: Vec<Gap>,
     /// The latest damage of each log. That of events is also a gap; that of samples only makes positions less exact.
@@ -93,6 +103,7 @@ impl Reader {
             events: VecDeque::new(),
             moves: 0,
             points: 0,
+            acknowledged: 0,
             chains: Default::default(),
             history: History::default(),
         }
@@ -109,8 +120,11 @@ impl Reader {
         }
         let opened = Opened::new(chunk, self.query.cluster_id.as_deref())?;
         let header = opened.header;
-        self.history.oldest =
-            Some(self.history.oldest.map_or(header.written, |oldest| oldest.min(header.written)));
+        // An acknowledgement can be older than the recording.
+        if header.writer != 0 {
+            self.history.oldest =
+                Some(self.history.oldest.map_or(header.written, |oldest| oldest.min(header.written)));
+        }
         opened.for_each(|entry| {
             match entry.kind {
                 Kind::Cursor => self.take_cursor(&Cursor::decode(entry.body)?),
@@ -118,8 +132,11 @@ impl Reader {
                 Kind::LogSample if self.query.topics.contains(entry.name) => {
                     self.take_logs(&header, entry)?;
                 }
-                Kind::LogSample | Kind::Note => {}
+                Kind::LogSample => {}
                 _ if !self.query.has_group(entry.name) => {}
+                Kind::Note => format::acknowledgements::decode(entry)?
+                    .into_iter()
+                    .for_each(|one| self.take_acknowledgement(one)),
                 Kind::GroupGap => self.take_gap(format::events::decode_gap(entry)?),
                 Kind::Event => self.take_event(format::events::decode_event(entry)?),
                 Kind::GroupSample => self.take_positions(&header, entry)?,
@@ -141,6 +158,18 @@ impl Reader {
         self.events.push_back(event);
         while self.moves > MOVES_MAX {
             self.moves -= self.events.pop_front().map_or(0, |event| event.moves.len());
+            self.history.is_cut = true;
+        }
+    }
+
+    /// Takes an acknowledgement without its chunk.
+    pub fn take_acknowledgement(&mut self, one: Acknowledgement) {
+        self.acknowledged += 1 + one.ranges.len();
+        self.history.acknowledgements.push_back(one);
+        while self.acknowledged > ACKNOWLEDGED_MAX
+            && let Some(oldest) = self.history.acknowledgements.pop_front()
+        {
+            self.acknowledged -= 1 + oldest.ranges.len();
             self.history.is_cut = true;
         }
     }

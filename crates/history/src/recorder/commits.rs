@@ -5,14 +5,15 @@ use std::sync::Arc;
 use milepost_batch::{BatchError, BatchView};
 use milepost_model::{LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId};
 use milepost_records::offsets::consumer_group::ConsumerGroupPart;
-use milepost_records::offsets::{OffsetCommitKey, OffsetCommitValue, Record};
+use milepost_records::offsets::{OffsetCommitKey, OffsetCommitValue, Record, streams_group_part};
 
 use super::groups::Groups;
 use super::logs::Logs;
 use super::outbox::Outbox;
-use super::runs::{Change, Run};
+use super::runs::{Change, Committer, Run};
 use super::source::Source;
 use super::{Context, Recorder, Settings};
+use crate::delivery::Advance;
 use crate::series::{List, Membership, Slot, insert_tightly};
 use crate::settled::{Open, Written};
 use crate::{Members, Move, Place, Position, RecordId};
@@ -76,7 +77,7 @@ impl From<Written> for At {
 pub(super) struct Applier<'a> {
     pub(super) settings: &'a Settings,
     pub(super) groups: &'a mut Groups,
-    pub(super) logs: &'a Logs,
+    pub(super) logs: &'a mut Logs,
     pub(super) source: &'a mut Source,
     pub(super) run: &'a mut Run,
     pub(super) outbox: &'a mut Outbox,
@@ -150,7 +151,11 @@ impl Applier<'_> {
                 Ok(Record::ConsumerGroup { key, value }) => {
                     self.apply_consumer(at, key.group, key.part, value.is_some());
                 }
-                Ok(Record::Unknown { .. }) => {}
+                Ok(Record::Unknown { .. }) => {
+                    if let Some((group, part)) = record.key.and_then(streams_group_part) {
+                        self.apply_consumer(at, group, part, record.value.is_some());
+                    }
+                }
                 Err(_) => is_readable = false,
             }
         }
@@ -257,19 +262,65 @@ impl Applier<'_> {
         if has_new_detail {
             state.has_new_detail = [true; 2];
         }
-        let was_overtaken = has_moved && std::mem::take(&mut state.is_overtaken);
+        // A consumer goes on with what it has fetched, and jumps only afterwards.
+        let was_overtaken = has_moved
+            && state.is_overtaken
+            && self
+                .logs
+                .start(key.topic, key.partition)
+                .is_none_or(|start| !(state.offset..start).contains(&commit.offset));
+        state.is_overtaken &= !was_overtaken;
         let streak = self.run.streak_after(state.streak, !is_new && commit.offset < state.offset);
         (state.offset, state.leader_epoch, state.written) = (commit.offset, commit.leader_epoch, written);
         (state.gap_number, state.streak) = (self.source.gap_number, streak);
-        if has_moved || has_new_detail {
-            let state = &list.slots[slot];
-            let moved = Move::new(list.place(state), before, Some(list.position(state)));
-            self.run.push(Change { moved, was_overtaken });
-            series.note_change();
-        }
+        let state = &list.slots[slot];
+        let moved = (has_moved || has_new_detail)
+            .then(|| Move::new(list.place(state), before, Some(list.position(state))));
         if is_new || has_new_id {
             series.note_new_shape();
         }
+        if let Some(mut moved) = moved {
+            series.note_change();
+            // The new offset may lie before the start of the log.
+            self.logs.has_new_starts |= moved.is_backward();
+            self.add_evidence(index, at, commit, &mut moved);
+            self.run.push(Change { moved, was_overtaken });
+        }
+    }
+
+    /// Asks the driver about the offsets that a commit passes. Where a new group begins is its own choice.
+    fn add_evidence(&mut self, index: usize, at: At, commit: Commit<'_>, moved: &mut Move) {
+        let group = self.groups.at(index);
+        let since = *group.since.get_or_insert(at.time);
+        let from = match &moved.before {
+            Some(before) => before.offset.max(Offset::ZERO),
+            None if since < at.time
+                && commit.offset > Offset::ZERO
+                && !self.source.is_uncertain
+                && self.context.is_newer(&moved.place, since) =>
+            {
+                moved.is_new_log = true;
+                Offset::ZERO
+            }
+            None => return,
+        };
+        let Some(record) = at.record.filter(|_| from < commit.offset) else { return };
+        let is_read_here = match group.series.membership.members() {
+            Members::Active => true,
+            Members::Empty => moved.before.is_some() && self.run.committer != Committer::SelfAssigned,
+            Members::Never => false,
+        };
+        let (topic, partition, topic_id) = (&moved.place.topic, moved.place.partition, commit.topic_id);
+        let advance = Advance {
+            group: &group.name,
+            topic,
+            topic_id,
+            partition,
+            offsets: from..commit.offset,
+            record,
+            is_read_here,
+        };
+        (moved.delivery, moved.began) = self.context.delivery(&advance);
     }
 
     /// The indexes of the list and the slot of a commit, and whether the slot is new. `None`: there is no memory for the commit.

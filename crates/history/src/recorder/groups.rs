@@ -1,7 +1,7 @@
 //! The groups that the recorder follows, within a limit of memory.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::hash::BuildHasher;
+use std::hash::BuildHasher as _;
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -29,6 +29,10 @@ pub(super) struct Group {
     pub(super) last_removal: Offset,
     /// When its classic group last became empty. Expiry counts from there.
     pub(super) emptied: Timestamp,
+    /// A time at which it had an offset already.
+    pub(super) since: Option<Timestamp>,
+    /// Whether a tool has committed since its consumers last did.
+    pub(super) is_after_tool: bool,
     /// When the current commits from outside began.
     pub(super) streak_since: Option<Timestamp>,
     /// For the events of consumers, and for all others. A consumer that rewinds all day must not hide a deletion.
@@ -127,6 +131,8 @@ impl Groups {
             last_removal: Offset::ZERO,
             emptied: Timestamp::default(),
             streak_since: None,
+            since: None,
+            is_after_tool: false,
             quotas: Default::default(),
         });
         let hash = self.hash.hash_one(name.as_bytes());

@@ -65,6 +65,11 @@ impl Logs {
         self.topics.get(name).map(|topic| (&topic.series.lists[1], topic.starts_time))
     }
 
+    pub(super) fn start(&self, name: &str, partition: PartitionIndex) -> Option<Offset> {
+        let (starts, _) = self.starts(name)?;
+        Some(starts.slots[starts.find(partition).ok()?].offset)
+    }
+
     pub(super) fn next_after(&mut self, last: Option<&str>) -> Option<(&Arc<str>, &mut Topic)> {
         self.topics
             .range_mut::<str, _>((last.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded))

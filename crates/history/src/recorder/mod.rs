@@ -29,6 +29,8 @@ use std::sync::Arc;
 use milepost_batch::BatchView;
 use milepost_model::{Instant, Offset, PartitionIndex, Planted, Timestamp};
 
+use crate::acknowledgement::Acknowledgement;
+use crate::delivery::{Advance, Delivery};
 use crate::settled::Open;
 use crate::tier::{HOUR_MS, MINUTE_MS, Rate};
 use crate::{Actor, Chunk, Damage, Event, Gap, GapReason, LogEnds, Place, PlantedBug, RecordId};
@@ -36,10 +38,11 @@ use commits::{Applier, Pending};
 use groups::Groups;
 use logs::Logs;
 use outbox::Outbox;
-pub use restore::Restore;
 use runs::Run;
 use sampling::Sampler;
 use source::Source;
+
+pub use restore::{Restore, Stored};
 
 /// The settings of a recorder.
 #[derive(Clone, Debug)]
@@ -121,6 +124,17 @@ pub trait Context {
     /// Where the client that makes the first commit began to read a partition for which its group had no offset.
     fn began_at(&mut self, _group: &str, _place: &Place, _committer: Option<&Actor>) -> Option<Offset> {
         None
+    }
+
+    /// What the group was given of the offsets that a commit passes, and after a miss, from where it has read on. The recorder asks
+    /// for each such commit.
+    fn delivery(&mut self, _advance: &Advance<'_>) -> (Delivery, Option<Offset>) {
+        (Delivery::Unknown, None)
+    }
+
+    /// Whether the first record of a partition is known to be newer than this time.
+    fn is_newer(&mut self, _place: &Place, _time: Timestamp) -> bool {
+        false
     }
 
     /// Receives each new event, for a driver that logs or counts them.
@@ -268,6 +282,18 @@ impl Recorder {
     pub fn mark_gap(&mut self, gap: &Gap, now: Timestamp) {
         self.outbox.now = now;
         self.outbox.push_gap(gap);
+    }
+
+    /// Writes an acknowledgement. Returns false if the group is unknown, or has used its quota of events.
+    pub fn acknowledge(&mut self, one: &Acknowledgement) -> bool {
+        self.outbox.now = one.time;
+        let index = self.groups.find(&one.group);
+        index.is_some_and(|index| self.outbox.push_acknowledgement(one, &mut self.groups.at(index).quotas[0]))
+    }
+
+    /// Whether a group has an offset in a topic.
+    pub fn has_offsets(&mut self, group: &str, topic: &str) -> bool {
+        self.groups.find(group).is_some_and(|index| self.groups.at(index).series.find(topic).is_ok())
     }
 
     /// The latest damage that its restore has found in each log.

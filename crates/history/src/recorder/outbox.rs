@@ -1,12 +1,13 @@
 //! Collects entries into chunks, and keeps those in the order in which they must become durable.
 
 use std::collections::VecDeque;
-use std::hash::BuildHasher;
+use std::hash::BuildHasher as _;
 
 use milepost_model::{KeyedHash, Timestamp};
 
 use super::Settings;
 use super::groups::Quota;
+use crate::acknowledgement::Acknowledgement;
 use crate::format::cursor::Cursor;
 use crate::format::{self, Entry, Kind, events, samples};
 use crate::series::Series;
@@ -110,9 +111,20 @@ impl Outbox {
         }
         let bytes =
             self.push(Tier::Events, Kind::Event, &event.group, |_, body| events::encode_event(event, body));
-        let cost_ms = (bytes + event.group.len()) as i64 * DAY_MS / QUOTA_BYTES_PER_DAY;
-        quota.paid_at = quota.paid_at.max(time).plus_ms(cost_ms);
+        charge(quota, bytes + event.group.len(), time);
         true
+    }
+
+    /// Adds an acknowledgement, unless its group has used its quota.
+    pub(super) fn push_acknowledgement(&mut self, one: &Acknowledgement, quota: &mut Quota) -> bool {
+        let has_room = quota.paid_at <= one.time.plus_ms(QUOTA_BURST_MS);
+        if has_room {
+            let bytes = self.push(Tier::Events, Kind::Note, &one.group, |_, body| {
+                format::acknowledgements::encode(one, body);
+            });
+            charge(quota, bytes + one.group.len(), one.time);
+        }
+        has_room
     }
 
     pub(super) fn push_gap(&mut self, gap: &Gap) {
@@ -163,4 +175,8 @@ impl Outbox {
     pub(super) fn size_bytes(&self) -> usize {
         self.sealed_bytes + self.open.iter().map(|(_, entries)| entries.capacity()).sum::<usize>()
     }
+}
+
+fn charge(quota: &mut Quota, bytes: usize, time: Timestamp) {
+    quota.paid_at = quota.paid_at.max(time).plus_ms(bytes as i64 * DAY_MS / QUOTA_BYTES_PER_DAY);
 }

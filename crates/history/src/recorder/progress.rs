@@ -6,6 +6,7 @@ use milepost_records::offsets::{OffsetCommitKey, OffsetCommitValue};
 
 use super::commits::{Applier, At};
 use super::runs::{Change, Committer};
+use crate::delivery::Advance;
 use crate::{Move, Position};
 
 /// Progress of a consumer that uses `assign()`. It becomes a move if its run turns out to be a tool's.
@@ -27,19 +28,34 @@ impl Applier<'_> {
         }
         let commit = OffsetCommitValue::decode(value).ok()?;
         self.continue_run(index, false, at);
-        let series = &mut self.groups.at(index).series;
+        let group = self.groups.at(index);
+        let series = &mut group.series;
         let place = series.find_bytes(topic).ok()?;
         let list = &mut series.lists[place];
         let found = list.find(partition).ok()?;
         let slot = &mut list.slots[found];
         let is_progress = matches!(self.run.committer, Committer::Member | Committer::SelfAssigned)
-            && commit.offset >= slot.offset
+            && (Offset::ZERO..=commit.offset).contains(&slot.offset)
             && !slot.is_overtaken
             && commit.leader_epoch == slot.leader_epoch
             && slot.metadata.as_deref().map_or(commit.metadata.is_empty(), |known| known == commit.metadata)
             && (commit.topic_id.is_none() || commit.topic_id == list.topic_id);
         if !is_progress {
             return None;
+        }
+        if slot.offset < commit.offset {
+            let advance = Advance {
+                group: &group.name,
+                topic: &list.name,
+                topic_id: list.topic_id,
+                partition,
+                offsets: slot.offset..commit.offset,
+                record: at.record?,
+                is_read_here: self.run.committer == Committer::Member,
+            };
+            if self.context.delivery(&advance).0.is_miss() {
+                return None;
+            }
         }
         let before = std::mem::replace(&mut slot.offset, commit.offset);
         (slot.written, slot.gap_number, slot.streak) = (written, self.source.gap_number, 0);

@@ -8,6 +8,7 @@ use milepost_model::{Budget, Offset, PartitionIndex, Timestamp};
 use super::groups::Groups;
 use super::source::{EventKey, Source, key_of};
 use super::{Recorder, Settings};
+use crate::acknowledgement::Acknowledgement;
 use crate::format::cursor::Cursor;
 use crate::format::{ChunkHeader, Entry, Kind, Opened, events, samples};
 use crate::series::{Chain, Series};
@@ -42,6 +43,15 @@ pub struct Restore {
 struct Restored {
     series: Series,
     written: Timestamp,
+}
+
+/// An entry of the log of events.
+#[derive(Clone, Copy, Debug)]
+pub enum Stored<'a> {
+    /// An event.
+    Event(&'a Event),
+    /// An acknowledgement.
+    Acknowledgement(&'a Acknowledgement),
 }
 
 impl Restore {
@@ -82,11 +92,15 @@ impl Restore {
         self.take_and_tell(chunk, &mut |_| {})
     }
 
-    /// As [`Restore::take`], and calls `tell` with each event as it is stored.
+    /// As [`Restore::take`], and calls `tell` with each event and acknowledgement.
     ///
     /// # Errors
     /// Those of [`Restore::take`].
-    pub fn take_and_tell(&mut self, chunk: &[u8], tell: &mut dyn FnMut(&Event)) -> Result<(), FormatError> {
+    pub fn take_and_tell(
+        &mut self,
+        chunk: &[u8],
+        tell: &mut dyn FnMut(Stored<'_>),
+    ) -> Result<(), FormatError> {
         if let Some(damage) = Damage::of_chunk(chunk) {
             self.take_damage(damage);
             return Ok(());
@@ -120,14 +134,14 @@ impl Restore {
         &mut self,
         chunk: &ChunkHeader,
         entry: Entry<'_>,
-        tell: &mut dyn FnMut(&Event),
+        tell: &mut dyn FnMut(Stored<'_>),
     ) -> Result<(), FormatError> {
         let settings = &self.recorder.as_ref().expect("the restore is not finished").settings;
         match (entry.kind, chunk.tier.rate()) {
             (Kind::GroupSample, _) if !settings.records(entry.name) => {}
             (Kind::Event, _) => {
                 let event = events::decode_event(entry)?;
-                tell(&event);
+                tell(Stored::Event(&event));
                 if let Some(record) = event.record {
                     let (last, there) = self.recorded.entry(record.source).or_default();
                     if record.offset > *last {
@@ -138,6 +152,9 @@ impl Restore {
                     self.polled.push(event);
                 }
             }
+            (Kind::Note, _) => crate::format::acknowledgements::decode(entry)?
+                .iter()
+                .for_each(|one| tell(Stored::Acknowledgement(one))),
             (Kind::Gap, _) => {
                 let gap = events::decode_gap(entry)?;
                 self.groups().has_left_out |= gap.reason == GapReason::Memory;
@@ -283,6 +300,7 @@ impl Restore {
     fn set_series(&mut self, index: usize, series: Series) {
         let groups = self.groups();
         groups.at(index).restored_until = series.record.map(|record| record.offset);
+        groups.at(index).since = (!series.lists.is_empty()).then_some(series.time);
         groups.replace_series(index, series);
         groups.note_if_gone(index);
     }

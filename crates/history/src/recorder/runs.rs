@@ -8,15 +8,18 @@
 //!
 //! The records do not tell a tool from a consumer that uses `assign()`. The consumer shows itself by committing again and again. A tool
 //! shows itself to the driver, or by a commit without a leader epoch where the consumer had one; its commits are always resets.
+//!
+//! Progress is a jump if the driver knows that the group was not given the records.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use milepost_model::Timestamp;
+use milepost_model::{Offset, Timestamp};
 
 use super::Cause;
 use super::commits::{Applier, At};
 use super::progress::Step;
+use crate::delivery::Delivery;
 use crate::format::Kind;
 use crate::tier::{HOUR_MS, Rate};
 use crate::{Event, EventKind, Members, Move, Position};
@@ -68,8 +71,16 @@ impl Run {
             one.as_ref().and_then(|one| one.metadata.as_ref()).map_or(0, |text| text.len())
         };
         self.bytes += 80 + place.topic.len() + metadata(before) + metadata(after);
-        self.is_notable |= before.is_none() || change.was_overtaken || change.moved.is_backward();
-        if self.committer != Committer::Member && has_epoch(before) && after.is_some() && !has_epoch(after) {
+        self.is_notable |= has_no_offset(before)
+            || change.was_overtaken
+            || change.moved.delivery.is_miss()
+            || change.moved.is_backward();
+        let drops_epoch =
+            self.committer != Committer::Member && has_epoch(before) && after.is_some() && !has_epoch(after);
+        let has_not_read = self.committer == Committer::SelfAssigned
+            && change.moved.delivery.is_miss()
+            && !change.moved.is_jump();
+        if drops_epoch || has_not_read {
             self.committer = Committer::Tool;
         }
         self.changes.push(change);
@@ -164,7 +175,19 @@ impl Applier<'_> {
         let is_by_tool = self.run.committer == Committer::Tool;
         if (is_by_tool || self.run.committer == Committer::Outsider) && !self.source.is_uncertain && !is_new {
             let ends_streak = has_backward || is_by_tool;
-            let is_steady = !ends_streak && self.run.longest_streak >= STEADY_COMMITS;
+            // A person who steps over bad records commits several times too, but without a leader epoch.
+            group.is_after_tool =
+                is_by_tool || (group.is_after_tool && !moves.iter().any(|one| has_epoch(&one.after)));
+            group.series.membership.is_self_assigned = false;
+            let may_be_person = (group.is_after_tool || group.series.membership.members() == Members::Empty)
+                && !moves.iter().any(|one| has_epoch(&one.after) || one.delivery == Delivery::All);
+            let is_steady = !ends_streak
+                && self.run.longest_streak
+                    >= if may_be_person || moves.iter().any(|one| one.delivery.is_miss()) {
+                        Move::LONG_ROW
+                    } else {
+                        STEADY_COMMITS
+                    };
             if ends_streak {
                 group.streak_since = None;
             }
@@ -179,17 +202,22 @@ impl Applier<'_> {
         let needs_all = has_backward && self.run.committer == Committer::SelfAssigned;
         let (rewinds, mut starts): (Vec<Move>, Vec<Move>) =
             moves.into_iter().partition(|one| one.before.is_some() && (needs_all || one.is_backward()));
+        let is_outsider = self.run.committer == Committer::Outsider;
+        let is_jump = |one: &mut Move| {
+            one.before.is_some() && one.delivery.is_miss() && (!is_outsider || one.is_jump())
+        };
+        let jumps = starts.extract_if(.., is_jump).collect();
         // After an overtaking, `auto.offset.reset` decides where a consumer begins, as it does without an offset.
-        starts.retain(|one| one.before.is_none() || returned.contains(&one.place));
+        starts.retain(|one| has_no_offset(&one.before) || returned.contains(&one.place));
         self.write(index, EventKind::Start, starts);
+        self.write(index, EventKind::Jump, jumps);
         self.write(index, EventKind::Rewind, rewinds);
     }
 
     /// What the start of the log had passed when a group moved on.
     fn overtaken(&self, moved: &Move) -> Option<Move> {
-        let (starts, _) = self.logs.starts(&moved.place.topic)?;
         let (before, after) = moved.offsets()?;
-        let until = starts.slots[starts.find(moved.place.partition).ok()?].offset.min(after);
+        let until = self.logs.start(&moved.place.topic, moved.place.partition)?.min(after);
         (until > before)
             .then(|| Move::new(moved.place.clone(), moved.before.clone(), Some(Position::at(until))))
     }
@@ -248,13 +276,15 @@ impl Applier<'_> {
             _ => {}
         }
         for first in event.moves.iter_mut().filter(|one| one.before.is_none() && one.after.is_some()) {
-            first.began = self.context.began_at(&group.name, &first.place, event.actor.as_ref());
+            if let Some(began) = self.context.began_at(&group.name, &first.place, event.actor.as_ref()) {
+                (first.began, first.delivery) = (Some(began), Delivery::Unknown);
+            }
         }
         // A later recorder takes a written event to mean that all gaps before it are written too.
         if let Some(gap) = self.source.unwritten_gap.take() {
             self.outbox.push_gap(&gap);
         }
-        let is_of_consumer = matches!(kind, EventKind::Rewind | EventKind::Overtaken)
+        let is_of_consumer = matches!(kind, EventKind::Rewind | EventKind::Overtaken | EventKind::Jump)
             || (kind == EventKind::Start && event.moves.iter().all(|one| one.before.is_some()));
         if self.outbox.push_event(&event, &mut group.quotas[usize::from(is_of_consumer)]) {
             self.context.on_event(&event);
@@ -274,8 +304,22 @@ fn joined(mut moves: Vec<Move>) -> Vec<Move> {
         let is_same = later.place == earlier.place;
         if is_same {
             earlier.after = later.after.take();
+            if later.delivery.is_miss() {
+                earlier.began = later.began;
+                earlier.delivery =
+                    if later.delivery == Delivery::ToOthers { later.delivery } else { Delivery::Part };
+            } else if earlier.delivery == Delivery::All {
+                earlier.delivery = later.delivery;
+            }
+            earlier.began = earlier.began.min(earlier.after.as_ref().map(|after| after.offset));
         }
         is_same
     });
     moves
+}
+
+/// Consumers take a negative offset for none.
+#[inline]
+fn has_no_offset(position: &Option<Position>) -> bool {
+    position.as_ref().is_none_or(|position| position.offset < Offset::ZERO)
 }

@@ -175,6 +175,19 @@ impl Recorder {
             })
     }
 
+    /// Compares all positions with the starts of their logs, if one has moved. A driver that does not know deliveries calls this
+    /// between samples, because a running consumer soon commits again. This visits all groups.
+    pub fn find_overtaken(&mut self, context: &mut dyn Context) {
+        if !std::mem::take(&mut self.logs.has_new_starts) {
+            return;
+        }
+        for index in 0..self.groups.places() {
+            if self.groups.get(index).is_some() {
+                self.compare_with_starts(index, &mut Budget::new(usize::MAX), context);
+            }
+        }
+    }
+
     /// Writes an event for the positions of a group that the start of their log has passed.
     fn compare_with_starts(&mut self, index: usize, budget: &mut Budget<'_>, context: &mut dyn Context) {
         let group = self.groups.at(index);

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use milepost_client::groups::{self, Retention};
 use milepost_client::offsets::{self, Moment};
 use milepost_client::{ClientError, Cluster, Metadata, TopicPartition, stamps, topics};
-use milepost_history::{Context, Event, Recorder};
+use milepost_history::{Context, Event, Place, Recorder};
 use milepost_model::{Offset, Timestamp, partition_for};
 
 use crate::reason::Reason;
@@ -15,6 +15,9 @@ pub const TOPIC: &str = "__consumer_offsets";
 const RETENTION: &str = "offsets.retention.minutes";
 /// The most groups whose retention is remembered.
 const GROUPS_MAX: usize = 10_000;
+
+/// The most partitions whose first record is looked up in one step.
+const LOOKUPS_MAX: usize = 200;
 
 /// The ends of partitions.
 pub(super) type Ends = BTreeMap<TopicPartition, Offset>;
@@ -31,6 +34,11 @@ pub fn is_forbidden(error: &ClientError) -> bool {
     Reason::from(error).code() == Some("TOPIC_AUTHORIZATION_FAILED")
 }
 
+/// Whether the user may not read the topic, or the cluster does not show it.
+pub(super) fn is_hidden(error: &ClientError) -> bool {
+    is_forbidden(error) || Reason::from(error).is_gone()
+}
+
 /// The ends of the partitions of these groups, or of all. There are none until the first group creates the topic.
 pub(super) fn ends(
     cluster: &mut Cluster,
@@ -38,7 +46,13 @@ pub(super) fn ends(
     groups: Option<&BTreeSet<String>>,
 ) -> Result<Ends, ClientError> {
     let mut partitions = match metadata.partitions_of(TOPIC) {
-        Err(error) if Reason::from(&error).is_gone() => return Ok(Ends::new()),
+        Err(error) if Reason::from(&error).is_gone() => {
+            if groups::list(cluster, &groups::ListFilter::default())?.groups.is_empty() {
+                return Ok(Ends::new());
+            }
+            // The first group has just created it, or the cluster hides it.
+            cluster.metadata(Some(&[TOPIC]))?.partitions_of(TOPIC)?
+        }
         found => found?,
     };
     if let Some(groups) = groups {
@@ -69,6 +83,8 @@ pub(super) fn restart_shorter(recorder: &mut Recorder, ends: &Ends, now: Timesta
 /// The retentions of offsets that the cluster has reported. `None` is one that it has not.
 #[derive(Debug, Default)]
 pub(super) struct Retentions {
+    /// The number of questions about first records since then.
+    lookups: usize,
     of_broker: Option<Option<Retention>>,
     of_groups: BTreeMap<String, Option<Retention>>,
 }
@@ -104,6 +120,17 @@ impl Context for Asking<'_> {
             Retention::Minutes(minutes) => i64::from(minutes) * 60_000,
             Retention::Forever => i64::MAX,
         })
+    }
+
+    fn is_newer(&mut self, place: &Place, time: Timestamp) -> bool {
+        // Each answer takes a request, and a recorder that catches up would ask for every partition of every group.
+        self.retentions.lookups += 1;
+        let asked =
+            [(TopicPartition::new(place.topic.clone(), place.partition), Moment::Time(time.plus_ms(1)))]
+                .into();
+        self.retentions.lookups <= LOOKUPS_MAX
+            && offsets::list(self.cluster, &asked)
+                .is_ok_and(|found| found.into_values().next() == Some(Some(Offset::ZERO)))
     }
 
     fn on_event(&mut self, event: &Event) {

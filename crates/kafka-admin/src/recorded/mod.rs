@@ -1,11 +1,11 @@
 //! What a recorded [`History`] means for an administrator: earlier positions, skips, progress, and events in words. Except for
-//! [`Earlier::check_topics`] and the reading of snapshots, all of it is pure.
+//! [`Earlier::check_topics`] and the counting of skipped records, all of it is pure.
 
 pub mod past;
 pub mod progress;
 mod reading;
 pub mod removed;
-pub(crate) mod skips;
+pub mod skips;
 #[cfg(test)]
 mod tests;
 pub mod undo;

@@ -35,6 +35,7 @@ impl Reading {
             if is_other || event.kind == EventKind::TopicDeletion {
                 reading = Self::default();
             }
+
             let began = moved.resumed.as_ref().map_or(moved.began, |resumed| resumed.began);
             from = began.or(next.map(|next| next.offset));
             if reading.last.is_none() && event.kind == EventKind::Start {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use milepost_history::{Event, EventKind, Evidence, History, Move, Place, Skip};
+use milepost_history::{Event, EventKind, History, Move, Place, Skip};
 use milepost_model::Timestamp;
 
 use super::reading::count;
@@ -79,7 +79,7 @@ pub fn of_group<'a>(history: &'a History, group: &'a GroupFacts, topics: &[Topic
 
 fn skipped(skip: &Skip<'_>) -> String {
     let offsets = std::slice::from_ref(&skip.offsets);
-    let verb = if skip.evidence == Evidence::Certain { "skipped" } else { "may have skipped up to" };
+    let verb = if !skip.is_bound { "skipped" } else { "may have skipped up to" };
     format!(
         "{}: the group was at {} before {}; it has committed again since, and {verb} {}{}",
         skip.place,

@@ -32,6 +32,9 @@ fn event(second: i64, kind: EventKind, before: Option<i64>, after: Option<i64>) 
         is_group_gone: false,
         actor: None,
         moves: vec![Move {
+            delivery: milepost_history::Delivery::Unknown,
+            is_continued: false,
+            is_new_log: false,
             place: place(),
             before: position(before),
             after: position(after),
@@ -91,7 +94,7 @@ fn an_undo_stays_in_the_log_so_that_no_consumer_resets_itself() {
     assert_eq!(
         effects.replays,
         [
-            "t:0: the undo brings back 60 skipped records (offsets 40 to 99); the group reads 20 records twice (offsets 100 to 119)"
+            "t:0: the undo brings back up to 60 skipped records (offsets 40 to 99); the group reads at least 20 records twice (offsets 100 to 119)"
         ]
     );
     let (plan, _) = undone(&history, 2, (0, 5));

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use milepost_client::TopicPartition;
-use milepost_history::{Event, EventId, EventKind, Evidence, History, Skip};
+use milepost_history::{Event, EventId, EventKind, History, Skip};
 use milepost_model::{Offset, Timestamp};
 
 use super::reading::{Ranges, Reading, common, count};
@@ -96,7 +96,7 @@ pub fn effects(history: &History, event: &Event, plan: &OffsetPlan, logs: &Logs)
     let events: Vec<&Event> = history.events_of(&event.group).collect();
     // At the beginning of time, no skip is too old.
     let mut skips = history.skips(Timestamp(0));
-    skips.retain(|skip| skip.event.group == event.group && skip.evidence == Evidence::Certain);
+    skips.retain(|skip| skip.event.group == event.group && !skip.is_bound);
     let (mut effects, mut total) = (Effects::default(), Sums::default());
     for moved in &plan.moves {
         let old = moved.old.as_ref().map(|old| old.offset);

@@ -80,6 +80,10 @@ fn of_one(event: &Event, moved: &Move) -> String {
             format!("removed at {before}, next commit at {next}, {way}")
         }
         (None, Some(next)) if event.kind.is_removal() => format!("removed, next commit at {next}"),
+        (Some(before), Some(next)) if moved.resumed.is_some() => {
+            let set = moved.after.as_ref().map_or(next, |after| after.offset);
+            format!("from {before} to {set}, next commit at {next}, {way}")
+        }
         (Some(before), Some(after)) => format!("from {before} to {after}, {way}"),
         (None, Some(after)) => format!("first commit at {after}"),
         (Some(before), None) => format!("removed at {before}"),

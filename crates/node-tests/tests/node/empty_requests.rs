@@ -103,6 +103,7 @@ fn every_version_of_every_api_answers_a_request_that_names_nothing() {
         describe_servers::DescribeServersRequest,
         describe_suspect_commits::DescribeSuspectCommitsRequest,
         read_history::ReadHistoryRequest,
+        acknowledge_skips::AcknowledgeSkipsRequest,
         alter_cluster::AlterClusterRequest,
         describe_client_quotas::DescribeClientQuotasRequest,
         alter_client_quotas::AlterClientQuotasRequest,

@@ -3,6 +3,7 @@
 //! Each pair is asked twice of brokers that are alike: one request after the other, and both at once while the disk is
 //! held back. The answers must be the same to the byte.
 
+use milepost_wire::messages::acknowledge_skips::AcknowledgeSkipsRequest;
 use std::collections::BTreeMap;
 
 use milepost_engine::{Pace, Space};
@@ -298,6 +299,7 @@ fn of_the_cluster() -> Vec<(ApiKey, Ask)> {
         one(ApiKey::DescribeServers, 0, DescribeServersRequest::default()),
         // Behind the end of its log, because the history follows the other requests in the background.
         one(ApiKey::ReadHistory, 0, ReadHistoryRequest { offset: i64::MAX, ..Default::default() }),
+        one(ApiKey::AcknowledgeSkips, 0, AcknowledgeSkipsRequest::default()),
         one(ApiKey::AlterCluster, 0, AlterClusterRequest::default()),
         one(ApiKey::ListConfigResources, 1, ListConfigResourcesRequest::default()),
         one(ApiKey::DescribeClientQuotas, 1, DescribeClientQuotasRequest::default()),

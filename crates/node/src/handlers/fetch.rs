@@ -232,6 +232,9 @@ fn respond(node: &mut Node, key: &RequestKey, look: Look) {
             return;
         }
     };
+    if answers.bytes > 0 {
+        node.note_delivered(key, answers.delivered(&plan));
+    }
     let is_copied = answers.has_single_pieces() && (begun.is_none() || answers.bytes <= COPIED_BYTES_MAX);
     let moved = (!is_copied).then(|| answers.take_pieces());
     let mut copied = answers.pieces();

@@ -9,6 +9,7 @@
 //!
 //! Its row in `apis` has everything else about the API.
 
+pub(crate) mod acknowledge_skips;
 mod acls;
 pub(crate) mod add_offsets_to_txn;
 pub(crate) mod add_partitions_to_txn;

@@ -102,6 +102,7 @@ fn respond(node: &mut Node, key: &RequestKey, query: &HistoryQuery, page: &Histo
         is_current: page.is_current,
         through_timestamp: page.through.map_or(-1, |time| time.0),
         has_more: page.has_more,
+        is_disk_full: page.is_disk_full,
         next_offset: page.next.map_or(-1, |next| next.0),
         refused_groups: refused.collect(),
         chunks: page.chunks.iter().map(Vec::as_slice).collect(),

@@ -45,10 +45,15 @@ impl Client {
             && self.session.principal == key.session.principal
     }
 
-    /// Whether it has the default client id of our command line, or of Java's admin client, which Kafka's tools use.
     #[inline]
     fn is_tool(&self) -> bool {
-        *self.id == *OWN_CLIENT_ID || self.id.starts_with("adminclient-")
+        milepost_history::is_tool(&self.id)
+    }
+
+    /// Our commands fetch at the positions of groups  to learn the age of records. That must not hide a skip.
+    #[inline]
+    pub(super) fn is_tracked(&self) -> bool {
+        *self.id != *OWN_CLIENT_ID
     }
 
     pub(super) fn actor(&self) -> Actor {
@@ -57,6 +62,13 @@ impl Client {
             client_id: self.id.to_string(),
             host: self.session.host.clone(),
         }
+    }
+}
+
+impl std::hash::Hash for Client {
+    #[inline]
+    fn hash<H: std::hash::Hasher>(&self, state: &mut H) {
+        (&*self.id, &*self.session.host, self.session.principal.as_str()).hash(state);
     }
 }
 
@@ -153,6 +165,15 @@ impl Causes {
         source.and_then(|source| source.client_of(record.offset)).is_some_and(Client::is_tool)
     }
 
+    /// The client whose commit or deletion takes effect with this record.
+    #[inline]
+    pub(super) fn client(&self, record: RecordId) -> Option<&Client> {
+        match &self.marker {
+            Some((marker, client)) if *marker == record => client.as_ref(),
+            _ => self.sources.get(index(record.source))?.client_of(record.offset),
+        }
+    }
+
     /// What has caused a record about this topic.
     pub(super) fn of(
         &self,
@@ -162,9 +183,7 @@ impl Causes {
         now: Instant,
     ) -> Option<Cause> {
         let source = self.sources.get(index(record.source))?;
-        let of_marker = self.marker.as_ref().filter(|(marker, _)| *marker == record);
-        if let Some(client) = of_marker.map_or_else(|| source.client_of(record.offset), |(_, of)| of.as_ref())
-        {
+        if let Some(client) = self.client(record) {
             return Some(Cause::Client(client.actor()));
         }
         let mut lately = self.deleted.iter().rev().take_while(|(_, at)| now.ms_since(*at) < DELETED_MS);

@@ -11,7 +11,7 @@ use milepost_model::{Budget, Instant, Timestamp};
 use super::follower::{History, State};
 
 /// The kinds of events that readers see.
-const KINDS: [EventKind; 8] = [
+const KINDS: [EventKind; 9] = [
     EventKind::Start,
     EventKind::Reset,
     EventKind::Rewind,
@@ -20,6 +20,7 @@ const KINDS: [EventKind; 8] = [
     EventKind::Removal,
     EventKind::TopicDeletion,
     EventKind::Overtaken,
+    EventKind::Jump,
 ];
 
 /// The figures of the history of positions. Counts begin with the ownership.
@@ -52,7 +53,9 @@ impl History {
             events: KINDS.map(|kind| (kind.name(), self.notes.events.get(&kind).copied().unwrap_or(0))),
             gaps: recorder.map_or(0, Recorder::gap_count),
             sizes_bytes: Tier::ALL.map(|tier| (tier.name(), size_bytes(tier))),
-            memory_bytes: recorder.map_or(0, Recorder::size_bytes) + self.notes.recent.size_bytes(),
+            memory_bytes: recorder.map_or(0, Recorder::size_bytes)
+                + self.notes.recent.size_bytes()
+                + self.notes.deliveries.size_bytes(),
             behind_ms: self.behind_ms(now),
         }
     }
@@ -66,9 +69,10 @@ impl History {
         budget: &mut Budget<'_>,
     ) -> Option<Arc<str>> {
         // An event that is not restored yet may take a skip back.
-        let State::Recording(_) = self.state else { return None };
+        let State::Recording(recording) = &mut self.state else { return None };
         let (group, skipped) = self.notes.recent.skipped_after(last, now, budget)?;
-        skipped.into_iter().for_each(|one| collected.add_skipped(one));
+        let open = skipped.into_iter().filter(|one| recording.recorder.has_offsets(&one.group, &one.topic));
+        open.for_each(|one| collected.add_skipped(one));
         Some(group)
     }
 }

@@ -9,6 +9,7 @@ use milepost_log::{LogSet, PartitionConfig, PartitionLog, Progress, Space};
 use milepost_metadata::{HISTORY_FROM_LEVEL, HISTORY_TOPIC};
 use milepost_model::{Budget, Instant, Now, Offset, PartitionIndex};
 
+use super::deliveries::Deliveries;
 use super::inputs::Sources;
 use super::lines;
 use crate::audit::notices::Notice;
@@ -95,7 +96,7 @@ impl History {
         if !matches!(self.state, State::Waiting) || self.has_stopped {
             return;
         }
-        let has_level = !known.is_in_cluster || known.image.format_level() >= HISTORY_FROM_LEVEL;
+        let has_level = known.has_level(HISTORY_FROM_LEVEL);
         match known.image.cluster_id() {
             _ if !settings.is_enabled => self.state = State::Off,
             Some(cluster_id) if has_level => self.begin(logs, known, cluster_id, now),
@@ -116,6 +117,12 @@ impl History {
             known.groups.next_offset(id.partition).or(of_log).unwrap_or_default()
         });
         self.notes = Notes::new(next_offsets, memory_bytes / RECENT_PARTS, now.wall);
+        let partitions = known
+            .image
+            .topics()
+            .flat_map(|topic| (0..).map_while(|index| crate::topics::partition(topic, index)));
+        self.notes.deliveries =
+            Deliveries::new(partitions.filter_map(|id| Some((id, logs.log(id)?.log_end_offset()))));
         self.sources.all().for_each(|id| logs.keep_uncleaned(id, Some(Offset::ZERO)));
         self.state = State::Restoring(Box::new(Restoring::new(settings, self.sources.ends(logs))));
         (self.due, self.behind_since) = (Some(now.monotonic), Some(now.monotonic));
@@ -140,17 +147,28 @@ impl History {
 
     pub(crate) fn note_topic_deleted(&mut self, name: &str, now: Now) {
         self.notes.causes.note_topic_deleted(name, now.monotonic);
+        self.notes.deliveries.note_topic_deleted();
+        self.wake_at(now.monotonic.plus_ms(LATE_MS));
     }
 
     /// Records have become durable, or have been downloaded.
     #[inline]
-    pub(crate) fn note_progress(&mut self, progress: &Progress, now: Instant) {
+    pub(crate) fn note_progress(
+        &mut self,
+        progress: &Progress,
+        logs: &LogSet,
+        Now { monotonic: now, wall }: Now,
+    ) {
         for id in &progress.advanced {
             if id.topic == self.sources.topic {
                 let at = if std::mem::take(&mut self.is_urgent) { now } else { now.plus_ms(FOLLOW_MS) };
                 self.follow_at(at, now);
             } else if id.topic == HISTORY_TOPIC {
                 self.wake_at(now);
+            } else if self.is_running()
+                && let Some(log) = logs.log(*id)
+            {
+                self.notes.deliveries.note_end(*id, log.high_watermark(), wall);
             }
         }
         if !progress.downloaded.is_empty() {
@@ -223,6 +241,7 @@ impl History {
         now: Now,
         budget: &mut Budget<'_>,
     ) -> Result<Option<Instant>, Unread> {
+        self.notes.deliveries.forget_deleted(known.image);
         if let State::Restoring(restoring) = &mut self.state {
             let Some(recorder) = restoring.step(logs, &mut self.notes.recent, now, budget)? else {
                 return Ok(Some(now.monotonic));
@@ -269,6 +288,6 @@ impl History {
 
     /// The parts that take long to drop.
     pub(crate) fn into_large_parts(self) -> impl Send + 'static {
-        (self.state, self.notes.recent)
+        (self.state, self.notes.recent, self.notes.deliveries)
     }
 }

@@ -26,6 +26,11 @@ pub(crate) struct Known<'a> {
 }
 
 impl<'a> Known<'a> {
+    /// Whether every server that may own the data understands this format level.
+    pub(super) fn has_level(self, level: i16) -> bool {
+        !self.is_in_cluster || self.image.format_level() >= level
+    }
+
     pub(super) fn access<'k>(self, key: &'k RequestKey) -> Access<'a, 'k> {
         Access::new(self.authorizer, self.image.acls(), self.audit, key)
     }

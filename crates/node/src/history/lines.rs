@@ -23,6 +23,7 @@ pub(super) fn log_event(event: &Event, recent: &Recent, audit: &Audit) {
         EventKind::Removal => "have expired or were deleted",
         EventKind::TopicDeletion => "were deleted with their topic",
         EventKind::Reset => "were set from outside the group",
+        EventKind::Jump => "were moved over undelivered records",
         EventKind::Start if !event.is_own() => return log_first_commit(event, recent, audit),
         _ => return,
     };

@@ -43,6 +43,7 @@ pub(crate) struct HistoryPage {
     /// Where the next page begins; `None` while that is not known.
     pub(crate) next: Option<Offset>,
     pub(crate) has_more: bool,
+    pub(crate) is_disk_full: bool,
     /// The page would be better after a download, or when the history has caught up.
     pub(crate) is_worth_waiting: bool,
     /// The work that it has taken.
@@ -60,6 +61,7 @@ impl History {
     ) -> Result<HistoryPage, Unread> {
         let mut page = HistoryPage { next: query.offset, has_more: true, ..HistoryPage::default() };
         let is_first = query.tier == Tier::Events && query.offset.is_none();
+        page.is_disk_full = logs.space() == Space::Full;
         page.state = match &self.state {
             State::Damaged(why) => return Err(Unread::Damaged(why.clone())),
             State::Waiting => BELOW_FORMAT_LEVEL,
@@ -76,7 +78,7 @@ impl History {
             }
             State::Restoring(_) | State::Recording(_) => RECORDING,
         };
-        if is_first && may_wait && !page.is_current && self.is_running() && logs.space() == Space::Ready {
+        if is_first && may_wait && !page.is_current && self.is_running() && !page.is_disk_full {
             return Ok(HistoryPage { is_worth_waiting: true, ..page });
         }
         match read_chunks(logs, query, &mut page) {

@@ -1,15 +1,18 @@
 //! What requests ask of the history, and what they tell it.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
-use milepost_history::Place;
+use milepost_history::{Acknowledgement, Place};
 use milepost_history_logs::Unread;
 use milepost_log::LogSet;
-use milepost_model::{Instant, Offset, PartitionIndex, TopicId};
+use milepost_metadata::DELIVERIES_FROM_LEVEL;
+use milepost_model::{Instant, Offset, PartitionIndex, TopicId, TopicPartition};
 use milepost_wire::ErrorCode;
 use milepost_wire::messages::fetch::FetchRequest;
 
 use super::causes::Client;
+use super::follower::State;
 use super::{lines, pages};
 use crate::errors::Refusal;
 use crate::history::follower::History;
@@ -44,7 +47,48 @@ impl History {
         }
     }
 
-    /// A client is told that a group has no offsets in these partitions.
+    /// Adds an acknowledgement. It is durable when a page that is asked for afterwards is current.
+    pub(crate) fn acknowledge(&mut self, known: Known<'_>, one: &Acknowledgement) -> Result<(), Refusal> {
+        let refused = |why: String| Err(Refusal::with_message(ErrorCode::InvalidRequest, why));
+        if !known.has_level(DELIVERIES_FROM_LEVEL) {
+            let level = known.image.format_level();
+            return refused(format!(
+                "an acknowledgement needs format level {DELIVERIES_FROM_LEVEL}, and the cluster has level {level}; run `milepost cluster upgrade`"
+            ));
+        }
+        let recording = match &mut self.state {
+            State::Recording(recording) => recording,
+            State::Restoring(_) => return Err(ErrorCode::CoordinatorLoadInProgress.into()),
+            _ => {
+                return refused(
+                    "the server records no history; check milepost.history.enable and its log".to_owned(),
+                );
+            }
+        };
+        if !recording.recorder.acknowledge(one) {
+            return refused(
+                "the group has no history, or has used its share of it; check the name, or try again later"
+                    .to_owned(),
+            );
+        }
+        self.notes.recent.acknowledge(one);
+        Ok(())
+    }
+
+    /// A response gives these offsets to a client.
+    pub(crate) fn note_delivered(
+        &mut self,
+        key: &RequestKey,
+        delivered: impl Iterator<Item = (TopicPartition, Range<Offset>)>,
+    ) {
+        let client = Client::of(key);
+        if self.is_running() && client.is_tracked() {
+            let name = self.notes.deliveries.name(&client);
+            delivered.for_each(|(id, offsets)| self.notes.deliveries.note(name, id, offsets, key.admitted));
+        }
+    }
+
+    /// A client asks for offsets of a group, as a consumer does, and is told that these partitions have none.
     pub(crate) fn note_missing_offsets<'a>(
         &mut self,
         known: Known<'_>,
@@ -52,7 +96,11 @@ impl History {
         group: &str,
         partitions: impl Iterator<Item = (&'a str, PartitionIndex)>,
     ) {
+        if !self.is_running() {
+            return;
+        }
         let notes = &mut self.notes;
+        notes.deliveries.note_group(notes.deliveries.name(&Client::of(key)), group);
         let Some(group) = notes.recent.group(group) else { return };
         for (name, index) in
             partitions.filter(|(name, index)| notes.recent.lost(group, name, *index).is_some())

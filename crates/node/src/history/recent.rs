@@ -4,7 +4,10 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
 use std::sync::Arc;
 
-use milepost_history::{Event, EventKind, Evidence, Move, Position, Query, Reader, SKIP_LASTS_MS};
+use milepost_history::{
+    AcknowledgedRange, Acknowledgement, Event, EventKind, Evidence, Move, Position, Query, Reader,
+    SKIP_LASTS_MS,
+};
 use milepost_metrics::Skipped;
 use milepost_model::{Budget, Offset, PartitionIndex, Timestamp};
 
@@ -27,6 +30,8 @@ pub(super) struct Recent {
 #[derive(Default)]
 struct Group {
     events: VecDeque<(u64, Event)>,
+    /// Without their texts.
+    acknowledgements: VecDeque<Acknowledgement>,
     bytes: usize,
     /// The numbers of skipped records by topic, evidence and time; `None` after a change.
     skips: Option<BTreeMap<SkipKey, u64>>,
@@ -55,7 +60,8 @@ impl Recent {
         let bytes = size_bytes(event);
         // Most groups only ever start.
         let is_plain =
-            matches!(event.kind, EventKind::Start | EventKind::SelfAssigned | EventKind::TopicDeletion);
+            matches!(event.kind, EventKind::Start | EventKind::SelfAssigned | EventKind::TopicDeletion)
+                && !event.moves.iter().any(|one| one.delivery.is_miss());
         if (is_plain && !self.groups.contains_key(&event.group))
             || bytes > GROUP_BYTES_MAX.min(self.bytes_max)
         {
@@ -69,6 +75,25 @@ impl Recent {
         while let Some(number) = self.groups.get(&event.group).and_then(Group::surplus) {
             self.remove(number);
         }
+        self.make_room();
+    }
+
+    pub(super) fn acknowledge(&mut self, one: &Acknowledgement) {
+        let Some(group) = self.groups.get_mut(&one.group) else { return };
+        group.skips = None;
+        group.acknowledgements.push_back(Acknowledgement {
+            user: String::new(),
+            reason: String::new(),
+            ..one.clone()
+        });
+        self.bytes += acknowledgement_bytes(one);
+        let surplus = group.acknowledgements.len().saturating_sub(GROUP_EVENTS_MAX);
+        self.bytes -=
+            group.acknowledgements.drain(..surplus).map(|one| acknowledgement_bytes(&one)).sum::<usize>();
+        self.make_room();
+    }
+
+    fn make_room(&mut self) {
         while self.bytes > self.bytes_max
             && let Some((oldest, _)) = self.order.first_key_value()
         {
@@ -83,6 +108,7 @@ impl Recent {
         let bytes = group.events.remove(index).map_or(0, |(_, event)| size_bytes(&event));
         (group.bytes, group.skips, self.bytes) = (group.bytes - bytes, None, self.bytes - bytes);
         if group.events.is_empty() {
+            self.bytes -= group.acknowledgements.iter().map(acknowledgement_bytes).sum::<usize>();
             self.groups.remove(&name);
         }
     }
@@ -114,7 +140,7 @@ impl Recent {
         let (name, group) = self.groups.range_mut::<str, _>((after, Bound::Unbounded)).next()?;
         let skips = group.skips.get_or_insert_with(|| {
             budget.spend(group.events.iter().map(|(_, event)| event.moves.len()).sum());
-            skips(&group.events)
+            skips(&group.events, &group.acknowledgements)
         });
         let mut sums: BTreeMap<_, u64> = BTreeMap::new();
         for ((topic, evidence, _), count) in skips.iter().filter(|(of, _)| now < of.2.plus_ms(SKIP_LASTS_MS))
@@ -143,13 +169,21 @@ impl Group {
     }
 }
 
-fn skips(events: &VecDeque<(u64, Event)>) -> BTreeMap<(Arc<str>, Evidence, Timestamp), u64> {
+fn skips(
+    events: &VecDeque<(u64, Event)>,
+    acknowledgements: &VecDeque<Acknowledgement>,
+) -> BTreeMap<(Arc<str>, Evidence, Timestamp), u64> {
     let mut reader = Reader::new(Query::default());
     for (_, event) in events {
         reader.take_event(event.clone());
     }
-    let mut sums = BTreeMap::new();
-    for skip in reader.finish().unconfirmed_skips(Timestamp(0), &[]) {
+    acknowledgements.iter().for_each(|one| reader.take_acknowledgement(one.clone()));
+    let (history, mut sums) = (reader.finish(), BTreeMap::new());
+    for skip in history
+        .unconfirmed_skips(Timestamp(0), &[])
+        .iter()
+        .filter(|skip| skip.evidence != Evidence::Unverified)
+    {
         let sum: &mut u64 =
             sums.entry((Arc::clone(&skip.place.topic), skip.evidence, skip.time)).or_default();
         *sum = sum.saturating_add(skip.count());
@@ -162,4 +196,13 @@ fn size_bytes(event: &Event) -> usize {
         |one: &Option<Position>| one.as_ref().and_then(|one| one.metadata.as_deref()).map_or(0, str::len);
     let of_move = |one: &Move| size_of::<Move>() + metadata(&one.before) + metadata(&one.after);
     EVENT_BYTES + event.group.len() + event.moves.iter().map(of_move).sum::<usize>()
+}
+
+fn acknowledgement_bytes(one: &Acknowledgement) -> usize {
+    EVENT_BYTES
+        + one
+            .ranges
+            .iter()
+            .map(|range| size_of::<AcknowledgedRange>() + range.place.topic.len())
+            .sum::<usize>()
 }

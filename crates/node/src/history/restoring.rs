@@ -1,6 +1,6 @@
 //! Reads the end of the history when an ownership begins, for a recorder that continues it.
 
-use milepost_history::{ChunkHeader, Recorder, Restore, Settings, Tier};
+use milepost_history::{ChunkHeader, Recorder, Restore, Settings, Stored, Tier};
 use milepost_history_logs::{self as history_logs, Unread};
 use milepost_log::LogSet;
 use milepost_model::{Budget, Now, Offset, PartitionIndex, Timestamp};
@@ -48,7 +48,10 @@ impl Restoring {
                 None => next.insert(first_offset(logs, tier, restore.from(tier))?),
             };
             let has_ended = history_logs::read(logs, tier, next, |chunk| {
-                restore.take_and_tell(chunk, &mut |event| recent.add(event))?;
+                restore.take_and_tell(chunk, &mut |stored| match stored {
+                    Stored::Event(event) => recent.add(event),
+                    Stored::Acknowledgement(one) => recent.acknowledge(one),
+                })?;
                 budget.spend(1 + ChunkHeader::parse(chunk)?.entries_bytes / BYTES_PER_ENTRY);
                 Ok(!budget.is_exceeded())
             })?;

@@ -1,12 +1,15 @@
 //! What the server knows beyond the records: the recorder asks for it when it writes an event.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use milepost_groups::OffsetsRetention;
-use milepost_history::{Actor, Cause, Context, Event, EventKind, Place, RecordId};
-use milepost_model::{Now, Offset, Timestamp};
+use milepost_history::{Actor, Advance, Cause, Context, Delivery, Event, EventKind, Place, RecordId};
+use milepost_metadata::DELIVERIES_FROM_LEVEL;
+use milepost_model::{Now, Offset, Timestamp, TopicId, TopicPartition};
 
 use super::causes::Causes;
+use super::deliveries::Deliveries;
 use super::inputs::Known;
 use super::lines;
 use super::recent::Recent;
@@ -20,6 +23,7 @@ const NEWS_MS: i64 = 600_000;
 #[derive(Default)]
 pub(super) struct Notes {
     pub(super) causes: Causes,
+    pub(super) deliveries: Deliveries,
     pub(super) returns: Returns,
     pub(super) recent: Recent,
     pub(super) events: BTreeMap<EventKind, u64>,
@@ -41,8 +45,19 @@ impl Notes {
     }
 
     pub(super) fn witness<'a>(&'a mut self, known: Known<'a>, now: Now) -> Witness<'a> {
-        let Self { causes, returns, recent, events, began } = self;
-        Witness { known, now, causes, returns, recent, events, news_from: began.plus_ms(-NEWS_MS) }
+        let Self { causes, deliveries, returns, recent, events, began } = self;
+        let deliveries = known.has_level(DELIVERIES_FROM_LEVEL).then_some(&*deliveries);
+        Witness {
+            known,
+            now,
+            deliveries,
+            last_topic: None,
+            causes,
+            returns,
+            recent,
+            events,
+            news_from: began.plus_ms(-NEWS_MS),
+        }
     }
 }
 
@@ -50,13 +65,53 @@ pub(super) struct Witness<'a> {
     pub(super) known: Known<'a>,
     pub(super) now: Now,
     pub(super) causes: &'a mut Causes,
+    deliveries: Option<&'a Deliveries>,
+    /// Commits for one topic follow each other.
+    last_topic: Option<(Arc<str>, Option<TopicId>)>,
     returns: &'a mut Returns,
     recent: &'a mut Recent,
     events: &'a mut BTreeMap<EventKind, u64>,
     news_from: Timestamp,
 }
 
+impl Witness<'_> {
+    #[inline]
+    fn topic_id(&mut self, name: &Arc<str>) -> Option<TopicId> {
+        match &self.last_topic {
+            Some((last, id)) if Arc::ptr_eq(last, name) => *id,
+            _ => {
+                self.last_topic
+                    .insert((Arc::clone(name), self.known.image.topic(name).map(|topic| topic.id)))
+                    .1
+            }
+        }
+    }
+}
+
 impl Context for Witness<'_> {
+    fn delivery(&mut self, advance: &Advance<'_>) -> (Delivery, Option<Offset>) {
+        let (Some(deliveries), Some(topic)) =
+            (self.deliveries, advance.topic_id.or_else(|| self.topic_id(advance.topic)))
+        else {
+            return Default::default();
+        };
+        let committer = || {
+            self.causes
+                .client(advance.record)
+                .filter(|client| client.is_tracked())
+                .map(|client| deliveries.name(client))
+        };
+        deliveries
+            .judge(TopicPartition { topic, partition: advance.partition }, advance, committer)
+            .unwrap_or_default()
+    }
+
+    fn is_newer(&mut self, place: &Place, time: Timestamp) -> bool {
+        let id =
+            self.topic_id(&place.topic).map(|topic| TopicPartition { topic, partition: place.partition });
+        self.deliveries.zip(id).is_some_and(|(deliveries, id)| deliveries.is_newer(id, time))
+    }
+
     fn offsets_retention_ms(&mut self, group: &str) -> Option<i64> {
         Some(match self.known.groups.metadata().config_of(group).offsets_retention {
             None => self.known.settings.groups.offsets_retention_ms,

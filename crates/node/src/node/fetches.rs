@@ -1,6 +1,9 @@
 //! What the handlers of Fetch and ReadHistory use: their waits, their budget, and the sessions that remember what consumers fetch.
 
-use milepost_model::Instant;
+use std::ops::Range;
+
+use milepost_history::Acknowledgement;
+use milepost_model::{Instant, Offset, TopicPartition};
 use milepost_wire::ErrorCode;
 use milepost_wire::messages::fetch::FetchRequest;
 
@@ -93,6 +96,23 @@ impl Node {
         if let Some((history, _, known)) = self.history() {
             history.note_fetch_offsets(known, key, request);
         }
+    }
+
+    /// A response gives these offsets to a client.
+    pub(crate) fn note_delivered(
+        &mut self,
+        key: &RequestKey,
+        delivered: impl Iterator<Item = (TopicPartition, Range<Offset>)>,
+    ) {
+        if let Some(owned) = &mut self.ownership {
+            owned.history.note_delivered(key, delivered);
+        }
+    }
+
+    /// See [`History::acknowledge`](crate::history::follower::History::acknowledge).
+    pub(crate) fn acknowledge(&mut self, one: &Acknowledgement) -> Result<(), Refusal> {
+        let (history, _, known) = self.history().ok_or(ErrorCode::NotLeaderOrFollower)?;
+        history.acknowledge(known, one)
     }
 
     /// See [`History::read_page`](crate::history::follower::History::read_page).

@@ -15,7 +15,8 @@ use super::outside;
 use crate::change::steps::{Capture, Document, Notice, Report, Steps};
 use crate::documents::offset_change::{OffsetChange, Stage};
 use crate::forecast::{self, PlanForecast};
-use crate::log::{LaneChange, State, Subject};
+use crate::log::{LaneChange, Operation, State, Subject};
+use crate::recorded::acknowledge;
 use crate::{Error, Session};
 
 /// The plans for groups of one cluster.
@@ -194,6 +195,12 @@ impl Steps for GroupChange {
                 };
             }
         }
+    }
+
+    fn share(&mut self, operation: &Operation) -> Result<(), Error> {
+        let done: Vec<_> =
+            changed(&self.plans).filter(|plan| self.subject(plan).state == State::Done).collect();
+        acknowledge::share(&self.session, &mut self.cluster, &done, operation)
     }
 
     fn conclude(&mut self, state: State, report: &mut Report) {

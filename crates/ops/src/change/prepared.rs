@@ -1,5 +1,6 @@
 //! The procedure of every change: check again, save, log, write, read back.
 
+use milepost_history::EventId;
 use milepost_kafka_admin::snapshot::{Header, Snapshot, StoreError, automatic_name};
 use milepost_model::Timestamp;
 use milepost_positions::Address;
@@ -23,6 +24,8 @@ pub struct Prepared {
     pub(super) undoes: Option<String>,
     /// Earlier attempts at the same undo, which this one finishes.
     pub(super) finishes: Vec<Operation>,
+    /// For an undo: another event, whose skipped records it does not bring back.
+    pub open_skip: Option<EventId>,
 }
 
 /// Who has confirmed a plan, and why.
@@ -55,6 +58,7 @@ impl Prepared {
             kind,
             steps: Box::new(steps),
             undoes: None,
+            open_skip: None,
             finishes: Vec::new(),
         }
     }
@@ -156,7 +160,14 @@ impl Prepared {
         let state = State::of_all(operation.subjects.iter().map(|subject| subject.state));
         report.finish.take_if(|_| state != State::Incomplete);
         if is_logged {
-            self.end(operation, report);
+            self.end(operation.clone(), report);
+        }
+        if let Err(error) = self.steps.share(&operation)
+            && !self.session.stop.is_set()
+        {
+            report.notes.push(format!(
+                "others may see this change as a skip, because the history was not told of it: {error}"
+            ));
         }
         Ok(state)
     }

@@ -9,7 +9,7 @@ use crate::documents::group_retention::GroupRetention;
 use crate::documents::offset_change::OffsetChange;
 use crate::documents::positions::changes::{Moves, Released};
 use crate::forecast::PlanForecast;
-use crate::log::{State, Subject};
+use crate::log::{Operation, State, Subject};
 
 /// A plan or its result, in the form that its request has in JSON.
 #[derive(Debug, serde::Serialize)]
@@ -110,6 +110,11 @@ pub(super) trait Steps: Send {
 
     /// Writes and reads back. A failure or a stop leaves its result for `conclude`.
     fn write(&mut self, notify: &mut dyn FnMut(Notice));
+
+    /// Tells those who read a history that the change was confirmed.
+    fn share(&mut self, _operation: &Operation) -> Result<(), Error> {
+        Ok(())
+    }
 
     /// Reports the results, and cleans up after a success. It also runs if there was nothing to write.
     fn conclude(&mut self, state: State, report: &mut Report);

@@ -1,22 +1,26 @@
 //! Checks one Kafka cluster.
 
+use std::collections::BTreeSet;
 use std::time::Instant;
 
 use milepost_client::{ClientError, Cluster};
 use milepost_doctor::{GroupFacts, examine};
-use milepost_history::{Gap, GapReason, SKIP_LASTS_MS};
+use milepost_history::{Evidence, Gap, GapReason, SKIP_LASTS_MS, Skip};
 use milepost_kafka_admin::checkup::{self, Checkup};
 use milepost_kafka_admin::recorded::witness::Witness;
 use milepost_kafka_admin::recorded::words;
 use milepost_kafka_admin::watch::Coverage;
-use milepost_kafka_admin::{Reason, Totals};
+use milepost_kafka_admin::{Reason, Totals, counted, few, shown_name};
 
 use super::{Examined, Query, Statuses};
 use crate::ledger::{self, History};
 use crate::log::events;
 use crate::monitor::Monitor;
-use crate::recorded::{self, Found, OffsetsLog, Wanted, past};
+use crate::recorded::{self, Found, OffsetsLog, Source, Wanted, past};
 use crate::{Error, Session, clock};
+
+/// The most groups with a line about offsets that they may not have read.
+const UNVERIFIED_MAX: usize = 5;
 
 /// The groups to check in one Kafka cluster; without names, all.
 pub(super) struct Scope<'a> {
@@ -174,6 +178,56 @@ fn note_history(
             found.history.unconfirmed_skips(now, &[])
         }
     };
-    checkup.note_skips(&skips);
-    Ok(())
+    let names: Vec<&str> = checkup.facts.groups.iter().map(|group| group.group.as_str()).collect();
+    checkup.facts.cluster.blindness = found.blindness(&names, now);
+    checkup.facts.cluster.is_disk_full = found.is_disk_full;
+    let (unverified, skips): (Vec<_>, Vec<_>) =
+        skips.into_iter().partition(|skip| skip.evidence == Evidence::Unverified);
+    note_unverified(found, &unverified, checkup);
+    if query.is_for_people && matches!(found.sources.first(), Some(Source::Folder(_) | Source::Topic(_))) {
+        scope.session.note("a recorder sees no fetches, so a consumer that seeks forward leaves no finding");
+    }
+    Ok(checkup.note_skips(cluster, &skips)?)
+}
+
+/// Names what may be a skip, but looks like ordinary use.
+fn note_unverified(found: &Found, skips: &[Skip<'_>], checkup: &mut Checkup) {
+    let names: BTreeSet<&str> = checkup.facts.groups.iter().map(|group| group.group.as_str()).collect();
+    let noisy = found
+        .history
+        .gaps
+        .iter()
+        .filter(|gap| gap.until.plus_ms(SKIP_LASTS_MS) > clock::now())
+        .filter_map(|gap| gap.group.as_deref());
+    let noisy: BTreeSet<&str> = noisy.filter(|group| names.contains(group)).collect();
+    let skips: Vec<_> = skips.iter().filter(|skip| names.contains(&*skip.event.group)).collect();
+    if !noisy.is_empty() {
+        checkup.miss(
+            "the history",
+            Reason::other(format!("some events of {}: there were too many to keep", few(noisy))),
+        );
+    }
+    for of_group in skips.chunk_by(|one, next| one.event.group == next.event.group).take(UNVERIFIED_MAX) {
+        let Skip { event, place, offsets, .. } = of_group[0];
+        let more = match of_group.len() - 1 {
+            0 => String::new(),
+            more => format!(" and {}", counted(more, "other range")),
+        };
+        let (group, first, last) = (shown_name(&event.group), offsets.start, offsets.end.plus(-1));
+        let message = format!(
+            "whether {group} has read the offsets {first} to {last} of {place}{more}; see {}",
+            words::headline(event)
+        );
+        checkup.miss(&event.group, Reason::other(message));
+    }
+    let groups = skips.chunk_by(|one, next| one.event.group == next.event.group).count();
+    if groups > UNVERIFIED_MAX {
+        checkup.miss(
+            "the history",
+            Reason::other(format!(
+                "the same for {}; name one to see its offsets",
+                counted(groups - UNVERIFIED_MAX, "other group")
+            )),
+        );
+    }
 }

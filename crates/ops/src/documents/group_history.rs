@@ -34,6 +34,22 @@ pub struct GroupHistory {
     pub progress: Vec<Progress>,
     /// The times in which events may be missing.
     pub gaps: Vec<Gap>,
+    /// The skips and gaps that people have accepted; empty for all groups.
+    pub acknowledgements: Vec<Acknowledgement>,
+}
+
+/// A person has accepted skips or gaps.
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Acknowledgement {
+    /// When, in milliseconds since 1970.
+    pub time_ms: i64,
+    /// Group id.
+    pub group: String,
+    /// Who.
+    pub user: String,
+    /// Why.
+    pub reason: String,
 }
 
 /// A change of committed offsets that is not ordinary progress.
@@ -87,6 +103,8 @@ pub enum Kind {
     TopicDeletion,
     /// Retention deleted unread records; the newer offset is the start of the log.
     Overtaken,
+    /// A consumer's commit passed offsets that the server had not given to the group.
+    Jump,
 }
 
 /// A client.
@@ -114,7 +132,7 @@ struct Partition {
     partition: i32,
     #[serde(flatten)]
     offsets: OldAndNew,
-    /// After a removal or an overtaking, the next committed offset; else null.
+    /// After a removal, an overtaking or a move out of the log, the next committed offset; else null.
     resumed_offset: Option<i64>,
     /// The time of that commit, in milliseconds since 1970; else null.
     resumed_ms: Option<i64>,
@@ -181,6 +199,17 @@ impl GroupHistory {
             events: events.iter().map(|event| Event::new(event, causes.of(event))).collect(),
             progress: steps.iter().map(step).collect(),
             gaps: gaps.iter().map(gap).collect(),
+            acknowledgements: history
+                .acknowledgements
+                .iter()
+                .filter(|one| group.is_some() && (one.until.is_some() || !one.reason.is_empty()))
+                .map(|one| Acknowledgement {
+                    time_ms: one.time.0,
+                    group: one.group.to_string(),
+                    user: one.user.clone(),
+                    reason: one.reason.clone(),
+                })
+                .collect(),
         }
     }
 }
@@ -231,6 +260,7 @@ impl From<EventKind> for Kind {
             EventKind::Removal => Self::Removal,
             EventKind::TopicDeletion => Self::TopicDeletion,
             EventKind::Overtaken => Self::Overtaken,
+            EventKind::Jump => Self::Jump,
         }
     }
 }

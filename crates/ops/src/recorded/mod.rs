@@ -1,5 +1,7 @@
 //! Finds the history of a cluster, and reads what a command needs from it. Every command gets a history through [`load()`].
 
+pub mod acknowledge;
+mod blindness;
 pub mod past;
 pub mod readers;
 mod server;
@@ -7,11 +9,12 @@ mod server;
 use std::fmt;
 use std::hash::{BuildHasher as _, RandomState};
 use std::io::ErrorKind;
+use std::ops::ControlFlow;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use milepost_client::{ClientError, Cluster};
-use milepost_history::{Damage, History, Reader};
+use milepost_history::{Damage, History, Reader, Tier};
 use milepost_kafka_admin::history::kept::{self, DEFAULT_TOPIC, HistoryError, Location, Logs};
 use milepost_kafka_admin::history::load::{self, Extent, INTERVAL_MS_MAX, Sequel};
 use milepost_kafka_admin::history::offsets_log::{self, TOPIC};
@@ -63,6 +66,12 @@ pub struct Found {
     pub notes: Vec<String>,
     /// Those of the notes that are about damage.
     pub damage: Vec<String>,
+    /// When its recorder stopped, if it has.
+    pub stopped: Option<Timestamp>,
+    /// Whether the server has no space, and so refuses commits.
+    pub is_disk_full: bool,
+    /// Where its acknowledgements are, unless the server has them.
+    home: Option<Location>,
 }
 
 /// A history in a folder or topic.
@@ -81,6 +90,7 @@ struct Loading<'a> {
     began: Timestamp,
     reader: Reader,
     extent: Extent,
+    is_server_recording: bool,
     found: Found,
 }
 
@@ -90,13 +100,32 @@ pub fn load(session: &Session, cluster: &mut Cluster, wanted: &Wanted) -> Result
     let cluster_id = offsets_log::cluster_id(&cluster.metadata(Some(&[]))?).to_owned();
     let (reader, began) = (wanted.reader(&cluster_id), clock::now());
     let (extent, found) = Default::default();
-    let mut loading = Loading { session, cluster, cluster_id, wanted, began, reader, extent, found };
+    let mut loading = Loading {
+        session,
+        cluster,
+        cluster_id,
+        wanted,
+        began,
+        reader,
+        extent,
+        is_server_recording: false,
+        found,
+    };
     if named.is_none() {
         loading.read_server()?;
     }
-    let mut kept = if loading.found.is_current { None } else { loading.find(named)? };
+    let mut kept = if loading.found.is_current { None } else { loading.find(named.clone())? };
     if let Some(kept) = &mut kept {
         loading.read_kept(kept)?;
+    }
+    if !loading.is_server_recording {
+        let unrecorded = || {
+            named
+                .filter(|one| matches!(one, Location::Folder(_)))
+                .or(session.history_folder(&loading.cluster_id).map(Location::Folder))
+        };
+        loading.found.home = kept.as_ref().map(|kept| kept.location.clone()).or_else(unrecorded);
+        loading.read_acknowledgements()?;
     }
     if let OffsetsLog::IfNeeded(time) = wanted.offsets_log
         && !loading.found.is_current
@@ -165,8 +194,11 @@ impl Loading<'_> {
             Location::Folder(path) => Source::Folder(path),
             Location::Topic(name) => Source::Topic(name),
         });
-        if last_written.plus_ms(STOPPED_AFTER_MS) < self.began {
-            let time = write_time(*last_written);
+        // Other programs write acknowledgements, so only samples show that the recorder runs.
+        let end = logs.newest(Tier::Fine).max(logs.newest(Tier::Coarse)).unwrap_or(*last_written);
+        if end.plus_ms(STOPPED_AFTER_MS) < self.began {
+            self.found.stopped = Some(end);
+            let time = write_time(end);
             self.note(format!("the history in {location} ends at {time}; `milepost record` continues it"));
         }
         if self.extent.is_polled {
@@ -175,6 +207,22 @@ impl Loading<'_> {
             ));
         }
         Ok(())
+    }
+
+    /// Reads those of a folder. A topic has them among its events.
+    fn read_acknowledgements(&mut self) -> Result<(), Error> {
+        let (Some(Location::Folder(folder)), None) = (&self.found.home, &self.session.identity.login) else {
+            return Ok(());
+        };
+        let location = Location::Folder(kept::acknowledgements_folder(folder));
+        let read = location.open(self.cluster).and_then(|logs| {
+            logs.map_or(Ok(()), |mut logs| {
+                logs.read(Tier::Events, None, &mut |_, chunk| {
+                    self.reader.take(chunk).map(ControlFlow::Continue)
+                })
+            })
+        });
+        read.or_else(|error| self.excuse(&location.to_string(), error))
     }
 
     fn read_offsets_log(&mut self, kept: Option<&mut Kept>, time: Option<Duration>) -> Result<(), Error> {

@@ -22,7 +22,7 @@ impl Loading<'_> {
                 is_whole &= self.read_tier(tier, times.as_ref())?.is_some();
             }
         }
-        self.extent.through = first.through;
+        (self.extent.through, self.found.is_disk_full) = (first.through, first.is_disk_full);
         self.found.is_current = first.is_current && is_whole && first.refused_groups.is_empty();
         for group in &first.refused_groups {
             self.note(format!(
@@ -42,6 +42,7 @@ impl Loading<'_> {
             State::Recording | State::Disabled => {}
         }
         if first.state == State::Recording {
+            self.is_server_recording = true;
             self.use_server();
         }
         Ok(())

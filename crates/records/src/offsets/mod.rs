@@ -64,6 +64,19 @@ impl<'a> Key<'a> {
     }
 }
 
+/// The group and the part, if this key is that of a streams group (KIP-1071) or of one of its members. Only Kafka writes them.
+#[must_use]
+pub fn streams_group_part(key: &[u8]) -> Option<(&str, consumer_group::ConsumerGroupPart<'_>)> {
+    // They have the fields of the same keys of a consumer group.
+    let (like, bytes) = match Key::decode(key).ok()? {
+        Key::Unknown { record_type: 17, bytes } => (3, bytes),
+        Key::Unknown { record_type: 19, bytes } => (5, bytes),
+        _ => return None,
+    };
+    let key = ConsumerGroupKey::read(like, &mut Reader::new(bytes)).ok()??;
+    Some((key.group, key.part))
+}
+
 /// A complete record. A value of `None` is a tombstone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Record<'a> {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use milepost_client::Cluster;
-use milepost_history::{EventKind, Tier};
+use milepost_history::{EventKind, Evidence, Tier};
 use milepost_kafka_admin::recorded::{progress, words};
 use milepost_kafka_admin::time::write_time;
 use milepost_kafka_admin::{GroupFacts, gather};
@@ -50,8 +50,12 @@ pub(super) fn of_group(mut cluster: Cluster, subject: &Subject, span_ms: i64) ->
     let causes = Causes::read(session, &mut cluster, &found.history)?;
     let mut checks = checks::of_groups(session, Some(name))?;
     let history = &found.history;
-    let skipping: BTreeSet<String> =
-        history.skips(now).iter().map(|skip| skip.event.id().to_string()).collect();
+    let skipping: BTreeSet<String> = history
+        .skips(now)
+        .iter()
+        .filter(|skip| skip.evidence != Evidence::Unverified)
+        .map(|skip| skip.event.id().to_string())
+        .collect();
     let event =
         |event: &milepost_history::Event| {
             let id = event.id().to_string();

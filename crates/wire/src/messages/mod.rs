@@ -4,6 +4,7 @@
 //! Structures and fields have the names and meanings of Kafka's message schemas. Comments only add what these do not say.
 //! `schema.rs` explains the notation.
 
+pub mod acknowledge_skips;
 pub mod add_offsets_to_txn;
 pub mod add_partitions_to_txn;
 pub mod alter_client_quotas;

@@ -45,6 +45,8 @@ messages! {
         refused_groups: Vec<RefusedGroup<'a>> [0..],
         /// In the format of `milepost-history`.
         chunks: Vec<&'a [u8]> [0..],
+        /// Whether the server has no space, and so refuses commits.
+        is_disk_full: bool [0..] tag 0,
     }
 
     /// A group whose history is left out.

@@ -141,6 +141,7 @@ cases! {
     alter_cluster: AlterClusterRequest, AlterClusterResponse;
     describe_servers: DescribeServersRequest, DescribeServersResponse;
     describe_suspect_commits: DescribeSuspectCommitsRequest, DescribeSuspectCommitsResponse;
+    acknowledge_skips: AcknowledgeSkipsRequest, AcknowledgeSkipsResponse;
     read_history: ReadHistoryRequest, ReadHistoryResponse;
     streams_group_describe: StreamsGroupDescribeRequest, StreamsGroupDescribeResponse;
 }

@@ -24,10 +24,12 @@ pub(super) fn run(consume: &Consume) -> Result<(), Failure> {
     let isolation = Isolation::from(consume.isolation);
     let only = consume.partition.map(PartitionIndex);
     let partitions = start::partitions(&mut cluster, &consume.topics, only)?;
-    let ends = if consume.until_end {
+    let (has_end, until) =
+        (consume.until_end || consume.until.is_some(), Offset(consume.until.unwrap_or(i64::MAX)));
+    let ends = if has_end {
         let asked = partitions.iter().map(|one| (one.clone(), isolation.end())).collect();
         let ends = offsets::list(&mut cluster, &asked)?;
-        ends.into_iter().filter_map(|(one, end)| Some((one, end?))).collect()
+        ends.into_iter().filter_map(|(one, end)| Some((one, until.min(end?)))).collect()
     } else {
         BTreeMap::new()
     };
@@ -36,8 +38,8 @@ pub(super) fn run(consume: &Consume) -> Result<(), Failure> {
         Place::InLog(from) => start::positions(&mut cluster, &partitions, *from)?,
         Place::Past(past) => past_positions(consume, &mut cluster, &partitions, past)?,
     });
-    let mut printer = Printer::new(&consume.format, consume.count);
-    while !(consume.until_end && reader.has_reached(&ends)) {
+    let mut printer = Printer::new(&consume.format, consume.count).until(until);
+    while !(has_end && reader.has_reached(&ends)) {
         let polled = match reader.poll(&mut cluster, WAIT) {
             Ok(polled) => polled,
             Err(ClientError::Stopped) => return consume.stopped(),

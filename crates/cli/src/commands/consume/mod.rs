@@ -63,6 +63,9 @@ pub(crate) struct Consume {
     /// With --group, the command stops at the end of the partitions that are assigned to it.
     #[arg(long, short = 'e')]
     until_end: bool,
+    /// Stop before this offset, or at the current end
+    #[arg(long, value_name = "OFFSET", value_parser = clap::value_parser!(i64).range(0..), requires = "partition")]
+    until: Option<i64>,
     /// Which records of transactions to read
     #[arg(long, value_name = "LEVEL", value_enum, default_value_t = IsolationLevel::ReadUncommitted)]
     isolation: IsolationLevel,
@@ -96,7 +99,7 @@ impl From<IsolationLevel> for Isolation {
 impl Consume {
     /// Whether it runs until the user stops it.
     fn is_endless(&self) -> bool {
-        self.count.is_none() && !self.until_end
+        self.count.is_none() && !self.until_end && self.until.is_none()
     }
 
     /// An endless command succeeds when it is stopped; any other one was interrupted.

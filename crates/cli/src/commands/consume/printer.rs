@@ -5,6 +5,7 @@ use std::ops::ControlFlow;
 
 use milepost_client::groups::Committed;
 use milepost_client::{Fetched, Moved, Polled, TopicPartition};
+use milepost_model::Offset;
 
 use super::template::Template;
 use crate::failure::{self, Failure};
@@ -24,6 +25,7 @@ pub(super) struct Printer<'a> {
     output: Output,
     /// How many records are left to write, if there is a limit.
     left: Option<u64>,
+    until: Offset,
     /// The offsets to commit since the last [`Printer::take_written`].
     written: BTreeMap<TopicPartition, Committed>,
 }
@@ -31,7 +33,18 @@ pub(super) struct Printer<'a> {
 impl<'a> Printer<'a> {
     pub(super) fn new(template: &'a Template, count: Option<u64>) -> Self {
         let notation = if *template == Template::Json { Notation::Json } else { Notation::Text };
-        Self { template, output: Output::new(notation), left: count, written: BTreeMap::new() }
+        Self {
+            template,
+            output: Output::new(notation),
+            left: count,
+            until: Offset(i64::MAX),
+            written: BTreeMap::new(),
+        }
+    }
+
+    /// Stops before this offset.
+    pub(super) fn until(self, until: Offset) -> Self {
+        Self { until, ..self }
     }
 
     /// Writes records up to the limit, and flushes them.
@@ -59,7 +72,7 @@ impl<'a> Printer<'a> {
     ) -> Result<Appetite, Failure> {
         let partition = fetched.partition();
         let ended = fetched.each(|record| {
-            if self.left == Some(0) {
+            if self.left == Some(0) || record.offset >= self.until {
                 return Ok(ControlFlow::Break(()));
             }
             self.output.write(|out| self.template.write(record, out))?;

@@ -5,6 +5,7 @@ mod recorder;
 mod skips;
 mod statuses;
 
+use std::collections::BTreeSet;
 use std::net::TcpListener;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -49,6 +50,12 @@ const RECORDER_CURRENT: Metric = Metric::gauge(
     "milepost_exporter_recorder_current",
     &[],
     "1 if the recorder is at most about a minute behind the cluster. Only with --record.",
+);
+
+const HISTORY_BLIND: Metric = Metric::gauge(
+    "milepost_exporter_history_blind",
+    &["cause"],
+    "1 while the recorded history may lack skips: stale, gap or damage.",
 );
 
 /// How long an operation takes at most, unless `--timeout` says otherwise. Until then the page shows the last numbers.
@@ -181,6 +188,7 @@ pub(crate) fn run(exporter: &Exporter) -> Result<(), Failure> {
             statuses,
             poll: poll.transpose()?,
             took: begun.elapsed(),
+            blind: connected.as_ref().map(|one| one.skips.blind.clone()).unwrap_or_default(),
             is_recorder_current,
         };
         record::report(&session, &mut reported, polled.reasons());
@@ -298,7 +306,7 @@ fn collect(
     let Connected { cluster, monitor, skips, expiries, .. } = connected;
     let listed = exporter.filter.with_names(&[]).filter.list(cluster)?;
     let names: Vec<&str> = listed.groups.keys().map(String::as_str).collect();
-    skips.refresh(cluster);
+    skips.refresh(cluster, &names);
     monitor.begin_poll();
     let mut observe =
         |cluster: &mut Cluster, groups: &[GroupFacts]| statuses.observe(monitor, cluster, groups);
@@ -326,6 +334,7 @@ struct Polled {
     statuses: Statuses,
     took: Duration,
     is_recorder_current: Option<bool>,
+    blind: BTreeSet<&'static str>,
 }
 
 impl Polled {
@@ -359,6 +368,11 @@ impl Polled {
             write_process(page, started_at)?;
             if let Some(Ok(exported)) = &self.collected {
                 page.write_one(&MISSING, exported.missing)?;
+                page.write(
+                    &HISTORY_BLIND,
+                    ["stale", "gap", "damage"]
+                        .map(|cause| ([cause.into()], self.blind.contains(cause).into())),
+                )?;
                 write_kafka(page, &exported.collected)?;
             }
             self.statuses.write(page, series_max)?;

@@ -1,15 +1,16 @@
 //! The records that groups have skipped, from whichever history the exporter writes or finds.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use milepost_client::Cluster;
+use milepost_doctor::Blindness;
 use milepost_history::Evidence;
 use milepost_kafka_admin::Reason;
 use milepost_metrics::Skipped;
-use milepost_ops::Session;
 use milepost_ops::log::events::unconfirmed_skips;
 use milepost_ops::recorded::{self, Wanted};
+use milepost_ops::{Session, clock};
 
 use crate::failure::Failure;
 
@@ -21,24 +22,35 @@ pub(super) struct Skips {
     session: Session,
     next_read: Instant,
     pub(super) skipped: Vec<Skipped>,
+    /// The causes for which the history may lack skips.
+    pub(super) blind: BTreeSet<&'static str>,
     /// Why skips may be missing.
     pub(super) reasons: Vec<Reason>,
 }
 
 impl Skips {
     pub(super) fn new(session: Session) -> Self {
-        Self { session, next_read: Instant::now(), skipped: Vec::new(), reasons: Vec::new() }
+        Self {
+            session,
+            next_read: Instant::now(),
+            skipped: Vec::new(),
+            blind: BTreeSet::new(),
+            reasons: Vec::new(),
+        }
     }
 
     /// Reads the history again if it is time.
-    pub(super) fn refresh(&mut self, cluster: &mut Cluster) {
+    pub(super) fn refresh(&mut self, cluster: &mut Cluster, groups: &[&str]) {
         let began = Instant::now();
         if began < self.next_read {
             return;
         }
-        let (skipped, notes) = match self.read(cluster) {
+        let (skipped, notes) = match self.read(cluster, groups) {
             Ok(found) => found,
-            Err(Failure::Failed(why)) => (Vec::new(), vec![why]),
+            Err(Failure::Failed(why)) => {
+                self.blind = ["damage"].into();
+                (Vec::new(), vec![why])
+            }
             // The collection notices a signal or a lost cluster too.
             Err(_) => return,
         };
@@ -46,12 +58,22 @@ impl Skips {
         self.next_read = began + began.elapsed() * REST_FACTOR;
     }
 
-    fn read(&self, cluster: &mut Cluster) -> Result<(Vec<Skipped>, Vec<String>), Failure> {
+    fn read(
+        &mut self,
+        cluster: &mut Cluster,
+        groups: &[&str],
+    ) -> Result<(Vec<Skipped>, Vec<String>), Failure> {
         let found = recorded::load(&self.session, cluster, &Wanted::default())?;
         let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
         let skips = unconfirmed_skips(&self.session, &found.history, cluster_id.as_deref())?;
         let mut sums: BTreeMap<_, u64> = BTreeMap::new();
-        for skip in skips {
+        let cause = |blindness: &Blindness| match blindness {
+            Blindness::Stale(_) => "stale",
+            Blindness::Damaged(_) => "damage",
+            Blindness::Gap { .. } => "gap",
+        };
+        self.blind = found.blindness(groups, clock::now()).iter().map(cause).collect();
+        for skip in skips.iter().filter(|skip| skip.evidence != Evidence::Unverified) {
             let sum = sums.entry((&skip.event.group, &skip.place.topic, skip.evidence)).or_default();
             *sum = sum.saturating_add(skip.count());
         }

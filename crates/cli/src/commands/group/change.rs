@@ -1,5 +1,7 @@
 //! What all commands that change positions do around `ops`: they show the plan, ask, and print the result.
 
+use std::io::IsTerminal;
+
 use clap::Args;
 use milepost_kafka_admin::{TopicFilter, few, shown_name};
 use milepost_ops::Session;
@@ -58,7 +60,7 @@ impl ChangeFlags {
         };
         let why_empty =
             if let Request::Delete(selection) = &request { Some(selection.why_empty()) } else { None };
-        let mut prepared = change::plan(&session, request, &options)?;
+        let mut prepared = self.plan(&session, request, &options)?;
         let (document, is_noop, refusals) =
             (prepared.document(), prepared.subjects().is_empty(), prepared.refusals());
         plan_view::check_columns(&self.report, &document)?;
@@ -87,6 +89,25 @@ impl ChangeFlags {
         outcome.report.notes.iter().for_each(|note| say(note));
         outcome.report.keepers.iter().for_each(|line| self.tell(line));
         Failure::of_all(outcome.report.errors).and(shown)
+    }
+
+    /// Plans the request. A person at a terminal may choose the undo of an open skip instead of that of the last event.
+    fn plan(&self, session: &Session, request: Request, options: &Options) -> Result<Prepared, Failure> {
+        let undone = if let Request::Undo { name, .. } = &request { Some(name.clone()) } else { None };
+        let prepared = change::plan(session, request, options)?;
+        let is_asked = !self.yes && !self.dry_run && std::io::stdin().is_terminal();
+        let Some((name, event)) = undone.zip(prepared.open_skip).filter(|_| is_asked) else {
+            return Ok(prepared);
+        };
+        match confirm::ask(
+            &format!("Plan the undo of {event} instead?"),
+            "nothing was changed",
+            &session.stop,
+        ) {
+            Ok(()) => Ok(change::plan(session, Request::Undo { name, event: Some(event) }, options)?),
+            Err(failure) if session.stop.is_set() => Err(failure),
+            Err(_) => Ok(prepared),
+        }
     }
 
     fn show_and_ask(
@@ -140,7 +161,7 @@ impl ChangeFlags {
     }
 }
 
-fn reason(text: &str) -> Result<String, String> {
+pub(super) fn reason(text: &str) -> Result<String, String> {
     if text.chars().count() > change::REASON_CHARS_MAX {
         return Err(format!("use at most {} characters", change::REASON_CHARS_MAX));
     }

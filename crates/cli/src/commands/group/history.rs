@@ -6,6 +6,7 @@ use milepost_kafka_admin::{counted, shown_name};
 use milepost_model::Timestamp;
 use milepost_ops::Session;
 use milepost_ops::addresses::is_kafka;
+use milepost_ops::documents::group_history::Acknowledgement;
 use milepost_ops::inspect::history::{self, Query};
 use milepost_ops::pipeline::Pipeline;
 
@@ -30,6 +31,8 @@ WHAT:
   removal         a deletion or an expiry; the records do not tell which
   topic-deletion  offsets were removed with their topic
   overtaken       retention deleted records that the group had not read
+  jump            a consumer's commit passed records that the server had not given to the group
+  acknowledged    a person accepted skips or gaps
   progress        ordinary commits up to this time, with the lag at the last sample
   gap             events may be missing up to this time
 
@@ -105,6 +108,7 @@ enum Row<'a> {
     Gap(&'a Gap),
     Progress(&'a Progress),
     Event(&'a Event),
+    Acknowledgement(&'a Acknowledgement),
 }
 
 fn rows(document: &GroupHistory) -> Vec<Row<'_>> {
@@ -112,6 +116,7 @@ fn rows(document: &GroupHistory) -> Vec<Row<'_>> {
     let mut rows: Vec<Row<'_>> = gaps
         .chain(document.progress.iter().map(Row::Progress))
         .chain(document.events.iter().map(Row::Event))
+        .chain(document.acknowledgements.iter().map(Row::Acknowledgement))
         .collect();
     rows.sort_by_key(|row| row.time_ms());
     rows
@@ -123,6 +128,7 @@ impl<'a> Row<'a> {
             Self::Gap(gap) => gap.until_ms,
             Self::Progress(progress) => progress.time_ms,
             Self::Event(event) => event.time_ms,
+            Self::Acknowledgement(one) => one.time_ms,
         }
     }
 
@@ -133,6 +139,8 @@ impl<'a> Row<'a> {
     fn group(self) -> Cell {
         let group = match self {
             Self::Gap(gap) => gap.group.as_deref(),
+            Self::Acknowledgement(one) => Some(one.group.as_str()),
+
             Self::Progress(_) => None,
             Self::Event(event) => Some(event.group.as_str()),
         };
@@ -142,6 +150,7 @@ impl<'a> Row<'a> {
     fn what(self) -> Cell {
         match self {
             Self::Gap(_) => Cell::toned("gap", Tone::Warning),
+            Self::Acknowledgement(_) => "acknowledged".into(),
             Self::Progress(_) => "progress".into(),
             Self::Event(event) if event.kind == Kind::Start => event.name.into(),
             Self::Event(event) => Cell::toned(event.name, Tone::Warning),
@@ -150,6 +159,7 @@ impl<'a> Row<'a> {
 
     fn details(self) -> Cell {
         match self {
+            Self::Acknowledgement(one) => one.reason.as_str().into(),
             Self::Gap(gap) => gap.message.as_str().into(),
             Self::Progress(progress) => {
                 let lag = progress.lag.map(|lag| format!("; lag {lag}")).unwrap_or_default();
@@ -160,7 +170,10 @@ impl<'a> Row<'a> {
     }
 
     fn who(self) -> Option<&'a str> {
-        Some(&self.event()?.actor.as_ref()?.message)
+        match self {
+            Self::Acknowledgement(one) => Some(&one.user),
+            _ => Some(&self.event()?.actor.as_ref()?.message),
+        }
     }
 }
 

@@ -1,5 +1,6 @@
 //! `milepost group`: one file per command.
 
+mod acknowledge;
 mod change;
 mod copy;
 mod delete;
@@ -68,6 +69,8 @@ pub(crate) enum Group {
     DeleteOffsets(delete_offsets::DeleteOffsets),
     /// Take back a reset, deletion or expiry, also one by another tool
     Undo(undo::Undo),
+    /// Accept the skipped records of a group, and end their alarms
+    Acknowledge(acknowledge::Acknowledge),
     /// List the changes that milepost has made: who, when and why
     Operations(operations::Operations),
     /// Restore deleted offsets only where the group has none
@@ -102,6 +105,7 @@ pub(crate) fn run(group: &mut Group) -> Result<(), Failure> {
         Group::Delete(delete) => delete::run(delete),
         Group::DeleteOffsets(delete) => delete_offsets::run(delete),
         Group::Undo(undo) => undo::run(undo),
+        Group::Acknowledge(flags) => acknowledge::run(flags),
         Group::Operations(operations) => operations::run(operations),
         Group::Undelete(undelete) => undelete::run(undelete),
         Group::Retention(retention) => retention::run(retention),

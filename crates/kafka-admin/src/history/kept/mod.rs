@@ -6,18 +6,20 @@ mod folder_writer;
 mod tests;
 mod topic;
 
-use std::fmt;
-use std::io;
 use std::ops::ControlFlow;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::{fmt, io};
 
 use milepost_client::{ClientError, Cluster};
-use milepost_history::{Chunk, ChunkHeader, Damage, FormatError, Recorder, Restore, Settings, Tier};
+use milepost_history::{
+    Acknowledgement, Chunk, ChunkHeader, Damage, FormatError, Recorder, Restore, Settings, Tier,
+};
 use milepost_model::{Budget, SteadyTime, Timestamp};
+
+use topic::{TopicLogs, TopicWriter};
 
 pub use folder::FolderLogs;
 pub use folder_writer::FolderWriter;
-use topic::{TopicLogs, TopicWriter};
 
 /// The writer of a history, and its logs as they are.
 pub type OpenHistory = (Box<dyn Writer>, Box<dyn Logs>);
@@ -130,11 +132,43 @@ pub trait Writer: Send {
     /// If the history cannot be reached.
     fn thin(&mut self, now: Option<SteadyTime>) -> Result<Vec<String>, HistoryError>;
 
+    /// What the user should know about a history that it has just created.
+    fn take_notes(&mut self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Lets the last chunks be written after a signal.
     fn ignore_stop(&mut self) {}
 }
 
+/// The logs with the acknowledgements of a folder, whose own logs only the recorder may write. Version 0.1.2 refuses a folder with
+/// unknown files, except among those of other systems.
+#[must_use]
+pub fn acknowledgements_folder(folder: &Path) -> PathBuf {
+    folder.join(SYSTEMS_FOLDER).join("acknowledgements")
+}
+
 impl Location {
+    /// Adds acknowledgements, also while a recorder writes.
+    ///
+    /// # Errors
+    /// If they cannot be written.
+    pub fn acknowledge(
+        &self,
+        cluster: &mut Cluster,
+        cluster_id: &str,
+        all: &[Acknowledgement],
+    ) -> Result<(), HistoryError> {
+        let location = match self {
+            Self::Folder(path) => &Self::Folder(acknowledgements_folder(path)),
+            Self::Topic(_) => self,
+        };
+        location
+            .open_to_write(cluster, Limits::default())?
+            .0
+            .append(all.iter().map(|one| one.seal(cluster_id)).collect())
+    }
+
     /// Opens the history for reading. `None`: the folder or topic does not exist.
     ///
     /// # Errors

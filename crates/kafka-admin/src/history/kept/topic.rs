@@ -149,6 +149,8 @@ pub(super) struct TopicWriter {
     producer: Producer,
     /// By tier: where the log ends if nobody else writes.
     ends: [Offset; 3],
+    /// What the user has not been told yet.
+    notes: Vec<String>,
 }
 
 impl TopicWriter {
@@ -157,13 +159,11 @@ impl TopicWriter {
         name: &str,
         limits: Limits,
     ) -> Result<(Self, TopicLogs), HistoryError> {
+        let mut notes = Vec::new();
         let logs = match TopicLogs::open(cluster, name)? {
             Some(logs) => logs,
             None => {
-                match topics::create(cluster, &new_topic(name, limits)) {
-                    Err(error) if !error.is_existing_topic() => return Err(error.into()),
-                    _ => {}
-                }
+                notes.extend(create(cluster, new_topic(name, limits))?);
                 let gone = || HistoryError::Unusable(format!("the new topic {name} is gone; try again"));
                 TopicLogs::open(cluster, name)?.ok_or_else(gone)?
             }
@@ -171,7 +171,7 @@ impl TopicWriter {
         let mut cluster = cluster.another(cluster.options().stop.clone())?;
         let producer = Producer::open(&mut cluster, name, ProducerOptions::default())?;
         let ends = logs.offsets.clone().map(|offsets| offsets.end);
-        Ok((Self { cluster, name: name.to_owned(), limits, producer, ends }, logs))
+        Ok((Self { cluster, name: name.to_owned(), limits, producer, ends, notes }, logs))
     }
 
     /// Deletes the chunks of a log that are older than its retention.
@@ -184,6 +184,32 @@ impl TopicWriter {
             _ => Ok(()),
         }
     }
+}
+
+/// The settings that a cluster's policy may refuse, the least important first, and what it costs to go without them.
+const OPTIONAL: [(&[&str], &str); 3] = [
+    (&["segment.bytes", "segment.ms"], "old samples are removed later"),
+    (&["max.message.bytes"], "a group with megabytes of commit metadata can stop the recorder"),
+    (
+        &["retention.ms", "retention.bytes", "message.timestamp.type"],
+        "the cluster's default retention applies",
+    ),
+];
+
+/// Creates the topic with as many settings as the cluster accepts. Returns a note if that is not all.
+fn create(cluster: &mut Cluster, mut topic: NewTopic) -> Result<Option<String>, ClientError> {
+    let (mut optional, mut costs) = (OPTIONAL.iter(), Vec::new());
+    while let Err(error) = topics::create(cluster, &topic) {
+        if error.is_existing_topic() {
+            break;
+        }
+        let is_refused = matches!(Reason::from(&error).code(), Some("POLICY_VIOLATION" | "INVALID_CONFIG"));
+        let Some((names, cost)) = optional.next().filter(|_| is_refused) else { return Err(error) };
+        topic.configs.retain(|(name, _)| !names.contains(&name.as_str()));
+        costs.push(format!("without {}, {cost}", names.join(" and ")));
+    }
+    Ok((!costs.is_empty())
+        .then(|| format!("the cluster refused settings for the topic {}: {}", topic.name, costs.join("; "))))
 }
 
 fn new_topic(name: &str, limits: Limits) -> NewTopic {
@@ -241,6 +267,10 @@ impl Writer for TopicWriter {
             outcome => outcome.unwrap_or(Ok(()))?,
         }
         Ok(notes)
+    }
+
+    fn take_notes(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.notes)
     }
 
     fn ignore_stop(&mut self) {

@@ -11,7 +11,7 @@ use milepost_model::{Instant, Timestamp};
 use super::tape::Tape;
 use super::{Host, Setback, fetching};
 use crate::collect::GROUPS_AT_ONCE;
-use crate::history::offsets_log::{self, Ends, is_forbidden};
+use crate::history::offsets_log::{self, Ends};
 
 /// How long a step waits for records.
 const WAIT: Duration = Duration::from_millis(250);
@@ -49,7 +49,7 @@ impl Following {
             (self.reader, self.mark, self.next_mark) = (None, None, Instant::default());
         }
         match outcome {
-            Err(Setback::Reading(error)) if is_forbidden(&error) => Err(Setback::Changed),
+            Err(Setback::Reading(error)) if offsets_log::is_hidden(&error) => Err(Setback::Changed),
             // The next mark shows that the partition has lost records.
             Err(Setback::Reading(ClientError::OutOfRange { .. })) => Ok(cluster.pause(WAIT)?),
             outcome => outcome,
@@ -65,7 +65,7 @@ impl Following {
         let reached = self.mark.take_if(|(_, ends)| reader.has_reached(ends));
         let bytes = self.take(&polled, tape, cluster, host)?;
         if let Some((time, _)) = reached {
-            tape.recorder.caught_up(time);
+            tape.caught_up(cluster, time);
             self.compare(tape, cluster, host)?;
         }
         if (1..SMALL_FETCH_BYTES).contains(&bytes) {
@@ -75,8 +75,9 @@ impl Following {
     }
 
     fn set_mark(&mut self, tape: &mut Tape, cluster: &mut Cluster, host: &dyn Host) -> Result<(), Setback> {
-        let now = host.now();
         let metadata = tape.metadata(cluster)?;
+        tape.watch_starts(cluster, host)?;
+        let now = host.now();
         let ends = offsets_log::ends(cluster, &metadata, None)?;
         // A broker that has just started may not know the topic yet.
         if ends.is_empty() && tape.recorder.groups().next().is_some() {

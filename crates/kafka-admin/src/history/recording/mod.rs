@@ -1,6 +1,6 @@
 //! Records the history of any cluster into a folder or topic, for `milepost record` and the exporter.
 //!
-//! It follows `__consumer_offsets`, or polls if the user may not read that. A cluster that is away loses nothing: the recording goes on
+//! It follows `__consumer_offsets`, or polls if it cannot read that. A cluster that is away loses nothing: the recording goes on
 //! where it was. After a failed write it begins again from what the history has, as after a crash.
 
 mod fetching;
@@ -40,6 +40,8 @@ pub struct Options {
     pub interval: Duration,
     /// The time between polls, if it must poll.
     pub poll_interval: Duration,
+    /// Whether it polls although it could follow.
+    pub always_polls: bool,
 }
 
 /// The program that records.
@@ -167,7 +169,7 @@ fn probe(cluster: &mut Cluster) -> Result<(String, Option<ClientError>), ClientE
     let metadata = cluster.metadata(Some(&[TOPIC]))?;
     let ends = offsets_log::ends(cluster, &metadata, None);
     let refusal = match ends.and_then(|ends| offsets_log::check_right(cluster, &ends)) {
-        Err(error) if is_forbidden(&error) => Some(error),
+        Err(error) if offsets_log::is_hidden(&error) => Some(error),
         // A partition that is away shows nothing about the right. The first fetch will.
         Err(error) if error.is_transient() => None,
         outcome => outcome.map(|()| None)?,
@@ -178,7 +180,11 @@ fn probe(cluster: &mut Cluster) -> Result<(String, Option<ClientError>), ClientE
 impl Session {
     fn open(cluster: &mut Cluster, options: &Options, host: &mut dyn Host) -> Result<Self, HistoryError> {
         let (cluster_id, refusal) = probe(cluster)?;
-        let (writer, mut logs) = options.location.open_to_write(cluster, options.limits)?;
+        let refusal = refusal
+            .map(|error| error.to_string())
+            .or(options.always_polls.then(|| "--poll is given".to_owned()));
+        let (mut writer, mut logs) = options.location.open_to_write(cluster, options.limits)?;
+        writer.take_notes().iter().for_each(|note| host.on_note(note));
         let settings = Settings {
             sample_interval_ms: u64::try_from(options.interval.as_millis()).unwrap_or(u64::MAX).max(1),
             writes_heartbeats: true,
@@ -192,7 +198,7 @@ impl Session {
             None => Input::Following(Box::default()),
             Some(refusal) => {
                 host.on_note(&polling::warning(&refusal, options.poll_interval));
-                Input::Polling(Polling::new(options.poll_interval, now))
+                Input::Polling(Polling::new(options.poll_interval, (!options.always_polls).then_some(now)))
             }
         };
         Ok(Self {

@@ -21,7 +21,7 @@ const PROBE_INTERVAL_MS: u64 = 300_000;
 const LATE_MS: u64 = 60_000;
 
 /// What polling cannot see.
-pub(super) fn warning(refusal: &ClientError, interval: Duration) -> String {
+pub(super) fn warning(refusal: &str, interval: Duration) -> String {
     format!(
         "{refusal}; so the recorder polls every {} s. It sees only the groups and topics that this user may describe, misses \
          what is taken back between two polls, and knows the position before an event only from the last poll. Allow Read on \
@@ -33,17 +33,18 @@ pub(super) fn warning(refusal: &ClientError, interval: Duration) -> String {
 pub(super) struct Polling {
     interval_ms: u64,
     next_poll: Instant,
-    next_probe: Instant,
+    next_probe: Option<Instant>,
     /// Whether the last poll of this recorder was complete.
     is_unbroken: bool,
 }
 
 impl Polling {
-    pub(super) fn new(interval: Duration, now: Now) -> Self {
+    /// `refused`: when the cluster refused to be followed, if that is the reason.
+    pub(super) fn new(interval: Duration, refused: Option<Now>) -> Self {
         Self {
             interval_ms: u64::try_from(interval.as_millis()).unwrap_or(u64::MAX),
-            next_poll: now.monotonic,
-            next_probe: now.monotonic.plus_ms(PROBE_INTERVAL_MS),
+            next_poll: Instant::default(),
+            next_probe: refused.map(|time| time.monotonic.plus_ms(PROBE_INTERVAL_MS)),
             is_unbroken: false,
         }
     }
@@ -66,13 +67,15 @@ impl Polling {
         let limit = self.interval_ms.saturating_add(LATE_MS).cast_signed();
         let is_in_time = tape.recorder.through().is_some_and(|through| now.wall <= through.plus_ms(limit));
         let has_gap = !(std::mem::take(&mut self.is_unbroken) && is_in_time);
-        if self.next_probe <= now.monotonic {
-            self.next_probe = now.monotonic.plus_ms(PROBE_INTERVAL_MS);
+        if self.next_probe.is_some_and(|due| due <= now.monotonic) {
+            self.next_probe = Some(now.monotonic.plus_ms(PROBE_INTERVAL_MS));
             if may_follow(cluster)? {
                 return Err(Setback::Changed);
             }
         }
         tape.metadata(cluster)?;
+        tape.watch_starts(cluster, host)?;
+        let now = host.now();
         let listed = groups::list(cluster, &ListFilter::default())?;
         if has_gap {
             tape.recorder.note_missed_polls(now.wall);
@@ -88,7 +91,7 @@ impl Polling {
             return Err(error.clone().into());
         }
         notes.extend(errors.first().map(|error| format!("the recorder cannot see all groups: {error}")));
-        tape.recorder.caught_up(now.wall);
+        tape.caught_up(cluster, now.wall);
         (self.is_unbroken, self.next_poll) = (true, now.monotonic.plus_ms(self.interval_ms));
         Ok(())
     }

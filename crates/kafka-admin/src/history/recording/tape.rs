@@ -2,7 +2,7 @@
 
 use milepost_client::{ClientError, Cluster, Metadata, offsets};
 use milepost_history::{Context, Event, LogEnds, Recorder};
-use milepost_model::Budget;
+use milepost_model::{Budget, Instant, Timestamp};
 
 use super::{Host, Setback};
 use crate::history::kept::{HistoryError, Writer};
@@ -11,7 +11,11 @@ use crate::history::offsets_log::{self, Asking, Retentions, TOPIC};
 /// For how many topics the ends of the logs are requested together.
 const TOPICS_AT_ONCE: usize = 200;
 
+/// After a look at the logs, the next one waits this many times as long as it took, so that a large cluster is not kept busy.
+const REST_FACTOR: u64 = 20;
+
 pub(super) struct Tape {
+    next_look: Instant,
     cluster_id: String,
     pub(super) recorder: Recorder,
     pub(super) writer: Box<dyn Writer>,
@@ -22,7 +26,14 @@ pub(super) struct Tape {
 
 impl Tape {
     pub(super) fn new(cluster_id: String, recorder: Recorder, writer: Box<dyn Writer>) -> Self {
-        Self { cluster_id, recorder, writer, retentions: Retentions::default(), events: Vec::new() }
+        Self {
+            next_look: Instant::default(),
+            cluster_id,
+            recorder,
+            writer,
+            retentions: Retentions::default(),
+            events: Vec::new(),
+        }
     }
 
     /// The metadata of `__consumer_offsets`, if the cluster is still that of the history.
@@ -61,6 +72,23 @@ impl Tape {
             self.store(host).map_err(Setback::Writing)?;
         }
         Ok(())
+    }
+
+    /// Looks at the logs between two samples. A consumer that retention overtakes commits again within seconds.
+    pub(super) fn watch_starts(&mut self, cluster: &mut Cluster, host: &dyn Host) -> Result<(), ClientError> {
+        let began = host.now().monotonic;
+        if began < self.next_look {
+            return Ok(());
+        }
+        let outcome = self.note_logs(cluster, host);
+        self.next_look = began.plus_ms(host.now().monotonic.ms_since(began) * REST_FACTOR);
+        outcome
+    }
+
+    /// The recorder has all commits until this time.
+    pub(super) fn caught_up(&mut self, cluster: &mut Cluster, time: Timestamp) {
+        self.recorder.caught_up(time);
+        self.with(cluster, |recorder, context| recorder.find_overtaken(context));
     }
 
     /// Tells the recorder the ends of the logs that groups read. One that is gone, offline or forbidden gets no sample.

@@ -4,13 +4,16 @@ use milepost_history::EventKind::{Deletion, Expiry, Reset, Rewind, Start, TopicD
 use milepost_model::TopicId;
 use milepost_node::Principal;
 use milepost_wire::ErrorCode;
+use milepost_wire::messages::acknowledge_skips::{
+    AcknowledgeSkipsRequest, AcknowledgeSkipsResponse, SkippedRange,
+};
 use milepost_wire::messages::delete_topics::DeleteTopicsRequest;
 use milepost_wire::messages::leave_group::LeaveGroupRequest;
 use milepost_wire::messages::offset_commit::OffsetCommitRequest;
 
 use super::{delete, history, moves, set, set_as, skipped, started};
 use crate::node::clocks::pass_minutes;
-use crate::node::harness::{Broker, Client};
+use crate::node::harness::{Broker, Client, batch};
 use crate::node::logged::log_of;
 use crate::node::members::join_alone;
 use crate::node::ownership::{commit, commit_code, committed, fetch, offset_or_code};
@@ -185,4 +188,40 @@ fn a_transaction_counts_with_its_client_when_it_commits_and_an_aborted_one_leave
     let history = history(&mut broker);
     assert_eq!(moves(&history, "g"), [(Start, None, Some(50)), (Reset, Some(50), Some(7))]);
     assert_eq!(history.events[1].actor.as_ref().map(|actor| &*actor.client_id), Some("test"));
+}
+
+#[test]
+fn the_metric_of_a_jump_ends_with_an_acknowledgement_its_group_or_its_topic() {
+    let mut broker = started(&[]);
+    broker.produce("t", 0, &batch(&["r"; 9])).unwrap();
+    ["a", "b", "c"].into_iter().for_each(|group| consume(&mut broker, group, &[0, 9]));
+    assert_eq!(skipped(&mut broker).len(), 3);
+    delete(&mut broker, "b");
+    let ranges = vec![SkippedRange { topic: "t", partition: 0, first_offset: 0, end_offset: 9 }];
+    let request = AcknowledgeSkipsRequest {
+        group_id: "a",
+        until_timestamp: i64::MAX,
+        user: "ann",
+        reason: "why",
+        ranges,
+    };
+    assert_eq!(broker.ask(0, &request).read::<AcknowledgeSkipsResponse<'_>>().error_code, ErrorCode::None);
+    broker.kill();
+    assert_eq!(skipped(&mut broker), [("c".to_owned(), true, 9)]);
+    broker.ask(4, &DeleteTopicsRequest { topic_names: vec!["t"], ..Default::default() });
+    assert_eq!(skipped(&mut broker), []);
+}
+
+#[test]
+fn a_delivery_that_the_server_has_forgotten_is_no_skip() {
+    let mut broker = started(&[]);
+    let client = broker.main();
+    for offset in 0..200 {
+        broker.produce("t", 0, &batch(&["r"])).unwrap();
+        broker.send_as(client, &format!("pod-{offset}"), 12, &fetch(offset, 0));
+        broker.settle();
+        broker.answer(client).unwrap();
+    }
+    consume(&mut broker, "g", &[0, 200]);
+    assert_eq!(skipped(&mut broker), []);
 }

@@ -1,6 +1,7 @@
 //! The history of positions, and ReadHistory.
 
 mod events;
+mod judge;
 mod lasting;
 mod reading;
 

@@ -4,6 +4,7 @@
 use milepost_batch::{BatchBuilder, BatchOptions};
 use milepost_model::{Offset, ProducerEpoch, ProducerId, ProducerIdentity, Timestamp};
 use milepost_wire::messages::{
+    acknowledge_skips::{AcknowledgeSkipsRequest, SkippedRange},
     add_offsets_to_txn::AddOffsetsToTxnRequest,
     add_partitions_to_txn as add_partitions, alter_client_quotas as quotas,
     alter_cluster::AlterClusterRequest,
@@ -392,6 +393,15 @@ fn cluster() -> Vec<Case> {
         case(0, &DescribeServersRequest::default(), &["Describe cluster"]),
         case(0, &DescribeSuspectCommitsRequest { groups: vec!["g"] }, &["Describe group g"]),
         case(0, &ReadHistoryRequest { groups: Some(vec!["g"]), ..Default::default() }, &["Describe group g"]),
+        case(
+            0,
+            &AcknowledgeSkipsRequest {
+                group_id: "g",
+                ranges: vec![SkippedRange { topic: "t", ..Default::default() }],
+                ..Default::default()
+            },
+            &["Read group g", "Read topic t"],
+        ),
         case(0, &AlterClusterRequest::default(), &["Alter cluster"]),
         case(2, &DescribeQuorumRequest::default(), &["Describe cluster"]),
         case(3, &described, &["Describe cluster"]),

@@ -45,6 +45,7 @@ const TOLD: &[(&[ErrorCode], &[ApiKey])] = &[
             ApiKey::OffsetDelete,
             ApiKey::OffsetFetch,
             ApiKey::ReadHistory,
+            ApiKey::AcknowledgeSkips,
             ApiKey::SyncGroup,
         ],
     ),

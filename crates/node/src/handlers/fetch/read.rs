@@ -32,6 +32,8 @@ pub(super) struct Answer {
     pub(super) bytes: usize,
     /// The offset after them.
     end: Option<Offset>,
+    /// The partition that they come from. The plan may have another one of that name.
+    source: Option<TopicPartition>,
     /// There are records, and they are being downloaded.
     pub(super) is_downloading: bool,
     /// For readers of committed records: the aborted transactions among the records.
@@ -60,6 +62,7 @@ impl Answer {
             diverging: None,
             bytes: 0,
             end: None,
+            source: None,
             is_downloading: false,
             aborted: None,
             visible: None,
@@ -179,6 +182,17 @@ impl Answers {
         self.owned_pieces = self.pieces.len();
     }
 
+    /// The offsets that the records stand for, gaps of compaction included.
+    pub(super) fn delivered(
+        &self,
+        plan: &FetchPlan,
+    ) -> impl Iterator<Item = (TopicPartition, std::ops::Range<Offset>)> {
+        let asked = plan.topics.iter().flat_map(|topic| &topic.partitions);
+        asked
+            .zip(&self.partitions)
+            .filter_map(|(one, answer)| Some((answer.source?, Offset(one.asked.fetch_offset)..answer.end?)))
+    }
+
     /// Whether no partition has more than one piece.
     pub(super) fn has_single_pieces(&self) -> bool {
         self.partitions.iter().filter(|answer| answer.bytes > 0).count() == self.pieces.len()
@@ -294,6 +308,7 @@ fn read_one(
         diverging: diverging_epoch(log, asked),
         bytes: 0,
         end: None,
+        source: Some(partition.id()),
         is_downloading: false,
         aborted: (isolation == IsolationLevel::ReadCommitted).then(Vec::new),
         visible: Some(visible),

@@ -39,7 +39,7 @@ pub(super) fn complete(
             return done("the end of the ownership");
         }
     }
-    owned.history.note_progress(&progress, now.monotonic);
+    owned.history.note_progress(&progress, &owned.logs, now);
     node.fetch_waits.wake(&progress.downloaded, WakeReason::Download);
     owned.shards.on_downloaded(&progress.downloaded);
     if progress.advanced.is_empty() {

@@ -2,12 +2,14 @@
 //!
 //! An undo is an event too, so a second one takes back the first. Without a person who reads the plan, it must not skip records again.
 
+use std::collections::BTreeMap;
+
 use milepost_client::Cluster;
-use milepost_history::{Event, EventId};
-use milepost_kafka_admin::plan::EpochSource;
+use milepost_history::{Event, EventId, Evidence, History};
 use milepost_kafka_admin::plan::reset::{self, Destination, Metadata};
-use milepost_kafka_admin::recorded::removed;
+use milepost_kafka_admin::plan::{EpochSource, OffsetPlan};
 use milepost_kafka_admin::recorded::undo::{self, Effects};
+use milepost_kafka_admin::recorded::{partition, removed, skips, words};
 use milepost_kafka_admin::{TopicFilter, counted, gather, shown_name};
 
 use crate::addresses::{check_one, is_kafka};
@@ -18,7 +20,7 @@ use crate::log::events::{self, Causes};
 use crate::log::{Kind, Log, Operation};
 use crate::pipeline::{Pipeline, resolve_group};
 use crate::recorded::{past, readers};
-use crate::{Error, Session, quote};
+use crate::{Error, Session, clock, quote};
 
 /// The way past a refusal if another event has brought the records back.
 const CONFIRM: &str = "leave out --yes and confirm the plan, or use `milepost group reset`";
@@ -118,6 +120,11 @@ fn of_group(
     for sentences in [&effects.replays, &effects.gone, &effects.warnings] {
         session.note_few(sentences);
     }
+    let open_skip = if id.is_none() {
+        note_open_skip(session, &mut cluster, &found.history, event, &plan, options)?
+    } else {
+        None
+    };
     let causes = Causes::read(session, &mut cluster, &found.history)?;
     note_repeated(session, &shown_name(name), causes.of(event));
     if options.is_unattended {
@@ -125,9 +132,43 @@ fn of_group(
     }
     let mut prepared =
         Prepared::new(session, options, Kind::Undo, GroupChange::new(session, cluster, vec![plan])?);
+    prepared.open_skip = open_skip;
     prepared.undoes =
         Some(causes.of(event).map_or_else(|| event.id().to_string(), |operation| operation.id.clone()));
     Ok(prepared)
+}
+
+/// Names the oldest open skip that the undo of the last event leaves.
+fn note_open_skip(
+    session: &Session,
+    cluster: &mut Cluster,
+    history: &History,
+    last: &Event,
+    plan: &OffsetPlan,
+    options: &Options,
+) -> Result<Option<EventId>, Error> {
+    let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
+    let targets: BTreeMap<_, _> = plan.moves.iter().map(|one| (&one.partition, one.new.offset)).collect();
+    // Without the log of operations it may name a confirmed reset, which does no harm.
+    let mut open = events::unconfirmed_skips(session, history, cluster_id.as_deref())
+        .unwrap_or_else(|_| history.unconfirmed_skips(clock::now(), &[]));
+    open.retain(|skip| {
+        let one = partition(skip.place);
+        skip.evidence != Evidence::Unverified
+            && skips::is_undoable(skip)
+            && skip.event.id() != last.id()
+            && (options.topics.is_empty() || options.topics.iter().any(|topic| topic.takes(&one)))
+            && targets.get(&one).is_none_or(|target| *target > skip.offsets.start)
+    });
+    let Some(event) = open.iter().map(|skip| skip.event).min_by_key(|event| event.time) else {
+        return Ok(None);
+    };
+    let (group, command) = (shown_name(&event.group), past::undo_command(session, event));
+    session.note(&format!(
+        "{group}: this does not bring back the records that {} passed over; for those, run: {command}",
+        words::headline(event)
+    ));
+    Ok(Some(event.id()))
 }
 
 /// A script that runs twice would undo its own undo, the undo of a later skip would repeat an earlier one, and nobody would see the warning.

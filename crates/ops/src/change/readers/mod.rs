@@ -16,7 +16,7 @@ use crate::change::steps::{Capture, Document, Notice, Report, Steps};
 use crate::change::{Options, keepers};
 use crate::documents::positions::changes::Moves;
 use crate::forecast::PlanForecast;
-use crate::log::{LaneChange, State, Subject};
+use crate::log::{LaneChange, Operation, State, Subject};
 use crate::pipeline::Pipeline;
 use one::{Move, Writer};
 
@@ -164,6 +164,10 @@ impl Steps for ReaderChange {
                 problems.extend(found.into_iter().map(|problem| problem.about(&one.reader.address)));
             }
         }
+    }
+
+    fn share(&mut self, operation: &Operation) -> Result<(), Error> {
+        self.clusters.values_mut().try_for_each(|cluster| cluster.share(operation))
     }
 
     fn conclude(&mut self, state: State, report: &mut Report) {

@@ -1,0 +1,56 @@
+//! `milepost group acknowledge`: ends the alarms about skips that a person accepts.
+
+use clap::Args;
+use milepost_kafka_admin::{TopicFilter, shown_name};
+use milepost_ops::recorded::acknowledge::acknowledge;
+
+use crate::cluster_flags::{ClusterFlags, RecordedFlags, StoreFlags};
+use crate::failure::{Failure, say};
+use crate::visible::visible;
+use crate::{output, terminal};
+
+const EXAMPLE: &str = "Example: milepost group acknowledge billing --reason 'test data'";
+
+const HELP: &str = "\
+The command ends the findings and the metric about the records that the group has skipped so far, and about the gaps in its history. \
+A later skip is reported again. It moves nothing, and `milepost group undo` still works afterwards.
+
+The acknowledgement is stored with the history, so it holds for everybody who reads that.";
+
+/// The flags of `group acknowledge`.
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLE, after_long_help = format!("{EXAMPLE}\n\n{HELP}"))]
+pub(crate) struct Acknowledge {
+    /// Group whose skips you accept
+    group: String,
+    /// Why; `milepost group history` shows it
+    #[arg(long, value_name = "TEXT", value_parser = reason)]
+    reason: String,
+    /// Only this topic, or partitions of it: orders:0,1
+    ///
+    /// Can be given several times.
+    #[arg(long = "topic", short, value_name = "TOPIC[:P,P]")]
+    topics: Vec<TopicFilter>,
+    #[command(flatten)]
+    cluster: ClusterFlags,
+    #[command(flatten)]
+    recorded: RecordedFlags,
+    #[command(flatten)]
+    store: StoreFlags,
+}
+
+pub(super) fn run(flags: &Acknowledge) -> Result<(), Failure> {
+    let session = flags.cluster.session_with(&flags.recorded, &flags.store)?;
+    let ended = acknowledge(&session, &flags.group, &flags.topics, &terminal::user(&session), &flags.reason)?;
+    if ended.is_empty() {
+        say(&format!("{}: there is no open skip or gap to acknowledge", shown_name(&flags.group)));
+    }
+    ended.iter().try_for_each(|sentence| output::print(&format!("acknowledged: {}\n", visible(sentence))))
+}
+
+fn reason(text: &str) -> Result<String, String> {
+    if text.trim().is_empty() {
+        return Err("say why the records may stay unread".to_owned());
+    }
+    super::change::reason(text)
+}

@@ -1,0 +1,29 @@
+//! The server cannot store commits.
+
+use super::{Hit, Rule};
+use crate::facts::Facts;
+use crate::finding::{Fix, Severity};
+use crate::info::{Need, RuleInfo};
+
+pub(super) const RULE: Rule = Rule {
+    info: RuleInfo {
+        id: "commits-refused",
+        severity: Severity::Critical,
+        exceptions: &[],
+        needs: Some(Need::MilepostServer),
+        finds: "the disk of a milepost server is full",
+        why: "no group can commit, so each one reads its records again after a restart",
+        fix: "free space on the disk, or delete a topic; the server then continues by itself",
+    },
+    check,
+};
+
+fn check(facts: &Facts) -> Vec<Hit> {
+    let hit = || {
+        Hit::cluster(
+            "the disk of the server is full, so it refuses every commit".to_owned(),
+            Fix::ByHand(RULE.info.fix.to_owned()),
+        )
+    };
+    Vec::from_iter(facts.cluster.is_disk_full.then(hit))
+}

@@ -1,0 +1,217 @@
+//! Which offsets this ownership has given to which client.
+//!
+//! A Fetch names no group. A client is its principal, host and client id, and belongs to the groups whose offsets it has asked for. Every
+//! doubt counts as a delivery: a client without a group may read for any, and what is forgotten or older than the ownership may have
+//! gone to anybody. So a limit can hide a skip, but never invents one.
+
+use std::hash::BuildHasher as _;
+use std::ops::Range;
+
+use hashbrown::{DefaultHashBuilder, HashMap};
+use milepost_history::{Advance, Delivery};
+use milepost_metadata::MetadataImage;
+use milepost_model::{Instant, Offset, Timestamp, TopicPartition};
+
+use super::causes::Client;
+
+/// The most spans of one partition, and of all, 4 MB.
+const PARTITION_SPANS_MAX: usize = 64;
+const SPANS_MAX: usize = 131_072;
+/// The most clients whose groups are known, about 2 MB.
+const CLIENTS_MAX: usize = 16_384;
+/// A client with more groups counts as one without any.
+const CLIENT_GROUPS_MAX: usize = 8;
+
+/// The hash of a client or of a group. Two with one hash share their deliveries.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) struct Name(u64);
+
+/// Offsets that one client was given without a gap.
+struct Span {
+    client: Name,
+    offsets: Range<Offset>,
+    used: Instant,
+}
+
+#[derive(Default)]
+struct Partition {
+    /// Anybody may have been given the offsets before this one.
+    known_from: Offset,
+    end: Offset,
+    /// When its first record became durable; `None` if that was before the tracking.
+    filled: Option<Timestamp>,
+    spans: Vec<Span>,
+}
+
+#[derive(Default)]
+pub(super) struct Deliveries {
+    hasher: DefaultHashBuilder,
+    /// Those that have had a record.
+    partitions: HashMap<TopicPartition, Partition>,
+    spans: usize,
+    groups: HashMap<Name, Vec<Name>>,
+    has_deleted_topics: bool,
+}
+
+impl Deliveries {
+    /// Begins to track logs with these ends.
+    pub(super) fn new(ends: impl Iterator<Item = (TopicPartition, Offset)>) -> Self {
+        let partitions = ends.filter(|(_, end)| *end > Offset::ZERO);
+        let partitions =
+            partitions.map(|(id, end)| (id, Partition { known_from: end, end, ..Partition::default() }));
+        Self { partitions: partitions.collect(), ..Self::default() }
+    }
+
+    #[inline]
+    pub(super) fn name(&self, client: &Client) -> Name {
+        Name(self.hasher.hash_one(client))
+    }
+
+    pub(super) fn note_end(&mut self, id: TopicPartition, end: Offset, now: Timestamp) {
+        if end > Offset::ZERO {
+            let partition = self.partitions.entry(id).or_default();
+            if std::mem::replace(&mut partition.end, end) == Offset::ZERO {
+                partition.filled = Some(now);
+            }
+        }
+    }
+
+    pub(super) fn note_topic_deleted(&mut self) {
+        self.has_deleted_topics = true;
+    }
+
+    pub(super) fn forget_deleted(&mut self, image: &MetadataImage) {
+        if std::mem::take(&mut self.has_deleted_topics) {
+            let gone = self.partitions.extract_if(|id, _| image.topic_by_id(id.topic).is_none());
+            self.spans -= gone.map(|(_, partition)| partition.spans.len()).sum::<usize>();
+        }
+    }
+
+    pub(super) fn note_group(&mut self, client: Name, group: &str) {
+        if self.groups.len() >= CLIENTS_MAX {
+            self.groups.clear();
+        }
+        let (group, groups) = (Name(self.hasher.hash_one(group)), self.groups.entry(client).or_default());
+        if groups.len() <= CLIENT_GROUPS_MAX && !groups.contains(&group) {
+            groups.push(group);
+        }
+    }
+
+    pub(super) fn note(&mut self, client: Name, id: TopicPartition, offsets: Range<Offset>, now: Instant) {
+        let Partition { known_from, spans, .. } = self.partitions.entry(id).or_default();
+        let touches = |span: &&mut Span| {
+            span.client == client && span.offsets.start <= offsets.end && offsets.start <= span.offsets.end
+        };
+        if let Some(span) = spans.iter_mut().find(touches) {
+            (span.offsets, span.used) =
+                (span.offsets.start.min(offsets.start)..span.offsets.end.max(offsets.end), now);
+            return;
+        }
+        let mut span = Span { client, offsets, used: now };
+        if spans.len() < PARTITION_SPANS_MAX && self.spans < SPANS_MAX {
+            self.spans += 1;
+            spans.reserve_exact(1);
+            return spans.push(span);
+        }
+        if let Some(oldest) = spans.iter_mut().min_by_key(|span| span.used) {
+            std::mem::swap(oldest, &mut span);
+        }
+        *known_from = span.offsets.end.max(*known_from);
+    }
+
+    pub(super) fn is_newer(&self, id: TopicPartition, time: Timestamp) -> bool {
+        self.partitions.get(&id).is_some_and(|partition| partition.filled > Some(time))
+    }
+
+    /// See [`milepost_history::Context::delivery`].
+    #[inline]
+    pub(super) fn judge(
+        &self,
+        id: TopicPartition,
+        advance: &Advance<'_>,
+        committer: impl FnOnce() -> Option<Name>,
+    ) -> Option<(Delivery, Option<Offset>)> {
+        let partition = self.partitions.get(&id)?;
+        let passed = advance.offsets.start..advance.offsets.end.min(partition.end);
+        if passed.is_empty() {
+            return None;
+        }
+        let committer = committer()?;
+        let covers = |span: &Span| {
+            span.client == committer
+                && span.offsets.start <= passed.start
+                && advance.offsets.end <= span.offsets.end
+        };
+        if partition.spans.iter().any(covers) {
+            return Some((Delivery::All, None));
+        }
+        self.find_miss(partition, advance, &passed, committer)
+    }
+
+    fn find_miss(
+        &self,
+        partition: &Partition,
+        advance: &Advance<'_>,
+        passed: &Range<Offset>,
+        committer: Name,
+    ) -> Option<(Delivery, Option<Offset>)> {
+        let group = Name(self.hasher.hash_one(advance.group));
+        let groups = |span: &Span| self.groups.get(&span.client).filter(|all| all.len() <= CLIENT_GROUPS_MAX);
+        let is_own =
+            |span: &Span| span.client == committer || groups(span).is_some_and(|all| all.contains(&group));
+        let may_be_own = |span: &Span| is_own(span) || groups(span).is_none();
+        if partition.holes(&advance.offsets, may_be_own).next().is_none() {
+            return Some((Delivery::All, None));
+        }
+        let known = passed.start.max(partition.known_from)..passed.end;
+        let last = partition.holes(&known, may_be_own).last()?;
+
+        let own = || partition.spans.iter().filter(|span| is_own(span));
+        let has_read_on = last.end < passed.end && own().any(|span| span.offsets.contains(&last.end));
+        let has_read_before = own().any(|span| span.offsets.contains(&passed.start.plus(-1)));
+        if !(advance.is_read_here || has_read_on || has_read_before) {
+            return None;
+        }
+        let of_committer = || own().filter(|span| span.client == committer).map(|span| &span.offsets);
+        let has_jumped = of_committer().any(|span| span.end <= last.start)
+            && of_committer().any(|span| span.start == last.end);
+        let began = if has_read_on { last.end } else { advance.offsets.end };
+        let delivery = if has_jumped || partition.holes(&known, |_| true).next().is_some() {
+            if last == (passed.start..began) { Delivery::Nothing } else { Delivery::Part }
+        } else {
+            // If the group has no client that fetches, the others may read for it.
+            own().next().map(|_| Delivery::ToOthers)?
+        };
+        Some((delivery, Some(began)))
+    }
+
+    pub(super) fn size_bytes(&self) -> usize {
+        self.partitions.allocation_size()
+            + self.spans * size_of::<Span>()
+            + self.groups.allocation_size()
+            + self.groups.len() * size_of::<[Name; 4]>()
+    }
+}
+
+impl Partition {
+    /// The parts of these offsets that none of the chosen spans has, in order.
+    fn holes(
+        &self,
+        offsets: &Range<Offset>,
+        is_chosen: impl Fn(&Span) -> bool,
+    ) -> impl Iterator<Item = Range<Offset>> {
+        let Range { start: mut next, end } = *offsets;
+        std::iter::from_fn(move || {
+            while next < end {
+                let later = self.spans.iter().filter(|span| span.offsets.end > next && is_chosen(span));
+                let first =
+                    later.min_by_key(|span| span.offsets.start).map_or(end..end, |span| span.offsets.clone());
+                let hole = std::mem::replace(&mut next, first.end)..first.start.min(end);
+                if !hole.is_empty() {
+                    return Some(hole);
+                }
+            }
+            None
+        })
+    }
+}

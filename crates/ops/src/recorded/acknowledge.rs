@@ -1,0 +1,158 @@
+//! Stores what people accept where the history is, so that it holds for everybody who reads that.
+
+use std::ops::ControlFlow;
+
+use milepost_client::Cluster;
+use milepost_client::history::{self, SkippedRange};
+use milepost_history::{AcknowledgedRange, Acknowledgement, ChunkHeader, Place, Skip, Tier};
+use milepost_kafka_admin::history::kept::{DEFAULT_TOPIC, Location};
+use milepost_kafka_admin::history::offsets_log;
+use milepost_kafka_admin::plan::OffsetPlan;
+use milepost_kafka_admin::recorded::{partition, words};
+use milepost_kafka_admin::{TopicFilter, gather};
+use milepost_model::Timestamp;
+
+use super::{Source, past};
+use crate::log::events::unconfirmed_skips;
+use crate::pipeline::resolve_group;
+use crate::{Error, Session, clock};
+
+/// Ends the open skips and gaps of a group, and moves nothing. Returns a sentence for each.
+pub fn acknowledge(
+    session: &Session,
+    name: &str,
+    topics: &[TopicFilter],
+    user: &str,
+    reason: &str,
+) -> Result<Vec<String>, Error> {
+    let (session, group) = &resolve_group(session, name)?;
+    let mut cluster = session.connect()?;
+    if let Some(absence) = gather::group(&mut cluster, group)?.absence() {
+        return Err(absence.into());
+    }
+    let (found, now) = (past::load(session, &mut cluster, &past::events_of(group))?, clock::now());
+    let metadata = cluster.metadata(Some(&[]))?;
+    let mut skips = unconfirmed_skips(session, &found.history, metadata.cluster_id.as_deref())?;
+    skips.retain(|skip| topics.is_empty() || topics.iter().any(|topic| topic.takes(&partition(skip.place))));
+    let newest_gap = found.open_gaps(group, now).map(|gap| gap.until).max().filter(|_| topics.is_empty());
+    let Some(until) = skips.iter().map(|skip| skip.time).max().max(newest_gap) else { return Ok(Vec::new()) };
+
+    let range = |skip: &Skip<'_>| AcknowledgedRange {
+        place: skip.place.clone(),
+        from: Some(skip.offsets.start),
+        to: skip.offsets.end,
+    };
+    let ranges = skips.iter().map(range).collect();
+    let parts = in_parts(Acknowledgement {
+        group: group.as_str().into(),
+        time: now,
+        until: Some(until),
+        user: user.to_owned(),
+        reason: reason.to_owned(),
+        ranges,
+    });
+    match &found.home {
+        Some(location) => location.acknowledge(&mut cluster, offsets_log::cluster_id(&metadata), &parts)?,
+        None if found.sources.contains(&Source::Server) => {
+            for part in &parts {
+                history::acknowledge(
+                    &mut cluster,
+                    group,
+                    until,
+                    (user, reason),
+                    part.ranges.iter().map(to_wire).collect(),
+                )?;
+            }
+        }
+        None => {
+            return Err(Error::Usage(
+                "there is no folder for the acknowledgement; name one with --recorded".to_owned(),
+            ));
+        }
+    }
+    let of_skip = |skip: &Skip<'_>| {
+        format!(
+            "offsets {} to {} of {}, passed with {}",
+            skip.offsets.start,
+            skip.offsets.end.plus(-1),
+            skip.place,
+            words::headline(skip.event)
+        )
+    };
+    let gaps = found.open_gaps(group, now).filter(|gap| gap.until <= until).map(words::gap);
+    Ok(skips.iter().map(of_skip).chain(gaps).collect())
+}
+
+fn to_wire(AcknowledgedRange { place, from, to }: &AcknowledgedRange) -> SkippedRange<'_> {
+    SkippedRange {
+        topic: &place.topic,
+        partition: place.partition.0,
+        first_offset: from.unwrap_or_default().0,
+        end_offset: to.0,
+    }
+}
+
+fn in_parts(mut whole: Acknowledgement) -> Vec<Acknowledgement> {
+    let ranges = std::mem::take(&mut whole.ranges);
+    if ranges.is_empty() {
+        return vec![whole];
+    }
+    ranges
+        .chunks(Acknowledgement::RANGES_MAX)
+        .map(|part| Acknowledgement { ranges: part.to_vec(), ..whole.clone() })
+        .collect()
+}
+
+/// Tells a recorder's history of the plans that have moved groups forward. A milepost server recognises them itself.
+pub(crate) fn share(
+    session: &Session,
+    cluster: &mut Cluster,
+    plans: &[&OffsetPlan],
+    operation: &crate::log::Operation,
+) -> Result<(), Error> {
+    let of_plan = |plan: &&OffsetPlan| {
+        let ranges = plan.written().map(|one| AcknowledgedRange {
+            place: Place::new(one.partition.topic.clone(), one.partition.partition),
+            from: one.old.as_ref().map(|old| old.offset),
+            to: one.new.offset,
+        });
+        Acknowledgement {
+            group: plan.group.as_str().into(),
+            time: Timestamp(operation.time_ms),
+            until: None,
+            user: operation.user.clone().unwrap_or_default(),
+            reason: operation.reason.clone().unwrap_or_default(),
+            ranges: ranges.filter(|range| range.from < Some(range.to)).collect(),
+        }
+    };
+    let all: Vec<_> =
+        plans.iter().map(of_plan).filter(|one| !one.ranges.is_empty()).flat_map(in_parts).collect();
+    if all.is_empty() {
+        return Ok(());
+    }
+    let metadata = cluster.metadata(Some(&[DEFAULT_TOPIC]))?;
+    let cluster_id = offsets_log::cluster_id(&metadata);
+    let locations = match session.named_history()? {
+        Some(named) => vec![named],
+        None => {
+            let topic = metadata
+                .existing_topic(DEFAULT_TOPIC)
+                .ok()
+                .map(|_| Location::Topic(DEFAULT_TOPIC.to_owned()));
+            session.history_folder(cluster_id).map(Location::Folder).into_iter().chain(topic).collect()
+        }
+    };
+    for location in locations {
+        // A chunk of another cluster would make the history unusable.
+        let Some(mut logs) = location.open(cluster)? else { continue };
+        let (newest, mut is_of_cluster) = (logs.newest(Tier::Events), false);
+        logs.read(Tier::Events, newest, &mut |_, chunk| {
+            is_of_cluster |= ChunkHeader::verify(chunk)?.1 == cluster_id;
+            Ok(ControlFlow::Continue(()))
+        })?;
+        if is_of_cluster {
+            location.acknowledge(cluster, cluster_id, &all)?;
+        }
+    }
+    Ok(())
+}
