@@ -181,11 +181,11 @@ def test_snapshots_of_either_form_can_be_compared(cli: Cli, group: Group, old: s
 def test_doctor_does_not_report_a_confirmed_reset(way: Way, group: Group, tmp_path: pathlib.Path) -> None:
     way.change(to="8")
     elsewhere = way.cli.run("doctor", group.name, "--snapshots", str(tmp_path / "other"))
-    assert "skipped-records" in elsewhere.out, "only the folder of snapshots may tell that the reset was confirmed"
-    assert "skipped-records" not in way.findings()
+    assert "offsets 4 to 7" in elsewhere.out + elsewhere.err, "only the folder of snapshots may tell that the reset was confirmed"
+    assert "skipped-records" not in way.findings() and "offsets 4 to 7" not in repr(way.cli.run("doctor", group.name))
     [logged] = pathlib.Path(way.cli.folder.name).rglob("*.operation")
     logged.write_text(logged.read_text().replace('"done"', '"started"'))
-    assert "skipped-records" in way.cli.run("doctor", group.name).out, "a killed operation may have written nothing"
+    assert "offsets 4 to 7" in repr(way.cli.run("doctor", group.name)), "a killed operation may have written nothing"
 
 
 def test_the_log_has_each_operation(way: Way, group: Group, tmp_path: pathlib.Path) -> None:

@@ -66,7 +66,11 @@ class Scene:
     def fall_behind(self, *, assigns: bool = False) -> None:
         self.write(READ - LATER)
         self.run(assigns=assigns, policy="earliest")
-        self.recorded("start")
+        if self.views != ((),):
+            # A poll that finds this later group has also seen the member leave.
+            later = Scene(self.server, self.cli, f"{self.name}.later", self.views)
+            later.reset(0)
+            later.recorded("start")
         self.write(WAITING)
 
     def reset(self, offset: int) -> None:

@@ -2,7 +2,7 @@
 
 use std::cmp::{Ordering, Reverse};
 
-use milepost_ops::monitor::NEAR_MS;
+use milepost_ops::monitor::{Lag, NEAR_MS};
 use serde::Serialize;
 
 use crate::collector::Board;
@@ -106,7 +106,7 @@ impl<'a> Line<'a> {
             Show::Behind => self.row.catch_up == CatchUp::Never,
             Show::Unknown => {
                 self.is_grey
-                    || self.row.lag.why().is_some()
+                    || matches!(self.row.lag, Lag::Unknown(_) | Lag::BeyondEnd)
                     || (self.may_be_sooner() && self.row.lag.amount() > Some(0))
             }
         }

@@ -84,6 +84,12 @@ fn a_snapshot_of_addresses_is_never_taken_for_other_data() {
             .stderr
             .contains("another system or cluster")
     );
+    assert!(
+        server
+            .run(&["group", "reset", &address, "1", "--topic", "t:0,7", "--dry-run"])
+            .ok()
+            .contains("leaves out t:7")
+    );
     let elsewhere = ["group", "snapshot", "restore", "s", "g", "--yes", "--bootstrap", &other.bootstrap];
     assert!(server.run(&elsewhere).stderr.contains("another system or cluster"));
     server.run(&["group", "delete", &address, "--yes"]).ok();

@@ -385,3 +385,21 @@ fn a_missing_right_is_no_empty_history() {
         assert!(!ran.stderr.contains("the history has no"), "{ran:?}");
     }
 }
+
+#[test]
+fn an_undo_takes_back_only_the_last_command() {
+    for server in [server(), server_without_history()] {
+        let run = |line: &str| server.run(&line.split(' ').chain(["--yes"]).collect::<Vec<_>>()).ok();
+        let offsets = || committed(&server, "g").into_iter().map(|one| one.1).collect::<Vec<_>>();
+        run("group create g 5 --topic t:0");
+        run("group reset g 1 --topic t:0");
+        run("group reset g 2 --topic t:1");
+        run("group undo g");
+        assert_eq!(offsets(), [1]);
+        run("group reset g 1 --topic t:1");
+        run("group reset g 0 --topic t:0");
+        run("group reset g 2 --topic t:1");
+        run("group undo g");
+        assert_eq!(offsets(), [0, 1]);
+    }
+}

@@ -10,6 +10,9 @@ use crate::{Event, EventKind, Move, Place, Resumed};
 /// Events of one kind and actor for different partitions are one if they are this close. A request may fill several batches.
 const PARTS_WITHIN_MS: i64 = 2_000;
 
+/// One command of ours sends fewer partitions than this in one request, so a later request is another command.
+const LARGE_MOVES: usize = 100;
+
 /// Sorts events, and drops the copies that several recorders wrote. Of those it keeps the one that knows most.
 pub(super) fn in_order(mut events: Vec<Event>) -> Vec<Event> {
     let key = |event: &Event| {
@@ -91,6 +94,7 @@ fn is_part(earlier: &Event, later: &Event) -> bool {
     let is_new = |one: &Move| earlier.moves.binary_search_by(|other| other.place.cmp(&one.place)).is_err();
     (earlier.kind, &earlier.actor, earlier.members) == (later.kind, &later.actor, later.members)
         && !earlier.moves.is_empty()
+        && (!later.is_own() || later.time == earlier.time || earlier.moves.len() >= LARGE_MOVES)
         && later.time <= earlier.time.plus_ms(PARTS_WITHIN_MS)
         && later.moves.iter().all(is_new)
 }

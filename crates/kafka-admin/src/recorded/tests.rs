@@ -65,7 +65,7 @@ fn group(now: Option<i64>) -> GroupFacts {
 
 /// Plans the undo of the last event, for a group at this offset in a log with these ends.
 fn undone(history: &History, now: i64, (start, end): (i64, i64)) -> (OffsetPlan, Effects) {
-    let event = undo::choose(history, "g", None, &[]).unwrap();
+    let event = undo::choose(history, "g", None, &[], Event::is_own).unwrap();
     let earlier = undo::before(history, event, &[]);
     let found = |offset| Found { offset: Offset(offset), timestamp: None, leader_epoch: None };
     let log = Bounds { start: found(start), end: found(end), stable_end: None };
@@ -131,8 +131,8 @@ fn an_event_that_is_not_exact_deletes_no_offset() {
 #[test]
 fn an_overtaking_is_never_undone_and_a_deleted_topic_never_restored() {
     let overtaken = history([moved(1, 10, 20), event(9, EventKind::Overtaken, Some(20), Some(30))]);
-    assert_eq!(undo::choose(&overtaken, "g", None, &[]).unwrap().kind, EventKind::Reset);
-    assert!(undo::choose(&overtaken, "g", Some(overtaken.events[1].id()), &[]).is_err());
+    assert_eq!(undo::choose(&overtaken, "g", None, &[], Event::is_own).unwrap().kind, EventKind::Reset);
+    assert!(undo::choose(&overtaken, "g", Some(overtaken.events[1].id()), &[], Event::is_own).is_err());
     assert_eq!(
         words::what(&overtaken.events[1]),
         "t:0: retention deleted 10 unread records (offsets 20 to 29)"

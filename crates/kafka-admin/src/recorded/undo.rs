@@ -14,7 +14,8 @@ use crate::reason::Reason;
 use crate::topic_filter::TopicFilter;
 use crate::words::{counted, shown_name};
 
-/// The event with this id. Without an id, the last one that changed these partitions and is not a start.
+/// The event with this id. Without an id, the last one that changed these partitions and is not a start. A start counts if a
+/// command of ours (`is_ours`) added partitions to a group that had offsets.
 ///
 /// # Errors
 /// If there is none, or it has changed no committed offset.
@@ -23,12 +24,14 @@ pub fn choose<'a>(
     group: &'a str,
     id: Option<EventId>,
     topics: &[TopicFilter],
+    is_ours: impl Fn(&Event) -> bool,
 ) -> Result<&'a Event, Reason> {
     let refused = |why: String| Reason::other(format!("{}: {why}", shown_name(group)));
     let mut events = history.events_of(group).rev();
     let Some(id) = id else {
         let is_candidate = |event: &&Event| {
-            !matches!(event.kind, EventKind::Start | EventKind::Overtaken)
+            event.kind != EventKind::Overtaken
+                && (event.kind != EventKind::Start || (event.previous.is_some() && is_ours(event)))
                 && event.moves.iter().any(|one| is_meant(topics, &one.place))
         };
         let of_these = if topics.is_empty() { "" } else { " of these topics" };

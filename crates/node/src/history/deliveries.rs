@@ -160,7 +160,9 @@ impl Deliveries {
         let is_own =
             |span: &Span| span.client == committer || groups(span).is_some_and(|all| all.contains(&group));
         let may_be_own = |span: &Span| is_own(span) || groups(span).is_none();
-        if partition.holes(&advance.offsets, may_be_own).next().is_none() {
+        // Another client of the group may only have fetched ahead, before a tool moved it.
+        let is_for_committer = |span: &Span| span.client == committer || groups(span).is_none();
+        if partition.holes(&advance.offsets, is_for_committer).next().is_none() {
             return Some((Delivery::All, None));
         }
         let known = passed.start.max(partition.known_from)..passed.end;

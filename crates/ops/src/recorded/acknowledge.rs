@@ -130,9 +130,22 @@ pub(crate) fn share(
     if all.is_empty() {
         return Ok(());
     }
-    let metadata = cluster.metadata(Some(&[DEFAULT_TOPIC]))?;
+    let named = session.named_history()?;
+    let nothing = history::Asked {
+        tier: Tier::Fine.number(),
+        from: Timestamp(i64::MAX),
+        cursor: history::Cursor::default(),
+        groups: None,
+        topics: None,
+    };
+    if named.is_none()
+        && history::page(cluster, &nothing)?.is_some_and(|page| page.state == history::State::Recording)
+    {
+        return Ok(());
+    }
+    let metadata = cluster.metadata(Some(if named.is_none() { &[DEFAULT_TOPIC] } else { &[] }))?;
     let cluster_id = offsets_log::cluster_id(&metadata);
-    let locations = match session.named_history()? {
+    let locations = match named {
         Some(named) => vec![named],
         None => {
             let topic = metadata

@@ -2,15 +2,16 @@
 //!
 //! An undo is an event too, so a second one takes back the first. Without a person who reads the plan, it must not skip records again.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::Cluster;
-use milepost_history::{Event, EventId, Evidence, History};
+use milepost_history::{Event, EventId, EventKind, Evidence, History};
 use milepost_kafka_admin::plan::reset::{self, Destination, Metadata};
 use milepost_kafka_admin::plan::{EpochSource, OffsetPlan};
 use milepost_kafka_admin::recorded::undo::{self, Effects};
 use milepost_kafka_admin::recorded::{partition, removed, skips, words};
 use milepost_kafka_admin::{TopicFilter, counted, gather, shown_name};
+use milepost_systems::kafka::logs::partition_of;
 
 use crate::addresses::{check_one, is_kafka};
 use crate::change::groups::GroupChange;
@@ -106,10 +107,23 @@ fn of_group(
         note_last_change(session, &mut cluster, name)?;
     }
     let found = found?;
-    let chosen = undo::choose(&found.history, name, id, &options.topics);
+    let causes = Causes::read(session, &mut cluster, &found.history)?;
+    let chosen = undo::choose(&found.history, name, id, &options.topics, |event| {
+        event.is_own() || causes.of(event).is_some()
+    });
     past::note_gap_after(session, &found.history, name, chosen.as_ref().ok().map(|event| event.time));
     let event = chosen.map_err(|why| group.unknown.clone().unwrap_or(why))?;
     let mut earlier = undo::before(&found.history, event, &options.topics);
+    if let Some(operation) = causes
+        .of(event)
+        .filter(|_| id.is_none() && options.topics.is_empty() && event.kind == EventKind::Reset)
+    {
+        // A recorder takes two commands within seconds for one event.
+        let subjects = operation.subjects.iter().filter(|subject| subject.name == name);
+        let own: BTreeSet<_> =
+            subjects.flat_map(|subject| &subject.lanes).filter_map(|lane| partition_of(&lane.lane)).collect();
+        earlier.positions.retain(|one, _| own.contains(one));
+    }
     TopicFilter::check_used(&options.topics, &earlier.partitions().collect()).map_err(Error::Usage)?;
     earlier.check_topics(&mut cluster)?;
     let mut facts = gather::reset(&mut cluster, &group, earlier.partitions().cloned().collect())?;
@@ -125,7 +139,7 @@ fn of_group(
     } else {
         None
     };
-    let causes = Causes::read(session, &mut cluster, &found.history)?;
+
     note_repeated(session, &shown_name(name), causes.of(event));
     if options.is_unattended {
         refuse_unseen_skip(event, &effects, id.is_some())?;

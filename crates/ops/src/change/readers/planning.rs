@@ -141,8 +141,12 @@ impl ReaderChange {
                     counted(reader.lanes.len() - plan.steps.len(), "partition")
                 ));
             }
-            Move {
-                writer: Writer::Group(index),
+            for filter in self.options.topics.iter().filter(|_| choice == Choice::Named) {
+ let names = filter.partitions.iter().map(|index| format!("{}:{index}", filter.topic));
+ let missing = names.filter(|name| reader.lanes.iter().all(|lane| lane.name != *name));
+ plan.notes.extend(missing.filter(|_| !matches!(target, Target::Saved(_))).map(|name| format!("the plan leaves out {name}, because the group has no such partition")));
+}
+Move { writer: Writer::Group(index),
                 reader,
                 is_partial,
                 target,

@@ -22,7 +22,8 @@ select several: nats://HOST/STREAM means all consumers of that stream. The forms
 pub(super) struct MoveFlags {
     /// With an address: move only this lane of the reader
     ///
-    /// A lane is a partition, a shard or a stream, as `group describe` shows it. Can be given several times.
+    /// A lane is a partition, a shard or a stream, as `group describe` shows it. Can be given several times. With --topic, the command
+    /// moves the lanes that either flag chooses.
     #[arg(long = "lane", value_name = "LANE", help_heading = select::HEADING, hide_short_help = true)]
     pub(super) lanes: Vec<String>,
     /// Allow a move that cannot be undone
