@@ -13,8 +13,13 @@ const OPERATIONS: &str = include_str!("../../../docs/operations.md");
 /// Labels that Prometheus adds to every series.
 const OF_PROMETHEUS: [&str; 3] = ["instance", "job", "le"];
 
-/// The metric that only `milepost exporter` has. `commands/exporting.rs` reads it from a running one.
-const OF_EXPORTER: (&str, &[&str]) = ("milepost_exporter_up", &[]);
+/// The metrics that only `milepost exporter` has. Other tests read them from a running one.
+const OF_EXPORTER: [(&str, &[&str]); 4] = [
+    ("milepost_exporter_up", &[]),
+    ("milepost_exporter_recorder_current", &[]),
+    ("milepost_exporter_history_blind", &["cause"]),
+    ("milepost_reader_loss_seconds", &["system", "reader"]),
+];
 
 /// All queries in a part of the dashboard.
 fn queries<'a>(value: &'a Value, found: &mut Vec<&'a str>) {
@@ -35,7 +40,7 @@ fn queries<'a>(value: &'a Value, found: &mut Vec<&'a str>) {
 /// What is wrong with the names in a query.
 fn unknown_names(query: &str) -> Vec<String> {
     let labels_of: BTreeMap<&str, &[&str]> =
-        all_metrics().map(|metric| (metric.name, metric.labels)).chain([OF_EXPORTER]).collect();
+        all_metrics().map(|metric| (metric.name, metric.labels)).chain(OF_EXPORTER).collect();
     let series = Regex::new(r"\b((?:kafka|milepost|process)_[a-z_]+)(?:\{([^}]*)\})?").expect("a pattern");
     let label = Regex::new(r#"(\w+)\s*(?:=~|!~|!=|=)\s*""#).expect("a pattern");
     let mut unknown = Vec::new();

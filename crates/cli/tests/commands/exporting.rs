@@ -41,6 +41,9 @@ fn the_exporter_shows_what_the_server_itself_shows() {
             && shown == series(&own, &of_topic)
     });
 
+    let blind = series(&exported, &["milepost_exporter_history_blind{cause="]);
+    assert!(blind.len() == 3 && blind.iter().all(|line| line.ends_with(" 0")), "{blind:?}");
+
     // Old numbers would look like new ones.
     drop(server);
     eventually("the exporter notices that the server is gone", || {

@@ -391,6 +391,7 @@ fn an_undo_takes_back_only_the_last_command() {
     for server in [server(), server_without_history()] {
         let run = |line: &str| server.run(&line.split(' ').chain(["--yes"]).collect::<Vec<_>>()).ok();
         let offsets = || committed(&server, "g").into_iter().map(|one| one.1).collect::<Vec<_>>();
+        server.run_with(&["produce", "t", "--partition", "1"], "a\nb\n").ok();
         run("group create g 5 --topic t:0");
         run("group reset g 1 --topic t:0");
         run("group reset g 2 --topic t:1");

@@ -47,6 +47,7 @@ pub(super) const OPERATIONS: &[Operation] = &[
     operation(manage_acls),
     operation(manage_users),
     operation(abort_hanging),
+    operation(acknowledge),
 ];
 
 pub(super) const TOPIC: &str = "orders";
@@ -111,6 +112,10 @@ fn read_history(cluster: &mut Cluster) -> Result<(), ClientError> {
     let (cursor, groups) = (history::Cursor::default(), Some(vec![GROUP]));
     history::page(cluster, &history::Asked { tier: 0, from: Timestamp(0), cursor, groups, topics: None })
         .map(drop)
+}
+
+fn acknowledge(cluster: &mut Cluster) -> Result<(), ClientError> {
+    history::acknowledge(cluster, GROUP, TIME, ("ann", "why"), Vec::new())
 }
 
 fn find_suspect_commits(cluster: &mut Cluster) -> Result<(), ClientError> {

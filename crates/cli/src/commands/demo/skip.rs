@@ -40,7 +40,7 @@ pub(super) fn tell(
 
     let program = Program { address, folder };
     step(9, "`milepost doctor` finds the skip in the history of the group.")?;
-    let found = program.run(cluster, &["doctor", "--format", "json"], Some(12))?;
+    let found = program.run(cluster, &["doctor", "--format", "json"], Some(11))?;
     let found: Value =
         serde_json::from_str(&found).map_err(|error| bug(&format!("doctor wrote no JSON: {error}")))?;
     let findings = found["findings"].as_array().into_iter().flatten();
