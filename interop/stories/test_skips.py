@@ -64,6 +64,11 @@ class Scene:
             consumer.commit(offsets=list(done.values()), asynchronous=False)
 
     def fall_behind(self, *, assigns: bool = False) -> None:
+        if assigns:
+            # From the fifth commit on, a recorder knows that a consumer writes the leader epochs.
+            for _ in range(5):
+                self.ask(wire.find_coordinator)
+                self.ask(wire.commit, {(self.name, 0): (0, "")}, "", -1, None, 0)
         self.write(READ - LATER)
         self.run(assigns=assigns, policy="earliest")
         if self.views != ((),):
@@ -245,7 +250,8 @@ def test_recorders_on_kafka_claim_only_what_they_see(kafka_server: Any, pytestco
                 if scene.name.startswith("healthy"):
                     assert verdict in ("-", "unverified", "warning"), scene.name
                 elif CASES[scene.name][2] in ("critical", "warning"):
-                    assert verdict in ("critical", "warning"), scene.name
+                    # Polls miss the repeated commits that show a consumer.
+                    assert verdict in (("unverified",) if "job" in scene.name else ("critical", "warning")), scene.name
     finally:
         cli.end()
         server.end()

@@ -118,12 +118,20 @@ pub fn acknowledge(
     (user, reason): (&str, &str),
     ranges: Vec<SkippedRange<'_>>,
 ) -> Result<(), ClientError> {
+    const WHAT: &str = "cannot store the acknowledgement";
     let request = AcknowledgeSkipsRequest { group_id, until_timestamp: until.0, user, reason, ranges };
     let deadline = cluster.deadline();
     cluster.with(Target::Any, deadline, |connection| {
+        if !connection.has(ApiKey::AcknowledgeSkips) {
+            return ClientError::of_code(
+                WHAT,
+                ErrorCode::UnsupportedVersion,
+                Some("update the server to 0.1.3 or later"),
+            );
+        }
         let version = connection.version(ApiKey::AcknowledgeSkips)?;
         let answer = connection.call(&request, version, deadline)?;
         let answer: AcknowledgeSkipsResponse<'_> = answer.decode()?;
-        ClientError::of_code("cannot store the acknowledgement", answer.error_code, answer.error_message)
+        ClientError::of_code(WHAT, answer.error_code, answer.error_message)
     })
 }

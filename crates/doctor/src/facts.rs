@@ -306,8 +306,7 @@ pub struct SkipFacts {
     pub is_overtaken: bool,
     /// Whether `group undo` takes the event back.
     pub is_undoable: bool,
-    /// Whether the group has gone back since, but only to the end of these offsets.
-    pub has_gone_back: bool,
+
     /// The id of the event that caused it.
     pub event: String,
     /// That event in words.

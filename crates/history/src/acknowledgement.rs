@@ -13,7 +13,7 @@ pub struct Acknowledgement {
     pub group: Arc<str>,
     /// When it was given.
     pub time: Timestamp,
-    /// It ends the skips and gaps until then. `None`: it is a confirmed plan, which stands for one commit in each partition.
+    /// It ends the skips until then, or without ranges the gaps. `None`: it is a confirmed plan, which stands for one commit in each partition.
     pub until: Option<Timestamp>,
     /// Who gave it.
     pub user: String,

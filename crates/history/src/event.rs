@@ -115,11 +115,12 @@ pub struct Move {
     pub began: Option<Offset>,
     /// What the group was given before that.
     pub delivery: Delivery,
-    /// For a first commit: whether all records of the partition were written after the group began.
+    /// For a first commit: whether all records of the partition were written after the group began. After a miss, that counts from
+    /// its first commit in this topic.
     pub is_new_log: bool,
     /// For a reset: whether the same committer went on steadily from there. The reader sets it.
     pub is_continued: bool,
-    /// For a removal, an overtaking or an offset outside the log: the first commit after it. The reader sets it.
+    /// For a removal, an overtaking or a negative offset: the first commit after it. The reader sets it.
     pub resumed: Option<Resumed>,
 }
 

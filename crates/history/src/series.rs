@@ -32,6 +32,8 @@ pub(crate) struct List {
     pub(crate) topic_id: Option<TopicId>,
     /// The time of the last commit. Samples do not have it.
     pub(crate) time: Timestamp,
+    /// A time at which the group had an offset in the topic already.
+    pub(crate) since: Timestamp,
     /// By partition.
     pub(crate) slots: Vec<Slot>,
 }
@@ -147,7 +149,7 @@ impl List {
     }
 
     pub(crate) fn new(name: Arc<str>, time: Timestamp) -> Self {
-        Self { name, topic_id: None, time, slots: Vec::new() }
+        Self { name, topic_id: None, time, since: time, slots: Vec::new() }
     }
 
     /// The index of a partition, or where it belongs. Most groups have all partitions of a topic.

@@ -185,3 +185,22 @@ fn the_members_of_a_streams_group_are_followed() {
     reset(&mut rig, 300);
     assert_eq!(skips(&mut rig), [(100, 300, Possible)]);
 }
+
+#[test]
+fn a_replay_from_before_the_start_of_the_log_loses_nothing_that_was_read() {
+    let mut rig = Rig::new();
+    rig.consume("g", &[(0, 40)]);
+    reset(&mut rig, 0);
+    note_start(&mut rig, 30);
+    rig.consume("g", &[(0, 45)]);
+    assert_eq!(skips(&mut rig), [(40, 45, Possible)]);
+}
+
+#[test]
+fn a_consumer_without_epochs_is_no_tool_after_a_reset_that_added_one() {
+    let mut rig = Rig::new();
+    reset(&mut rig, 10);
+    rig.commit("g", &[(0, 5)]);
+    reset(&mut rig, 30);
+    assert_eq!(skips(&mut rig), [(10, 30, Evidence::Unverified)]);
+}

@@ -102,14 +102,8 @@ fn is_open(group: &GroupFacts, skip: &SkipFacts, one: Option<&PartitionFacts>) -
     let Some(one) = one else {
         return group.state.is_none() || group.partitions.iter().any(|one| one.topic == skip.topic);
     };
-    let start = one.ends().map(|(start, _)| start);
-    if skip.is_overtaken {
-        // `below-log-start` reports a group that is still there.
-        return one.log != Log::Gone && one.committed() != Some(skip.offsets.start);
-    }
-    // An undo has brought back all that was left.
-    let is_undone = skip.has_gone_back && start >= Some(skip.offsets.end);
-    one.log != Log::Gone && !is_undone
+    // `below-log-start` reports a group that is still there.
+    one.log != Log::Gone && !(skip.is_overtaken && one.committed() == Some(skip.offsets.start))
 }
 
 fn hit(
@@ -155,7 +149,7 @@ fn hit(
     let fix = match fix.filter(|_| read.is_some()) {
         Some(command) => command.clone().into(),
         None => {
-            Fix::ByHand("produce the records again from their source, if the group needs them".to_owned())
+            Fix::ByHand("produce the records again from their source, if the group needs them; then run milepost group acknowledge".to_owned())
         }
     };
     let (topic, partition) = (Some(skip.topic.clone()), Some(skip.partition));
@@ -184,7 +178,6 @@ mod tests {
             records_left: None,
             is_overtaken: false,
             is_undoable: true,
-            has_gone_back: false,
             event: "1".to_owned(),
             cause: "the reset".to_owned(),
         }
@@ -209,8 +202,6 @@ mod tests {
             ]
         );
         assert!(found(skip(0, 2))[0].ends_with("retention has deleted them"));
-        assert!(found(SkipFacts { has_gone_back: true, ..skip(0, 2) }).is_empty());
-        assert_eq!(found(SkipFacts { has_gone_back: true, ..skip(0, 3) }).len(), 1);
     }
 
     #[test]

@@ -31,7 +31,11 @@ pub fn extract(chunk: &[u8], filter: &mut dyn Filter) -> Result<Option<Chunk>, F
             Kind::GroupGap => entry.put(&mut kept),
             Kind::Note => {
                 if let Some(mut one) = super::acknowledgements::decode(entry)? {
+                    let had_ranges = !one.ranges.is_empty();
                     one.ranges.retain(|range| filter.keeps_positions_in(&range.place.topic));
+                    if had_ranges && one.ranges.is_empty() {
+                        return Ok(());
+                    }
                     super::acknowledgements::encode(&one, &mut body);
                     Entry { body: &body, ..entry }.put(&mut kept);
                 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use milepost_model::Offset;
 
+use crate::delivery::Delivery;
 use crate::{Event, EventKind, Move, Place, Resumed};
 
 /// Events of one kind and actor for different partitions are one if they are this close. A request may fill several batches.
@@ -39,8 +40,8 @@ struct Open {
     /// For each partition: the event that has removed its offset, or says that the start of the log has passed it.
     removed: BTreeMap<Place, usize>,
     overtaken: BTreeMap<Place, usize>,
-    /// For each partition: the last event, if it has moved the offset back.
-    lowered: BTreeMap<Place, usize>,
+    /// For each partition: the last event, if it has set a negative offset. Consumers take that for none.
+    unset: BTreeMap<Place, usize>,
 }
 
 /// Joins the parts of an event, and a removal or an overtaking with the first commit after it. Drops the progress of consumers that use `assign()`.
@@ -68,8 +69,15 @@ pub(super) fn joined(events: Vec<Event>) -> Vec<Event> {
         } else if event.kind == EventKind::Overtaken {
             open.overtaken.extend(places);
         } else {
-            open.lowered.extend(
-                event.moves.iter().filter(|one| one.is_backward()).map(|one| (one.place.clone(), index)),
+            open.unset.extend(
+                event
+                    .moves
+                    .iter()
+                    .filter(|one| {
+                        one.offsets()
+                            .is_some_and(|(before, after)| after < Offset::ZERO && before >= Offset::ZERO)
+                    })
+                    .map(|one| (one.place.clone(), index)),
             );
         }
         if let Some(whole) = all.get_mut(index) {
@@ -102,17 +110,15 @@ fn is_part(earlier: &Event, later: &Event) -> bool {
 /// Adds first commits to the events that left a partition without a usable offset. Those of a start move there; a reset stays an event of its own.
 fn resume(event: &mut Event, open: &mut Open, all: &mut [Event]) {
     let Event { kind, time, members, .. } = *event;
-    event.moves.retain(|one| {
+    event.moves.retain_mut(|one| {
         let Some(position) = &one.after else { return true };
         let resumed =
             Resumed { time, position: position.clone(), began: one.began, delivery: one.delivery, members };
-        let (lowered, overtaken) = (open.lowered.remove(&one.place), open.overtaken.remove(&one.place));
+        let (unset, overtaken) = (open.unset.remove(&one.place), open.overtaken.remove(&one.place));
         let is_consumer = matches!(kind, EventKind::Start | EventKind::Jump) && one.before.is_some();
-        if let Some(back) = lowered.and_then(|index| find(&mut all[index], &one.place))
-            && let Some((old, new)) = back.offsets().filter(|(_, new)| Some(*new) == offset_before(one))
-            && (new < Offset::ZERO || (is_consumer && one.began.unwrap_or(position.offset) > old))
+        if let Some(back) = unset.and_then(|index| find(&mut all[index], &one.place))
+            && back.after == one.before
         {
-            // The consumer did not begin at the lower offset, so the way back leads to the one before.
             back.resumed = Some(resumed);
             return !is_consumer;
         }
@@ -125,6 +131,8 @@ fn resume(event: &mut Event, open: &mut Open, all: &mut [Event]) {
             return false;
         }
         let Some(index) = open.removed.remove(&one.place) else { return true };
+        // The removal has the offsets that this commit passes.
+        (one.is_new_log, one.delivery) = (false, Delivery::Unknown);
         if let Some(removal) = find(&mut all[index], &one.place) {
             removal.resumed = Some(resumed);
         }

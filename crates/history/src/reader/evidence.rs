@@ -8,7 +8,7 @@ use crate::event::{Event, Move, is_mirror, is_tool};
 use crate::position::{Members, Position};
 
 /// The longest row that only a tool would write.
-const SHORT_ROW: usize = 2;
+pub(super) const SHORT_ROW: usize = 2;
 
 /// How sure a skip is, from the most to the least.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,6 +37,7 @@ impl Evidence {
 pub(super) struct Row<'a> {
     last: &'a Move,
     length: usize,
+    has_dropped_epoch: bool,
     /// Whether the committer has not read up to its commit, in a group that has had consumers.
     is_by_tool: bool,
     /// Whether the last committer may be a consumer that has read a part.
@@ -45,7 +46,7 @@ pub(super) struct Row<'a> {
 
 impl<'a> Row<'a> {
     /// The row that ends with this reset.
-    pub(super) fn with(earlier: Option<Self>, event: &Event, moved: &'a Move) -> Self {
+    pub(super) fn with(earlier: Option<Self>, event: &Event, moved: &'a Move, is_epoch_added: bool) -> Self {
         let earlier = earlier.filter(|row| {
             row.last.after == moved.before
                 && has_epoch(&moved.before) == has_epoch(&moved.after)
@@ -53,14 +54,19 @@ impl<'a> Row<'a> {
         });
         let is_named_tool = event.actor.as_ref().is_some_and(|actor| is_tool(&actor.client_id));
         // A consumer takes the leader epoch from the records that it has read.
-        let is_whole = (has_epoch(&moved.before) && !has_epoch(&moved.after))
+        let may_be_consumer =
+            is_epoch_added || (event.members == Members::Never && moved.delivery == Delivery::All);
+        let is_whole = (drops_epoch(moved) && !may_be_consumer)
             || (is_named_tool && (event.members == Members::Empty || has_epoch(&moved.before)));
         let is_by_tool = is_whole
             || matches!(moved.delivery, Delivery::Nothing | Delivery::Part)
             || (moved.delivery != Delivery::All && earlier.as_ref().is_some_and(|row| row.is_by_tool));
         let earlier = earlier.filter(|row| row.is_by_tool == is_by_tool);
+        let has_dropped_epoch =
+            drops_epoch(moved) || earlier.as_ref().is_some_and(|row| row.has_dropped_epoch);
         Self {
             last: moved,
+            has_dropped_epoch,
             length: earlier.map_or(1, |row| row.length + 1),
             is_by_tool,
             is_bound: !is_whole && moved.delivery == Delivery::Part,
@@ -76,15 +82,20 @@ impl<'a> Row<'a> {
         let Move { after, delivery, is_continued, .. } = self.last;
         let is_suspect =
             self.is_by_tool || *delivery == Delivery::ToOthers || event.members == Members::Empty;
-        if !is_suspect || event.actor.as_ref().is_some_and(|actor| is_mirror(&actor.client_id)) {
+        if !is_suspect {
+            return self.has_dropped_epoch.then_some(Evidence::Unverified);
+        }
+        if event.actor.as_ref().is_some_and(|actor| is_mirror(&actor.client_id)) {
             return None;
         }
-        let is_short = self.length <= SHORT_ROW;
+        let (is_short, is_delivered) = (self.length <= SHORT_ROW, *delivery == Delivery::All);
+        let is_like_consumer =
+            if is_short { has_epoch(after) && is_delivered } else { has_epoch(after) || is_delivered };
         Some(if *is_continued || self.length >= usize::from(Move::LONG_ROW) {
             Evidence::Unverified
         } else if self.is_by_tool {
             if is_short { Evidence::Certain } else { Evidence::Possible }
-        } else if *delivery == Delivery::All || (has_epoch(after) && !is_short) {
+        } else if is_like_consumer {
             Evidence::Unverified
         } else {
             Evidence::Possible
@@ -94,4 +105,8 @@ impl<'a> Row<'a> {
 
 fn has_epoch(position: &Option<Position>) -> bool {
     position.as_ref().is_some_and(|position| position.leader_epoch.is_some())
+}
+
+fn drops_epoch(moved: &Move) -> bool {
+    has_epoch(&moved.before) && !has_epoch(&moved.after)
 }

@@ -6,9 +6,10 @@ use std::ops::Range;
 use milepost_model::{Offset, Timestamp};
 
 use super::History;
-use super::evidence::{Evidence, Row};
+use super::evidence::{Evidence, Row, SHORT_ROW};
 use crate::delivery::Delivery;
 use crate::event::Resumed;
+use crate::position::Position;
 use crate::tier::DAY_MS;
 use crate::{Event, EventKind, Members, Move, Place};
 
@@ -70,6 +71,10 @@ struct Track<'a> {
     row: Option<Row<'a>>,
     /// The index of the first skip of that row.
     row_start: usize,
+    /// A position whose leader epoch a tool may have added, as ours does. A consumer without epochs drops it again.
+    added_epoch: Option<&'a Position>,
+    /// How many commits of unknown clients have kept that epoch since.
+    epoch_kept: usize,
 }
 
 impl History {
@@ -81,6 +86,7 @@ impl History {
             for moved in &event.moves {
                 let track = tracks.entry((&event.group, &moved.place)).or_default();
                 track.take(event, moved);
+                track.note_epoch(event, moved);
             }
         }
         let skips = tracks.into_values().flat_map(|track| track.skips);
@@ -99,6 +105,13 @@ impl<'a> Track<'a> {
             *self = Self::default();
             return self.take_new_log(event, moved);
         }
+        if before.is_none()
+            && moved.delivery.is_miss()
+            && let Some(began) = moved.began
+        {
+            // A pattern may have found the topic late, or the group has chosen to begin there.
+            self.add(Skip::new(event, moved, Offset::ZERO..began, Evidence::Unverified, true));
+        }
         // A negative offset means none. The event that set it has the next commit.
         let Some(before) = before.filter(|before| *before >= Offset::ZERO) else { return };
         match (moved.after.as_ref().map(|after| after.offset), &moved.resumed) {
@@ -110,6 +123,31 @@ impl<'a> Track<'a> {
             (Some(after), None) if after >= Offset::ZERO => self.go_back(event, moved, before, after),
             _ => {}
         }
+    }
+
+    fn note_epoch(&mut self, event: &Event, moved: &'a Move) {
+        if event.kind == EventKind::Overtaken {
+            return;
+        }
+        let (members, next) = moved
+            .resumed
+            .as_ref()
+            .map_or((event.members, moved.after.as_ref()), |one| (one.members, Some(&one.position)));
+        let had_own = moved
+            .before
+            .as_ref()
+            .is_some_and(|before| before.leader_epoch.is_some() && Some(before) != self.added_epoch);
+        self.epoch_kept = if moved.before.as_ref() == self.added_epoch {
+            self.epoch_kept + usize::from(!event.is_own())
+        } else {
+            0
+        };
+        self.added_epoch = next.filter(|next| {
+            next.leader_epoch.is_some()
+                && members != Members::Active
+                && !had_own
+                && self.epoch_kept <= SHORT_ROW
+        });
     }
 
     /// A group has begun in a partition whose records are all newer than the group.
@@ -134,6 +172,8 @@ impl<'a> Track<'a> {
         if event.kind != EventKind::Reset || moved.is_jump() {
             if let Some((evidence, began)) = Evidence::of(moved.delivery, Evidence::Possible).zip(moved.began)
             {
+                // A single offset may be the marker of a transaction.
+                let evidence = if offsets.start.plus(1) == began { Evidence::Unverified } else { evidence };
                 self.add(Skip::new(
                     event,
                     moved,
@@ -144,7 +184,7 @@ impl<'a> Track<'a> {
             }
             return;
         }
-        let row = self.row.insert(Row::with(row, event, moved));
+        let row = self.row.insert(Row::with(row, event, moved, moved.before.as_ref() == self.added_epoch));
         if row.is_new() {
             self.row_start = self.skips.len();
         }
@@ -157,7 +197,14 @@ impl<'a> Track<'a> {
         let Some(evidence) = row.evidence(event).into_iter().chain(of_return).min() else { return };
         let surer = self.skips[self.row_start..].iter_mut().rev().take_while(|skip| skip.evidence < evidence);
         surer.for_each(|skip| skip.doubt(evidence));
-        self.add(Skip::new(event, moved, offsets, evidence, is_bound));
+        // After an overtaking, the missing part may be only the deleted one.
+        self.add(Skip::new(
+            event,
+            moved,
+            offsets,
+            of_return.filter(|_| is_bound).unwrap_or(evidence),
+            is_bound,
+        ));
     }
 
     fn take_overtaking(&mut self, event: &'a Event, moved: &'a Move, deleted: Range<Offset>) {
@@ -180,6 +227,12 @@ impl<'a> Track<'a> {
         });
         if let Some(resumed) = &moved.resumed {
             let end = resumed.began.unwrap_or(resumed.position.offset);
+            // The missing part may be only the deleted one.
+            let delivery = if delivery == Delivery::Part && end == resumed.position.offset {
+                Delivery::Unknown
+            } else {
+                delivery
+            };
             let evidence = Evidence::of(delivery, evidence.max(Evidence::Possible)).unwrap_or(evidence);
             self.add(Skip::new(event, moved, deleted.end..end, evidence, delivery != Delivery::Nothing));
         }
@@ -196,6 +249,7 @@ impl<'a> Track<'a> {
         if began < before {
             return self.go_back(event, moved, before, began);
         }
+
         let evidence =
             seen.and(Evidence::of(resumed.delivery, Evidence::Certain)).unwrap_or(Evidence::Possible);
         self.add(Skip::new(event, moved, before..began, evidence, resumed.delivery == Delivery::Part));
@@ -203,9 +257,9 @@ impl<'a> Track<'a> {
 
     fn add(&mut self, mut skip: Skip<'a>) {
         // Records that retention had taken are reported as that.
+        skip.offsets.start = skip.offsets.start.max(self.read_until);
         let reported = self.skips.last().filter(|last| last.offsets.contains(&skip.offsets.start));
-        skip.offsets.start =
-            reported.map_or(skip.offsets.start, |last| last.offsets.end).max(self.read_until);
+        skip.offsets.start = reported.map_or(skip.offsets.start, |last| last.offsets.end);
         let again = skip.offsets.start..skip.offsets.end.min(self.reached);
         let undone = self.undone.iter().rfind(|one| one.start < again.end && again.start < one.end);
         skip.is_bound |=

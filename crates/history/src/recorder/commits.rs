@@ -321,6 +321,12 @@ impl Applier<'_> {
             is_read_here,
         };
         (moved.delivery, moved.began) = self.context.delivery(&advance);
+        if moved.is_new_log
+            && moved.delivery.is_miss()
+            && let Ok(list) = group.series.find(topic)
+        {
+            moved.is_new_log = self.context.is_newer(&moved.place, group.series.lists[list].since);
+        }
     }
 
     /// The indexes of the list and the slot of a commit, and whether the slot is new. `None`: there is no memory for the commit.

@@ -35,8 +35,8 @@ pub(super) struct Group {
     pub(super) is_after_tool: bool,
     /// When the current commits from outside began.
     pub(super) streak_since: Option<Timestamp>,
-    /// For the events of consumers, and for all others. A consumer that rewinds all day must not hide a deletion.
-    pub(super) quotas: [Quota; 2],
+    /// For most events, for those of consumers, and for acknowledgements. A consumer that rewinds all day must not hide a deletion.
+    pub(super) quotas: [Quota; 3],
 }
 
 /// The bytes of events that a group has used, as the time at which they are paid off.

@@ -284,11 +284,11 @@ impl Recorder {
         self.outbox.push_gap(gap);
     }
 
-    /// Writes an acknowledgement. Returns false if the group is unknown, or has used its quota of events.
+    /// Writes an acknowledgement. Returns false if the group is unknown, or has used its quota.
     pub fn acknowledge(&mut self, one: &Acknowledgement) -> bool {
         self.outbox.now = one.time;
         let index = self.groups.find(&one.group);
-        index.is_some_and(|index| self.outbox.push_acknowledgement(one, &mut self.groups.at(index).quotas[0]))
+        index.is_some_and(|index| self.outbox.push_acknowledgement(one, &mut self.groups.at(index).quotas[2]))
     }
 
     /// Whether a group has an offset in a topic.

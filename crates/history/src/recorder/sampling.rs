@@ -192,7 +192,8 @@ impl Recorder {
     fn compare_with_starts(&mut self, index: usize, budget: &mut Budget<'_>, context: &mut dyn Context) {
         let group = self.groups.at(index);
         budget.spend(slot_count(&group.series));
-        let (mut moves, mut time) = (Vec::new(), group.series.time);
+        // The last commit may have set such a position, and its event must come first.
+        let (mut moves, mut time) = (Vec::new(), group.series.time.plus_ms(1));
         for list in &mut group.series.lists {
             let Some((starts, since)) = self.logs.starts(&list.name) else { continue };
             // A commit that is not read yet may have moved the group on in time.

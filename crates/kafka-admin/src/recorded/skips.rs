@@ -9,7 +9,7 @@ use milepost_doctor::{GroupFacts, Log, SkipFacts};
 use milepost_history::{EventKind, Evidence, Skip};
 use milepost_model::Offset;
 
-use super::{next_position, words};
+use super::words;
 
 /// The most offsets of a skip whose records are counted, and the time for all skips.
 const COUNTED_MAX: i64 = 100_000;
@@ -26,9 +26,6 @@ pub fn is_undoable(skip: &Skip<'_>) -> bool {
 
 /// A skip as a fact for `doctor`.
 pub(crate) fn facts(skip: &Skip<'_>) -> SkipFacts {
-    let moved = skip.event.move_in(skip.place);
-    let began = moved.and_then(|moved| moved.resumed.as_ref().map_or(moved.began, |resumed| resumed.began));
-    let target = began.or(moved.and_then(next_position).map(|next| next.offset));
     let is_undoable = is_undoable(skip);
     let commit =
         if is_undoable || skip.is_deleted || matches!(skip.event.kind, EventKind::Start | EventKind::Reset) {
@@ -45,7 +42,7 @@ pub(crate) fn facts(skip: &Skip<'_>) -> SkipFacts {
         records_left: None,
         is_overtaken: skip.is_deleted,
         is_undoable,
-        has_gone_back: Some(skip.offsets.end) < target,
+
         event: skip.event.id().to_string(),
         cause: format!("{commit}{}", words::headline(skip.event)),
     }

@@ -72,6 +72,12 @@ fn permitted(
             });
         }
     }
+    if ranges.is_empty() && count > 0 {
+        return Err(Refusal::with_message(
+            ErrorCode::InvalidRequest,
+            "the topics are gone, so their skips have ended".to_owned(),
+        ));
+    }
     Ok(Acknowledgement {
         group: request.group_id.into(),
         time: context.now.wall,

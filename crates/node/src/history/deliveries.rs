@@ -2,7 +2,7 @@
 //!
 //! A Fetch names no group. A client is its principal, host and client id, and belongs to the groups whose offsets it has asked for. Every
 //! doubt counts as a delivery: a client without a group may read for any, and what is forgotten or older than the ownership may have
-//! gone to anybody. So a limit can hide a skip, but never invents one.
+//! gone to anybody. So a limit hides a skip rather than invent one.
 
 use std::hash::BuildHasher as _;
 use std::ops::Range;
@@ -17,6 +17,8 @@ use super::causes::Client;
 /// The most spans of one partition, and of all, 4 MB.
 const PARTITION_SPANS_MAX: usize = 64;
 const SPANS_MAX: usize = 131_072;
+/// The most refusals of one partition. They count as spans.
+const REFUSALS_MAX: usize = 16;
 /// The most clients whose groups are known, about 2 MB.
 const CLIENTS_MAX: usize = 16_384;
 /// A client with more groups counts as one without any.
@@ -33,6 +35,14 @@ struct Span {
     used: Instant,
 }
 
+/// A client has asked for an offset that the log does not have. So it needs that record, even if it was given it in an earlier run.
+struct OutOfRange {
+    client: Name,
+    offset: Offset,
+    /// Where it has read on.
+    next: Option<Offset>,
+}
+
 #[derive(Default)]
 struct Partition {
     /// Anybody may have been given the offsets before this one.
@@ -41,6 +51,7 @@ struct Partition {
     /// When its first record became durable; `None` if that was before the tracking.
     filled: Option<Timestamp>,
     spans: Vec<Span>,
+    refusals: Vec<OutOfRange>,
 }
 
 #[derive(Default)]
@@ -83,7 +94,8 @@ impl Deliveries {
     pub(super) fn forget_deleted(&mut self, image: &MetadataImage) {
         if std::mem::take(&mut self.has_deleted_topics) {
             let gone = self.partitions.extract_if(|id, _| image.topic_by_id(id.topic).is_none());
-            self.spans -= gone.map(|(_, partition)| partition.spans.len()).sum::<usize>();
+            self.spans -=
+                gone.map(|(_, partition)| partition.spans.len() + partition.refusals.len()).sum::<usize>();
         }
     }
 
@@ -98,7 +110,11 @@ impl Deliveries {
     }
 
     pub(super) fn note(&mut self, client: Name, id: TopicPartition, offsets: Range<Offset>, now: Instant) {
-        let Partition { known_from, spans, .. } = self.partitions.entry(id).or_default();
+        let Partition { known_from, spans, refusals, .. } = self.partitions.entry(id).or_default();
+        refusals
+            .iter_mut()
+            .filter(|one| one.client == client)
+            .for_each(|one| _ = one.next.get_or_insert(offsets.start));
         let touches = |span: &&mut Span| {
             span.client == client && span.offsets.start <= offsets.end && offsets.start <= span.offsets.end
         };
@@ -119,6 +135,19 @@ impl Deliveries {
         *known_from = span.offsets.end.max(*known_from);
     }
 
+    pub(super) fn note_out_of_range(&mut self, client: Name, id: TopicPartition, offset: Offset) {
+        let Some(Partition { refusals, .. }) =
+            self.partitions.get_mut(&id).filter(|_| self.spans < SPANS_MAX)
+        else {
+            return;
+        };
+        self.spans -= refusals.len();
+        refusals.retain(|one| (one.client, one.offset) != (client, offset));
+        refusals.drain(..(refusals.len() + 1).saturating_sub(REFUSALS_MAX));
+        refusals.push(OutOfRange { client, offset, next: None });
+        self.spans += refusals.len();
+    }
+
     pub(super) fn is_newer(&self, id: TopicPartition, time: Timestamp) -> bool {
         self.partitions.get(&id).is_some_and(|partition| partition.filled > Some(time))
     }
@@ -137,6 +166,17 @@ impl Deliveries {
             return None;
         }
         let committer = committer()?;
+        if let Some(refusal) =
+            partition.refusals.iter().find(|one| (one.client, one.offset) == (committer, passed.start))
+        {
+            // The next fetch of a client with several groups may be that of another one.
+            let is_alone = self.groups.get(&committer).is_some_and(|groups| groups.len() == 1);
+            let began =
+                refusal.next.filter(|next| is_alone && passed.contains(next)).unwrap_or(advance.offsets.end);
+            if began > passed.start {
+                return Some((Delivery::Part, Some(began)));
+            }
+        }
         let covers = |span: &Span| {
             span.client == committer
                 && span.offsets.start <= passed.start
@@ -203,17 +243,14 @@ impl Partition {
         is_chosen: impl Fn(&Span) -> bool,
     ) -> impl Iterator<Item = Range<Offset>> {
         let Range { start: mut next, end } = *offsets;
-        std::iter::from_fn(move || {
-            while next < end {
-                let later = self.spans.iter().filter(|span| span.offsets.end > next && is_chosen(span));
-                let first =
-                    later.min_by_key(|span| span.offsets.start).map_or(end..end, |span| span.offsets.clone());
-                let hole = std::mem::replace(&mut next, first.end)..first.start.min(end);
-                if !hole.is_empty() {
-                    return Some(hole);
-                }
-            }
-            None
+        let overlaps = |span: &&Span| span.offsets.start < end && span.offsets.end > next && is_chosen(span);
+        let mut chosen: Vec<_> =
+            self.spans.iter().filter(overlaps).map(|span| span.offsets.clone()).collect();
+        chosen.sort_unstable_by_key(|span| span.start);
+        chosen.into_iter().chain(std::iter::once(end..end)).filter_map(move |span| {
+            let hole = next..span.start;
+            next = next.max(span.end);
+            (!hole.is_empty()).then_some(hole)
         })
     }
 }

@@ -75,6 +75,14 @@ impl History {
         Ok(())
     }
 
+    /// A response tells a client that this offset is out of range.
+    pub(crate) fn note_out_of_range(&mut self, key: &RequestKey, id: TopicPartition, offset: Offset) {
+        let client = Client::of(key);
+        if client.is_tracked() {
+            self.notes.deliveries.note_out_of_range(self.notes.deliveries.name(&client), id, offset);
+        }
+    }
+
     /// A response gives these offsets to a client.
     pub(crate) fn note_delivered(
         &mut self,

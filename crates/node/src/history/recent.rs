@@ -79,7 +79,7 @@ impl Recent {
     }
 
     pub(super) fn acknowledge(&mut self, one: &Acknowledgement) {
-        let Some(group) = self.groups.get_mut(&one.group) else { return };
+        let Some(group) = self.groups.get_mut(&one.group).filter(|_| !one.ranges.is_empty()) else { return };
         group.skips = None;
         group.acknowledgements.push_back(Acknowledgement {
             user: String::new(),
@@ -87,7 +87,14 @@ impl Recent {
             ..one.clone()
         });
         self.bytes += acknowledgement_bytes(one);
-        let surplus = group.acknowledgements.len().saturating_sub(GROUP_EVENTS_MAX);
+        // A move has at most two skips, so further ranges are outdated. The newest acknowledgement always stays.
+        let mut room = 2 * group.events.iter().map(|(_, event)| event.moves.len()).sum::<usize>();
+        let has_room = |one: &&Acknowledgement| {
+            let left = room.saturating_sub(one.ranges.len());
+            std::mem::replace(&mut room, left) > 0
+        };
+        let surplus =
+            group.acknowledgements.len() - group.acknowledgements.iter().rev().take_while(has_room).count();
         self.bytes -=
             group.acknowledgements.drain(..surplus).map(|one| acknowledgement_bytes(&one)).sum::<usize>();
         self.make_room();

@@ -98,6 +98,16 @@ impl Node {
         }
     }
 
+    /// A response tells a client that this offset is out of range.
+    pub(crate) fn note_out_of_range(&mut self, key: &RequestKey, id: TopicPartition, offset: Offset) {
+        // A single deleted offset may be the marker of a transaction.
+        if let Some(owned) = &mut self.ownership
+            && owned.logs.log(id).is_some_and(|log| offset < log.log_start_offset().plus(-1))
+        {
+            owned.history.note_out_of_range(key, id, offset);
+        }
+    }
+
     /// A response gives these offsets to a client.
     pub(crate) fn note_delivered(
         &mut self,

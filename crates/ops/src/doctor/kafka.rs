@@ -208,7 +208,10 @@ fn note_unverified(found: &Found, skips: &[Skip<'_>], checkup: &mut Checkup) {
         );
     }
     for of_group in skips.chunk_by(|one, next| one.event.group == next.event.group).take(UNVERIFIED_MAX) {
-        let Skip { event, place, offsets, .. } = of_group[0];
+        let Some(Skip { event, place, offsets, .. }) = of_group.iter().rev().max_by_key(|skip| skip.count())
+        else {
+            continue;
+        };
         let more = match of_group.len() - 1 {
             0 => String::new(),
             more => format!(" and {}", counted(more, "other range")),

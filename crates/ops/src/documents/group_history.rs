@@ -132,7 +132,7 @@ struct Partition {
     partition: i32,
     #[serde(flatten)]
     offsets: OldAndNew,
-    /// After a removal, an overtaking or a move out of the log, the next committed offset; else null.
+    /// After a removal, an overtaking or a negative offset, the next committed offset; else null.
     resumed_offset: Option<i64>,
     /// The time of that commit, in milliseconds since 1970; else null.
     resumed_ms: Option<i64>,

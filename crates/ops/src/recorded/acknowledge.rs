@@ -43,14 +43,16 @@ pub fn acknowledge(
         to: skip.offsets.end,
     };
     let ranges = skips.iter().map(range).collect();
-    let parts = in_parts(Acknowledgement {
+    let whole = Acknowledgement {
         group: group.as_str().into(),
         time: now,
         until: Some(until),
         user: user.to_owned(),
         reason: reason.to_owned(),
         ranges,
-    });
+    };
+    let of_gaps = newest_gap.map(|_| Acknowledgement { ranges: Vec::new(), ..whole.clone() });
+    let parts: Vec<_> = in_parts(whole).into_iter().chain(of_gaps).collect();
     match &found.home {
         Some(location) => location.acknowledge(&mut cluster, offsets_log::cluster_id(&metadata), &parts)?,
         None if found.sources.contains(&Source::Server) => {
@@ -79,7 +81,7 @@ pub fn acknowledge(
             words::headline(skip.event)
         )
     };
-    let gaps = found.open_gaps(group, now).filter(|gap| gap.until <= until).map(words::gap);
+    let gaps = found.open_gaps(group, now).filter(|_| newest_gap.is_some()).map(words::gap);
     Ok(skips.iter().map(of_skip).chain(gaps).collect())
 }
 
@@ -94,9 +96,7 @@ fn to_wire(AcknowledgedRange { place, from, to }: &AcknowledgedRange) -> Skipped
 
 fn in_parts(mut whole: Acknowledgement) -> Vec<Acknowledgement> {
     let ranges = std::mem::take(&mut whole.ranges);
-    if ranges.is_empty() {
-        return vec![whole];
-    }
+
     ranges
         .chunks(Acknowledgement::RANGES_MAX)
         .map(|part| Acknowledgement { ranges: part.to_vec(), ..whole.clone() })
@@ -125,8 +125,7 @@ pub(crate) fn share(
             ranges: ranges.filter(|range| range.from < Some(range.to)).collect(),
         }
     };
-    let all: Vec<_> =
-        plans.iter().map(of_plan).filter(|one| !one.ranges.is_empty()).flat_map(in_parts).collect();
+    let all: Vec<_> = plans.iter().map(of_plan).flat_map(in_parts).collect();
     if all.is_empty() {
         return Ok(());
     }

@@ -52,7 +52,7 @@ impl Found {
                 && !history
                     .acknowledgements
                     .iter()
-                    .any(|one| *one.group == *group && one.until >= Some(gap.until))
+                    .any(|one| *one.group == *group && one.ranges.is_empty() && one.until >= Some(gap.until))
         })
     }
 }

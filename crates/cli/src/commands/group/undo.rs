@@ -32,7 +32,7 @@ The command does not change topics that were deleted and created again.";
 pub(crate) struct Undo {
     /// Group or address to move back; it must have no members
     group: String,
-    /// Event to undo [default: the last reset, rewind, deletion or expiry]
+    /// Event to undo [default: the last reset, rewind, jump, deletion or expiry]
     #[arg(long, short, value_name = "ID")]
     event: Option<EventId>,
     /// Only this topic, or partitions of it: orders:0,1

@@ -7,6 +7,9 @@ use milepost_wire::ErrorCode;
 use milepost_wire::messages::acknowledge_skips::{
     AcknowledgeSkipsRequest, AcknowledgeSkipsResponse, SkippedRange,
 };
+use milepost_wire::messages::delete_records::{
+    DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
+};
 use milepost_wire::messages::delete_topics::DeleteTopicsRequest;
 use milepost_wire::messages::leave_group::LeaveGroupRequest;
 use milepost_wire::messages::offset_commit::OffsetCommitRequest;
@@ -224,4 +227,39 @@ fn a_delivery_that_the_server_has_forgotten_is_no_skip() {
     }
     consume(&mut broker, "g", &[0, 200]);
     assert_eq!(skipped(&mut broker), []);
+}
+
+#[test]
+fn records_that_an_earlier_run_fetched_ahead_hide_no_loss_to_retention() {
+    let mut broker = started(&[]);
+    broker.produce("t", 0, &batch(&["r"; 100])).unwrap();
+    broker.ask(12, &fetch(0, 0));
+    consume(&mut broker, "g", &[10]);
+    broker.pass_ms(1_000);
+    let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset: 60 }];
+    broker.ask(
+        1,
+        &DeleteRecordsRequest {
+            topics: vec![DeleteRecordsTopic { name: "t", partitions }],
+            timeout_ms: 1_000,
+        },
+    );
+    broker.ask(5, &committed("g"));
+    broker.ask(12, &fetch(10, 0));
+    broker.ask(12, &fetch(60, 0));
+    set(&mut broker, "g", 100);
+    assert_eq!(skipped(&mut broker), [("g".to_owned(), true, 50)]);
+}
+
+#[test]
+fn a_jump_after_an_undo_counts_from_where_the_undo_went() {
+    let mut broker = started(&[]);
+    let ours = (broker.main(), "milepost");
+    (0..5).for_each(|_| _ = broker.produce("t", 0, &batch(&["r"; 10])).unwrap());
+    consume(&mut broker, "g", &[10]);
+    [30, 10].into_iter().for_each(|offset| set_as(&mut broker, ours, "g", offset));
+    broker.pass_ms(100);
+    broker.ask(12, &fetch(40, 0));
+    set(&mut broker, "g", 43);
+    assert_eq!(skipped(&mut broker), [("g".to_owned(), true, 30)]);
 }

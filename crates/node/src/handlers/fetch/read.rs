@@ -122,6 +122,11 @@ impl Answers {
                     found.as_ref().map_err(|code| *code).and_then(|found| found.partition(asked.partition));
                 let id = partition.as_ref().ok().map(PermittedPartition::id);
                 let read = partition.and_then(|it| read_one(node, &it, asked, plan.isolation_level, wanted));
+                if let (Some(id), Err(ErrorCode::OffsetOutOfRange)) = (id, &read)
+                    && self.unfinished.is_none()
+                {
+                    node.note_out_of_range(key, id, Offset(asked.fetch_offset));
+                }
                 let (answer, piece) = read.unwrap_or_else(|error| {
                     // Older clients do not know KAFKA_STORAGE_ERROR.
                     let is_unknown = error == ErrorCode::KafkaStorageError && key.version <= 5;

@@ -145,6 +145,10 @@ impl Consumer {
                 let mut request = committed(&self.group);
                 request.topics.as_mut().unwrap()[0].partition_indexes = vec![partition as i32];
                 let found = offset_or_code(&ask(broker, &self.client_id, 5, &request)).unwrap();
+                // A tool may have moved it before retention did.
+                if (0..log.start).contains(&found) {
+                    self.seek(broker, partition, found, Cause::Retention);
+                }
                 let cause = if found < 0 { Cause::NewPartition } else { Cause::Retention };
                 self.seek(
                     broker,
