@@ -7,7 +7,8 @@
 use std::hash::BuildHasher as _;
 use std::ops::Range;
 
-use hashbrown::{DefaultHashBuilder, HashMap};
+use foldhash::fast::RandomState;
+use hashbrown::HashMap;
 use milepost_history::{Advance, Delivery};
 use milepost_metadata::MetadataImage;
 use milepost_model::{Instant, Offset, Timestamp, TopicPartition};
@@ -56,11 +57,11 @@ struct Partition {
 
 #[derive(Default)]
 pub(super) struct Deliveries {
-    hasher: DefaultHashBuilder,
+    hasher: RandomState,
     /// Those that have had a record.
-    partitions: HashMap<TopicPartition, Partition>,
+    partitions: HashMap<TopicPartition, Partition, RandomState>,
     spans: usize,
-    groups: HashMap<Name, Vec<Name>>,
+    groups: HashMap<Name, Vec<Name>, RandomState>,
     has_deleted_topics: bool,
 }
 
