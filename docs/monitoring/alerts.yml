@@ -163,6 +163,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.reader }} may lose unread records in {{ $value | humanizeDuration }}"
+      - alert: ReaderFarBehind
+        expr: milepost_reader_time_lag_seconds > 86400
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.reader }} is {{ $value | humanizeDuration }} behind"
       - alert: HistoryBehind
         expr: milepost_exporter_recorder_current == 0 or milepost_history_behind_seconds > 60
         for: 5m

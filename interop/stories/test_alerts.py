@@ -92,6 +92,7 @@ def test_only_a_damaged_history_is_an_alert(state: str, tmp_path: pathlib.Path) 
 @pytest.mark.parametrize(
     ("series", "quiet", "alarming", "alert"),
     [
+        ("milepost_reader_time_lag_seconds", "3000x60", "90000x60", "ReaderFarBehind"),
         ("milepost_reader_loss_seconds", "90000x60", "3000x60", "ReaderLosesRecordsSoon"),
         ("milepost_exporter_history_blind", "0x60", "1x60", "HistoryBlind"),
         ("milepost_exporter_recorder_current", "1x58 0 0", "0x60", "HistoryBehind"),

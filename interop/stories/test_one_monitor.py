@@ -90,12 +90,17 @@ def test_all_views_agree(own: Cli, own_server: Server) -> None:
 def test_what_is_not_known_is_a_bound_or_has_a_reason(own: Cli, own_server: Server) -> None:
     behind(own, own_server, "sized", 1, "retention.bytes=1000000000")
     behind(own, own_server, "wide", 101)
-    for name, reason in [("sized", "no-rates"), ("wide", "no-record")]:
-        found = document(own, "doctor", name)
-        status = found["readers"][0]["status"]
-        assert (status["loss"], found["unknown_losses"]) == ("within", 1)
-        assert {"field": "loss", "reason": reason} in status["unknown"]
-    assert "the time until a loss is unknown for 1 reader" in own.run("doctor", "wide").err
+    found = document(own, "doctor", "sized")
+    status = found["readers"][0]["status"]
+    assert (status["loss"], found["unknown_losses"]) == ("within", 1)
+    assert {"field": "loss", "reason": "no-rates"} in status["unknown"]
+    assert document(own, "doctor", "wide")["readers"][0]["status"]["loss"] == "after"
+    topic(own, "table", 1, "cleanup.policy=compact")
+    with own_server.connect() as connection:
+        wire.produce(connection, "table", 0, batches.batch([b"x"] * 3, keys=[b"k"] * 3))
+    stop_at(own_server, "table", "table", [1])
+    status = document(own, "doctor", "table")["readers"][0]["status"]
+    assert status["is_lag_bound"] and {"field": "loss", "reason": "tombstones"} in status["unknown"]
     assert document(own, "group", "watch", "absent", "--count", "1")["groups"][0]["status"]["loss"] == "unknown"
 
 
@@ -139,3 +144,53 @@ def test_a_rule_is_explained_and_ignored(own: Cli, own_server: Server) -> None:
     assert (rest["findings"], rest["worst"], rest["ignored"]) == ([], None, len(findings))
     mistyped = own.run("doctor", "--ignore", "beyond-log-ends")
     assert mistyped.code == 2 and "the most similar one is beyond-log-end" in mistyped.err
+
+
+def near_losses(cli: Cli) -> dict[str, str]:
+    return {one["group"]: one["says"] for one in document(cli, "doctor")["findings"] if one["rule"] == "near-loss"}
+
+
+@pytest.mark.slow
+def test_the_most_endangered_of_ten_thousand_groups_leads_at_once(own: Cli, own_server: Server) -> None:
+    own.run("topic", "create", "calm", "--partitions", "6").ok()
+    topic(own, "short")
+    now_ms = int(time.time() * 1000)
+    with own_server.connect() as connection:
+        for index in range(600):
+            wire.produce(connection, "calm", index % 6, batches.batch([b"x"] * 40, timestamp=now_ms - (600 - index) * 600_000))
+        wire.produce(connection, "short", 0, batches.batch([b"x"] * 1000, timestamp=now_ms - 106 * 60_000))
+        wire.find_coordinator(connection, "z")
+        for index in range(9_999):
+            wire.commit(connection, f"g{index}", {("calm", index % 6): (index // 6, "")})
+        wire.commit(connection, "z", {("short", 0): (900, "")})
+    web = Web(own)
+    assert wait_until(lambda: json.loads(web.get("/api/list")[1])["readers"], "the page shows no group")[0]["name"] == "z"
+    assert list(near_losses(own)) == ["z"]
+
+
+def test_each_log_has_its_own_sizes_and_a_late_event_stays_with_its_neighbours(own: Cli, own_server: Server) -> None:
+    own.run("topic", "create", "sized", "--partitions", "2", "--config", "retention.ms=-1", "--config", "retention.bytes=200000").ok()
+    topic(own, "late")
+    with own_server.connect() as connection:
+        for partition, size in enumerate([1, 10_000]):
+            wire.produce(connection, "sized", partition, batches.batch([b"x" * size] * 30))
+        for age_ms in (0, 720 * HOUR_MS, 0):
+            wire.produce(connection, "late", 0, batches.batch([b"x"], timestamp=int(time.time() * 1000) - age_ms))
+    stop_at(own_server, "sized", "sized", [0, 0])
+    stop_at(own_server, "late", "late", [1])
+    found = near_losses(own)
+    assert list(found) == ["sized"] and "sized:1 any time now" in found["sized"]
+
+
+def test_a_commit_beyond_the_end_of_its_leader_epoch_shows_a_truncation(own: Cli, own_server: Server) -> None:
+    behind(own, own_server, "t")
+    with own_server.connect() as connection:
+        epoch = wire.leader_epoch(connection, "t")
+    own_server.stop()
+    with own_server.start().connect() as connection:
+        wire.produce(connection, "t", 0, batches.batch([b"x"] * 3))
+        for group, offset in [("well", 3), ("cut", 5)]:
+            wire.find_coordinator(connection, group)
+            assert wire.commit(connection, group, {("t", 0): (offset, "")}, epoch=epoch) == {("t", 0): wire.NO_ERROR}
+    [found] = [one for one in document(own, "doctor")["findings"] if one["rule"] == "truncated-log"]
+    assert found["fix"].startswith("milepost group reset cut 3 --topic t:0")

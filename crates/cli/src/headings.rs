@@ -20,7 +20,7 @@ const GROUP: Headings = &[
     ("Change", &["reset", "create", "copy", "delete", "delete-offsets"]),
     ("Go back", &["history", "undo", "acknowledge", "operations"]),
     ("Save and restore", &["snapshot", "export", "import", "undelete"]),
-    ("Configure", &["retention", "config"]),
+    ("Configure", &["protect", "retention", "config"]),
     ("Get help", &["help"]),
 ];
 

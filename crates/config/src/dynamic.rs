@@ -18,6 +18,7 @@ const DYNAMIC: &[&str] = &[
     "max.connections",
     "max.connections.per.ip",
     "max.connections.per.ip.overrides",
+    "milepost.holds.max.bytes",
     "producer.id.expiration.ms",
     "transaction.partition.verification.enable",
 ];

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use milepost_groups::{GroupConfig, OffsetsRetention};
-use milepost_metadata::{COMMIT_GUARD_FROM_LEVEL, GROUP_RETENTION_FROM_LEVEL};
+use milepost_groups::{GroupConfig, Hold, OffsetsRetention};
+use milepost_metadata::{COMMIT_GUARD_FROM_LEVEL, GROUP_RETENTION_FROM_LEVEL, HOLDS_FROM_LEVEL};
 
 use super::kind::Kind;
 use super::lookup::broker_setting;
@@ -17,12 +17,20 @@ pub struct GroupSetting {
     pub name: &'static str,
     /// What values are valid.
     pub kind: Kind,
-    /// The broker setting that gives the default.
-    pub synonym: &'static str,
+    /// The broker setting that gives the default. Without one, that is empty.
+    pub synonym: Option<&'static str>,
     /// The broker settings with its minimum and maximum, if there are any.
     bounds: Option<(&'static str, &'static str)>,
     /// What it does.
     pub documentation: &'static str,
+}
+
+impl GroupSetting {
+    /// The value of a group without its own.
+    #[must_use]
+    pub fn default<'a>(&self, broker: &'a Values) -> &'a str {
+        self.synonym.map_or("", |name| broker.get(broker_setting(name)).0)
+    }
 }
 
 const INT_MAX: i64 = i32::MAX as i64;
@@ -32,7 +40,7 @@ pub const GROUP_SETTINGS: &[GroupSetting] = &[
     GroupSetting {
         name: "consumer.assignment.interval.ms",
         kind: Kind::Int { min: 0, max: INT_MAX },
-        synonym: "group.consumer.assignment.interval.ms",
+        synonym: Some("group.consumer.assignment.interval.ms"),
         bounds: Some((
             "group.consumer.min.assignment.interval.ms",
             "group.consumer.max.assignment.interval.ms",
@@ -42,7 +50,7 @@ pub const GROUP_SETTINGS: &[GroupSetting] = &[
     GroupSetting {
         name: HEARTBEAT_INTERVAL,
         kind: Kind::Int { min: 1, max: INT_MAX },
-        synonym: "group.consumer.heartbeat.interval.ms",
+        synonym: Some("group.consumer.heartbeat.interval.ms"),
         bounds: Some((
             "group.consumer.min.heartbeat.interval.ms",
             "group.consumer.max.heartbeat.interval.ms",
@@ -52,30 +60,51 @@ pub const GROUP_SETTINGS: &[GroupSetting] = &[
     GroupSetting {
         name: SESSION_TIMEOUT,
         kind: Kind::Int { min: 1, max: INT_MAX },
-        synonym: "group.consumer.session.timeout.ms",
+        synonym: Some("group.consumer.session.timeout.ms"),
         bounds: Some(("group.consumer.min.session.timeout.ms", "group.consumer.max.session.timeout.ms")),
         documentation: "How long a member of the group can go without a heartbeat before it is removed.",
     },
     GroupSetting {
         name: COMMIT_GUARD,
         kind: Kind::Boolean,
-        synonym: COMMIT_GUARD,
+        synonym: Some(COMMIT_GUARD),
         bounds: None,
         documentation: "Whether to refuse an offset that a member of the group commits for a partition that another member owns.",
     },
     GroupSetting {
+        name: HOLD_BYTES,
+        kind: Kind::Long { min: 0, max: i64::MAX },
+        synonym: Some(HOLD_BYTES),
+        bounds: None,
+        documentation: "How many bytes of its protected topics are kept past their retention because the group has not read them.",
+    },
+    GroupSetting {
+        name: PROTECTED_TOPICS,
+        kind: Kind::Text,
+        synonym: None,
+        bounds: None,
+        documentation: "Topics, separated by commas, in which retention waits for the group, and the group starts at the beginning where it has no offset. With any, its offsets never expire.",
+    },
+    GroupSetting {
         name: OFFSETS_RETENTION,
         kind: Kind::Int { min: FOREVER, max: INT_MAX },
-        synonym: OFFSETS_RETENTION,
+        synonym: Some(OFFSETS_RETENTION),
         bounds: None,
         documentation: "How long to keep the committed offsets of the group while it does not use them. With -1 they never expire.",
     },
 ];
 
 /// The settings of groups that Kafka does not have, with the format level from which every server of a cluster knows them.
-pub const GROUP_SETTINGS_FROM_LEVEL: [(&str, i16); 2] =
-    [(COMMIT_GUARD, COMMIT_GUARD_FROM_LEVEL), (OFFSETS_RETENTION, GROUP_RETENTION_FROM_LEVEL)];
+pub const GROUP_SETTINGS_FROM_LEVEL: [(&str, i16); 4] = [
+    (HOLD_BYTES, HOLDS_FROM_LEVEL),
+    (PROTECTED_TOPICS, HOLDS_FROM_LEVEL),
+    (COMMIT_GUARD, COMMIT_GUARD_FROM_LEVEL),
+    (OFFSETS_RETENTION, GROUP_RETENTION_FROM_LEVEL),
+];
 
+/// The setting with the size of a group's hold.
+pub const HOLD_BYTES: &str = "milepost.hold.bytes";
+const PROTECTED_TOPICS: &str = "milepost.protected.topics";
 const COMMIT_GUARD: &str = "milepost.commit.guard.enable";
 const OFFSETS_RETENTION: &str = "offsets.retention.minutes";
 const FOREVER: i64 = -1;
@@ -103,9 +132,7 @@ impl<'a> GroupSettings<'a> {
     /// The current value: the group's own or the broker's.
     #[must_use]
     pub fn get(&self, setting: &GroupSetting) -> &'a str {
-        self.own
-            .get(setting.name)
-            .map_or_else(|| self.broker.get(broker_setting(setting.synonym)).0, String::as_str)
+        self.own.get(setting.name).map_or_else(|| setting.default(self.broker), String::as_str)
     }
 
     fn number(&self, name: &str) -> i64 {
@@ -113,12 +140,24 @@ impl<'a> GroupSettings<'a> {
         parse(self.get(setting))
     }
 
+    /// The hold of the group, if it is protected.
+    #[must_use]
+    pub fn hold(&self) -> Option<Hold> {
+        let topics =
+            self.own.get(PROTECTED_TOPICS)?.split(',').map(str::trim).filter(|topic| !topic.is_empty());
+        let hold = Hold {
+            topics: topics.map(str::to_owned).collect(),
+            max_bytes: self.number(HOLD_BYTES).unsigned_abs(),
+        };
+        Some(hold).filter(|hold| !hold.topics.is_empty())
+    }
+
     /// The values of a group without any of its own.
     #[must_use]
     pub fn default_config(broker: &Values) -> GroupConfig {
         let number = |name: &str| {
             let setting = find(name).expect("the name is in the table of group settings");
-            parse(broker.get(broker_setting(setting.synonym)).0)
+            parse(setting.default(broker))
         };
         GroupConfig {
             session_ms: u64::try_from(number(SESSION_TIMEOUT)).ok(),
@@ -144,9 +183,11 @@ impl<'a> GroupSettings<'a> {
             session_ms: ms(SESSION_TIMEOUT),
             heartbeat_interval_ms: own(HEARTBEAT_INTERVAL).and_then(|ms| i32::try_from(ms).ok()),
             assignment_interval_ms: ms("consumer.assignment.interval.ms"),
-            offsets_retention: own(OFFSETS_RETENTION).map(|minutes| match minutes {
-                FOREVER => OffsetsRetention::Forever,
-                minutes => OffsetsRetention::Ms(minutes * MINUTE_MS),
+            offsets_retention: self.hold().map(|_| FOREVER).or(own(OFFSETS_RETENTION)).map(|minutes| {
+                match minutes {
+                    FOREVER => OffsetsRetention::Forever,
+                    minutes => OffsetsRetention::Ms(minutes * MINUTE_MS),
+                }
             }),
             guards_commits: self.own.get(COMMIT_GUARD).map(|value| value == "true"),
         }
@@ -191,7 +232,7 @@ fn check_group_config(name: &str, value: &str, broker: &Values) -> Result<(), St
         ));
     }
     let (min, max) = bounds(setting, broker);
-    if setting.kind == Kind::Boolean || (min..=max).contains(&parse(value)) {
+    if setting.bounds.is_none() || (min..=max).contains(&parse(value)) {
         Ok(())
     } else {
         Err(format!("{name} must be in the range {min} to {max} inclusive."))
@@ -225,7 +266,7 @@ mod tests {
     #[test]
     fn every_name_of_the_broker_is_one() {
         for setting in GROUP_SETTINGS {
-            for name in setting.bounds.into_iter().flat_map(<[&str; 2]>::from).chain([setting.synonym]) {
+            for name in setting.bounds.into_iter().flat_map(<[&str; 2]>::from).chain(setting.synonym) {
                 assert_eq!(broker_setting(name).name, name);
             }
         }

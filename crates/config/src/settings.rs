@@ -366,6 +366,18 @@ const FIRST: &[Setting] = &[
 /// Those between the settings of the history and those of transactions.
 const LATER: &[Setting] = &[
     setting(
+        "milepost.hold.bytes",
+        Kind::Long { min: 0, max: i64::MAX },
+        "10000000000",
+        "How many bytes are kept past their retention for a group that is protected without a size. This setting does not exist in Kafka.",
+    ),
+    setting(
+        "milepost.holds.max.bytes",
+        Kind::Long { min: 0, max: i64::MAX },
+        "100000000000",
+        "Maximum sum of the sizes of all holds. Above it, the server refuses a new or larger one. This setting does not exist in Kafka.",
+    ),
+    setting(
         "milepost.memory.max.bytes",
         Kind::Long { min: -1, max: i64::MAX },
         "-1",

@@ -191,6 +191,8 @@ pub struct TopicFacts {
     pub cleanup_policy: Option<String>,
     /// `retention.ms`; −1 means without a limit.
     pub retention_ms: Option<i64>,
+    /// Whether it has `retention.bytes`.
+    pub has_size_limit: bool,
     /// `min.insync.replicas`.
     pub min_in_sync: Option<usize>,
     /// `segment.bytes`.
@@ -243,6 +245,38 @@ pub struct GroupFacts {
     pub skips: Vec<SkipFacts>,
     /// The commits of its members that the server has found suspect. Only milepost's server looks for them.
     pub suspects: Vec<SuspectFacts>,
+    /// Where retention is about to reach it.
+    pub near_loss: Option<NearLoss>,
+    /// Its hold, if it is protected.
+    pub hold: Option<HoldFacts>,
+    /// Where the leader epoch of a commit ends before its offset, by `TOPIC:PARTITION`.
+    pub diverged: BTreeMap<String, Offset>,
+}
+
+/// The partition in which retention reaches a group first.
+#[derive(Clone, Debug)]
+pub struct NearLoss {
+    /// `TOPIC:PARTITION`.
+    pub partition: String,
+    /// The time until retention may delete the next record there.
+    pub left_ms: i64,
+    /// The group's lag in time.
+    pub waited_ms: Option<i64>,
+}
+
+/// What retention keeps for a protected group.
+#[derive(Clone, Debug)]
+pub struct HoldFacts {
+    /// The topics in which the group is protected.
+    pub topics: BTreeSet<String>,
+    /// The most that it keeps past the retention.
+    pub max_bytes: i64,
+    /// What it keeps past the retention now.
+    pub held_bytes: i64,
+    /// What it would have to keep if the group read no more.
+    pub unread_bytes: i64,
+    /// Whether it gives way to the disk, or will soon.
+    pub is_disk_low: bool,
 }
 
 /// Why a commit of a member is suspect.
@@ -398,5 +432,11 @@ impl PartitionFacts {
     /// The partition in the form of the command line.
     pub(crate) fn name(&self) -> String {
         format!("{}:{}", self.topic, self.partition)
+    }
+}
+
+impl GroupFacts {
+    pub(crate) fn is_protected_in(&self, topic: &str) -> bool {
+        self.hold.as_ref().is_some_and(|hold| hold.topics.contains(topic))
     }
 }

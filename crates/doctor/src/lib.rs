@@ -18,10 +18,10 @@ mod words;
 pub use elsewhere::Elsewhere;
 pub use expiry::expires;
 pub use facts::{
-    Blindness, ClusterFacts, CommitFacts, Earlier, Facts, GroupFacts, GroupKind, Log, LogFacts,
-    PartitionFacts, Position, Replicas, Retention, SkipFacts, SuspectFacts, Suspicion, TopicFacts,
+    Blindness, ClusterFacts, CommitFacts, Earlier, Facts, GroupFacts, GroupKind, HoldFacts, Log, LogFacts,
+    NearLoss, PartitionFacts, Position, Replicas, Retention, SkipFacts, SuspectFacts, Suspicion, TopicFacts,
 };
 pub use finding::{Command, Finding, Fix, Severity, Subject};
 pub use info::{Need, RuleInfo};
 pub use rules::{RULES, Rule, examine};
-pub use words::counted;
+pub use words::{counted, size};

@@ -21,6 +21,7 @@ pub(crate) fn well() -> Facts {
     let topic = |policy: &str, partitions: i32| TopicFacts {
         cleanup_policy: Some(policy.to_owned()),
         retention_ms: Some(7 * DAY_MS),
+        has_size_limit: false,
         min_in_sync: Some(2),
         segment_bytes: Some(100 << 20),
         partitions: (0..partitions).map(replicas).collect(),

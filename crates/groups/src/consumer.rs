@@ -43,7 +43,7 @@ pub use regex::NamePattern;
 pub(crate) use scan::MatcherSlot;
 pub use scan_job::ScanJob;
 pub(crate) use scan_job::ScanJobs;
-pub use topics::{ClusterTopic, ClusterTopics, GroupConfig, OffsetsRetention};
+pub use topics::{ClusterTopic, ClusterTopics, GroupConfig, Hold, OffsetsRetention};
 pub use visible::VisibleTopics;
 
 pub(crate) use codec::{decode, encode};

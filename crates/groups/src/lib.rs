@@ -51,7 +51,7 @@ mod walk;
 
 pub use consumer::{
     Assignment, Assignor, ClassicMember, ClusterTopic, ClusterTopics, ConsumerChange, ConsumerMember,
-    ConsumerRecord, CurrentAssignment, Epoch, GroupConfig, GroupEpoch, NamePattern, OffsetsRetention,
+    ConsumerRecord, CurrentAssignment, Epoch, GroupConfig, GroupEpoch, Hold, NamePattern, OffsetsRetention,
     OwnedPartitions, ResolvedRegex, ScanJob, TargetEpoch, VisibleTopics,
 };
 pub use counts::{GroupCensus, GroupCounts};

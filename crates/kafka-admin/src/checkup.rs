@@ -72,6 +72,7 @@ pub fn gather_with(
         checkup.look_at_groups(cluster, part, groups)?;
     }
     checkup.look_at_retentions(cluster)?;
+    checkup.look_at_holds(cluster)?;
     checkup.look_at_topics(cluster)?;
     Ok(checkup)
 }
@@ -241,7 +242,7 @@ impl Checkup {
         for index in 0..self.facts.groups.len() {
             let Some((name, found)) = found.remove_entry(&self.facts.groups[index].group) else { continue };
             self.facts.groups[index].retention = match found {
-                Ok(found) => retention(found.and_then(|found| found.own)),
+                Ok(found) => retention(found.and_then(groups::GroupRetention::of_group)),
                 Err(error) => {
                     self.miss(&name, Reason::from(error));
                     doctor::Retention::Unknown
@@ -249,6 +250,44 @@ impl Checkup {
             };
         }
         Ok(())
+    }
+
+    fn look_at_holds(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
+        let holds = groups::holds(cluster);
+        let holds = self.or_missed("protected groups", holds)?;
+        for group in &mut self.facts.groups {
+            if let Some(hold @ &groups::Hold { max_bytes, unread_bytes, is_disk_low, .. }) =
+                holds.get(&group.group)
+            {
+                group.hold = Some(doctor::HoldFacts {
+                    topics: hold.topics.keys().cloned().collect(),
+                    max_bytes,
+                    held_bytes: hold.held().bytes,
+                    unread_bytes,
+                    is_disk_low,
+                });
+                group.retention = doctor::Retention::Forever;
+            }
+        }
+        Ok(())
+    }
+
+    /// Notes an error as missing facts about `what`.
+    ///
+    /// # Errors
+    /// [`ClientError::Stopped`].
+    pub fn or_missed<T: Default>(
+        &mut self,
+        what: &str,
+        result: Result<T, ClientError>,
+    ) -> Result<T, ClientError> {
+        match result {
+            Ok(_) | Err(ClientError::Stopped) => result,
+            Err(error) => {
+                self.miss(what, error.into());
+                Ok(T::default())
+            }
+        }
     }
 
     /// Adds the commits of members that the coordinators have found suspect.
@@ -368,6 +407,7 @@ impl Checkup {
             let facts = doctor::TopicFacts {
                 cleanup_policy: settings.get("cleanup.policy").cloned(),
                 retention_ms: settings.get("retention.ms").and_then(|value| value.parse().ok()),
+                has_size_limit: settings.get("retention.bytes").is_some_and(|value| !value.starts_with('-')),
                 min_in_sync: settings.get("min.insync.replicas").and_then(|value| value.parse().ok()),
                 segment_bytes: settings.get("segment.bytes").and_then(|value| value.parse().ok()),
                 partitions: partitions.collect(),

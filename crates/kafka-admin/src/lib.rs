@@ -34,6 +34,7 @@ pub mod snapshot;
 pub mod target;
 pub mod time;
 mod topic_filter;
+pub mod truncation;
 pub mod watch;
 mod words;
 

@@ -30,7 +30,7 @@ pub use client_batch::{BatchCheck, BatchRules};
 pub use error::{AppendError, Ended, OpenError, ReadError};
 pub use leader_epochs::EpochStart;
 pub use logset::{
-    LogSet, PartitionRemains, Progress, RecoveryReport, read_covered, read_files, read_remains,
+    Holds, LogSet, PartitionRemains, Progress, RecoveryReport, read_covered, read_files, read_remains,
 };
 pub use partition::{Appended, CheckedFiles, Damage, DamageKind, PartitionLog};
 #[cfg(feature = "planted-bugs")]

@@ -83,6 +83,7 @@ apis! {
     DescribeSuspectCommits: describe_suspect_commits, InOrder, Needed, [group: DESCRIBE, topic: DESCRIBE], nothing;
     ReadHistory: read_history, Reads, Needed, [group: DESCRIBE, topic: DESCRIBE], nothing;
     AcknowledgeSkips: acknowledge_skips, InOrder, Needed, [group: READ, topic: READ], nothing;
+    DescribeHolds: describe_holds, InOrder, Needed, [group: DESCRIBE, topic: DESCRIBE], nothing;
 
     // Transactions
     InitProducerId: init_producer_id, InOrder, ByWrite, [transactional_id: WRITE, cluster: WRITE_IDEMPOTENTLY], nothing;

@@ -6,13 +6,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_config::{
-    BROKER_SETTINGS, GROUP_SETTINGS_FROM_LEVEL, Kind, PlantedBug, TOPIC_SETTINGS, TopicSetting,
-    TopicSettings, check_broker_configs, check_group_configs, check_topic_configs,
+    BROKER_SETTINGS, GROUP_SETTINGS_FROM_LEVEL, GroupSettings, HOLD_BYTES, Kind, PlantedBug, TOPIC_SETTINGS,
+    TopicSetting, TopicSettings, check_broker_configs, check_group_configs, check_topic_configs,
 };
 use milepost_metadata::Topic;
 use milepost_model::Offset;
 use milepost_wire::ErrorCode;
 
+use crate::access::GroupPermit;
 use crate::errors::Refusal;
 use crate::node::Node;
 use crate::node::durable::ChangeResult;
@@ -315,7 +316,7 @@ fn alter_group(
 ) -> Result<(), Refusal> {
     let group = node.access(context.key).group(resource.name)?;
     let own = node.metadata().configs_of_group(&group).map(|set| set.configs.clone()).unwrap_or_default();
-    let changed = apply(&own, unnamed, &resource.settings, |_| None)?;
+    let mut changed = apply(&own, unnamed, &resource.settings, |_| None)?;
     if resource.name.is_empty() {
         return Err(invalid_request("Default group resources are not allowed."));
     }
@@ -325,6 +326,7 @@ fn alter_group(
             check_level(node, name, needed)?;
         }
     }
+    check_hold(node, context, &group, &own, &mut changed)?;
     let is_new = own.is_empty() && !changed.is_empty();
     if is_new && node.metadata().groups_with_configs_count(&group) >= GROUPS_WITH_CONFIGS_MAX {
         return Err(invalid_request(format!(
@@ -338,6 +340,33 @@ fn alter_group(
     if changed != own {
         *last = Some(node.controller().change_group_configs(&group, changed, context.now)?);
     }
+    Ok(())
+}
+
+/// A hold overrides the retention of its topics, so it needs the right to change that. It keeps the size with which it was admitted.
+fn check_hold(
+    node: &Node,
+    context: Context<'_>,
+    group: &GroupPermit<'_>,
+    own: &BTreeMap<String, String>,
+    changed: &mut BTreeMap<String, String>,
+) -> Result<(), Refusal> {
+    let values = &node.settings().values;
+    let Some(hold) = GroupSettings::new(changed, values).hold() else { return Ok(()) };
+    let granted = GroupSettings::new(own, values).hold().filter(|old| old.max_bytes >= hold.max_bytes);
+    for topic in
+        hold.topics.iter().filter(|topic| granted.as_ref().is_none_or(|old| !old.topics.contains(*topic)))
+    {
+        topics::check_name(topic).map_err(invalid_config)?;
+        let denied = |code| {
+            Refusal::with_message(code, format!("a hold on the topic {topic} needs AlterConfigs on it"))
+        };
+        node.access(context.key).topic(topic).map_err(denied)?;
+    }
+    if granted.is_none() {
+        node.holds().ok_or(ErrorCode::NotController)?.admit(group, &hold, values)?;
+    }
+    changed.insert(HOLD_BYTES.to_owned(), hold.max_bytes.to_string());
     Ok(())
 }
 

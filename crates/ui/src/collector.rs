@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::model::{Checks, Key, Place, Statuses, Story};
 use crate::shared::{Pace, Seen, Shared};
-use crate::{Apply, Document, Problem, Source, lock};
+use crate::{Apply, Document, Problem, Source, lock, now_ms};
 
 /// The most histories, and the most documents, that are kept.
 const DETAILS_MAX: usize = 64;
@@ -22,6 +22,9 @@ const CHECKS: Pace = Pace { interval: Duration::from_secs(15), rest: 50, wait: W
 const DETAILS: Pace = Pace { interval: Duration::from_secs(5), rest: 10, wait: WAIT };
 /// A program that asks for a document waits until it is there.
 const DOCUMENTS: Pace = Pace { wait: Duration::from_secs(60), ..DETAILS };
+
+/// The oldest list that a program gets without waiting.
+const STALE_MS: i64 = 10_000;
 
 /// What is known about one place.
 pub(crate) struct Board {
@@ -79,6 +82,20 @@ impl Collector {
             checks: watch.checks.get(),
         };
         self.watches.iter().map(board).collect()
+    }
+
+    /// A program asks once, so it waits for the refresh of values from an earlier visit.
+    pub(crate) fn replace_stale(&self) {
+        let (until, stale_ms) = (Instant::now() + DOCUMENTS.wait, now_ms() - STALE_MS);
+        let left = || until.saturating_duration_since(Instant::now());
+        for (watch, board) in
+            self.watches.iter().zip(self.boards()).filter(|(_, board)| board.poll.problem.is_none())
+        {
+            if board.poll.value.is_some() && board.poll.time_ms < stale_ms {
+                watch.poll.settle(left());
+                watch.checks.settle(left());
+            }
+        }
     }
 
     pub(crate) fn refresh_polls(&self) {

@@ -2,7 +2,7 @@
 
 use std::cmp::{Ordering, Reverse};
 
-use milepost_ops::monitor::{Lag, NEAR_MS};
+use milepost_ops::monitor::{Lag, NEAR_MS, Why};
 use serde::Serialize;
 
 use crate::collector::Board;
@@ -108,6 +108,7 @@ impl<'a> Line<'a> {
                 self.is_grey
                     || matches!(self.row.lag, Lag::Unknown(_) | Lag::BeyondEnd)
                     || (self.may_be_sooner() && self.row.lag.amount() > Some(0))
+                    || self.row.lanes.iter().any(|lane| lane.loss == When::Unknown(Why::NoPosition))
             }
         }
     }

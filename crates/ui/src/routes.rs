@@ -242,7 +242,10 @@ impl Site {
 
     fn api(&self, collector: &Collector, path: &str, query: &Query) -> Result<Value, Refusal> {
         let document = match path {
-            "/api/list" => return Ok(list_document(&self.boards(collector)?, query)),
+            "/api/list" => {
+                collector.replace_stale();
+                return Ok(list_document(&self.boards(collector)?, query));
+            }
             "/api/plan" => {
                 return Ok(json!(collector.source.plan(&key(collector, query)?, &query.request(), false).0));
             }

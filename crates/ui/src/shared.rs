@@ -100,6 +100,13 @@ impl<T: Send + Sync + 'static> Shared<T> {
         waited.unwrap_or_else(PoisonError::into_inner).0.seen.clone()
     }
 
+    /// Waits for the refresh that runs, however slow the last one was.
+    pub(crate) fn settle(&self, timeout: Duration) {
+        drop(
+            self.ended.wait_timeout_while(lock(&self.state), timeout, |state| state.running_since.is_some()),
+        );
+    }
+
     /// Makes the next request refresh it.
     pub(crate) fn outdate(&self) {
         lock(&self.state).is_outdated = true;

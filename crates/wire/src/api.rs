@@ -17,9 +17,9 @@ use crate::messages::{
     delete_topics::DeleteTopicsRequest, describe_acls::DescribeAclsRequest,
     describe_client_quotas::DescribeClientQuotasRequest, describe_cluster::DescribeClusterRequest,
     describe_configs::DescribeConfigsRequest, describe_groups::DescribeGroupsRequest,
-    describe_log_dirs::DescribeLogDirsRequest, describe_producers::DescribeProducersRequest,
-    describe_quorum::DescribeQuorumRequest, describe_servers::DescribeServersRequest,
-    describe_suspect_commits::DescribeSuspectCommitsRequest,
+    describe_holds::DescribeHoldsRequest, describe_log_dirs::DescribeLogDirsRequest,
+    describe_producers::DescribeProducersRequest, describe_quorum::DescribeQuorumRequest,
+    describe_servers::DescribeServersRequest, describe_suspect_commits::DescribeSuspectCommitsRequest,
     describe_topic_partitions::DescribeTopicPartitionsRequest,
     describe_transactions::DescribeTransactionsRequest,
     describe_user_scram_credentials::DescribeUserScramCredentialsRequest, elect_leaders::ElectLeadersRequest,
@@ -215,6 +215,7 @@ apis! {
     ReadHistory          = 32002, advertised 0, served 0 - 0, flexible Some(0), ReadHistoryRequest<'a>;
     DescribeSuspectCommits = 32003, advertised 0, served 0 - 0, flexible Some(0), DescribeSuspectCommitsRequest<'a>;
     AcknowledgeSkips     = 32004, advertised 0, served 0 - 0, flexible Some(0), AcknowledgeSkipsRequest<'a>;
+    DescribeHolds        = 32005, advertised 0, served 0 - 0, flexible Some(0), DescribeHoldsRequest<'a>;
 
     @known
     ShareGroupDescribe   = 77, known 1 - 1, flexible Some(0);

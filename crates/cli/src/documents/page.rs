@@ -77,6 +77,7 @@ fn all() -> Vec<Described> {
         described::<super::group_operations::Operations>(&["group operations"], Form::Document),
         described::<offset_change::OffsetChange>(OFFSET_CHANGES, Form::Document),
         described::<group_delete::GroupDelete>(&["group delete"], Form::Document),
+        described::<milepost_ops::documents::group_protect::GroupProtect>(&["group protect"], Form::Document),
         described::<super::group_retention::GroupRetention>(&["group retention"], Form::Document),
         described::<snapshots::SnapshotList>(&["group snapshot list"], Form::Document),
         described::<snapshots::SnapshotShow>(&["group snapshot show"], Form::Document),

@@ -10,6 +10,7 @@ mod delete;
 mod delete_offsets;
 mod describe;
 mod each;
+mod holds;
 mod list;
 mod retention;
 mod share_offsets;
@@ -24,6 +25,7 @@ pub use describe::{
     StreamsTasks, StreamsTopology, Subtopology, Tasks, Work, describe,
 };
 pub use each::PerGroup;
+pub use holds::{HOLD_BYTES, Held, Hold, PROTECTED_TOPICS, holds, protected_topics};
 pub use list::{GroupListing, ListFilter, Listed, list};
 pub use retention::{GroupRetention, Retention, retention, set_retention, with_settings};
 pub use share_offsets::{ShareOffsets, ShareStart, share_offsets};

@@ -2,19 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use milepost_wire::ApiKey;
-use milepost_wire::ErrorCode;
+use crate::settings::{self, Kind, Mode};
 use milepost_wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse, DescribeConfigsResult,
 };
 use milepost_wire::messages::list_config_resources::{
     ListConfigResourcesRequest, ListConfigResourcesResponse,
 };
+use milepost_wire::{ApiKey, ErrorCode};
 
-use super::PerGroup;
+use super::{PROTECTED_TOPICS, PerGroup, protected_topics};
 use crate::cluster::{Cluster, Target};
 use crate::error::ClientError;
-use crate::settings::{self, Kind, Mode};
 
 const SETTING: &str = "offsets.retention.minutes";
 /// The resource type of groups, and the config source of a value that was set for the group itself.
@@ -39,13 +38,21 @@ pub struct GroupRetention {
     pub own: Option<Retention>,
     /// That of groups without their own.
     pub default: Retention,
+    /// Whether the group is protected, which overrides both.
+    pub is_protected: bool,
 }
 
 impl GroupRetention {
     /// The one that applies.
     #[must_use]
     pub fn effective(self) -> Retention {
-        self.own.unwrap_or(self.default)
+        self.of_group().unwrap_or(self.default)
+    }
+
+    /// The same, unless it is the default.
+    #[must_use]
+    pub fn of_group(self) -> Option<Retention> {
+        if self.is_protected { Some(Retention::Forever) } else { self.own }
     }
 }
 
@@ -78,7 +85,7 @@ pub fn retention(
         let resources = part.iter().map(|name| DescribeConfigsResource {
             resource_type: GROUP,
             resource_name: name,
-            configuration_keys: Some(vec![SETTING]),
+            configuration_keys: Some(vec![SETTING, PROTECTED_TOPICS]),
         });
         let request = DescribeConfigsRequest {
             resources: resources.collect(),
@@ -117,7 +124,10 @@ fn read(result: &DescribeConfigsResult<'_>) -> Result<Option<GroupRetention>, Cl
         Some(if minutes < 0 { Retention::Forever } else { Retention::Minutes(minutes) })
     };
     let default = value(false).ok_or_else(|| lacking("DescribeConfigs", SETTING))?;
-    Ok(Some(GroupRetention { own: value(true), default }))
+    let topics =
+        result.configs.iter().find(|config| config.name == PROTECTED_TOPICS).and_then(|config| config.value);
+    let is_protected = protected_topics(topics.unwrap_or_default()).next().is_some();
+    Ok(Some(GroupRetention { own: value(true), default, is_protected }))
 }
 
 /// Sets the retention of a group, or removes its own with `None`.

@@ -13,12 +13,14 @@ mod ephemeral_groups;
 mod epoch_newer_than_log;
 mod explicit_expiry;
 mod foreign_commit;
+mod hold_near_limit;
 mod hot_offsets_partition;
 mod member_behind;
 mod member_rewind;
 mod metadata_near_limit;
 mod more_members_than_partitions;
 mod near_expiry;
+mod near_loss;
 mod negative_offset;
 mod never_committed;
 mod offset_retention_below_topic_retention;
@@ -41,6 +43,7 @@ mod skipped_records;
 mod store_without_standby;
 mod stuck_rebalance;
 mod topic_gone;
+mod truncated_log;
 mod undecodable_records;
 mod unmoved_between_looks;
 mod unread_topic;
@@ -77,8 +80,11 @@ pub const RULES: &[Rule] = &[
     below_log_start::RULE,
     skipped_records::RULE,
     blind_history::RULE,
+    near_loss::RULE,
+    hold_near_limit::RULE,
     shrinking_margin::RULE,
     beyond_log_end::RULE,
+    truncated_log::RULE,
     topic_gone::RULE,
     unread_topic::RULE,
     negative_offset::RULE,

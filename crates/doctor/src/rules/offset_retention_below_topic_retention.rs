@@ -63,8 +63,11 @@ fn check(facts: &Facts) -> Vec<Hit> {
         if keeps_ms <= offsets_ms {
             return None;
         }
-        let keeps =
-            if keeps_ms == i64::MAX { "forever".to_owned() } else { format!("for {}", duration(keeps_ms)) };
+        let keeps = if keeps_ms == i64::MAX {
+            if topic.has_size_limit { "of any age up to retention.bytes" } else { "forever" }.to_owned()
+        } else {
+            format!("for {}", duration(keeps_ms))
+        };
         let (whose, fix) = if group.retention == Retention::OfCluster {
             (
                 "an empty group",

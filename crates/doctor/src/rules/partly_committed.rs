@@ -29,7 +29,8 @@ fn topics(group: &GroupFacts) -> impl Iterator<Item = &[PartitionFacts]> {
 }
 
 fn hit(group: &GroupFacts, partitions: &[PartitionFacts]) -> Option<Hit> {
-    let topic = &partitions.iter().find(|one| one.committed().is_some())?.topic;
+    let topic =
+        &partitions.iter().find(|one| one.committed().is_some() && !group.is_protected_in(&one.topic))?.topic;
     let lacking: Vec<(&PartitionFacts, i64)> =
         partitions.iter().filter_map(|one| Some((one, unread(one)?))).collect();
     let (first, _) = lacking.first()?;

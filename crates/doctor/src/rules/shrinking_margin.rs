@@ -28,8 +28,8 @@ fn check(facts: &Facts) -> Vec<Hit> {
     super::partitions(facts, |group, one| {
         let (before, now) = (margin(earlier.partition(&group.group, one)?)?, margin(one)?);
         let lost = before - now;
-        // A group without lag loses nothing.
-        if lost <= 0 || one.lag()? == 0 {
+        // A group without lag loses nothing, and the log start follows a protected one.
+        if lost <= 0 || one.lag()? == 0 || group.is_protected_in(&one.topic) {
             return None;
         }
         let left_ms = now.saturating_mul(earlier.ms) / lost;

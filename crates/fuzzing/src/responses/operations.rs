@@ -48,6 +48,7 @@ pub(super) const OPERATIONS: &[Operation] = &[
     operation(manage_users),
     operation(abort_hanging),
     operation(acknowledge),
+    operation(holds),
 ];
 
 pub(super) const TOPIC: &str = "orders";
@@ -112,6 +113,10 @@ fn read_history(cluster: &mut Cluster) -> Result<(), ClientError> {
     let (cursor, groups) = (history::Cursor::default(), Some(vec![GROUP]));
     history::page(cluster, &history::Asked { tier: 0, from: Timestamp(0), cursor, groups, topics: None })
         .map(drop)
+}
+
+fn holds(cluster: &mut Cluster) -> Result<(), ClientError> {
+    groups::holds(cluster).map(drop)
 }
 
 fn acknowledge(cluster: &mut Cluster) -> Result<(), ClientError> {

@@ -7,9 +7,8 @@ use std::sync::Arc;
 use milepost_model::TopicId;
 use twox_hash::XxHash3_64;
 
-use crate::shared_map::SharedMap;
-
 use crate::pauses::Pauses;
+use crate::shared_map::SharedMap;
 
 /// The version of the hash. It is the first byte of its input.
 const HASH_VERSION: u8 = 0;
@@ -23,6 +22,7 @@ pub struct ClusterTopics {
     names: SharedMap<TopicId, Arc<str>>,
     group_configs: SharedMap<Arc<str>, GroupConfig>,
     default_config: GroupConfig,
+    holds: SharedMap<Arc<str>, Hold>,
     /// When the clock of groups stood still.
     pub pauses: Pauses,
     /// `None`: the setting with which the shard was created applies.
@@ -42,6 +42,15 @@ pub struct GroupConfig {
     pub offsets_retention: Option<OffsetsRetention>,
     /// `milepost.commit.guard.enable`: whether to refuse an offset that a member commits for a partition of another member.
     pub guards_commits: Option<bool>,
+}
+
+/// What retention keeps for a protected group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Hold {
+    /// `milepost.protected.topics`.
+    pub topics: BTreeSet<String>,
+    /// `milepost.hold.bytes`: the most that is kept past its retention, in all of them together.
+    pub max_bytes: u64,
 }
 
 /// How long the unused offsets of a group are kept.
@@ -105,6 +114,25 @@ impl ClusterTopics {
         } else {
             self.group_configs.insert(group.into(), config);
         }
+    }
+
+    /// Replaces the hold of a group.
+    pub fn set_hold(&mut self, group: &str, hold: Option<Hold>) {
+        match hold {
+            Some(hold) => self.holds.insert(group.into(), hold),
+            None => self.holds.remove(group),
+        }
+    }
+
+    /// The hold of a group.
+    #[must_use]
+    pub fn hold_of(&self, group: &str) -> Option<&Hold> {
+        self.holds.get(group)
+    }
+
+    /// All holds, in the order of their groups.
+    pub fn holds(&self) -> impl Iterator<Item = (&Arc<str>, &Hold)> {
+        self.holds.iter()
     }
 
     /// Replaces the settings of groups that have none of their own.

@@ -100,9 +100,12 @@ fn find<'a>(event: &'a mut Event, place: &Place) -> Option<&'a mut Move> {
 
 fn is_part(earlier: &Event, later: &Event) -> bool {
     let is_new = |one: &Move| earlier.moves.binary_search_by(|other| other.place.cmp(&one.place)).is_err();
+    // Without actors, an undo and the next reset would be one event, whose undo skips records again.
+    let goes_back = |event: &Event| event.moves.iter().any(Move::is_backward);
+    let may_be_other = later.is_own() || (later.actor.is_none() && goes_back(earlier) != goes_back(later));
     (earlier.kind, &earlier.actor, earlier.members) == (later.kind, &later.actor, later.members)
         && !earlier.moves.is_empty()
-        && (!later.is_own() || later.time == earlier.time || earlier.moves.len() >= LARGE_MOVES)
+        && (!may_be_other || later.time == earlier.time || earlier.moves.len() >= LARGE_MOVES)
         && later.time <= earlier.time.plus_ms(PARTS_WITHIN_MS)
         && later.moves.iter().all(is_new)
 }

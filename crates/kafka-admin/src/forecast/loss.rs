@@ -12,18 +12,29 @@ pub struct Deletion {
     pub after_ms: Option<i64>,
     /// If a partition is larger.
     pub above_bytes: Option<i64>,
+    /// In a compacted topic: the age from which a tombstone may go. Nobody knows whether there is one.
+    pub tombstones_after_ms: Option<i64>,
 }
 
 impl Deletion {
     /// What the settings of a topic say; `None` if one is missing.
     #[must_use]
     pub fn of(settings: &Settings) -> Option<Self> {
-        if !settings.get("cleanup.policy")?.contains("delete") {
-            return Some(Self::default());
-        }
+        let policy = settings.get("cleanup.policy")?;
         let limit =
             |name: &str| settings.get(name)?.parse().ok().map(|limit: i64| (limit >= 0).then_some(limit));
-        Some(Self { after_ms: limit("retention.ms")?, above_bytes: limit("retention.bytes")? })
+        let of = |kind: &str, name| if policy.contains(kind) { limit(name) } else { Some(None) };
+        Some(Self {
+            after_ms: of("delete", "retention.ms")?,
+            above_bytes: of("delete", "retention.bytes")?,
+            tombstones_after_ms: of("compact", "delete.retention.ms")?,
+        })
+    }
+
+    /// Whether retention removes segments.
+    #[must_use]
+    pub fn has_limit(self) -> bool {
+        self.after_ms.or(self.above_bytes).is_some()
     }
 }
 
@@ -65,17 +76,20 @@ impl Loss {
 /// The earlier of the losses by age and by size.
 fn first(facts: &Facts, production: Option<f64>, speed: f64, now: Timestamp) -> Option<When> {
     let (deletion, records) = (facts.deletion?, facts.start.records()? as f64);
-    let by_age = deletion.after_ms.map_or(Some(When::Never), |limit_ms| {
+    let aged = |limit_ms: i64| {
         let age_ms = if records > 0.0 { now.0.saturating_sub(facts.next_time?.0).max(1) } else { 0 };
         by_age(limit_ms as f64 / 1000.0, age_ms as f64 / 1000.0, records, production, speed)
-    });
+    };
+    let by_age = deletion.after_ms.map_or(Some(When::Never), aged);
+    let may_miss_tombstones =
+        records > 0.0 && deletion.tombstones_after_ms.is_some_and(|ms| aged(ms) != Some(When::Never));
     let by_size = deletion.above_bytes.map_or(Some(When::Never), |limit| {
         let room = limit as f64 / facts.bytes_per_offset? - records;
         if room <= 0.0 { Some(When::After(0)) } else { Some(When::covering(room, production? - speed)) }
     });
     match (by_age, by_size) {
         (Some(When::After(0)), _) | (_, Some(When::After(0))) => Some(When::After(0)),
-        _ => Some(by_age?.min(by_size?)),
+        _ => Some(by_age?.min(by_size?)).filter(|when| *when != When::Never || !may_miss_tombstones),
     }
 }
 

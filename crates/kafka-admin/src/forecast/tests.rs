@@ -160,8 +160,13 @@ fn retention_overtakes_a_group_that_is_slower_than_its_log() {
         (loss.if_stopped.unwrap(), loss.at_pace.unwrap())
     };
     let hours = |hours: i64| When::After(hours * HOUR_MS);
-    let by_age = |hours: i64| Deletion { after_ms: Some(hours * HOUR_MS), above_bytes: None };
-    let by_size = Deletion { after_ms: None, above_bytes: Some(100 * 12 * 36_000) };
+    let by_age = |hours: i64| Deletion {
+        after_ms: Some(hours * HOUR_MS),
+        above_bytes: None,
+        tombstones_after_ms: None,
+    };
+    let by_size =
+        Deletion { after_ms: None, above_bytes: Some(100 * 12 * 36_000), tombstones_after_ms: None };
     for deletion in [by_age(12), by_size] {
         assert_eq!((loss(5, deletion), loss(20, deletion)), ((hours(2), hours(4)), (hours(2), When::Never)));
     }
@@ -174,7 +179,11 @@ fn retention_overtakes_a_group_that_is_slower_than_its_log() {
 fn the_partitions_that_lose_records_first_come_first() {
     let aged = |index, hours: i64| Facts {
         next_time: Some(BEGIN.plus_ms(-hours * HOUR_MS)),
-        deletion: Some(Deletion { after_ms: Some(24 * HOUR_MS), above_bytes: None }),
+        deletion: Some(Deletion {
+            after_ms: Some(24 * HOUR_MS),
+            above_bytes: None,
+            tombstones_after_ms: None,
+        }),
         ..facts(index, 4, 10)
     };
     let mut overtaken = aged(2, 1);

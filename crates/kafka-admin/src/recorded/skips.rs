@@ -25,7 +25,8 @@ pub fn is_undoable(skip: &Skip<'_>) -> bool {
 }
 
 /// A skip as a fact for `doctor`.
-pub(crate) fn facts(skip: &Skip<'_>) -> SkipFacts {
+#[must_use]
+pub fn facts(skip: &Skip<'_>) -> SkipFacts {
     let is_undoable = is_undoable(skip);
     let commit =
         if is_undoable || skip.is_deleted || matches!(skip.event.kind, EventKind::Start | EventKind::Reset) {

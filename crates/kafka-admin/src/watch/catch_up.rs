@@ -13,7 +13,7 @@ const KEEPS_UP_RATIO: f64 = 1.5;
 pub enum CatchUp {
     /// The group has no lag.
     Even,
-    /// It reads about as fast as the log grows, and its lag is less than ten seconds.
+    /// It reads about as fast as the log grows, and its lag is less than ten seconds, beside the time between rare commits.
     KeepsUp,
     /// After this time.
     After(Duration),
@@ -26,13 +26,23 @@ impl CatchUp {
     /// is unknown.
     #[must_use]
     pub fn estimate(lag: i64, consumed: Option<f64>, produced: Option<f64>) -> Option<Self> {
+        Self::within(KEEPS_UP_SECONDS, lag, consumed, produced)
+    }
+
+    /// The same, if the interval between commits explains a lag of so many seconds.
+    pub(super) fn within(
+        seconds: f64,
+        lag: i64,
+        consumed: Option<f64>,
+        produced: Option<f64>,
+    ) -> Option<Self> {
         if lag <= 0 {
             return Some(Self::Even);
         }
         let (consumed, produced) = (consumed?, produced?);
         let lag = lag as f64;
         let is_as_fast = produced <= consumed * KEEPS_UP_RATIO && consumed <= produced * KEEPS_UP_RATIO;
-        if lag <= consumed * KEEPS_UP_SECONDS && is_as_fast {
+        if lag <= consumed * seconds && is_as_fast {
             return Some(Self::KeepsUp);
         }
         let gained = consumed - produced;

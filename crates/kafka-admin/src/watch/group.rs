@@ -170,7 +170,8 @@ fn figures(partitions: &BTreeMap<TopicPartition, WatchedPartition>) -> Figures {
         }
     }
     let lag = totals.lag;
-    let catch_up = lag.and_then(|lag| CatchUp::estimate(lag, rates_of_known.0, rates_of_known.1));
+    let seconds = partitions.values().map(WatchedPartition::usual_wait_seconds).fold(0.0, f64::max);
+    let catch_up = lag.and_then(|lag| CatchUp::within(seconds, lag, rates_of_known.0, rates_of_known.1));
     let catch_up = partitions.values().fold(catch_up, |catch_up, one| one.correct(catch_up));
     let is_reading = consumption.is_some_and(|rate| rate > 0.0);
     let stuck = partitions.values().filter(|one| is_reading && one.is_stuck()).count();

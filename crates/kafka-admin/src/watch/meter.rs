@@ -8,6 +8,9 @@ use milepost_model::Offset;
 /// rate would jump between 0 and a multiple of the real one.
 const PART: Duration = Duration::from_secs(15);
 
+/// An offset that moves at such intervals, in seconds, is measured from move to move.
+const RHYTHMS: std::ops::RangeInclusive<f32> = 7.5..=360.0;
+
 /// Measures the rate of one offset. It is the mean over the last two parts, of which the newer one is still growing: over 15 to 30
 /// seconds once the offset was measured for that long, or over the last two refreshes if these are further apart.
 #[derive(Clone, Debug, Default)]
@@ -15,6 +18,10 @@ pub(super) struct Meter {
     last: Option<(Duration, Offset)>,
     older: Part,
     newer: Part,
+    /// The seconds since the last move.
+    rest: Option<f32>,
+    /// The seconds and records between the last three moves, the newer first.
+    strides: [(f32, f32); 2],
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -31,8 +38,18 @@ impl Meter {
         let Some((before, last)) = self.last.replace((at, offset)) else { return };
         let records = offset.0.saturating_sub(last.0);
         if records < 0 {
-            (self.older, self.newer) = (Part::default(), Part::default());
+            *self = Self { last: self.last, ..Self::default() };
             return;
+        }
+        self.rest = self.rest.map(|rest| rest + at.saturating_sub(before).as_secs_f32());
+        if records > 0
+            && let Some(seconds) = self.rest.replace(0.0)
+        {
+            self.strides = if seconds <= *RHYTHMS.end() {
+                [(seconds, records as f32), self.strides[0]]
+            } else {
+                Default::default()
+            };
         }
         if self.newer.elapsed >= PART {
             self.older = std::mem::take(&mut self.newer);
@@ -40,6 +57,12 @@ impl Meter {
         self.newer.moves += u32::from(records > 0);
         self.newer.elapsed += at.saturating_sub(before);
         self.newer.records = self.newer.records.saturating_add(records);
+    }
+
+    /// The seconds between its moves, if they are rare and the next one is not overdue.
+    pub(super) fn rhythm(&self) -> Option<f64> {
+        let seconds = self.strides[0].0.max(self.strides[1].0);
+        (RHYTHMS.contains(&seconds) && self.rest? <= 1.5 * seconds).then_some(seconds.into())
     }
 
     pub(super) fn moves(&self) -> u32 {
@@ -53,6 +76,9 @@ impl Meter {
 
     /// The rate in records a second. `None` until there are two measurements.
     pub(super) fn rate(&self) -> Option<f64> {
+        if let (Some(_), [newer, older]) = (self.rhythm(), self.strides) {
+            return Some(f64::from(newer.1 + older.1) / f64::from(newer.0 + older.0));
+        }
         let elapsed = self.older.elapsed + self.newer.elapsed;
         let records = self.older.records.saturating_add(self.newer.records);
         (!elapsed.is_zero()).then(|| records as f64 / elapsed.as_secs_f64())
@@ -113,7 +139,8 @@ mod tests {
 
     #[test]
     fn rare_measurements_also_have_a_rate() {
-        assert_eq!(after(&[(0, 0), (60, 600), (120, 1800), (180, 1800)]).rate(), Some(10.0));
+        assert_eq!(after(&[(0, 0), (60, 600), (120, 1800), (180, 1800)]).rate(), Some(20.0));
+        assert_eq!(after(&[(0, 0), (60, 600), (120, 1800), (180, 1800), (240, 1800)]).rate(), Some(0.0));
     }
 
     #[test]

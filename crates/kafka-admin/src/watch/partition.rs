@@ -86,6 +86,12 @@ impl WatchedPartition {
         }
     }
 
+    /// How long a record waits for the commit of a group that keeps up.
+    #[must_use]
+    pub fn usual_wait_seconds(&self) -> f64 {
+        KEEPS_UP_SECONDS + 1.5 * self.consumed.rhythm().unwrap_or(0.0)
+    }
+
     fn note_wait(&mut self, at: Duration) {
         let Some((committed, end)) = self.committed.zip(self.end) else {
             self.is_late = Some(false);
@@ -99,8 +105,8 @@ impl WatchedPartition {
             // A lag of 1 is often the marker of a transaction, which no consumer commits.
             Some(0) => Some(false),
             None if self.lag.behind().is_none_or(|lag| lag <= 1) => Some(false),
-            Some(ms) => Some(watched.max(ms as f64 / 1000.0) > KEEPS_UP_SECONDS),
-            None if watched > KEEPS_UP_SECONDS => Some(true),
+            Some(ms) => Some(watched.max(ms as f64 / 1000.0) > self.usual_wait_seconds()),
+            None if watched > self.usual_wait_seconds() => Some(true),
             None if has_passed => Some(false),
             None => self.is_late,
         };
@@ -145,7 +151,7 @@ impl WatchedPartition {
     /// Whether that rate comes from several commits. A single one may be a reset.
     #[must_use]
     pub fn keeps_moving(&self) -> bool {
-        self.consumed.moves() > 1
+        self.consumed.moves() > 1 || self.consumed.rhythm().is_some()
     }
 
     /// The rate at which the log grows, in records a second.
@@ -157,6 +163,6 @@ impl WatchedPartition {
     /// When the group will have read the partition to its end; `None` if unknown.
     #[must_use]
     pub fn catch_up(&self) -> Option<CatchUp> {
-        CatchUp::estimate(self.lag.behind()?, self.consumption(), self.production())
+        CatchUp::within(self.usual_wait_seconds(), self.lag.behind()?, self.consumption(), self.production())
     }
 }

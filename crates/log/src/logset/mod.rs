@@ -50,11 +50,6 @@ use crate::settings::{
     PRODUCER_EXPIRY_CHECK_MS, PartitionConfig,
 };
 use crate::transactions::AbortedTransaction;
-
-pub use document::{read_covered, read_files};
-pub use recovery::RecoveryReport;
-pub use salvage::{PartitionRemains, read_remains};
-
 use checkpoint::Checkpointing;
 use cleaning::Cleaning;
 use downloads::Downloads;
@@ -65,6 +60,11 @@ use recent::RecentRuns;
 use removal::Removal;
 use round::Rounds;
 use write_behind::WriteBehind;
+
+pub use document::{read_covered, read_files};
+pub use recovery::RecoveryReport;
+pub use retention::Holds;
+pub use salvage::{PartitionRemains, read_remains};
 
 /// What happened since the last poll.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -525,6 +525,16 @@ impl LogSet {
     /// Checks the round, the checkpoint and the downloads, raises high watermarks, and does the work that is due, such as a checkpoint
     /// or the removal of files. What exceeds the budget stays due: see [`LogSet::next_deadline`].
     pub fn poll_within(&mut self, now: Now, budget: &mut Budget<'_>) -> Progress {
+        self.poll_holding(now, budget, None)
+    }
+
+    /// [`LogSet::poll_within`], with a say in what retention removes.
+    pub fn poll_holding(
+        &mut self,
+        now: Now,
+        budget: &mut Budget<'_>,
+        holds: Option<&mut dyn Holds>,
+    ) -> Progress {
         let mut advanced = Vec::new();
         // Notice a jump of the clock early, so that the clock counts as steady early.
         self.wall_clock(now);
@@ -535,7 +545,7 @@ impl LogSet {
             self.look_at_space();
             self.remove_files(now, budget);
             self.expire_producers(now, budget);
-            self.retain(now, budget);
+            self.retain(now, budget, holds);
             self.write_if_due(now, budget);
             self.checkpoint_if_due(now);
             self.collect_content(budget);

@@ -84,7 +84,7 @@ fn interval(broker: &mut Broker, group: &str) -> i32 {
 fn what_is_set_for_a_group_holds_for_it_alone_and_lasts() {
     let mut broker = Broker::start(&[]);
     broker.create_topic("t", 1);
-    assert_eq!(described(&mut broker, "g").len(), 5);
+    assert_eq!(described(&mut broker, "g").len(), 7);
     assert_eq!(own(&mut broker, "g"), []);
     assert_eq!(change(&mut broker, "g", &[(HEARTBEAT, SET, Some("7000"))]), ErrorCode::None);
     for _ in 0..2 {

@@ -28,6 +28,7 @@ mod group_configs;
 mod harness;
 mod held_offline;
 mod history;
+mod holds;
 mod known_bugs;
 mod known_holes;
 mod large_batches;

@@ -4,6 +4,7 @@
 //! held back. The answers must be the same to the byte.
 
 use milepost_wire::messages::acknowledge_skips::AcknowledgeSkipsRequest;
+use milepost_wire::messages::describe_holds::DescribeHoldsRequest;
 use std::collections::BTreeMap;
 
 use milepost_engine::{Pace, Space};
@@ -300,6 +301,7 @@ fn of_the_cluster() -> Vec<(ApiKey, Ask)> {
         // Behind the end of its log, because the history follows the other requests in the background.
         one(ApiKey::ReadHistory, 0, ReadHistoryRequest { offset: i64::MAX, ..Default::default() }),
         one(ApiKey::AcknowledgeSkips, 0, AcknowledgeSkipsRequest::default()),
+        one(ApiKey::DescribeHolds, 0, DescribeHoldsRequest::default()),
         one(ApiKey::AlterCluster, 0, AlterClusterRequest::default()),
         one(ApiKey::ListConfigResources, 1, ListConfigResourcesRequest::default()),
         one(ApiKey::DescribeClientQuotas, 1, DescribeClientQuotasRequest::default()),

@@ -238,7 +238,7 @@ fn group_entry<'a>(
     setting: &'static GroupSetting,
     wish: Wish,
 ) -> DescribeConfigsResourceResult<'a> {
-    let broker = broker_setting(setting.synonym);
+    let broker = setting.synonym.map(broker_setting);
     let set = own.and_then(|own| own.get(setting.name)).map(String::as_str);
     let mut synonyms = Vec::new();
     if wish.synonyms {
@@ -247,13 +247,20 @@ fn group_entry<'a>(
             value: Some(value),
             source: SOURCE_GROUP,
         });
-        synonyms = own.into_iter().chain(broker_synonyms(values, broker)).collect();
+        synonyms = own
+            .into_iter()
+            .chain(broker.into_iter().flat_map(|broker| broker_synonyms(values, broker)))
+            .collect();
     }
     DescribeConfigsResourceResult {
         name: setting.name,
-        value: Some(set.unwrap_or(values.get(broker).0)),
+        value: Some(set.unwrap_or(setting.default(values))),
         read_only: false,
-        config_source: if set.is_some() { SOURCE_GROUP } else { broker_source(values, broker) },
+        config_source: if set.is_some() {
+            SOURCE_GROUP
+        } else {
+            broker.map_or(SOURCE_DEFAULT, |broker| broker_source(values, broker))
+        },
         is_sensitive: false,
         synonyms,
         config_type: type_code(setting.kind),

@@ -11,7 +11,7 @@ use milepost_groups::{
     CommittedOffset, Epoch, FetchedTopic, GroupError, OffsetFetch, PartitionToFetch, PartitionsToFetch,
     Reply, Request, Stability,
 };
-use milepost_model::{PartitionIndex, TopicId};
+use milepost_model::{PartitionIndex, Timestamp, TopicId};
 use milepost_wire::ErrorCode;
 use milepost_wire::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponse, OffsetFetchResponseGroup,
@@ -331,7 +331,9 @@ fn found(node: &Node, key: &RequestKey, group: &AskedGroup, result: GroupResult)
     let version = key.version;
     match result {
         Ok(Reply::OffsetFetch(results)) => {
-            Found { error: ErrorCode::None, topics: named_topics(group, results.into_iter()) }
+            let mut topics = named_topics(group, results.into_iter());
+            start_protected(node, key, group, &mut topics);
+            Found { error: ErrorCode::None, topics }
         }
         Ok(Reply::OffsetFetchAll(topics)) => {
             Found { error: ErrorCode::None, topics: all_topics(node, key, topics) }
@@ -339,6 +341,18 @@ fn found(node: &Node, key: &RequestKey, group: &AskedGroup, result: GroupResult)
         Ok(Reply::OffsetFetchRefused(error)) => refused(version, group, errors::of_group(error)),
         Ok(other) => panic!("a coordinator answered OffsetFetch with {other:?}"),
         Err(refusal) => refused(version, group, of_runtime(refusal)),
+    }
+}
+
+/// Consumers name their partitions. Those of a protected group get the log start in place of "none", so `auto.offset.reset` never applies.
+fn start_protected(node: &Node, key: &RequestKey, group: &AskedGroup, topics: &mut [FoundTopic]) {
+    let (Some(holds), Ok(permit)) = (node.holds(), node.access(key).group(&group.group_id)) else { return };
+    for topic in topics {
+        for (index, offset) in topic.partitions.iter_mut().filter(|(_, offset)| matches!(offset, Ok(None))) {
+            *offset = Ok(holds
+                .start(&permit, &topic.name, *index)
+                .map(|start| CommittedOffset::new(start, Timestamp(0))));
+        }
     }
 }
 

@@ -22,6 +22,8 @@ use crate::history::inputs::Known;
 use crate::logins::{LoginCounts, Logins};
 use crate::metrics::collecting::Collecting;
 use crate::owner::controller::Controller;
+use crate::owner::holding::HeldBytes;
+use crate::owner::holds::HoldsView;
 use crate::owner::markers::{MarkerTargets, MarkerWrites};
 use crate::owner::memory::{Memory, MemoryLog, StoredState};
 use crate::owner::metadata::MetadataView;
@@ -139,6 +141,7 @@ pub(super) struct Ownership {
     pub(super) shards: Shards,
     pub(super) markers: MarkerWrites,
     pub(super) history: History,
+    pub(super) held: HeldBytes,
     pub(super) fetch_sessions: FetchSessions,
     pub(super) producer_ids: ProducerIds,
     pub(super) topic_logs: TopicLogs,
@@ -276,6 +279,11 @@ impl Node {
 
     pub(crate) fn partitions(&self) -> Partitions<'_> {
         Partitions::new(self.logs(), &self.last_known, &self.placement)
+    }
+
+    pub(crate) fn holds(&self) -> Option<HoldsView<'_>> {
+        let Ownership { metadata, logs, shards, .. } = self.ownership.as_ref()?;
+        Some(HoldsView { metadata, logs, shards, is_on_disk: self.placement.me().is_none() })
     }
 
     pub(crate) fn records(&mut self) -> Records<'_> {

@@ -47,5 +47,7 @@ pub(super) fn version(logs: &LogSet) -> i64 {
 }
 
 pub(super) fn set_group_config(topics: &mut ClusterTopics, set: &GroupConfigs, values: &Values) {
-    topics.set_group_config(&set.group, GroupSettings::new(&set.configs, values).config());
+    let settings = GroupSettings::new(&set.configs, values);
+    topics.set_group_config(&set.group, settings.config());
+    topics.set_hold(&set.group, settings.hold());
 }

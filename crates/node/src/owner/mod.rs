@@ -5,6 +5,8 @@
 
 pub(crate) mod cluster_topics;
 pub(crate) mod controller;
+pub(crate) mod holding;
+pub(crate) mod holds;
 pub(crate) mod markers;
 pub(crate) mod memory;
 pub(crate) mod metadata;

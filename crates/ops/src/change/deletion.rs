@@ -45,6 +45,10 @@ impl GroupDeletion {
         for why in plan.groups.iter().filter_map(|one| one.not_kept.as_ref()) {
             session.note(&format!("{why}; its deletion cannot be undone"));
         }
+        let holds = milepost_client::groups::holds(&mut cluster)?;
+        let protected = holds.keys().filter(|name| offsets.contains_key(*name));
+        let notes = protected.map(|name| format!("{}: its protection stays, and retention then keeps all records for it; end that with `milepost group protect --off`", milepost_kafka_admin::shown_name(name)));
+        session.note_few(&notes.collect::<Vec<_>>());
         let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
         Ok(Self {
             session: session.clone(),

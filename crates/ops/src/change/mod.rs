@@ -1,6 +1,6 @@
 //! The one way to change positions: [`plan`] returns a value, the caller shows it and asks, and [`Prepared::apply`] does the rest.
 //!
-//! `plan/` turns each kind of request into a change. `groups`, `readers`, `deletion`, `keepers` and `retention` implement its steps.
+//! `plan/` turns each kind of request into a change. `groups`, `readers`, `deletion`, `keepers`, `protection` and `retention` implement its steps.
 
 mod deletion;
 mod groups;
@@ -9,6 +9,7 @@ mod keepers;
 mod outside;
 mod plan;
 mod prepared;
+mod protection;
 mod readers;
 mod request;
 mod retention;
@@ -18,5 +19,5 @@ mod tests;
 
 pub use plan::plan;
 pub use prepared::{Approval, Outcome, Prepared, REASON_CHARS_MAX};
-pub use request::{Import, Mapping, Options, Request, Reset};
+pub use request::{Import, Mapping, Options, Protect, Request, Reset};
 pub use steps::{Document, Notice, Report};

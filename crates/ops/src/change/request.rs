@@ -71,6 +71,8 @@ pub enum Request {
     },
     /// Delete groups, or release keepers.
     Delete(Selection),
+    /// Protect a group, or end that.
+    Protect(Protect),
     /// Set how long the offsets of a group are kept.
     Retention {
         /// It need not exist.
@@ -78,6 +80,18 @@ pub enum Request {
         /// Its own retention, or `Some(None)` for that of the cluster. With `None`, the plan only shows the present one.
         own: Option<Option<Retention>>,
     },
+}
+
+/// A change to the protection of a group.
+pub struct Protect {
+    /// With topics, it need not exist.
+    pub group: String,
+    /// The topics to add or remove; if empty, all of the group.
+    pub topics: Vec<String>,
+    /// The size of its hold, if that changes.
+    pub max_bytes: Option<i64>,
+    /// Whether the topics are removed.
+    pub is_off: bool,
 }
 
 /// A move to a target.

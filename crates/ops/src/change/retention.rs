@@ -44,6 +44,12 @@ impl RetentionChange {
                 shown_name(&group)
             ));
         }
+        if old.is_protected {
+            session.note(&format!(
+                "{}: its offsets do not expire while it is protected; a retention applies afterwards",
+                shown_name(&group)
+            ));
+        }
         let retention = groups::GroupRetention { own: own.unwrap_or(old.own), ..old };
         let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
         let subject = own.map(|_| Subject {
@@ -55,33 +61,13 @@ impl RetentionChange {
         });
         let mut change = Self { session, cluster, subject, group, retention, is_risky: false, failure: None };
         if retention.effective() < old.effective()
-            && let Some(danger) = change.danger(retention.effective())?
+            && let Some(danger) =
+                danger(&change.session, &mut change.cluster, &change.group, retention.effective())?
         {
             change.session.note(&format!("{}: {danger}", shown_name(&change.group)));
             change.is_risky = true;
         }
         Ok(change)
-    }
-
-    /// What a shorter retention does to the offsets, if it may do harm.
-    fn danger(&mut self, shorter: Retention) -> Result<Option<String>, Error> {
-        let mut found =
-            ledger::with_commits(&self.session, &mut self.cluster, std::slice::from_ref(&self.group))?;
-        let Some(mut group) = found.facts.groups.pop() else { return Ok(None) };
-        group.retention = checkup::retention(Some(shorter));
-        let soon = clock::now().plus_ms(AT_ONCE_MS);
-        let is_doomed = |one: &&_| expires(&found.facts, &group, one).is_some_and(|end| end <= soon);
-        let doomed = group.partitions.iter().filter(is_doomed).count();
-        if doomed > 0 {
-            return Ok(Some(format!(
-                "this retention lets {} expire at once",
-                counted(doomed, "committed offset")
-            )));
-        }
-        let is_unknown = group.kind.is_none()
-            || group.partitions.iter().any(|one| one.position != Position::Never && one.commits.is_none());
-        let why = found.unseen().into_iter().next().map(|reason| format!(" ({reason})")).unwrap_or_default();
-        Ok(is_unknown.then(|| format!("cannot tell whether this retention lets offsets expire at once{why}")))
     }
 }
 
@@ -113,11 +99,7 @@ impl Steps for RetentionChange {
     fn write(&mut self, _: &mut dyn FnMut(Notice)) {
         self.failure = groups::set_retention(&mut self.cluster, &self.group, self.retention.own).err();
         if let Some(subject) = &mut self.subject {
-            subject.state = match &self.failure {
-                None => State::Done,
-                Some(error) if error.code().is_some() => State::Unchanged,
-                Some(_) => State::Incomplete,
-            };
+            subject.state = state_after(self.failure.as_ref());
         }
     }
 
@@ -126,7 +108,7 @@ impl Steps for RetentionChange {
     }
 }
 
-fn read(cluster: &mut Cluster, group: &str) -> Result<groups::GroupRetention, Error> {
+pub(super) fn read(cluster: &mut Cluster, group: &str) -> Result<groups::GroupRetention, Error> {
     let found = groups::retention(cluster, &[group])?.remove(group).transpose()?.flatten();
     found.ok_or_else(|| {
         Error::from(Reason::other(
@@ -134,4 +116,38 @@ fn read(cluster: &mut Cluster, group: &str) -> Result<groups::GroupRetention, Er
              its brokers, or save the offsets with `milepost group snapshot create`",
         ))
     })
+}
+
+/// What a shorter retention does to the offsets, if it may do harm.
+pub(super) fn danger(
+    session: &Session,
+    cluster: &mut Cluster,
+    name: &str,
+    shorter: Retention,
+) -> Result<Option<String>, Error> {
+    let mut found = ledger::with_commits(session, cluster, &[name.to_owned()])?;
+    let Some(mut group) = found.facts.groups.pop() else { return Ok(None) };
+    group.retention = checkup::retention(Some(shorter));
+    let soon = clock::now().plus_ms(AT_ONCE_MS);
+    let is_doomed = |one: &&_| expires(&found.facts, &group, one).is_some_and(|end| end <= soon);
+    let doomed = group.partitions.iter().filter(is_doomed).count();
+    if doomed > 0 {
+        return Ok(Some(format!(
+            "this retention lets {} expire at once",
+            counted(doomed, "committed offset")
+        )));
+    }
+    let is_unknown = group.kind.is_none()
+        || group.partitions.iter().any(|one| one.position != Position::Never && one.commits.is_none());
+    let why = found.unseen().into_iter().next().map(|reason| format!(" ({reason})")).unwrap_or_default();
+    Ok(is_unknown.then(|| format!("cannot tell whether this retention lets offsets expire at once{why}")))
+}
+
+/// How far a change of settings has come.
+pub(super) fn state_after(failure: Option<&ClientError>) -> State {
+    match failure {
+        None => State::Done,
+        Some(error) if error.code().is_some() => State::Unchanged,
+        Some(_) => State::Incomplete,
+    }
 }

@@ -5,6 +5,7 @@ use milepost_positions::Saved;
 
 use crate::Error;
 use crate::documents::group_delete::GroupDelete;
+use crate::documents::group_protect::GroupProtect;
 use crate::documents::group_retention::GroupRetention;
 use crate::documents::offset_change::OffsetChange;
 use crate::documents::positions::changes::{Moves, Released};
@@ -25,6 +26,8 @@ pub enum Document {
     Keepers(Released),
     /// The retention of a group.
     Retention(GroupRetention),
+    /// The protection of a group.
+    Protection(GroupProtect),
 }
 
 /// What a person must know before a write, in case the program is killed during it. Each has a command.

@@ -1,21 +1,21 @@
 //! Checks one Kafka cluster.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use milepost_client::{ClientError, Cluster};
-use milepost_doctor::{GroupFacts, examine};
+use milepost_doctor::{GroupFacts, NearLoss, examine};
 use milepost_history::{Evidence, Gap, GapReason, SKIP_LASTS_MS, Skip};
 use milepost_kafka_admin::checkup::{self, Checkup};
 use milepost_kafka_admin::recorded::witness::Witness;
 use milepost_kafka_admin::recorded::words;
 use milepost_kafka_admin::watch::Coverage;
-use milepost_kafka_admin::{Reason, Totals, counted, few, shown_name};
+use milepost_kafka_admin::{Reason, Totals, counted, few, shown_name, truncation};
 
 use super::{Examined, Query, Statuses};
 use crate::ledger::{self, History};
 use crate::log::events;
-use crate::monitor::Monitor;
+use crate::monitor::{Monitor, ReaderStatus};
 use crate::recorded::{self, Found, OffsetsLog, Source, Wanted, past};
 use crate::{Error, Session, clock};
 
@@ -52,6 +52,8 @@ pub(super) fn examine_cluster(scope: &Scope<'_>) -> Result<Examined, Error> {
         checkup.note_earlier(before, ms);
     }
     checkup.look_at_suspect_commits(&mut cluster)?;
+    let truncated = truncation::find(&mut cluster, &mut checkup.facts.groups);
+    checkup.or_missed("leader epochs", truncated)?;
     checkup.facts.now = Some(clock::now());
     checkup.note(&history.ledger, &history.whole);
     note_history(scope, &mut cluster, &recorded, &mut checkup)?;
@@ -85,6 +87,7 @@ fn gather(
     monitor: &mut Monitor,
 ) -> Result<(Checkup, Statuses), ClientError> {
     let (is_named, mut statuses) = (!scope.groups.is_empty(), Statuses::default());
+    let mut near = BTreeMap::new();
     monitor.begin_poll();
     let mut checkup = checkup::gather_with(cluster, names, &mut |cluster, groups| {
         if scope.query.with_statuses {
@@ -92,6 +95,9 @@ fn gather(
                 group.absence().is_none() && (is_named || Totals::of(&group.partitions).is_behind())
             });
             let all = monitor.observe_groups(cluster, wanted.cloned().collect())?;
+            near.extend(
+                all.iter().filter_map(|status| near_loss(status).map(|loss| (status.name.clone(), loss))),
+            );
             all.into_iter().for_each(|status| statuses.add(status, is_named));
         }
         // Without a second check, no rates need these groups.
@@ -100,6 +106,7 @@ fn gather(
         }
         Ok(())
     })?;
+    checkup.facts.groups.iter_mut().for_each(|group| group.near_loss = near.remove(&group.group));
     if let Some(problem) = monitor.problem() {
         checkup.miss("the time until a loss", problem.clone());
     }
@@ -133,7 +140,8 @@ fn read_logs(scope: &Scope<'_>, cluster: &mut Cluster, checkup: &Checkup) -> Res
     let read =
         ledger::read_with(scope.session, cluster, &checkup.homes(), Some(query.history), witness.as_mut())?;
     if let Some(witness) = witness {
-        found.history = witness.finish(&read.whole);
+        found.history.acknowledgements =
+            std::mem::replace(&mut found.history, witness.finish(&read.whole)).acknowledgements;
     }
     Ok((read, found))
 }
@@ -233,4 +241,15 @@ fn note_unverified(found: &Found, skips: &[Skip<'_>], checkup: &mut Checkup) {
             )),
         );
     }
+}
+
+/// Another rule reports records that are gone already.
+fn near_loss(status: &ReaderStatus) -> Option<NearLoss> {
+    let (left_ms, lane) = status
+        .lanes
+        .iter()
+        .filter(|lane| !lane.has_lost)
+        .filter_map(|lane| Some((lane.margin_ms?, &lane.name)))
+        .min()?;
+    Some(NearLoss { partition: lane.clone(), left_ms, waited_ms: status.time_lag_ms.get() })
 }

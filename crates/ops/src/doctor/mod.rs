@@ -131,9 +131,13 @@ impl Examination {
         ))
     }
 
-    /// A sentence for each reader that may soon lose unread records, the soonest first.
+    /// A sentence for each reader that may soon lose unread records and has no finding about that yet, the soonest first.
     pub fn near_losses(&self) -> Vec<String> {
-        let statuses = self.parts.iter().flat_map(|part| &part.statuses.shown).filter(|one| !one.has_lost);
+        let statuses = self
+            .parts
+            .iter()
+            .flat_map(|part| &part.statuses.shown)
+            .filter(|one| !one.has_lost && one.lanes.iter().all(|lane| lane.margin_ms.is_none()));
         let near: BTreeSet<(i64, &str)> =
             statuses.filter_map(|one| Some((one.near_loss_ms()?, one.name.as_str()))).collect();
         let sentence = |(ms, name)| {

@@ -10,6 +10,7 @@ use milepost_kafka_admin::{GroupFacts, PartitionFacts, Position, Reason};
 use milepost_model::{Offset, Timestamp};
 use serde::Serialize;
 
+use super::group_protect::Protection;
 use super::{Groups, Identity, Optional, Owner, PositionStatus, Problem, Totals, lag_number};
 
 /// Committed offsets and lag of groups.
@@ -39,6 +40,9 @@ pub struct Group {
     /// the offsets are only a copy. Only for such groups.
     #[serde(skip_serializing_if = "Optional::is_absent")]
     pub note: Optional<String>,
+    /// What retention keeps for it; only for a protected group.
+    #[serde(skip_serializing_if = "Optional::is_absent")]
+    pub protection: Optional<Protection>,
 }
 
 /// A topic of a group.
@@ -170,6 +174,7 @@ impl Group {
             topics: Optional(None),
             totals: Totals::from(&group.totals()),
             note: Optional(note(group)),
+            protection: Optional(None),
         }
     }
 }

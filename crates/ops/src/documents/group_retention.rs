@@ -33,7 +33,7 @@ impl GroupRetention {
             version: VERSION,
             group: group.to_owned(),
             retention_minutes: minutes(retention.effective()),
-            is_own: retention.own.is_some(),
+            is_own: retention.of_group().is_some(),
             default_minutes: minutes(retention.default),
             undo,
         }

@@ -9,6 +9,7 @@ pub mod group_forecast;
 pub mod group_history;
 pub mod group_members;
 pub mod group_peek;
+pub mod group_protect;
 pub mod group_retention;
 pub mod offset_change;
 pub mod positions;

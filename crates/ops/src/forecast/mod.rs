@@ -15,6 +15,7 @@ use milepost_kafka_admin::plan::reset::{self, Metadata};
 use milepost_kafka_admin::{GroupFacts, Reason, Target, TopicFilter, collect, gather, shown_name};
 
 use crate::documents::group_forecast::GroupForecast as Document;
+use crate::documents::group_protect::Protection;
 use crate::monitor::Monitor;
 use crate::pipeline::resolve_group;
 use crate::recorded::{self, OffsetsLog, Wanted};
@@ -84,6 +85,12 @@ pub fn of_group(
         .retain(|one| topics.is_empty() || topics.iter().any(|topic| topic.takes(&one.partition)));
     let statuses = monitor.observe_groups(&mut cluster, vec![chosen])?;
     monitor.problem().iter().for_each(|problem| session.note(&problem.message));
+    if let Some(hold) = monitor.hold_of(&group.group) {
+        session.note(&format!(
+            "{}; the times of its partitions are those without that",
+            Protection::new(&group.group, hold).sentence()
+        ));
+    }
     let document = Document::new(&group.group, (&statuses[0]).into(), &forecast, &errors);
     let summary =
         sentences::summary(&group.group, &forecast, &(session.history_flag() + &session.cluster_flags()));

@@ -1,5 +1,6 @@
 //! A forecast in words.
 
+use milepost_doctor::size;
 use milepost_kafka_admin::counted;
 use milepost_kafka_admin::forecast::{Basis, Forecast, Origin, Pace, Start, When};
 use milepost_kafka_admin::time::{write_duration as duration, write_time};
@@ -122,13 +123,5 @@ fn rate(per_second: f64) -> String {
         format!("{:.2}", per_second.max(0.01))
     } else {
         format!("{per_second:.0}")
-    }
-}
-
-fn size(bytes: i64) -> String {
-    let units = [("TB", 1e12), ("GB", 1e9), ("MB", 1e6), ("kB", 1e3)];
-    match units.into_iter().find(|(_, unit)| bytes as f64 >= *unit) {
-        Some((name, unit)) => format!("{:.1} {name}", bytes as f64 / unit),
-        None => counted(bytes, "byte"),
     }
 }

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use milepost_client::groups::holds;
 use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
 use milepost_kafka_admin::{GroupFacts, PartitionFacts, Reason, RecordTimes, TopicFilter, Totals};
 
 use super::commit_times::CommitTimes;
 use crate::documents::Optional;
 use crate::documents::group_describe::{Group, Partition, Topic};
+use crate::documents::group_protect::Protection;
 use crate::recorded::past;
 use crate::select::Selection;
 use crate::silent::Silent;
@@ -73,6 +75,7 @@ pub fn describe<E: From<Error>>(
     let mut record_times = RecordTimes::new(query.time_lag);
     let progress = session.reporter.progress("groups", names.len());
     let mut errors: Vec<Reason> = refused.iter().map(Reason::from).chain(unseen).collect();
+    let holds = holds(&mut cluster).map_err(|error| errors.push(error.into())).unwrap_or_default();
     let (mut absent, mut used, mut is_explained) = (BTreeSet::new(), BTreeSet::new(), false);
     for part in names.chunks(GROUPS_AT_ONCE) {
         let mut groups = collect::groups(&mut cluster, part, Detail::Members).map_err(Error::from)?;
@@ -84,7 +87,16 @@ pub fn describe<E: From<Error>>(
             group.partitions.retain(|one| query.takes(one));
         }
         record_times.add_to(&mut cluster, &mut groups, clock::now()).map_err(Error::from)?;
-        for group in groups.iter().map(|group| query.document(group, &times)) {
+        for mut group in groups.iter().map(|group| query.document(group, &times)) {
+            group.protection = Optional(
+                holds.get_key_value(&group.identity.group).map(|(name, hold)| Protection::new(name, hold)),
+            );
+            group
+                .protection
+                .0
+                .iter()
+                .filter(|_| query.is_for_people)
+                .for_each(|one| session.note(&one.sentence()));
             if let Some(note) = group.note.0.as_ref().filter(|_| query.is_for_people) {
                 session.note(note);
                 is_explained = true;

@@ -68,6 +68,8 @@ pub enum Kind {
     Delete,
     /// `group retention`
     Retention,
+    /// `group protect`
+    Protect,
 }
 
 /// How far a change came.
@@ -131,6 +133,7 @@ impl Kind {
             Self::DeleteOffsets => "delete-offsets",
             Self::Retention => "retention",
             Self::Delete => "delete",
+            Self::Protect => "protect",
         }
     }
 }

@@ -7,29 +7,41 @@ use milepost_kafka_admin::watch::{self, WatchedGroup, WatchedPartition};
 use milepost_kafka_admin::{self as admin, GroupFacts, PartitionFacts, Position, PositionStatus, Reason};
 use milepost_model::{Offset, Timestamp};
 
+use super::NEAR_MS;
 use super::retentions::{Retention, Retentions};
 use crate::monitor::status::{Bound, CatchUp, Lag, Lane, Measured, Member, Point, ReaderStatus, When, Why};
 
 /// The most bytes of metadata, and ranges in it, that a lane keeps.
 const METADATA_CHARS_MAX: usize = 200;
 const DONE_RANGES_MAX: usize = 100;
+/// A member that has not committed a record for this long is taken to be stuck.
+const RARE_COMMITS_MS: i64 = 90_000;
 
 pub(super) fn status(
-    retentions: &Retentions,
+    retention: &dyn Fn(&PartitionFacts) -> Retention,
+    hold: Option<&groups::Hold>,
     facts: &GroupFacts,
     watched: &WatchedGroup,
     now: Timestamp,
 ) -> ReaderStatus {
     let (figures, totals) = (&watched.figures, &watched.figures.totals);
     let is_reading = watched.members.as_ref().is_none_or(|members| !members.is_empty());
+    let (mut waited_ms, full) =
+        (totals.longest_wait_ms, hold.and_then(|hold| hold_is_full(hold, watched, now)));
     let lane = |one: &PartitionFacts| {
-        Some(lane(
-            retentions.of(&one.partition.topic),
-            one,
-            watched.partitions.get(&one.partition)?,
-            is_reading,
-            now,
-        ))
+        let retention = retention(one);
+        waited_ms = waited_ms.max(retention.waited_ms);
+        let mut lane = lane(retention, one, watched.partitions.get(&one.partition)?, is_reading, now);
+        let hold = hold.filter(|hold| {
+            !lane.has_lost && lane.has_retention && hold.topics.contains_key(&*one.partition.topic)
+        });
+        if let Some(full) = hold.and(full) {
+            lane.margin_ms = None;
+            if lane.loss.why().is_none() {
+                lane.loss = lane.loss.max(full);
+            }
+        }
+        Some(lane)
     };
     let lanes: Vec<Lane> = facts.partitions.iter().filter_map(lane).collect();
     let unreachable =
@@ -37,7 +49,9 @@ pub(super) fn status(
     let is_complete = totals.unknown == 0 && totals.unbegun == 0 && totals.beyond_end == 0;
     let is_held = |one: &PartitionFacts| one.position.committed().is_none() || one.member.is_some();
     let is_known = watched.unknown.is_none();
+    let has_gaps = |lane: &Lane| matches!(lane.lag, Lag::Behind { bound: Bound::AtMost, .. });
     let lag = match figures.lag {
+        Some(lag) if is_complete && lanes.iter().any(has_gaps) => behind(lag, Bound::AtMost),
         Some(lag) => behind(lag, if is_complete { Bound::Exact } else { Bound::AtLeast }),
         None if totals.beyond_end > 0 => Lag::BeyondEnd,
         None if is_known && totals.unknown == 0 => Lag::NeverCommitted,
@@ -62,7 +76,7 @@ pub(super) fn status(
         state: watched.state.clone(),
         lag,
         time_lag_ms: Measured::or(
-            totals.longest_wait_ms.filter(|ms| *ms > 0 || totals.untimed == 0),
+            waited_ms.filter(|ms| *ms > 0 || totals.untimed == 0),
             if totals.untimed > 0 { Why::NoRecord } else { why },
         ),
         lags: Vec::new(),
@@ -71,7 +85,7 @@ pub(super) fn status(
         catch_up: CatchUp::or(figures.catch_up, why),
         loss: lanes.iter().map(|lane| lane.loss).fold(of_no_lane, When::min),
         has_lost: totals.below_start > 0,
-        expiry: if is_known && facts.partitions.iter().all(is_held) {
+        expiry: if hold.is_some() || (is_known && facts.partitions.iter().all(is_held)) {
             When::Never
         } else {
             When::Unknown(Why::NotTold)
@@ -91,7 +105,7 @@ fn lane(
     let point = |offset: Offset| Point { text: None, number: u64::try_from(offset.0).ok() };
     let (log, committed) = (one.log.as_ref(), one.position.committed());
     let (mut first, mut unknown_limit) = (loss(one, watched, retention, is_reading, now), None);
-    if let (When::Unknown(why), Some(both @ Deletion { after_ms: Some(_), above_bytes: Some(_) })) =
+    if let (When::Unknown(why), Some(both @ Deletion { after_ms: Some(_), above_bytes: Some(_), .. })) =
         (first, retention.deletion)
     {
         // One limit alone gives a bound.
@@ -112,15 +126,19 @@ fn lane(
         position: one.position.next().map(point),
         end: log.ok().map(|log| point(log.end.offset)),
         lag: match one.lag() {
+            admin::Lag::Behind(lag @ 1..) if is_compacted(retention) => behind(lag, Bound::AtMost),
             admin::Lag::Behind(lag) => behind(lag, Bound::Exact),
             admin::Lag::BeyondEnd(_) => Lag::BeyondEnd,
             admin::Lag::Never => Lag::NeverCommitted,
             admin::Lag::Unknown(_) => Lag::Unknown(Why::NotRead),
         },
         loss: first,
+        margin_ms: margin_ms(one, retention, now)
+            .filter(|_| first != When::Never)
+            .or((first == When::At(now.0)).then_some(0)),
         unknown_limit,
         has_lost: one.standing() == PositionStatus::BelowStart,
-        has_retention: retention.deletion.is_some_and(|deletion| deletion != Deletion::default()),
+        has_retention: retention.deletion.is_some_and(Deletion::has_limit),
         done: Vec::new(),
         note: None,
     };
@@ -146,7 +164,7 @@ pub(super) fn unread_share(retentions: &Retentions, group: &GroupFacts) -> i64 {
             .log
             .as_ref()
             .ok()
-            .filter(|_| retentions.of(&one.partition.topic).deletion != Some(Deletion::default()))?;
+            .filter(|_| retentions.deletion(&one.partition) != Some(Deletion::default()))?;
         one.lag().behind()?.saturating_mul(1000).checked_div(log.end.offset.0 - log.start.offset.0)
     };
     group.partitions.iter().filter_map(share).max().unwrap_or(0)
@@ -169,6 +187,14 @@ fn loss(
     };
     let offset = match (&one.position, one.position.next()) {
         (Position::Unknown(_), _) => return When::Unknown(Why::NotRead),
+        // Its member may have read them all, or none.
+        (_, None)
+            if one.member.is_some()
+                && one.is_unbegun()
+                && retention.deletion != Some(Deletion::default()) =>
+        {
+            return When::Unknown(Why::NoPosition);
+        }
         // Nothing says that the group wants these records.
         (_, None) => return When::Never,
         (_, Some(offset)) if offset < log.start.offset => return When::At(now.0),
@@ -178,8 +204,9 @@ fn loss(
         }
         (_, Some(offset)) => offset,
     };
-    // Between two commits, the rates of a reader that keeps up can look like those of one that does not.
-    if is_reading && matches!(watched.catch_up(), Some(watch::CatchUp::Even | watch::CatchUp::KeepsUp)) {
+    let is_reading = is_reading || watched.keeps_moving();
+
+    if offset == log.end.offset && watched.production() == Some(0.0) {
         return When::Never;
     }
     let facts = forecast::Facts {
@@ -190,16 +217,39 @@ fn loss(
             log: Ok(log.start.offset..log.end.offset),
         },
         bytes_per_offset: retention.bytes_per_offset,
-        next_time: one.next_record.map(|next| next.timestamp.unwrap_or(now.plus_ms(-next.age_ms))),
+        next_time: next_time(one, retention, now),
         stamped_per_second: None,
         deletion: retention.deletion,
     };
-    let speed = if is_reading || watched.keeps_moving() { watched.consumption() } else { Some(0.0) };
-    match Loss::of(&facts, watched.production(), speed, false, now).at_pace {
+    let speed = if is_reading { watched.consumption() } else { Some(0.0) };
+    let loss = Loss::of(&facts, watched.production(), speed, false, now);
+    // Between two commits, the rates of a reader that keeps up can look like those of one that does not.
+    let is_tight = offset < log.end.offset
+        && loss
+            .if_stopped
+            .and_then(forecast::When::ms)
+            .is_some_and(|ms| (ms as f64) < watched.usual_wait_seconds() * 1000.0);
+    match loss.at_pace {
+        _ if is_reading && keeps_up(watched) && !is_tight => When::Never,
+        // Its rhythm of commits may not have shown yet.
+        Some(forecast::When::After(ms))
+            if is_reading
+                && !watched.keeps_moving()
+                && one.time_lag_ms().is_some_and(|waited| waited < RARE_COMMITS_MS.min(ms / 10)) =>
+        {
+            When::Unknown(Why::NoRates)
+        }
         Some(forecast::When::After(ms)) => When::At(now.0.saturating_add(ms)),
         Some(forecast::When::Never) => When::Never,
         None if retention.deletion.is_none() => When::Unknown(Why::NoLimits),
         None if offset > log.end.offset => When::Unknown(Why::NoPosition),
+        None if is_compacted(retention)
+            && speed.is_some()
+            && offset < log.end.offset
+            && !retention.deletion.is_some_and(Deletion::has_limit) =>
+        {
+            When::Unknown(Why::Tombstones)
+        }
         None if facts.next_time.is_none() && offset < log.end.offset => When::Unknown(Why::NoRecord),
         None if speed.is_none() || watched.production().is_none() => When::Unknown(Why::NoRates),
         None => When::Unknown(Why::NoRecord),
@@ -217,4 +267,47 @@ fn lane_name(partition: &TopicPartition) -> String {
 fn member(member: &groups::MemberDescription) -> Member {
     let host = Some(member.host.trim_start_matches('/').to_owned());
     Member { client: member.client_id.clone(), host, lanes: member.assigned.iter().map(lane_name).collect() }
+}
+
+fn is_compacted(retention: Retention) -> bool {
+    retention.deletion.is_some_and(|deletion| deletion.tombstones_after_ms.is_some())
+}
+
+/// From when retention counts for the next record. One with an old timestamp stays as long as a newer one before it.
+fn next_time(one: &PartitionFacts, retention: Retention, now: Timestamp) -> Option<Timestamp> {
+    one.next_record.map(|next| next.timestamp.unwrap_or(now.plus_ms(-next.age_ms))).max(retention.since)
+}
+
+/// See [`Lane::margin_ms`].
+fn margin_ms(one: &PartitionFacts, retention: Retention, now: Timestamp) -> Option<i64> {
+    let limit_ms = retention.deletion?.after_ms?;
+    let left_ms = next_time(one, retention, now)?.0.saturating_sub(now.0).saturating_add(limit_ms);
+    (left_ms <= NEAR_MS.min(limit_ms / 4)).then_some(left_ms.max(0))
+}
+
+/// When the unread segments no longer fit into a hold. `None` if it may not keep them now.
+fn hold_is_full(hold: &groups::Hold, watched: &WatchedGroup, now: Timestamp) -> Option<When> {
+    let room = Some(hold.max_bytes.saturating_sub(hold.unread_bytes))
+        .filter(|room| *room > 0 && !hold.is_disk_low)?;
+    // A partition that catches up makes room only until it has.
+    let growth = |one: &WatchedPartition| {
+        Some(if keeps_up(one) {
+            0.0
+        } else {
+            (one.production()? - one.consumption().filter(|_| one.keeps_moving()).unwrap_or(0.0)).max(0.0)
+        })
+    };
+    let held = watched.partitions.iter().filter(|(one, _)| hold.topics.contains_key(&*one.topic));
+    Some(match held.map(|(_, one)| growth(one)).sum::<Option<f64>>() {
+        Some(..=0.0) => When::Never,
+        Some(growth) if hold.unread_bytes > 0 => {
+            let offsets = room as f64 * hold.spanned_offsets as f64 / hold.unread_bytes as f64;
+            When::At(now.0.saturating_add((offsets / growth * 1000.0) as i64))
+        }
+        _ => When::Unknown(Why::NoRates),
+    })
+}
+
+fn keeps_up(one: &WatchedPartition) -> bool {
+    matches!(one.catch_up(), Some(watch::CatchUp::Even | watch::CatchUp::KeepsUp))
 }

@@ -7,12 +7,18 @@ mod groups;
 mod readers;
 mod retentions;
 mod status;
+#[cfg(test)]
+mod tests;
+mod timeline;
 
+use milepost_client::groups::Committed;
+use milepost_kafka_admin::Position;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
+use milepost_client::groups::{Hold, holds};
 use milepost_client::{ClientError, Cluster};
 use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
 use milepost_kafka_admin::plan::Presence;
@@ -61,6 +67,8 @@ pub struct Monitor {
     watched: Watched,
     times: RecordTimes,
     retentions: Retentions,
+    /// `None` until this poll has asked.
+    holds: Option<BTreeMap<String, Hold>>,
     /// For each group, the largest unread part of a log with retention.
     shares: BTreeMap<String, i64>,
     earlier: EarlierPolls,
@@ -77,6 +85,7 @@ impl Default for Monitor {
             watched: Watched::default(),
             times: RecordTimes::watching(),
             retentions: Retentions::default(),
+            holds: None,
             shares: BTreeMap::new(),
             earlier: EarlierPolls::default(),
             clusters: BTreeMap::new(),
@@ -137,7 +146,8 @@ impl Monitor {
     /// Begins a poll whose facts the caller collects itself.
     pub fn begin_poll(&mut self) {
         self.times.begin_refresh(clock::now());
-        self.retentions.forget_old();
+        self.retentions.begin_poll();
+        self.holds = None;
         self.shares.clear();
         self.problem = None;
     }
@@ -152,7 +162,8 @@ impl Monitor {
         mut groups: Vec<GroupFacts>,
     ) -> Result<Vec<ReaderStatus>, ClientError> {
         let (at, now) = (self.begun.elapsed(), clock::now());
-        let learned = self.retentions.learn(cluster, &groups);
+        self.place_protected(cluster, &mut groups);
+        let learned = self.retentions.learn(cluster, &groups, now);
         groups.sort_by_cached_key(|group| Reverse(groups::unread_share(&self.retentions, group)));
         for error in
             [learned, self.times.add_to(cluster, &mut groups, now)].into_iter().filter_map(Result::err)
@@ -164,11 +175,38 @@ impl Monitor {
         }
         let status = |facts: &GroupFacts| {
             let watched = self.watched.note(at, facts.clone());
-            let status = groups::status(&self.retentions, facts, watched, now);
+            let hold = self.holds.as_ref().and_then(|holds| holds.get(&facts.group));
+            let status = groups::status(&|one| self.retentions.of(one, now), hold, facts, watched, now);
             watched.near_loss_ms = status.near_loss_ms();
             status
         };
         Ok(groups.iter().map(status).collect())
+    }
+
+    /// Puts protected groups at the start of the logs in which they have no offset, as the server does.
+    pub fn place_protected(&mut self, cluster: &mut Cluster, groups: &mut [GroupFacts]) {
+        let holds = self.holds.get_or_insert_with(|| {
+            holds(cluster).map_err(|error| self.problem = Some(error.into())).unwrap_or_default()
+        });
+        for group in groups {
+            let Some(hold) = holds.get(&group.group) else { continue };
+            for one in
+                group.partitions.iter_mut().filter(|one| hold.topics.contains_key(&*one.partition.topic))
+            {
+                if let (Position::Never, Ok(log)) = (&one.position, &one.log) {
+                    one.position = Position::Committed(Committed {
+                        offset: log.start.offset,
+                        leader_epoch: None,
+                        metadata: String::new(),
+                    });
+                }
+            }
+        }
+    }
+
+    /// The hold of a group in this poll.
+    pub fn hold_of(&self, group: &str) -> Option<&Hold> {
+        self.holds.as_ref()?.get(group)
     }
 
     /// Why such a poll lacks retentions or records, beside a missing right.

@@ -154,6 +154,7 @@ fn lane(reader: &Reader, one: &model::Lane, earlier: Option<Earlier<'_>>, now_ms
             _ => one.lag.first().map_or(Lag::Unknown(why_no_lag(one)), behind),
         },
         loss: if has_lost { When::At(now_ms) } else { reaches(reader, one, Loss::Records, earlier, now_ms) },
+        margin_ms: None,
         unknown_limit: one.has_unknown_margin.then_some(Why::NoLimits),
         has_lost,
         has_retention: one.margins.iter().any(|margin| margin.loses == Loss::Records),

@@ -103,6 +103,8 @@ pub enum Why {
     TooMany,
     /// The system does not tell.
     NotTold,
+    /// Compaction may remove a tombstone before the reader gets there.
+    Tombstones,
     /// The reader has no position within the log.
     NoPosition,
     /// It takes more polls to measure the rates.
@@ -117,6 +119,7 @@ impl Why {
             Self::NoLimits => ("no-limits", "the limits of retention could not be read"),
             Self::NoRecord => ("no-record", "the next record was not fetched"),
             Self::TooMany => ("too-many", "too many partitions are watched"),
+            Self::Tombstones => ("tombstones", "compaction may remove unread tombstones"),
             Self::NotTold => ("not-told", "the system does not tell"),
             Self::NoPosition => ("no-position", "there is no position within the log"),
             Self::NoRates => ("no-rates", "the rates are not measured yet"),
@@ -274,6 +277,10 @@ pub struct Lane {
     pub lag: Lag,
     /// See [`ReaderStatus::loss`].
     pub loss: When,
+    /// For a Kafka group: the time until retention may delete its next record, in the last quarter and the last day of that retention.
+    /// It needs no rates, and is `None` if those show that the group reads in time.
+    #[serde(skip)]
+    pub margin_ms: Option<i64>,
     /// Why another limit may be reached sooner.
     pub unknown_limit: Option<Why>,
     /// See [`ReaderStatus::has_lost`].

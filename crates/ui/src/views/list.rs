@@ -188,7 +188,7 @@ fn finding(line: &Line<'_>, now_ms: i64) -> Markup {
             span.unknown title=[&line.row.unknown] {
                 @if line.row.unknown.is_none() || age_ms > 10_000 { "no answer for " (words::span(age_ms)) } @else { "not all known" }
             }
-        } @else if let Some(finding) = line.finding() {
+        } @else if let Some(finding) = line.finding().filter(|one| one.severity > Severity::Notice || line.health(now_ms) > Health::AtRisk) {
             span class={ "chip " (words::severity(finding.severity)) } title=(finding.message) { (words::rule(finding.rule)) }
             @let others = line.findings.into_iter().flatten().filter(|one| one.rule != finding.rule);
             @let others = others.map(|one| one.rule).collect::<std::collections::BTreeSet<_>>().len();

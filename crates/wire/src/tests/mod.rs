@@ -142,6 +142,7 @@ cases! {
     describe_servers: DescribeServersRequest, DescribeServersResponse;
     describe_suspect_commits: DescribeSuspectCommitsRequest, DescribeSuspectCommitsResponse;
     acknowledge_skips: AcknowledgeSkipsRequest, AcknowledgeSkipsResponse;
+    describe_holds: DescribeHoldsRequest, DescribeHoldsResponse;
     read_history: ReadHistoryRequest, ReadHistoryResponse;
     streams_group_describe: StreamsGroupDescribeRequest, StreamsGroupDescribeResponse;
 }

@@ -5,7 +5,7 @@ use std::fmt;
 
 use milepost_client::{ClientError, Cluster};
 use milepost_kafka_admin::{GroupFacts, Position};
-use milepost_metrics::{Label, Metric, Page};
+use milepost_metrics::{Label, Metric, Page, Value};
 use milepost_ops::monitor::{Monitor, ReaderStatus, Why};
 
 const LOSS: Metric = Metric::gauge(
@@ -13,12 +13,17 @@ const LOSS: Metric = Metric::gauge(
     &["system", "reader"],
     "Time until the system may delete an unread record, if the reader goes on as now.",
 );
+const TIME_LAG: Metric = Metric::gauge(
+    "milepost_reader_time_lag_seconds",
+    &["system", "reader"],
+    "How long the oldest unread record has waited, at least.",
+);
 const UNKNOWN: Metric = Metric::gauge(
     "milepost_readers_loss_unknown",
     &["system", "reason"],
     "Readers that may have unread records, and for which that time is unknown in some partition.",
 );
-/// The most readers with such a series. Those that lose records first have one.
+/// The most readers with such a series. Those that lose records first, or are furthest behind, have one.
 const LOSSES_MAX: usize = 1_000;
 /// The most partitions whose rates the exporter keeps, about 40 MiB. A group takes as much memory as so many more.
 const PARTITIONS_MAX: usize = 100_000;
@@ -29,6 +34,7 @@ const PARTITIONS_PER_GROUP: usize = 12;
 pub(super) struct Statuses {
     /// Milliseconds, system and reader.
     losses: BTreeSet<(i64, &'static str, String)>,
+    time_lags: BTreeSet<(i64, &'static str, String)>,
     unknown: BTreeMap<(&'static str, Why), usize>,
     /// How many partitions the monitor has got.
     partitions: usize,
@@ -42,7 +48,8 @@ impl Statuses {
         cluster: &mut Cluster,
         groups: &[GroupFacts],
     ) -> Result<(), ClientError> {
-        let mut watched = Vec::new();
+        let (mut watched, mut groups) = (Vec::new(), groups.to_vec());
+        monitor.place_protected(cluster, &mut groups);
         for group in groups {
             let placed = || group.partitions.iter().filter(|one| one.position != Position::Never);
             let may_lag = group.unknown.is_some() || placed().any(|one| one.lag().behind() != Some(0));
@@ -53,7 +60,7 @@ impl Statuses {
             let partitions = self.partitions + PARTITIONS_PER_GROUP + placed().count();
             if partitions <= PARTITIONS_MAX && (may_lag || stays()) {
                 self.partitions = partitions;
-                watched.push(GroupFacts { partitions: placed().cloned().collect(), ..group.clone() });
+                watched.push(GroupFacts { partitions: placed().cloned().collect(), ..group });
             } else if may_lag {
                 *self.unknown.entry(("kafka", Why::TooMany)).or_default() += 1;
             }
@@ -73,19 +80,18 @@ impl Statuses {
         if self.losses.len() > LOSSES_MAX {
             self.losses.pop_last();
         }
+        self.time_lags.extend(status.time_lag_ms.get().map(|ms| (ms, system, reader.to_string())));
+        if self.time_lags.len() > LOSSES_MAX {
+            self.time_lags.pop_first();
+        }
         if let Some(why) = status.unknown_loss() {
             *self.unknown.entry((system, why)).or_default() += 1;
         }
     }
 
     pub(super) fn write(&self, page: &mut Page<'_>, series_max: usize) -> fmt::Result {
-        let losses = self.losses.iter().take(series_max);
-        page.write(
-            &LOSS,
-            losses.map(|(ms, system, reader)| {
-                ([*system, reader].map(Label::from), (*ms as f64 / 1000.0).into())
-            }),
-        )?;
+        page.write(&LOSS, self.losses.iter().take(series_max).map(series))?;
+        page.write(&TIME_LAG, self.time_lags.iter().rev().take(series_max).map(series))?;
         page.write(
             &UNKNOWN,
             self.unknown
@@ -93,4 +99,8 @@ impl Statuses {
                 .map(|((system, why), count)| ([*system, why.texts().0].map(Label::from), (*count).into())),
         )
     }
+}
+
+fn series<'a>((ms, system, reader): &'a (i64, &'static str, String)) -> ([Label<'a>; 2], Value) {
+    ([*system, reader].map(Label::from), (*ms as f64 / 1000.0).into())
 }

@@ -38,9 +38,9 @@ pub(super) struct ChangeFlags {
     #[command(flatten)]
     recorded: RecordedFlags,
     #[command(flatten)]
-    report: ReportFlags,
+    pub(super) report: ReportFlags,
     #[command(flatten)]
-    cluster: ClusterFlags,
+    pub(super) cluster: ClusterFlags,
 }
 
 impl ChangeFlags {
@@ -142,6 +142,7 @@ impl ChangeFlags {
                 format!("Delete {} groups and their committed offsets?", all.len())
             }
             (Document::Retention(_), _) => format!("Shorten the retention of {names}?"),
+            (Document::Protection(_), _) => format!("Change the protection of {names}?"),
             (Document::Keepers(_), _) => format!(
                 "Release {names}? Its move can then no longer be undone, and the records that only it holds are deleted."
             ),

@@ -14,6 +14,7 @@ mod metadata_view;
 mod operations;
 mod peek;
 mod plan_view;
+mod protect;
 mod readers;
 mod reset;
 mod retention;
@@ -28,6 +29,7 @@ mod watch;
 mod words;
 
 use clap::Subcommand;
+use milepost_kafka_admin::snapshot::Snapshot;
 
 use super::config;
 use crate::failure::Failure;
@@ -75,6 +77,8 @@ pub(crate) enum Group {
     Operations(operations::Operations),
     /// Restore deleted offsets only where the group has none
     Undelete(undelete::Undelete),
+    /// Keep a group from losing its offsets or unread records
+    Protect(protect::Protect),
     /// Show or set how long the offsets of a group are kept
     Retention(retention::GroupRetention),
     /// Show or change the settings of a group
@@ -109,6 +113,7 @@ pub(crate) fn run(group: &mut Group) -> Result<(), Failure> {
         Group::Operations(operations) => operations::run(operations),
         Group::Undelete(undelete) => undelete::run(undelete),
         Group::Retention(retention) => retention::run(retention),
+        Group::Protect(protect) => protect::run(protect),
         Group::Config(command) => config::of_group(command),
         Group::Snapshot(verb) => snapshot::run(verb),
         Group::Export(export) => transfer::run_export(export),

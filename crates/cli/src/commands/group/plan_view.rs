@@ -1,12 +1,14 @@
 //! Shows plans and their results.
 
+use milepost_doctor::size;
 use milepost_kafka_admin::target::write_time;
 use milepost_kafka_admin::{counted, shown_name};
 use milepost_model::Timestamp;
 use milepost_ops::change::{Document, Outcome, Prepared};
+use milepost_ops::documents::group_protect::Protection;
 use milepost_ops::log::State;
 
-use super::words;
+use super::{protect, words};
 use crate::documents::group_delete::{self, Deletion};
 use crate::documents::group_retention::GroupRetention;
 use crate::documents::offset_change::{Change, Group, OffsetChange, Partition, Written};
@@ -160,12 +162,24 @@ fn retention(minutes: i32) -> Cell {
     if minutes < 0 { "never".into() } else { words::duration(i64::from(minutes) * 60_000).into() }
 }
 
+pub(super) const PROTECTIONS: &[Column<Protection>] = &[
+    Column::new("GROUP", |row| Cell::name(&row.group)),
+    Column::new("PROTECTED-IN", |row| if_protected(row, row.topics.join(","))),
+    Column::new("HELD", |row| if_protected(row, size(row.held_bytes))),
+    Column::new("LIMIT", |row| if_protected(row, size(row.max_bytes))),
+];
+
+fn if_protected(row: &Protection, text: String) -> Cell {
+    Cell::or_dash((!row.topics.is_empty()).then_some(text))
+}
+
 pub(super) fn check_columns(report: &ReportFlags, document: &Document) -> Result<(), Failure> {
     match document {
         Document::Offsets(_) => report.check_columns(PartitionRow::COLUMNS),
         Document::Moves(_) => report.check_columns(STEPS),
         Document::Deletions(_) => report.check_columns(DELETIONS),
         Document::Keepers(_) => report.check_columns(KEEPERS),
+        Document::Protection(_) => report.check_columns(PROTECTIONS),
         Document::Retention(_) => report.check_columns(RETENTION),
     }
 }
@@ -178,6 +192,7 @@ fn show(report: &ReportFlags, document: &Document, if_empty: IfEmpty<'_>) -> Res
         Document::Moves(plan) => report.show(plan, STEPS, plan.steps(), if_empty),
         Document::Deletions(plan) => report.show(plan, DELETIONS, &plan.groups, if_empty),
         Document::Keepers(plan) => report.show(plan, KEEPERS, &plan.keepers, if_empty),
+        Document::Protection(plan) => report.show(plan, PROTECTIONS, &plan.groups, if_empty),
         Document::Retention(plan) => report.show(plan, RETENTION, [plan], if_empty),
     }
 }
@@ -214,7 +229,7 @@ pub(super) fn text(
         Document::Moves(plan) => moves(plan, palette),
         Document::Deletions(plan) => report::table(DELETIONS, &plan.groups, palette),
         // The question says it all.
-        Document::Keepers(_) | Document::Retention(_) => String::new(),
+        Document::Keepers(_) | Document::Retention(_) | Document::Protection(_) => String::new(),
     };
     Ok(if prepared.refusals().is_empty() { text + &forecasts(prepared)? } else { text })
 }
@@ -241,7 +256,7 @@ pub(super) fn show_outcome(report: &ReportFlags, outcome: &Outcome) -> Result<()
             ))
         }
         // It has no field for a failure.
-        Document::Retention(_) if outcome.state != State::Done => Ok(()),
+        Document::Retention(_) | Document::Protection(_) if outcome.state != State::Done => Ok(()),
         document => show(report, document, IfEmpty::Reported),
     }
 }

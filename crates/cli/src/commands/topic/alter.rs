@@ -1,14 +1,19 @@
 //! `milepost topic alter`.
 
 use clap::Args;
-use milepost_client::topics;
+use milepost_client::{Cluster, topics};
 use milepost_kafka_admin::counted;
 use milepost_kafka_admin::plan::add_partitions::{self, PartitionsPlan, Topic};
+use milepost_kafka_admin::shown_name;
+use milepost_ops::inspect::protection::unprotected_readers;
 
 use crate::cluster_flags::{ClusterFlags, Format};
 use crate::documents::topics::TopicAlter;
 use crate::failure::{Failure, say};
 use crate::{confirm, output};
+
+/// The most groups that the warning names.
+const GROUPS_SHOWN: usize = 50;
 
 /// The flags of `topic alter`.
 #[derive(Debug, Args)]
@@ -48,10 +53,10 @@ pub(super) fn run(alter: &Alter) -> Result<(), Failure> {
     }
     if alter.dry_run {
         topics::check_partitions(&mut cluster, &alter.name, alter.partitions)?;
-        warn(&plan);
+        warn(&mut cluster, &alter.name, &plan);
         return report(alter, &plan, Stage::Planned);
     }
-    warn(&plan);
+    warn(&mut cluster, &alter.name, &plan);
     if !alter.yes {
         let added = counted(plan.added(), "partition");
         let question = format!("Add {added} to the topic {}? They cannot be removed again.", alter.name);
@@ -61,8 +66,25 @@ pub(super) fn run(alter: &Alter) -> Result<(), Failure> {
     report(alter, &plan, Stage::Written)
 }
 
-/// Warns of the effect on records with keys.
-fn warn(plan: &PartitionsPlan) {
+/// Warns of the effect on groups, and on records with keys.
+fn warn(cluster: &mut Cluster, topic: &str, plan: &PartitionsPlan) {
+    let (groups, problem) =
+        unprotected_readers(cluster, topic).unwrap_or_else(|error| (Vec::new(), Some(error)));
+    if !groups.is_empty() {
+        let mut names: Vec<String> =
+            groups.iter().take(GROUPS_SHOWN).map(|name| shown_name(name).to_string()).collect();
+        names.extend(
+            (groups.len() > GROUPS_SHOWN).then(|| format!("and {} more", groups.len() - GROUPS_SHOWN)),
+        );
+        say(&format!(
+            "with auto.offset.reset=latest, these groups skip what is written to a new partition before they notice it: {}",
+            names.join(", ")
+        ));
+    }
+    if let Some(error) = problem {
+        say(&format!("cannot check all groups that may read {topic}: {error}"));
+    }
+
     say(&format!(
         "new records of about {}% of the keys will go to another partition than the old ones, so consumers may read \
          them out of order",

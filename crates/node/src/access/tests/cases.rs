@@ -24,6 +24,7 @@ use milepost_wire::messages::{
     describe_cluster::DescribeClusterRequest,
     describe_configs,
     describe_groups::DescribeGroupsRequest,
+    describe_holds::DescribeHoldsRequest,
     describe_log_dirs::DescribeLogDirsRequest,
     describe_producers,
     describe_quorum::DescribeQuorumRequest,
@@ -391,6 +392,7 @@ fn cluster() -> Vec<Case> {
         case(0, &AlterPartitionReassignmentsRequest::default(), &["Alter cluster"]),
         case(0, &ListPartitionReassignmentsRequest::default(), &["Describe cluster"]),
         case(0, &DescribeServersRequest::default(), &["Describe cluster"]),
+        case(0, &DescribeHoldsRequest::default(), &[]),
         case(0, &DescribeSuspectCommitsRequest { groups: vec!["g"] }, &["Describe group g"]),
         case(0, &ReadHistoryRequest { groups: Some(vec!["g"]), ..Default::default() }, &["Describe group g"]),
         case(

@@ -14,7 +14,16 @@ use super::{Authorizer, Server, cases, read};
 
 /// The errors of Kafka 4.4 in the answers to `cases`.
 const TOLD: &[(&[ErrorCode], &[ApiKey])] = &[
-    (&[], &[ApiKey::ApiVersions, ApiKey::DescribeCluster, ApiKey::ListGroups, ApiKey::ListTransactions]),
+    (
+        &[],
+        &[
+            ApiKey::ApiVersions,
+            ApiKey::DescribeCluster,
+            ApiKey::DescribeHolds,
+            ApiKey::ListGroups,
+            ApiKey::ListTransactions,
+        ],
+    ),
     (
         &[TOPIC],
         &[

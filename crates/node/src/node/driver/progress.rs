@@ -9,6 +9,7 @@ use super::answers::{pass_markers, release_answers};
 use super::ending::end_ownership;
 use crate::node::{Node, Phase};
 use crate::owner::cluster_topics::follow_metadata;
+use crate::owner::holding::Holding;
 use crate::owner::topic_logs::Opened;
 use crate::schedule::budgets::Budgets;
 use crate::schedule::disk::{Edge, GivenUp, RefusalScope};
@@ -24,7 +25,13 @@ pub(super) fn complete(
     done: &mut dyn FnMut(&'static str),
 ) {
     let Some(owned) = &mut node.ownership else { return };
-    let progress = owned.logs.poll_within(now, &mut budgets.upkeep);
+    let mut holding = Holding {
+        image: owned.metadata.image(),
+        shards: &owned.shards,
+        held: &mut owned.held,
+        is_on_disk: node.placement.me().is_none(),
+    };
+    let progress = owned.logs.poll_holding(now, &mut budgets.upkeep, Some(&mut holding));
     owned.round_times.note_polled(&owned.logs, clock);
     done("writing segments and checkpoints");
     match progress.ended {

@@ -18,10 +18,10 @@ use crate::cluster::placement::Placement;
 use crate::connections::table::Connections;
 use crate::fetch_sessions::FetchSessions;
 use crate::history::follower::History;
-use crate::logins;
-use crate::logins::LoginCounts;
+use crate::logins::{self, LoginCounts};
 use crate::node::state::{Ownership, Stopping};
 use crate::node::{Node, Phase};
+use crate::owner::holding::HeldBytes;
 use crate::owner::markers::MarkerWrites;
 use crate::owner::memory::MemoryLog;
 use crate::owner::opening::{LogOpener, OpenedLogs, StartError};
@@ -140,6 +140,7 @@ fn lead(node: &mut Node, opened: OpenedLogs, now: Now) -> Result<(), StartError>
     };
     let mut owned = Ownership {
         logs,
+        held: HeldBytes::default(),
         round_times: RoundTimes::default(),
         metadata,
         history: History::new(shards.groups(), hash_key),

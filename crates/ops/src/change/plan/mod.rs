@@ -11,6 +11,7 @@ mod undo;
 
 use milepost_kafka_admin::plan::delete_offsets::{self, Gone, Unsubscribed};
 
+use super::protection::ProtectionChange;
 use crate::change::retention::RetentionChange;
 use crate::change::{Options, Prepared, Request};
 use crate::log::Kind;
@@ -37,6 +38,10 @@ pub fn plan(session: &Session, request: Request, options: &Options) -> Result<Pr
         }
         Request::Retention { group, own } => {
             Ok(Prepared::new(session, options, Kind::Retention, RetentionChange::plan(session, &group, own)?))
+        }
+        Request::Protect(protect) => {
+            check_new_name(&protect.group)?;
+            Ok(Prepared::new(session, options, Kind::Protect, ProtectionChange::plan(session, &protect)?))
         }
         Request::Delete(selection) => delete::plan(session, &selection, options),
     }

@@ -65,7 +65,7 @@ fn a_failed_refresh_keeps_the_figures_and_the_next_one_waits() {
     let status = played.state.refreshes.status(played.now).text;
     assert!(!status.contains("refused"), "{status}");
     let billing = &played.state.watched.groups()["billing"].figures;
-    assert_eq!(billing.consumption.map(f64::round), Some(17.0), "600 records in 36 seconds");
+    assert_eq!(billing.consumption.map(f64::round), Some(9.0), "300 records between the last two commits");
 }
 
 #[test]

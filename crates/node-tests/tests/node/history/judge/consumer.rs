@@ -75,6 +75,7 @@ pub(super) struct Consumer {
     pub(super) lanes: [Lane; 3],
     pub(super) members: Members,
     pub(super) is_running: bool,
+    pub(super) has_passed_a_gap: bool,
     member: Option<(String, i32)>,
     runs: usize,
 }
@@ -94,6 +95,7 @@ impl Consumer {
             lanes: Default::default(),
             members: Members::Never,
             is_running: false,
+            has_passed_a_gap: false,
             member: None,
             runs: 0,
         }
@@ -192,6 +194,7 @@ impl Consumer {
         let found =
             batches(&frame).inspect_err(|code| assert_eq!(*code, ErrorCode::OffsetOutOfRange)).ok()?;
         let end = found.last().expect("the log has more").next_offset().0;
+        self.has_passed_a_gap |= found[0].base_offset().0 > offset;
         self.lanes[partition].fetched.extend(offset..end);
         Some(end)
     }

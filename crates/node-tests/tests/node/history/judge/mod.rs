@@ -3,6 +3,7 @@
 //! `SKIP_SEEDS=10000` plays more seeds.
 
 mod consumer;
+mod findings;
 mod topic;
 mod watcher;
 mod world;
@@ -98,6 +99,9 @@ fn judge(world: &World, view: View, history: &History, noticed: &mut Noticed) ->
                     ));
                 }
             }
+            if let Some(why) = skips.iter().find_map(|skip| findings::untruth(skip, lane, log)) {
+                return failed(why);
+            }
             for (offset, miss) in lane.missed.iter().filter(|(offset, _)| log.records.contains(offset)) {
                 if skips.iter().any(|skip| skip.offsets.contains(&Offset(*offset))) {
                     *noticed.entry((view, miss.cause)).or_default() += 1;
@@ -118,9 +122,10 @@ fn judge(world: &World, view: View, history: &History, noticed: &mut Noticed) ->
 #[test]
 fn each_reported_skip_is_true_and_each_visible_one_is_reported() {
     let seeds = std::env::var("SKIP_SEEDS").map_or(200, |text| text.parse().expect("a number"));
-    let (mut noticed, mut failures) = (Noticed::new(), Vec::new());
+    let (mut noticed, mut failures, mut has_gaps) = (Noticed::new(), Vec::new(), false);
     for seed in 0..seeds {
         let mut world = World::play(seed);
+        has_gaps |= world.consumers.iter().any(|one| one.has_passed_a_gap);
         let [following, polling] = world.watchers.each_ref().map(watcher::Watcher::history);
         for (view, history) in [
             (View::Server, super::history(&mut world.broker)),
@@ -135,6 +140,7 @@ fn each_reported_skip_is_true_and_each_visible_one_is_reported() {
         }
     }
     assert!(failures.is_empty(), "{}", failures.join("\n"));
+    assert!(has_gaps, "compaction never left a gap before a consumer");
     // Only the server sees a seek.
     assert!(noticed.len() >= 16 && noticed.contains_key(&(View::Server, Cause::Seek)), "{noticed:?}");
 }

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use milepost_batch::BatchView;
+use milepost_batch::{BatchBuilder, BatchOptions, BatchView};
+use milepost_model::{Offset, ProducerEpoch, ProducerId, ProducerIdentity};
 use milepost_wire::ErrorCode;
 use milepost_wire::messages::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
 use milepost_wire::messages::delete_records::{
@@ -10,8 +11,8 @@ use milepost_wire::messages::delete_records::{
 };
 use milepost_wire::messages::fetch::FetchResponse;
 
-use crate::node::harness::{Broker, Frame, batch};
-use crate::node::transacting::{end, init, transactional_batch};
+use crate::node::harness::{Broker, Frame};
+use crate::node::transacting::{end, init};
 
 #[derive(Default)]
 pub(super) struct Log {
@@ -26,10 +27,22 @@ pub(super) struct Log {
 impl Log {
     /// Writes two records, perhaps in a transaction that commits or aborts.
     pub(super) fn write(&mut self, broker: &mut Broker, partition: usize, commits: Option<bool>) {
-        let (values, index) = (["a", "b"], partition as i32);
+        let (now, key, index) = (broker.now().wall, [(self.end % 3) as u8], partition as i32);
+        let batch = |options| {
+            let mut builder = BatchBuilder::new(options);
+            (0..2).for_each(|_| builder.append(now, Some(&key), Some(b"a"), &[]).unwrap());
+            builder.build(Offset(0))
+        };
         if let Some(commits) = commits {
             let producer = init(broker, 5, "tx").unwrap();
-            let bytes = transactional_batch(producer, 0, &values);
+            let identity =
+                ProducerIdentity { id: ProducerId(producer.id), epoch: ProducerEpoch(producer.epoch) };
+            let bytes = batch(BatchOptions {
+                producer: Some(identity),
+                base_sequence: Some(0),
+                transactional: true,
+                ..BatchOptions::default()
+            });
             let request = milepost_wire::messages::produce::ProduceRequest {
                 transactional_id: Some("tx"),
                 ..crate::node::harness::produce_request("t", index, &bytes)
@@ -37,7 +50,7 @@ impl Log {
             broker.ask(12, &request);
             end(broker, 5, producer, commits).unwrap();
         } else {
-            assert_eq!(broker.produce("t", index, &batch(&values)), Ok(self.end));
+            assert_eq!(broker.produce("t", index, &batch(BatchOptions::default())), Ok(self.end));
         }
         self.filled_ms.get_or_insert(broker.now().wall.0);
         self.records.extend((self.end..self.end + 2).filter(|_| commits != Some(false)));

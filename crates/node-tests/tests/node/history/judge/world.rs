@@ -32,8 +32,15 @@ pub(super) struct World {
 
 impl World {
     pub(super) fn play(seed: u64) -> Self {
-        let mut broker =
-            started(&["offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1"]);
+        let compaction: &[&str] = if seed.is_multiple_of(4) {
+            &["log.cleanup.policy=compact,delete", "log.roll.ms=10000", "log.cleaner.min.cleanable.ratio=0"]
+        } else {
+            &[]
+        };
+        let mut broker = started(
+            &[&["offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1"], compaction]
+                .concat(),
+        );
         find_coordinator(&mut broker);
         let mut world = Self {
             broker,

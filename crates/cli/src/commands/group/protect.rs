@@ -1,0 +1,89 @@
+//! `milepost group protect`.
+
+use super::plan_view::PROTECTIONS;
+use clap::Args;
+use milepost_doctor::size;
+use milepost_ops::change::{self, Request};
+use milepost_ops::documents::group_protect::Protection;
+use milepost_ops::inspect::protection::protected;
+
+use super::change::ChangeFlags;
+use super::readers::MoveFlags;
+use crate::failure::Failure;
+use crate::report::IfEmpty;
+use crate::table::{Cell, Column};
+
+const EXAMPLE: &str = "Example: milepost group protect billing --max-bytes 20GB";
+
+const HELP: &str = "\
+Only milepost's server can protect a group. Its offsets then never expire, it starts at the beginning of a partition in which it has no \
+offset, and retention keeps what it has not read, up to --max-bytes. A nearly full disk and an explicit deletion of records win.
+
+The protection belongs to the name of the group, and stays when the group is deleted. Run the command again when the group reads another topic.";
+
+/// The flags of `group protect`.
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLE, after_long_help = format!("{HELP}\n\n{EXAMPLE}"))]
+pub(crate) struct Protect {
+    /// Group; omit it to list the protected groups
+    group: Option<String>,
+    /// Topic to add or remove [default: all of the group]
+    ///
+    /// Can be given several times.
+    #[arg(long = "topic", short, value_name = "TOPIC", requires = "group")]
+    topics: Vec<String>,
+    /// The most to keep past retention, such as 500MB or 2GiB
+    ///
+    /// It counts for all topics of the group together. The default is milepost.hold.bytes of the server.
+    #[arg(long, value_name = "SIZE", value_parser = parse_size, requires = "group")]
+    max_bytes: Option<i64>,
+    /// End the protection
+    #[arg(long, requires = "group", conflicts_with = "max_bytes")]
+    off: bool,
+    #[command(flatten)]
+    change: ChangeFlags,
+}
+
+fn parse_size(text: &str) -> Result<i64, &'static str> {
+    let (number, unit) = text.split_at(text.find(|one: char| !one.is_ascii_digit()).unwrap_or(text.len()));
+    let power = |units: [&str; 5], base: i64| {
+        (0..)
+            .zip(units)
+            .find(|(_, name)| name.eq_ignore_ascii_case(unit.trim()))
+            .map(|(power, _)| base.pow(power))
+    };
+    let factor = power(["", "kB", "MB", "GB", "TB"], 1000).or(power(["B", "KiB", "MiB", "GiB", "TiB"], 1024));
+    factor
+        .and_then(|factor| factor.checked_mul(number.parse().ok()?))
+        .ok_or("expected a whole number of bytes, or one with a unit, such as 500MB or 2GiB")
+}
+
+pub(super) fn run(command: &Protect) -> Result<(), Failure> {
+    let Some(group) = command.group.clone() else {
+        let all = protected(&command.change.cluster.session()?)?;
+        return command.change.report.show(
+            &all,
+            PROTECTIONS,
+            &all.groups,
+            IfEmpty::Say("no group is protected"),
+        );
+    };
+    let request = change::Protect {
+        group,
+        topics: command.topics.clone(),
+        max_bytes: command.max_bytes,
+        is_off: command.off,
+    };
+    command.change.run(Request::Protect(request), &[], &MoveFlags::default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::parse_size;
+
+    #[test]
+    fn a_size_has_a_decimal_or_binary_unit() {
+        assert_eq!(["0", "7", "2kb", "2 GiB"].map(parse_size), [0, 7, 2_000, 2 << 30].map(Ok));
+        assert!(["", "GB", "-1", "1.5GB", "2G", "9999999TiB"].map(parse_size).iter().all(Result::is_err));
+    }
+}

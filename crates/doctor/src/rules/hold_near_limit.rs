@@ -1,0 +1,41 @@
+//! The hold of a protected group may soon give records up.
+
+use super::{Hit, Rule};
+use crate::facts::Facts;
+use crate::finding::{Command, Fix, Severity};
+use crate::info::{Need, RuleInfo};
+use crate::words::size;
+
+pub(super) const RULE: Rule = Rule {
+    info: RuleInfo {
+        id: "hold-near-limit",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: Some(Need::MilepostServer),
+        finds: "retention waits for a [protected group](../protection.md), and its unread segments have 80% of the limit, or the disk is nearly full",
+        why: "at its limit a hold gives records up, and a consumer whose next record is gone may skip all others too",
+        fix: "let the group read, raise the limit with `milepost group protect --max-bytes`, or free space",
+    },
+    check,
+};
+
+fn check(facts: &Facts) -> Vec<Hit> {
+    super::groups(facts, |group| {
+        let hold = group.hold.as_ref().filter(|hold| hold.held_bytes > 0)?;
+        let (held, unread, limit) = (size(hold.held_bytes), size(hold.unread_bytes), size(hold.max_bytes));
+        if hold.is_disk_low {
+            return Some((
+                format!("it holds {held} past retention, but the disk is nearly full"),
+                Fix::ByHand("let the group read, or free space on the disk".to_owned()),
+            ));
+        }
+        let raise = Command::new("group protect", &[&group.group])
+            .with("--max-bytes", hold.unread_bytes.saturating_mul(2).to_string());
+        (hold.unread_bytes >= hold.max_bytes / 5 * 4).then(|| {
+            (
+                format!("it has {unread} to read, and holds {held} past retention; the limit is {limit}"),
+                raise.into(),
+            )
+        })
+    })
+}

@@ -1,0 +1,39 @@
+//! The log was truncated below a committed offset, and has grown beyond it again.
+
+use super::{Hit, Rule};
+use crate::facts::Facts;
+use crate::finding::{Command, Severity};
+use crate::info::RuleInfo;
+use crate::words::counted;
+
+pub(super) const RULE: Rule = Rule {
+    info: RuleInfo {
+        id: "truncated-log",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: None,
+        finds: "a group without members has committed an offset after the end of its leader epoch; a client that commits an outdated epoch causes that too",
+        why: "the log has other records at the last offsets that the group has read; a client that does not check leader epochs skips them",
+        fix: "if the log was truncated, for example by an unclean election, move the group to the end of that epoch",
+    },
+    check,
+};
+
+fn check(facts: &Facts) -> Vec<Hit> {
+    super::partitions(facts, |group, one| {
+        let (end, offset) =
+            (*Some(&group.diverged).filter(|all| !all.is_empty())?.get(&one.name())?, one.committed()?);
+        let records = counted(offset.0 - end.0, "record");
+        let message = format!(
+            "may skip up to {records} of {}: the offset {offset} was committed with a leader epoch that ends at {end}",
+            one.name()
+        );
+        Some((
+            message,
+            super::moving(
+                group,
+                Command::new("group reset", &[&group.group, &end.to_string()]).of_topic(one.name()),
+            ),
+        ))
+    })
+}

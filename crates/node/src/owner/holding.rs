@@ -1,0 +1,124 @@
+//! Makes retention wait for protected groups. Each check counts anew, so nothing is stored and a takeover changes nothing.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use milepost_log::{Device, Holds, PartitionLog};
+use milepost_metadata::MetadataImage;
+use milepost_model::Offset;
+
+use super::shards::Shards;
+
+/// Holds leave a twentieth of the disk free, but no more than this.
+const RESERVE_BYTES_MAX: u64 = 4_000_000_000;
+
+/// By how many bytes the free space is below so many reserves.
+pub(super) fn shortage_bytes(device: &Device, reserves: u64) -> u64 {
+    let known = device.total_bytes.zip(device.usable_bytes);
+    known.map_or(0, |(total, usable)| (reserves * (total / 20).min(RESERVE_BYTES_MAX)).saturating_sub(usable))
+}
+
+/// The sums of the present check of retention.
+#[derive(Default)]
+pub(crate) struct HeldBytes {
+    by_group: BTreeMap<Arc<str>, u64>,
+    /// What the disk still needs.
+    to_free: u64,
+    is_disk_short: bool,
+}
+
+/// The holds during one poll of the logs.
+pub(crate) struct Holding<'a> {
+    pub(crate) image: &'a MetadataImage,
+    pub(crate) shards: &'a Shards,
+    pub(crate) held: &'a mut HeldBytes,
+    /// In a cluster the disk is only a cache.
+    pub(crate) is_on_disk: bool,
+}
+
+impl Holds for Holding<'_> {
+    fn begin_check(&mut self, device: &Device) {
+        let shortage = if self.is_on_disk { shortage_bytes(device, 1) } else { 0 };
+        // The first check frees only what nobody holds, which may suffice.
+        let to_free = if self.held.is_disk_short { shortage } else { 0 };
+        *self.held = HeldBytes { by_group: BTreeMap::new(), to_free, is_disk_short: shortage > 0 };
+    }
+
+    fn removable(&mut self, log: &PartitionLog, expired: Offset) -> Offset {
+        let (start, index) = (log.log_start_offset(), log.id().partition);
+        let Some(topic) = self.image.topic_by_id(log.id().topic).map(|topic| &topic.name) else {
+            return expired;
+        };
+        let after = |offset: Offset| {
+            log.extents().filter(move |(range, _)| offset.max(start) < range.end && range.end <= expired)
+        };
+        let (mut end, mut positions) = (expired, Vec::new());
+        for (group, hold) in
+            self.shards.groups().metadata().holds().filter(|(_, hold)| hold.topics.contains(topic))
+        {
+            // Its position is not loaded yet.
+            let Some(shard) = self.shards.of_group(group) else {
+                end = start;
+                continue;
+            };
+            let position = shard.committed_offset(group, topic, index).unwrap_or(start).max(start);
+            let used = self.held.by_group.entry(Arc::clone(group)).or_default();
+            let wanted: u64 = after(position).map(|(_, bytes)| bytes).sum();
+            let (first, dropped) =
+                drop_oldest(after(position), (*used + wanted).saturating_sub(hold.max_bytes));
+            let before = std::mem::replace(used, *used + wanted - dropped);
+            if (before..*used).contains(&(hold.max_bytes / 5 * 4)) {
+                tracing::warn!(
+                    "the hold of the group {group:?} is 80% full; let the group read, or raise the limit with `milepost group protect`"
+                );
+            }
+            end = end.min(first.unwrap_or(expired));
+            positions.push((group, position));
+        }
+        let (first, freed) = drop_oldest(after(start), self.held.to_free);
+        self.held.to_free = self.held.to_free.saturating_sub(freed);
+        let for_disk = first.unwrap_or(expired);
+        let (end, why) =
+            if for_disk > end { (for_disk, "the disk is nearly full") } else { (end, "its hold is full") };
+        for (group, position) in positions.into_iter().filter(|(_, position)| *position < end) {
+            let last = end.plus(-1);
+            tracing::warn!(
+                "retention deletes the offsets {position} to {last} of {topic}:{index} ahead of the protected group {group:?}: {why}"
+            );
+        }
+        end
+    }
+}
+
+/// Passes over segments until they have so many bytes. Returns where the next one begins, and their bytes.
+fn drop_oldest(segments: impl Iterator<Item = (Range<Offset>, u64)>, bytes: u64) -> (Option<Offset>, u64) {
+    let mut dropped = 0;
+    for (offsets, size) in segments {
+        if dropped >= bytes {
+            return (Some(offsets.start), dropped);
+        }
+        dropped += size;
+    }
+    (None, dropped)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Device, Offset, drop_oldest, shortage_bytes};
+
+    #[test]
+    fn a_nearly_full_disk_takes_only_the_oldest_segments_that_it_needs() {
+        let kept_from = |usable_bytes| {
+            let shortage =
+                shortage_bytes(&Device { total_bytes: Some(1_000), usable_bytes, ..Device::default() }, 1);
+            drop_oldest((0..3).map(|base| (Offset(base)..Offset(base + 1), 10)), shortage)
+                .0
+                .map(|offset| offset.0)
+        };
+        assert_eq!(
+            [None, Some(50), Some(49), Some(30), Some(0)].map(kept_from),
+            [Some(0), Some(0), Some(1), Some(2), None]
+        );
+    }
+}

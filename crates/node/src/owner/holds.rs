@@ -1,0 +1,135 @@
+//! What handlers see of protected groups.
+
+use milepost_config::{Values, broker_setting};
+use milepost_groups::Hold;
+use milepost_log::{LogSet, PartitionLog};
+use milepost_metadata::MetadataLog;
+use milepost_model::{Offset, Timestamp};
+use milepost_wire::ErrorCode;
+use milepost_wire::messages::describe_holds::{DescribeHoldsResponse, DescribedHold, HeldTopic};
+
+use super::holding::shortage_bytes;
+use super::shards::Shards;
+use crate::access::{Access, GroupPermit};
+use crate::errors::Refusal;
+use crate::topics;
+
+/// Retention looks at each hold for each log.
+const HOLDS_MAX: usize = 1_000;
+/// After so many topics and partitions, an answer ends with the present group.
+const PAGE_ENTRIES_MAX: usize = 2_000;
+const CAP: &str = "milepost.holds.max.bytes";
+
+/// A view of the holds.
+#[derive(Clone, Copy)]
+pub(crate) struct HoldsView<'a> {
+    pub(crate) metadata: &'a MetadataLog,
+    pub(crate) logs: &'a LogSet,
+    pub(crate) shards: &'a Shards,
+    pub(crate) is_on_disk: bool,
+}
+
+impl<'a> HoldsView<'a> {
+    /// Where a group without an offset begins in a partition, if it is protected there.
+    pub(crate) fn start(self, group: &GroupPermit<'_>, topic: &str, index: i32) -> Option<Offset> {
+        self.shards.groups().metadata().hold_of(group.id())?.topics.get(topic)?;
+        let partition = topics::partition(self.metadata.image().topic(topic)?, index)?;
+        Some(self.logs.log(partition).map_or(Offset::ZERO, PartitionLog::log_start_offset))
+    }
+
+    /// Checks a new or larger hold against the cap. So no hold ever has to give way to another.
+    pub(crate) fn admit(self, group: &GroupPermit<'_>, hold: &Hold, values: &Values) -> Result<(), Refusal> {
+        let cap: u64 =
+            values.get(broker_setting(CAP)).0.trim().parse().expect("the value was checked when it was set");
+        let others = || self.shards.groups().metadata().holds().filter(|(other, _)| ***other != *group.id());
+        let (size, left) =
+            (hold.max_bytes, others().fold(cap, |left, (_, other)| left.saturating_sub(other.max_bytes)));
+        let (code, why) = if self.metadata.has_pending() {
+            (ErrorCode::NotController, "another change is in progress; try again".to_owned())
+        } else if size > left {
+            (
+                ErrorCode::InvalidConfig,
+                format!(
+                    "a hold of {size} bytes exceeds the {left} that are left of {CAP}; choose a smaller one, or raise that setting"
+                ),
+            )
+        } else if others().count() >= HOLDS_MAX {
+            (
+                ErrorCode::InvalidConfig,
+                format!(
+                    "{HOLDS_MAX} groups are protected, which is the limit; end the protection of one first"
+                ),
+            )
+        } else {
+            return Ok(());
+        };
+        Err(Refusal::with_message(code, why))
+    }
+
+    /// A page of the holds that the client may see.
+    pub(crate) fn describe(
+        self,
+        access: Access<'_, '_>,
+        after: &str,
+        now: Timestamp,
+    ) -> Result<DescribeHoldsResponse<'a>, ErrorCode> {
+        let (mut page, mut entries) = (DescribeHoldsResponse::default(), 0);
+        let all = self.shards.groups().metadata().holds();
+        for (group, hold) in all.filter(|(group, _)| ***group > *after && access.sees_group(group)) {
+            if entries >= PAGE_ENTRIES_MAX {
+                page.has_more = true;
+                break;
+            }
+            let shard = self.shards.of_group(group).ok_or(ErrorCode::CoordinatorLoadInProgress)?;
+            let mut described = DescribedHold {
+                group_id: group,
+                max_bytes: hold.max_bytes.cast_signed(),
+                ..DescribedHold::default()
+            };
+            for name in &hold.topics {
+                let mut held = HeldTopic { name, ..HeldTopic::default() };
+                let partitions = self
+                    .metadata
+                    .image()
+                    .topic(name)
+                    .into_iter()
+                    .flat_map(|topic| (0..).map_while(|index| topics::partition(topic, index)));
+                for log in partitions.filter_map(|id| self.logs.log(id)) {
+                    entries += 1;
+                    measure(
+                        log,
+                        shard.committed_offset(group, name, log.id().partition),
+                        now,
+                        &mut described,
+                        &mut held,
+                    );
+                }
+                entries += 1;
+                described.topics.extend(access.sees_topic(name).then_some(held));
+            }
+            page.holds.push(described);
+        }
+        page.is_disk_low =
+            !page.holds.is_empty() && self.is_on_disk && shortage_bytes(&self.logs.device(), 2) > 0;
+        Ok(page)
+    }
+}
+
+fn measure(
+    log: &PartitionLog,
+    committed: Option<Offset>,
+    now: Timestamp,
+    hold: &mut DescribedHold<'_>,
+    topic: &mut HeldTopic<'_>,
+) {
+    let Some(expired) = log.expired_before(now) else { return };
+    let position = committed.unwrap_or_default().max(log.log_start_offset());
+    for (offsets, bytes) in log.extents().filter(|(offsets, _)| position < offsets.end) {
+        hold.unread_bytes += bytes.cast_signed();
+        hold.spanned_offsets += offsets.end.0 - offsets.start.0;
+        if offsets.end <= expired {
+            topic.held_bytes += bytes.cast_signed();
+            topic.held_offsets += offsets.end.0 - offsets.start.max(position).0;
+        }
+    }
+}

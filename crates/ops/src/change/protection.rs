@@ -1,0 +1,230 @@
+//! The steps of a change to a group's protection. A smaller one lets retention delete records and offsets.
+
+use milepost_client::groups::{self, HOLD_BYTES, Held, Hold, PROTECTED_TOPICS};
+use milepost_client::settings::{self, Kind, Mode};
+use milepost_client::{ClientError, Cluster};
+use milepost_doctor::{counted, size};
+use milepost_kafka_admin::shown_name;
+use milepost_kafka_admin::snapshot::Header;
+use milepost_kafka_admin::snapshot::Scope;
+use milepost_kafka_admin::{GroupFacts, Reason, collect, gather};
+
+use super::request::Protect;
+use super::retention;
+use super::steps::{Capture, Document, Notice, Report, Steps};
+use crate::documents::group_protect::{GroupProtect, Protection};
+use crate::log::{State, Subject};
+use crate::pipeline::resolve_group;
+use crate::{Error, Session};
+
+pub(super) struct ProtectionChange {
+    session: Session,
+    cluster: Cluster,
+    subject: Subject,
+    /// Without topics if the group is not protected.
+    old: Hold,
+    new: Hold,
+    left_out: Vec<Error>,
+    is_risky: bool,
+    /// Whether offsets may expire at once.
+    may_expire: bool,
+    failure: Option<ClientError>,
+}
+
+impl ProtectionChange {
+    pub(super) fn plan(session: &Session, request: &Protect) -> Result<Self, Error> {
+        let (session, name) = resolve_group(session, &request.group)?;
+        let mut cluster = session.connect()?;
+        let old = read(&mut cluster, &name)?;
+        let group = gather::group(&mut cluster, &name)?;
+        let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
+        let subject = Subject { name, address: None, cluster_id, state: State::Started, lanes: Vec::new() };
+        let new = Hold { max_bytes: request.max_bytes.unwrap_or(old.max_bytes), ..old.clone() };
+        let mut change = Self {
+            session,
+            cluster,
+            subject,
+            old,
+            new,
+            left_out: Vec::new(),
+            is_risky: false,
+            may_expire: false,
+            failure: None,
+        };
+        if request.is_off {
+            change.remove(&request.topics)?;
+        } else {
+            change.add(&group, &request.topics)?;
+        }
+        change.alter(Mode::Check)?;
+        Ok(change)
+    }
+
+    fn add(&mut self, group: &GroupFacts, named: &[String]) -> Result<(), Error> {
+        self.session.fail(Vec::from_iter(group.unknown.clone().or(group.keeps_no_offsets())))?;
+        let mut topics =
+            if named.is_empty() { group.topics() } else { named.iter().map(String::as_str).collect() };
+        if topics.is_empty() && self.old.topics.is_empty() {
+            return Err(Error::Failed(format!(
+                "{}: the group has neither offsets nor subscriptions; check its name, or name its topics with --topic",
+                shown_name(&group.group)
+            )));
+        }
+        topics.retain(|topic| !self.old.topics.contains_key(*topic));
+        let committed = gather::committed(group);
+        for (topic, partitions) in
+            collect::partitions_of(&mut self.cluster, &topics.into_iter().map(str::to_owned).collect())?
+        {
+            // A change of nothing shows whether the user may alter the topic.
+            let allowed = settings::alter(&mut self.cluster, (Kind::Topic, &topic), &[], Mode::Check)
+                .map_err(Reason::from);
+            let partitions = match partitions.and_then(|partitions| allowed.map(|()| partitions)) {
+                Ok(partitions) => partitions,
+                Err(why) => {
+                    self.left_out.push(Error::Failed(format!("not protected in {topic}: {why}")));
+                    continue;
+                }
+            };
+            let logs = collect::logs(
+                &mut self.cluster,
+                partitions.into_iter().filter(|one| !committed.contains_key(one)),
+            )?;
+            let unbegun = logs
+                .into_values()
+                .map(|log| log.map(|log| log.end.offset.0 - log.start.offset.0))
+                .sum::<Result<i64, _>>()?;
+            if unbegun > 0 {
+                self.warn(&format!("where it has no offset in {topic}, it starts at the beginning, and reads up to {} that exist now", counted(unbegun, "record")));
+            }
+            self.new.topics.insert(topic, Held::default());
+        }
+        if self.new.topics.is_empty() {
+            return self.session.fail(std::mem::take(&mut self.left_out));
+        }
+        if self.new.max_bytes < self.old.max_bytes.min(self.old.unread_bytes) {
+            let (unread, held) = (size(self.old.unread_bytes), size(self.old.held().bytes));
+            self.warn(&format!("it has {unread} to read, of which {held} are past retention; retention deletes what exceeds the new limit"));
+        }
+        Ok(())
+    }
+
+    fn remove(&mut self, named: &[String]) -> Result<(), Error> {
+        if let Some(topic) = named.iter().find(|topic| !self.old.topics.contains_key(*topic)) {
+            return Err(Error::Failed(format!(
+                "{}: the group is not protected in {topic}; `milepost group protect` lists its topics",
+                shown_name(&self.subject.name)
+            )));
+        }
+        let removed: Vec<_> =
+            self.new.topics.extract_if(.., |topic, _| named.is_empty() || named.contains(topic)).collect();
+        for (topic, held) in removed {
+            self.warn(&match held.offsets {
+0 => format!("retention no longer waits for it in {topic}"),
+count => format!("retention deletes up to {} of {topic} ({}) at its next check, unless another group holds them", counted(count, "unread record"), size(held.bytes)),
+});
+        }
+        if self.new.topics.is_empty() && self.is_risky {
+            let earlier = groups::GroupRetention {
+                is_protected: false,
+                ..retention::read(&mut self.cluster, &self.subject.name)?
+            };
+            if let Some(danger) =
+                retention::danger(&self.session, &mut self.cluster, &self.subject.name, earlier.effective())?
+            {
+                self.warn(&format!("its offsets get their earlier retention back: {danger}"));
+                self.may_expire = true;
+            }
+        }
+        Ok(())
+    }
+
+    fn warn(&mut self, effect: &str) {
+        self.session.note(&format!("{}: {effect}", shown_name(&self.subject.name)));
+        self.is_risky = true;
+    }
+
+    fn alter(&mut self, mode: Mode) -> Result<(), ClientError> {
+        let (topics, bytes) = values(&self.new).unzip();
+        let changes = [(PROTECTED_TOPICS, topics.as_deref()), (HOLD_BYTES, bytes.as_deref())];
+        settings::alter(&mut self.cluster, (Kind::Group, &self.subject.name), &changes, mode)
+    }
+}
+
+impl Steps for ProtectionChange {
+    fn document(&self, report: &Report) -> Document {
+        Document::Protection(GroupProtect::new(
+            vec![Protection::new(&self.subject.name, &self.new)],
+            report.undo.clone(),
+        ))
+    }
+
+    fn subjects(&self) -> Vec<Subject> {
+        Vec::from_iter((values(&self.old) != values(&self.new)).then(|| self.subject.clone()))
+    }
+
+    fn is_harmless(&self) -> bool {
+        !self.is_risky
+    }
+
+    fn shortfalls(&self) -> Vec<Error> {
+        self.left_out.clone()
+    }
+
+    fn recheck(&mut self, _: bool) -> Result<(), Error> {
+        if values(&read(&mut self.cluster, &self.subject.name)?) == values(&self.old) {
+            return Ok(());
+        }
+        Err(Error::Failed("nothing was changed, because somebody else has changed the protection meanwhile; run the command again".to_owned()))
+    }
+
+    fn capture(&mut self, header: Header) -> Result<Option<Capture>, Error> {
+        let parts = [(self.subject.name.as_str(), Scope::Everything)];
+        self.may_expire
+            .then(|| super::groups::capture(&self.session, &mut self.cluster, header, &parts))
+            .transpose()
+    }
+
+    fn write(&mut self, _: &mut dyn FnMut(Notice)) {
+        self.failure = self.alter(Mode::Write).err();
+        self.subject.state = retention::state_after(self.failure.as_ref());
+    }
+
+    fn conclude(&mut self, state: State, report: &mut Report) {
+        report.errors.extend(self.left_out.drain(..).chain(self.failure.take().map(Error::from)));
+        if state != State::Done {
+            return;
+        }
+        match read(&mut self.cluster, &self.subject.name) {
+            Ok(hold) => self.new = hold,
+            Err(error) => report.errors.push(error),
+        }
+        if self.new.unread_bytes > self.new.max_bytes && self.new.max_bytes > 0 {
+            report.notes.push(format!("the segments that the group has not finished have {}, more than the hold keeps; raise --max-bytes", size(self.new.unread_bytes)));
+        }
+        report.notes.extend(
+            self.new
+                .is_disk_low
+                .then(|| "the disk of the server is nearly full, and holds give way to it".to_owned()),
+        );
+    }
+}
+
+/// The values of the two settings.
+fn values(hold: &Hold) -> Option<(String, String)> {
+    let topics: Vec<&str> = hold.topics.keys().map(String::as_str).collect();
+    (!topics.is_empty()).then(|| (topics.join(","), hold.max_bytes.to_string()))
+}
+
+/// The settings also have the default size, and the topics that the user may not describe.
+fn read(cluster: &mut Cluster, group: &str) -> Result<Hold, Error> {
+    let mut all = settings::describe(cluster, Kind::Group, group)?;
+    let [topics, bytes] = [PROTECTED_TOPICS, HOLD_BYTES].map(|name| all.remove(name)?.value);
+    let Some((topics, max_bytes)) = topics.zip(bytes.and_then(|bytes| bytes.trim().parse().ok())) else {
+        return Err(Error::Failed("this cluster cannot protect groups; only a current milepost server can. Raise the retention of offsets and topics, and use auto.offset.reset=earliest".to_owned()));
+    };
+    let mut hold = Hold { max_bytes, ..groups::holds(cluster)?.remove(group).unwrap_or_default() };
+    for topic in groups::protected_topics(&topics) {
+        hold.topics.entry(topic.to_owned()).or_default();
+    }
+    Ok(hold)
+}

@@ -1,0 +1,116 @@
+//! Plays groups at a steady pace, and compares their statuses with what retention does. `SKIP_SEEDS=10000` plays more seeds.
+
+use std::hash::BuildHasher as _;
+use std::time::Duration;
+
+use milepost_client::TopicPartition;
+use milepost_client::groups::Committed;
+use milepost_client::offsets::{Bounds, Found};
+use milepost_kafka_admin::forecast::Deletion;
+use milepost_kafka_admin::watch::Watched;
+use milepost_kafka_admin::{GroupFacts, PartitionFacts, Position};
+use milepost_model::{KeyedHash, Offset, PartitionIndex, Timestamp};
+
+use super::retentions::Retention;
+use super::timeline::Timeline;
+use super::{When, groups};
+
+const BEGIN_MS: i64 = 1_700_000_000_000;
+
+/// Answers the questions about an offset in a log with a record every 50 ms, and counts them.
+fn learn(timeline: &mut Timeline, offset: i64, is_lowest: bool, retention_ms: i64, now: Timestamp) -> usize {
+    let mut count = 0;
+    while let Some(asked) = timeline.question(Offset(offset), is_lowest, retention_ms, now) {
+        let first = ((asked.0 - BEGIN_MS).max(0) + 49) / 50;
+        timeline.note(asked, Offset(first), Some(Timestamp(BEGIN_MS + first * 50)));
+        count += 1;
+    }
+    count
+}
+
+fn facts(position: i64, start: i64, end: i64) -> GroupFacts {
+    let found = |offset| Found { offset: Offset(offset), timestamp: None, leader_epoch: None };
+    let one = PartitionFacts {
+        partition: TopicPartition::new("t", PartitionIndex(0)),
+        position: Position::Committed(Committed {
+            offset: Offset(position),
+            leader_epoch: None,
+            metadata: String::new(),
+        }),
+        log: Ok(Bounds { start: found(start), end: found(end), stable_end: None }),
+        member: None,
+        next_record: None,
+    };
+    GroupFacts { group: "g".to_owned(), description: None, unknown: None, partitions: vec![one] }
+}
+
+#[test]
+#[expect(clippy::disallowed_methods, reason = "a long trial sets the number of seeds")]
+fn a_loss_is_announced_and_a_group_that_keeps_up_is_never_accused() {
+    let mut losses = 0;
+    for seed in 0..std::env::var("SKIP_SEEDS").map_or(200, |text| text.parse().unwrap()) {
+        let pick = |all: &[i64]| all[KeyedHash::new(seed).hash_one(all) as usize % all.len()];
+        let (percent, commit_s, poll_s) =
+            (pick(&[0, 20, 50, 70, 100, 100]), pick(&[1, 5, 12, 20, 30, 60, 120]), pick(&[2, 5, 15, 60]));
+        let (retention_s, phase_s, has_members, by_size) =
+            (pick(&[1_500, 1_800]), pick(&[0, 1, 7, 19]), pick(&[0, 1]) > 0, pick(&[0, 0, 1]) > 0);
+        let deletion = Deletion {
+            after_ms: (!by_size).then_some(retention_s * 1000),
+            above_bytes: by_size.then_some(retention_s * 20),
+            tombstones_after_ms: None,
+        };
+        let (mut watched, mut timeline, mut said) = (Watched::default(), Timeline::default(), Vec::new());
+        for second in (phase_s..if percent == 100 { 900 } else { 7_000 }).step_by(poll_s as usize) {
+            let (now, position) =
+                (Timestamp(BEGIN_MS + second * 1000), second / commit_s * commit_s * 20 * percent / 100);
+            let facts = facts(position, (second - retention_s).max(0) * 20, second * 20);
+            learn(&mut timeline, position, false, retention_s * 1000, now);
+            let since = timeline.time(Offset(position), retention_s * 1000, now);
+            let group = watched.note(Duration::from_secs(second as u64), facts.clone());
+            group.members = (!has_members).then(Vec::new);
+            let retention =
+                Retention { deletion: Some(deletion), bytes_per_offset: Some(1.0), since, waited_ms: None };
+            let status = groups::status(&|_| retention, None, &facts, group, now);
+            let case = format!(
+                "seed {seed} at {second} s: {percent}%, commits {commit_s} s, polls {poll_s} s, by size {by_size}"
+            );
+            if percent == 100 {
+                assert_eq!(status.lanes[0].margin_ms, None, "{case}");
+                assert!(
+                    second < 4 * commit_s.max(poll_s) + 30 || status.loss == When::Never,
+                    "{case}: {status:?}"
+                );
+            } else if status.has_lost {
+                let last: Vec<_> = said.iter().filter(|(at, _)| second - at <= 600).collect();
+                assert!(last.iter().all(|(_, loss)| *loss != When::Never), "{case}: {last:?}");
+                losses += 1;
+                break;
+            }
+            said.push((second, status.loss));
+        }
+    }
+    assert!(losses > 100, "{losses}");
+}
+
+#[test]
+fn lookups_do_not_grow_with_groups() {
+    const WEEK_MS: i64 = 7 * 86_400_000;
+    let (mut timeline, now) = (Timeline::default(), Timestamp(BEGIN_MS + WEEK_MS));
+    assert_eq!(learn(&mut timeline, WEEK_MS / 50 - 9, true, WEEK_MS, now), 1);
+    let mut lookups = 0;
+    for offset in (16_800..WEEK_MS / 50).step_by(120) {
+        lookups += learn(&mut timeline, offset, lookups == 0, WEEK_MS, now);
+        let left_ms = timeline.time(Offset(offset), WEEK_MS, now).unwrap().0 - BEGIN_MS;
+        assert!((offset * 45..=offset * 50).contains(&left_ms), "{offset}: {left_ms}");
+    }
+    assert!(lookups < 150, "{lookups} for 100,000 groups");
+}
+
+#[test]
+fn a_log_without_timestamps_has_no_time() {
+    let (mut timeline, now) = (Timeline::default(), Timestamp(BEGIN_MS));
+    while let Some(asked) = timeline.question(Offset(3), true, 60_000, now) {
+        timeline.note(asked, Offset(9), None);
+    }
+    assert_eq!(timeline.time(Offset(3), 60_000, now), None);
+}
