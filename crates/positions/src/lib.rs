@@ -24,5 +24,7 @@ pub use measure::{Measure, Quality, Unit};
 pub use place::{Place, Position, Side, Start};
 pub use plan::{Consent, Effect, Plan, Room, Step, Target, Undo};
 pub use problem::{Cause, Problem};
-pub use reader::{Activity, Holes, Known, Lane, Listing, Loss, Margin, Native, PositionStatus, Reader};
+pub use reader::{
+    Activity, Holes, Known, Lane, Listing, Loss, Margin, Native, PositionStatus, Reader, Tally,
+};
 pub use saved::{Difference, Saved, SavedLane, differences};

@@ -106,6 +106,8 @@ pub struct Plan {
     pub keeper_stays: Option<String>,
     /// If the reader must be deleted and created with another configuration: why, and what that changes.
     pub recreates: Option<String>,
+    /// Whether a restore is known to bring all of the reader's records back, even if it stops short of the saved position.
+    pub restores_all: bool,
     /// What else the user should know.
     pub notes: Vec<String>,
 }
@@ -123,7 +125,16 @@ impl Plan {
     /// A plan without a keeper or notes.
     #[must_use]
     pub const fn new(steps: Vec<Step>, undo: Undo) -> Self {
-        Self { steps, undo, keeper: None, room: None, keeper_stays: None, recreates: None, notes: Vec::new() }
+        Self {
+            steps,
+            undo,
+            keeper: None,
+            room: None,
+            keeper_stays: None,
+            recreates: None,
+            restores_all: false,
+            notes: Vec::new(),
+        }
     }
 
     /// Notes something that the undo does not bring back.
@@ -175,7 +186,7 @@ impl Plan {
         let Target::Saved(saved) = target else { return None };
         self.steps.iter().find_map(|step| {
             let wanted = &saved.lane(&step.lane)?.position;
-            (step.to.compare(wanted) == Some(Ordering::Greater)).then(|| {
+            (!self.restores_all && step.to.compare(wanted) == Some(Ordering::Greater)).then(|| {
                 Problem::other(format!(
                     "{} cannot go back to the saved position ({wanted}), only to {}; any records in between are gone",
                     step.lane, step.to

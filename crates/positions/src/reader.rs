@@ -134,6 +134,8 @@ pub struct Lane {
     pub has_unknown_margin: bool,
     /// The bytes that the system keeps because of this position.
     pub kept_bytes: Option<u64>,
+    /// What the reader has got since its creation, if the system counts that.
+    pub tally: Option<Tally>,
     /// The system's own fields.
     pub native: Native,
 }
@@ -153,6 +155,7 @@ impl Lane {
             margins: Vec::new(),
             has_unknown_margin: false,
             kept_bytes: None,
+            tally: None,
             native: Native::default(),
         }
     }
@@ -168,6 +171,19 @@ impl Lane {
     pub fn has_lag(&self) -> bool {
         self.lag.first().is_some_and(|lag| lag.amount > 0)
     }
+}
+
+/// What tells a reader from an earlier one of its name, and reading from skipping. Each place of the lane is the number of a record.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Tally {
+    /// When the reader was created, by the server's clock.
+    pub created_ms: i64,
+    /// How many records it was given. `None` if it is not meant to get all that an earlier reader has left.
+    pub deliveries: Option<u64>,
+    /// What selects its records.
+    pub filter: String,
+    /// Whether each number is a record for it.
+    pub is_dense: bool,
 }
 
 /// A fact that a system may lack, or may not have told.
@@ -242,6 +258,14 @@ pub struct Margin {
     pub limit: u64,
     /// The system's name for the limit, such as `max_age`.
     pub setting: &'static str,
+}
+
+impl Margin {
+    /// Whether at most a quarter of the limit is left.
+    #[must_use]
+    pub const fn is_small(&self) -> bool {
+        self.left.amount <= self.limit / 4
+    }
 }
 
 /// What a limit costs.

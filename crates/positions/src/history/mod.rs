@@ -3,6 +3,7 @@
 //! A [`Tracker`] compares each look with the one before, and gives [`Note`]s for the three logs of the crate `history`. A note needs no
 //! other one: a sample has all positions of its reader.
 
+mod recreation;
 #[cfg(test)]
 mod tests;
 mod tracker;
@@ -57,17 +58,26 @@ pub enum What {
 pub enum Change {
     /// A position moved back.
     Rewind,
-    /// A position is gone, because it was deleted or has expired.
+    /// A position is gone, because it was deleted or has expired. See also [`Note::is_recreation`].
     Removal,
     /// The data was replaced.
     Replacement,
 }
 
 impl Note {
+    /// Whether a reader was created again. That is stored as a removal that has the new places, because release 0.1.2 refuses a history
+    /// with an unknown kind of change.
+    #[must_use]
+    pub fn is_recreation(&self) -> bool {
+        matches!(&self.what, What::Change { kind: Change::Removal, differences, .. }
+            if differences.iter().any(|one| one.new.place().is_some()))
+    }
+
     /// The name of its kind in tables and JSON.
     #[must_use]
-    pub const fn kind(&self) -> &'static str {
+    pub fn kind(&self) -> &'static str {
         match self.what {
+            _ if self.is_recreation() => "recreation",
             What::Sample(_) => "progress",
             What::Heartbeat => "heartbeat",
             What::Gap(_) => "gap",

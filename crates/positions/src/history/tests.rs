@@ -1,6 +1,6 @@
 use super::*;
 use crate::rules::testing::{at, listing, reader};
-use crate::{Listing, Position};
+use crate::{Activity, Listing, Position, Tally};
 
 fn look(position: Option<Position>) -> Listing {
     let with = |position| {
@@ -86,6 +86,49 @@ fn a_loss_is_one_event_with_its_last_words() {
     let [first, last] = &events[..] else { panic!("{events:?}") };
     assert_eq!(first.id(), last.id());
     assert!(matches!(&last.what, What::Loss(loss) if loss.message == "2 lost"));
+}
+
+/// A reader that was created in this second.
+fn counted(created: i64, next: u64, deliveries: u64) -> Listing {
+    let mut look = look(Some(at(next)));
+    look.readers[0].lanes[0].tally = Some(Tally {
+        created_ms: created * 1000,
+        deliveries: Some(deliveries),
+        filter: String::new(),
+        is_dense: true,
+    });
+    look
+}
+
+#[test]
+fn a_new_reader_is_a_loss_only_if_nobody_can_have_read_what_it_passed() {
+    let events = |seconds: i64, looks: &[&Listing]| {
+        let mut tracker = tracker();
+        let notes = (0..).zip(looks).flat_map(|(index, look)| observe(&mut tracker, index * seconds, look));
+        kinds(&Vec::from_iter(notes), Tier::Events)
+    };
+    let (old, new, mut active) = (counted(0, 5, 5), counted(1, 10, 0), counted(0, 5, 5));
+    active.readers[0].activity = Activity::Active(String::new());
+    let unknown = look(Some(Position::Unknown(String::new())));
+    assert_eq!(events(10, &[&old, &new, &new]), ["recreation", "loss"]);
+    assert_eq!(events(10, &[&old, &unknown, &counted(1, 100, 90)]), ["recreation", "loss"]);
+    assert_eq!(events(10, &[&old, &look(None), &unknown, &new]), ["removal", "recreation", "loss"]);
+    assert_eq!(events(10, &[&old, &counted(1, 10, 10)]), ["recreation"]);
+    assert_eq!(events(10, &[&active, &new]), ["recreation"]);
+    assert_eq!(events(10, &[&counted(0, 4, 4), &old, &new]), ["recreation"]);
+    assert_eq!(events(100, &[&old, &new]), ["recreation", "gap"]);
+    assert_eq!(events(10, &[&old, &counted(1, 0, 0)]), ["rewind"]);
+    assert!(events(10, &[&old, &unknown, &counted(0, 10, 10)]).is_empty());
+}
+
+#[test]
+fn a_deleted_reader_is_remembered_across_a_restart() {
+    let (mut first, mut second) = (tracker(), tracker());
+    let notes = [observe(&mut first, 0, &look(Some(at(5)))), observe(&mut first, 10, &look(None))];
+    notes.concat().into_iter().for_each(|(_, note)| second.restore(note));
+    let notes = observe(&mut second, 20, &look(Some(at(9))));
+    assert_eq!(kinds(&notes, Tier::Events), ["recreation", "gap"]);
+    assert!(serde_json::to_string(&notes[0].1).unwrap().contains(r#""kind":"removal""#));
 }
 
 /// The stored form of each kind of note. Later versions must read these lines.

@@ -7,14 +7,17 @@ use milepost_history::Tier;
 use milepost_model::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use super::recreation::{Backlog, Former};
 use super::{Change, Note, What};
-use crate::{Address, Difference, Listing, Position, Saved, SavedLane, differences, keeper};
+use crate::{Address, Difference, Listing, Position, Reader, Saved, SavedLane, differences, keeper};
 
 const HOUR_MS: i64 = 3_600_000;
 /// The logs of samples, and how often each gets a sample of a reader that has not moved. That is less than its `lookback_ms`.
 const SAMPLED: [(Tier, i64); 2] = [(Tier::Coarse, 24 * HOUR_MS), (Tier::Fine, HOUR_MS)];
 /// How late a poll may be before the time counts as a gap.
 const LATE_MS: i64 = 30_000;
+/// How many deleted readers are remembered. Temporary ones have a new name each time.
+const DELETED_MAX: usize = 10_000;
 
 /// A critical finding of a rule about losses.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,6 +36,7 @@ struct Tracked {
     address: Address,
     lanes: Vec<SavedLane>,
     seen_ms: i64,
+    backlog: Option<Backlog>,
     /// For each log of samples: the time of the last one, and whether the reader has moved since.
     sampled: [(i64, bool); 2],
 }
@@ -50,6 +54,7 @@ pub struct Tracker {
     intervals_ms: [i64; 2],
     poll_interval_ms: i64,
     readers: BTreeMap<String, Tracked>,
+    deleted: BTreeMap<String, Former>,
     losses: BTreeMap<(String, String, Option<String>), Open>,
     /// The last complete look, and the last heartbeat.
     polled_ms: Option<i64>,
@@ -65,6 +70,7 @@ impl Tracker {
             intervals_ms: [HOUR_MS.min(60 * sample_interval_ms), sample_interval_ms],
             poll_interval_ms,
             readers: BTreeMap::new(),
+            deleted: BTreeMap::new(),
             losses: BTreeMap::new(),
             polled_ms: None,
             heartbeat_ms: None,
@@ -83,6 +89,12 @@ impl Tracker {
             What::Heartbeat => self.polled_ms = self.polled_ms.max(Some(note.time_ms)),
             What::Loss(ref loss) => {
                 drop(self.losses.insert(key_of(&note.address, loss), Open { note, is_stored: true }));
+            }
+            What::Change { kind: Change::Removal, previous_ms, before, .. } => {
+                let key = note.address.key();
+                if self.deleted.get(&key).is_none_or(|known| known.seen_ms <= previous_ms) {
+                    self.deleted.insert(key, Former { lanes: before, seen_ms: previous_ms, backlog: None });
+                }
             }
             What::Gap(_) | What::Change { .. } => {}
         }
@@ -104,12 +116,16 @@ impl Tracker {
             let mut tracked = before
                 .remove(&key)
                 .unwrap_or_else(|| Tracked::new(reader.address.clone(), Vec::new(), now.0));
-            tracked.take(Saved::positions_of(reader).lanes, now.0, self.intervals_ms, &mut notes);
+            let events = self.recreation(&mut tracked, reader, now.0);
+            tracked.take(Saved::positions_of(reader).lanes, events, now.0, self.intervals_ms, &mut notes);
             self.readers.insert(key, tracked);
         }
         if is_complete {
-            let gone = before.values_mut().filter(|tracked| !tracked.lanes.is_empty());
-            gone.for_each(|tracked| tracked.take(Vec::new(), now.0, [0; 2], &mut notes));
+            for (key, mut tracked) in before.into_iter().filter(|(_, tracked)| !tracked.lanes.is_empty()) {
+                self.deleted.extend(tracked.former(now.0).map(|former| (key, former)));
+                tracked.take(Vec::new(), Vec::new(), now.0, [0; 2], &mut notes);
+            }
+            self.forget_oldest();
             self.note_poll(now.0, &mut notes);
         } else {
             self.readers.append(&mut before);
@@ -133,6 +149,32 @@ impl Tracker {
         let words =
             self.losses.into_values().filter(|open| !open.is_stored).map(|open| (Tier::Events, open.note));
         words.chain(samples.chain(heartbeat).map(|note| (Tier::Fine, note))).collect()
+    }
+
+    /// The events of a reader that has taken the name of another one.
+    fn recreation(&mut self, tracked: &mut Tracked, reader: &Reader, now_ms: i64) -> Vec<What> {
+        if reader.lanes.iter().all(|lane| lane.position.place().is_none()) {
+            self.deleted.extend(tracked.former(now_ms).map(|former| (reader.address.key(), former)));
+            return Vec::new();
+        }
+        let has_moved =
+            tracked.lanes.iter().zip(&reader.lanes).any(|(then, now)| then.position != now.position);
+        let backlog = Backlog::of(reader, has_moved);
+        let deleted = self.deleted.remove(&reader.address.key()).filter(|_| !tracked.has_place());
+        let former = match (&tracked.backlog, &backlog) {
+            (Some(then), Some(now)) if then.is_of_older_reader(now) => tracked.former(now_ms),
+            _ => deleted,
+        };
+        tracked.backlog = backlog;
+        former.map(|former| former.events(reader)).unwrap_or_default()
+    }
+
+    fn forget_oldest(&mut self) {
+        if self.deleted.len() > DELETED_MAX {
+            let mut all = Vec::from_iter(std::mem::take(&mut self.deleted));
+            all.sort_by_key(|(_, former)| former.seen_ms);
+            self.deleted = all.into_iter().rev().take(DELETED_MAX).collect();
+        }
     }
 
     fn note_poll(&mut self, now_ms: i64, notes: &mut Vec<(Tier, Note)>) {
@@ -187,12 +229,23 @@ fn key_of(address: &Address, loss: &Loss) -> (String, String, Option<String>) {
 
 impl Tracked {
     fn new(address: Address, lanes: Vec<SavedLane>, seen_ms: i64) -> Self {
-        Self { address, lanes, seen_ms, sampled: [(i64::MIN, false); 2] }
+        Self { address, lanes, seen_ms, backlog: None, sampled: [(i64::MIN, false); 2] }
+    }
+
+    fn has_place(&self) -> bool {
+        self.lanes.iter().any(|lane| lane.position.place().is_some())
+    }
+
+    fn former(&self, now_ms: i64) -> Option<Former> {
+        // An old look does not tell where the reader was when it was deleted.
+        let backlog = self.backlog.clone().filter(|_| now_ms - self.seen_ms <= LATE_MS);
+        self.has_place().then(|| Former { lanes: self.lanes.clone(), seen_ms: self.seen_ms, backlog })
     }
 
     fn take(
         &mut self,
         mut lanes: Vec<SavedLane>,
+        recreation: Vec<What>,
         now_ms: i64,
         intervals_ms: [i64; 2],
         notes: &mut Vec<(Tier, Note)>,
@@ -212,6 +265,9 @@ impl Tracked {
                 let (previous_ms, before) = (self.seen_ms, self.lanes.clone());
                 notes.push((Tier::Events, note(What::Change { kind, previous_ms, before, differences })));
             }
+        }
+        if notes.len() == notes_before {
+            notes.extend(recreation.into_iter().map(|what| (Tier::Events, note(what))));
         }
         // After a move back, the last sample must never be further on than the reader.
         let has_event = notes.len() > notes_before;

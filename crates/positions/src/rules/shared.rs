@@ -1,12 +1,10 @@
 //! The rules that need only the model. Each system lists those that apply to it.
 
-use super::{Alarm, Hit, Need, Rule, RuleInfo, Severity, each_lane};
+use super::{Alarm, Hit, Need, Rule, RuleInfo, Severity, Survey, each_lane, each_reader};
 use crate::{
     Activity, Lane, Loss, Margin, Measure, Position, PositionStatus, Quality, Reader, Start, Unit, keeper,
 };
 
-/// A margin is small below this part of its limit.
-const SMALL_MARGIN_DIVISOR: u64 = 4;
 /// An unread reader is worth a notice from this size on, which is one segment of PostgreSQL's WAL.
 const KEPT_BYTES_NOTICE: u64 = 16 << 20;
 const KEPT_BYTES_WARNING: u64 = 1 << 30;
@@ -22,6 +20,17 @@ pub const RECORDED_LOSS: RuleInfo = RuleInfo {
     finds: "the recorder saw a loss in the last seven days, and nobody has moved the reader with milepost since",
     why: "the reader has gone on since, and the system no longer shows the loss",
     fix: "check what the reader has missed, and get those records from their origin",
+};
+
+/// A replacement in the history that may have been harmless. One that has skipped records is a [`RECORDED_LOSS`].
+pub const READER_REPLACED: RuleInfo = RuleInfo {
+    id: "reader-replaced",
+    severity: Severity::Notice,
+    exceptions: &[],
+    needs: Some(Need::History),
+    finds: "in the last seven days, the reader was [created again](../systems.md#replaced-readers) and was then further on, or its data was replaced",
+    why: "a new reader often starts at the end, and never gets what the old one had left",
+    fix: "check whether the application has the records after the old position",
 };
 
 /// [`PositionStatus::BelowStart`].
@@ -171,8 +180,7 @@ pub const NEAR_EXPIRY: Rule = Rule {
 };
 
 fn small_margin(lane: &Lane, loses: Loss) -> Option<&Margin> {
-    let is_small = |margin: &&Margin| margin.left.amount <= margin.limit / SMALL_MARGIN_DIVISOR;
-    lane.margins.iter().filter(|margin| margin.loses == loses).find(is_small)
+    lane.margins.iter().find(|margin| margin.loses == loses && margin.is_small())
 }
 
 /// A policy instead of a place.
@@ -216,23 +224,48 @@ pub const UNMOVED_BETWEEN_LOOKS: Rule = Rule {
         fix: "look at the log of the program that reads",
     },
     is_loss: false,
-    check: |listing, survey| {
-        each_lane(listing, |reader, lane| {
-            let (Activity::Active(_), Some((then, _))) = (&reader.activity, survey.earlier) else {
-                return None;
-            };
-            let earlier = survey.earlier(&reader.address)?.lane(&lane.name)?;
-            let lag =
-                lane.lag.first().filter(|_| earlier.has_lag() && earlier.position.is_same(&lane.position))?;
-            let span = Measure::exact(survey.now.0.abs_diff(then.0), Unit::Milliseconds);
-            let message = format!(
-                "the position in {} stayed {} for {span}, with a lag of {lag}",
-                lane.name, lane.position
-            );
-            Some(Alarm::by_hand(Severity::Warning, message, "look at the log of the program that reads"))
-        })
-    },
+    check: |listing, survey| each_lane(listing, |reader, lane| unmoved(reader, lane, survey)),
 };
+
+/// The check of [`UNMOVED_BETWEEN_LOOKS`], for systems that know harmless causes.
+#[must_use]
+pub fn unmoved(reader: &Reader, lane: &Lane, survey: &Survey<'_>) -> Option<Alarm> {
+    let (Activity::Active(_), Some((then, _))) = (&reader.activity, survey.earlier) else { return None };
+    let earlier =
+        survey.earlier(&reader.address)?.lane(&lane.name).filter(|then| then.position != Position::Never)?;
+    let lag = lane.lag.first().filter(|_| earlier.has_lag() && earlier.position.is_same(&lane.position))?;
+    let span = Measure::exact(survey.now.0.abs_diff(then.0), Unit::Milliseconds);
+    let message =
+        format!("the position in {} stayed {} for {span}, with a lag of {lag}", lane.name, lane.position);
+    Some(Alarm::by_hand(Severity::Warning, message, "look at the log of the program that reads"))
+}
+
+/// Only a notice: a reader may take a part of the lanes on purpose, or find a new one in a moment.
+pub const PARTLY_COMMITTED: Rule = Rule {
+    info: RuleInfo {
+        id: "partly-committed",
+        severity: Severity::Notice,
+        exceptions: &[],
+        needs: None,
+        finds: "records wait in a partition or shard in which the reader has no position",
+        why: "the reader may not know that lane, or may start at its end and skip what waits there",
+        fix: "check that the application reads these lanes from their start",
+    },
+    is_loss: false,
+    check: |listing, _| each_reader(listing, |reader| unplaced(reader.lanes.iter())),
+};
+
+/// The check of [`PARTLY_COMMITTED`] for some lanes of a reader.
+pub fn unplaced<'a>(lanes: impl Iterator<Item = &'a Lane>) -> Option<Alarm> {
+    let mut lanes = lanes.filter(|lane| lane.position == Position::Never && lane.has_lag());
+    let first = lanes.next()?;
+    let others = match lanes.count() {
+        0 => String::new(),
+        count => format!(" and {count} more"),
+    };
+    let message = format!("records wait in {}{others}, where it has no position", first.name);
+    Some(Alarm::by_hand(Severity::Notice, message, PARTLY_COMMITTED.info.fix))
+}
 
 /// An unread reader that keeps data without a limit.
 pub const HOLDS_STORAGE: Rule = Rule {
@@ -250,9 +283,8 @@ pub const HOLDS_STORAGE: Rule = Rule {
         each_lane(listing, |reader, lane| {
             let is_unread = matches!(reader.activity, Activity::Idle | Activity::SeemsIdle);
             let is_limited = lane.margins.iter().any(|margin| margin.loses == Loss::Records);
-            let kept =
-                lane.kept_bytes.filter(|kept| is_unread && !is_limited && *kept >= KEPT_BYTES_NOTICE)?;
-            let severity = if kept >= KEPT_BYTES_WARNING { Severity::Warning } else { Severity::Notice };
+            let kept = lane.kept_bytes.filter(|_| is_unread && !is_limited)?;
+            let severity = severity_of_kept(kept)?;
             let message = format!(
                 "nothing reads it, and it holds {} of {}",
                 Measure::exact(kept, Unit::Bytes),
@@ -262,6 +294,16 @@ pub const HOLDS_STORAGE: Rule = Rule {
         })
     },
 };
+
+/// How bad it is that something holds these bytes which nobody reads.
+#[must_use]
+pub const fn severity_of_kept(bytes: u64) -> Option<Severity> {
+    match bytes {
+        ..KEPT_BYTES_NOTICE => None,
+        KEPT_BYTES_NOTICE..KEPT_BYTES_WARNING => Some(Severity::Notice),
+        _ => Some(Severity::Warning),
+    }
+}
 
 /// Any keeper. It is a warning once the keeper is old, large, or near a limit.
 pub const FORGOTTEN_KEEPER: Rule = Rule {
@@ -305,11 +347,11 @@ mod tests {
     use milepost_model::Timestamp;
 
     use super::*;
-    use crate::rules::Survey;
     use crate::rules::testing::{at, listing, reader};
 
     const NOW: Timestamp = Timestamp(10_000_000);
-    const ALL: [Rule; 10] = [
+    const ALL: [Rule; 11] = [
+        PARTLY_COMMITTED,
         BELOW_LOG_START,
         BEYOND_LOG_END,
         POSITION_INVALID,
@@ -361,6 +403,15 @@ mod tests {
         let with = |start| found(|reader| reader.lanes[0].position = Position::Policy(start, String::new()));
         assert_eq!(with(Start::Latest), [("never-committed", Severity::Warning)]);
         assert_eq!(with(Start::Earliest), [("never-committed", Severity::Notice)]);
+    }
+
+    #[test]
+    fn a_lane_without_a_position_is_found_if_records_wait() {
+        assert_eq!(
+            found(|reader| reader.lanes[0].position = Position::Never),
+            [("partly-committed", Severity::Notice)]
+        );
+        assert_eq!(found(|reader| reader.lanes.push(Lane::new("empty", Position::Never))), []);
     }
 
     #[test]
