@@ -53,3 +53,18 @@ pub const SYSTEMS: &[&System] = &[
     #[cfg(feature = "flink")]
     &flink::SYSTEM,
 ];
+
+/// Whether `other` has a position beyond the end that `listing` shows. Both were read at the same time, so that proves something only
+/// once `listing` was read again.
+#[must_use]
+#[cfg_attr(
+    not(feature = "connect"),
+    expect(unused_variables, reason = "only connectors have such positions")
+)]
+pub fn is_overtaken(listing: &milepost_positions::Listing, other: &milepost_positions::Listing) -> bool {
+    #[cfg(feature = "connect")]
+    if (listing.system, other.system) == (postgres::SYSTEM.name, connect::SYSTEM.name) {
+        return connect::slots::is_overtaken(listing, other);
+    }
+    false
+}

@@ -97,7 +97,14 @@ impl Poller {
         let mut adapters = std::mem::take(&mut self.adapters);
         let time = clock::now();
         let (adapters, results) = waiting(&self.stop, move || {
-            let results = read_all(&mut adapters, effort);
+            let mut results = read_all(&mut adapters, effort);
+            for (index, (_, adapter)) in adapters.iter_mut().enumerate() {
+                if let (Ok(adapter), Ok(listing)) = (adapter, &results[index])
+                    && results.iter().flatten().any(|other| milepost_systems::is_overtaken(listing, other))
+                {
+                    results[index] = adapter.read(effort);
+                }
+            }
             (adapters, results)
         })?;
         self.adapters = adapters;

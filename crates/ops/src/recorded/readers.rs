@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use milepost_doctor::{Finding, Fix, Subject};
+use milepost_doctor::{Finding, Fix, RuleInfo, Subject};
 use milepost_history::SKIP_LASTS_MS;
 use milepost_kafka_admin::few;
 use milepost_kafka_admin::history::polled::Past;
@@ -12,7 +12,7 @@ use milepost_kafka_admin::snapshot::StoreError;
 use milepost_kafka_admin::time::write_time;
 use milepost_model::Timestamp;
 use milepost_positions::history::{Change, Note, What, id_of};
-use milepost_positions::rules::shared::RECORDED_LOSS;
+use milepost_positions::rules::shared::{READER_REPLACED, RECORDED_LOSS};
 use milepost_positions::{Address, Effect, Position, Saved, SavedLane, Step, differences};
 use milepost_systems::System;
 
@@ -26,6 +26,8 @@ use crate::{Error, Session, clock};
 const RECENT_MS: i64 = 7 * 86_400_000;
 /// How many samples a history shows.
 const PROGRESS_ROWS_MAX: usize = 12;
+/// A move is logged before it is written, so a poll may still see the old reader this much later.
+const MOVE_MS: i64 = 2000;
 
 /// A move that milepost has made.
 struct OwnMove {
@@ -202,29 +204,66 @@ pub(crate) fn losses(session: &Session, address: &Address) -> Result<Losses, Err
     let since = Some(clock::now().plus_ms(-SKIP_LASTS_MS));
     let (past, notes) = recorded(session, address, since)?;
     let moves = OwnMove::all(session, since, |moved| moved.is_within(address))?;
-    let finding = |note: Note| {
-        let What::Loss(loss) = note.what else { return None };
-        let is_handled = moves
+    let is_handled = |note: &Note| {
+        moves
             .iter()
-            .any(|one| one.operation.time_ms > note.time_ms && one.address.is_same(&note.address));
-        let finding = Finding {
-            rule: RECORDED_LOSS.id,
-            severity: RECORDED_LOSS.severity,
-            subject: Subject { group: Some(note.address.to_string()), topic: loss.lane, partition: None },
-            message: format!(
-                "the recorder found {} at {}: {}",
-                loss.rule,
-                write_time(Timestamp(note.time_ms)),
-                loss.message
-            ),
-            why: RECORDED_LOSS.why,
-            fix: Fix::ByHand(RECORDED_LOSS.fix.to_owned()),
-            read: None,
-        };
-        (!is_handled).then_some((loss.rule, finding))
+            .any(|one| one.operation.time_ms > earliest_cause_ms(note) && one.address.is_same(&note.address))
     };
-    let is_damaged = past.is_some_and(|past| !past.damage().is_empty());
-    Ok(Losses { found: notes.into_iter().filter_map(finding).collect(), is_damaged })
+    let key = |note: &Note| (note.address.key(), note.time_ms);
+    let mut replaced: BTreeMap<_, _> = notes
+        .iter()
+        .filter(|note| !is_handled(note))
+        .filter_map(|note| Some((key(note), replacement(note)?)))
+        .collect();
+    let mut found = Vec::new();
+    for note in notes.iter().filter(|note| !is_handled(note)) {
+        let What::Loss(loss) = &note.what else { continue };
+        // The loss of a replacement takes the place of its notice, and ends with it.
+        if loss.rule != READER_REPLACED.id || replaced.remove(&key(note)).is_some() {
+            let time = write_time(Timestamp(note.time_ms));
+            let message = format!("the recorder found {} at {time}: {}", loss.rule, loss.message);
+            found.push((loss.rule.clone(), finding(&RECORDED_LOSS, note, loss.lane.clone(), message)));
+        }
+    }
+    let newest: BTreeMap<_, _> = replaced.into_iter().map(|((reader, _), notice)| (reader, notice)).collect();
+    found.extend(newest.into_values().map(|notice| (notice.rule.to_owned(), notice)));
+    Ok(Losses { found, is_damaged: past.is_some_and(|past| !past.damage().is_empty()) })
+}
+
+/// From when on a move of ours may have caused an event.
+fn earliest_cause_ms(note: &Note) -> i64 {
+    match note.what {
+        What::Change { previous_ms, .. } if note.is_recreation() => previous_ms - MOVE_MS,
+        What::Change { previous_ms, .. } => previous_ms,
+        _ => note.time_ms,
+    }
+}
+
+/// The notice about a new reader that is further on than the old one, or about new data.
+fn replacement(note: &Note) -> Option<Finding> {
+    let What::Change { differences, .. } = &note.what else { return None };
+    let one = differences
+        .iter()
+        .find(|one| one.is_other_source || one.new.compare(&one.old) == Some(Ordering::Greater))?;
+    let what = if one.is_other_source { "its data was replaced" } else { "it was deleted and created again" };
+    let time = write_time(Timestamp(note.time_ms));
+    let message = format!(
+        "the recorder found at {time} that {what}: the position in {} was {}, and then {}",
+        one.lane, one.old, one.new
+    );
+    Some(finding(&READER_REPLACED, note, Some(one.lane.clone()), message))
+}
+
+fn finding(info: &RuleInfo, note: &Note, lane: Option<String>, message: String) -> Finding {
+    Finding {
+        rule: info.id,
+        severity: info.severity,
+        subject: Subject { group: Some(note.address.to_string()), topic: lane, partition: None },
+        message,
+        why: info.why,
+        fix: Fix::ByHand(info.fix.to_owned()),
+        read: None,
+    }
 }
 
 /// An event that an undo can take back.
@@ -271,13 +310,12 @@ pub(crate) fn to_undo(
     };
     let mut events = Vec::new();
     for note in &notes {
-        let What::Change { kind: Change::Rewind | Change::Removal, previous_ms, before, .. } = &note.what
-        else {
+        let What::Change { kind: Change::Rewind | Change::Removal, before, .. } = &note.what else {
             continue;
         };
         // The snapshot of such a move is exact, and knows the keeper.
         let is_own = moves.iter().any(|one| {
-            one.before.is_some() && (*previous_ms..=note.time_ms).contains(&one.operation.time_ms)
+            one.before.is_some() && (earliest_cause_ms(note)..=note.time_ms).contains(&one.operation.time_ms)
         });
         if !is_own || id.is_some() {
             let before = Saved::of_lanes(address, before.clone());

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::debezium::{Config, Debezium};
+use super::topic::TopicFacts;
 
 /// The longest name of an exception that is shown.
 const EXCEPTION_BYTES_MAX: usize = 200;
@@ -64,6 +65,12 @@ struct State {
 }
 
 impl Connector {
+    pub(super) fn failures(&self) -> Vec<Failure> {
+        let states =
+            self.status.iter().flat_map(|status| [&status.connector].into_iter().chain(&status.tasks));
+        states.filter_map(failure).collect()
+    }
+
     pub(super) fn is_sink(&self) -> bool {
         self.info.as_ref().is_some_and(|info| info.kind.as_deref() == Some("sink"))
     }
@@ -79,6 +86,20 @@ pub(super) struct Facts {
     pub(super) tasks: usize,
     pub(super) failures: Vec<Failure>,
     pub(super) debezium: Option<Debezium>,
+}
+
+impl Facts {
+    pub(super) fn has_only_failed_tasks(&self) -> bool {
+        self.tasks > 0 && self.failures.iter().filter(|one| one.task.is_some()).count() == self.tasks
+    }
+}
+
+/// The own fields of a listing. Sinks are no readers, because Kafka's groups have their offsets.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct ClusterFacts {
+    #[serde(flatten)]
+    pub(super) topic: Option<TopicFacts>,
+    pub(super) failures_of_sinks: BTreeMap<String, Vec<Failure>>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -134,13 +155,12 @@ pub(super) fn reader(cluster: &Address, name: &str, connector: &Connector, offse
             url(&address)
         )),
     };
-    let states = status.into_iter().flat_map(|status| [&status.connector].into_iter().chain(&status.tasks));
     let facts = Facts {
         is_orphan: false,
         class: config.and_then(|config| config.class.clone()),
         state: status.map(|status| status.connector.state.clone()),
         tasks: status.map_or(0, |status| status.tasks.len()),
-        failures: states.filter_map(failure).collect(),
+        failures: connector.failures(),
         debezium: config.and_then(Debezium::of),
     };
     Reader { address, activity, lanes: lanes(offsets), native: Native::of(&facts) }

@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 
 use milepost_positions::{Adapter, Address, Cause, Effort, Listing, Native, Plan, Problem, Reader, Target};
 
-use connectors::{Connector, Offsets};
+use connectors::{ClusterFacts, Connector, Offsets};
 use requests::Worker;
 use topic::Topic;
 
@@ -103,6 +103,9 @@ impl Connect {
             Err(problem) if was_read => listing.missing.push(problem),
             Err(problem) => listing.unseen.push(problem.about("offsets of deleted connectors are unknown")),
         }
+        let sinks = connectors.into_iter().filter(|(_, connector)| connector.is_sink());
+        let failures_of_sinks = sinks.map(|(name, sink)| (name, sink.failures())).collect();
+        listing.native = Native::of(&ClusterFacts { topic: listing.native.get(), failures_of_sinks });
         Ok(listing)
     }
 

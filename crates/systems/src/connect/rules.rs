@@ -1,14 +1,16 @@
 //! The rules about connectors and their offsets topic.
 
-use milepost_positions::Listing;
 use milepost_positions::rules::{Alarm, Hit, Rule, RuleInfo, Severity, each_lane, each_reader};
+use milepost_positions::{Address, Listing};
 
-use super::connectors::{Facts, json, url};
+use super::connectors::{ClusterFacts, Facts, Failure, json, url};
 use super::topic::TopicFacts;
 
 pub(super) const ALL: &[Rule] = &[
     super::slots::SLOT_AHEAD_OF_READER,
     super::slots::SLOT_MISSING,
+    super::slots::BEYOND_LOG_END,
+    super::slots::SLOT_SHARED,
     TASK_FAILED,
     ORPHANED_OFFSETS,
     PARTITION_RENAMED,
@@ -24,29 +26,34 @@ const TASK_FAILED: Rule = Rule {
         severity: Severity::Warning,
         exceptions: &[],
         needs: None,
-        finds: "a task or connector has failed; Connect does not restart it",
+        finds: "a task or connector has failed, also of a sink; Connect does not restart it",
         why: "Connect does not restart a failed task, and its connector still says RUNNING",
         fix: "read the trace at `GET /connectors/NAME/status`, then restart the failed tasks",
     },
     is_loss: false,
     check: |listing, _| {
-        each_reader(listing, |reader| {
-            let failures = reader.native.get::<Facts>()?.failures;
-            let (who, exception) = failures.first().map(|first| (first.who(), &first.exception))?;
-            let what = exception.as_ref().map_or_else(String::new, |exception| format!(" with {exception}"));
-            let more = if failures.len() > 1 {
-                format!(" (one of {} failures)", failures.len())
-            } else {
-                String::new()
-            };
-            let url = url(&reader.address);
-            let fix = format!(
-                "read the trace at {url}/status, then POST {url}/restart?includeTasks=true&onlyFailed=true"
-            );
-            Some(Alarm::by_hand(Severity::Warning, format!("{who} failed{what}{more}"), fix))
-        })
+        let mut hits =
+            each_reader(listing, |reader| failed(&reader.address, &reader.native.get::<Facts>()?.failures));
+        for (name, failures) in
+            listing.native.get().into_iter().flat_map(|all: ClusterFacts| all.failures_of_sinks)
+        {
+            let address = listing.address.with_path([name]);
+            hits.extend(failed(&address, &failures).map(|alarm| Hit { address, lane: None, alarm }));
+        }
+        hits
     },
 };
+
+fn failed(connector: &Address, failures: &[Failure]) -> Option<Alarm> {
+    let (who, exception) = failures.first().map(|first| (first.who(), &first.exception))?;
+    let what = exception.as_ref().map_or_else(String::new, |exception| format!(" with {exception}"));
+    let more =
+        if failures.len() > 1 { format!(" (one of {} failures)", failures.len()) } else { String::new() };
+    let url = url(connector);
+    let fix =
+        format!("read the trace at {url}/status, then POST {url}/restart?includeTasks=true&onlyFailed=true");
+    Some(Alarm::by_hand(Severity::Warning, format!("{who} failed{what}{more}"), fix))
+}
 
 const ORPHANED_OFFSETS: Rule = Rule {
     info: RuleInfo {

@@ -5,7 +5,10 @@
 
 use std::net::IpAddr;
 
-use milepost_positions::rules::{Alarm, Hit, Rule, RuleInfo, Severity, Survey, each_lane, each_reader};
+use milepost_model::Timestamp;
+use milepost_positions::rules::{
+    Alarm, Hit, Rule, RuleInfo, Severity, Survey, each_lane, each_reader, shared,
+};
 use milepost_positions::{Activity, Address, Lane, Listing, Reader};
 
 use super::SYSTEM;
@@ -42,6 +45,32 @@ pub(super) const SLOT_MISSING: Rule = Rule {
     },
     is_loss: true,
     check: |listing, survey| each_lane(listing, |reader, lane| missing(reader, lane, survey)),
+};
+
+pub(super) const BEYOND_LOG_END: Rule = Rule {
+    info: RuleInfo {
+        exceptions: SLOT_MISSING.info.exceptions,
+        finds: "with a `postgres://` address in the same command: Debezium's offset is beyond the end of the WAL, as after a move to a new server",
+        why: "the connector drops every change until the WAL reaches its offset, while its task says RUNNING",
+        fix: SLOT_MISSING.info.fix,
+        ..shared::BEYOND_LOG_END.info
+    },
+    is_loss: true,
+    check: |listing, survey| each_lane(listing, |reader, lane| beyond_end(reader, lane, survey)),
+};
+
+pub(super) const SLOT_SHARED: Rule = Rule {
+    info: RuleInfo {
+        id: "slot-shared",
+        severity: Severity::Warning,
+        exceptions: &[(Severity::Notice, "if one of them is stopped or paused")],
+        needs: None,
+        finds: "two Debezium connectors name the same slot on the same host and port",
+        why: "only one of them can read at a time, and the other never gets the changes that this one confirms",
+        fix: "give each connector a slot.name of its own",
+    },
+    is_loss: false,
+    check: |listing, _| shared_slots(listing),
 };
 
 /// It examines a listing of slots.
@@ -156,7 +185,10 @@ pub(super) fn if_same_server(source: &Source, address: &Address) -> String {
 
 fn ahead(reader: &Reader, lane: &Lane, survey: &Survey<'_>) -> Option<Alarm> {
     let (source, lsns) = streaming(reader, lane)?;
-    let (offset, is_stopped) = (Lsn(lsns.highest), reader.activity == Activity::Idle);
+    let (offset, is_stopped) = (
+        Lsn(lsns.highest),
+        reader.activity == Activity::Idle || reader.native.get::<Facts>()?.has_only_failed_tasks(),
+    );
     let candidates = candidates(&reader.address, &source, survey);
     let slots =
         candidates.iter().filter_map(|one| Some((one, Lsn::of_reader(one.listing.reader(&one.slot)?)?)));
@@ -188,6 +220,43 @@ fn ahead(reader: &Reader, lane: &Lane, survey: &Survey<'_>) -> Option<Alarm> {
         message,
         format!("if milepost moved the slot, undo that; otherwise {RESNAPSHOT}"),
     ))
+}
+
+fn beyond_end(reader: &Reader, lane: &Lane, survey: &Survey<'_>) -> Option<Alarm> {
+    let (source, lsns) = streaming(reader, lane)?;
+    let (offset, candidates) = (Lsn(lsns.highest), candidates(&reader.address, &source, survey));
+    let (candidate, end) = candidates
+        .iter()
+        .filter(|one| one.listing.reader(&one.slot).is_some())
+        .filter_map(|one| Some((one, one.listing.native.get::<ServerFacts>()?.end_of_primary()?)))
+        .max_by_key(|(_, end)| *end)
+        .filter(|(_, end)| *end < offset)?;
+    let message =
+        format!("{}the connector's offset is {offset}, but the WAL ends at {end}", doubt(&source, candidate));
+    let severity = if candidate.is_certain { Severity::Critical } else { Severity::Notice };
+    Some(Alarm::by_hand(severity, message, BEYOND_LOG_END.info.fix))
+}
+
+pub(crate) fn is_overtaken(slots: &Listing, connectors: &Listing) -> bool {
+    !(BEYOND_LOG_END.check)(connectors, &Survey::new(Timestamp(0), std::slice::from_ref(slots))).is_empty()
+}
+
+fn shared_slots(listing: &Listing) -> Vec<Hit> {
+    let usage = |reader: &Reader| {
+        let facts: Facts = reader.native.get()?;
+        let source = facts.debezium?.postgres?;
+        Some(((normal(&source.host?), source.port?, source.slot?), facts.state.as_deref() == Some("RUNNING")))
+    };
+    let all = Vec::from_iter(listing.readers.iter().filter_map(|one| Some((&one.address, usage(one)?))));
+    each_reader(listing, |reader| {
+        let (slot, runs) = usage(reader)?;
+        let others = all.iter().filter(|(other, (its, _))| *its == slot && **other != reader.address);
+        let (other, (_, other_runs)) = others.max_by_key(|(_, (_, runs))| *runs)?;
+        // A connector that replaces a stopped one takes its slot over.
+        let severity = if runs && *other_runs { Severity::Warning } else { Severity::Notice };
+        let message = format!("the connector {} also uses the slot {}", other.name(), slot.2);
+        Some(Alarm::by_hand(severity, message, SLOT_SHARED.info.fix))
+    })
 }
 
 fn missing(reader: &Reader, lane: &Lane, survey: &Survey<'_>) -> Option<Alarm> {

@@ -349,3 +349,37 @@ fn a_deleted_connector_does_not_block_a_restore() {
         assert_eq!(adapter.plan(&reader, &saved).unwrap_err().cause, Cause::ReadOnly);
     }
 }
+
+#[test]
+fn an_offset_beyond_the_wal_is_found_after_another_look_at_its_end() {
+    const END: u64 = 0x192_1E88;
+    let with = |lsn, server| compared("RUNNING", &json!({}), lsn, &[server]);
+    assert_eq!(with(END, "postgres://db"), []);
+    assert_eq!(with(END + 1, "postgres://db"), [("beyond-log-end", Severity::Critical)]);
+    assert_eq!(with(END + 1, "postgres://staging"), [("beyond-log-end", Severity::Notice)]);
+    let slots = postgres::tests::listing("postgres://db", &[json!({})]);
+    let again =
+        |lsn| crate::is_overtaken(&slots, &listing(connector("RUNNING", &json!({}), &at(&offset(lsn)))));
+    assert_eq!([END, END + 1].map(again), [false, true]);
+}
+
+#[test]
+fn the_offset_of_a_failed_task_is_not_late() {
+    let found = compared("FAILED", &json!({}), SLOT - 1, &["postgres://db"]);
+    assert_eq!(found[0], ("slot-ahead-of-reader", Severity::Critical));
+}
+
+#[test]
+fn two_connectors_must_not_run_with_one_slot() {
+    let beside = |state, config| {
+        let mut both = listing(connector("RUNNING", &json!({}), &Offsets::new()));
+        both.readers.push(Reader {
+            address: cluster().with_path(["twin"]),
+            ..connector(state, &config, &Offsets::new())
+        });
+        found(&[both], None)
+    };
+    assert_eq!(beside("RUNNING", json!({})), [("slot-shared", Severity::Warning); 2]);
+    assert_eq!(beside("STOPPED", json!({})), [("slot-shared", Severity::Notice); 2]);
+    assert_eq!(beside("RUNNING", json!({"database.hostname": "other"})), []);
+}

@@ -27,6 +27,7 @@ pub(crate) const SYSTEM: System = System {
         rules::BELOW_LOG_START,
         shared::BEYOND_LOG_END,
         shared::TOPIC_GONE,
+        shared::PARTLY_COMMITTED,
         shared::SHRINKING_MARGIN,
         rules::MARKER_IN_SAVEPOINT,
         rules::TWO_STORES_DIFFER,

@@ -71,8 +71,8 @@ pub(super) fn set_log(lane: &mut Lane, log: Result<&LogFacts, &Reason>) {
     lane.has_unknown_margin = lane.standing == PositionStatus::Within && lane.has_lag();
 }
 
-/// Adds the ends, the standing and the lag to all lanes, and for a thorough look the margins. `cluster` keeps the connection between
-/// looks. A failure becomes a part of [`Listing::unseen`].
+/// Adds the other partitions of each reader's topics that have records. All lanes get their ends, standing and lag, and in a thorough look
+/// their margins. `cluster` keeps the connection between looks. A failure becomes a part of [`Listing::unseen`].
 pub fn add_logs(listing: &mut Listing, cluster: &mut Option<Cluster>, context: &Context, effort: Effort) {
     if listing.readers.iter().all(|reader| reader.lanes.is_empty()) {
         return;
@@ -99,11 +99,28 @@ fn lanes(listing: &mut Listing) -> impl Iterator<Item = (TopicPartition, &mut La
 }
 
 fn add_ends(listing: &mut Listing, cluster: &mut Cluster) -> Result<(), ClientError> {
-    let partitions: BTreeSet<TopicPartition> = lanes(listing).map(|(partition, _)| partition).collect();
+    let mut partitions: BTreeSet<TopicPartition> = lanes(listing).map(|(partition, _)| partition).collect();
+    let names =
+        |of: &BTreeSet<TopicPartition>| BTreeSet::from_iter(of.iter().map(|one| one.topic.to_string()));
+    let topics = collect::partitions_of(cluster, &names(&partitions))?;
+    partitions.extend(topics.values().flatten().flatten().cloned());
     let logs = collect::logs(cluster, partitions)?;
+    let size = |partition: &TopicPartition| {
+        logs.get(partition)?.as_ref().ok().map(|log| log.end.offset.0.abs_diff(log.start.offset.0))
+    };
+    for reader in &mut listing.readers {
+        let own: BTreeSet<_> = reader.lanes.iter().filter_map(|lane| partition_of(&lane.name)).collect();
+        let all = names(&own).into_iter().filter_map(|name| topics.get(&name)).flatten().flatten();
+        let unread = all.filter(|one| !own.contains(one) && size(one) > Some(0));
+        reader.lanes.extend(unread.map(|one| lane(one, Position::Never)));
+        reader.lanes.sort_by_cached_key(|lane| partition_of(&lane.name));
+    }
     for (partition, lane) in lanes(listing) {
         if let Some(log) = logs.get(&partition) {
             set_log(lane, log.as_ref());
+        }
+        if lane.position == Position::Never {
+            lane.lag.extend(size(&partition).map(|size| Measure::at_most(size, Unit::Offsets)));
         }
     }
     let failed = logs.values().filter_map(|log| log.as_ref().err()).find(|reason| !reason.is_gone());

@@ -41,7 +41,7 @@ pub(super) struct Track {
     /// The key of its lease.
     pub(super) name: String,
     pub(super) shard_id: String,
-    /// `None` while the shard waits for its parents.
+    /// `None` while the shard waits for its parents, or if KCL has missed it.
     pub(super) lease: Option<Lease>,
     /// The name or the ARN of the stream, if the key or the address has it.
     pub(super) stream_name: Option<String>,
@@ -64,7 +64,7 @@ pub(super) fn tracks(leases: Vec<Lease>, region: &str, stream: Option<&str>) -> 
     leases.into_iter().map(track).collect()
 }
 
-/// Gives the tracks their streams, and adds the shards that KCL will lease when it has finished their parents.
+/// Gives the tracks their streams, and adds the unfinished shards that have no lease.
 pub(super) fn complete(tracks: &mut Vec<Track>, streams: &Streams) {
     for track in tracks.iter_mut() {
         match track.stream_name.as_ref().and_then(|name| streams.get(name)) {
@@ -87,19 +87,18 @@ fn waiting(leased: &[&Track]) -> Vec<Track> {
     else {
         return Vec::new();
     };
-    let mut reached: BTreeSet<&str> = leased.iter().map(|track| track.shard_id.as_str()).collect();
+    let reached: BTreeSet<&str> = leased.iter().map(|track| track.shard_id.as_str()).collect();
     // KCL deletes the leases of finished shards.
     let finished = stream.ancestors(reached.iter().copied());
-    let mut waiting = Vec::new();
-    // A child has a higher id than its parents.
-    for (id, shard) in &stream.shards {
-        let follows = shard.parents.iter().any(|parent| reached.contains(parent.as_str()));
-        if follows && !finished.contains(id.as_str()) && reached.insert(id) {
-            let name = format!("{}{id}", model.prefix());
-            waiting.push(Track { name, shard_id: id.clone(), lease: None, ..model.clone() });
-        }
-    }
-    waiting
+    let unread =
+        stream.shards.keys().filter(|id| !reached.contains(id.as_str()) && !finished.contains(id.as_str()));
+    let track = |id: &String| Track {
+        name: format!("{}{id}", model.prefix()),
+        shard_id: id.clone(),
+        lease: None,
+        ..model.clone()
+    };
+    unread.map(track).collect()
 }
 
 impl Track {

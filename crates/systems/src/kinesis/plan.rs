@@ -91,7 +91,7 @@ impl<'a> Planner<'a> {
         let saved = if let Target::Saved(saved) = target { Some(saved.lane(&track.name)) } else { None };
         Ok(match (&track.lease, &track.stream_name, &track.stream) {
             (None, ..) => {
-                Some("it has no lease yet; KCL reads it from its start when it has finished its parents")
+                Some("it has no lease yet; KCL creates one when it runs and has finished the shard's parents")
             }
             (_, None, _) => {
                 return Err(Problem::invalid("a move needs the stream; add ?stream=NAME to the address"));

@@ -15,11 +15,43 @@ pub(super) const RULES: &[Rule] = &[
     shared::BELOW_LOG_START,
     shared::SHRINKING_MARGIN,
     shared::NEVER_COMMITTED,
+    PARTLY_COMMITTED,
+    UNMOVED_BETWEEN_LOOKS,
     SOURCE_REPLACED,
     CHECKPOINT_EXPIRED,
     PARENT_UNFINISHED,
     STORE_UNPROTECTED,
 ];
+
+const PARTLY_COMMITTED: Rule = Rule {
+    check: |listing, _| {
+        each_reader(listing, |reader| {
+            shared::unplaced(reader.lanes.iter().filter(|lane| is_due(reader, lane)))
+        })
+    },
+    ..shared::PARTLY_COMMITTED
+};
+
+const UNMOVED_BETWEEN_LOOKS: Rule = Rule {
+    info: RuleInfo {
+        severity: Severity::Notice,
+        finds: "workers renew their leases and records wait, but a checkpoint has not moved. That is normal if the application checkpoints less often than `--for`",
+        ..shared::UNMOVED_BETWEEN_LOOKS.info
+    },
+    is_loss: false,
+    check: |listing, survey| {
+        each_lane(listing, |reader, lane| {
+            let alarm = shared::unmoved(reader, lane, survey).filter(|_| is_due(reader, lane))?;
+            Some(Alarm { severity: Severity::Notice, ..alarm })
+        })
+    },
+};
+
+/// Whether a record waits in a shard that no parent holds back.
+fn is_due(reader: &Reader, lane: &Lane) -> bool {
+    let is_done = |parent: &String| reader.lane(parent).is_none_or(|one| one.position == Position::Finished);
+    waits_longer(lane, 0) && lane.native.get::<Facts>().is_some_and(|facts| facts.parents.iter().all(is_done))
+}
 
 const SOURCE_REPLACED: Rule = Rule {
     info: RuleInfo {

@@ -79,6 +79,18 @@ impl Named for Stream {
 pub(super) struct Cluster {
     /// A single server has none.
     pub name: Option<String>,
+    /// Those beside the leader.
+    #[serde(default)]
+    pub replicas: Vec<Replica>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Replica {
+    pub name: String,
+    pub offline: bool,
+    /// The time since the leader has heard of it.
+    pub active: i64,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -96,6 +108,8 @@ pub(super) struct StreamConfig {
     pub name: String,
     pub subjects: Vec<String>,
     pub retention: Retention,
+    pub storage: String,
+    pub num_replicas: u64,
     pub discard: String,
     pub discard_new_per_subject: bool,
     pub max_consumers: i64,
@@ -141,6 +155,10 @@ pub(super) struct Consumer {
     pub num_pending: u64,
     #[serde(default)]
     pub push_bound: bool,
+    #[serde(default)]
+    pub pause_remaining: i64,
+    #[serde(default)]
+    pub cluster: Cluster,
     /// The server's time, since version 2.10.
     pub ts: Option<Time>,
 }

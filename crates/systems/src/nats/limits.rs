@@ -1,13 +1,42 @@
 //! The limits at which a stream deletes messages. No keeper holds a message against them.
 
+use milepost_model::Timestamp;
 use milepost_positions::{Effect, Measure, Plan, Saved, Unit};
 use serde::Deserialize as _;
 
-use super::answers::{Delivery, Retention, Stream, StreamConfig, limit, limit_ms};
+use super::answers::{Delivery, Retention, Stream, StreamConfig, Time, limit, limit_ms};
 use super::reader::{Log, next_of};
 
+/// A stream is about to delete for its size when less than this part is free.
+pub(super) const FULL_DIVISOR: u64 = 10;
+
+/// Whether a newer message is meant to replace older ones, as in a key-value bucket.
+pub(super) fn keeps_latest(config: &StreamConfig) -> bool {
+    config.name.starts_with("KV_")
+        || config.allow_rollup_hdrs
+        || (config.max_msgs_per_subject == 1 && !config.discard_new_per_subject)
+}
+
+/// Whether the stream deletes its oldest messages to make room.
+pub(super) fn is_full(Stream { config, state, .. }: &Stream) -> bool {
+    let is_near = |most, used| limit(most).is_some_and(|most| used >= most - most / FULL_DIVISOR);
+    config.discard != "new"
+        && (is_near(config.max_msgs, state.messages) || is_near(config.max_bytes, state.bytes))
+}
+
+/// Whether a limit of age or size can have deleted a message by now.
+pub(super) fn may_have_cut(stream: &Stream, now: Timestamp) -> bool {
+    let config = &stream.config;
+    let age_ms = Time::try_from(stream.created.clone()).map_or(u64::MAX, |created| created.age_ms(now));
+    // Acknowledgements may have emptied a stream that was full.
+    let was_full = config.retention != Retention::Limits
+        && config.discard != "new"
+        && (config.max_bytes > 0 || limit(config.max_msgs).is_some_and(|most| stream.state.last_seq > most));
+    is_full(stream) || was_full || limit_ms(config.max_age).is_some_and(|most| age_ms >= most)
+}
+
 /// Those that delete in the middle of the stream.
-fn making_gaps(config: &StreamConfig) -> Vec<String> {
+pub(super) fn making_gaps(config: &StreamConfig) -> Vec<String> {
     let most = limit(config.max_msgs_per_subject).filter(|_| !config.discard_new_per_subject);
     let limits = [
         most.map(|most| format!("max_msgs_per_subject ({most})")),

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use milepost_positions::{Activity, Address, Cause, Effort, Listing, Native, Problem};
 
-use super::SYSTEM;
 use super::answers::{Consumer, Message, Named, Retention, Stream};
 use super::api::Api;
-use super::reader::{self, lag, next, oldest_if_unread};
+use super::reader::{self, covers, is_filtered, lag, next, oldest_if_unread};
 use super::rules::Streams;
+use super::{SYSTEM, limits};
 use crate::Context;
 
 /// The most messages of one stream whose age is looked up, in a routine look and in any other.
@@ -31,7 +31,8 @@ pub(super) fn read(
         None => api.streams()?,
     };
     let listing = Listing { missing, ..Listing::new(SYSTEM.name, address, Vec::new()) };
-    let mut look = Look { api, context, effort, listing, may_get_messages: true, unread_streams: Vec::new() };
+    let mut look =
+        Look { api, context, effort, listing, may_get_messages: true, streams: Streams::default() };
     let mut silent = 0;
     for stream in streams {
         let name = stream.name().to_owned();
@@ -51,7 +52,7 @@ pub(super) fn read(
             }
         }
     }
-    let native = Native::of(&Streams { interest_without_consumers: look.unread_streams });
+    let native = Native::of(&look.streams);
     Ok(Listing { native, ..look.listing })
 }
 
@@ -61,7 +62,7 @@ struct Look<'a> {
     effort: Effort,
     listing: Listing,
     may_get_messages: bool,
-    unread_streams: Vec<String>,
+    streams: Streams,
 }
 
 impl Look<'_> {
@@ -71,8 +72,9 @@ impl Look<'_> {
             Some(name) => (vec![self.api.consumer(stream.name(), name)?], Vec::new()),
             None => self.api.consumers(stream.name())?,
         };
-        if consumers.is_empty() && missing.is_empty() && stream.config.retention == Retention::Interest {
-            self.unread_streams.push(stream.name().to_owned());
+        let has_all = missing.is_empty() && self.listing.address.part(1).is_none();
+        if has_all && stream.config.retention == Retention::Interest {
+            self.note_dropped(&stream, &consumers);
         }
         self.listing.missing.extend(missing);
         if consumers.iter().any(|one| one.delivered.stream_seq > stream.state.last_seq) {
@@ -95,6 +97,20 @@ impl Look<'_> {
         Ok(())
     }
 
+    /// An interest stream drops what none of its consumers takes.
+    fn note_dropped(&mut self, stream: &Stream, consumers: &[Consumer]) {
+        let is_taken = |subject: &str| {
+            consumers.iter().flat_map(|one| one.config.filters()).any(|filter| covers(filter, subject))
+        };
+        if consumers.is_empty() {
+            self.streams.interest_without_consumers.push(stream.name().to_owned());
+        } else if stream.config.subject_transform.is_none()
+            && let Some(subject) = stream.config.subjects.iter().find(|subject| !is_taken(subject))
+        {
+            self.streams.uncovered_subjects.push((stream.name().to_owned(), subject.clone()));
+        }
+    }
+
     fn goes_on(&mut self, stream: &Stream, consumer: &Consumer) -> Result<bool, Problem> {
         let quiet_ms = reader::quiet_ms(consumer, self.context.now());
         let Some(wait_ms) = quiet_ms.and_then(|ms| QUIET_MS_MIN.checked_sub(ms)) else { return Ok(false) };
@@ -103,17 +119,21 @@ impl Look<'_> {
         Ok(later.num_waiting > 0 || later.delivered.consumer_seq != consumer.delivered.consumer_seq)
     }
 
-    /// The first unread message of each consumer. Only `max_age` is worth requests, and those who are furthest behind get them.
+    /// The first unread message of each consumer. Those who are furthest behind get the requests.
     fn first_unread(&mut self, stream: &Stream, consumers: &[Consumer]) -> Vec<Option<Message>> {
         let mut found: Vec<_> = consumers.iter().map(|one| oldest_if_unread(stream, one)).collect();
         let mut wanted: BTreeMap<(u64, Vec<&str>), Vec<usize>> = BTreeMap::new();
         for (index, one) in consumers.iter().enumerate() {
-            if stream.config.max_age > 0 && lag(one) > 0 && found[index].is_none() {
+            // With a filter, only that message tells what an undo must bring back, and whether a gap matters.
+            let has_gap = next(one) < stream.state.first_seq && limits::is_full(stream);
+            let is_hidden =
+                (has_gap || self.effort == Effort::BeforeMove) && is_filtered(&stream.config, &one.config);
+            if (stream.config.max_age > 0 || is_hidden) && lag(one) > 0 && found[index].is_none() {
                 wanted.entry((next(one), one.config.filters())).or_default().push(index);
             }
         }
         let most = if self.effort == Effort::Routine { ROUTINE_LOOKUPS_MAX } else { THOROUGH_LOOKUPS_MAX };
-        let subject = format!("the margins of max_age in {}", stream.name());
+        let subject = format!("the margins in {}", stream.name());
         if wanted.len() > most && self.effort != Effort::Routine {
             let words =
                 format!("only the {most} oldest positions were looked up; name a consumer for its own");

@@ -3,18 +3,19 @@
 use milepost_model::Timestamp;
 use milepost_positions::{
     Activity, Address, Holes, Known, Lane, Loss, Margin, Measure, Native, Place, Position, PositionStatus,
-    Reader, Side, Unit,
+    Reader, Side, Tally, Unit,
 };
 use serde::{Deserialize, Serialize};
 
 use super::answers::{
     Consumer, Delivery, Message, Named, Retention, Stream, StreamConfig, Time, limit, limit_ms,
 };
+use super::limits::{self, FULL_DIVISOR};
 
 /// A client counts as working on open messages for `ack_wait`, but no longer than this.
 const WORKING_MS_MAX: u64 = 30_000;
-/// A stream is about to delete for `max_bytes` when less than this part is free.
-const FULL_DIVISOR: u64 = 10;
+/// A replica answers its leader every second. After a crash, the server takes minutes to call it offline.
+const SILENT_MS_MAX: u64 = 30_000;
 /// The first version with `CONSUMER.RESET`.
 const RESET_SINCE: (u32, u32) = (2, 14);
 
@@ -31,10 +32,22 @@ pub(super) struct Facts {
     /// The time of the last acknowledgement that the server remembers, or else of the creation.
     pub acknowledged_ms: i64,
     pub config: Delivery,
+    /// None of its unread messages has a lower sequence.
+    #[serde(default)]
+    pub unread_from: u64,
+    /// The most undelivered messages that a limit has deleted.
+    #[serde(default)]
+    pub deleted_unread_max: u64,
+    pub pause_remaining_ms: Option<u64>,
+    #[serde(default)]
+    pub offline_replicas: Vec<String>,
+    /// The settings with which its position is less safe than the stream's messages.
+    #[serde(default)]
+    pub weaker_settings: Vec<String>,
 }
 
 impl Facts {
-    pub(super) fn of(consumer: &Consumer) -> Self {
+    fn of(stream: &Stream, log: &Log, consumer: &Consumer, unread: Option<Message>, now: Timestamp) -> Self {
         let Consumer { ack_floor, delivered, num_ack_pending, .. } = consumer;
         let mut span = (delivered.stream_seq.saturating_add(1)).saturating_sub(next(consumer));
         if ack_floor.stream_seq > 0 || has_own_start(&consumer.config) {
@@ -49,6 +62,15 @@ impl Facts {
             done_above_floor_max: span.saturating_sub(*num_ack_pending),
             acknowledged_ms: ack_floor.last_active.unwrap_or(consumer.created).0.0,
             config: consumer.config.clone(),
+            unread_from: unread
+                .map_or(if lag(consumer) == 0 { log.end() } else { log.start() }, |one| one.seq),
+            deleted_unread_max: deleted_unread_max(stream, log, consumer, now),
+            pause_remaining_ms: limit_ms(consumer.pause_remaining),
+            offline_replicas: (consumer.cluster.replicas.iter())
+                .filter(|one| one.offline || limit_ms(one.active) > Some(SILENT_MS_MAX))
+                .map(|one| one.name.clone())
+                .collect(),
+            weaker_settings: weaker_settings(&stream.config, &consumer.config),
         }
     }
 
@@ -142,7 +164,7 @@ impl Log {
 }
 
 /// Clients set the stream's own subject as a filter, which leaves nothing out.
-fn is_filtered(stream: &StreamConfig, config: &Delivery) -> bool {
+pub(super) fn is_filtered(stream: &StreamConfig, config: &Delivery) -> bool {
     let filters = config.filters();
     let has_other_subjects =
         stream.subjects.is_empty() || stream.sources.is_some() || stream.subject_transform.is_some();
@@ -151,7 +173,7 @@ fn is_filtered(stream: &StreamConfig, config: &Delivery) -> bool {
 }
 
 /// Whether a filter matches all that a subject with wildcards matches.
-fn covers(filter: &str, subject: &str) -> bool {
+pub(super) fn covers(filter: &str, subject: &str) -> bool {
     let mut tokens = subject.split('.');
     for wanted in filter.split('.') {
         match (wanted, tokens.next()) {
@@ -241,12 +263,14 @@ pub(super) fn reader(
     let mut margins = if lag == 0 { Vec::new() } else { record_margins(stream, &log, consumer, unread, now) };
     margins.extend(expiry(consumer, now).filter(|_| !matches!(activity, Activity::Active(_))));
     let keeps_all = log.retention != Retention::Limits && lag >= log.messages;
+    let facts = Facts::of(stream, &log, consumer, unread, now);
     let lane = Lane {
         source: Some(stream.created.clone()),
         holes: Holes::Open(consumer.num_ack_pending),
         start: Known::Is(Place::new(log.start().to_string(), Side::Before, [log.start()])),
         end: Known::Is(before(log.end())),
-        standing: standing(&stream.config, &log, consumer),
+        standing: standing(&stream.config, &log, &facts, &margins),
+        tally: Some(tally(&stream.config, &log, consumer)),
         lag: vec![Measure::exact(lag, Unit::Messages)],
         margins,
         has_unknown_margin: lag > 0 && stream.config.max_age > 0 && unread.is_none(),
@@ -255,7 +279,7 @@ pub(super) fn reader(
         ..Lane::new(stream.name(), position(stream, &log, consumer))
     };
     let address = address.with_path([stream.name(), consumer.name()]);
-    Reader { address, activity, lanes: vec![lane], native: Native::of(&Facts::of(consumer)) }
+    Reader { address, activity, lanes: vec![lane], native: Native::of(&facts) }
 }
 
 fn activity(consumer: &Consumer, now: Timestamp) -> Activity {
@@ -275,22 +299,66 @@ fn activity(consumer: &Consumer, now: Timestamp) -> Activity {
 }
 
 /// The server closes an open message when it deletes it, so only undelivered ones leave a trace.
-fn standing(config: &StreamConfig, log: &Log, consumer: &Consumer) -> PositionStatus {
-    let undelivered = consumer.delivered.stream_seq.saturating_add(1);
-    if undelivered > log.end().max(consumer.config.opt_start_seq) {
+fn standing(config: &StreamConfig, log: &Log, facts: &Facts, margins: &[Margin]) -> PositionStatus {
+    let undelivered = facts.delivered.saturating_add(1);
+    if undelivered > log.end().max(facts.config.opt_start_seq) {
         return PositionStatus::BeyondEnd;
     }
-    let lost = log.start().saturating_sub(undelivered);
+    match log.start().saturating_sub(undelivered) {
+        0 => PositionStatus::Within,
+        lost if !log.is_filtered && !limits::keeps_latest(config) => {
+            PositionStatus::BelowStart(Some(Measure::exact(lost, Unit::Messages)))
+        }
+        _ if facts.deleted_unread_max == 0 => PositionStatus::Within,
+        // The gap may have had only other subjects or old values. That is unlikely if the limit is about to take an unread message.
+        lost if margins.iter().any(|margin| margin.loses == Loss::Records && margin.is_small()) => {
+            PositionStatus::BelowStart(Some(Measure::at_most(lost, Unit::Messages)))
+        }
+        _ => PositionStatus::Unchecked,
+    }
+}
+
+fn deleted_unread_max(stream: &Stream, log: &Log, consumer: &Consumer, now: Timestamp) -> u64 {
     // With a filter, the position stays while only other subjects arrive.
-    let has_limit = [config.max_age, config.max_msgs, config.max_bytes, config.max_msgs_per_subject]
-        .into_iter()
-        .any(|value| value > 0);
-    let is_connected = consumer.num_waiting > 0 || consumer.push_bound;
-    match (lost, log.is_filtered) {
-        (0, _) => PositionStatus::Within,
-        (_, true) if !has_limit || (is_connected && consumer.num_pending == 0) => PositionStatus::Within,
-        (_, true) => PositionStatus::BelowStart(Some(Measure::at_most(lost, Unit::Messages))),
-        (_, false) => PositionStatus::BelowStart(Some(Measure::exact(lost, Unit::Messages))),
+    if (consumer.num_waiting > 0 || consumer.push_bound) && consumer.num_pending == 0 {
+        return 0;
+    }
+    let undelivered = consumer.delivered.stream_seq.saturating_add(1);
+    let makes_gaps = !limits::keeps_latest(&stream.config) && !limits::making_gaps(&stream.config).is_empty();
+    let mut most = 0;
+    if makes_gaps || limits::may_have_cut(stream, now) {
+        most += log.start().saturating_sub(undelivered);
+    }
+    if makes_gaps && !log.is_filtered && !consumer.config.leaves_out_superseded() {
+        let ahead = log.end().saturating_sub(undelivered.max(log.start()));
+        most += ahead.saturating_sub(consumer.num_pending).min(log.gaps());
+    }
+    most
+}
+
+fn weaker_settings(stream: &StreamConfig, config: &Delivery) -> Vec<String> {
+    let replicas = config.others.get("num_replicas").and_then(serde_json::Value::as_u64);
+    let is_in_memory = config.others.get("mem_storage").is_some_and(|is_set| is_set == true);
+    let settings = [
+        replicas.filter(|count| *count == 1 && stream.num_replicas > 1).map(|_| "num_replicas 1".to_owned()),
+        (is_in_memory && stream.storage == "file").then(|| "mem_storage".to_owned()),
+    ];
+    settings.into_iter().flatten().filter(|_| !config.durable_name.is_empty()).collect()
+}
+
+fn tally(stream: &StreamConfig, log: &Log, consumer: &Consumer) -> Tally {
+    let config = &consumer.config;
+    // With the other policies, an application goes on at a position that it has stored itself, or wants only the latest values.
+    let needs_all = ["all", "new"].contains(&config.deliver_policy.as_str())
+        && !config.durable_name.is_empty()
+        && !limits::keeps_latest(stream)
+        // A work queue keeps each job until some consumer has done it.
+        && log.retention != Retention::Workqueue;
+    Tally {
+        created_ms: consumer.created.0.0,
+        deliveries: needs_all.then_some(consumer.delivered.consumer_seq),
+        filter: config.filters().join(" "),
+        is_dense: log.is_dense(),
     }
 }
 

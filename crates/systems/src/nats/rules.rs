@@ -1,16 +1,18 @@
 //! The rules that only NATS has.
 
-use milepost_positions::rules::{Alarm, Hit, Rule, RuleInfo, Severity, each_reader};
-use milepost_positions::{Measure, Unit};
+use milepost_positions::rules::{Alarm, Hit, Rule, RuleInfo, Severity, each_lane, each_reader, shared};
+use milepost_positions::{Measure, PositionStatus, Unit};
 use serde::{Deserialize, Serialize};
 
 use super::answers::{limit, limit_ms};
 use super::reader::Facts;
 
 /// The native fields of a listing.
-#[derive(Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 pub(super) struct Streams {
     pub interest_without_consumers: Vec<String>,
+    /// Interest streams, each with a subject of which no filter takes all.
+    pub uncovered_subjects: Vec<(String, String)>,
 }
 
 pub(super) const GIVES_UP_ON_RECORDS: Rule = Rule {
@@ -108,5 +110,129 @@ pub(super) const NOBODY_KEEPS_RECORDS: Rule = Rule {
             .flat_map(|all: Streams| all.interest_without_consumers)
             .map(hit)
             .collect()
+    },
+};
+
+pub(super) const SUBJECTS_UNREAD: Rule = Rule {
+    info: RuleInfo {
+        id: "subjects-unread",
+        severity: Severity::Notice,
+        exceptions: &[],
+        needs: None,
+        finds: "the consumers' filters do not cover the subjects of an interest stream. That is harmless if nobody publishes to the others",
+        why: "the server confirms a message that no filter takes, and drops it",
+        fix: "check that each subject in use has a consumer",
+    },
+    is_loss: false,
+    check: |listing, _| {
+        let hit = |(stream, subject): (String, String)| {
+            let message = format!("no consumer takes all of {subject}, and {stream} drops what none takes");
+            let alarm = Alarm::by_hand(Severity::Notice, message, SUBJECTS_UNREAD.info.fix);
+            Hit { address: listing.address.with_path([stream]), lane: None, alarm }
+        };
+        listing.native.get().into_iter().flat_map(|all: Streams| all.uncovered_subjects).map(hit).collect()
+    },
+};
+
+pub(super) const UNREAD_GAP: Rule = Rule {
+    info: RuleInfo {
+        id: "unread-gap",
+        severity: Severity::Notice,
+        exceptions: &[],
+        needs: None,
+        finds: "[messages after the position are gone](../systems/nats.md#gaps), and a limit such as `max_msgs_per_subject` can have deleted them",
+        why: "the server does not tell what it has deleted; that may have been only other subjects or outdated values",
+        fix: "if the consumer needs every message, check what it has missed, and raise the stream's limits",
+    },
+    is_loss: false,
+    check: |listing, _| {
+        each_lane(listing, |reader, lane| {
+            let most = reader.native.get::<Facts>()?.deleted_unread_max;
+            (most > 0 && !matches!(lane.standing, PositionStatus::BelowStart(_))).then(|| {
+                let most = Measure::at_most(most, Unit::Messages);
+                let message = format!("the limits of {} may have deleted {most} unread", lane.name);
+                Alarm::by_hand(Severity::Notice, message, UNREAD_GAP.info.fix)
+            })
+        })
+    },
+};
+
+pub(super) const READER_PAUSED: Rule = Rule {
+    info: RuleInfo {
+        id: "reader-paused",
+        severity: Severity::Notice,
+        exceptions: &[(Severity::Warning, "if `max_age` deletes them before the pause ends")],
+        needs: None,
+        finds: "the consumer is paused, and messages wait",
+        why: "its clients stay connected and get nothing, while the stream's limits still apply",
+        fix: "end the pause with `nats consumer resume`",
+    },
+    is_loss: false,
+    check: |listing, _| {
+        each_lane(listing, |reader, lane| {
+            let left_ms = reader.native.get::<Facts>()?.pause_remaining_ms.filter(|_| lane.has_lag())?;
+            let loses = lane.margins.iter().any(|one| one.setting == "max_age" && one.left.amount < left_ms);
+            let (severity, effect) = if loses {
+                (Severity::Warning, "; max_age deletes unread messages before that")
+            } else {
+                (Severity::Notice, "")
+            };
+            let (left, lag) = (Measure::exact(left_ms, Unit::Milliseconds), lane.lag.first()?);
+            let message = format!("it is paused for another {left}, with a lag of {lag}{effect}");
+            Some(Alarm::by_hand(severity, message, READER_PAUSED.info.fix))
+        })
+    },
+};
+
+/// A pause has its own finding.
+pub(super) const UNMOVED_BETWEEN_LOOKS: Rule = Rule {
+    check: |listing, survey| {
+        each_lane(listing, |reader, lane| {
+            let alarm = shared::unmoved(reader, lane, survey)?;
+            reader.native.get::<Facts>()?.pause_remaining_ms.is_none().then_some(alarm)
+        })
+    },
+    ..shared::UNMOVED_BETWEEN_LOOKS
+};
+
+pub(super) const REPLICA_OFFLINE: Rule = Rule {
+    info: RuleInfo {
+        id: "replica-offline",
+        severity: Severity::Warning,
+        exceptions: &[],
+        needs: None,
+        finds: "a replica of the consumer is offline, or has been silent for 30 seconds",
+        why: "without a majority of its replicas, the consumer delivers nothing",
+        fix: "start the missing servers",
+    },
+    is_loss: false,
+    check: |listing, _| {
+        each_reader(listing, |reader| {
+            let names = reader.native.get::<Facts>()?.offline_replicas;
+            let message = format!("its replica is offline on {}", names.join(", "));
+            (!names.is_empty()).then(|| Alarm::by_hand(Severity::Warning, message, REPLICA_OFFLINE.info.fix))
+        })
+    },
+};
+
+pub(super) const STORE_UNPROTECTED: Rule = Rule {
+    info: RuleInfo {
+        id: "store-unprotected",
+        severity: Severity::Notice,
+        exceptions: &[],
+        needs: None,
+        finds: "a durable consumer has one replica on a replicated stream, or is in memory on a stream in files",
+        why: "a failure that the messages survive can lose the position; the consumer then repeats or skips messages",
+        fix: "create the consumer without num_replicas and mem_storage",
+    },
+    is_loss: false,
+    check: |listing, _| {
+        each_reader(listing, |reader| {
+            let settings = reader.native.get::<Facts>()?.weaker_settings;
+            let message =
+                format!("with {}, its position is less safe than the stream", settings.join(" and "));
+            (!settings.is_empty())
+                .then(|| Alarm::by_hand(Severity::Notice, message, STORE_UNPROTECTED.info.fix))
+        })
     },
 };

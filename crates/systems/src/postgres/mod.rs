@@ -3,6 +3,7 @@
 mod lsn;
 mod options;
 mod plan;
+mod replication;
 mod requests;
 mod rules;
 mod slots;
@@ -77,8 +78,17 @@ struct Postgres {
 }
 
 impl Adapter for Postgres {
-    fn read(&mut self, _: Effort) -> Result<Listing, Problem> {
-        slots::listing(&self.address, &self.database.look()?)
+    fn read(&mut self, effort: Effort) -> Result<Listing, Problem> {
+        let (mut look, mut refusal) = (self.database.look()?, None);
+        if effort == Effort::Thorough {
+            match self.database.statistics(&look.server) {
+                Ok(statistics) => look.server.statistics = statistics,
+                Err(problem) => refusal = Some(problem.about("the errors of subscriptions are unknown")),
+            }
+        }
+        let mut listing = slots::listing(&self.address, &look)?;
+        listing.unseen.extend(refusal);
+        Ok(listing)
     }
 
     fn plan(&mut self, reader: &Reader, target: &Target) -> Result<Plan, Problem> {

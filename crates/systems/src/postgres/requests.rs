@@ -7,7 +7,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
 
-use super::slots::{Look, Server};
+use super::slots::{Look, Server, Statistics};
 use super::{ALIAS, Lsn};
 use crate::Context;
 use crate::retry::{Attempt, Retries};
@@ -34,8 +34,18 @@ const SERVER: &str = "select jsonb_build_object(
   'standbys', (select count(*) from pg_stat_replication r join pg_stat_activity a using (pid)
     where a.datid is null and case when r.state is not null then r.replay_lsn is not null
       else r.application_name !~ 'backup|receive_?wal' end),
+  'synchronized_standby_slots', current_setting('synchronized_standby_slots', true),
   'settings', (select jsonb_object_agg(name, setting::bigint) from pg_settings
     where name in ('max_replication_slots', 'max_slot_wal_keep_size', 'idle_replication_slot_timeout')))::text";
+
+/// The first version with both views of [`STATISTICS`].
+const STATISTICS_SINCE: u32 = 150_000;
+const STATISTICS: &str = "select jsonb_build_object(
+  'decoded', (select coalesce(jsonb_object_agg(slot_name, total_txns), '{}') from pg_stat_replication_slots),
+  'subscriptions', (select coalesce(jsonb_agg(jsonb_build_object(
+      'name', s.subname, 'database', d.datname, 'errors', e.apply_error_count + e.sync_error_count,
+      'has_worker', exists (select from pg_stat_subscription w where w.subid = s.oid and w.pid is not null))), '[]')
+    from pg_subscription s join pg_stat_subscription_stats e on e.subid = s.oid join pg_database d on d.oid = s.subdbid))::text";
 
 /// PostgreSQL checks the rights of all functions in a statement, also of those that it does not call.
 const END_OF_PRIMARY: &str = "select to_json(pg_current_wal_flush_lsn())::text";
@@ -108,6 +118,10 @@ impl Database {
         let host = self.connection.as_ref().map(|connection| connection.host.clone()).unwrap_or_default();
         let identifier = if_reached(self.text(IDENTIFIER, &[]))?;
         Ok(Look { host, server, slots, identifier, end_refusal: end.err(), replication_refusal: None })
+    }
+
+    pub(super) fn statistics(&mut self, server: &Server) -> Result<Statistics, Problem> {
+        if server.version < STATISTICS_SINCE { Ok(Statistics::default()) } else { self.json(STATISTICS, &[]) }
     }
 
     pub(super) fn advance(&mut self, slot: &str, to: Lsn) -> Result<(), Problem> {

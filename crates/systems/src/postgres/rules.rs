@@ -3,32 +3,36 @@
 use milepost_positions::rules::{
     Alarm, Hit, Rule, RuleInfo, Severity, Survey, each_lane, each_reader, shared,
 };
-use milepost_positions::{Activity, Listing, Loss, PositionStatus, Unit};
+use milepost_positions::{Activity, Listing, Loss, Measure, PositionStatus, Unit};
 
-use super::{ServerFacts, Slot};
+use super::{SYSTEM, ServerFacts, Slot, replication};
 
 /// A slot that is read is worth a warning from this lag on.
 const LAG_BYTES_WARNING: u64 = 1 << 30;
 /// The default of `autovacuum_freeze_max_age`, at which PostgreSQL begins to fight the wraparound of transaction ids.
 const XMIN_AGE_WARNING: i64 = 200_000_000;
 
-/// `unmoved-between-looks` is not among them: the lag of a healthy slot grows with the writes to other tables and databases.
 pub(super) const ALL: &[Rule] = &[
     shared::POSITION_INVALID,
     shared::BEYOND_LOG_END,
     shared::SHRINKING_MARGIN,
     shared::NEAR_EXPIRY,
     HOLDS_STORAGE,
+    TRANSACTION_HOLDS_WAL,
     shared::FORGOTTEN_KEEPER,
     BLOCKS_VACUUM,
     LOST_AT_FAILOVER,
+    replication::MISSING_ON_STANDBY,
+    replication::WAITS_FOR_STANDBY,
+    replication::SUBSCRIPTION_FAILING,
+    replication::UNMOVED_BETWEEN_LOOKS,
     #[cfg(feature = "connect")]
     crate::connect::slots::UNUSED_SLOT,
 ];
 
 const HOLDS_STORAGE: Rule = Rule {
     info: RuleInfo {
-        finds: "without a limit, an idle slot holds 16 MiB or more, or a connected reader is 1 GiB behind",
+        finds: "without a limit, an idle logical or physical slot holds 16 MiB or more, or a connected reader is 1 GiB behind",
         fix: "start the reader, or drop the slot if nobody needs it; if a connected reader's tables rarely change, turn its heartbeats on",
         ..shared::HOLDS_STORAGE.info
     },
@@ -52,8 +56,50 @@ fn holds_storage(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
             )
         })
     }));
+    let facts = listing.native.get::<ServerFacts>().filter(|_| !SYSTEM.names_one(&listing.address));
+    let alarms =
+        facts.iter().flat_map(|facts| facts.physical_slots.iter().filter_map(|slot| physical(facts, slot)));
+    hits.extend(alarms.map(|alarm| Hit { address: listing.address.clone(), lane: None, alarm }));
     hits
 }
+
+fn physical(ServerFacts { server, .. }: &ServerFacts, slot: &Slot) -> Option<Alarm> {
+    let is_unlimited = server.settings.kept_bytes_max().is_none() && slot.invalidity().is_none();
+    let kept = server
+        .end?
+        .0
+        .checked_sub(slot.restart_lsn?.0)
+        .filter(|_| is_unlimited && slot.active_pid.is_none())?;
+    let (name, size) = (&slot.slot_name, Measure::exact(kept, Unit::Bytes));
+    Some(Alarm::by_hand(
+        shared::severity_of_kept(kept)?,
+        format!("nothing reads the physical slot {name}, and it holds {size} of the WAL"),
+        "start its standby, or drop the slot if nobody needs it",
+    ))
+}
+
+const TRANSACTION_HOLDS_WAL: Rule = Rule {
+    info: RuleInfo {
+        id: "transaction-holds-wal",
+        severity: Severity::Notice,
+        exceptions: &[],
+        needs: None,
+        finds: "a slot that is read keeps 1 GiB of WAL before its position. That is normal during and shortly after a large transaction",
+        why: "a slot keeps the WAL since the start of the oldest open transaction, and its lag does not show that",
+        fix: "look for an old transaction in pg_stat_activity and pg_prepared_xacts",
+    },
+    is_loss: false,
+    check: |listing, _| {
+        each_lane(listing, |reader, lane| {
+            let before = lane.kept_bytes?.checked_sub(lane.lag_in(Unit::Bytes)?.amount)?;
+            (before >= LAG_BYTES_WARNING && matches!(reader.activity, Activity::Active(_))).then(|| {
+                let size = Measure::exact(before, Unit::Bytes);
+                let message = format!("it keeps {size} of the WAL that its reader has already confirmed");
+                Alarm::by_hand(Severity::Notice, message, TRANSACTION_HOLDS_WAL.info.fix)
+            })
+        })
+    },
+};
 
 const BLOCKS_VACUUM: Rule = Rule {
     info: RuleInfo {

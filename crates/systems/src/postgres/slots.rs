@@ -1,5 +1,7 @@
 //! The server's answers as readers.
 
+use std::collections::BTreeMap;
+
 use milepost_positions::{
     Activity, Address, Known, Lane, Listing, Loss, Margin, Measure, Native, Position, PositionStatus,
     Problem, Reader, Unit,
@@ -36,6 +38,27 @@ pub(crate) struct Server {
     /// Those that are connected to it.
     pub(super) standbys: u32,
     pub(super) settings: Settings,
+    /// Since version 17.
+    pub(super) synchronized_standby_slots: Option<String>,
+    #[serde(default)]
+    pub(super) statistics: Statistics,
+}
+
+/// The counters that only a thorough look has.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Statistics {
+    /// The transactions that each slot has decoded, with repetitions.
+    pub(super) decoded: BTreeMap<String, u64>,
+    /// Those that write into this server.
+    pub(super) subscriptions: Vec<Subscription>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Subscription {
+    pub(super) name: String,
+    pub(super) database: String,
+    pub(super) errors: u64,
+    pub(super) has_worker: bool,
 }
 
 /// Older versions lack the last two.
@@ -64,6 +87,16 @@ pub(crate) struct ServerFacts {
     pub(crate) host: String,
     pub(crate) port: u16,
     pub(super) server: Server,
+    /// A primary and its standbys have the same.
+    pub(super) identifier: Option<String>,
+    pub(super) physical_slots: Vec<Slot>,
+}
+
+#[cfg(feature = "connect")]
+impl ServerFacts {
+    pub(crate) fn end_of_primary(&self) -> Option<Lsn> {
+        self.server.end.filter(|_| !self.server.is_standby)
+    }
 }
 
 /// A row of `pg_replication_slots`, and the own fields of a reader. What a version lacks is `None`.
@@ -129,7 +162,13 @@ impl Look {
     }
 
     pub(super) fn facts(&self) -> ServerFacts {
-        ServerFacts { host: self.host.0.clone(), port: self.host.1, server: self.server.clone() }
+        ServerFacts {
+            host: self.host.0.clone(),
+            port: self.host.1,
+            server: self.server.clone(),
+            identifier: self.identifier.clone().ok(),
+            physical_slots: self.slots.iter().filter(|slot| slot.database.is_none()).cloned().collect(),
+        }
     }
 
     pub(super) fn why_no_end(&self) -> &str {

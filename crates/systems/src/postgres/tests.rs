@@ -262,3 +262,29 @@ fn an_undo_sets_the_options_that_the_server_can_set() {
     let newer = notes(180_000, Some(json!({"confirmed_flush_lsn": "0/1921E88", "plugin": "pgoutput"})));
     assert!(newer.contains("keeps its plugin pgoutput") && !newer.contains("failover"), "{newer}");
 }
+
+#[test]
+fn wal_that_no_lag_shows_is_found() {
+    let server = json!({"end": "1/0"});
+    assert_eq!(found(&server, json!({"database": null})), [("holds-storage", Severity::Warning)]);
+    assert_eq!(found(&server, json!({"database": null, "active_pid": 1})), []);
+    let caught_up = json!({"active_pid": 1, "confirmed_flush_lsn": "1/0"});
+    assert_eq!(found(&server, caught_up), [("transaction-holds-wal", Severity::Notice)]);
+}
+
+#[test]
+fn a_slot_for_failover_needs_its_standbys() {
+    let slot = json!({"failover": true});
+    let with = |names: &str, copies: &[Value]| {
+        let physical = json!({"slot_name": "one", "database": null, "active_pid": 1});
+        let primary = look(&json!({"synchronized_standby_slots": names}), &[slot.clone(), physical]);
+        let standby = look(&json!({"is_standby": true}), copies);
+        let both = [read("postgres://db", &primary).unwrap(), read("postgres://standby", &standby).unwrap()];
+        let found =
+            SYSTEM.rules.iter().flat_map(|rule| rule.find(&both[0], &Survey::new(Timestamp(0), &both)));
+        Vec::from_iter(found.map(|one| one.rule))
+    };
+    assert!(with(" One", std::slice::from_ref(&slot)).is_empty());
+    assert_eq!(with("one, two", &[]), ["missing-on-standby", "waits-for-standby"]);
+    assert_eq!(with("", &[json!({"failover": true, "temporary": true})]), ["missing-on-standby"]);
+}

@@ -122,6 +122,8 @@ pub(super) struct LaneFacts {
     pub(super) mark_delete_position: String,
     pub(super) backlog_entries: u64,
     pub(super) unacked_messages: u64,
+    #[serde(default)]
+    pub(super) delayed_entries: u64,
     /// Since the broker loaded the partition.
     pub(super) expired_entries: u64,
     /// Whether Pulsar has stopped delivering, because too many messages are not acknowledged.
@@ -225,6 +227,7 @@ fn lane(
         mark_delete_position: cursor.position.place().text,
         backlog_entries: backlog,
         unacked_messages: count(stats.unacked_messages),
+        delayed_entries: count(stats.msg_delayed),
         expired_entries: count(stats.total_msg_expired),
         is_blocked: stats.blocked_subscription_on_unacked_msgs
             || stats.consumers.iter().any(|consumer| consumer.blocked_consumer_on_unacked_msgs),

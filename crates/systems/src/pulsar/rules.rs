@@ -18,7 +18,7 @@ pub(super) const RULES: &[Rule] = &[
     BACKLOG_QUOTA,
     NEAR_EXPIRY,
     shared::SHRINKING_MARGIN,
-    shared::UNMOVED_BETWEEN_LOOKS,
+    UNMOVED_BETWEEN_LOOKS,
     shared::HOLDS_STORAGE,
     shared::FORGOTTEN_KEEPER,
 ];
@@ -31,6 +31,17 @@ fn policies(reader: &Reader) -> Option<Policies> {
 const fn is_near(used: u64, limit: u64) -> bool {
     used >= limit - limit / 4
 }
+
+/// The position cannot pass a delayed message before it is due.
+const UNMOVED_BETWEEN_LOOKS: Rule = Rule {
+    check: |listing, survey| {
+        each_lane(listing, |reader, lane| {
+            let alarm = shared::unmoved(reader, lane, survey)?;
+            (lane.native.get::<LaneFacts>()?.delayed_entries == 0).then_some(alarm)
+        })
+    },
+    ..shared::UNMOVED_BETWEEN_LOOKS
+};
 
 const RECORDS_EXPIRED: Rule = Rule {
     info: RuleInfo {

@@ -35,7 +35,12 @@ fn of_system(system: &System) -> Vec<RuleInfo> {
     if system.name == kafka::SYSTEM.name {
         return KAFKA_RULES.iter().map(|rule| rule.info).collect();
     }
-    system.rules.iter().map(|rule| rule.info).chain([shared::RECORDED_LOSS]).collect()
+    system
+        .rules
+        .iter()
+        .map(|rule| rule.info)
+        .chain([shared::RECORDED_LOSS, shared::READER_REPLACED])
+        .collect()
 }
 
 fn variants() -> Vec<Variant> {

@@ -6,10 +6,9 @@ mod rules;
 
 use milepost_client::Cluster;
 use milepost_positions::rules::shared;
-use milepost_positions::{Adapter, Address, Effort, Listing, Native, Problem};
+use milepost_positions::{Adapter, Address, Effort, Listing, Problem};
 
 use self::nodes::{Ensemble, Login};
-use self::reader::Facts;
 use crate::kafka::{commits, logs};
 use crate::retry::Retries;
 use crate::{Context, Moves, Opened, System};
@@ -28,6 +27,7 @@ pub(crate) const SYSTEM: System = System {
         shared::BELOW_LOG_START,
         shared::BEYOND_LOG_END,
         shared::TOPIC_GONE,
+        shared::PARTLY_COMMITTED,
         shared::SHRINKING_MARGIN,
         shared::UNMOVED_BETWEEN_LOOKS,
         rules::NOT_MIGRATED,
@@ -90,7 +90,8 @@ impl Adapter for ZooKeeper {
             let names: Vec<&str> = listing.readers.iter().map(|reader| reader.address.name()).collect();
             let mut found = commits::read(cluster, &names, &mut listing.unseen);
             for reader in &mut listing.readers {
-                reader.native = Native::of(&Facts { kafka_group: found.remove(reader.address.name()) });
+                let group = found.remove(reader.address.name());
+                reader::set_kafka_group(reader, group);
             }
         }
         Ok(listing)

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use milepost_client::TopicPartition;
 use milepost_kafka_admin::counted;
 use milepost_model::{Offset, PartitionIndex};
-use milepost_positions::{Activity, Address, Lane, Listing, Native, Position, Problem, Reader};
+use milepost_positions::{
+    Activity, Address, Lane, Listing, Native, Position, PositionStatus, Problem, Reader,
+};
 use serde::{Deserialize, Serialize};
 
 use super::SYSTEM;
@@ -57,6 +59,28 @@ pub(super) fn listing(address: &Address, groups: Vec<Group>) -> Result<Listing, 
         listing.readers.push(Reader { address, activity, lanes, native: Native::default() });
     }
     Ok(listing)
+}
+
+/// Where newer consumers have read on in Kafka, nobody needs ZooKeeper's offset, so retention may pass it.
+pub(super) fn set_kafka_group(reader: &mut Reader, kafka_group: Option<Commits>) {
+    if let (Some(group), Activity::Idle) = (&kafka_group, &reader.activity) {
+        reader
+            .lanes
+            .retain(|lane| lane.position != Position::Never || !group.offsets.contains_key(&lane.name));
+        for lane in &mut reader.lanes {
+            let start = lane.start.get().and_then(|start| i64::try_from(start.number()?).ok());
+            if group
+                .differing(lane)
+                .is_some_and(|(own, committed)| own < committed && start <= Some(committed))
+            {
+                (lane.margins, lane.has_unknown_margin) = (Vec::new(), false);
+                if let PositionStatus::BelowStart(_) = lane.standing {
+                    lane.standing = PositionStatus::Unchecked;
+                }
+            }
+        }
+    }
+    reader.native = Native::of(&Facts { kafka_group });
 }
 
 fn lane(node: &OffsetNode) -> Option<(TopicPartition, Lane)> {

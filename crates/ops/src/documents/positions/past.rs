@@ -83,7 +83,7 @@ pub struct Event {
     pub time_ms: i64,
     /// The address of the reader.
     pub address: String,
-    /// `move` (by milepost), `rewind`, `removal`, `replacement`, `loss`, `gap` or `progress`.
+    /// `move` (by milepost), `rewind`, `removal`, `recreation`, `replacement`, `loss`, `gap` or `progress`.
     pub kind: &'static str,
     /// Details in words; null if the lanes say all.
     #[serde(rename = "says")]

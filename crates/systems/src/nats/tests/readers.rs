@@ -82,7 +82,7 @@ fn settings_of_later_servers_are_saved() {
 
 #[test]
 fn a_loss_is_certain_unless_a_filter_leaves_messages_out() {
-    let limited = json!({ "config": { "max_msgs": 100 }, "state": { "first_seq": 11, "messages": 10 } });
+    let limited = json!({ "config": { "max_msgs": 10 }, "state": { "first_seq": 11, "messages": 10 } });
     let with =
         |filter: &str| findings(&limited, &done(2, &json!({ "config": { "filter_subject": filter } })));
     for filter in ["", ">", "A.*", "A.>", "*.*"] {
@@ -156,4 +156,30 @@ fn limits_of_delivery_are_warnings_only_when_they_bite() {
     let full = |wait: i64| with(json!({ "config": { "max_ack_pending": 2, "ack_wait": wait * SECOND_NS } }));
     assert_eq!(full(30), [("too-many-open", Severity::Warning)]);
     assert_eq!(full(90), [("too-many-open", Severity::Notice)]);
+}
+
+#[test]
+fn a_gap_that_healthy_use_explains_is_a_notice_at_most() {
+    let with = |config: Value, filter: &str| {
+        let stream = json!({ "config": config, "state": { "first_seq": 11, "messages": 10 } });
+        findings(&stream, &done(2, &json!({ "config": { "filter_subject": filter }, "num_pending": 1 })))
+    };
+    let queue = |seconds: i64| json!({ "retention": "workqueue", "max_age": seconds * SECOND_NS });
+    assert_eq!(with(queue(3600), "A.x"), []);
+    assert_eq!(with(queue(30), "A.x"), [("unread-gap", Severity::Notice)]);
+    assert_eq!(with(json!({ "max_msgs": 10 }), "A.x"), [("unread-gap", Severity::Notice)]);
+    assert_eq!(with(json!({ "max_msgs_per_subject": 1 }), ""), []);
+    assert_eq!(with(json!({ "max_msgs_per_subject": 10, "name": "KV_A" }), ""), []);
+    assert_eq!(with(json!({ "max_msgs_per_subject": 10 }), ""), [("below-log-start", Severity::Critical)]);
+}
+
+#[test]
+fn a_replica_is_offline_once_it_is_silent() {
+    let with = |seconds: i64| {
+        findings(
+            &json!({}),
+            &json!({ "cluster": { "replicas": [{ "name": "n1", "active": seconds * SECOND_NS }] } }),
+        )
+    };
+    assert_eq!([with(1), with(31)], [vec![], vec![("replica-offline", Severity::Warning)]]);
 }
