@@ -13,7 +13,7 @@ from harness.patience import wait_until
 from harness.secured import AUTHORITY
 from harness.server import Milepost
 from harness.systems.conformance import conform
-from harness.systems.connect import DATABASE_PASSWORD, PASSWORD, USER, Debezium, FileRig, Worker
+from harness.systems.connect import DATABASE_PASSWORD, PASSWORD, USER, Connector, Debezium, FileRig, Worker
 from harness.systems.postgres import postgres
 
 pytestmark = [
@@ -166,6 +166,30 @@ def silent_loss(cli: Cli, debezium: Debezium) -> None:
     assert "ahead of the connector's offset" in cli.run("doctor", *pipeline).out
 
 
+def offset_of_another_server(cli: Cli, debezium: Debezium) -> None:
+    """The task runs, and drops the rows before its offset."""
+    database, [stored] = debezium.database, debezium.offsets()
+    far = int(database.sql("select pg_current_wal_flush_lsn() - '0/0'")) + 500_000
+    move(cli, debezium.address, debezium.file(stored["partition"], stored["offset"] | {"lsn": far, "lsn_proc": far, "lsn_commit": far}))
+    debezium.resume()
+    debezium.insert(11)
+    found = json.loads(cli.run("doctor", database.server, debezium.address, "--format", "json").out)["findings"]
+    assert ("beyond-log-end", "critical", debezium.address) in [(one["rule"], one["severity"], one["group"]) for one in found]
+    database.sql("create table filler as select generate_series(1, 20000)")
+    debezium.insert(12)
+    assert debezium.rows(1) == [12]
+    debezium.stop()
+
+
+def other_connectors(cli: Cli, debezium: Debezium) -> None:
+    worker = debezium.worker
+    Connector(worker, "twin", "unused", debezium.config)
+    sink = Connector(worker, "sink", "lines", {"connector.class": "FileStreamSink", "topics": "lines", "file": str(worker.folder)})
+    sink.resume(task="FAILED")
+    found = findings(cli, worker.address)
+    assert (found["task-failed"]["group"], found["slot-shared"]["severity"]) == (sink.address, "notice")
+
+
 def missing_slot(cli: Cli, debezium: Debezium) -> None:
     database, name = debezium.database, debezium.name
     database.sql(
@@ -192,6 +216,8 @@ def test_connect_and_debezium(cli: Cli, own_server: Milepost, tmp_path: pathlib.
         debezium = Debezium(worker, database.start(), "shop")
         going_back(cli, debezium)
         silent_loss(cli, debezium)
+        offset_of_another_server(cli, debezium)
         missing_slot(cli, debezium)
+        other_connectors(cli, debezium)
     stored = [file.read_bytes() for file in pathlib.Path(cli.folder.name).rglob("*") if file.is_file()]
     assert stored and not [one for one in stored if PASSWORD.encode() in one or DATABASE_PASSWORD.encode() in one]

@@ -95,6 +95,17 @@ def lose_records(cli: Cli, flink: Flink, name: str, savepoint: State, count: int
     assert rules(cli, current.address) == {"marker-in-savepoint", "skipped-records"}
 
 
+def add_partitions(cli: Cli, server: Server, name: str, savepoint: State) -> None:
+    with server.connect() as connection:
+        wire_admin.create_partitions(connection, name, 4)
+    append(server, name, 2, range(2001, 2004))
+    [reader] = cli.run("group", "describe", savepoint.address, "--format", "json").json()["readers"]
+    assert [lane["lag"][0]["amount"] for lane in reader["lanes"][2:]] == [3]
+    assert "partly-committed" in rules(cli, savepoint.address)
+    ran = cli.run("group", "copy", savepoint.address, f"kafka://{server.bootstrap}/{name}-wider", "--yes")
+    assert ran.code == 1 and f"{name}:2: the position is none" in ran.err, ran
+
+
 def test_the_state_of_a_real_job_is_read_checked_and_copied(cli: Cli, clients: Clients, flink: Flink, server: Server, name: str) -> None:
     conform(cli, FlinkRig(flink, f"{name}-rig"))
     with server.connect() as connection:
@@ -104,6 +115,7 @@ def test_the_state_of_a_real_job_is_read_checked_and_copied(cli: Cli, clients: C
     append(server, name, 0, range(1001, 1006), timestamp=int(time.time() * 1000) - 6 * DAY_MS)
     copy_into_a_group(cli, clients, server, name, savepoint, count)
     lose_records(cli, flink, name, savepoint, count)
+    add_partitions(cli, server, name, savepoint)
 
 
 @pytest.mark.full_tier_only

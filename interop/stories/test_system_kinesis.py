@@ -3,6 +3,7 @@
 import json
 import pathlib
 import shlex
+from concurrent.futures import ThreadPoolExecutor, wait
 from typing import Any
 
 import pytest
@@ -67,7 +68,8 @@ def a_region_lists_its_applications_and_keys_name_streams(cli: Cli, moto: Moto) 
     app.write(f"123456789012:two:1:{shard(1)}", "2")
     readers = cli.run("group", "list", f"kcl://{REGION}", "--format", "json").json()["readers"]
     assert {f"kcl://{REGION}/many", f"kcl://{REGION}/two"} <= {reader["address"] for reader in readers}
-    assert [lane["lag"][0]["amount"] // HOUR_MS for lane in lanes(cli, f"kcl://{REGION}/many")] == [1]
+    assert [lane["lag"][0]["amount"] // HOUR_MS for lane in lanes(cli, f"kcl://{REGION}/many")] == [4, 1]
+    assert findings(cli, f"kcl://{REGION}/many")["partly-committed"] == "notice"
 
 
 def a_parent_that_is_not_finished_holds_its_children_back(cli: Cli, moto: Moto) -> None:
@@ -76,6 +78,21 @@ def a_parent_that_is_not_finished_holds_its_children_back(cli: Cli, moto: Moto) 
     app.put(b"a", LAST_HASH_KEY)
     moto.age(app.name, 1)
     assert len(lanes(cli, app.address)) == 3 and findings(cli, app.address)["parent-unfinished"] == "warning"
+    assert "partly-committed" not in findings(cli, app.address)
+    app.write(shard(0), "SHARD_END")
+    assert findings(cli, app.address)["partly-committed"] == "notice"
+
+
+def a_worker_renews_its_lease_and_never_checkpoints(cli: Cli, moto: Moto) -> None:
+    app = Application(moto, "stuck").with_table()
+    app.produce(2)
+    app.write(shard(0), "1", leaseOwner="worker")
+    renewal = {"UpdateExpression": "ADD leaseCounter :one", "ExpressionAttributeValues": {":one": {"N": "1"}}}
+    with ThreadPoolExecutor() as pool:
+        doctor = pool.submit(cli.run, "doctor", app.address, "--for", "2s")
+        while wait([doctor], 0.1).not_done:
+            moto.call("dynamodb", "UpdateItem", TableName=app.name, Key={"leaseKey": {"S": shard(0)}}, **renewal)
+    assert "unmoved-between-looks" in doctor.result().out
 
 
 def a_loss_stays_visible(cli: Cli, moto: Moto) -> None:
@@ -128,6 +145,7 @@ def test_kcl_3_and_written_leases(cli: Cli) -> None:
         two_shards_move_and_come_back(cli, moto)
         a_region_lists_its_applications_and_keys_name_streams(cli, moto)
         a_parent_that_is_not_finished_holds_its_children_back(cli, moto)
+        a_worker_renews_its_lease_and_never_checkpoints(cli, moto)
         a_loss_stays_visible(cli, moto)
         logins_are_checked(cli, moto)
 

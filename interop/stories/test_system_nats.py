@@ -199,6 +199,73 @@ def test_doctor_names_losses_and_the_recorder_keeps_them(cli: Cli, js: Client) -
     assert "deleted 18 messages" in cli.run(*history).ok()
 
 
+def test_gaps_of_healthy_streams_are_no_losses(cli: Cli, js: Client) -> None:
+    bucket = filled(js, 5, {"max_msgs_per_subject": 1}, "KV_prices")
+    for retention in ("workqueue", "interest"):
+        js.stream(retention, retention=retention, max_age=86_400 * SECOND_NS, subjects=[f"{retention}.a", f"{retention}.b"])
+        quiet, busy = (Consumer(js, retention, name, filter_subject=f"{retention}.{name}") for name in "ab")
+        busy.produce(10, "b")
+        busy.consume(5)
+        waiting = quiet.publish(2)
+        assert findings(cli, js.address) == set()
+        undo = move(cli, quiet, "latest")["undo_command"]
+        busy.consume(5)
+        cli.run(*undo).ok()
+        assert quiet.consume(2) == waiting
+    assert bucket.consume(1) == [5]
+
+
+def test_doctor_names_what_holds_messages_back_or_drops_them(cli: Cli, js: Client) -> None:
+    for name, hours in (("PAUSED", 0), ("EXPIRING", 1)):
+        filled(js, 1, {"max_age": hours * 3600 * SECOND_NS}, name, pause_until="2200-01-01T00:00:00Z")
+    filled(js, 0, name="MEMORY", mem_storage=True)
+    filled(js, 0, {"retention": "interest"}, "NARROW", filter_subject="NARROW.a")
+    thinned = filled(js, 1, {"max_msgs_per_subject": 5}, "THINNED")
+    thinned.produce(50, "b")
+    overtaken = filled(js, 0, {"max_msgs": 10}, "FULL", filter_subject="FULL.a")
+    overtaken.produce(20, "ab")
+    assert findings(cli, js.address) == {
+        ("PAUSED/billing", "reader-paused", "notice"),
+        ("EXPIRING/billing", "reader-paused", "warning"),
+        ("MEMORY/billing", "store-unprotected", "notice"),
+        ("NARROW", "subjects-unread", "notice"),
+        ("THINNED/billing", "unread-gap", "notice"),
+        ("FULL/billing", "below-log-start", "warning"),
+    }
+    assert "up to 45 messages" in cli.run("doctor", thinned.address).out
+    assert (thinned.consume(2), overtaken.consume(1)) == ([1, 47], [11])
+
+
+def test_the_recorder_notices_consumers_that_were_created_again(cli: Cli, js: Client) -> None:
+    quick, again, own = (filled(js, 30, name=name, deliver_policy="new") for name in ("QUICK", "AGAIN", "OWN"))
+    slow = filled(js, 30, name="SLOW", filter_subject="SLOW.a")
+    for consumer in (quick, slow, again):
+        consumer.consume(5)
+    recorder = cli.start("record", js.address, "--poll-interval", "1", "--sample-interval", "1")
+
+    def wait_for(consumer: Consumer, kind: str) -> None:
+        wait_until(lambda: f'"{kind}"' in cli.run("group", "history", consumer.address, "--format", "json").out, f"no {kind}", 0.2)
+
+    wait_for(slow, "progress")
+    js.api("CONSUMER.DELETE.SLOW.billing")
+    wait_for(slow, "removal")
+    for consumer, policy in ((quick, "new"), (again, "all")):
+        js.api(f"CONSUMER.DELETE.{consumer.stream}.billing")
+        consumer.declare(deliver_policy=policy)
+    assert again.consume(30) == list(range(1, 31))
+    move(cli, own, "latest", "--recreate")
+    slow.declare(deliver_policy="new", filter_subject="SLOW.a")
+    wait_for(slow, "recreation")
+    assert recorder.stop().code == 0
+    assert findings(cli, own.address) == set() and findings(cli, again.address) <= {("AGAIN/billing", "reader-replaced", "notice")}
+    for consumer in (quick, slow):
+        assert consumer.publish(1) == consumer.consume(1) == [31]
+        assert findings(cli, consumer.address) == {(f"{consumer.stream}/billing", "skipped-records", "critical")}
+        assert "skipped at least 25 messages" in cli.run("doctor", consumer.address).out
+        cli.run("group", "undo", consumer.address, "--yes", "--recreate").ok()
+        assert consumer.consume(26) == list(range(6, 32)) and findings(cli, consumer.address) == set()
+
+
 @contextlib.contextmanager
 def variables(cli: Cli, **values: str) -> Iterator[None]:
     before = cli.environment
@@ -302,7 +369,7 @@ def test_a_push_consumer_moves_only_without_its_subscriber(cli: Cli, js: Client)
 
 @pytest.mark.full_tier_only
 def test_a_cluster_moves_consumers_and_deletes_what_a_work_queue_skips(cli: Cli, tmp_path: pathlib.Path) -> None:
-    with cluster(tmp_path, 3) as (_, js):
+    with cluster(tmp_path, 3) as (servers, js):
         js.stream("ORDERS", retention="interest", num_replicas=3)
         consumer = Consumer(js, "ORDERS")
         consumer.has_keeper = consumer.keeper_stays = True
@@ -312,6 +379,10 @@ def test_a_cluster_moves_consumers_and_deletes_what_a_work_queue_skips(cli: Cli,
         move(cli, queue, "6", "--irreversible")
         js.api("CONSUMER.LEADER.STEPDOWN.QUEUE.billing")
         wait_until(lambda: queue.state()["messages"] == 5, "the skipped messages stayed", 0.5)
+        single = Consumer(js, "READY", num_replicas=1)
+        assert findings(cli, single.address) == {("READY/billing", "store-unprotected", "notice")}
+        servers[2].process.terminate()
+        wait_until(lambda: "replica-offline" in cli.run("doctor", queue.address, "--timeout", "2").out, "no replica was missed", 0.5)
 
 
 # A process starts with the peak memory of its parent, so a small parent measures.

@@ -111,6 +111,27 @@ def test_a_lost_slot_is_named_also_after_it_was_created_again(cli: Cli, database
     assert "invalidated" in cli.run("doctor", database.server).out
 
 
+def test_a_new_slot_of_an_old_name_and_an_unread_physical_slot_are_named(cli: Cli, database: Postgres) -> None:
+    rig = SlotRig(database.start(), "billing")
+    rig.produce(2)
+    recorder = cli.start("record", database.server, "--poll-interval", "1", "--sample-interval", "1")
+
+    def wait_for(kind: str) -> None:
+        wait_until(lambda: f'"{kind}"' in cli.run("group", "history", rig.address, "--format", "json").out, f"no {kind}", 0.2)
+
+    wait_for("progress")
+    database.sql("select pg_drop_replication_slot('billing')", "select pg_create_physical_replication_slot('standby', true)")
+    database.sql("select pg_logical_emit_message(true, '', repeat('x', 17 << 20))")
+    wait_for("removal")
+    database.sql("select pg_create_logical_replication_slot('billing', 'test_decoding')", database="billing")
+    wait_for("recreation")
+    assert recorder.stop().code == 0
+    rig.produce(1)
+    assert rig.consume(1) == [3]
+    found = findings(cli, database.server)
+    assert set(found) == {"reader-replaced", "holds-storage"} and "physical slot standby" in json.dumps(found), found
+
+
 def test_logins_and_rights(cli: Cli, database: Postgres, tmp_path: pathlib.Path) -> None:
     for file in ("server.pem", "server-key.pem", "client-ca.pem"):
         database.install(file, (FIXTURES / file).read_bytes())
@@ -160,6 +181,12 @@ def test_the_primary_is_found_and_its_slots_are_not_on_the_standby(cli: Cli, dat
         finding = wait_until(lambda: findings(cli, both).get("lost-at-failover"), "doctor did not see the standby")
         assert finding["group"] == f"{both}/{rig.name}/{rig.name}"
         assert finding["severity"] == ("warning" if database.version() >= 17 else "notice")
+        if database.version() >= 17:
+            database.sql('ALTER_REPLICATION_SLOT "billing" (failover true)', database="dbname=billing replication=database")
+            assert findings(cli, both) == {} and "missing-on-standby" in cli.run("doctor", database.server, standby.server).out
+            database.sql("select pg_create_physical_replication_slot('absent')")
+            database.set("synchronized_standby_slots", "absent")
+            assert findings(cli, both)["waits-for-standby"]["severity"] == "warning"
 
 
 def test_an_archiver_is_no_standby_and_a_refused_function_hides_no_slot(cli: Cli, database: Postgres, tmp_path: pathlib.Path) -> None:

@@ -1,6 +1,7 @@
 """Moves of PostgreSQL's slots, judged by the rows that their readers get in the end."""
 
 import contextlib
+import json
 import random
 import re
 import shlex
@@ -82,6 +83,20 @@ def test_the_keeper_has_the_rows_that_a_subscription_skips_again_after_the_undo(
     copy.check.judge(copy.catch_up, replays=frozenset({4, 5}))
     assert "subscription" in moved["readers"][0]["undo_detail"]
     cli.run(*printed(undone["staying_keeper"]["release"])).ok()
+
+
+def test_doctor_names_a_subscription_that_fails_on_a_duplicate_key(cli, database):
+    copy = Subscription(database)
+    database.sql("create role watcher login", "create unique index on records (number)", "insert into records values (1)", database="copy")
+    doctor = ("doctor", database.server.replace("milepost@", "watcher@"), "--format", "json")
+    assert cli.run(*doctor).json()["findings"] == []
+    copy.insert(1)
+    database.sql("alter subscription copy enable", database="copy")
+
+    def found():
+        return {one["rule"]: one["severity"] for one in json.loads(cli.run(*doctor, "--for", "1s").out)["findings"]}
+
+    wait_until(lambda: found() == {"subscription-failing": "warning", "unmoved-between-looks": "notice"}, "doctor missed the errors")
 
 
 def test_a_killed_undo_can_run_again_and_a_finished_one_cannot(cli, database):

@@ -245,6 +245,14 @@ def expired_messages_stay_visible(cli: Cli, server: Pulsar, client: Client) -> N
     assert findings(cli, rig.address) == {"skipped-records": "critical"}
 
 
+def a_delayed_message_is_no_sign_of_a_stuck_consumer(cli: Cli, server: Pulsar, client: Client) -> None:
+    rig = Subscription(server, client, "delayed")
+    with rig.reading():
+        client.call("delay", rig.topic, 5)
+        wait_until(lambda: rig.stats()[0]["msgDelayed"] == 1, "the broker did not hold the message back")
+        assert run_json(cli, "doctor", rig.address, "--for", "1s")["findings"] == []
+
+
 def policies_are_checked(cli: Cli, server: Pulsar, client: Client) -> None:
     rig = Subscription(server, client, "policies")
     client.call("produce", f"{rig.namespace}/unread", [1])
@@ -349,6 +357,7 @@ def test_subscriptions_are_seen_checked_and_moved(cli: Cli, tmp_path: pathlib.Pa
         a_deleted_subscription_is_restored_and_moved_by_time(cli, server, client)
         an_entry_can_be_many_messages_and_a_name_can_be_odd(cli, server, client)
         expired_messages_stay_visible(cli, server, client)
+        a_delayed_message_is_no_sign_of_a_stuck_consumer(cli, server, client)
         policies_are_checked(cli, server, client)
         logins_work_and_stay_secret(cli, server, client)
 

@@ -42,6 +42,8 @@ def migrate(cli: Cli, old: OldKafka, name: str) -> None:
     assert findings(cli, address) == {}
     assert old.ask("read", name, name, 2) == [6, 7]
     assert findings(cli, address)["two-stores-differ"]["severity"] == "notice"
+    old.ask("delete", name, 7)
+    assert list(findings(cli, address)) == ["two-stores-differ"]
 
 
 def lose_records(cli: Cli, old: OldKafka, name: str) -> None:

@@ -3,6 +3,7 @@
 It runs in a virtual environment of its own, because the library is large. The arguments are the URL and a token.
 """
 
+import datetime
 import json
 import sys
 from typing import Any
@@ -37,6 +38,11 @@ class Client:
         producer.flush()
         producer.close()
         return places
+
+    def delay(self, topic: str, hours: int) -> None:
+        producer = self.client.create_producer(topic)
+        producer.send(b"0", deliver_after=datetime.timedelta(hours=hours))
+        producer.close()
 
     def subscribe(self, topic: str, subscription: str) -> None:
         self.consumer = self.client.subscribe(
