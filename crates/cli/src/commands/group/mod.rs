@@ -28,11 +28,13 @@ mod undo;
 mod watch;
 mod words;
 
-use clap::Subcommand;
-use milepost_kafka_admin::snapshot::Snapshot;
 
-use super::config;
-use crate::failure::Failure;
+use clap::{Subcommand};
+
+use crate::failure::{Failure};
+use super::{config};
+
+
 
 pub(crate) use readers::HELP as ADDRESS_HELP;
 pub(super) use reset::GROUPS_AND_TARGET;

@@ -1,17 +1,17 @@
 //! `milepost group protect`.
 
-use super::plan_view::PROTECTIONS;
-use clap::Args;
-use milepost_doctor::size;
-use milepost_ops::change::{self, Request};
-use milepost_ops::documents::group_protect::Protection;
-use milepost_ops::inspect::protection::protected;
 
-use super::change::ChangeFlags;
-use super::readers::MoveFlags;
-use crate::failure::Failure;
-use crate::report::IfEmpty;
-use crate::table::{Cell, Column};
+use clap::{Args};
+use milepost_ops::change::{self, Request};
+use milepost_ops::inspect::protection::{protected};
+
+use crate::failure::{Failure};
+use crate::report::{IfEmpty};
+use super::change::{ChangeFlags};
+use super::plan_view::{PROTECTIONS};
+use super::readers::{MoveFlags};
+
+
 
 const EXAMPLE: &str = "Example: milepost group protect billing --max-bytes 20GB";
 
