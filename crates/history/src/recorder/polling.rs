@@ -37,13 +37,20 @@ impl Recorder {
     ) {
         self.outbox.now = self.outbox.now.max(time);
         self.make_room();
-        let known = self.positions(group);
+        let mut known = self.positions(group);
         let (at, mut source) = (At { record: None, time }, Source::polled());
         let mut applier = self.applier(&mut source, context);
         // A member that has come or gone since the last poll may have committed.
         if members == Members::Active {
             applier.change_members(at, group, |membership| membership.classic = Some(true));
         }
+        // The topic was created again since the last poll, and its deletion had removed these.
+        for (place, _) in known
+            .extract_if(.., |place, old| positions.get(place).is_some_and(|new| old.is_of_other_topic(new)))
+        {
+            applier.remove(At { record: None, time: time.plus_ms(-1) }, key(group, &place));
+        }
+        applier.finish_run();
         for place in known.keys().filter(|place| !positions.contains_key(place)) {
             applier.remove(at, key(group, place));
         }

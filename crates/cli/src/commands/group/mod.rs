@@ -28,13 +28,10 @@ mod undo;
 mod watch;
 mod words;
 
+use clap::Subcommand;
 
-use clap::{Subcommand};
-
-use crate::failure::{Failure};
-use super::{config};
-
-
+use super::config;
+use crate::failure::Failure;
 
 pub(crate) use readers::HELP as ADDRESS_HELP;
 pub(super) use reset::GROUPS_AND_TARGET;

@@ -1,27 +1,24 @@
 //! Shows plans and their results.
 
-
-use milepost_doctor::{size};
+use milepost_doctor::size;
+use milepost_kafka_admin::target::write_time;
 use milepost_kafka_admin::{counted, shown_name};
-use milepost_kafka_admin::target::{write_time};
-use milepost_model::{Timestamp};
+use milepost_model::Timestamp;
 use milepost_ops::change::{Document, Outcome, Prepared};
-use milepost_ops::documents::group_protect::{Protection};
-use milepost_ops::log::{State};
+use milepost_ops::documents::group_protect::Protection;
+use milepost_ops::log::State;
 
-use crate::{output};
+use super::words;
 use crate::documents::group_delete::{self, Deletion};
-use crate::documents::group_retention::{GroupRetention};
+use crate::documents::group_retention::GroupRetention;
 use crate::documents::offset_change::{Change, Group, OffsetChange, Partition, Written};
 use crate::documents::positions::changes::{Effect, Moves, ReadBack, ReleasedKeeper, Step};
-use crate::failure::{Failure};
+use crate::failure::Failure;
+use crate::output;
 use crate::palette::{Palette, Tone};
 use crate::report::{self, IfEmpty, ReportFlags};
 use crate::table::{Cell, Column};
-use crate::visible::{visible};
-use super::{words};
-
-
+use crate::visible::visible;
 
 /// How a plan is carried out, for `--help`.
 pub(super) const HELP: &str = "\

@@ -1,17 +1,14 @@
 //! `milepost group protect`.
 
-
-use clap::{Args};
+use clap::Args;
 use milepost_ops::change::{self, Request};
-use milepost_ops::inspect::protection::{protected};
+use milepost_ops::inspect::protection::protected;
 
-use crate::failure::{Failure};
-use crate::report::{IfEmpty};
-use super::change::{ChangeFlags};
-use super::plan_view::{PROTECTIONS};
-use super::readers::{MoveFlags};
-
-
+use super::change::ChangeFlags;
+use super::plan_view::PROTECTIONS;
+use super::readers::MoveFlags;
+use crate::failure::Failure;
+use crate::report::IfEmpty;
 
 const EXAMPLE: &str = "Example: milepost group protect billing --max-bytes 20GB";
 

@@ -26,12 +26,16 @@ pub(super) fn positions(
         }
         all.insert(group, found);
     }
-    if missing.is_empty() {
-        return Ok(all);
+    let places =
+        all.values().flatten().flat_map(Positions::keys).chain(missing.iter().map(|(_, place, _)| place));
+    let topics: BTreeSet<&str> = places.map(|place| &*place.topic).collect();
+    let metadata = cluster.metadata(Some(&Vec::from_iter(topics)))?;
+    let ids: BTreeMap<&str, _> =
+        metadata.topics.iter().map(|topic| (topic.name.as_str(), topic.id)).collect();
+    for (place, position) in all.values_mut().flatten().flatten() {
+        position.topic_id = ids.get(&*place.topic).copied().flatten();
     }
     // Brokers leave out the offsets in topics that the user may not describe.
-    let topics: BTreeSet<&str> = missing.iter().map(|(_, place, _)| &*place.topic).collect();
-    let metadata = cluster.metadata(Some(&Vec::from_iter(topics)))?;
     for (group, place, position) in missing {
         if metadata.existing_topic(&place.topic).is_err_and(|error| is_forbidden(&error))
             && let Some(Ok(positions)) = all.get_mut(&group)
