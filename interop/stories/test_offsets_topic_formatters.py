@@ -2,12 +2,21 @@
 
 import json
 
+import pytest
+
 from harness.member import QUICK_GROUP
 from harness.patience import wait_until
+from harness.tools import Shell
 
 SESSION_MS = QUICK_GROUP["session_timeout_ms"]
 FORMATTERS = "org.apache.kafka.tools.consumer"
 VARIES = {"commitTimestamp", "currentStateTimestamp", "subscription", "assignment", "topicId"}
+
+
+@pytest.fixture
+def shell(tools, own_server):
+    """`records` waits for one record for each offset, so no other story may leave the marker of a transaction in the log."""
+    return Shell(tools, own_server)
 
 
 def records(shell, formatter, group):

@@ -69,6 +69,22 @@ def test_the_limit_has_a_warning_and_the_end_says_what_goes(own: tuple[Any, Cli]
     assert cli.run("group", "retention", "g", "--format", "json").json()["retention_minutes"] == 30 * 24 * 60
 
 
+def test_a_loss_in_a_partition_without_an_offset_is_announced_and_reported(own: tuple[Any, Cli]) -> None:
+    scene, cli = Scene(*own, "g"), own[1]
+    scene.run()
+    cli.run("group", "protect", "g", "--max-bytes", "1").ok()
+    cli.run("topic", "alter", "g", "--partitions", "2", "--yes").ok()
+    scene.write(WAITING, 1)
+    assert f"skips {WAITING} records there" in cli.run("group", "reset", "g", "latest", "--all-topics", "--dry-run").err
+    assert f"skips up to {WAITING} records" in cli.run("group", "protect", "g", "--off", "--dry-run").err
+    assert cli.run("group", "config", "g", "--unset", "milepost.protected.topics", "--yes").code == 2
+    keep(scene, 0)
+    wait_until(lambda: f"as many as {WAITING} records" in json.dumps(scene.doctor()), "doctor has missed the loss")
+    assert scene.doctor()["readers"][0]["status"]["has_lost"]
+    keep(scene, -1)
+    scene.check.judge(lambda: scene.run(partitions=2), skips=WAITING)
+
+
 def test_without_a_history_an_acknowledgement_holds_and_a_fix_undoes_no_undo(own: tuple[Any, Cli], tmp_path: Any) -> None:
     scene, flags = Scene(*own, "g"), ("--recorded", str(tmp_path / "none"))
     scene.ask(wire_admin.create_partitions, 2)

@@ -260,7 +260,7 @@ def test_the_recorder_notices_consumers_that_were_created_again(cli: Cli, js: Cl
     assert findings(cli, own.address) == set() and findings(cli, again.address) <= {("AGAIN/billing", "reader-replaced", "notice")}
     for consumer in (quick, slow):
         assert consumer.publish(1) == consumer.consume(1) == [31]
-        assert findings(cli, consumer.address) == {(f"{consumer.stream}/billing", "skipped-records", "critical")}
+        assert findings(cli, consumer.address) == {(f"{consumer.stream}/billing", "skipped-records", "warning")}
         assert "skipped at least 25 messages" in cli.run("doctor", consumer.address).out
         cli.run("group", "undo", consumer.address, "--yes", "--recreate").ok()
         assert consumer.consume(26) == list(range(6, 32)) and findings(cli, consumer.address) == set()

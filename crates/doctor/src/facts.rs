@@ -275,6 +275,8 @@ pub struct HoldFacts {
     pub held_bytes: i64,
     /// What it would have to keep if the group read no more.
     pub unread_bytes: i64,
+    /// The offsets that retention has deleted where the group had no offset.
+    pub given_up_offsets: i64,
     /// Whether it gives way to the disk, or will soon.
     pub is_disk_low: bool,
 }

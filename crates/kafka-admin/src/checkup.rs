@@ -256,7 +256,7 @@ impl Checkup {
         let holds = groups::holds(cluster);
         let holds = self.or_missed("protected groups", holds)?;
         for group in &mut self.facts.groups {
-            if let Some(hold @ &groups::Hold { max_bytes, unread_bytes, is_disk_low, .. }) =
+            if let Some(hold @ &groups::Hold { max_bytes, unread_bytes, given_up_offsets, is_disk_low, .. }) =
                 holds.get(&group.group)
             {
                 group.hold = Some(doctor::HoldFacts {
@@ -264,6 +264,7 @@ impl Checkup {
                     max_bytes,
                     held_bytes: hold.held().bytes,
                     unread_bytes,
+                    given_up_offsets,
                     is_disk_low,
                 });
                 group.retention = doctor::Retention::Forever;

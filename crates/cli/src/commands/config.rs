@@ -1,6 +1,7 @@
 //! `milepost topic config` and `milepost group config`.
 
 use clap::Args;
+use milepost_client::groups::{HOLD_BYTES, PROTECTED_TOPICS};
 use milepost_client::settings::{self, Kind, Mode};
 use milepost_kafka_admin::counted;
 use milepost_kafka_admin::plan::settings::{Change, plan};
@@ -69,6 +70,17 @@ pub(super) fn of_group(command: &mut GroupConfig) -> Result<(), Failure> {
     if flags.set.iter().map(|(name, _)| name).chain(&flags.unset).any(|name| name == GROUP_RETENTION) {
         return Err(Failure::Usage(format!(
             "{GROUP_RETENTION} can let offsets expire; change it with `milepost group retention`, which saves them first"
+        )));
+    }
+    if let Some(name) = flags
+        .set
+        .iter()
+        .map(|(name, _)| name)
+        .chain(&flags.unset)
+        .find(|name| [HOLD_BYTES, PROTECTED_TOPICS].contains(&name.as_str()))
+    {
+        return Err(Failure::Usage(format!(
+            "{name} can let retention delete unread records; change it with `milepost group protect`, which shows them first"
         )));
     }
     flags.run(Kind::Group, &command.group)

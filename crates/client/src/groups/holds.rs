@@ -22,6 +22,8 @@ pub struct Hold {
     pub unread_bytes: i64,
     /// The number of all offsets in those segments.
     pub spanned_offsets: i64,
+    /// The offsets that retention has deleted where the group had no offset, since its limit was set and the server started.
+    pub given_up_offsets: i64,
     /// Whether the hold gives way to the disk, or will soon.
     pub is_disk_low: bool,
     /// Those of its topics that the user may describe.
@@ -51,8 +53,15 @@ impl Hold {
         let topics = one.topics.iter().map(|topic| {
             (topic.name.to_owned(), Held { bytes: topic.held_bytes, offsets: topic.held_offsets })
         });
-        let DescribedHold { max_bytes, unread_bytes, spanned_offsets, .. } = *one;
-        Self { max_bytes, unread_bytes, spanned_offsets, is_disk_low, topics: topics.collect() }
+        let DescribedHold { max_bytes, unread_bytes, spanned_offsets, given_up_offsets, .. } = *one;
+        Self {
+            max_bytes,
+            unread_bytes,
+            spanned_offsets,
+            given_up_offsets,
+            is_disk_low,
+            topics: topics.collect(),
+        }
     }
 }
 

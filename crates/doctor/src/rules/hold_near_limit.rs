@@ -4,7 +4,7 @@ use super::{Hit, Rule};
 use crate::facts::Facts;
 use crate::finding::{Command, Fix, Severity};
 use crate::info::{Need, RuleInfo};
-use crate::words::size;
+use crate::words::{counted, size};
 
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
@@ -12,7 +12,7 @@ pub(super) const RULE: Rule = Rule {
         severity: Severity::Warning,
         exceptions: &[],
         needs: Some(Need::MilepostServer),
-        finds: "retention waits for a [protected group](../protection.md), and its unread segments have 80% of the limit, or the disk is nearly full",
+        finds: "retention waits for a [protected group](../protection.md), and its unread segments have 80% of the limit, or the disk is nearly full; or the hold has given records up where the group had no offset",
         why: "at its limit a hold gives records up, and a consumer whose next record is gone may skip all others too",
         fix: "let the group read, raise the limit with `milepost group protect --max-bytes`, or free space",
     },
@@ -21,8 +21,18 @@ pub(super) const RULE: Rule = Rule {
 
 fn check(facts: &Facts) -> Vec<Hit> {
     super::groups(facts, |group| {
-        let hold = group.hold.as_ref().filter(|hold| hold.held_bytes > 0)?;
+        let hold = group.hold.as_ref().filter(|hold| hold.held_bytes > 0 || hold.given_up_offsets > 0)?;
         let (held, unread, limit) = (size(hold.held_bytes), size(hold.unread_bytes), size(hold.max_bytes));
+        if hold.given_up_offsets > 0 {
+            let lost = counted(hold.given_up_offsets, "record");
+            let fix = "get those records from their origin; a new --max-bytes of milepost group protect ends this finding";
+            return Some((
+                format!(
+                    "its hold of {limit} has given up as many as {lost} in partitions without a committed offset"
+                ),
+                Fix::ByHand(fix.to_owned()),
+            ));
+        }
         if hold.is_disk_low {
             return Some((
                 format!("it holds {held} past retention, but the disk is nearly full"),

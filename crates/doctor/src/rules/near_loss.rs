@@ -14,7 +14,7 @@ pub(super) const RULE: Rule = Rule {
         needs: None,
         finds: "the next record to read is in the last quarter and the last day of its retention, or the backlog exceeds `retention.bytes`; not if a second look shows that the group reads in time",
         why: "retention deletes records whether or not a group has read them",
-        fix: "let the group read, or raise the retention of the topic; on a milepost server, protect the group",
+        fix: "let the group read, or raise the retention of the topic; on a milepost server, protect the group, or raise the limit of its hold",
     },
     check,
 };

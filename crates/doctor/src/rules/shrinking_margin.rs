@@ -32,6 +32,10 @@ fn check(facts: &Facts) -> Vec<Hit> {
         if lost <= 0 || one.lag()? == 0 || group.is_protected_in(&one.topic) {
             return None;
         }
+        // Between two commits of a member that keeps up, the start comes closer too.
+        if one.has_reader && one.lag()? < now / 10 {
+            return None;
+        }
         let left_ms = now.saturating_mul(earlier.ms) / lost;
         if left_ms > SOON_MS {
             return None;

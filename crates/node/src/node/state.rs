@@ -282,8 +282,8 @@ impl Node {
     }
 
     pub(crate) fn holds(&self) -> Option<HoldsView<'_>> {
-        let Ownership { metadata, logs, shards, .. } = self.ownership.as_ref()?;
-        Some(HoldsView { metadata, logs, shards, is_on_disk: self.placement.me().is_none() })
+        let Ownership { metadata, logs, shards, held, .. } = self.ownership.as_ref()?;
+        Some(HoldsView { metadata, logs, shards, held, is_on_disk: self.placement.me().is_none() })
     }
 
     pub(crate) fn records(&mut self) -> Records<'_> {

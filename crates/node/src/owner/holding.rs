@@ -1,5 +1,6 @@
-//! Makes retention wait for protected groups. Each check counts anew, so nothing is stored and a takeover changes nothing.
+//! Makes retention wait for protected groups. Each check counts anew, so nothing is stored .
 
+use milepost_groups::Hold;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -19,13 +20,21 @@ pub(super) fn shortage_bytes(device: &Device, reserves: u64) -> u64 {
     known.map_or(0, |(total, usable)| (reserves * (total / 20).min(RESERVE_BYTES_MAX)).saturating_sub(usable))
 }
 
-/// The sums of the present check of retention.
+/// The sums of the present check of retention, and what earlier ones have deleted.
 #[derive(Default)]
 pub(crate) struct HeldBytes {
     by_group: BTreeMap<Arc<str>, u64>,
     /// What the disk still needs.
     to_free: u64,
     is_disk_short: bool,
+    /// For each group: its limit, and the offsets that it has lost under that where it had no offset. Nothing else shows such a loss.
+    given_up: BTreeMap<Arc<str>, (u64, i64)>,
+}
+
+impl HeldBytes {
+    pub(super) fn given_up_offsets(&self, group: &str, hold: &Hold) -> i64 {
+        self.given_up.get(group).filter(|(limit, _)| *limit == hold.max_bytes).map_or(0, |(_, count)| *count)
+    }
 }
 
 /// The holds during one poll of the logs.
@@ -41,8 +50,13 @@ impl Holds for Holding<'_> {
     fn begin_check(&mut self, device: &Device) {
         let shortage = if self.is_on_disk { shortage_bytes(device, 1) } else { 0 };
         // The first check frees only what nobody holds, which may suffice.
-        let to_free = if self.held.is_disk_short { shortage } else { 0 };
-        *self.held = HeldBytes { by_group: BTreeMap::new(), to_free, is_disk_short: shortage > 0 };
+        self.held.to_free = if self.held.is_disk_short { shortage } else { 0 };
+        self.held.is_disk_short = shortage > 0;
+        self.held.by_group.clear();
+        let settings = self.shards.groups().metadata();
+        self.held
+            .given_up
+            .retain(|group, (limit, _)| settings.hold_of(group).is_some_and(|hold| hold.max_bytes == *limit));
     }
 
     fn removable(&mut self, log: &PartitionLog, expired: Offset) -> Offset {
@@ -62,7 +76,8 @@ impl Holds for Holding<'_> {
                 end = start;
                 continue;
             };
-            let position = shard.committed_offset(group, topic, index).unwrap_or(start).max(start);
+            let committed = shard.committed_offset(group, topic, index);
+            let position = committed.unwrap_or(start).max(start);
             let used = self.held.by_group.entry(Arc::clone(group)).or_default();
             let wanted: u64 = after(position).map(|(_, bytes)| bytes).sum();
             let (first, dropped) =
@@ -74,14 +89,17 @@ impl Holds for Holding<'_> {
                 );
             }
             end = end.min(first.unwrap_or(expired));
-            positions.push((group, position));
+            positions.push((group, position, committed.is_none().then_some(hold.max_bytes)));
         }
         let (first, freed) = drop_oldest(after(start), self.held.to_free);
         self.held.to_free = self.held.to_free.saturating_sub(freed);
         let for_disk = first.unwrap_or(expired);
         let (end, why) =
             if for_disk > end { (for_disk, "the disk is nearly full") } else { (end, "its hold is full") };
-        for (group, position) in positions.into_iter().filter(|(_, position)| *position < end) {
+        for (group, position, limit) in positions.into_iter().filter(|(_, position, _)| *position < end) {
+            if let Some(limit) = limit {
+                self.held.given_up.entry(Arc::clone(group)).or_insert((limit, 0)).1 += end.0 - position.0;
+            }
             let last = end.plus(-1);
             tracing::warn!(
                 "retention deletes the offsets {position} to {last} of {topic}:{index} ahead of the protected group {group:?}: {why}"

@@ -8,7 +8,7 @@ use milepost_model::{Offset, Timestamp};
 use milepost_wire::ErrorCode;
 use milepost_wire::messages::describe_holds::{DescribeHoldsResponse, DescribedHold, HeldTopic};
 
-use super::holding::shortage_bytes;
+use super::holding::{HeldBytes, shortage_bytes};
 use super::shards::Shards;
 use crate::access::{Access, GroupPermit};
 use crate::errors::Refusal;
@@ -26,6 +26,7 @@ pub(crate) struct HoldsView<'a> {
     pub(crate) metadata: &'a MetadataLog,
     pub(crate) logs: &'a LogSet,
     pub(crate) shards: &'a Shards,
+    pub(crate) held: &'a HeldBytes,
     pub(crate) is_on_disk: bool,
 }
 
@@ -84,6 +85,7 @@ impl<'a> HoldsView<'a> {
             let mut described = DescribedHold {
                 group_id: group,
                 max_bytes: hold.max_bytes.cast_signed(),
+                given_up_offsets: self.held.given_up_offsets(group, hold),
                 ..DescribedHold::default()
             };
             for name in &hold.topics {

@@ -1,5 +1,6 @@
 //! The steps of a change to the offsets of Kafka's groups, whether names or addresses have chosen them.
 
+use milepost_client::groups::{Hold, holds};
 use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::groups::Committed;
@@ -75,6 +76,11 @@ impl GroupChange {
     /// Reports what may cost records, or overwrite the change.
     pub(super) fn warn(&mut self) -> Result<(), Error> {
         self.report(&[of_doubts, of_restored]);
+        let holds = holds(&mut self.cluster)
+            .map_err(|error| self.session.note(&format!("cannot tell which groups are protected: {error}")))
+            .unwrap_or_default();
+        let protected = self.plans.iter().filter_map(|plan| Some(of_hold(plan, holds.get(&plan.group)?)));
+        self.session.note_few(&protected.flatten().collect::<Vec<_>>());
         let names: Vec<&str> = changed(&self.plans).map(|plan| plan.group.as_str()).collect();
         let committing = outside::warn(&self.session, &mut self.cluster, &names)?;
         for plan in &mut self.plans {
@@ -332,4 +338,27 @@ fn of_doubts(plan: &OffsetPlan) -> Vec<String> {
 /// Warns about restored offsets that the log no longer has.
 fn of_restored(plan: &OffsetPlan) -> Vec<String> {
     restore::warnings(plan).iter().map(ToString::to_string).collect()
+}
+
+/// Without an offset, a protected group is at the start of the log.
+fn of_hold(plan: &OffsetPlan, hold: &Hold) -> Vec<String> {
+    let (group, mut warnings) = (milepost_kafka_admin::shown_name(&plan.group), Vec::new());
+    for one in &plan.moves {
+        let (Some(held), Some(log), partition) =
+            (hold.topics.get(&*one.partition.topic), one.log, &one.partition)
+        else {
+            continue;
+        };
+        let passed = one.new.offset.0 - one.old.as_ref().map_or(log.start.offset, |old| old.offset).0;
+        if passed > 0 && one.old.is_none() {
+            let records = milepost_kafka_admin::counted(passed, "record");
+            warnings.push(format!("WARNING: {group} is protected, and would start at the beginning of {partition}; beside its total, the plan skips {records} there"));
+        }
+        if passed > 0 && held.offsets > 0 {
+            warnings.push(format!("WARNING: {group} holds records past their retention; those that it skips in {partition} are deleted at the next check, and no undo brings them back"));
+        }
+    }
+    let forgotten = plan.forgets.iter().filter(|(one, _)| hold.topics.contains_key(&*one.topic));
+    warnings.extend(forgotten.map(|(one, _)| format!("{group} is protected, so it then starts at the beginning of {one}, whatever auto.offset.reset says")));
+    warnings
 }

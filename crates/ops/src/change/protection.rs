@@ -2,7 +2,7 @@
 
 use milepost_client::groups::{self, HOLD_BYTES, Held, Hold, PROTECTED_TOPICS};
 use milepost_client::settings::{self, Kind, Mode};
-use milepost_client::{ClientError, Cluster};
+use milepost_client::{ClientError, Cluster, TopicPartition};
 use milepost_doctor::{counted, size};
 use milepost_kafka_admin::shown_name;
 use milepost_kafka_admin::snapshot::Header;
@@ -52,7 +52,7 @@ impl ProtectionChange {
             failure: None,
         };
         if request.is_off {
-            change.remove(&request.topics)?;
+            change.remove(&group, &request.topics)?;
         } else {
             change.add(&group, &request.topics)?;
         }
@@ -71,7 +71,7 @@ impl ProtectionChange {
             )));
         }
         topics.retain(|topic| !self.old.topics.contains_key(*topic));
-        let committed = gather::committed(group);
+
         for (topic, partitions) in
             collect::partitions_of(&mut self.cluster, &topics.into_iter().map(str::to_owned).collect())?
         {
@@ -85,14 +85,7 @@ impl ProtectionChange {
                     continue;
                 }
             };
-            let logs = collect::logs(
-                &mut self.cluster,
-                partitions.into_iter().filter(|one| !committed.contains_key(one)),
-            )?;
-            let unbegun = logs
-                .into_values()
-                .map(|log| log.map(|log| log.end.offset.0 - log.start.offset.0))
-                .sum::<Result<i64, _>>()?;
+            let unbegun = self.unbegun(group, partitions)?;
             if unbegun > 0 {
                 self.warn(&format!("where it has no offset in {topic}, it starts at the beginning, and reads up to {} that exist now", counted(unbegun, "record")));
             }
@@ -108,7 +101,7 @@ impl ProtectionChange {
         Ok(())
     }
 
-    fn remove(&mut self, named: &[String]) -> Result<(), Error> {
+    fn remove(&mut self, group: &GroupFacts, named: &[String]) -> Result<(), Error> {
         if let Some(topic) = named.iter().find(|topic| !self.old.topics.contains_key(*topic)) {
             return Err(Error::Failed(format!(
                 "{}: the group is not protected in {topic}; `milepost group protect` lists its topics",
@@ -117,7 +110,20 @@ impl ProtectionChange {
         }
         let removed: Vec<_> =
             self.new.topics.extract_if(.., |topic, _| named.is_empty() || named.contains(topic)).collect();
+        let mut partitions = collect::partitions_of(
+            &mut self.cluster,
+            &removed.iter().map(|(topic, _)| topic.clone()).collect(),
+        )?;
         for (topic, held) in removed {
+            // A topic that is gone has no records to skip.
+            if let Some(Ok(partitions)) = partitions.remove(&topic)
+                && let count @ 1.. = self.unbegun(group, partitions)?
+            {
+                self.warn(&format!(
+                    "where it has no offset in {topic}, auto.offset.reset=latest then skips up to {}",
+                    counted(count, "record")
+                ));
+            }
             self.warn(&match held.offsets {
 0 => format!("retention no longer waits for it in {topic}"),
 count => format!("retention deletes up to {} of {topic} ({}) at its next check, unless another group holds them", counted(count, "unread record"), size(held.bytes)),
@@ -136,6 +142,19 @@ count => format!("retention deletes up to {} of {topic} ({}) at its next check, 
             }
         }
         Ok(())
+    }
+
+    /// The offsets in those of the partitions in which the group has no offset.
+    fn unbegun(&mut self, group: &GroupFacts, partitions: Vec<TopicPartition>) -> Result<i64, Error> {
+        let committed = gather::committed(group);
+        let logs = collect::logs(
+            &mut self.cluster,
+            partitions.into_iter().filter(|one| !committed.contains_key(one)),
+        )?;
+        Ok(logs
+            .into_values()
+            .map(|log| log.map(|log| log.end.offset.0 - log.start.offset.0))
+            .sum::<Result<i64, _>>()?)
     }
 
     fn warn(&mut self, effect: &str) {

@@ -57,17 +57,17 @@ pub(super) fn status(
         None if is_known && totals.unknown == 0 => Lag::NeverCommitted,
         None => Lag::Unknown(Why::NotRead),
     };
+    let has_given_up = hold.is_some_and(|hold| hold.given_up_offsets > 0);
     let of_no_lane = match facts.absence() {
+        _ if has_given_up => When::At(now.0),
         _ if !is_known => When::Unknown(Why::NotRead),
         Some(_) => When::Unknown(Why::NoPosition),
         None => When::Never,
     };
-    let why = if totals.unknown > 0 {
-        Why::NotRead
-    } else if totals.unbegun > 0 {
-        Why::NoPosition
-    } else {
-        lag.why_no_rate()
+    let why = match (totals.unknown, totals.unbegun) {
+        (1.., _) => Why::NotRead,
+        (_, 1..) => Why::NoPosition,
+        _ => lag.why_no_rate(),
     };
     ReaderStatus {
         name: facts.group.clone(),
@@ -84,7 +84,7 @@ pub(super) fn status(
         produced_per_second: Measured::or(figures.production, lag.why_no_rate()),
         catch_up: CatchUp::or(figures.catch_up, why),
         loss: lanes.iter().map(|lane| lane.loss).fold(of_no_lane, When::min),
-        has_lost: totals.below_start > 0,
+        has_lost: totals.below_start > 0 || has_given_up,
         expiry: if hold.is_some() || (is_known && facts.partitions.iter().all(is_held)) {
             When::Never
         } else {

@@ -1,5 +1,6 @@
 //! What happened to readers with addresses. The log of operations has milepost's own moves, and the recorder the rest.
 
+use milepost_doctor::Severity;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -204,9 +205,15 @@ pub(crate) fn losses(session: &Session, address: &Address) -> Result<Losses, Err
     let since = Some(clock::now().plus_ms(-SKIP_LASTS_MS));
     let (past, notes) = recorded(session, address, since)?;
     let moves = OwnMove::all(session, since, |moved| moved.is_within(address))?;
+    let times: BTreeMap<String, i64> = notes.iter().map(|note| (note.id(), note.time_ms)).collect();
     let is_handled = |note: &Note| {
+        // The undo of a later event does not reach back to this one.
+        let reaches = |one: &&OwnMove| {
+            one.operation.undoes.as_ref().and_then(|id| times.get(id)).is_none_or(|ms| *ms <= note.time_ms)
+        };
         moves
             .iter()
+            .filter(reaches)
             .any(|one| one.operation.time_ms > earliest_cause_ms(note) && one.address.is_same(&note.address))
     };
     let key = |note: &Note| (note.address.key(), note.time_ms);
@@ -222,7 +229,12 @@ pub(crate) fn losses(session: &Session, address: &Address) -> Result<Losses, Err
         if loss.rule != READER_REPLACED.id || replaced.remove(&key(note)).is_some() {
             let time = write_time(Timestamp(note.time_ms));
             let message = format!("the recorder found {} at {time}: {}", loss.rule, loss.message);
-            found.push((loss.rule.clone(), finding(&RECORDED_LOSS, note, loss.lane.clone(), message)));
+            let severity =
+                if loss.rule == READER_REPLACED.id { Severity::Warning } else { RECORDED_LOSS.severity };
+            found.push((
+                loss.rule.clone(),
+                finding(&RuleInfo { severity, ..RECORDED_LOSS }, note, loss.lane.clone(), message),
+            ));
         }
     }
     let newest: BTreeMap<_, _> = replaced.into_iter().map(|((reader, _), notice)| (reader, notice)).collect();

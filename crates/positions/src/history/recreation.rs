@@ -68,7 +68,7 @@ impl Former {
             rule: READER_REPLACED.id.to_owned(),
             lane: Some(first.lane.clone()),
             message: format!(
-                "it was deleted and created again, which skipped {skipped} of {}: the position was {}, and then {}",
+                "it was deleted and created again, which skipped {skipped} of {} unless it read them just before: the position was {}, and then {}",
                 first.lane, first.old, first.new
             ),
         });

@@ -15,7 +15,7 @@ const KEEPER_AGE_MS_MAX: u64 = 3_600_000;
 pub const RECORDED_LOSS: RuleInfo = RuleInfo {
     id: "skipped-records",
     severity: Severity::Critical,
-    exceptions: &[],
+    exceptions: &[(Severity::Warning, "for a reader that was created again")],
     needs: Some(Need::History),
     finds: "the recorder saw a loss in the last seven days, and nobody has moved the reader with milepost since",
     why: "the reader has gone on since, and the system no longer shows the loss",

@@ -17,9 +17,19 @@ pub(super) fn keeps_latest(config: &StreamConfig) -> bool {
         || (config.max_msgs_per_subject == 1 && !config.discard_new_per_subject)
 }
 
+/// Whether newer values explain why its oldest messages are gone.
+pub(super) fn has_only_superseded(stream: &Stream, now: Timestamp) -> bool {
+    stream.config.name.starts_with("KV_") || (keeps_latest(&stream.config) && !may_have_cut(stream, now))
+}
+
 /// Whether the stream deletes its oldest messages to make room.
 pub(super) fn is_full(Stream { config, state, .. }: &Stream) -> bool {
-    let is_near = |most, used| limit(most).is_some_and(|most| used >= most - most / FULL_DIVISOR);
+    // Large messages leave more than that part free.
+    let is_near = |most, used: u64| {
+        limit(most).is_some_and(|most| {
+            used >= most - most / FULL_DIVISOR || used.saturating_add(used / state.messages.max(1)) > most
+        })
+    };
     config.discard != "new"
         && (is_near(config.max_msgs, state.messages) || is_near(config.max_bytes, state.bytes))
 }

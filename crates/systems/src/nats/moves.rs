@@ -81,8 +81,8 @@ pub(super) fn plan(api: &mut Api, reader: &Reader, target: &Target) -> Result<Pl
         keepers::fit(&mut plan, &reader.address, &now)?;
     }
     // With a filter, the position can be far before the consumer's first message.
-    plan.restores_all =
-        saved_facts(target).is_some_and(|then| then.unread_from >= now.state.first_seq.max(1));
+    plan.restores_all = limits::making_gaps(&now.config).is_empty()
+        && saved_facts(target).is_some_and(|then| then.unread_from >= now.state.first_seq.max(1));
     limits::limit_undo(&mut plan, &now);
     if saved_facts(target).is_some_and(|then| then.done_above_floor_max > 0) && !plan.is_noop() {
         notes.push(

@@ -269,7 +269,7 @@ pub(super) fn reader(
         holes: Holes::Open(consumer.num_ack_pending),
         start: Known::Is(Place::new(log.start().to_string(), Side::Before, [log.start()])),
         end: Known::Is(before(log.end())),
-        standing: standing(&stream.config, &log, &facts, &margins),
+        standing: standing(limits::has_only_superseded(stream, now), &log, &facts, &margins),
         tally: Some(tally(&stream.config, &log, consumer)),
         lag: vec![Measure::exact(lag, Unit::Messages)],
         margins,
@@ -299,14 +299,14 @@ fn activity(consumer: &Consumer, now: Timestamp) -> Activity {
 }
 
 /// The server closes an open message when it deletes it, so only undelivered ones leave a trace.
-fn standing(config: &StreamConfig, log: &Log, facts: &Facts, margins: &[Margin]) -> PositionStatus {
+fn standing(has_only_superseded: bool, log: &Log, facts: &Facts, margins: &[Margin]) -> PositionStatus {
     let undelivered = facts.delivered.saturating_add(1);
     if undelivered > log.end().max(facts.config.opt_start_seq) {
         return PositionStatus::BeyondEnd;
     }
     match log.start().saturating_sub(undelivered) {
         0 => PositionStatus::Within,
-        lost if !log.is_filtered && !limits::keeps_latest(config) => {
+        lost if !log.is_filtered && !has_only_superseded => {
             PositionStatus::BelowStart(Some(Measure::exact(lost, Unit::Messages)))
         }
         _ if facts.deleted_unread_max == 0 => PositionStatus::Within,
@@ -326,7 +326,9 @@ fn deleted_unread_max(stream: &Stream, log: &Log, consumer: &Consumer, now: Time
     let undelivered = consumer.delivered.stream_seq.saturating_add(1);
     let makes_gaps = !limits::keeps_latest(&stream.config) && !limits::making_gaps(&stream.config).is_empty();
     let mut most = 0;
-    if makes_gaps || limits::may_have_cut(stream, now) {
+    // No acknowledgement deletes from such a stream, and its limit may have been raised since.
+    let was_cut = log.retention == Retention::Limits && !limits::keeps_latest(&stream.config);
+    if was_cut || makes_gaps || limits::may_have_cut(stream, now) {
         most += log.start().saturating_sub(undelivered);
     }
     if makes_gaps && !log.is_filtered && !consumer.config.leaves_out_superseded() {

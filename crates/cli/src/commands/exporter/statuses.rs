@@ -52,7 +52,9 @@ impl Statuses {
         monitor.place_protected(cluster, &mut groups);
         for group in groups {
             let placed = || group.partitions.iter().filter(|one| one.position != Position::Never);
-            let may_lag = group.unknown.is_some() || placed().any(|one| one.lag().behind() != Some(0));
+            let may_lag = group.unknown.is_some()
+                || monitor.hold_of(&group.group).is_some()
+                || placed().any(|one| one.lag().behind() != Some(0));
             let stays = || {
                 placed().any(|one| one.member.is_some())
                     && monitor.groups().groups().contains_key(&group.group)

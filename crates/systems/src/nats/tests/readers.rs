@@ -169,6 +169,11 @@ fn a_gap_that_healthy_use_explains_is_a_notice_at_most() {
     assert_eq!(with(queue(30), "A.x"), [("unread-gap", Severity::Notice)]);
     assert_eq!(with(json!({ "max_msgs": 10 }), "A.x"), [("unread-gap", Severity::Notice)]);
     assert_eq!(with(json!({ "max_msgs_per_subject": 1 }), ""), []);
+    assert_eq!(with(json!({ "max_msgs": 1000 }), "A.x"), [("unread-gap", Severity::Notice)]);
+    assert!(
+        with(json!({ "allow_rollup_hdrs": true, "max_msgs": 10 }), "")
+            .contains(&("below-log-start", Severity::Critical))
+    );
     assert_eq!(with(json!({ "max_msgs_per_subject": 10, "name": "KV_A" }), ""), []);
     assert_eq!(with(json!({ "max_msgs_per_subject": 10 }), ""), [("below-log-start", Severity::Critical)]);
 }
