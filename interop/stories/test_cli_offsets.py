@@ -45,15 +45,10 @@ def moved(cli, shell, group, kept):
     cli.run("group", "delete-offsets", group, "--topic", group, "--yes").ok()
 
 
-def alone(shell, name):
-    """A group in a partition without records. Markers of transactions, which formatters do not print, would count as records."""
-    listed = shell.attempt("kafka-get-offsets", "--topic", "__consumer_offsets").lines
-    used = {int(line.split(":")[1]) for line in listed if line.count(":") == 2 and not line.endswith(":0")}
-    return next(group for group in (f"{name}-{number}" for number in range(1000)) if of_group(group) not in used)
-
-
-def test_a_dump_has_the_shape_of_kafkas_formatters(cli, shell, name, tmp_path):
-    name = alone(shell, name)
+def test_a_dump_has_the_shape_of_kafkas_formatters(pytestconfig, request, tools, own_server, name, tmp_path):
+    """On a shared server, markers of transactions, which formatters do not print, would count as records."""
+    cli, shell = Cli(pytestconfig.getoption("--cli"), own_server), Shell(tools, own_server)
+    request.addfinalizer(cli.end)
     moved(cli, shell, name, tmp_path)
     shell.read(name, 1, group=name)
     wait_until(lambda: "Empty" in shell("kafka-consumer-groups", "--describe", "--state", "--group", name).out)
