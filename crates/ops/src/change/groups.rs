@@ -359,6 +359,6 @@ fn of_hold(plan: &OffsetPlan, hold: &Hold) -> Vec<String> {
         }
     }
     let forgotten = plan.forgets.iter().filter(|(one, _)| hold.topics.contains_key(&*one.topic));
-    warnings.extend(forgotten.map(|(one, _)| format!("{group} is protected, so it then starts at the beginning of {one}, whatever auto.offset.reset says")));
+    warnings.extend(forgotten.map(|(one, _)| format!("{group} is protected, so auto.offset.reset does not apply: it then starts at the oldest record of {one}, and misses those that retention has deleted")));
     warnings
 }
