@@ -52,7 +52,10 @@ fn is_invisible(
     let reads_here = before.is_some_and(|before| {
         before >= world.restarted_at[partition]
             && lane.fetched.contains(&before)
-            && !lane.missed.range(before..offset).any(|(_, other)| other.time_ms != miss.time_ms)
+            && !lane
+                .missed
+                .range(before..offset)
+                .any(|(_, other)| (other.time_ms, other.cause) != (miss.time_ms, miss.cause))
     }) && consumer.habits.style != Style::Split;
     let is_alone = world.consumers.len() == 1;
     if view == View::Server
