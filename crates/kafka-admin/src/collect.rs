@@ -60,9 +60,8 @@ pub fn groups(cluster: &mut Cluster, names: &[&str], detail: Detail) -> Result<V
 
 /// Adds the start offsets of share groups.
 fn begin_shares(cluster: &mut Cluster, gathered: &mut [GroupFacts]) -> Result<(), ClientError> {
-    let is_share = |group: &GroupFacts| group.known().is_some_and(|known| known.kind == GroupKind::Share);
     let names: Vec<&str> =
-        gathered.iter().filter(|group| is_share(group)).map(|group| group.group.as_str()).collect();
+        gathered.iter().filter(|group| group.is_share()).map(|group| group.group.as_str()).collect();
     if names.is_empty() {
         return Ok(());
     }
@@ -109,7 +108,7 @@ fn add_partitions(
 ) {
     let position = match &group.unknown {
         Some(reason) => Position::Unknown(reason.clone()),
-        None if group.known().is_some_and(|known| known.kind == GroupKind::Share) => Position::Share(None),
+        None if group.is_share() => Position::Share(None),
         None => Position::Never,
     };
     let is_new =

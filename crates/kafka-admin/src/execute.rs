@@ -6,7 +6,7 @@ use std::time::Duration;
 use milepost_client::groups::{self, Committed, Pending};
 use milepost_client::{ClientError, Cluster, PerPartition, TopicPartition, epochs, stamps};
 
-use crate::plan::{Deletion, OffsetPlan, SpanEnd};
+use crate::plan::{Deletion, OffsetPlan, SpanEnd, share};
 use crate::reason::Reason;
 
 /// How long to look for the results of a change after a stop.
@@ -82,6 +82,9 @@ pub fn write(cluster: &mut Cluster, plan: &OffsetPlan) -> Result<Vec<Outcome>, C
     let wanted: BTreeMap<TopicPartition, Committed> =
         plan.written().map(|one| (one.partition.clone(), one.new.clone())).collect();
     let forgotten: Vec<TopicPartition> = plan.forgets.iter().map(|(one, _)| one.clone()).collect();
+    if plan.share.is_some() {
+        return Ok(write_share(cluster, plan, &wanted));
+    }
     let mut replies = Replies::new();
     if plan.deletion == Deletion::WithGroup {
         let deleted = delete_groups(cluster, &[&plan.group]).remove(&plan.group);
@@ -100,7 +103,7 @@ pub fn write(cluster: &mut Cluster, plan: &OffsetPlan) -> Result<Vec<Outcome>, C
     if plan.deletion == Deletion::ByPartition && !forgotten.is_empty() {
         replies.extend(each(groups::delete_offsets(cluster, &plan.group, &forgotten), &forgotten));
     }
-    let mut outcomes = read_back(cluster, &plan.group, &wanted, replies);
+    let mut outcomes = read_back(cluster, plan, &wanted, replies);
     if plan.deletion == Deletion::WithGroup {
         for one in &mut outcomes {
             one.is_refused = false;
@@ -113,6 +116,21 @@ pub fn write(cluster: &mut Cluster, plan: &OffsetPlan) -> Result<Vec<Outcome>, C
         }
     }
     Ok(outcomes)
+}
+
+fn write_share(cluster: &mut Cluster, plan: &OffsetPlan, wanted: &BTreeMap<TopicPartition, Committed>) -> Vec<Outcome> {
+    let starts: BTreeMap<_, _> = plan.touched().iter().map(|one| (one.clone(), wanted.get(one).map(|new| new.offset))).collect();
+    let mut replies = each(groups::alter_share_offsets(cluster, &plan.group, &starts), starts.keys());
+    let mut outcomes = Vec::new();
+    // A start offset that stays does not show whether a request without an answer has worked.
+    for one in plan.written().filter(|one| !one.changes()) {
+        if let Some(Reply::Missing(reason)) = replies.get(&one.partition).cloned() {
+            replies.remove(&one.partition);
+            outcomes.push(Outcome { partition: one.partition.clone(), result: Err(in_doubt(reason)), is_refused: false });
+        }
+    }
+    outcomes.extend(read_back(cluster, plan, wanted, replies));
+    outcomes
 }
 
 /// Deletes existing groups. If there was no answer for a group, checks whether it still exists.
@@ -194,15 +212,14 @@ fn in_words(error: &ClientError) -> Reason {
 /// Compares the committed offsets with the plan. A partition whose offset was deleted must have none.
 fn read_back(
     cluster: &mut Cluster,
-    group: &str,
+    plan: &OffsetPlan,
     wanted: &BTreeMap<TopicPartition, Committed>,
     replies: Replies,
 ) -> Vec<Outcome> {
     let mut shown = Ok(groups::Commits::new());
     if replies.values().any(|reply| !matches!(reply, Reply::Refused(_))) {
         finish(cluster);
-        shown = groups::committed(cluster, &[group], Pending::Passed)
-            .and_then(|mut all| all.remove(group).unwrap_or_else(|| Ok(groups::Commits::new())));
+        shown = stored(cluster, plan);
     }
     let outcome = |(partition, reply): (TopicPartition, Reply)| {
         let there = match &shown {
@@ -215,6 +232,17 @@ fn read_back(
         Outcome { partition, result, is_refused }
     };
     replies.into_iter().map(outcome).collect()
+}
+
+/// The committed offsets or start offsets of the plan's group.
+fn stored(cluster: &mut Cluster, plan: &OffsetPlan) -> Result<groups::Commits, ClientError> {
+    let group = plan.group.as_str();
+    if plan.share.is_none() {
+        return Ok(groups::committed(cluster, &[group], Pending::Passed)?.remove(group).transpose()?.unwrap_or_default());
+    }
+    let starts = groups::share_offsets(cluster, &[group])?.remove(group).transpose()?.unwrap_or_default();
+    let committed = |start: Option<groups::ShareStart>| start.map(|start| share::as_committed(start.offset));
+    Ok(starts.into_iter().map(|(one, start)| (one, start.map(committed))).collect())
 }
 
 fn judge(

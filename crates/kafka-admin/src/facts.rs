@@ -244,13 +244,25 @@ impl GroupFacts {
         Totals::of(&self.partitions)
     }
 
+    /// Whether it is known to be a share group.
+    #[must_use]
+    pub fn is_share(&self) -> bool {
+        self.known().is_some_and(|known| known.kind == GroupKind::Share)
+    }
+
+    /// Why the group has neither committed offsets nor start offsets, if that is by design.
+    #[must_use]
+    pub fn keeps_no_positions(&self) -> Option<Reason> {
+        self.keeps_no_offsets().filter(|_| !self.is_share())
+    }
+
     /// Why committed offsets cannot be written for the group, if it has none by design.
     #[must_use]
     pub fn keeps_no_offsets(&self) -> Option<Reason> {
         let known = self.known()?;
         let why = if known.kind == GroupKind::Share {
             "share groups have no committed offsets, the broker tracks each record; \
-             use kafka-share-groups --reset-offsets to move the group"
+             to move one, use `milepost group reset` with its name and --bootstrap"
         } else if known.is_connect() {
             "Kafka Connect workers commit no offsets in this group: each sink connector has its own group, connect-NAME, \
              and source connectors store their offsets in a topic"

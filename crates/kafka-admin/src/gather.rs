@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use milepost_client::groups::Committed;
+use milepost_client::groups::{self, Committed};
 use milepost_client::offsets::{self, Moment};
 use milepost_client::{ClientError, Cluster, TopicPartition};
 use milepost_model::{Timestamp, TopicId};
@@ -14,7 +14,7 @@ use crate::formats::OffsetRow;
 use crate::name_map::NameMap;
 use crate::plan::copy::{self, Copied};
 use crate::plan::reset::{self, Destination};
-use crate::plan::{Doubt, Presence, restore};
+use crate::plan::{Doubt, OffsetPlan, Presence, restore, share};
 use crate::reason::Reason;
 use crate::same_topic;
 use crate::snapshot::Snapshot;
@@ -41,11 +41,11 @@ pub fn group_to_write(cluster: &mut Cluster, name: &str) -> Result<Result<GroupF
     })
 }
 
-/// The known committed offsets of a group.
+/// The known committed offsets of a group, or the start offsets of a share group.
 #[must_use]
 pub fn committed(group: &GroupFacts) -> BTreeMap<TopicPartition, Committed> {
     let of = group.partitions.iter();
-    of.filter_map(|one| Some((one.partition.clone(), one.position.committed()?.clone()))).collect()
+    of.filter_map(|one| Some((one.partition.clone(), one.position.stored()?))).collect()
 }
 
 /// The partitions whose committed offset is unknown, with the reason. If nothing about the group is known, these are all of `scope`.
@@ -107,6 +107,16 @@ pub fn reset(
         logs: collect::logs(cluster, scope.iter().cloned())?,
         scope,
     })
+}
+
+/// Makes a plan that of a share group.
+///
+/// # Errors
+/// If the cluster does not answer.
+pub fn as_share(cluster: &mut Cluster, group: &GroupFacts, plan: &mut OffsetPlan) -> Result<(), ClientError> {
+    let later = groups::share_offsets(cluster, &[&group.group])?.remove(&group.group).transpose()?;
+    share::adapt(plan, group, &later.unwrap_or_default());
+    Ok(())
 }
 
 /// Finds the first record of each partition at this time or later.

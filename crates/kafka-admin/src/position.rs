@@ -31,6 +31,13 @@ impl Position {
         if let Self::Committed(committed) = self { Some(committed) } else { None }
     }
 
+    /// What a snapshot saves and a reset replaces: the committed offset, or the start offset of a share group.
+    #[must_use]
+    pub fn stored(&self) -> Option<Committed> {
+        let start = |offset| Committed { offset, leader_epoch: None, metadata: String::new() };
+        self.committed().cloned().or_else(|| self.next().map(start))
+    }
+
     /// The offset of the next record to read: the committed offset, or the start offset of a share group.
     #[must_use]
     pub fn next(&self) -> Option<Offset> {

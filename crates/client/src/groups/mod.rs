@@ -28,7 +28,7 @@ pub use each::PerGroup;
 pub use holds::{HOLD_BYTES, Held, Hold, PROTECTED_TOPICS, holds, protected_topics};
 pub use list::{GroupListing, ListFilter, Listed, list};
 pub use retention::{GroupRetention, Retention, retention, set_retention, with_settings};
-pub use share_offsets::{ShareOffsets, ShareStart, share_offsets};
+pub use share_offsets::{ShareOffsets, ShareStart, alter_share_offsets, share_offsets};
 pub use suspect_commits::{SuspectCommits, Suspicion, suspect_commits};
 
 use std::fmt;

@@ -3,6 +3,7 @@
 
 use milepost_wire::messages::alter_cluster::AlterClusterResponse;
 use milepost_wire::messages::consumer_group_describe::{DescribedAssignment, DescribedTopicPartitions};
+use milepost_wire::messages::alter_share_group_offsets::{AlterShareGroupOffsetsResponse, AlterShareGroupOffsetsResponsePartition, AlterShareGroupOffsetsResponseTopic};
 use milepost_wire::messages::describe_servers::{
     DescribeServersResponse, DescribedServer, DescribedTakeover,
 };
@@ -30,6 +31,7 @@ pub(super) fn answer(api: ApiKey, version: i16) -> Option<Vec<u8>> {
         ApiKey::ShareGroupDescribe => share_group().encode(&mut body, version),
         ApiKey::StreamsGroupDescribe => streams_group().encode(&mut body, version),
         ApiKey::DescribeShareGroupOffsets => share_offsets().encode(&mut body, version),
+        ApiKey::AlterShareGroupOffsets => altered_share_offsets().encode(&mut body, version),
         ApiKey::DescribeServers => servers().encode(&mut body, version),
         ApiKey::AlterCluster => AlterClusterResponse::default().encode(&mut body, version),
         _ => return None,
@@ -95,6 +97,12 @@ fn streams_group() -> StreamsGroupDescribeResponse<'static> {
         ..Default::default()
     };
     StreamsGroupDescribeResponse { groups: vec![group], ..Default::default() }
+}
+
+fn altered_share_offsets() -> AlterShareGroupOffsetsResponse<'static> {
+    let partitions = vec![AlterShareGroupOffsetsResponsePartition::default()];
+    let topic = AlterShareGroupOffsetsResponseTopic { topic_name: TOPIC, partitions, ..Default::default() };
+    AlterShareGroupOffsetsResponse { responses: vec![topic], ..Default::default() }
 }
 
 fn share_offsets() -> DescribeShareGroupOffsetsResponse<'static> {

@@ -171,6 +171,8 @@ fn list_groups(cluster: &mut Cluster) -> Result<(), ClientError> {
 fn describe_groups(cluster: &mut Cluster) -> Result<(), ClientError> {
     groups::describe(cluster, &[GROUP, SHARE_GROUP, STREAMS_GROUP])?;
     groups::share_offsets(cluster, &[SHARE_GROUP])?;
+    let starts = partitions().into_iter().map(|one| (one, Some(Offset(1)))).collect();
+    _ = groups::alter_share_offsets(cluster, SHARE_GROUP, &starts);
     Ok(())
 }
 

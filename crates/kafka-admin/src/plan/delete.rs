@@ -34,7 +34,7 @@ pub fn plan(groups: &[GroupFacts]) -> DeletePlan {
     let mut plan = DeletePlan::default();
     for group in groups {
         let name = group.group.clone();
-        let offsets = group.partitions.iter().filter(|one| one.position.committed().is_some()).count();
+        let offsets = group.partitions.iter().filter(|one| one.position.next().is_some()).count();
         match Presence::of(group.description.as_ref()) {
             Presence::Absent if offsets == 0 => {
                 let why = Reason::no_such_group(&name);
@@ -47,7 +47,7 @@ pub fn plan(groups: &[GroupFacts]) -> DeletePlan {
                 plan.refused.push((name, Reason { message, cause: Cause::Refused(NON_EMPTY) }));
             }
             Presence::Absent | Presence::Empty | Presence::Unknown(_) => {
-                plan.groups.push(Doomed { group: name, offsets, not_kept: group.keeps_no_offsets() });
+                plan.groups.push(Doomed { group: name, offsets, not_kept: group.keeps_no_positions() });
             }
         }
     }
@@ -104,12 +104,14 @@ mod tests {
     }
 
     #[test]
-    fn a_group_without_committed_offsets_cannot_be_restored() {
+    fn a_group_without_positions_cannot_be_restored() {
         let mut shared = group("shared", "Empty", 0, None);
         shared.description.as_mut().unwrap().as_mut().unwrap().kind = GroupKind::Share;
-        let plan = plan(&[shared, group("idle", "Empty", 0, Some(3))]);
+        let mut workers = group("workers", "Empty", 0, None);
+        workers.description.as_mut().unwrap().as_mut().unwrap().protocol_type = "connect".to_owned();
+        let plan = plan(&[workers, shared, group("idle", "Empty", 0, Some(3))]);
         let kept: Vec<bool> = plan.groups.iter().map(|one| one.not_kept.is_none()).collect();
-        assert_eq!(kept, [false, true]);
+        assert_eq!(kept, [false, true, true]);
     }
 
     #[test]

@@ -10,6 +10,7 @@ mod offsets;
 pub mod reset;
 pub mod restore;
 pub mod settings;
+pub mod share;
 
 pub use offsets::{
     Clamped, Deletion, Doubt, EpochSource, LeftOut, Move, OffsetPlan, Presence, Shift, Span, SpanEnd,

@@ -7,6 +7,7 @@ use milepost_client::groups::{Committed, GroupDescription};
 use milepost_client::stamps::Stamp;
 use milepost_model::{LeaderEpoch, Offset, Timestamp};
 
+use super::share::Progress;
 use crate::commit_metadata::{self, Elsewhere};
 use crate::facts::LogFacts;
 use crate::outside::Outside;
@@ -173,6 +174,8 @@ pub struct OffsetPlan {
     pub group: String,
     /// Whether it exists.
     pub presence: Presence,
+    /// Only for a share group, whose start offsets take the place of committed ones.
+    pub share: Option<BTreeMap<TopicPartition, Progress>>,
     /// The new offsets, by partition.
     pub moves: Vec<Move>,
     /// What happens to those of them that change nothing.
@@ -214,6 +217,7 @@ impl OffsetPlan {
         Self {
             group: group.into(),
             presence,
+            share: None,
             moves: Vec::new(),
             unchanged: Unchanged::Skipped,
             forgets: Vec::new(),
@@ -226,7 +230,30 @@ impl OffsetPlan {
 
     /// The moves that are written.
     pub fn written(&self) -> impl Iterator<Item = &Move> {
-        self.moves.iter().filter(|one| self.unchanged == Unchanged::Renewed || one.changes())
+        self.moves.iter().filter(|one| self.unchanged == Unchanged::Renewed || one.changes() || self.shift(one) != Shift::Stays)
+    }
+
+    pub(super) fn progress(&self, partition: &TopicPartition) -> Option<Progress> {
+        self.share.as_ref()?.get(partition).copied()
+    }
+
+    /// What one of its moves means for the consumers. For a share group, the number is an upper bound.
+    #[must_use]
+    pub fn shift(&self, one: &Move) -> Shift {
+        match (one.shift(), self.records_of(one)) {
+            (Shift::Skips(_), (_, skipped)) => Shift::Skips(skipped),
+            (_, (replayed @ 1.., _)) => Shift::Replays(replayed),
+            (shift, _) => shift,
+        }
+    }
+
+    fn records_of(&self, one: &Move) -> (i64, i64) {
+        match (self.progress(&one.partition), one.shift()) {
+            (Some(progress), _) => progress.records(one),
+            (None, Shift::Replays(count)) => (count, 0),
+            (None, Shift::Skips(count)) => (0, count),
+            (None, Shift::Stays | Shift::First) => (0, 0),
+        }
     }
 
     /// Whether there is nothing to write.
@@ -238,11 +265,8 @@ impl OffsetPlan {
     /// The numbers of records that the group reads again and that it does not read, over all partitions.
     #[must_use]
     pub fn records(&self) -> (i64, i64) {
-        self.moves.iter().fold((0_i64, 0_i64), |(replayed, skipped), one| match one.shift() {
-            Shift::Replays(count) => (replayed.saturating_add(count), skipped),
-            Shift::Skips(count) => (replayed, skipped.saturating_add(count)),
-            Shift::Stays | Shift::First => (replayed, skipped),
-        })
+        let each = self.moves.iter().map(|one| self.records_of(one));
+        each.fold((0_i64, 0_i64), |sum, one| (sum.0.saturating_add(one.0), sum.1.saturating_add(one.1)))
     }
 
     /// The offsets whose leader epoch must be looked up in the log.

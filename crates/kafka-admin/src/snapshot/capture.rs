@@ -141,9 +141,7 @@ fn rows(
                 places.remove(&one.partition);
                 lacking.push(reason.clone());
             }
-            // Brokers keep the start offsets of share groups, and a restore could not set them.
-            Position::Share(_) => {}
-            Position::Committed(_) | Position::Never | Position::Negative => {
+            Position::Committed(_) | Position::Never | Position::Negative | Position::Share(_) => {
                 places.insert(one.partition.clone(), with_facts(one, ids));
             }
         }
@@ -174,7 +172,7 @@ fn place(partition: &TopicPartition, ids: &BTreeMap<String, String>) -> Place {
 }
 
 fn with_facts(one: &PartitionFacts, ids: &BTreeMap<String, String>) -> Place {
-    let committed = one.position.committed().cloned();
+    let committed = one.position.stored();
     Place {
         committed,
         log_start: one.log.as_ref().ok().map(|log| log.start.offset),

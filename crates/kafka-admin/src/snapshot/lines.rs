@@ -18,6 +18,8 @@ pub const FORMAT: &str = "milepost-offsets";
 pub const VERSION: u32 = 1;
 /// The version of a file with readers.
 const READERS_VERSION: u32 = 2;
+/// The version of a file whose rows have start offsets of share groups. Older releases would commit them for a consumer group.
+const SHARE_VERSION: u32 = 3;
 /// The maximum length of a line with a reader, which has all its lanes and holes.
 const READER_BYTES_MAX: u64 = 256 << 20;
 /// The maximum length of a line. It must have space for the largest metadata that brokers accept.
@@ -82,7 +84,7 @@ pub fn write(out: &mut dyn Write, snapshot: &Snapshot) -> io::Result<()> {
     let Header { name, label, created, cluster_id } = &snapshot.header;
     let header = HeaderLine {
         format: FORMAT.to_owned(),
-        version: if snapshot.readers.is_empty() { VERSION } else { READERS_VERSION },
+        version: version_of(snapshot),
         name: name.clone(),
         label: label.clone(),
         created_ms: created.0,
@@ -103,6 +105,16 @@ pub fn write(out: &mut dyn Write, snapshot: &Snapshot) -> io::Result<()> {
         writeln!(out, "{line}")?;
     }
     Ok(())
+}
+
+fn version_of(snapshot: &Snapshot) -> u32 {
+    if !snapshot.readers.is_empty() {
+        READERS_VERSION
+    } else if snapshot.rows.iter().any(|row| row.is_share() && row.place.is_some()) {
+        SHARE_VERSION
+    } else {
+        VERSION
+    }
 }
 
 fn line_of(row: &Row, cluster_id: Option<&String>) -> RowLine {
@@ -144,10 +156,10 @@ pub fn read(input: &mut dyn BufRead) -> Result<Snapshot, String> {
 /// Reads a snapshot whose header is the current value.
 pub(crate) fn read_from_header(values: &mut Values<'_>) -> Result<Snapshot, String> {
     let header: HeaderLine = values.parse("invalid snapshot header: ")?;
-    if header.format != FORMAT || ![VERSION, READERS_VERSION].contains(&header.version) {
+    if header.format != FORMAT || !(VERSION..=SHARE_VERSION).contains(&header.version) {
         let (line, format, version) = (values.first_line(), header.format, header.version);
         return Err(format!(
-            "line {line}: unsupported format {format} {version}; expected {FORMAT} {VERSION} or {READERS_VERSION}"
+            "line {line}: unsupported format {format} {version}; expected {FORMAT} {VERSION} to {SHARE_VERSION}"
         ));
     }
     let has_readers = header.version == READERS_VERSION;

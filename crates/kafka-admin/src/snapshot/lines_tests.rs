@@ -86,7 +86,7 @@ fn an_invalid_file_is_refused_with_the_line_number() {
     let bad = [
         (String::new(), "the file is empty"),
         ("hello\n".to_owned(), "line 1: invalid snapshot header"),
-        (HEADER.replace("\"version\":1", "\"version\":3"), "line 1: unsupported format milepost-offsets 3"),
+        (HEADER.replace("\"version\":1", "\"version\":4"), "line 1: unsupported format milepost-offsets 4"),
         (format!("{HEADER}{{\"topic\":\"t\"}}\n"), "line 2: missing field `group`"),
         (
             format!("{HEADER}\n{{\"group\":\"g\",\"topic\":\"t\"}}\n"),

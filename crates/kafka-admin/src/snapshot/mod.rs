@@ -16,7 +16,7 @@ pub use store::{Kept, NAME_MAX, Store, StoreError, is_name};
 use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::TopicPartition;
-use milepost_client::groups::Committed;
+use milepost_client::groups::{Committed, GroupKind};
 use milepost_model::{Offset, Timestamp, TopicId};
 
 /// The header of a snapshot.
@@ -92,6 +92,12 @@ pub struct Snapshot {
 }
 
 impl Row {
+    /// Whether it is of a share group. Its offset is then a start offset.
+    #[must_use]
+    pub fn is_share(&self) -> bool {
+        self.kind.as_deref() == Some(GroupKind::Share.name())
+    }
+
     /// Whether the group did not exist: its state is known and its type is not.
     #[must_use]
     pub fn is_absent(&self) -> bool {

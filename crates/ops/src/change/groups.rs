@@ -75,7 +75,7 @@ impl GroupChange {
 
     /// Reports what may cost records, or overwrite the change.
     pub(super) fn warn(&mut self) -> Result<(), Error> {
-        self.report(&[of_doubts, of_restored]);
+        self.report(&[of_doubts, of_restored, milepost_kafka_admin::plan::share::warnings]);
         let holds = holds(&mut self.cluster)
             .map_err(|error| self.session.note(&format!("cannot tell which groups are protected: {error}")))
             .unwrap_or_default();

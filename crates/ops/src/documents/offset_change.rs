@@ -46,6 +46,8 @@ pub struct Group {
     pub group: String,
     /// Whether the group did not exist before.
     creates: bool,
+    /// Whether it is a share group. Its offsets are then start offsets, and all numbers of records are upper bounds.
+    pub is_share_group: bool,
     /// Number of records that the group reads again.
     pub replayed: i64,
     /// Number of records that the group does not read.
@@ -183,7 +185,7 @@ impl Group {
         let (replayed, skipped) = plan.records();
         let moves = plan.moves.iter().map(|one| Partition {
             may_skip: plan.doubts.contains_key(&one.partition),
-            ..Partition::moved(one, outcomes)
+            ..Partition::moved(one, plan.shift(one), outcomes)
         });
         let forgets = plan.forgets.iter().map(|(partition, old)| {
             Partition::new(partition, OldAndNew::new(Some(old), None), Change::Deletes, None, outcomes)
@@ -191,6 +193,7 @@ impl Group {
         Self {
             group: plan.group.clone(),
             creates: plan.presence == Presence::Absent,
+            is_share_group: plan.share.is_some(),
             replayed,
             skipped,
             outside_commit_ms: match plan.outside {
@@ -206,8 +209,8 @@ impl Group {
 }
 
 impl Partition {
-    fn moved(one: &Move, outcomes: &[Outcome]) -> Self {
-        let (change, records) = match one.shift() {
+    fn moved(one: &Move, shift: Shift, outcomes: &[Outcome]) -> Self {
+        let (change, records) = match shift {
             Shift::Replays(count) => (Change::Replays, Some(count)),
             Shift::Skips(count) => (Change::Skips, Some(count)),
             Shift::Stays => (Change::Stays, Some(0)),

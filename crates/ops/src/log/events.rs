@@ -109,7 +109,7 @@ fn has_changed(subject: &Subject, cluster_id: Option<&str>) -> bool {
 }
 
 /// The partition of a change in Kafka, and its offsets before and after.
-fn offsets(change: &LaneChange) -> Option<(Place, [Option<Offset>; 2])> {
+pub(crate) fn offsets(change: &LaneChange) -> Option<(Place, [Option<Offset>; 2])> {
     let partition = logs::partition_of(&change.lane)?;
     let offset = |text: &Option<String>| text.as_ref().map(|text| text.parse().map(Offset)).transpose().ok();
     Some((Place::new(partition.topic, partition.partition), [offset(&change.from)?, offset(&change.to)?]))

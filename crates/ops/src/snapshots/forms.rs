@@ -100,6 +100,10 @@ pub(crate) fn as_readers(
     let mut servers: BTreeSet<String> = snapshot.readers.iter().map(|saved| saved.address.server()).collect();
     for cluster in addresses.iter().filter(|address| is_kafka(address) && servers.insert(address.server())) {
         for row in as_groups(&mut pipeline.kafka_session(cluster).connect()?, snapshot)?.rows {
+            // By address, the restore of a deleted share group would create a consumer group.
+            if row.is_share() {
+                continue;
+            }
             let address = cluster.with_path([&row.group]);
             let saved = all.entry(address.key()).or_insert_with(|| Saved::of_lanes(&address, Vec::new()));
             saved.is_partial |= row.captured == Captured::Partitions;

@@ -3,7 +3,6 @@
 mod diff;
 mod forms;
 
-use milepost_client::groups::GroupKind;
 use milepost_kafka_admin::snapshot::{self, Header, Scope, Snapshot};
 use milepost_kafka_admin::{Reason, shown_name};
 use milepost_positions::{Effort, Position, Problem, Saved, keeper};
@@ -37,16 +36,16 @@ pub fn of_groups(session: &Session, selection: &Selection, header: Header) -> Re
     }
     session.fail(lacking)?;
     milepost_kafka_admin::by_time::add_landmarks(cluster, &mut snapshot)?;
-    warn_about_share_groups(session, &snapshot);
     Ok(snapshot)
 }
 
-/// Warns about share groups, whose rows have nothing to restore.
-fn warn_about_share_groups(session: &Session, snapshot: &Snapshot) {
-    let shares = snapshot.rows.iter().filter(|row| row.kind.as_deref() == Some(GroupKind::Share.name()));
-    for row in shares {
+/// Takes the start offsets of share groups out of an export or an import, which would commit them for consumer groups.
+pub fn leave_out_share_groups(session: &Session, snapshot: &mut Snapshot) {
+    snapshot.rows.dedup_by(|row, earlier| row.is_share() && row.group == earlier.group);
+    for row in snapshot.rows.iter_mut().filter(|row| row.is_share()) {
+        row.place = None;
         session.note(&format!(
-            "{}: a share group has no committed offsets; its start offsets are not saved",
+            "{}: a share group has no committed offsets; only `milepost group snapshot` saves and restores its start offsets",
             shown_name(&row.group)
         ));
     }

@@ -25,19 +25,21 @@ pub(crate) struct Wanted<'a> {
 pub(crate) struct Scope<'a> {
     wanted: Wanted<'a>,
     pub(crate) topics: Vec<TopicFilter>,
+    /// Whether a share group moves too. Its move forgets acknowledgements for good, so only the reset of a named group sets this.
+    pub(crate) takes_share: bool,
 }
 
 impl<'a> Wanted<'a> {
     /// All topics of `--topic`, for a group that was named.
     pub(crate) fn named(self) -> Scope<'a> {
-        Scope { wanted: self, topics: self.topics.to_vec() }
+        Scope { wanted: self, topics: self.topics.to_vec(), takes_share: false }
     }
 
     /// The topics of `--topic` that the group uses, for a group that a filter selected.
     pub(crate) fn known_to(self, group: &GroupFacts) -> Scope<'a> {
         let is_known =
             |filter: &&TopicFilter| group.partitions.iter().any(|one| *one.partition.topic == *filter.topic);
-        Scope { wanted: self, topics: self.topics.iter().filter(is_known).cloned().collect() }
+        Scope { wanted: self, topics: self.topics.iter().filter(is_known).cloned().collect(), takes_share: false }
     }
 }
 
@@ -60,7 +62,10 @@ impl Scope<'_> {
             Ok(found) => found,
             Err(why) => return Ok(Err(why)),
         };
-        let plan = reset::plan(&facts, &destination, metadata);
+        let mut plan = reset::plan(&facts, &destination, metadata);
+        if group.is_share() {
+            gather::as_share(cluster, group, &mut plan)?;
+        }
         // The history knows the group, so its name is not mistyped.
         if matches!(self.wanted.target, Target::Position(past) if past.group.is_none()) {
             return Ok(if plan.meant().is_empty() {
@@ -81,8 +86,10 @@ impl Scope<'_> {
     /// Why a selected group is skipped, in the same words for all such groups.
     pub(crate) fn left_alone(&self, group: &GroupFacts, why: Reason) -> String {
         let lacking = self.wanted.source.and_then(|source| source.lacking(&group.group));
-        if group.keeps_no_offsets().is_some() {
-            "share groups and the groups of Kafka Connect workers commit no offsets".to_owned()
+        if group.is_share() {
+            "a share group moves only if you name it".to_owned()
+        } else if group.keeps_no_offsets().is_some() {
+            "the groups of Kafka Connect workers commit no offsets".to_owned()
         } else if group.unknown.is_some() {
             why.message
         } else if self.topics.is_empty() && !self.wanted.topics.is_empty() {
@@ -112,7 +119,8 @@ impl Scope<'_> {
         cluster: &mut Cluster,
         group: &GroupFacts,
     ) -> Result<Result<(Facts, Destination), Reason>, Error> {
-        if let Some(why) = group.keeps_no_offsets().or_else(|| group.unknown.clone()) {
+        let unsuitable = if self.takes_share { group.keeps_no_positions() } else { group.keeps_no_offsets() };
+        if let Some(why) = unsuitable.or_else(|| group.unknown.clone()) {
             return Ok(Err(why));
         }
         let offsets = match self

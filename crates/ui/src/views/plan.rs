@@ -96,8 +96,8 @@ fn body(change: &Change) -> Markup {
     html! {
         @for group in groups(change) {
             dl.figures {
-                (figure("Reads again", &html! { (words::number(group.replayed.unsigned_abs())) }, &html! { "records" }))
-                (figure("Never reads", &html! { span.bad[group.skipped > 0] { (words::number(group.skipped.unsigned_abs())) } }, &html! { "records" }))
+                (figure("Reads again", &html! { (words::number(group.replayed.unsigned_abs())) }, &html! { "records" @if group.is_share_group { " at most" } }))
+                (figure("Never reads", &html! { span.bad[group.skipped > 0] { (words::number(group.skipped.unsigned_abs())) } }, &html! { "records" @if group.is_share_group { " at most" } }))
                 (figure("Partitions", &html! { (group.partitions.len()) }, &html! { "in the plan" }))
             }
         }

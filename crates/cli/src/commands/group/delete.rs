@@ -11,7 +11,7 @@ use crate::failure::Failure;
 const HELP: &str = "\
 The cluster does not delete a group that has members.
 
-Before it deletes anything, the command saves the committed offsets as a snapshot. It cannot save the start offsets of share groups.
+Before it deletes anything, the command saves the committed offsets as a snapshot. For a share group, it saves the start offsets.
 
 To take the deletion back, run `milepost group undo GROUP`. If the cluster has no history, use the line that the command prints after \
 `undo:`, which restores the snapshot.

@@ -59,7 +59,7 @@ impl<'a> PartitionRow<'a> {
         Column::new("PARTITION", |row| row.partition.partition.to_string().into()),
         Column::new("OLD", |row| Cell::or_dash(row.partition.offsets.old_offset)),
         Column::new("NEW", |row| Cell::or_dash(row.partition.offsets.new_offset)),
-        Column::new("CHANGE", |row| change(row.partition)),
+        Column::new("CHANGE", |row| change(row.partition, row.group.is_share_group)),
         Column::new("FROM", |row| time(row.partition.way.and_then(|way| way.from_time_ms))),
         Column::new("TO", |row| time(row.partition.way.and_then(|way| way.to_time_ms))),
         Column::wide("OLD-EPOCH", |row| Cell::or_dash(row.partition.offsets.old_leader_epoch)),
@@ -265,8 +265,9 @@ fn time(ms: Option<i64>) -> Cell {
     Cell::or_dash(ms.map(|ms| write_time(Timestamp(ms))))
 }
 
-fn change(partition: &Partition) -> Cell {
+fn change(partition: &Partition, is_bound: bool) -> Cell {
     let records = partition.way.and_then(|way| way.records).unwrap_or_default();
+    let records = format!("{}{records}", up_to(records, is_bound));
     let is_clamped = partition.way.is_some_and(|way| way.clamped_from.is_some());
     let clamped = if is_clamped { " (clamped)" } else { "" };
     match partition.change {
@@ -288,7 +289,13 @@ fn sums(plan: &OffsetChange) -> String {
         0 => String::new(),
         deleted => format!(", deletes {}", counted(deleted, "committed offset")),
     };
+    let is_bound = plan.groups.iter().any(|one| one.is_share_group);
+    let records = |count| format!("{}{}", up_to(count, is_bound), records(count));
     format!("total: replays {}, skips {}{deleted}\n", records(replayed), records(skipped))
+}
+
+fn up_to(count: i64, is_bound: bool) -> &'static str {
+    if is_bound && count > 0 { "up to " } else { "" }
 }
 
 fn records(count: i64) -> String {

@@ -85,7 +85,8 @@ pub(crate) struct Import {
 pub(super) fn run_export(export: &Export) -> Result<(), Failure> {
     let (session, selection) = export.selection.get().resolve_groups(&export.cluster.session()?)?;
     let header = Header { name: EXPORT_NAME.to_owned(), created: clock::now(), ..Header::default() };
-    let snapshot = snapshots::of_groups(&session, &selection, header)?;
+    let mut snapshot = snapshots::of_groups(&session, &selection, header)?;
+    snapshots::leave_out_share_groups(&session, &mut snapshot);
     let groups = snapshot.groups().len();
     if export.form == FileFormat::Rpk && groups != 1 {
         return Err(Failure::Usage("the rpk format does not name groups; export a single group".to_owned()));

@@ -8,7 +8,9 @@ mod import;
 mod reset;
 mod restore;
 mod undo;
+mod undo_share;
 
+use milepost_kafka_admin::formats::OffsetFile;
 use milepost_kafka_admin::plan::delete_offsets::{self, Gone, Unsubscribed};
 
 use super::protection::ProtectionChange;
@@ -23,7 +25,12 @@ pub fn plan(session: &Session, request: Request, options: &Options) -> Result<Pr
         Request::Reset(reset) => reset::plan(session, &reset, options),
         Request::Create { group, target } => reset::plan_create(session, &group, &target, options),
         Request::Copy { from, to, mapping } => copy::plan(session, [from, to], &mapping, options),
-        Request::Import(import) => import::plan(session, import, options),
+        Request::Import(mut import) => {
+            if let OffsetFile::Snapshot(snapshot) = &mut import.file {
+                crate::snapshots::leave_out_share_groups(session, snapshot);
+            }
+            import::plan(session, import, options)
+        }
         Request::Undo { name, event } => undo::plan(session, &name, event, options),
         Request::Undelete(group) => undo::plan_undelete(session, &group, options),
         Request::Restore { snapshot, names } => restore::plan(session, &snapshot, &names, options),

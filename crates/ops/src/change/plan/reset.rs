@@ -111,7 +111,8 @@ fn of_groups(
     let mut planned = Planned::default();
     for part in names.chunks(GROUPS_AT_ONCE) {
         for group in collect::groups(&mut cluster, part, Detail::Members)? {
-            let scope = if selection.is_by_name() { wanted.named() } else { wanted.known_to(&group) };
+            let mut scope = if selection.is_by_name() { wanted.named() } else { wanted.known_to(&group) };
+            scope.takes_share = selection.is_by_name();
             planned.used.extend(scope.topics.iter().map(|filter| filter.topic.clone()));
             match scope.plan(&mut cluster, &group, reset.metadata)? {
                 Ok((mut plan, late)) => {

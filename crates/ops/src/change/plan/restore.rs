@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::TopicPartition;
-use milepost_client::groups::Committed;
+use milepost_client::groups::{Committed, GroupDescription};
 use milepost_kafka_admin::plan::{OffsetPlan, restore};
 use milepost_kafka_admin::snapshot::Snapshot;
-use milepost_kafka_admin::{Position, TopicFilter, gather, shown_name};
+use milepost_kafka_admin::{GroupFacts, Position, Reason, TopicFilter, gather, shown_name};
 use milepost_positions::{Address, Saved, Target};
 
 use crate::addresses::{self, is_address, is_kafka, is_other_system};
@@ -76,7 +76,7 @@ fn prepared(
     Ok(prepared)
 }
 
-fn of_groups(
+pub(super) fn of_groups(
     session: &Session,
     snapshot: &Snapshot,
     names: &[String],
@@ -87,17 +87,21 @@ fn of_groups(
     let snapshot = snapshots::as_groups(&mut cluster, snapshot)?;
     let groups = chosen(&snapshot, names, options)?;
     let (whole, mut ids) = (snapshot.whole_groups(), snapshot.topic_ids());
+    let kinds: BTreeMap<&str, bool> =
+        snapshot.rows.iter().filter(|row| row.kind.is_some()).map(|row| (row.group.as_str(), row.is_share())).collect();
     let mut plans = Vec::new();
     for (group, mut partitions) in groups {
-        let now = match gather::group_to_write(&mut cluster, group)? {
-            Ok(now) => now,
+        let now = gather::group(&mut cluster, group)?;
+        let is_share = kinds.get(group).copied().unwrap_or_else(|| now.is_share());
+        match obstacle(&now, is_share, !partitions.is_empty()) {
+            None => {}
             // Such a group had no offsets in the snapshot either, and must not prevent restoring the others.
-            Err(reason) if partitions.is_empty() && names.is_empty() => {
+            Some(reason) if partitions.is_empty() && names.is_empty() => {
                 session.note(&reason.message);
                 continue;
             }
-            Err(reason) => return Err(reason.into()),
-        };
+            Some(reason) => return Err(reason.into()),
+        }
         if let Some(reason) = &now.unknown {
             return Err(reason.clone().into());
         }
@@ -113,11 +117,30 @@ fn of_groups(
         }
         let ids = ids.remove(group).unwrap_or_default();
         let facts = gather::restore(&mut cluster, &now, partitions, &ids)?;
-        plans.push(restore::plan(&facts));
+        let mut plan = restore::plan(&facts);
+        if is_share {
+            gather::as_share(&mut cluster, &now, &mut plan)?;
+        }
+        plans.push(plan);
     }
     let touched: Vec<TopicPartition> = plans.iter().flat_map(OffsetPlan::meant).collect();
     TopicFilter::check_used(&options.topics, &touched.iter().collect()).map_err(Error::Usage)?;
     GroupChange::new(session, cluster, plans)
+}
+
+/// Why the saved offsets do not fit the kind of the group.
+fn obstacle(now: &GroupFacts, is_share: bool, has_partitions: bool) -> Option<Reason> {
+    let why = if !is_share {
+        return now.keeps_no_offsets();
+    } else if !has_partitions {
+        // Earlier releases saved none, and that must not delete those that the group has.
+        "the snapshot has no start offsets of this share group to restore"
+    } else if !now.is_share() && now.known().is_some_and(GroupDescription::exists) {
+        "it was a share group, and is now of another kind; to restore the share group, delete this one first"
+    } else {
+        return None;
+    };
+    Some(Reason::other(format!("{}: {why}", shown_name(&now.group))))
 }
 
 type Chosen<'a> = BTreeMap<&'a str, BTreeMap<TopicPartition, Option<Committed>>>;

@@ -100,7 +100,11 @@ fn of_group(
     options: &Options,
 ) -> Result<Prepared, Error> {
     let mut cluster = session.connect()?;
-    let group = gather::group_to_write(&mut cluster, name)?.map_err(Error::from)?;
+    let group = gather::group(&mut cluster, name)?;
+    if let Some(prepared) = super::undo_share::plan(session, &mut cluster, &group, id, options)? {
+        return Ok(prepared);
+    }
+    session.fail(Vec::from_iter(group.keeps_no_offsets()))?;
     let found = past::load(session, &mut cluster, &past::events_of(name));
     let has_events = found.as_ref().is_ok_and(|found| found.history.events_of(name).next().is_some());
     if !has_events && matches!(found, Ok(_) | Err(Error::Failed(_))) {
