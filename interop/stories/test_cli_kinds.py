@@ -124,25 +124,24 @@ def test_a_share_group(ours, theirs, shared, name):
 def test_nothing_commits_for_a_share_group_and_it_can_be_deleted(ours, theirs, shared, name):
     ours.run("group", "create", f"{name}-other", "earliest", "--topic", name, "--yes").ok()
     for verb in (
-        ["reset", name, "earliest", "--all", "--yes"],
         ["create", name, "earliest", "--topic", name, "--yes"],
         ["copy", f"{name}-other", name, "--yes"],
         ["delete-offsets", name, "--topic", name, "--yes"],
     ):
         ran = ours.run("group", *verb)
         assert ran.code == 1 and "share groups have no committed offsets" in ran.err, ran
-    for verb in (["export", name], ["snapshot", "create", name, "--name", "before"]):
-        ran = ours.run("group", *verb)
-        assert ran.code == 0 and "its start offsets are not saved" in ran.err, ran
-    ours.run("group", "snapshot", "create", name, f"{name}-other", "--name", "both").ok()
-    ran = ours.run("group", "snapshot", "restore", "both", "--yes")
-    assert ran.code == 0 and "share groups have no committed offsets" in ran.err, ran
+    ran = ours.run("group", "export", name, "--as", "csv")
+    assert not ran.ok() and "only `milepost group snapshot` saves" in ran.err, ran
+    ran = ours.run("group", "reset", "latest", "--all-groups", "--all-topics", "--yes")
+    assert ran.code == 0 and "a share group moves only if you name it" in ran.err, ran
+    ran = ours.run("group", "reset", name, "earliest", "--all", "--yes")
+    assert ran.code == 1 and "NON_EMPTY_GROUP" in ran.err, ran
     ran = ours.run("group", "delete", name, "--yes")
     assert ran.code == 1 and "NON_EMPTY_GROUP" in ran.err, ran
     shared.close()
     wait_until(lambda: shown(ours, "state", name)["state"] == "Empty")
     ran = ours.run("group", "delete", name, "--yes")
-    assert ran.code == 0 and "its deletion cannot be undone" in ran.err and "undo:" not in ran.out, ran
+    assert ran.code == 0 and "undo:" in ran.out, ran
     left = ours.run("group", "list", "--format", "json").json()["groups"]
     assert [one["group"] for one in left] == [f"{name}-other"]
 

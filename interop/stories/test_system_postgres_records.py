@@ -246,3 +246,35 @@ def test_random_moves_of_pg_recvlogical_that_are_undone_skip_nothing(cli, databa
         read(len(check.written) - position)
 
     check.judge(read_on, replays=replays)
+
+
+def test_a_peek_moves_nothing_and_finds_the_end_of_a_transaction(cli, database):
+    rig, check = SlotRig(database, "peeked"), RecordCheck()
+    database.sql("select pg_create_logical_replication_slot('binary', 'pgoutput')", database=rig.name)
+
+    def peek(address, *flags):
+        return cli.run("group", "peek", address, *flags, "--format", "json").json()["records"]
+
+    assert peek(rig.address) == []
+    database.sql("insert into records values (101), (102), (103), (104)", database=rig.name)
+    rig.produce(2)
+    check.wrote([101, 102, 103, 104, 1, 2])
+    slots = "select slot_name, confirmed_flush_lsn from pg_replication_slots order by 1"
+    before = database.sql(slots)
+    *changes, commit = records = peek(rig.address)
+    assert [one["value"][-3:] for one in changes] == ["101", "102", "103"] and commit["value"] == f"COMMIT {commit['key']}"
+    assert peek(f"{rig.parent}/binary") == records and len(peek(rig.address, "--after", "100")) == 9
+    with rig.without_room():
+        assert "temporary copy" in cli.run("group", "peek", rig.address).err
+    assert database.sql(slots) == before
+    with rig.reading():
+        assert peek(rig.address) == records
+    assert "only whole transactions" in cli.run("group", "skip", rig.address, "--dry-run").err
+    cli.run("group", "reset", rig.address, commit["offset"], "--yes").ok()
+
+    def read_on():
+        rig.produce(1)
+        check.wrote([3])
+        check.processed(rig.consume(3))
+
+    check.judge(read_on, skips=frozenset({101, 102, 103, 104}))

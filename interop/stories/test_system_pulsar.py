@@ -15,7 +15,7 @@ import pytest
 
 from harness.cli import Cli, Running
 from harness.patience import wait_until
-from harness.record_check import RecordCheck, UpTo
+from harness.record_check import RecordCheck, UpTo, said
 from harness.systems.conformance import Suite, conform
 from harness.systems.pulsar import CERTIFICATES, Client, Pulsar, Subscription, relay, started, token
 from harness.systems.sequences import ROUNDS, cases
@@ -343,6 +343,58 @@ def random_moves_that_are_undone_skip_nothing(cli: Cli, server: Pulsar, client: 
     rig.judge(replays=UpTo(replays))
 
 
+def one_entry_is_skipped_and_the_finished_ones_stay_finished(cli: Cli, server: Pulsar, client: Client) -> None:
+    rig = Subscription(server, client, "skipped", partitions=2)
+    rig.produce(14)
+    # 4 is the last entry of a ledger, and 9 the first.
+    rig.consume(14, leave=[4, 9, 10, 13])
+    rig.produce(2, lane=1)
+    records = run_json(cli, "group", "peek", rig.address, "--topic", "orders:0", "--before", "1", "--after", "6")["records"]
+    places = {3: "read", 4: "next", 5: "read", 6: "read", 7: "read", 8: "read", 9: "ahead"}
+    assert [(one["offset"], int(one["value"]), one["place"]) for one in records] == [(rig.places[n], n, places[n]) for n in places]
+    assert cli.run("group", "peek", rig.absent).code == 1
+    assert "choose one with --lane" in cli.run("group", "skip", rig.address, "--dry-run").err
+    skip = ("group", "skip", rig.address, "--yes", "--offset")
+    refusals = {rig.places[9]: "can skip no other", rig.places[5]: "acknowledged already", "999999:0": "no entry", "4": "LEDGER:ENTRY"}
+    for place, words in refusals.items():
+        assert words in cli.run(*skip, place).err
+    with rig.reading():
+        assert "stop it first" in cli.run(*skip, rig.places[4]).err
+    for number in (4, 9, 15, 16):
+        assert said("skips", cli.run(*skip, rig.places[number]).ok()) == 1
+        assert cli.run(*skip, rig.places[number]).code == 1
+    rig.unload()
+    rig.judge(skips=frozenset({4, 9, 15, 16}))
+
+
+def a_skip_is_undone(cli: Cli, server: Pulsar, client: Client) -> None:
+    rig = Subscription(server, client, "unskipped", partitions=2)
+    rig.produce(10)
+    rig.produce(3, lane=1)
+    rig.consume(13, leave=[3, 11])
+    assert "7 entries come again" in cli.run("group", "skip", rig.address, "--offset", rig.places[3], "--yes").ok()
+    assert rig.consume(1) == [11]
+    rig.clean_up()
+    cli.run("group", "undo", rig.address, "--yes").ok()
+    assert not Suite(cli, rig).keepers()
+    rig.judge(replays=frozenset(range(4, 11)))
+
+
+def a_batch_is_shown_saved_and_skipped_whole(cli: Cli, server: Pulsar, client: Client) -> None:
+    rig = Subscription(server, client, "batched")
+    for numbers in ([101, 102, 103], [104]):
+        client.call("produce_labelled", rig.topic, numbers)
+        rig.check.wrote(numbers)
+    records = run_json(cli, "group", "peek", rig.address)["records"]
+    for number, one in zip(rig.check.written, records, strict=True):
+        assert (one["value"], one["key"]) == (str(number), f"ü{number}") and one["timestamp"], one
+        assert {"key": "Trace", "value": f"é{number}"} in one["headers"], one
+    skipped = run_json(cli, "group", "skip", rig.address, "--offset", records[0]["offset"], "--yes")
+    assert [json.loads(line) for line in pathlib.Path(skipped["records_file"]).read_text().splitlines()] == records[:3]
+    assert effects(skipped) == [("skips", 3)]
+    rig.judge(skips=frozenset({101, 102, 103}))
+
+
 def test_subscriptions_are_seen_checked_and_moved(cli: Cli, tmp_path: pathlib.Path) -> None:
     cli.environment["PULSAR_TOKEN"] = token("admin")
     with started(tmp_path) as (server, client):
@@ -359,6 +411,9 @@ def test_subscriptions_are_seen_checked_and_moved(cli: Cli, tmp_path: pathlib.Pa
         expired_messages_stay_visible(cli, server, client)
         a_delayed_message_is_no_sign_of_a_stuck_consumer(cli, server, client)
         policies_are_checked(cli, server, client)
+        one_entry_is_skipped_and_the_finished_ones_stay_finished(cli, server, client)
+        a_skip_is_undone(cli, server, client)
+        a_batch_is_shown_saved_and_skipped_whole(cli, server, client)
         logins_work_and_stay_secret(cli, server, client)
 
 

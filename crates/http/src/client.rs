@@ -54,7 +54,7 @@ impl fmt::Debug for Identity {
 pub struct Response {
     /// The status, such as 404.
     pub status: u16,
-    /// The headers that are text, with names in lower case.
+    /// The headers, with names in lower case. Values are read as ISO 8859-1.
     pub headers: Vec<(String, String)>,
     /// The content.
     pub body: Vec<u8>,
@@ -124,11 +124,11 @@ impl Client {
         }
         .map_err(failed)?;
         let text = |(name, value): (&http::HeaderName, &http::HeaderValue)| {
-            Some((name.as_str().to_owned(), value.to_str().ok()?.to_owned()))
+            (name.as_str().to_owned(), value.as_bytes().iter().copied().map(char::from).collect())
         };
         Ok(Response {
             status: response.status().as_u16(),
-            headers: response.headers().iter().filter_map(text).collect(),
+            headers: response.headers().iter().map(text).collect(),
             body: response
                 .body_mut()
                 .with_config()

@@ -1,6 +1,6 @@
 //! The one trait that each system implements.
 
-use crate::{Listing, Plan, Problem, Reader, Target};
+use crate::{Excerpt, Listing, Plan, Problem, Reader, Target, Window};
 
 /// How much a look may cost. No look changes anything.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,6 +38,22 @@ pub trait Adapter: Send {
     /// If the system or this reader cannot move there.
     fn plan(&mut self, _reader: &Reader, _target: &Target) -> Result<Plan, Problem> {
         Err(read_only())
+    }
+
+    /// Reads the records around the positions of a reader. It changes none, and works while a program reads.
+    ///
+    /// # Errors
+    /// If they cannot be read.
+    fn peek(&mut self, _reader: &Reader, _window: Window) -> Result<Excerpt, Problem> {
+        Err(Problem::invalid("milepost reads records only in Kafka, NATS, Pulsar and PostgreSQL; `milepost group describe` shows the position"))
+    }
+
+    /// Plans the skip of the record at this place, by default the first open one. The plan has one step, and a [`Plan::skip`].
+    ///
+    /// # Errors
+    /// If the system cannot skip that record by itself.
+    fn plan_skip(&mut self, _reader: &Reader, _offset: Option<&str>) -> Result<Plan, Problem> {
+        Err(Problem::invalid("milepost skips single records only in Kafka, NATS and Pulsar; use `milepost group reset`"))
     }
 
     /// Creates a reader with this name beside the given one, so that the system keeps the data. It is called if the

@@ -15,6 +15,7 @@ mod place;
 mod plan;
 mod problem;
 mod reader;
+mod record;
 pub mod rules;
 mod saved;
 
@@ -27,4 +28,5 @@ pub use problem::{Cause, Problem};
 pub use reader::{
     Activity, Holes, Known, Lane, Listing, Loss, Margin, Native, PositionStatus, Reader, Tally,
 };
+pub use record::{Excerpt, Progress, Record, Skip, SkipMethod, Window};
 pub use saved::{Difference, Saved, SavedLane, differences};

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use milepost_model::Timestamp;
 
-use crate::{Activity, Holes, Lane, Measure, Position, PositionStatus, Problem, Reader, Saved, SavedLane};
+use crate::{Activity, Holes, Lane, Measure, Position, PositionStatus, Problem, Reader, Saved, SavedLane, Skip, SkipMethod};
 
 /// Where a reader goes on.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -108,6 +108,8 @@ pub struct Plan {
     pub recreates: Option<String>,
     /// Whether a restore is known to bring all of the reader's records back, even if it stops short of the saved position.
     pub restores_all: bool,
+    /// The record, if the move is the skip of one.
+    pub skip: Option<Skip>,
     /// What else the user should know.
     pub notes: Vec<String>,
 }
@@ -133,6 +135,7 @@ impl Plan {
             keeper_stays: None,
             recreates: None,
             restores_all: false,
+            skip: None,
             notes: Vec::new(),
         }
     }
@@ -222,6 +225,7 @@ impl Plan {
             return Ok(());
         }
         match &reader.activity {
+            _ if self.skip_method() == Some(SkipMethod::CloseFirst) => {}
             Activity::Active(who) => return refuse(format!("{who}; stop it first")),
             Activity::Unknown(why) => {
                 return refuse(format!("cannot tell whether a program reads it: {why}"));
@@ -253,7 +257,23 @@ impl Plan {
     /// The first lane of the plan that is no longer where the plan found it.
     #[must_use]
     pub fn outdated_by(&self, reader: &Reader) -> Option<&Step> {
-        self.changes().find(|step| !position_in(reader, &step.lane).is_same(&step.from))
+        let has_other_holes = |lane: &Lane| matches!(self.skip_method(), Some(SkipMethod::CloseLater { open }) if lane.holes != Holes::Open(open));
+        self.changes().find(|step| !position_in(reader, &step.lane).is_same(&step.from) || reader.lane(&step.lane).is_some_and(has_other_holes))
+    }
+
+    /// How it skips a record, if it is such a plan.
+    #[must_use]
+    pub fn skip_method(&self) -> Option<SkipMethod> {
+        self.skip.as_ref().map(|skip| skip.method)
+    }
+
+    /// As [`Step::read_back`], also for a skip.
+    #[must_use]
+    pub fn read_back<'a>(&self, step: &Step, reader: &'a Reader) -> (&'a Position, bool) {
+        match self.skip_method().zip(reader.lane(&step.lane)) {
+            Some((method, lane)) => (&lane.position, method.has_worked(step, lane)),
+            None => step.read_back(reader),
+        }
     }
 }
 

@@ -20,6 +20,9 @@ pub struct Saved {
     /// Whether the move for which it was saved is known to have left this reader alone.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unmoved: bool,
+    /// Whether a record was skipped next. That can leave the position where it is, so a restore must write it even then.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_before_skip: bool,
     /// The name of the keeper that was made at these positions. It may have been released.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keeper: Option<String>,
@@ -81,6 +84,7 @@ impl Saved {
             lanes,
             is_partial: false,
             is_unmoved: false,
+            is_before_skip: false,
             keeper: None,
             native: Value::Null,
         }

@@ -117,6 +117,14 @@ impl Rest {
         })
     }
 
+    /// Reads a path whose content is not JSON.
+    #[cfg(feature = "pulsar")]
+    pub(crate) fn get_raw(&self, path: &str) -> Result<Response, Problem> {
+        let mut response = self.send("GET", path, None, true)?;
+        let (status, headers) = (response.status, std::mem::take(&mut response.headers));
+        Ok(Response { status, headers, body: success("GET", path, response)? })
+    }
+
     /// Sends a request that changes something. It is repeated only if the server has refused it.
     pub(crate) fn change(&self, method: &str, path: &str, body: Option<&Value>) -> Result<(), Problem> {
         success(method, path, self.send(method, path, body, false)?).map(drop)

@@ -39,6 +39,16 @@ class Client:
         producer.close()
         return places
 
+    def produce_labelled(self, topic: str, numbers: list[int]) -> None:
+        """One compressed entry, whose messages have a key and a property."""
+        producer = self.client.create_producer(
+            topic, batching_enabled=len(numbers) > 1, batching_max_publish_delay_ms=TIMEOUT_MS, compression_type=pulsar.CompressionType.LZ4
+        )
+        for number in numbers:
+            producer.send_async(str(number).encode(), lambda *_: None, partition_key=f"ü{number}", properties={"Trace": f"é{number}"})
+        producer.flush()
+        producer.close()
+
     def delay(self, topic: str, hours: int) -> None:
         producer = self.client.create_producer(topic)
         producer.send(b"0", deliver_after=datetime.timedelta(hours=hours))

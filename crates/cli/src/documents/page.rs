@@ -99,6 +99,7 @@ fn all() -> Vec<Described> {
             &["group reset ADDRESS", "group undo ADDRESS", "group snapshot restore"],
             Form::Document,
         ),
+        described::<positions::records::Records>(&["group peek ADDRESS"], Form::Document),
         described::<positions::changes::Released>(&["group delete ADDRESS"], Form::Document),
         described::<positions::past::SavedReaders>(&["group snapshot show (addresses)"], Form::Document),
         described::<positions::past::Differences>(&["group snapshot diff (addresses)"], Form::Document),

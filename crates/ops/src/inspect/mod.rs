@@ -4,6 +4,7 @@ mod commit_times;
 pub mod describe;
 pub mod history;
 pub mod peek;
+pub mod peek_reader;
 pub mod protection;
 
 use milepost_kafka_admin::Reason;

@@ -246,3 +246,14 @@ pub(super) struct Message {
     pub seq: u64,
     pub time: Time,
 }
+
+/// A message with its content. The headers and the data are in base64.
+#[derive(Debug, Deserialize)]
+pub(super) struct WholeMessage {
+    pub subject: String,
+    pub time: Time,
+    #[serde(default)]
+    pub hdrs: String,
+    #[serde(default)]
+    pub data: String,
+}

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::mpsc;
 
-use super::answers::{Consumer, Message, Named, Page, Refusal, Stream};
+use super::answers::{Consumer, Message, Named, Page, Refusal, Stream, WholeMessage};
 use super::login;
 use crate::Context;
 use crate::retry::{Attempt, Retries};
@@ -85,12 +85,16 @@ impl Api {
         })
     }
 
-    /// The server reports a missing right beside the request, which itself would only time out.
     fn exchange(&mut self, call: &str, body: &Value) -> Result<async_nats::Message, Problem> {
         let subject = format!("{}.{call}", self.prefix);
         let body = if body.is_null() { String::new() } else { body.to_string() };
+        self.request(&subject, body)
+    }
+
+    /// The server reports a missing right beside the request, which itself would only time out.
+    fn request(&mut self, subject: &str, body: String) -> Result<async_nats::Message, Problem> {
         let outcome = self.runtime.block_on(async {
-            let request = self.client.request(subject.clone(), body.into());
+            let request = self.client.request(subject.to_owned(), body.into());
             tokio::select! {
                 biased;
                 event = self.events.recv() => Err(event),
@@ -233,6 +237,26 @@ impl Api {
             }
         }
         Ok(found.into_iter().min_by_key(|message| message.seq))
+    }
+
+    pub(super) fn whole_message(&mut self, stream: &str, seq: u64) -> Result<Option<WholeMessage>, Problem> {
+        #[derive(Deserialize)]
+        struct Found {
+            message: WholeMessage,
+        }
+        let call = format!("STREAM.MSG.GET.{stream}");
+        match self.try_ask::<Found>(&call, &json!({ "seq": seq }))? {
+            Ok(found) => Ok(Some(found.message)),
+            Err(refusal) if refusal.err_code == NO_SUCH_MESSAGE => Ok(None),
+            Err(refusal) => Err(refused(&call, &refusal)),
+        }
+    }
+
+    /// Ends the deliveries of a message, as the client that got it would.
+    pub(super) fn terminate(&mut self, stream: &str, name: &str, seq: u64) -> Result<(), Problem> {
+        // The server looks the number of the delivery up itself, but with `ack_policy` all it ignores one that is not above the floor.
+        let delivery = self.consumer::<Consumer>(stream, name)?.ack_floor.consumer_seq.saturating_add(1);
+        self.request(&format!("$JS.ACK.{stream}.{name}.1.{seq}.{delivery}.0.0"), "+TERM".to_owned()).map(drop)
     }
 
     pub(super) fn reset(&mut self, stream: &str, name: &str, next: u64) -> Result<(), Problem> {

@@ -7,15 +7,17 @@ mod limits;
 mod login;
 mod look;
 mod moves;
+mod peek;
 mod plan;
 mod reader;
 mod rules;
 mod seek;
+mod skip;
 #[cfg(test)]
 mod tests;
 
 use milepost_positions::rules::shared;
-use milepost_positions::{Adapter, Address, Effort, Listing, Plan, Problem, Reader, Target};
+use milepost_positions::{Adapter, Address, Effort, Excerpt, Listing, Plan, Problem, Reader, SkipMethod, Target, Window};
 
 use self::api::Api;
 use crate::retry::{Attempt, Retries};
@@ -110,11 +112,22 @@ impl Adapter for Nats {
         self.connected(|api| moves::plan(api, reader, target))
     }
 
+    fn peek(&mut self, reader: &Reader, window: Window) -> Result<Excerpt, Problem> {
+        self.connected(|api| peek::peek(api, reader, window))
+    }
+
+    fn plan_skip(&mut self, reader: &Reader, offset: Option<&str>) -> Result<Plan, Problem> {
+        self.connected(|api| skip::plan(api, reader, offset))
+    }
+
     fn keep(&mut self, reader: &Reader, plan: &Plan, name: &str) -> Result<(), Problem> {
         self.connected(|api| moves::keep(api, reader, plan, name))
     }
 
     fn apply(&mut self, reader: &Reader, target: &Target, plan: &Plan) -> Result<(), Problem> {
+        if let Some(skip) = plan.skip.as_ref().filter(|skip| skip.method != SkipMethod::Move) {
+            return self.connected(|api| skip::apply(api, reader, skip));
+        }
         let now = self.context.now();
         self.connected(|api| moves::apply(api, reader, target, plan, now))
     }

@@ -18,7 +18,7 @@ pub(super) fn names(address: &Address) -> (&str, &str) {
 }
 
 /// What a look has found: the consumer, its stream, and its next sequence.
-fn found(reader: &Reader) -> Option<(Facts, Log, u64)> {
+pub(super) fn found(reader: &Reader) -> Option<(Facts, Log, u64)> {
     let lane = reader.lanes.first()?;
     Some((reader.native.get()?, lane.native.get()?, next_of(&lane.position)?))
 }
@@ -50,7 +50,7 @@ pub(super) fn plan(api: &mut Api, reader: &Reader, target: &Target) -> Result<Pl
     let mut plan = match found(reader) {
         Some((facts, log, from)) => {
             let asked = resolve(api, stream, (&facts.config, &log, from), target, &mut notes)?;
-            let is_restore = matches!(target, Target::Saved(_));
+            let is_restore = matches!(target, Target::Saved(saved) if !saved.is_before_skip);
             let to = if is_restore && asked == from { from } else { existing(&log, asked, &mut notes) };
             let lowest = lowest(api, stream, &facts.config, &log)?;
             Move { stream, log: &log, facts: &facts, from, to, lowest, is_restore }.plan()?
@@ -146,7 +146,7 @@ fn resolve(
 }
 
 /// The lowest sequence to which the server resets this consumer.
-fn lowest(api: &mut Api, stream: &str, config: &Delivery, log: &Log) -> Result<u64, Problem> {
+pub(super) fn lowest(api: &mut Api, stream: &str, config: &Delivery, log: &Log) -> Result<u64, Problem> {
     match Time::try_from(config.opt_start_time.clone()) {
         Ok(time) if log.has_reset() => seek::since(log, time.0, &mut |seq| api.message(stream, seq, &[">"])),
         _ => Ok(config.opt_start_seq),

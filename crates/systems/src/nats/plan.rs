@@ -117,7 +117,7 @@ impl Move<'_> {
     }
 
     /// Why a reset cannot do it.
-    fn obstacle(&self) -> Option<String> {
+    pub(super) fn obstacle(&self) -> Option<String> {
         let policy = self.facts.config.deliver_policy.as_str();
         if !self.log.has_reset() {
             Some("a server before version 2.14 cannot reset a consumer".to_owned())
@@ -154,7 +154,7 @@ impl Move<'_> {
     }
 
     /// The messages above the floor, from this sequence on, that are done and still exist.
-    fn done_from(&self, next: u64) -> Measure {
+    pub(super) fn done_from(&self, next: u64) -> Measure {
         let span = self.facts.delivered.saturating_add(1).saturating_sub(next.max(self.log.start()));
         let done =
             if self.log.retention == Retention::Workqueue { 0 } else { self.facts.done_above_floor_max };

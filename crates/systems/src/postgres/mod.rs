@@ -2,6 +2,7 @@
 
 mod lsn;
 mod options;
+mod peek;
 mod plan;
 mod replication;
 mod requests;
@@ -10,7 +11,7 @@ mod slots;
 #[cfg(test)]
 pub(crate) mod tests;
 
-use milepost_positions::{Adapter, Address, Cause, Effort, Listing, Plan, Problem, Reader, Target};
+use milepost_positions::{Adapter, Address, Cause, Effort, Excerpt, Listing, Plan, Problem, Reader, Target, Window};
 
 pub(crate) use lsn::Lsn;
 use options::Options;
@@ -86,6 +87,8 @@ impl Adapter for Postgres {
                 Err(problem) => refusal = Some(problem.about("the errors of subscriptions are unknown")),
             }
         }
+        // A recorder would take the end of a peek for the removal of a reader.
+        look.slots.retain(|slot| !(slot.temporary && slot.slot_name.starts_with(requests::PEEK_PREFIX)));
         let mut listing = slots::listing(&self.address, &look)?;
         listing.unseen.extend(refusal);
         Ok(listing)
@@ -106,6 +109,16 @@ impl Adapter for Postgres {
         self.way = Some(way);
         self.promises_options = look.replication_refusal.is_none();
         Ok(plan)
+    }
+
+    fn peek(&mut self, reader: &Reader, window: Window) -> Result<Excerpt, Problem> {
+        peek::peek(&mut self.database, reader, window)
+    }
+
+    fn plan_skip(&mut self, _: &Reader, _: Option<&str>) -> Result<Plan, Problem> {
+        Err(Problem::invalid(
+            "a slot passes only whole transactions; find the LSN of the COMMIT with `milepost group peek`, and go there with `milepost group reset`",
+        ))
     }
 
     fn keep(&mut self, reader: &Reader, _: &Plan, name: &str) -> Result<(), Problem> {

@@ -7,6 +7,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
 
+use super::peek::Change;
 use super::slots::{Look, Server, Statistics};
 use super::{ALIAS, Lsn};
 use crate::Context;
@@ -58,6 +59,23 @@ const COPY: &str =
 const COPY_WITH_PLUGIN: &str =
     "select to_json(lsn)::text from pg_copy_logical_replication_slot($1::name, $2::name, false, $3::name)";
 const DROP: &str = "select pg_drop_replication_slot($1::name)::text";
+
+/// It decodes a temporary copy, because a slot has one reader at a time, and its own plugin may write binary. After an error, the
+/// server drops the copy itself. The result has the first `$3` changes and the commits of their transactions; the limit of the
+/// function also counts BEGIN and COMMIT.
+const PEEK: &str = "with copied as materialized (
+    select slot_name from pg_copy_logical_replication_slot($1::name, ($2 || pg_backend_pid())::name, true, 'test_decoding')),
+  decoded as (
+    select c.*, c.data like 'COMMIT %' as is_commit
+    from copied, pg_logical_slot_peek_changes(slot_name, null, 3 * $3::int, 'skip-empty-xacts', '1') with ordinality c
+    where c.data not like 'BEGIN %'),
+  changes as (select * from decoded where not is_commit order by ordinality limit $3::int),
+  shown as materialized (
+    select coalesce(json_agg(json_build_object('lsn', lsn, 'xid', xid::text, 'data', data) order by ordinality), '[]')::text as answer
+    from (table changes union all select * from decoded where is_commit and xid in (select xid from changes)) c)
+  select answer || pg_drop_replication_slot(slot_name)::text from shown, copied";
+/// How the name of that copy begins.
+pub(super) const PEEK_PREFIX: &str = "milepost_peek_";
 
 /// The database of an address. A copy of a slot belongs to the database of the connection, so that must be the slot's own.
 pub(super) struct Database {
@@ -122,6 +140,10 @@ impl Database {
 
     pub(super) fn statistics(&mut self, server: &Server) -> Result<Statistics, Problem> {
         if server.version < STATISTICS_SINCE { Ok(Statistics::default()) } else { self.json(STATISTICS, &[]) }
+    }
+
+    pub(super) fn peek(&mut self, slot: &str, count: u32) -> Result<Vec<Change>, Problem> {
+        self.json(PEEK, &[slot, PEEK_PREFIX, &count.to_string()]).map_err(with_right)
     }
 
     pub(super) fn advance(&mut self, slot: &str, to: Lsn) -> Result<(), Problem> {

@@ -10,6 +10,7 @@ use serde_json::json;
 use super::answers::{
     Analysis, BacklogQuota, Configuration, MessageId, Partitions, Policies, Quota, positive,
 };
+use super::entry::Entry;
 use super::ledgers::Boundary;
 use super::readers::{Facts, Partition};
 use crate::rest::Rest;
@@ -197,6 +198,16 @@ impl Admin {
     pub(super) fn since(&self, topic: &TopicName, time: Timestamp) -> Result<Boundary, Problem> {
         let id: MessageId = self.0.get(&format!("{}/messageid/{}", topic.path(), time.0.max(0)))?;
         Ok(Boundary { ledger: id.ledger_id, next: positive(id.entry_id).unwrap_or(0) })
+    }
+
+    /// The entry after a boundary.
+    pub(super) fn entry(&self, topic: &TopicName, at: Boundary) -> Result<Entry, Problem> {
+        self.0.get_raw(&format!("{}/ledger/{}/entry/{}", topic.path(), at.ledger, at.next)).map(Entry)
+    }
+
+    /// Acknowledges the first open entry, whichever that is by now.
+    pub(super) fn skip_one(&self, topic: &TopicName, subscription: &str) -> Result<(), Problem> {
+        self.0.change("POST", &format!("{}/skip/1", topic.subscription_path(subscription)), None)
     }
 
     pub(super) fn reset(&self, topic: &TopicName, subscription: &str, to: Boundary) -> Result<(), Problem> {

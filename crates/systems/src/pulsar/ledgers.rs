@@ -141,6 +141,12 @@ impl Ledgers {
         self.place(index).compare(&boundary.place()).is_some_and(std::cmp::Ordering::is_eq)
     }
 
+    /// The first index from this one on that is in none of these ranges, which are in order.
+    pub(super) fn first_open(&self, ranges: &[String], from: u64) -> u64 {
+        let ranges = ranges.iter().filter_map(|range| ends(range)).map(|(first, last)| self.index(first)..self.index(last));
+        ranges.fold(from, |index, range| if range.contains(&index) { range.end } else { index })
+    }
+
     /// How many entries of these ranges are between two indexes.
     pub(super) fn count(&self, ranges: &[String], from: u64, to: u64) -> u64 {
         let within = |boundary| self.index(boundary).max(from).min(to);
@@ -173,6 +179,7 @@ mod tests {
         assert_eq!([4, 5, 10].map(|index| all.place(index).text), ["19:-1", "19:0", "100:1"]);
         let done = ranges("[(7:2..19:0], (19:1..19:3]]").unwrap();
         assert_eq!((all.count(&done, 0, 10), all.count(&done, 4, 7)), (4, 2));
+        assert_eq!([2, 3, 5, 6].map(|from| all.first_open(&done, from)), [2, 5, 5, 8]);
     }
 
     #[test]

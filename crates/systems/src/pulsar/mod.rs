@@ -2,26 +2,29 @@
 
 mod admin;
 mod answers;
+mod entry;
 mod keepers;
 mod ledgers;
 mod look;
+mod peek;
 mod plan;
 mod readers;
 mod rules;
+mod skip;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
 
 use milepost_positions::{
-    Adapter, Address, Effort, Listing, Plan, Position, Problem, Reader, Target, keeper,
+    Adapter, Address, Effort, Excerpt, Listing, Plan, Position, Problem, Reader, Target, Window, keeper,
 };
 use serde::Deserialize as _;
 
 use self::admin::{Admin, TopicName};
 use self::ledgers::Boundary;
 use self::look::Remembered;
-use self::readers::Facts;
+use self::readers::{Facts, Topic};
 use crate::rest::{self, Rest};
 use crate::{Context, Moves, Opened, System};
 
@@ -76,6 +79,23 @@ fn boundary(position: &Position) -> Option<Boundary> {
 }
 
 impl Pulsar {
+    /// The topic of a reader, as it is now.
+    fn topic(&mut self, reader: &Reader) -> Result<Topic, Problem> {
+        let name = topic_of(&reader.address)?;
+        let partitions = self.admin.partitions(&name)?;
+        Ok(self.topics(vec![(name, partitions)], Effort::Routine)?.remove(0))
+    }
+
+    /// Applies the limit of subscriptions to the keeper of a plan.
+    fn fitted(&self, mut plan: Plan, topic: &Topic) -> Result<Plan, Problem> {
+        if plan.keeper.is_some()
+            && let Some(most) = self.admin.subscriptions_max(&topic.name)?
+        {
+            keepers::fit(&mut plan, topic, most);
+        }
+        Ok(plan)
+    }
+
     fn heed_signal(&self, lane: &str) -> Result<(), Problem> {
         if self.context.stop.is_set() {
             return Err(Problem::other(format!("interrupted before {lane}")));
@@ -100,24 +120,26 @@ impl Adapter for Pulsar {
     }
 
     fn plan(&mut self, reader: &Reader, target: &Target) -> Result<Plan, Problem> {
-        let name = topic_of(&reader.address)?;
-        let partitions = self.admin.partitions(&name)?;
-        let topics = self.topics(vec![(name.clone(), partitions)], Effort::Routine)?;
+        let topic = self.topic(reader)?;
         let mut since = BTreeMap::new();
         if let Target::Since(time) = target {
             // Pulsar cannot search a partition without entries.
-            let filled = topics[0].seen().filter(|(_, partition)| partition.ledgers.entries() > 0);
+            let filled = topic.seen().filter(|(_, partition)| partition.ledgers.entries() > 0);
             for (lane, _) in filled.filter(|(lane, _)| reader.lane(lane).is_some()) {
-                since.insert(lane.to_owned(), self.admin.since(&name.sibling(lane), *time)?);
+                since.insert(lane.to_owned(), self.admin.since(&topic.name.sibling(lane), *time)?);
             }
         }
-        let mut plan = plan::plan(reader, target, &topics[0], &since)?;
-        if plan.keeper.is_some()
-            && let Some(most) = self.admin.subscriptions_max(&name)?
-        {
-            keepers::fit(&mut plan, &topics[0], most);
-        }
-        Ok(plan)
+        self.fitted(plan::plan(reader, target, &topic, &since)?, &topic)
+    }
+
+    fn peek(&mut self, reader: &Reader, window: Window) -> Result<Excerpt, Problem> {
+        let topic = self.topic(reader)?;
+        peek::peek(&self.admin, reader, &topic, window)
+    }
+
+    fn plan_skip(&mut self, reader: &Reader, offset: Option<&str>) -> Result<Plan, Problem> {
+        let topic = self.topic(reader)?;
+        self.fitted(skip::plan(&self.admin, reader, &topic, offset)?, &topic)
     }
 
     fn keep(&mut self, reader: &Reader, _: &Plan, name: &str) -> Result<(), Problem> {
@@ -139,6 +161,11 @@ impl Adapter for Pulsar {
 
     fn apply(&mut self, reader: &Reader, target: &Target, plan: &Plan) -> Result<(), Problem> {
         let (topic, name) = (topic_of(&reader.address)?, reader.address.name());
+        if plan.skip.is_some() {
+            // The request names no entry, so nothing may have moved while the keeper was made.
+            skip::check_unchanged(plan, self.look(Effort::Routine)?.reader(&reader.address))?;
+            return plan.changes().try_for_each(|step| self.admin.skip_one(&topic.sibling(&step.lane), name));
+        }
         let saved = match target {
             Target::Saved(saved) => Facts::deserialize(&saved.native).ok(),
             _ => None,

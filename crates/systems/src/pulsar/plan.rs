@@ -74,7 +74,7 @@ pub(super) fn plan(
 }
 
 /// What the TTL, replication and the creation of cursors add to a move.
-fn add_notes(plan: &mut Plan, reader: &Reader, target: &Target, topic: &Topic) {
+pub(super) fn add_notes(plan: &mut Plan, reader: &Reader, target: &Target, topic: &Topic) {
     let ttl = topic.policies.as_ref().ok().and_then(|policies| policies.message_ttl_seconds);
     if let Some(seconds) = ttl.filter(|_| plan.changes().any(|step| !matches!(step.effect, Effect::Skips(_))))
     {
@@ -117,7 +117,7 @@ fn lanes(reader: &Reader, target: &Target, topic: &Topic) -> Result<Vec<Lane>, P
     target.check(&created).map(|()| created.lanes)
 }
 
-fn ledgers<'a>(topic: &'a Topic, lane: &str) -> Result<&'a Ledgers, Problem> {
+pub(super) fn ledgers<'a>(topic: &'a Topic, lane: &str) -> Result<&'a Ledgers, Problem> {
     match topic.partitions.iter().find(|(name, _)| name == lane) {
         Some((_, partition)) => partition.as_ref().map(|one| &one.ledgers).map_err(Problem::clone),
         None => Err(Problem::other(format!("{} no longer has the partition {lane}", topic.name))),
@@ -128,7 +128,7 @@ const fn entries(count: u64) -> Measure {
     Measure::exact(count, Unit::Entries)
 }
 
-fn come_again(count: u64) -> String {
+pub(super) fn come_again(count: u64) -> String {
     format!("{} {} again", entries(count), if count == 1 { "comes" } else { "come" })
 }
 

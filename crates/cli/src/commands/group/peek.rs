@@ -3,11 +3,15 @@
 use clap::Args;
 use milepost_kafka_admin::TopicFilter;
 use milepost_ops::inspect::peek::{self, Query};
+use milepost_ops::inspect::peek_reader;
+use milepost_ops::select::Lanes;
+use milepost_positions::Window;
 
 use super::words;
 use crate::cluster_flags::ClusterFlags;
 use crate::documents::Optional;
 use crate::documents::group_peek::{Hidden, Partition, Record};
+use crate::documents::positions::records;
 use crate::failure::Failure;
 use crate::json;
 use crate::report::{IfEmpty, ReportFlags};
@@ -27,13 +31,16 @@ TRANSACTION, if consumers with isolation.level=read_committed do not get a recor
   open     an open transaction began at or before the record; these consumers wait
 
 --before and --after count offsets. Compacted logs and logs with transactions have fewer records than offsets. Tables \
-shorten long keys and values; --format json does not.";
+shorten long keys and values; --format json does not.
+
+With an address, they count messages in NATS, entries in Pulsar, and changes in PostgreSQL, which has none before the position. In NATS, \
+PLACE is `delivered` if the server does not tell whether a message is acknowledged.";
 
 /// The flags of `group peek`.
 #[derive(Debug, Args)]
 #[command(after_long_help = HELP)]
 pub(crate) struct Peek {
-    /// Name of the group
+    /// Name of the group, or the address of a reader in NATS, Pulsar or PostgreSQL
     group: String,
     /// Only this topic, or partitions of it: orders:0,1
     ///
@@ -53,6 +60,12 @@ pub(crate) struct Peek {
 }
 
 pub(super) fn run(peek: &Peek) -> Result<(), Failure> {
+    let session = peek.cluster.session()?;
+    let [before, after] = [peek.before, peek.after].map(|count| u32::try_from(count).expect("the flags have a range"));
+    let lanes = Lanes { names: &[], topics: &peek.topics };
+    if let Some(document) = peek_reader::peek(&session, &peek.group, lanes, Window { before, after })? {
+        return peek.report.show(&document, MESSAGES, &document.records, IfEmpty::Say("no records at this position"));
+    }
     peek.report.check_columns(RecordRow::COLUMNS)?;
     let query = Query {
         group: &peek.group,
@@ -61,7 +74,7 @@ pub(super) fn run(peek: &Peek) -> Result<(), Failure> {
         after: peek.after,
         is_for_people: peek.report.is_for_people(),
     };
-    let (document, wrong) = peek::peek(&peek.cluster.session()?, &query)?;
+    let (document, wrong) = peek::peek(&session, &query)?;
     let rows = document
         .partitions
         .iter()
@@ -71,6 +84,16 @@ pub(super) fn run(peek: &Peek) -> Result<(), Failure> {
     peek.report.show(&document, RecordRow::COLUMNS, rows, if_empty)?;
     Failure::of_all(wrong)
 }
+
+/// The columns for the records of other systems.
+pub(super) const MESSAGES: &[Column<records::Record>] = &[
+    Column::new("LANE", |row| row.lane.as_str().into()),
+    Column::new("OFFSET", |row| row.offset.as_str().into()),
+    Column::new("PLACE", |row| row.place.into()),
+    Column::new("TIME", |row| words::time(row.timestamp)),
+    Column::new("KEY", |row| short(&Optional(Some(row.key.clone())), &Optional(None))),
+    Column::new("VALUE", |row| short(&row.value, &row.value_base64)),
+];
 
 /// A record, with its partition.
 struct RecordRow<'a> {

@@ -122,6 +122,9 @@ const STEPS: &[Column<Step>] = &[
 fn moves(document: &Moves, palette: Palette) -> String {
     let mut text = report::table(STEPS, document.steps(), palette);
     for one in &document.readers {
+        if !one.records.is_empty() {
+            text += &report::table(super::peek::MESSAGES, &one.records, palette);
+        }
         let subject = if document.readers.len() > 1 { format!("{}: ", one.address) } else { String::new() };
         text.extend(one.sentences().iter().map(|sentence| format!("{subject}{}\n", visible(sentence))));
     }

@@ -131,6 +131,7 @@ impl Steps for ReaderChange {
             one.keeper = one.plan.keeper.is_some().then(|| keeper::name(header.created, index));
             readers.push(Saved {
                 is_partial: one.is_partial,
+                is_before_skip: one.plan.skip.is_some(),
                 keeper: one.keeper.clone(),
                 ..Saved::of(&one.reader)
             });

@@ -190,7 +190,7 @@ impl Move {
             has_failed && matches!(self.writer, Writer::Group(_)) && step.from.is_same(&step.to)
         };
         for step in self.plan.changes() {
-            let found = now.as_ref().ok().map(|now| step.read_back(now));
+            let found = now.as_ref().ok().map(|now| self.plan.read_back(step, now));
             let result = match found {
                 None | Some((Position::Unknown(_), _)) => ReadBack::Unknown,
                 Some(_) if is_blind(step) => ReadBack::Unknown,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use milepost_kafka_admin::counted;
-use milepost_positions::{Activity, Address, Cause, Effort, Problem, Reader, Target, keeper};
+use milepost_positions::{Activity, Adapter, Address, Cause, Effort, Plan, Problem, Reader, Target, keeper};
 use milepost_systems::kafka;
 
 use super::ReaderChange;
@@ -45,16 +45,11 @@ impl ReaderChange {
         change.pipeline.keep(|address| !is_kafka(address));
         let mut problems = Vec::new();
         for (address, target) in wanted {
-            check_one(&address)?;
-            if keeper::made(&address).is_some() {
-                return Err(Error::Usage(format!(
-                    "{address} is a keeper, and an undo depends on its position; `milepost group delete` releases it"
-                )));
-            }
+            check_movable(&address)?;
             let planned = if is_kafka(&address) {
                 change.plan_group(&address, target, choice)
             } else {
-                change.plan_reader(&address, target, choice)
+                change.plan_reader(&address, target, choice, |adapter, reader, target| adapter.plan(reader, target))
             };
             match planned? {
                 _ if session.stop.is_set() => return Err(Error::Stopped),
@@ -78,11 +73,30 @@ impl ReaderChange {
         Ok(change)
     }
 
+    /// Plans the skip of one message of the pipeline's reader.
+    pub(in crate::change) fn plan_skip(pipeline: &Pipeline, options: &Options, offset: Option<String>) -> Result<Self, Error> {
+        let address = &pipeline.addresses[0];
+        check_movable(address)?;
+        let mut change = Self::plan(pipeline, options, Vec::new(), Choice::Named)?;
+        let mut one = change
+            .plan_reader(address, Target::Shift(1), Choice::Named, move |adapter, reader, _| adapter.plan_skip(reader, offset.as_deref()))?
+            .map_err(|problem| problem.about(address))?;
+        // The keeper and the undo must leave the other lanes alone.
+        one.is_partial |= one.reader.lanes.len() > 1;
+        one.reader.lanes.retain(|lane| one.plan.steps.iter().any(|step| step.lane == lane.name));
+        if options.no_snapshot {
+            one.plan = one.plan.without_snapshot();
+        }
+        change.moves.push(one);
+        Ok(change)
+    }
+
     fn plan_reader(
         &self,
         address: &Address,
         mut target: Target,
         choice: Choice,
+        plan: impl FnOnce(&mut dyn Adapter, &Reader, &Target) -> Result<Plan, Problem> + Send + 'static,
     ) -> Result<Result<Move, Problem>, Error> {
         let stop = &self.pipeline.session.stop;
         let mut adapter = self.pipeline.open(address).map_err(|problem| problem.about(address))?;
@@ -93,7 +107,7 @@ impl ReaderChange {
         };
         let is_partial = narrow(&mut reader, &mut target, self.options.lanes(), choice)?;
         waiting(stop, move || {
-            let plan = target.check(&reader).and_then(|()| adapter.plan(&reader, &target))?;
+            let plan = target.check(&reader).and_then(|()| plan(&mut *adapter, &reader, &target))?;
             Ok(Move {
                 writer: Writer::Adapter(adapter),
                 reader,
@@ -156,6 +170,16 @@ Move { writer: Writer::Group(index),
             }
         }))
     }
+}
+
+fn check_movable(address: &Address) -> Result<(), Error> {
+    check_one(address)?;
+    if keeper::made(address).is_some() {
+        return Err(Error::Usage(format!(
+            "{address} is a keeper, and an undo depends on its position; `milepost group delete` releases it"
+        )));
+    }
+    Ok(())
 }
 
 /// Keeps the chosen lanes of a reader and of its saved positions. Returns whether the move is of some lanes only.

@@ -3,6 +3,7 @@
 use milepost_positions::{self as model, Address, Plan, Target, Undo};
 use serde::Serialize;
 
+use super::records::Record;
 use super::{Measure, Position};
 use crate::documents::VERSION;
 
@@ -47,6 +48,8 @@ pub struct Move {
     pub may_be_overwritten: bool,
     /// A step for each lane.
     pub steps: Vec<Step>,
+    /// The messages that `group skip` passes over; otherwise empty.
+    pub records: Vec<Record>,
 }
 
 /// A keeper.
@@ -210,6 +213,7 @@ impl Move {
             recreates: plan.recreates.clone(),
             notes: plan.notes.clone(),
             may_be_overwritten: false,
+            records: plan.skip.iter().flat_map(|skip| &skip.records).map(Record::from).collect(),
             steps: plan.steps.iter().map(|step| Step::new(address, step)).collect(),
         }
     }

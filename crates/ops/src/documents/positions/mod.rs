@@ -2,6 +2,7 @@
 
 pub mod changes;
 pub mod past;
+pub mod records;
 
 use milepost_positions::{self as model, Activity, Holes, Side, keeper};
 use serde::Serialize;

@@ -1,0 +1,103 @@
+//! The records around a position, and the skip of one of them.
+
+use milepost_model::Timestamp;
+
+use crate::{Holes, Lane, Step};
+
+/// A message, or a change of a row.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Record {
+    /// The name of its lane.
+    pub lane: String,
+    /// Its place in the system's notation. The messages of a batch share one.
+    pub offset: String,
+    /// What the reader has done with it.
+    pub progress: Progress,
+    /// When it was written.
+    pub time: Option<Timestamp>,
+    /// Its key or subject.
+    pub key: Option<String>,
+    /// Its content.
+    pub value: Option<Vec<u8>>,
+    /// Its headers or properties.
+    pub headers: Vec<(String, String)>,
+}
+
+/// What a reader has done with a record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Progress {
+    /// It is before the position, or known to be acknowledged.
+    Read,
+    /// It is the first one that is not.
+    Next,
+    /// It was delivered, and the system does not tell whether it is acknowledged.
+    Delivered,
+    /// It comes later.
+    Ahead,
+}
+
+impl Progress {
+    /// Its name in tables and JSON.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Read => "read",
+            Self::Next => "next",
+            Self::Delivered => "delivered",
+            Self::Ahead => "ahead",
+        }
+    }
+}
+
+/// How many records of each lane to read.
+#[derive(Clone, Copy, Debug)]
+pub struct Window {
+    /// Before the position.
+    pub before: u32,
+    /// From the position on.
+    pub after: u32,
+}
+
+/// The records in a window.
+#[derive(Clone, Debug, Default)]
+pub struct Excerpt {
+    /// By lane, in the order in which the reader gets them.
+    pub records: Vec<Record>,
+    /// What else the user should know.
+    pub notes: Vec<String>,
+}
+
+/// The part of a plan that passes over one record, and leaves finished ones finished.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Skip {
+    /// Its place.
+    pub offset: String,
+    /// The record, or all of its batch.
+    pub records: Vec<Record>,
+    /// How it is done.
+    pub method: SkipMethod,
+}
+
+/// How a record is skipped, and what shows that it was.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SkipMethod {
+    /// The position moves to the planned one.
+    Move,
+    /// The first open message is closed, and the position moves at least past it. The request names the message, so a program may read meanwhile.
+    CloseFirst,
+    /// A later message is closed. The position stays, and one message less is open.
+    CloseLater {
+        /// How many are open before.
+        open: u64,
+    },
+}
+
+impl SkipMethod {
+    pub(crate) fn has_worked(self, step: &Step, lane: &Lane) -> bool {
+        match self {
+            Self::Move => lane.position.is_same(&step.to),
+            Self::CloseFirst => lane.position.compare(&step.to).is_some_and(std::cmp::Ordering::is_ge),
+            Self::CloseLater { open } => matches!(lane.holes, Holes::Open(now) if now < open),
+        }
+    }
+}
