@@ -17,8 +17,8 @@ const PROGRAM: Headings = &[
 /// The commands of `milepost group`.
 const GROUP: Headings = &[
     ("Inspect", &["list", "describe", "watch", "members", "state", "peek", "forecast"]),
-    ("Change", &["reset", "create", "copy", "delete", "delete-offsets"]),
-    ("Go back", &["history", "undo", "acknowledge", "operations"]),
+    ("Change", &["reset", "skip", "pause", "create", "copy", "delete", "delete-offsets", "remove-members"]),
+    ("Go back", &["history", "undo", "replay", "acknowledge", "operations"]),
     ("Save and restore", &["snapshot", "export", "import", "undelete"]),
     ("Configure", &["protect", "retention", "config"]),
     ("Get help", &["help"]),

@@ -159,6 +159,9 @@ pub enum ClientError {
         /// The limit.
         max: usize,
     },
+    /// A guest did not get the partitions of a group, or has lost them.
+    #[error("{0}")]
+    Guest(String),
     /// Certificates or keys cannot be used.
     #[error("cannot set up TLS: {0}")]
     Tls(String),

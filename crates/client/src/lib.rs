@@ -19,6 +19,7 @@ pub mod epochs;
 mod error;
 mod group;
 pub mod groups;
+pub mod guest;
 pub mod history;
 mod isolation;
 mod leaders;

@@ -223,6 +223,8 @@ pub struct GroupFacts {
     pub state: Option<String>,
     /// The number of its members.
     pub members: Option<usize>,
+    /// The member id and the host of the command that pauses it.
+    pub guest: Option<(String, String)>,
     /// The topics that its members subscribe to.
     pub subscribed: Option<BTreeSet<String>>,
     /// Its kind.

@@ -84,8 +84,12 @@ pub(crate) struct Chain {
 }
 
 impl Membership {
+    /// Stands for a guest among the consumers, and sorts first.
+    pub(crate) const GUEST: u32 = 0;
+
+    /// A group with a guest counts as empty: no consumer has a partition, and a commit is a tool's.
     pub(crate) fn members(&self) -> Members {
-        if self.classic == Some(true) || !self.consumers.is_empty() {
+        if self.classic == Some(true) || self.consumers.first().is_some_and(|first| *first != Self::GUEST) {
             Members::Active
         } else if self.classic.is_some() || self.is_consumer_group {
             Members::Empty

@@ -427,6 +427,7 @@ fn of_group(group: &GroupFacts, partitions: Vec<doctor::PartitionFacts>) -> doct
         members: known.map(|description| description.members.len()),
         subscribed: known.and_then(GroupDescription::subscribed),
         kind: known.and_then(kind),
+        guest: known.and_then(GroupDescription::guest).map(|one| (one.member_id.clone(), one.host.clone())),
         elsewhere: group.elsewhere(),
         epoch: known.and_then(|description| description.epochs).map(|epochs| epochs.group),
         members_behind: known.map(members_behind).unwrap_or_default(),

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use milepost_client::groups::{self, Committed, Pending};
+use milepost_client::guest::Committer;
 use milepost_client::{ClientError, Cluster, PerPartition, TopicPartition, epochs, stamps};
 
 use crate::plan::{Deletion, OffsetPlan, SpanEnd};
@@ -75,7 +76,11 @@ type Replies = BTreeMap<TopicPartition, Reply>;
 ///
 /// # Errors
 /// [`ClientError::Stopped`] before anything was written. After that, each partition's outcome has its error.
-pub fn write(cluster: &mut Cluster, plan: &OffsetPlan) -> Result<Vec<Outcome>, ClientError> {
+pub fn write(
+    cluster: &mut Cluster,
+    plan: &OffsetPlan,
+    committer: Committer<'_>,
+) -> Result<Vec<Outcome>, ClientError> {
     if cluster.options().stop.is_set() {
         return Err(ClientError::Stopped);
     }
@@ -95,7 +100,14 @@ pub fn write(cluster: &mut Cluster, plan: &OffsetPlan) -> Result<Vec<Outcome>, C
         replies.extend(forgotten.iter().map(|one| (one.clone(), Reply::Done)));
     }
     if !wanted.is_empty() {
-        replies.extend(each(groups::alter(cluster, &plan.group, &wanted), wanted.keys()));
+        let answers = each(committer.commit(cluster, &plan.group, &wanted), wanted.keys());
+        replies.extend(answers.into_iter().map(|(one, reply)| match reply {
+            // An earlier attempt may have stored the offset.
+            Reply::Refused(reason) if !matches!(committer, Committer::Outside) => {
+                (one, Reply::Missing(reason))
+            }
+            reply => (one, reply),
+        }));
     }
     if plan.deletion == Deletion::ByPartition && !forgotten.is_empty() {
         replies.extend(each(groups::delete_offsets(cluster, &plan.group, &forgotten), &forgotten));

@@ -218,3 +218,13 @@ fn read_version(reader: &mut Reader<'_>) -> Result<i16, DecodeError> {
         _ => Err(DecodeError::InvalidValue("the version")),
     }
 }
+
+/// The client id and the member id of a guest begin with this. A guest is a command of milepost that keeps all partitions from the
+/// other members of a group.
+pub const GUEST_PREFIX: &str = "milepost-guest-";
+
+/// Whether a member id is that of a guest.
+#[must_use]
+pub fn is_guest(member_id: &str) -> bool {
+    member_id.starts_with(GUEST_PREFIX)
+}

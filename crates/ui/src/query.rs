@@ -22,6 +22,7 @@ pub(crate) struct Query {
     pub(crate) event: Option<String>,
     pub(crate) snapshot: Option<String>,
     pub(crate) drastic: Option<bool>,
+    pub(crate) live: Option<bool>,
 }
 
 /// A part of the list.
@@ -86,8 +87,16 @@ impl Query {
     }
 
     pub(crate) fn of_request(key: &Key, request: ChangeRequest) -> Self {
-        let ChangeRequest { target, event, snapshot, lane, force } = request;
-        Self { to: target, event, snapshot, lane, drastic: force.then_some(true), ..Self::of(key) }
+        let ChangeRequest { target, event, snapshot, lane, force, live } = request;
+        Self {
+            to: target,
+            event,
+            snapshot,
+            lane,
+            drastic: force.then_some(true),
+            live: live.then_some(true),
+            ..Self::of(key)
+        }
     }
 
     pub(crate) fn request(&self) -> ChangeRequest {
@@ -100,6 +109,7 @@ impl Query {
             snapshot: given(&self.snapshot),
             lane: self.lane.clone().filter(|lane| !lane.is_empty()),
             force: self.drastic == Some(true),
+            live: self.live == Some(true),
         }
     }
 

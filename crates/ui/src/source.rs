@@ -115,6 +115,8 @@ pub struct ChangeRequest {
     pub lane: Option<String>,
     /// Whether it may be impossible to undo, or recreate the reader.
     pub force: bool,
+    /// Whether a Kafka group moves while its consumers run.
+    pub live: bool,
 }
 
 /// A plan, or its result.

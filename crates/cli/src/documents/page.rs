@@ -28,6 +28,8 @@ that is not known is null, never 0.
 /// The commands that print the plan of a change, and its result.
 const OFFSET_CHANGES: &[&str] = &[
     "group reset",
+    "group skip",
+    "group replay",
     "group create",
     "group copy",
     "group delete-offsets",
@@ -76,6 +78,10 @@ fn all() -> Vec<Described> {
         described::<group_history::GroupHistory>(&["group history"], Form::Document),
         described::<super::group_operations::Operations>(&["group operations"], Form::Document),
         described::<offset_change::OffsetChange>(OFFSET_CHANGES, Form::Document),
+        described::<milepost_ops::documents::member_change::MemberChange>(
+            &["group pause", "group remove-members"],
+            Form::Document,
+        ),
         described::<group_delete::GroupDelete>(&["group delete"], Form::Document),
         described::<milepost_ops::documents::group_protect::GroupProtect>(&["group protect"], Form::Document),
         described::<super::group_retention::GroupRetention>(&["group retention"], Form::Document),

@@ -74,7 +74,7 @@ fn the_numbers_are_consistent_and_nothing_is_left_behind() {
     let waiting = numbers(step(8).0)["waiting"];
     let skipped = |line: &&str| after(line, if line.contains("up to") { "up to" } else { "skipped" });
     assert_eq!(step(9).1.iter().map(skipped).sum::<u64>(), waiting, "{text}");
-    assert_eq!(numbers(step(10).0)["read"], waiting, "{text}");
+    assert_eq!(numbers(step(10).1[0])["read"], waiting, "{text}");
 
     let table = &lines[lines.len() - 3..];
     let cells: Vec<Vec<&str>> = table.iter().map(|line| line.split_whitespace().collect()).collect();

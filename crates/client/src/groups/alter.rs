@@ -1,5 +1,5 @@
-//! Commits offsets for a group without being a member. The coordinator accepts this only while the group has no
-//! members, and creates the group if it does not exist.
+//! Commits offsets for a group. From outside, the coordinator accepts this only while the group has no members, and creates the group
+//! if it does not exist.
 
 use std::collections::BTreeMap;
 
@@ -10,6 +10,8 @@ use milepost_wire::messages::offset_commit::{
 use milepost_wire::{ApiKey, ErrorCode};
 
 use super::commits::Committed;
+use super::describe::MemberDescription;
+use super::remove::call_after;
 use crate::cluster::{Cluster, Target};
 use crate::connection::Connection;
 use crate::deadline::Deadline;
@@ -23,6 +25,15 @@ const PARTITIONS_A_REQUEST: usize = 1000;
 /// The size of the metadata in one request.
 const METADATA_A_REQUEST_BYTES: usize = 256 << 10;
 
+/// Who commits.
+#[derive(Clone, Copy)]
+pub(crate) enum Sender<'a> {
+    /// Somebody outside, who removes these members first.
+    Outside(&'a [MemberDescription]),
+    /// The member with this id, and this generation or epoch.
+    Member(&'a str, i32),
+}
+
 /// Commits these offsets for the group. If one request cannot be sent, the following ones are skipped and have the same error.
 ///
 /// # Errors
@@ -33,11 +44,20 @@ pub fn alter(
     group: &str,
     offsets: &BTreeMap<TopicPartition, Committed>,
 ) -> Result<PerPartition<()>, ClientError> {
+    alter_as(cluster, group, Sender::Outside(&[]), offsets)
+}
+
+pub(crate) fn alter_as(
+    cluster: &mut Cluster,
+    group: &str,
+    sender: Sender<'_>,
+    offsets: &BTreeMap<TopicPartition, Committed>,
+) -> Result<PerPartition<()>, ClientError> {
     let mut altered = PerPartition::new();
     for part in parts(offsets) {
         let deadline = cluster.deadline();
         let outcome = cluster.with(Target::Coordinator(group), deadline, |connection| {
-            commit(connection, group, &part, deadline, &mut altered)
+            commit(connection, group, sender, &part, deadline, &mut altered)
         });
         match outcome {
             Err(ClientError::Stopped) if altered.is_empty() => return Err(ClientError::Stopped),
@@ -91,6 +111,7 @@ fn parts(offsets: &BTreeMap<TopicPartition, Committed>) -> Vec<Part<'_>> {
 fn commit(
     connection: &mut Connection,
     group: &str,
+    sender: Sender<'_>,
     part: &Part<'_>,
     deadline: Deadline,
     altered: &mut PerPartition<()>,
@@ -105,8 +126,16 @@ fn commit(
             ..Default::default()
         });
     }
-    let request = OffsetCommitRequest { group_id: group, topics, ..OffsetCommitRequest::default() };
-    let answer: OffsetCommitResponse<'_> = connection.call(&request, version, deadline)?.decode()?;
+    let mut request = OffsetCommitRequest { group_id: group, topics, ..OffsetCommitRequest::default() };
+    let removed = match sender {
+        Sender::Outside(members) => members,
+        Sender::Member(id, generation) => {
+            (request.member_id, request.generation_id_or_member_epoch) = (id, generation);
+            &[]
+        }
+    };
+    let answer: OffsetCommitResponse<'_> =
+        call_after(connection, (group, removed), &request, version, deadline)?.decode()?;
     let mut transient = None;
     for topic in &answer.topics {
         for one in &topic.partitions {

@@ -4,7 +4,7 @@
 //! Results are maps with everything that was requested. To limit the memory, callers with tens of thousands of groups request some
 //! hundred at a time.
 
-mod alter;
+pub(crate) mod alter;
 mod commits;
 mod delete;
 mod delete_offsets;
@@ -12,6 +12,7 @@ mod describe;
 mod each;
 mod holds;
 mod list;
+pub(crate) mod remove;
 mod retention;
 mod share_offsets;
 mod suspect_commits;
@@ -22,11 +23,12 @@ pub use delete::delete;
 pub use delete_offsets::delete_offsets;
 pub use describe::{
     Assigned, ConnectWorker, ConnectorTasks, GroupDescription, GroupEpochs, MemberDescription, StreamsMember,
-    StreamsTasks, StreamsTopology, Subtopology, Tasks, Work, describe,
+    StreamsTasks, StreamsTopology, Subtopology, Tasks, Work, describe, describe_one,
 };
 pub use each::PerGroup;
 pub use holds::{HOLD_BYTES, Held, Hold, PROTECTED_TOPICS, holds, protected_topics};
 pub use list::{GroupListing, ListFilter, Listed, list};
+pub use remove::remove_members;
 pub use retention::{GroupRetention, Retention, retention, set_retention, with_settings};
 pub use share_offsets::{ShareOffsets, ShareStart, share_offsets};
 pub use suspect_commits::{SuspectCommits, Suspicion, suspect_commits};

@@ -124,6 +124,11 @@ impl Reader {
         self.positions.iter().all(|(one, position)| ends.get(one).is_none_or(|end| position.next >= *end))
     }
 
+    /// Reads no further in the partitions that have reached these offsets.
+    pub fn stop_at(&mut self, ends: &BTreeMap<TopicPartition, Offset>) {
+        self.positions.retain(|one, position| ends.get(one).is_none_or(|end| position.next < *end));
+    }
+
     /// Requests records, and waits up to `wait` for some.
     ///
     /// # Errors

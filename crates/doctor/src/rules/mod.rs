@@ -32,6 +32,7 @@ mod offsets_topic_partitions_changed;
 mod offsets_topic_under_replicated;
 mod partition_offline;
 mod partly_committed;
+mod paused;
 mod pending_transaction;
 mod position_elsewhere;
 mod rare_commits;
@@ -92,6 +93,7 @@ pub const RULES: &[Rule] = &[
     partly_committed::RULE,
     commit_without_epoch::RULE,
     epoch_newer_than_log::RULE,
+    paused::RULE,
     stuck_rebalance::RULE,
     member_behind::RULE,
     connector_not_running::RULE,
@@ -124,11 +126,27 @@ const NOT_FOR_REDPANDA: [&str; 8] = [
     hot_offsets_partition::RULE.info.id,
 ];
 
+/// A pause looks like these problems.
+const NOT_IN_A_PAUSE: [&str; 7] = [
+    stuck_rebalance::RULE.info.id,
+    member_behind::RULE.info.id,
+    rare_commits::RULE.info.id,
+    unmoved_between_looks::RULE.info.id,
+    rebalances_without_progress::RULE.info.id,
+    more_members_than_partitions::RULE.info.id,
+    unread_topic::RULE.info.id,
+];
+
 /// Applies all rules. The most severe findings come first, then the order is that of the rules.
 #[must_use]
 pub fn examine(facts: &Facts) -> Vec<Finding> {
     let applies = |rule: &&Rule| !(facts.cluster.is_redpanda && NOT_FOR_REDPANDA.contains(&rule.info.id));
     let mut found: Vec<Finding> = RULES.iter().filter(applies).flat_map(|rule| rule.find(facts)).collect();
+    for paused in facts.groups.iter().filter(|group| group.guest.is_some()) {
+        found.retain(|one| {
+            one.subject.group.as_ref() != Some(&paused.group) || !NOT_IN_A_PAUSE.contains(&one.rule)
+        });
+    }
     found.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
     found
 }

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use milepost_model::Offset;
+use milepost_records::consumer_protocol::is_guest;
 
 use super::limits::check_offset;
 use crate::classic::ClassicView;
@@ -115,7 +116,7 @@ impl Suspects {
         let is_refused = is_guarded
             && !self.foreign.is_empty()
             && !decision.settings.planted.is(PlantedBug::ForeignCommitsStored);
-        if is_refused && refuses == Refuses::AllOffsets {
+        if (is_refused && refuses == Refuses::AllOffsets) || is_guest(member_id) {
             self.rewinds.clear();
         }
         let foreign = if is_refused { Suspicion::ForeignRefused } else { Suspicion::ForeignStored };

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use milepost_batch::{BatchError, BatchView};
 use milepost_model::{LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId};
+use milepost_records::consumer_protocol::is_guest;
 use milepost_records::offsets::consumer_group::ConsumerGroupPart;
 use milepost_records::offsets::{OffsetCommitKey, OffsetCommitValue, Record, streams_group_part};
 
@@ -145,7 +146,8 @@ impl Applier<'_> {
                 Ok(Record::GroupMetadata { key, value }) => {
                     let group =
                         value.filter(|group| group.protocol_type.is_some() || !group.members.is_empty());
-                    let has_members = group.map(|group| !group.members.is_empty());
+                    let has_members =
+                        group.map(|group| !group.members.is_empty() && !group.leader.is_some_and(is_guest));
                     self.change_members(at, key.group, |membership| membership.classic = has_members);
                 }
                 Ok(Record::ConsumerGroup { key, value }) => {
@@ -169,7 +171,8 @@ impl Applier<'_> {
                 membership.consumers.retain(|_| exists);
             }),
             ConsumerGroupPart::MemberMetadata(id) => self.change_members(at, group, |membership| {
-                let (hash, consumers) = (crc32c::crc32c(id.as_bytes()), &mut membership.consumers);
+                let hash = if is_guest(id) { Membership::GUEST } else { crc32c::crc32c(id.as_bytes()) };
+                let consumers = &mut membership.consumers;
                 match consumers.binary_search(&hash) {
                     Err(index) if exists && consumers.len() < CONSUMERS_MAX => consumers.insert(index, hash),
                     Ok(index) if !exists => drop(consumers.remove(index)),

@@ -6,6 +6,7 @@ pub mod copy;
 pub mod create;
 pub mod delete;
 pub mod delete_offsets;
+pub mod live;
 mod offsets;
 pub mod reset;
 pub mod restore;

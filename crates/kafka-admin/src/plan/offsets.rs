@@ -187,6 +187,8 @@ pub struct OffsetPlan {
     pub doubts: BTreeMap<TopicPartition, Doubt>,
     /// Whether a consumer without membership still commits. Its next commit overwrites the change.
     pub outside: Outside,
+    /// For a move of a running group: the partitions in which it was seen to hold.
+    pub held: Option<BTreeSet<TopicPartition>>,
 }
 
 /// Why a copy may make a group miss records that its source would read.
@@ -221,6 +223,7 @@ impl OffsetPlan {
             left_out: Vec::new(),
             doubts: BTreeMap::new(),
             outside: Outside::NotSeen,
+            held: None,
         }
     }
 

@@ -43,14 +43,7 @@ impl Reading {
             }
         }
         reading.go_on(from, now);
-        reading.read.sort_by_key(|range| range.start);
-        reading.read.dedup_by(|later, earlier| {
-            let touches = later.start <= earlier.end;
-            if touches {
-                earlier.end = earlier.end.max(later.end);
-            }
-            touches
-        });
+        join(&mut reading.read);
         reading
     }
 
@@ -88,4 +81,16 @@ pub(super) fn common(one: &Range<Offset>, other: &Range<Offset>) -> Range<Offset
 pub(super) fn count<'a>(ranges: impl IntoIterator<Item = &'a Range<Offset>>) -> u64 {
     let lengths = ranges.into_iter().filter(|range| !range.is_empty());
     lengths.map(|range| range.end.0.abs_diff(range.start.0)).fold(0, u64::saturating_add)
+}
+
+/// Sorts ranges, and joins those that touch.
+pub fn join(ranges: &mut Vec<Range<Offset>>) {
+    ranges.sort_by_key(|range| range.start);
+    ranges.dedup_by(|later, earlier| {
+        let touches = later.start <= earlier.end;
+        if touches {
+            earlier.end = earlier.end.max(later.end);
+        }
+        touches
+    });
 }

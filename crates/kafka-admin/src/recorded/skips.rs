@@ -1,14 +1,16 @@
 //! Skips as facts for `doctor`.
 
 use std::collections::BTreeMap;
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 use std::time::Duration;
 
 use milepost_client::{ClientError, Cluster, Deadline, Isolation, Reader, TopicPartition};
 use milepost_doctor::{GroupFacts, Log, SkipFacts};
-use milepost_history::{EventKind, Evidence, Skip};
+use milepost_history::{EventKind, Evidence, History, Skip};
 use milepost_model::Offset;
 
+use super::reading::Reading;
+pub use super::reading::join;
 use super::words;
 
 /// The most offsets of a skip whose records are counted, and the time for all skips.
@@ -22,6 +24,13 @@ pub fn is_undoable(skip: &Skip<'_>) -> bool {
     let before = skip.event.move_in(skip.place).and_then(|moved| moved.before.as_ref());
     !matches!(skip.event.kind, EventKind::Overtaken | EventKind::TopicDeletion)
         && before.is_some_and(|before| before.offset <= skip.offsets.start)
+}
+
+/// The parts of a skip that the group has read neither before nor since. `now` is its committed offset.
+#[must_use]
+pub fn unread(history: &History, skip: &Skip<'_>, now: Option<Offset>) -> Vec<Range<Offset>> {
+    let events: Vec<_> = history.events_of(&skip.event.group).collect();
+    Reading::of(&events, skip.place, now).split(&skip.offsets).1
 }
 
 /// A skip as a fact for `doctor`.

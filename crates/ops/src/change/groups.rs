@@ -4,15 +4,18 @@ use milepost_client::groups::{Hold, holds};
 use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::groups::Committed;
+use milepost_client::guest::Committer;
 use milepost_client::{ClientError, Cluster, TopicPartition};
 use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
 use milepost_kafka_admin::execute::{self, Outcome};
 use milepost_kafka_admin::outside::Outside;
-use milepost_kafka_admin::plan::{Doubt, Move, OffsetPlan, Presence, restore};
+use milepost_kafka_admin::plan::{Deletion, Doubt, Move, OffsetPlan, Presence, restore};
 use milepost_kafka_admin::snapshot::{self, Header, Scope, Snapshot};
 use milepost_kafka_admin::{GroupFacts, Reason, counted, gather, shown_name};
 
+use super::live::LiveMoves;
 use super::outside;
+use super::request::Live;
 use crate::change::steps::{Capture, Document, Notice, Report, Steps};
 use crate::documents::offset_change::{OffsetChange, Stage};
 use crate::forecast::{self, PlanForecast};
@@ -30,8 +33,9 @@ pub(super) struct GroupChange {
     pub(super) unlisted: Vec<ClientError>,
     /// By group; `None` until the write begins.
     outcomes: Option<BTreeMap<String, Vec<Outcome>>>,
-    /// Why groups were not tried.
-    interruption: Option<Error>,
+    /// Why groups were not tried, or not watched.
+    pub(super) interruption: Option<Error>,
+    live: Option<LiveMoves>,
 }
 
 impl GroupChange {
@@ -45,6 +49,7 @@ impl GroupChange {
             unlisted: Vec::new(),
             outcomes: None,
             interruption: None,
+            live: None,
         })
     }
 
@@ -91,13 +96,25 @@ impl GroupChange {
 
     /// Writes one plan, and reads it back.
     pub(super) fn write_plan(&mut self, index: usize) -> Result<&[Outcome], ClientError> {
-        let outcomes = execute::write(&mut self.cluster, &self.plans[index])?;
+        let committer = self.live.as_ref().map_or(Committer::Outside, |live| live.committer(index));
+        let outcomes = execute::write(&mut self.cluster, &self.plans[index], committer)?;
         Ok(self
             .outcomes
             .get_or_insert_default()
             .entry(self.plans[index].group.clone())
             .insert_entry(outcomes)
             .into_mut())
+    }
+
+    /// Ends the pauses of running groups.
+    pub(super) fn resume(&mut self) {
+        if let Some(live) = &mut self.live {
+            live.resume(&mut self.cluster, &self.plans, self.outcomes.get_or_insert_default());
+        }
+    }
+
+    pub(super) fn outcomes(&self, plan: &OffsetPlan) -> &[Outcome] {
+        self.outcomes.as_ref().and_then(|all| all.get(&plan.group)).map_or(&[], Vec::as_slice)
     }
 
     pub(super) fn subject(&self, plan: &OffsetPlan) -> Subject {
@@ -129,13 +146,10 @@ impl Steps for GroupChange {
             Some(outcomes) => (Stage::Written, outcomes),
             None => (Stage::Planned, &BTreeMap::new()),
         };
-        Document::Offsets(OffsetChange::new(
-            stage,
-            &self.plans,
-            outcomes,
-            report.snapshot.as_ref(),
-            report.undo.as_ref(),
-        ))
+        Document::Offsets(
+            OffsetChange::new(stage, &self.plans, outcomes, report.snapshot.as_ref(), report.undo.as_ref())
+                .with_records(report.records.as_deref()),
+        )
     }
 
     fn subjects(&self) -> Vec<Subject> {
@@ -146,13 +160,14 @@ impl Steps for GroupChange {
     fn refusals(&self) -> Vec<Error> {
         let refusal = |plan: &OffsetPlan| {
             let Presence::Members { count, state } = &plan.presence else { return None };
+            let or_live = if plan.deletion == Deletion::WithGroup { "" } else { "add --live, or " };
             Some(Error::Failed(format!(
-                "{}: the group has {} and is {state}; stop all members first [NON_EMPTY_GROUP]",
+                "{}: the group has {} and is {state}; {or_live}stop all members first [NON_EMPTY_GROUP]",
                 shown_name(&plan.group),
                 counted(*count, "member")
             )))
         };
-        changed(&self.plans).filter_map(refusal).collect()
+        changed(&self.plans).filter(|_| self.live.is_none()).filter_map(refusal).collect()
     }
 
     fn shortfalls(&self) -> Vec<Error> {
@@ -164,7 +179,15 @@ impl Steps for GroupChange {
         forecast::of_plans(&self.session, &mut self.cluster, &changed(&self.plans).collect::<Vec<_>>())
     }
 
+    fn allow_live(&mut self, live: Live) -> Result<(), Error> {
+        self.live = Some(LiveMoves::plan(&self.session, &mut self.cluster, &mut self.plans, live)?);
+        Ok(())
+    }
+
     fn recheck(&mut self, is_unattended: bool) -> Result<(), Error> {
+        if let Some(live) = &mut self.live {
+            return live.pause(&mut self.cluster, &mut self.plans);
+        }
         // Offsets that a consumer without membership commits never stand still. The plan has warned of that.
         let plans: Vec<&OffsetPlan> =
             changed(&self.plans).filter(|plan| !is_unattended || plan.outside == Outside::NotSeen).collect();
@@ -200,6 +223,16 @@ impl Steps for GroupChange {
                     self.write_plan(index).err().map(Error::from)
                 };
             }
+        }
+        self.resume();
+    }
+
+    fn watch(&mut self, _: &Operation) {
+        if let Some(live) = &mut self.live
+            && let Err(error) =
+                live.watch(&mut self.cluster, &mut self.plans, self.outcomes.get_or_insert_default())
+        {
+            self.interruption.get_or_insert(error);
         }
     }
 

@@ -6,6 +6,7 @@ use milepost_model::Timestamp;
 use milepost_positions::Address;
 
 use super::Options;
+use super::passed::Passed;
 use super::steps::{Capture, Document, Notice, Report, Steps};
 use crate::forecast::PlanForecast;
 use crate::log::{self, Kind, Operation, Origin, State, Subject, targets_name};
@@ -19,7 +20,9 @@ pub struct Prepared {
     session: Session,
     options: Options,
     kind: Kind,
-    steps: Box<dyn Steps>,
+    pub(super) steps: Box<dyn Steps>,
+    /// The records that a skip passes.
+    pub(super) passed: Option<Passed>,
     /// The id of the operation or event that it takes back.
     pub(super) undoes: Option<String>,
     /// Earlier attempts at the same undo, which this one finishes.
@@ -58,6 +61,7 @@ impl Prepared {
             kind,
             steps: Box::new(steps),
             undoes: None,
+            passed: None,
             open_skip: None,
             finishes: Vec::new(),
         }
@@ -132,10 +136,20 @@ impl Prepared {
         notify: &mut dyn FnMut(Notice),
     ) -> Result<State, Error> {
         self.steps.recheck(self.options.is_unattended)?;
+        if self.subjects().is_empty() {
+            const PASSED: &str = "nothing was changed: the group has passed the target by itself";
+            if self.passed.is_some() {
+                return Err(Error::Failed(PASSED.to_owned()));
+            }
+            report.notes.push(PASSED.to_owned());
+            return Ok(State::Done);
+        }
         if self.session.stop.is_set() {
             return Err(Error::Stopped);
         }
         let mut operation = self.operation(approval)?;
+        report.records =
+            self.passed.take().map(|passed| passed.save(&self.session, &operation.id)).transpose()?;
         if !self.options.no_snapshot {
             let header = Header {
                 name: operation.id.clone(),
@@ -168,6 +182,12 @@ impl Prepared {
             report.notes.push(format!(
                 "others may see this change as a skip, because the history was not told of it: {error}"
             ));
+        }
+        self.steps.watch(&operation);
+        let subjects = self.subjects();
+        let state = State::of_all(subjects.iter().map(|subject| subject.state));
+        if is_logged && subjects != operation.subjects {
+            self.end(Operation { subjects, ..operation }, report);
         }
         Ok(state)
     }
@@ -216,7 +236,8 @@ impl Prepared {
             report.notes.iter().for_each(|note| self.session.note(note));
             return Err(unsaved(error));
         }
-        let flags = format!("{}{restore_flags} --yes", self.session.snapshots_flag());
+        let live = if self.options.live.is_some() { " --live" } else { "" };
+        let flags = format!("{}{restore_flags}{live} --yes", self.session.snapshots_flag());
         let restore =
             |one: &Snapshot| quote::command("group snapshot restore", [one.header.name.as_str()], &flags);
         report.snapshot = Some(operation.id.clone());

@@ -1,5 +1,7 @@
 //! What a caller can ask for.
 
+use std::time::Duration;
+
 use milepost_client::TopicPartition;
 use milepost_client::groups::Retention;
 use milepost_history::EventId;
@@ -71,6 +73,34 @@ pub enum Request {
     },
     /// Delete groups, or release keepers.
     Delete(Selection),
+    /// Step over one record, also while the group runs.
+    Skip {
+        /// A group or an address.
+        name: String,
+        /// The record; by default the one at the position.
+        offset: Option<String>,
+    },
+    /// Send a group through the records that it has skipped, and return it to its position.
+    Replay {
+        /// The group.
+        group: String,
+        /// The event that has skipped them.
+        event: Option<EventId>,
+    },
+    /// Keep the partitions from the consumers of a group, until the time is over or the session stops.
+    Pause {
+        /// The group.
+        group: String,
+        /// At most a day.
+        duration: Duration,
+    },
+    /// Remove members from a group.
+    RemoveMembers {
+        /// The group.
+        group: String,
+        /// Instance ids or member ids; all static members if empty.
+        members: Vec<String>,
+    },
     /// Protect a group, or end that.
     Protect(Protect),
     /// Set how long the offsets of a group are kept.
@@ -80,6 +110,13 @@ pub enum Request {
         /// Its own retention, or `Some(None)` for that of the cluster. With `None`, the plan only shows the present one.
         own: Option<Option<Retention>>,
     },
+}
+
+impl Request {
+    /// Whether it moves a running group without [`Options::live`] too.
+    pub fn is_always_live(&self) -> bool {
+        matches!(self, Self::Skip { .. } | Self::Replay { .. })
+    }
 }
 
 /// A change to the protection of a group.
@@ -143,6 +180,22 @@ pub struct Options {
     pub no_snapshot: bool,
     /// Whether the plan is applied at once, without a person who reads it.
     pub is_unattended: bool,
+    /// Whether a Kafka group moves while its consumers run.
+    pub live: Option<Live>,
+}
+
+/// How a running group is moved.
+#[derive(Clone, Copy, Debug)]
+pub struct Live {
+    /// For how long its commits are watched once the consumers read again.
+    pub watch: Duration,
+}
+
+impl Default for Live {
+    /// Twice Kafka's default for `auto.commit.interval.ms`.
+    fn default() -> Self {
+        Self { watch: Duration::from_secs(10) }
+    }
 }
 
 impl Options {

@@ -1,12 +1,16 @@
 //! What differs between the kinds of changes. `prepared` calls these steps in their order.
 
+use std::path::PathBuf;
+
 use milepost_kafka_admin::snapshot::{Header, Snapshot};
 use milepost_positions::Saved;
 
+use super::request::Live;
 use crate::Error;
 use crate::documents::group_delete::GroupDelete;
 use crate::documents::group_protect::GroupProtect;
 use crate::documents::group_retention::GroupRetention;
+use crate::documents::member_change::MemberChange;
 use crate::documents::offset_change::OffsetChange;
 use crate::documents::positions::changes::{Moves, Released};
 use crate::forecast::PlanForecast;
@@ -28,6 +32,8 @@ pub enum Document {
     Retention(GroupRetention),
     /// The protection of a group.
     Protection(GroupProtect),
+    /// A pause, or a removal of members.
+    Members(MemberChange),
 }
 
 /// What a person must know before a write, in case the program is killed during it. Each has a command.
@@ -55,6 +61,8 @@ impl std::fmt::Display for Notice {
 pub struct Report {
     /// The snapshot with the positions before.
     pub snapshot: Option<String>,
+    /// The file with the records that a skip has passed.
+    pub records: Option<PathBuf>,
     /// The command that restores them.
     pub undo: Option<String>,
     /// The command that finishes an incomplete move.
@@ -77,7 +85,7 @@ pub(super) struct Capture {
     pub(super) can_be_undone: bool,
 }
 
-/// A planned change. Only `write` and `conclude` change anything.
+/// A planned change. No position changes before `write`.
 pub(super) trait Steps: Send {
     /// The plan, with the results so far.
     fn document(&self, report: &Report) -> Document;
@@ -105,7 +113,12 @@ pub(super) trait Steps: Send {
         Ok(Vec::new())
     }
 
-    /// Refuses the plan if its facts have changed.
+    /// Lets it change Kafka groups that have members, and reports what those will notice.
+    fn allow_live(&mut self, _live: Live) -> Result<(), Error> {
+        Ok(())
+    }
+
+    /// Refuses the plan if its facts have changed. A running group is paused from here to the end of `write`.
     fn recheck(&mut self, is_unattended: bool) -> Result<(), Error>;
 
     /// The present positions. `None` if nothing can be saved.
@@ -118,6 +131,9 @@ pub(super) trait Steps: Send {
     fn share(&mut self, _operation: &Operation) -> Result<(), Error> {
         Ok(())
     }
+
+    /// Finds out whether the consumers follow a written change.
+    fn watch(&mut self, _operation: &Operation) {}
 
     /// Reports the results, and cleans up after a success. It also runs if there was nothing to write.
     fn conclude(&mut self, state: State, report: &mut Report);

@@ -37,7 +37,7 @@ pub struct Group {
     /// Sums over its partitions.
     pub totals: Totals,
     /// Why a group of Kafka Connect workers has no committed offsets, and which groups have them; or where the real position is, if
-    /// the offsets are only a copy. Only for such groups.
+    /// the offsets are only a copy; or who pauses the group. Only for such groups.
     #[serde(skip_serializing_if = "Optional::is_absent")]
     pub note: Optional<String>,
     /// What retention keeps for it; only for a protected group.
@@ -246,8 +246,17 @@ fn why(one: &PartitionFacts) -> Option<&Reason> {
     }
 }
 
-/// Where the real position is; or why the group has no committed offsets, and which groups have them.
+/// Who pauses the group; or where the real position is; or why the group has no committed offsets, and which groups have them.
 fn note(group: &GroupFacts) -> Option<String> {
+    if let Some(known) = group.known()
+        && let Some(guest) = known.guest()
+    {
+        return Some(format!(
+            "{}: paused by a command of milepost on {}",
+            milepost_kafka_admin::shown_name(&group.group),
+            guest.host
+        ));
+    }
     if let Some(elsewhere) = group.elsewhere() {
         return Some(format!("{}: {}", milepost_kafka_admin::shown_name(&group.group), elsewhere.says()));
     }

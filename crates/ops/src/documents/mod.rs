@@ -11,8 +11,10 @@ pub mod group_members;
 pub mod group_peek;
 pub mod group_protect;
 pub mod group_retention;
+pub mod member_change;
 pub mod offset_change;
 pub mod positions;
+pub mod record;
 pub mod snapshots;
 pub mod status;
 

@@ -1,6 +1,7 @@
 //! The output of commands that change committed offsets: the plan and its results.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use milepost_client::TopicPartition;
 use milepost_kafka_admin::execute::Outcome;
@@ -8,7 +9,7 @@ use milepost_kafka_admin::outside::Outside;
 use milepost_kafka_admin::plan::{LeftOut, Move, OffsetPlan, Presence, Shift};
 use serde::Serialize;
 
-use super::{OldAndNew, Problem, VERSION};
+use super::{OldAndNew, Optional, Problem, VERSION};
 
 /// The plan of a change to committed offsets, and its result.
 #[derive(Debug, Serialize)]
@@ -22,6 +23,9 @@ pub struct OffsetChange {
     snapshot: Option<String>,
     /// Command that restores the previous offsets; null if there is nothing to restore, or no snapshot.
     undo: Option<String>,
+    /// File with the records that `group skip` has passed; only if it has saved them.
+    #[serde(skip_serializing_if = "Optional::is_absent")]
+    records_file: Optional<String>,
     /// The groups.
     pub groups: Vec<Group>,
 }
@@ -81,6 +85,10 @@ pub struct Partition {
     pub way: Option<Way>,
     /// Outcome for this partition; null if nothing was written, because it was a dry run or nothing changes.
     pub result: Option<Written>,
+    /// Only after the move of a running group: true if a consumer took the partition, and no commit in the time of `--watch` spoke
+    /// against the move. If it is false and `result` is `ok`, it is not known whether the move holds.
+    #[serde(skip_serializing_if = "Optional::is_absent")]
+    pub held: Optional<bool>,
     /// Whether the group may miss records here that the plan does not count.
     #[serde(skip)]
     pub may_skip: bool,
@@ -151,6 +159,10 @@ struct Skipped {
 }
 
 impl OffsetChange {
+    pub(crate) fn with_records(self, file: Option<&Path>) -> Self {
+        Self { records_file: Optional(file.map(|file| file.display().to_string())), ..self }
+    }
+
     /// The plans, with their results by group.
     pub fn new(
         stage: Stage,
@@ -168,6 +180,7 @@ impl OffsetChange {
             stage,
             snapshot: snapshot.cloned(),
             undo: undo.cloned(),
+            records_file: Optional(None),
             groups: plans.iter().map(group).collect(),
         }
     }
@@ -183,6 +196,7 @@ impl Group {
         let (replayed, skipped) = plan.records();
         let moves = plan.moves.iter().map(|one| Partition {
             may_skip: plan.doubts.contains_key(&one.partition),
+            held: Optional(plan.held.as_ref().map(|held| held.contains(&one.partition))),
             ..Partition::moved(one, outcomes)
         });
         let forgets = plan.forgets.iter().map(|(partition, old)| {
@@ -238,6 +252,7 @@ impl Partition {
             change,
             way,
             may_skip: false,
+            held: Optional(None),
             result: result.map(|result| if result.is_ok() { Written::Ok } else { Written::Failed }),
             problem: result.and_then(|result| result.as_ref().err()).map(Problem::from),
         }

@@ -17,7 +17,16 @@ pub fn unconfirmed_skips<'a>(
     history: &'a History,
     cluster_id: Option<&str>,
 ) -> Result<Vec<Skip<'a>>, Error> {
-    let now = clock::now();
+    unconfirmed_skips_at(session, history, cluster_id, clock::now())
+}
+
+/// The same for those that are not too old at this time.
+pub(crate) fn unconfirmed_skips_at<'a>(
+    session: &Session,
+    history: &'a History,
+    cluster_id: Option<&str>,
+    now: Timestamp,
+) -> Result<Vec<Skip<'a>>, Error> {
     let skips = history.unconfirmed_skips(now, &[]);
     let Some(first) = skips.iter().map(|skip| skip.event.time).min() else { return Ok(skips) };
     let log = Log::read(session, Some(first.plus_ms(-CONFIRMED_WITHIN_MS)))?;

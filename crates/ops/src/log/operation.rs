@@ -70,6 +70,14 @@ pub enum Kind {
     Retention,
     /// `group protect`
     Protect,
+    /// `group skip`
+    Skip,
+    /// A move of `group replay`
+    Replay,
+    /// `group pause`
+    Pause,
+    /// `group remove-members`
+    RemoveMembers,
 }
 
 /// How far a change came.
@@ -134,6 +142,10 @@ impl Kind {
             Self::Retention => "retention",
             Self::Delete => "delete",
             Self::Protect => "protect",
+            Self::Skip => "skip",
+            Self::Replay => "replay",
+            Self::Pause => "pause",
+            Self::RemoveMembers => "remove-members",
         }
     }
 }

@@ -5,6 +5,7 @@ mod blindness;
 pub mod past;
 pub mod readers;
 mod server;
+pub mod skipped;
 
 use std::fmt;
 use std::hash::{BuildHasher as _, RandomState};

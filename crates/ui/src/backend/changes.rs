@@ -106,6 +106,7 @@ fn request(subject: &Subject, asked: &ChangeRequest) -> Result<Request, Problem>
 fn options(subject: &Subject, asked: &ChangeRequest) -> Result<Options, Problem> {
     let mut options = Options {
         consent: Consent { irreversible: asked.force, recreate: asked.force },
+        live: asked.live.then(change::Live::default),
         ..Options::default()
     };
     match (&asked.lane, &subject.address) {
@@ -130,6 +131,7 @@ fn command(Subject { name, session, address, .. }: &Subject, asked: &ChangeReque
         None => flags.extend((address.is_none() && asked.target.is_some()).then_some(" --all-topics")),
     }
     flags.extend(asked.force.then_some(" --irreversible --recreate"));
+    flags.extend(asked.live.then_some(" --live"));
     flags.extend([session.history_flag(), session.snapshots_flag()]);
     let operands = operands.iter().map(|operand| operand.as_str());
     operands.clone().all(quote::can_be_passed).then(|| quote::command(command, operands, &flags))

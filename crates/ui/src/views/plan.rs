@@ -41,12 +41,16 @@ pub(crate) fn planned(
                     input type="text" name="reason" maxlength=(REASON_CHARS_MAX) placeholder="Reason (optional)" aria-label="Reason, for the log of operations";
                     button.primary { "Apply this plan" }
                 }
+            } @else if !request.live && change.error.iter().any(|why| why.contains("add --live")) {
+                a.button href=(Query::of_request(key, ChangeRequest { live: true, ..request.clone() }).link("plan")) { "Plan a live move" }
             } @else if needs_consent && !request.force {
                 a.button href=(Query::of_request(key, ChangeRequest { force: true, ..request.clone() }).link("plan")) { "Accept that, and plan again" }
             }
             a.button href=(Query::of(key).link("reader")) { "Cancel" }
             p.soft {
-                @if id.is_some() { "milepost saves a snapshot first, and refuses the plan if a position has moved since." }
+                @if id.is_some() && request.live {
+                    "milepost pauses the consumers, saves a snapshot, moves the group and watches it. That takes up to a minute."
+                } @else if id.is_some() { "milepost saves a snapshot first, and refuses the plan if a position has moved since." }
                 @else if !frame.allows_changes && change.error.is_none() { "This page is read-only. Run the command, or start the page with --allow-changes." }
             }
         }
@@ -70,6 +74,9 @@ pub(crate) fn applied(frame: &Frame<'_>, key: &Key, change: &Change) -> Markup {
             },
             None if groups(change).iter().any(|group| group.outside_commit_unknown) => p.notice role="status" {
                 "milepost has read the new positions back, but cannot check whether a consumer without membership is committing. If one is, it overwrites this change."
+            },
+            None if groups(change).iter().flat_map(|group| &group.partitions).any(|one| one.result.is_some() && one.held.0 == Some(false)) => p.notice role="status" {
+                "milepost has read the new positions back, but does not know whether the consumers follow them."
             },
             None => p.notice.good role="status" { "milepost has read the new positions back." },
         }
@@ -142,7 +149,8 @@ fn partition(group: &Group, one: &Partition) -> Markup {
             td {
                 (effect(one.change.name(), one.way.and_then(|way| way.records).filter(|records| *records > 0).map(i64::unsigned_abs).map(words::number).as_deref()))
                 @match one.result {
-                    Some(Written::Ok) if group.may_be_overwritten() || one.may_skip => " written",
+                    Some(Written::Ok) if group.may_be_overwritten() || one.may_skip || one.held.0 == Some(false) => " written",
+                    Some(Written::Ok) if one.held.0.is_some() => { " " span.good { "held" } }
                     Some(Written::Ok) => (verified()),
                     Some(Written::Failed) => (failed("failed")),
                     None => {}

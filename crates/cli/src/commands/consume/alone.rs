@@ -17,19 +17,26 @@ use crate::cluster_flags::StoreFlags;
 use crate::failure::Failure;
 
 /// How long to wait for records before checking whether the output is still open.
-const WAIT: Duration = Duration::from_millis(500);
+pub(super) const WAIT: Duration = Duration::from_millis(500);
 
 pub(super) fn run(consume: &Consume) -> Result<(), Failure> {
     let mut cluster = consume.cluster.connect()?;
     let isolation = Isolation::from(consume.isolation);
     let only = consume.partition.map(PartitionIndex);
     let partitions = start::partitions(&mut cluster, &consume.topics, only)?;
-    let (has_end, until) =
-        (consume.until_end || consume.until.is_some(), Offset(consume.until.unwrap_or(i64::MAX)));
+    let has_end = consume.until_end || consume.until.is_some();
+    let mut printer = Printer::new(&consume.format, consume.count);
+    printer.until = match consume.until {
+        None => BTreeMap::new(),
+        Some(Start::At(offset)) => partitions.iter().map(|one| (one.clone(), offset)).collect(),
+        Some(place) => start::positions(&mut cluster, &partitions, place)?,
+    };
+    let until =
+        |one: &TopicPartition, end: Offset| printer.until.get(one).map_or(end, |until| end.min(*until));
     let ends = if has_end {
         let asked = partitions.iter().map(|one| (one.clone(), isolation.end())).collect();
         let ends = offsets::list(&mut cluster, &asked)?;
-        ends.into_iter().filter_map(|(one, end)| Some((one, until.min(end?)))).collect()
+        ends.into_iter().filter_map(|(one, end)| Some((one.clone(), until(&one, end?)))).collect()
     } else {
         BTreeMap::new()
     };
@@ -38,8 +45,9 @@ pub(super) fn run(consume: &Consume) -> Result<(), Failure> {
         Place::InLog(from) => start::positions(&mut cluster, &partitions, *from)?,
         Place::Past(past) => past_positions(consume, &mut cluster, &partitions, past)?,
     });
-    let mut printer = Printer::new(&consume.format, consume.count).until(until);
+
     while !(has_end && reader.has_reached(&ends)) {
+        reader.stop_at(&printer.until);
         let polled = match reader.poll(&mut cluster, WAIT) {
             Ok(polled) => polled,
             Err(ClientError::Stopped) => return consume.stopped(),
@@ -64,9 +72,7 @@ fn past_positions(
             "--from position@TIME names no group; use position:GROUP@TIME".to_owned(),
         ));
     };
-    let only: Vec<PartitionIndex> = consume.partition.map(PartitionIndex).into_iter().collect();
-    let filter = |topic: &String| TopicFilter { topic: topic.clone(), partitions: only.clone() };
-    let topics: Vec<TopicFilter> = consume.topics.iter().map(filter).collect();
+    let topics = consume.filters();
     let session = consume.cluster.session_with(&consume.recorded, &StoreFlags::default())?;
     let past = Past::load(&session, cluster, target, &[])?;
     let earlier = past.positions(&session, cluster, group, &topics)??;

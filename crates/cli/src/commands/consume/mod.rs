@@ -4,6 +4,7 @@ mod alone;
 pub(crate) mod from;
 mod grouped;
 mod printer;
+mod skipped;
 mod template;
 
 use clap::{Args, ValueEnum};
@@ -12,6 +13,10 @@ use milepost_client::Isolation;
 use crate::cluster_flags::{ClusterFlags, RecordedFlags};
 use crate::failure::Failure;
 use from::Place;
+use milepost_client::start::Start;
+use milepost_history::EventId;
+use milepost_kafka_admin::TopicFilter;
+use milepost_model::PartitionIndex;
 use template::Template;
 
 const HELP: &str = "\
@@ -37,7 +42,7 @@ const EXAMPLE: &str = "Example: milepost consume orders --from @-1h --until-end"
 #[command(after_help = EXAMPLE, after_long_help = format!("{EXAMPLE}\n\n{HELP}"))]
 pub(crate) struct Consume {
     /// Topics to read; they must exist
-    #[arg(required = true, value_name = "TOPIC")]
+    #[arg(required_unless_present = "skipped", value_name = "TOPIC")]
     topics: Vec<String>,
     /// Join this consumer group, and commit offsets
     #[arg(long, short, value_name = "GROUP", value_parser = clap::builder::NonEmptyStringValueParser::new())]
@@ -63,9 +68,17 @@ pub(crate) struct Consume {
     /// With --group, the command stops at the end of the partitions that are assigned to it.
     #[arg(long, short = 'e')]
     until_end: bool,
-    /// Stop before this offset, or at the current end
-    #[arg(long, value_name = "OFFSET", value_parser = clap::value_parser!(i64).range(0..), requires = "partition")]
-    until: Option<i64>,
+    /// Stop before this place (N, -N, @TIME), or at the current end
+    #[arg(long, value_name = "PLACE", value_parser = from::parse, allow_hyphen_values = true, conflicts_with = "group")]
+    until: Option<Start>,
+    /// Read only the records that this group has skipped
+    ///
+    /// They are those of all skips that nobody has confirmed, or else of the last confirmed one. Topics are optional. The group does not move.
+    #[arg(long, value_name = "GROUP", conflicts_with_all = ["group", "from", "until", "until_end"])]
+    skipped: Option<String>,
+    /// With --skipped: the event that has skipped them
+    #[arg(long, value_name = "ID", requires = "skipped", hide_short_help = true)]
+    event: Option<EventId>,
     /// Which records of transactions to read
     #[arg(long, value_name = "LEVEL", value_enum, default_value_t = IsolationLevel::ReadUncommitted)]
     isolation: IsolationLevel,
@@ -97,9 +110,17 @@ impl From<IsolationLevel> for Isolation {
 }
 
 impl Consume {
+    fn filters(&self) -> Vec<TopicFilter> {
+        let partitions = Vec::from_iter(self.partition.map(PartitionIndex));
+        self.topics
+            .iter()
+            .map(|topic| TopicFilter { topic: topic.clone(), partitions: partitions.clone() })
+            .collect()
+    }
+
     /// Whether it runs until the user stops it.
     fn is_endless(&self) -> bool {
-        self.count.is_none() && !self.until_end && self.until.is_none()
+        self.count.is_none() && !self.until_end && self.until.is_none() && self.skipped.is_none()
     }
 
     /// An endless command succeeds when it is stopped; any other one was interrupted.
@@ -110,8 +131,9 @@ impl Consume {
 
 /// Reads and writes.
 pub(crate) fn run(consume: &Consume) -> Result<(), Failure> {
-    match &consume.group {
-        None => alone::run(consume),
-        Some(group) => grouped::run(consume, group),
+    match (&consume.group, &consume.skipped) {
+        (Some(group), _) => grouped::run(consume, group),
+        (None, Some(group)) => skipped::run(consume, group),
+        (None, None) => alone::run(consume),
     }
 }

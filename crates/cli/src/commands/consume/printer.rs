@@ -25,7 +25,8 @@ pub(super) struct Printer<'a> {
     output: Output,
     /// How many records are left to write, if there is a limit.
     left: Option<u64>,
-    until: Offset,
+    /// The offsets before which it stops.
+    pub(super) until: BTreeMap<TopicPartition, Offset>,
     /// The offsets to commit since the last [`Printer::take_written`].
     written: BTreeMap<TopicPartition, Committed>,
 }
@@ -37,14 +38,9 @@ impl<'a> Printer<'a> {
             template,
             output: Output::new(notation),
             left: count,
-            until: Offset(i64::MAX),
+            until: BTreeMap::new(),
             written: BTreeMap::new(),
         }
-    }
-
-    /// Stops before this offset.
-    pub(super) fn until(self, until: Offset) -> Self {
-        Self { until, ..self }
     }
 
     /// Writes records up to the limit, and flushes them.
@@ -62,7 +58,11 @@ impl<'a> Printer<'a> {
         output::check_written()?;
         // Only after the flush: records in the buffer are not written yet.
         self.written.extend(written);
-        Ok(if self.left == Some(0) { Appetite::Enough } else { Appetite::More })
+        Ok(self.appetite())
+    }
+
+    fn appetite(&self) -> Appetite {
+        if self.left == Some(0) { Appetite::Enough } else { Appetite::More }
     }
 
     fn write(
@@ -71,8 +71,9 @@ impl<'a> Printer<'a> {
         written: &mut BTreeMap<TopicPartition, Committed>,
     ) -> Result<Appetite, Failure> {
         let partition = fetched.partition();
+        let until = self.until.get(partition).copied();
         let ended = fetched.each(|record| {
-            if self.left == Some(0) || record.offset >= self.until {
+            if self.left == Some(0) || until.is_some_and(|until| record.offset >= until) {
                 return Ok(ControlFlow::Break(()));
             }
             self.output.write(|out| self.template.write(record, out))?;
@@ -81,7 +82,7 @@ impl<'a> Printer<'a> {
             Ok::<_, Failure>(ControlFlow::Continue(()))
         })?;
         if ended.is_break() {
-            return Ok(Appetite::Enough);
+            return Ok(self.appetite());
         }
         // After the last record there may be markers, and gaps from compaction.
         written.insert(partition.clone(), fetched.next());

@@ -1,6 +1,7 @@
 //! The second part of the demo: a group loses its offsets and skips records, and the commands of this program bring them back.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -8,7 +9,8 @@ use std::time::Duration;
 
 use milepost_client::groups::{self, Committed};
 use milepost_client::{
-    Address, Cluster, CommitOutcome, GroupEvent, GroupMember, GroupOptions, Producer, ResetPolicy, explain,
+    Address, Cluster, CommitOutcome, Deadline, GroupEvent, GroupMember, GroupOptions, Producer, ResetPolicy,
+    Stop, TopicPartition, explain,
 };
 use serde_json::Value;
 
@@ -17,6 +19,7 @@ use crate::failure::Failure;
 
 /// Records that arrive while the group has no offsets.
 const MISSED: usize = 30;
+const UNDO_TIMEOUT: Duration = Duration::from_secs(120);
 const WAIT: Duration = Duration::from_millis(200);
 
 /// Runs these steps. `written` is the number of records so far, all of which the group has read.
@@ -35,12 +38,12 @@ pub(super) fn tell(
         8,
         &format!("Somebody deletes the group, or its offsets expire. More records arrive: waiting={MISSED}"),
     )?;
-    start_at_the_end(cluster)?;
+    let mut member = start_at_the_end(cluster)?;
     line("a consumer with auto.offset.reset=latest starts at the end and commits, so the lag is 0")?;
 
-    let program = Program { address, folder };
+    let program = Program { address, folder, stop: cluster.options().stop.clone() };
     step(9, "`milepost doctor` finds the skip in the history of the group.")?;
-    let found = program.run(cluster, &["doctor", "--format", "json"], Some(11))?;
+    let found = program.run(&["doctor", "--format", "json"], Some(11))?;
     let found: Value =
         serde_json::from_str(&found).map_err(|error| bug(&format!("doctor wrote no JSON: {error}")))?;
     let findings = found["findings"].as_array().into_iter().flatten();
@@ -48,26 +51,47 @@ pub(super) fn tell(
         line(finding["says"].as_str().unwrap_or_default())?;
     }
 
-    program.run(cluster, &["group", "undo", GROUP, "--yes"], None)?;
-    let read = program.run(cluster, &["consume", TOPIC, "--group", GROUP, "--until-end"], None)?;
-    let missed: BTreeSet<String> = (written..written + MISSED).map(value).collect();
-    if missed != read.lines().map(str::to_owned).collect() {
+    step(10, &format!("`milepost group undo {GROUP} --live` moves the group back while its consumer runs."))?;
+    let read = read_during_undo(cluster, &mut member, &program)?;
+    if read != (written..written + MISSED).map(value).collect() {
         return Err(bug("the undo did not bring back exactly the skipped records"));
     }
-    let count = read.lines().count();
-    step(
-        10,
-        &format!(
-            "`milepost group undo {GROUP}` moves the group back. Its consumer gets the records: read={count}"
-        ),
-    )
+    line(&format!("the consumer pauses, and then gets the records: read={}", read.len()))?;
+    Ok(member.leave(cluster)?)
+}
+
+fn read_during_undo(
+    cluster: &mut Cluster,
+    member: &mut GroupMember,
+    program: &Program<'_>,
+) -> Result<BTreeSet<String>, Failure> {
+    std::thread::scope(|scope| {
+        let mut undo = Some(
+            scope.spawn(|| program.run(&["group", "undo", GROUP, "--live", "--watch", "0s", "--yes"], None)),
+        );
+        let (mut read, deadline) = (BTreeSet::new(), Deadline::after(UNDO_TIMEOUT));
+        while undo.is_some() || (read.len() < MISSED && deadline.left().is_some()) {
+            if let Some(undo) = undo.take_if(|undo| undo.is_finished()) {
+                undo.join().map_err(|_| bug("the undo panicked"))??;
+            }
+            let GroupEvent::Records(polled) = member.poll(cluster, WAIT)? else { continue };
+            for fetched in polled.fetched {
+                _ = fetched.each(|record| {
+                    read.insert(String::from_utf8_lossy(record.value.unwrap_or_default()).into_owned());
+                    Ok::<_, Failure>(ControlFlow::Continue(()))
+                })?;
+                commit(cluster, member, &[(fetched.partition().clone(), fetched.next())].into())?;
+            }
+        }
+        Ok(read)
+    })
 }
 
 fn bug(what: &str) -> Failure {
     Failure::Failed(format!("this is a bug: {what}"))
 }
 
-fn start_at_the_end(cluster: &mut Cluster) -> Result<(), Failure> {
+fn start_at_the_end(cluster: &mut Cluster) -> Result<GroupMember, Failure> {
     let options = GroupOptions { reset: ResetPolicy::Latest, ..GroupOptions::new(GROUP) };
     let mut member = GroupMember::new(cluster, options, &[TOPIC.to_owned()])?;
     let positions = loop {
@@ -78,8 +102,17 @@ fn start_at_the_end(cluster: &mut Cluster) -> Result<(), Failure> {
     let committed = |offset| Committed { offset, leader_epoch: None, metadata: String::new() };
     let offsets: BTreeMap<_, _> =
         positions.into_iter().map(|(one, offset)| (one, committed(offset))).collect();
-    match member.commit(cluster, &offsets)? {
-        CommitOutcome::Stored => Ok(member.leave(cluster)?),
+    commit(cluster, &mut member, &offsets)?;
+    Ok(member)
+}
+
+fn commit(
+    cluster: &mut Cluster,
+    member: &mut GroupMember,
+    offsets: &BTreeMap<TopicPartition, Committed>,
+) -> Result<(), Failure> {
+    match member.commit(cluster, offsets)? {
+        CommitOutcome::Stored => Ok(()),
         CommitOutcome::Fenced(code) => Err(Failure::Failed(explain(code, None))),
     }
 }
@@ -88,11 +121,12 @@ fn start_at_the_end(cluster: &mut Cluster) -> Result<(), Failure> {
 struct Program<'a> {
     address: &'a Address,
     folder: &'a Path,
+    stop: Stop,
 }
 
 impl Program<'_> {
     /// Runs a command, and returns its output. It must succeed, or end with the code `expected`.
-    fn run(&self, cluster: &Cluster, words: &[&str], expected: Option<i32>) -> Result<String, Failure> {
+    fn run(&self, words: &[&str], expected: Option<i32>) -> Result<String, Failure> {
         let name = words.join(" ");
         let failed = |error: std::io::Error| Failure::Failed(format!("cannot run milepost {name}: {error}"));
         let mut command = Command::new(std::env::current_exe().map_err(failed)?);
@@ -104,7 +138,7 @@ impl Program<'_> {
         }
         command.env("XDG_DATA_HOME", self.folder).process_group(0).stdin(Stdio::null());
         let output = command.output().map_err(failed)?;
-        if cluster.options().stop.is_set() {
+        if self.stop.is_set() {
             return Err(Failure::Stopped);
         }
         if output.status.code() != Some(expected.unwrap_or(0)) {

@@ -9,8 +9,8 @@ use milepost_ops::change::{self, Approval, Document, Options, Prepared, Request}
 use milepost_ops::log::Origin;
 use milepost_positions::Consent;
 
-use super::plan_view;
 use super::readers::MoveFlags;
+use super::{plan_view, words};
 use crate::cluster_flags::{ClusterFlags, RecordedFlags, SAFETY_HEADING as HEADING, StoreFlags};
 use crate::failure::{Failure, say, say_above};
 use crate::palette::Palette;
@@ -50,6 +50,16 @@ impl ChangeFlags {
         topics: &[TopicFilter],
         moves: &MoveFlags,
     ) -> Result<(), Failure> {
+        self.run_with(request, topics, moves, None)
+    }
+
+    pub(super) fn run_with(
+        &self,
+        request: Request,
+        topics: &[TopicFilter],
+        moves: &MoveFlags,
+        live: Option<change::Live>,
+    ) -> Result<(), Failure> {
         let session = self.cluster.session_with(&self.recorded, &self.store)?;
         let options = Options {
             topics: topics.to_vec(),
@@ -57,6 +67,7 @@ impl ChangeFlags {
             consent: Consent { irreversible: moves.irreversible, recreate: moves.recreate },
             no_snapshot: self.no_snapshot,
             is_unattended: self.yes,
+            live,
         };
         let why_empty =
             if let Request::Delete(selection) = &request { Some(selection.why_empty()) } else { None };
@@ -142,6 +153,10 @@ impl ChangeFlags {
                 format!("Delete {} groups and their committed offsets?", all.len())
             }
             (Document::Retention(_), _) => format!("Shorten the retention of {names}?"),
+            (Document::Members(plan), _) => match plan.pause_ms {
+                Some(ms) => format!("Pause {names} for {}?", words::duration(ms)),
+                None => format!("Remove these members from {names}?"),
+            },
             (Document::Protection(_), _) => format!("Change the protection of {names}?"),
             (Document::Keepers(_), _) => format!(
                 "Release {names}? Its move can then no longer be undone, and the records that only it holds are deleted."

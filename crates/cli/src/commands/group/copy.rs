@@ -5,7 +5,7 @@ use milepost_kafka_admin::TopicFilter;
 use milepost_kafka_admin::gather::Places;
 use milepost_ops::change::{self as ops, Request};
 
-use super::change::ChangeFlags;
+use super::live::LiveFlags;
 use super::plan_view;
 use super::readers::MoveFlags;
 use crate::failure::Failure;
@@ -28,7 +28,7 @@ pub(crate) struct Copy {
     #[command(flatten)]
     places: PlaceFlags,
     #[command(flatten)]
-    change: ChangeFlags,
+    change: LiveFlags,
 }
 
 /// Where copied offsets go.

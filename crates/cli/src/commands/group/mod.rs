@@ -9,16 +9,21 @@ mod describe;
 mod forecast;
 mod history;
 mod list;
+mod live;
 mod members;
 mod metadata_view;
 mod operations;
+mod pause;
 mod peek;
 mod plan_view;
 mod protect;
 mod readers;
+mod remove_members;
+mod replay;
 mod reset;
 mod retention;
 mod select;
+mod skip;
 mod snapshot;
 mod state;
 mod sums;
@@ -58,8 +63,16 @@ pub(crate) enum Group {
     History(history::History),
     /// Move committed offsets to a new position
     ///
-    /// The group must have no members; otherwise the cluster refuses the change.
+    /// A group with members needs --live.
     Reset(reset::Reset),
+    /// Save one record and step over it, also while the group runs
+    Skip(skip::Skip),
+    /// Keep a running group from reading for a time
+    Pause(pause::Pause),
+    /// Remove static members that are gone
+    RemoveMembers(remove_members::RemoveMembers),
+    /// Send a group through only the records that it has skipped
+    Replay(replay::Replay),
     /// Create a group with committed offsets
     Create(reset::Create),
     /// Copy committed offsets from one group to another
@@ -103,6 +116,10 @@ pub(crate) fn run(group: &mut Group) -> Result<(), Failure> {
         Group::Forecast(forecast) => forecast::run(forecast),
         Group::History(history) => history::run(history),
         Group::Reset(reset) => reset::run(reset),
+        Group::Skip(skip) => skip::run(skip),
+        Group::Pause(pause) => pause::run(pause),
+        Group::RemoveMembers(remove) => remove_members::run(remove),
+        Group::Replay(replay) => replay::run(replay),
         Group::Create(create) => reset::run_create(create),
         Group::Copy(copy) => copy::run(copy),
         Group::Delete(delete) => delete::run(delete),

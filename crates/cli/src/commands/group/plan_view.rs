@@ -6,6 +6,7 @@ use milepost_kafka_admin::{counted, shown_name};
 use milepost_model::Timestamp;
 use milepost_ops::change::{Document, Outcome, Prepared};
 use milepost_ops::documents::group_protect::Protection;
+use milepost_ops::documents::member_change::Member;
 use milepost_ops::log::State;
 
 use super::words;
@@ -152,6 +153,13 @@ const KEEPERS: &[Column<ReleasedKeeper>] = &[
     Column::new("RESULT", |row| row.result.name().into()),
 ];
 
+const MEMBERS: &[Column<Member>] = &[
+    Column::new("MEMBER", |row| row.member_id.as_str().into()),
+    Column::new("INSTANCE", |row| Cell::or_dash(row.instance_id.as_ref())),
+    Column::new("CLIENT-ID", |row| row.client_id.as_str().into()),
+    Column::new("HOST", |row| row.host.as_str().into()),
+];
+
 const RETENTION: &[Column<GroupRetention>] = &[
     Column::new("GROUP", |row| Cell::name(&row.group)),
     Column::new("RETENTION", |row| retention(row.retention_minutes)),
@@ -178,6 +186,7 @@ pub(super) fn check_columns(report: &ReportFlags, document: &Document) -> Result
         Document::Offsets(_) => report.check_columns(PartitionRow::COLUMNS),
         Document::Moves(_) => report.check_columns(STEPS),
         Document::Deletions(_) => report.check_columns(DELETIONS),
+        Document::Members(_) => report.check_columns(MEMBERS),
         Document::Keepers(_) => report.check_columns(KEEPERS),
         Document::Protection(_) => report.check_columns(PROTECTIONS),
         Document::Retention(_) => report.check_columns(RETENTION),
@@ -191,6 +200,7 @@ fn show(report: &ReportFlags, document: &Document, if_empty: IfEmpty<'_>) -> Res
         }
         Document::Moves(plan) => report.show(plan, STEPS, plan.steps(), if_empty),
         Document::Deletions(plan) => report.show(plan, DELETIONS, &plan.groups, if_empty),
+        Document::Members(plan) => report.show(plan, MEMBERS, &plan.members, if_empty),
         Document::Keepers(plan) => report.show(plan, KEEPERS, &plan.keepers, if_empty),
         Document::Protection(plan) => report.show(plan, PROTECTIONS, &plan.groups, if_empty),
         Document::Retention(plan) => report.show(plan, RETENTION, [plan], if_empty),
@@ -228,6 +238,7 @@ pub(super) fn text(
         }
         Document::Moves(plan) => moves(plan, palette),
         Document::Deletions(plan) => report::table(DELETIONS, &plan.groups, palette),
+        Document::Members(plan) => report::table(MEMBERS, &plan.members, palette),
         // The question says it all.
         Document::Keepers(_) | Document::Retention(_) | Document::Protection(_) => String::new(),
     };
@@ -255,6 +266,11 @@ pub(super) fn show_outcome(report: &ReportFlags, outcome: &Outcome) -> Result<()
                 if is_open { ", but a consumer may overwrite that" } else { "" }
             ))
         }
+        Document::Members(change) if report.is_for_people() => match change.pause_ms {
+            _ if outcome.state != State::Done => Ok(()),
+            Some(ms) => output::print(&format!("the pause has ended after {}\n", words::duration(ms))),
+            None => output::print(&format!("removed {}\n", counted(change.members.len(), "member"))),
+        },
         // It has no field for a failure.
         Document::Retention(_) | Document::Protection(_) if outcome.state != State::Done => Ok(()),
         document => show(report, document, IfEmpty::Reported),
@@ -311,7 +327,11 @@ fn results(change: &OffsetChange) -> String {
                     format!("{what}, written, but a consumer may overwrite it")
                 }
                 Some(Written::Ok) if one.may_skip => format!("{what}, written, but it may skip records"),
-                Some(Written::Ok) => format!("{what}, verified"),
+                Some(Written::Ok) => match one.held.0 {
+                    None => format!("{what}, verified"),
+                    Some(true) => format!("{what}, held"),
+                    Some(false) => format!("{what}, written, but not known to hold"),
+                },
             };
             text +=
                 &visible(&format!("{} {}:{}: {result}", shown_name(&group.group), one.topic, one.partition));

@@ -9,6 +9,7 @@ use milepost_ops::change::{self as ops, Request};
 use milepost_ops::clock;
 
 use super::change::ChangeFlags;
+use super::live::LiveFlags;
 use super::plan_view;
 use super::readers::{self, MoveFlags};
 use super::select::Chosen;
@@ -88,7 +89,7 @@ pub(crate) struct Reset {
     #[command(flatten)]
     moves: MoveFlags,
     #[command(flatten)]
-    change: ChangeFlags,
+    change: LiveFlags,
 }
 
 /// The flags of `group create`.

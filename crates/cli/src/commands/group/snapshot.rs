@@ -9,7 +9,7 @@ use milepost_model::Timestamp;
 use milepost_ops::change::Request;
 use milepost_ops::{clock, snapshots};
 
-use super::change::ChangeFlags;
+use super::live::LiveFlags;
 use super::readers::MoveFlags;
 use super::select::SelectionFlags;
 use super::{plan_view, words};
@@ -115,7 +115,7 @@ pub(crate) struct Restore {
     #[command(flatten)]
     moves: MoveFlags,
     #[command(flatten)]
-    change: ChangeFlags,
+    change: LiveFlags,
 }
 
 /// The flags of `group snapshot delete`.

@@ -10,8 +10,8 @@ use milepost_kafka_admin::{TopicFilter, few};
 use milepost_ops::change::{self as ops, Request};
 use milepost_ops::{clock, snapshots, targets};
 
-use super::change::ChangeFlags;
 use super::copy::{self, PlaceFlags};
+use super::live::LiveFlags;
 use super::plan_view;
 use super::readers::MoveFlags;
 use super::select::SelectionFlags;
@@ -79,7 +79,7 @@ pub(crate) struct Import {
     #[command(flatten)]
     places: PlaceFlags,
     #[command(flatten)]
-    change: ChangeFlags,
+    change: LiveFlags,
 }
 
 pub(super) fn run_export(export: &Export) -> Result<(), Failure> {

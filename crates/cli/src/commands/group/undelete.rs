@@ -4,7 +4,7 @@ use clap::Args;
 use milepost_kafka_admin::TopicFilter;
 use milepost_ops::change::Request;
 
-use super::change::ChangeFlags;
+use super::live::LiveFlags;
 use super::plan_view;
 use super::readers::MoveFlags;
 use crate::failure::Failure;
@@ -34,7 +34,7 @@ pub(crate) struct Undelete {
     #[arg(long = "topic", short, value_name = "TOPIC[:P,P]")]
     topics: Vec<TopicFilter>,
     #[command(flatten)]
-    change: ChangeFlags,
+    change: LiveFlags,
 }
 
 pub(super) fn run(undelete: &Undelete) -> Result<(), Failure> {

@@ -5,7 +5,7 @@ use milepost_history::EventId;
 use milepost_kafka_admin::TopicFilter;
 use milepost_ops::change::Request;
 
-use super::change::ChangeFlags;
+use super::live::LiveFlags;
 use super::plan_view;
 use super::readers::MoveFlags;
 use crate::failure::Failure;
@@ -30,7 +30,7 @@ The command does not change topics that were deleted and created again.";
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLE, after_long_help = format!("{EXAMPLE}\n\n{HELP}\n\n{}", plan_view::HELP))]
 pub(crate) struct Undo {
-    /// Group or address to move back; it must have no members
+    /// Group or address to move back
     group: String,
     /// Event to undo [default: the last reset, rewind, jump, deletion or expiry]
     #[arg(long, short, value_name = "ID")]
@@ -43,7 +43,7 @@ pub(crate) struct Undo {
     #[command(flatten)]
     moves: MoveFlags,
     #[command(flatten)]
-    change: ChangeFlags,
+    change: LiveFlags,
 }
 
 pub(super) fn run(undo: &Undo) -> Result<(), Failure> {

@@ -8,6 +8,7 @@ mod work;
 
 use std::collections::BTreeSet;
 
+use milepost_records::consumer_protocol::is_guest;
 use milepost_wire::{ApiKey, ErrorCode};
 
 pub use streams::{StreamsTopology, Subtopology};
@@ -118,6 +119,17 @@ impl GroupDescription {
             && self.members.is_empty()
     }
 
+    /// The command of milepost that pauses the group, if there is one.
+    #[must_use]
+    pub fn guest(&self) -> Option<&MemberDescription> {
+        self.members.iter().find(|member| is_guest(&member.member_id))
+    }
+
+    /// Its members without a guest.
+    pub fn consumers(&self) -> impl Iterator<Item = &MemberDescription> {
+        self.members.iter().filter(|member| !is_guest(&member.member_id))
+    }
+
     /// Whether the members are workers of Kafka Connect.
     #[must_use]
     pub fn is_connect(&self) -> bool {
@@ -150,6 +162,15 @@ pub fn describe(cluster: &mut Cluster, groups: &[&str]) -> Result<PerGroup<Group
         ask_newer(connection, ApiKey::ShareGroupDescribe, share::ask, &rest, deadline, found)?;
         ask_newer(connection, ApiKey::StreamsGroupDescribe, streams::ask, &rest, deadline, found)
     })
+}
+
+/// As [`describe`], for one group.
+///
+/// # Errors
+/// If the cluster does not answer, or refuses.
+pub fn describe_one(cluster: &mut Cluster, group: &str) -> Result<GroupDescription, ClientError> {
+    let missing = || ClientError::Incomplete { what: "DescribeGroups".to_owned(), lacks: group.to_owned() };
+    describe(cluster, &[group])?.remove(group).ok_or_else(missing)?
 }
 
 type Ask = fn(&mut Connection, &[&str], Deadline, &mut PerGroup<GroupDescription>) -> Result<(), ClientError>;

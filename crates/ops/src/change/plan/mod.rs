@@ -7,11 +7,14 @@ mod flink_copy;
 mod import;
 mod reset;
 mod restore;
+mod skip;
 mod undo;
 
 use milepost_kafka_admin::plan::delete_offsets::{self, Gone, Unsubscribed};
 
+use super::members::MembersChange;
 use super::protection::ProtectionChange;
+use super::replay::Replay;
 use crate::change::retention::RetentionChange;
 use crate::change::{Options, Prepared, Request};
 use crate::log::Kind;
@@ -19,6 +22,16 @@ use crate::{Error, Session};
 
 /// Plans a change, and reports its warnings to the session. It changes nothing.
 pub fn plan(session: &Session, request: Request, options: &Options) -> Result<Prepared, Error> {
+    let mut options = options.clone();
+    if request.is_always_live() {
+        options.live.get_or_insert_default();
+    }
+    let mut prepared = of_request(session, request, &options)?;
+    options.live.into_iter().try_for_each(|live| prepared.steps.allow_live(live))?;
+    Ok(prepared)
+}
+
+fn of_request(session: &Session, request: Request, options: &Options) -> Result<Prepared, Error> {
     match request {
         Request::Reset(reset) => reset::plan(session, &reset, options),
         Request::Create { group, target } => reset::plan_create(session, &group, &target, options),
@@ -43,6 +56,22 @@ pub fn plan(session: &Session, request: Request, options: &Options) -> Result<Pr
             check_new_name(&protect.group)?;
             Ok(Prepared::new(session, options, Kind::Protect, ProtectionChange::plan(session, &protect)?))
         }
+        Request::Skip { name, offset } => skip::plan(session, &name, offset.as_deref(), options),
+        Request::Replay { group, event } => {
+            Ok(Prepared::new(session, options, Kind::Replay, Replay::plan(session, &group, event, options)?))
+        }
+        Request::Pause { group, duration } => Ok(Prepared::new(
+            session,
+            options,
+            Kind::Pause,
+            MembersChange::plan_pause(session, &group, duration)?,
+        )),
+        Request::RemoveMembers { group, members } => Ok(Prepared::new(
+            session,
+            options,
+            Kind::RemoveMembers,
+            MembersChange::plan_removal(session, &group, &members)?,
+        )),
         Request::Delete(selection) => delete::plan(session, &selection, options),
     }
 }

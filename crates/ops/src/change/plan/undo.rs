@@ -11,6 +11,7 @@ use milepost_kafka_admin::plan::{EpochSource, OffsetPlan};
 use milepost_kafka_admin::recorded::undo::{self, Effects};
 use milepost_kafka_admin::recorded::{partition, removed, skips, words};
 use milepost_kafka_admin::{TopicFilter, counted, gather, shown_name};
+use milepost_model::Timestamp;
 use milepost_systems::kafka::logs::partition_of;
 
 use crate::addresses::{check_one, is_kafka};
@@ -72,13 +73,22 @@ fn note_repeated(session: &Session, name: &str, undone: Option<&Operation>) {
 }
 
 /// The log may know of a change that no history has.
-fn note_last_change(session: &Session, cluster: &mut Cluster, group: &str) -> Result<(), Error> {
+/// Returns whether it has one since this time.
+fn note_last_change(
+    session: &Session,
+    cluster: &mut Cluster,
+    group: &str,
+    since: Option<Timestamp>,
+) -> Result<bool, Error> {
     if session.identity.login.is_some() {
-        return Ok(());
+        return Ok(false);
     }
-    let (log, cluster_id) = (Log::read_or_note(session, None), cluster.metadata(Some(&[]))?.cluster_id);
-    let last =
-        events::changed(&log, cluster_id.as_deref()).filter(|(_, subject)| subject.name == group).last();
+    let (log, cluster_id) = (Log::read_or_note(session, since), cluster.metadata(Some(&[]))?.cluster_id);
+    let last = events::changed(&log, cluster_id.as_deref())
+        .filter(|(operation, subject)| {
+            subject.name == group && (operation.snapshot.is_some() || !subject.lanes.is_empty())
+        })
+        .last();
     if let Some(snapshot) = last.and_then(|(operation, _)| operation.snapshot.as_deref()) {
         let command = quote::command(
             "group snapshot restore",
@@ -90,7 +100,7 @@ fn note_last_change(session: &Session, cluster: &mut Cluster, group: &str) -> Re
             shown_name(group)
         ));
     }
-    Ok(())
+    Ok(last.is_some())
 }
 
 fn of_group(
@@ -102,9 +112,11 @@ fn of_group(
     let mut cluster = session.connect()?;
     let group = gather::group_to_write(&mut cluster, name)?.map_err(Error::from)?;
     let found = past::load(session, &mut cluster, &past::events_of(name));
-    let has_events = found.as_ref().is_ok_and(|found| found.history.events_of(name).next().is_some());
+    let has_events = found.as_ref().is_ok_and(|found| {
+        found.history.events_of(name).any(|event| event.record.is_some() || event.kind != EventKind::Start)
+    });
     if !has_events && matches!(found, Ok(_) | Err(Error::Failed(_))) {
-        note_last_change(session, &mut cluster, name)?;
+        note_last_change(session, &mut cluster, name, None)?;
     }
     let found = found?;
     let causes = Causes::read(session, &mut cluster, &found.history)?;
@@ -113,6 +125,17 @@ fn of_group(
     });
     past::note_gap_after(session, &found.history, name, chosen.as_ref().ok().map(|event| event.time));
     let event = chosen.map_err(|why| group.unknown.clone().unwrap_or(why))?;
+    // A recorder that polls takes a live move forward for progress.
+    if id.is_none()
+        && event.record.is_none()
+        && causes.of(event).is_none_or(|cause| cause.time_ms < event.time.0)
+        && note_last_change(session, &mut cluster, name, Some(event.time))?
+    {
+        return Err(Error::Failed(format!(
+            "{}: the history lacks the last change; to undo an earlier one, add --event",
+            shown_name(name)
+        )));
+    }
     let mut earlier = undo::before(&found.history, event, &options.topics);
     if let Some(operation) = causes
         .of(event)
@@ -214,7 +237,7 @@ pub(super) fn plan_undelete(session: &Session, name: &str, options: &Options) ->
     if let Some(event) = removed.to_undo {
         let command = past::undo_command(session, event);
         session.note(&format!(
-            "{name}: to bring the skipped records back, stop the consumers and run: {command}"
+            "{name}: to bring the skipped records back, stop the consumers or add --live, and run: {command}"
         ));
     }
     if removed.earlier.partitions().next().is_none() {

@@ -1,5 +1,6 @@
 //! The steps of a move of readers with addresses.
 
+mod live;
 mod one;
 mod planning;
 
@@ -8,8 +9,9 @@ use std::collections::BTreeMap;
 use milepost_kafka_admin::outside::Outside;
 use milepost_kafka_admin::plan::OffsetPlan;
 use milepost_kafka_admin::snapshot::{Header, Snapshot};
-use milepost_positions::{Cause, Plan, Problem, Saved, Step, Undo, keeper};
+use milepost_positions::{Activity, Cause, Plan, Problem, Saved, Step, Undo, keeper};
 
+use super::request::Live;
 use crate::Error;
 use crate::change::groups::GroupChange;
 use crate::change::steps::{Capture, Document, Notice, Report, Steps};
@@ -70,8 +72,10 @@ impl Steps for ReaderChange {
     fn document(&self, report: &Report) -> Document {
         let of_one = |one: &Move| {
             let mut shown = one.document(&self.pipeline);
-            shown.may_be_overwritten =
-                self.group_of(one).is_some_and(|(_, plan)| plan.outside != Outside::NotSeen);
+            shown.may_be_overwritten = self.group_of(one).is_some_and(|(_, plan)| {
+                plan.outside != Outside::NotSeen
+                    || plan.held.as_ref().is_some_and(|held| *held != plan.touched())
+            });
             shown
         };
         let commands = [&report.snapshot, &report.undo, &report.finish].map(Option::clone);
@@ -97,7 +101,13 @@ impl Steps for ReaderChange {
 
     fn refusals(&self) -> Vec<Error> {
         let refusal = |one: &Move| {
-            Some(one.plan.check(&one.reader, self.options.consent).err()?.about(&one.reader.address))
+            let mut problem = one.plan.check(&one.reader, self.options.consent).err()?;
+            if let (Writer::Group(_), Activity::Active(who)) = (&one.writer, &one.reader.activity)
+                && problem.message.starts_with(who)
+            {
+                problem.message += ", or add --live";
+            }
+            Some(problem.about(&one.reader.address))
         };
         let of_room = Plan::check_room(self.moves.iter().map(|one| &one.plan)).err();
         self.moves.iter().filter_map(refusal).chain(of_room).map(Error::from).collect()
@@ -105,7 +115,11 @@ impl Steps for ReaderChange {
 
     fn shortfalls(&self) -> Vec<Error> {
         let shortfall = |one: &Move| Some(one.plan.shortfall(&one.target)?.about(&one.reader.address).into());
-        self.moves.iter().filter_map(shortfall).collect()
+        self.moves
+            .iter()
+            .filter_map(shortfall)
+            .chain(self.clusters.values().flat_map(Steps::shortfalls))
+            .collect()
     }
 
     fn forecasts(&mut self) -> Result<Vec<PlanForecast>, Error> {
@@ -116,13 +130,21 @@ impl Steps for ReaderChange {
         Ok(all)
     }
 
+    fn allow_live(&mut self, live: Live) -> Result<(), Error> {
+        self.clusters.values_mut().try_for_each(|cluster| cluster.allow_live(live))?;
+        self.moves.iter_mut().try_for_each(|one| live::refresh(one, &mut self.clusters))
+    }
+
     fn recheck(&mut self, is_unattended: bool) -> Result<(), Error> {
-        for one in changed(&mut self.moves) {
+        let is_live = self.options.live.is_some();
+        for one in changed(&mut self.moves).filter(|one| !is_live || matches!(one.writer, Writer::Adapter(_)))
+        {
             let checked = one.recheck(&mut self.clusters, &self.options);
             checked
                 .map_err(|problem| problem.about(format!("nothing was changed: {}", one.reader.address)))?;
         }
-        self.clusters.values_mut().try_for_each(|cluster| cluster.recheck(is_unattended))
+        self.clusters.values_mut().try_for_each(|cluster| cluster.recheck(is_unattended))?;
+        self.moves.iter_mut().filter(|_| is_live).try_for_each(|one| live::refresh(one, &mut self.clusters))
     }
 
     fn capture(&mut self, header: Header) -> Result<Option<Capture>, Error> {
@@ -164,6 +186,14 @@ impl Steps for ReaderChange {
                 problems.extend(found.into_iter().map(|problem| problem.about(&one.reader.address)));
             }
         }
+        self.clusters.values_mut().for_each(GroupChange::resume);
+    }
+
+    fn watch(&mut self, operation: &Operation) {
+        self.clusters.values_mut().for_each(|cluster| cluster.watch(operation));
+        for one in self.moves.iter_mut().filter(|_| self.options.live.is_some()) {
+            self.problems.get_or_insert_default().extend(live::overwritten(one, &self.clusters));
+        }
     }
 
     fn share(&mut self, operation: &Operation) -> Result<(), Error> {
@@ -182,6 +212,7 @@ impl Steps for ReaderChange {
                 self.release_used(report);
             }
             report.errors.extend(missing.into_iter().map(Error::from).chain(self.shortfalls()));
+            report.errors.extend(self.clusters.values().filter_map(|cluster| cluster.interruption.clone()));
             return;
         }
         report.undo.take_if(|_| state == State::Unchanged);

@@ -47,7 +47,10 @@ pub(super) fn only_reader(listing: Result<Listing, Problem>, address: &Address) 
     }
 }
 
-fn cluster_of<'a>(clusters: &'a mut BTreeMap<String, GroupChange>, address: &Address) -> &'a mut GroupChange {
+pub(super) fn cluster_of<'a>(
+    clusters: &'a mut BTreeMap<String, GroupChange>,
+    address: &Address,
+) -> &'a mut GroupChange {
     clusters.get_mut(&address.server()).expect("the plan of the group is there")
 }
 

@@ -1,0 +1,40 @@
+//! Reads the records that a group has skipped, and commits nothing.
+
+use milepost_client::Reader;
+use milepost_ops::recorded::skipped::{self, Query, Skipped};
+
+use super::Consume;
+use super::alone::WAIT;
+use super::printer::{Appetite, Printer};
+use crate::cluster_flags::StoreFlags;
+use crate::failure::Failure;
+
+pub(super) fn run(consume: &Consume, group: &str) -> Result<(), Failure> {
+    if consume.partition.is_some() && consume.topics.is_empty() {
+        return Err(Failure::Usage("--partition needs a topic; name one".to_owned()));
+    }
+    let session = consume.cluster.session_with(&consume.recorded, &StoreFlags::default())?;
+    let mut cluster = session.connect()?;
+    let query = Query { group, event: consume.event, topics: &consume.filters(), with_later: false };
+    let Skipped { ranges, mut missing, .. } = skipped::find(&session, &mut cluster, &query)?;
+    let mut reader = Reader::new(cluster.options(), consume.isolation.into());
+    let mut printer = Printer::new(&consume.format, consume.count);
+    for (partition, range) in
+        ranges.iter().flat_map(|(one, ranges)| ranges.iter().map(move |range| (one, range)))
+    {
+        reader.assign([(partition.clone(), range.start)]);
+        printer.until.insert(partition.clone(), range.end);
+        while !reader.has_reached(&printer.until) {
+            let polled = reader.poll(&mut cluster, WAIT)?;
+            if !polled.moved.is_empty() {
+                missing.push(milepost_ops::Error::Failed(format!(
+                    "{partition}: retention has just deleted skipped records"
+                )));
+            }
+            if printer.print(&polled)? == Appetite::Enough {
+                return Failure::of_all(missing);
+            }
+        }
+    }
+    Failure::of_all(missing)
+}

@@ -1,0 +1,33 @@
+//! `milepost group pause`.
+
+use std::time::Duration;
+
+use clap::Args;
+use milepost_ops::change::Request;
+
+use super::change::ChangeFlags;
+use super::readers::MoveFlags;
+use crate::failure::Failure;
+
+const EXAMPLE: &str = "Example: milepost group pause billing --for 10m";
+const HELP: &str = "\
+The consumers keep running, but have no partitions while the command runs. Ctrl-C ends the pause at once. If the command is killed, \
+the pause ends with its session: after 10 s in a classic group, and by default after 45 s with group.protocol=consumer.";
+
+/// The flags of `group pause`.
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLE, after_long_help = format!("{EXAMPLE}\n\n{HELP}"))]
+pub(crate) struct Pause {
+    /// Name of the group
+    group: String,
+    /// How long to pause, at most 24h
+    #[arg(long = "for", value_name = "DURATION", value_parser = super::live::duration)]
+    duration: Duration,
+    #[command(flatten)]
+    change: ChangeFlags,
+}
+
+pub(super) fn run(flags: &Pause) -> Result<(), Failure> {
+    let request = Request::Pause { group: flags.group.clone(), duration: flags.duration };
+    flags.change.run(request, &[], &MoveFlags::default())
+}

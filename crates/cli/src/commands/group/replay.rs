@@ -1,0 +1,40 @@
+//! `milepost group replay`.
+
+use clap::Args;
+use milepost_history::EventId;
+use milepost_kafka_admin::TopicFilter;
+use milepost_ops::change::Request;
+
+use super::live::LiveFlags;
+use super::readers::MoveFlags;
+use crate::failure::Failure;
+
+const EXAMPLE: &str = "Example: milepost group replay billing --dry-run";
+const HELP: &str = "\
+The command moves the running group back to the skipped records, waits until it has committed them, and returns it to its position. \
+If you interrupt the command, or somebody else moves the group, it reads on from where it is: records repeat, and none is lost.
+
+The records come from the history. Without --event, they are those of all skips that nobody has confirmed, or else of the last confirmed one.";
+
+/// The flags of `group replay`.
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLE, after_long_help = format!("{EXAMPLE}\n\n{HELP}"))]
+pub(crate) struct Replay {
+    /// Name of the group
+    group: String,
+    /// Event that has skipped the records
+    #[arg(long, short, value_name = "ID")]
+    event: Option<EventId>,
+    /// Only this topic, or partitions of it: orders:0,1
+    ///
+    /// Can be given several times.
+    #[arg(long = "topic", short, value_name = "TOPIC[:P,P]")]
+    topics: Vec<TopicFilter>,
+    #[command(flatten)]
+    change: LiveFlags,
+}
+
+pub(super) fn run(flags: &Replay) -> Result<(), Failure> {
+    let request = Request::Replay { group: flags.group.clone(), event: flags.event };
+    flags.change.run(request, &flags.topics, &MoveFlags::default())
+}

@@ -1,0 +1,39 @@
+//! `milepost group skip`.
+
+use clap::Args;
+use milepost_kafka_admin::TopicFilter;
+use milepost_ops::change::Request;
+
+use super::live::LiveFlags;
+use super::readers::MoveFlags;
+use crate::failure::Failure;
+
+const EXAMPLE: &str = "Example: milepost group skip billing --topic orders:3";
+const HELP: &str = "\
+The command shows the record at the committed offset, and moves the group to the next one. A consumer that crashes has often not \
+committed the records before the bad one: take the offset from its log, and name it with --offset.
+
+First the command saves every record that it passes to a file beside the snapshots, which only you can read.";
+
+/// The flags of `group skip`.
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLE, after_long_help = format!("{EXAMPLE}\n\n{HELP}"))]
+pub(crate) struct Skip {
+    /// Group or address
+    group: String,
+    /// Partition of the record: orders:3
+    #[arg(long, short, value_name = "TOPIC:P")]
+    topic: Option<TopicFilter>,
+    /// Record to skip; required with --yes [default: the next one]
+    #[arg(long, value_name = "PLACE")]
+    offset: Option<String>,
+    #[command(flatten)]
+    moves: MoveFlags,
+    #[command(flatten)]
+    change: LiveFlags,
+}
+
+pub(super) fn run(flags: &Skip) -> Result<(), Failure> {
+    let request = Request::Skip { name: flags.group.clone(), offset: flags.offset.clone() };
+    flags.change.run(request, flags.topic.as_slice(), &flags.moves)
+}

@@ -1,0 +1,126 @@
+//! The guest of a classic group. The first member of an empty group becomes its leader, and this one assigns nothing to anybody.
+
+use std::time::Duration;
+
+use milepost_wire::messages::heartbeat::{HeartbeatRequest, HeartbeatResponse};
+use milepost_wire::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse};
+use milepost_wire::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse};
+use milepost_wire::{ApiKey, ErrorCode};
+
+use super::{Member, Membership};
+use crate::cluster::{Cluster, Target};
+use crate::connection::Connection;
+use crate::deadline::Deadline;
+use crate::error::ClientError;
+use crate::groups::MemberDescription;
+use crate::groups::remove::call_after;
+
+/// The last version in which a new member joins with its first request.
+pub(super) const JOIN_VERSION: i16 = 3;
+const PROTOCOL_TYPE: &str = "consumer";
+const SESSION_TIMEOUT_MS: i32 = 10_000;
+/// A rebalance waits for the slowest member. Nobody has a partition meanwhile.
+const REBALANCE_TIMEOUT: Duration = Duration::from_secs(3_600);
+/// As a subscription and as an assignment: version 0, no topics, and user data of length 0, because some clients fail on null.
+const NOTHING: &[u8] = &[0; 10];
+
+pub(super) fn join_request<'a>(
+    group: &'a str,
+    member_id: &'a str,
+    assignor: &'a str,
+) -> JoinGroupRequest<'a> {
+    JoinGroupRequest {
+        group_id: group,
+        session_timeout_ms: SESSION_TIMEOUT_MS,
+        rebalance_timeout_ms: SESSION_TIMEOUT_MS,
+        member_id,
+        protocol_type: PROTOCOL_TYPE,
+        protocols: vec![JoinGroupRequestProtocol { name: assignor, metadata: NOTHING }],
+        ..JoinGroupRequest::default()
+    }
+}
+
+pub(super) struct Leader<'a> {
+    group: &'a str,
+    assignor: &'a str,
+    membership: Membership,
+}
+
+impl<'a> Leader<'a> {
+    pub(super) fn new(group: &'a str, assignor: &'a str) -> Self {
+        Self { group, assignor, membership: Membership::default() }
+    }
+
+    /// Joins until a generation has its assignment.
+    fn rebalance(
+        &mut self,
+        connection: &mut Connection,
+        mut removed: &[MemberDescription],
+        deadline: Deadline,
+    ) -> Result<Option<Membership>, ClientError> {
+        loop {
+            let request = join_request(self.group, &self.membership.member_id, self.assignor);
+            let removal = (self.group, std::mem::take(&mut removed));
+            let joined: JoinGroupResponse<'_> =
+                call_after(connection, removal, &request, JOIN_VERSION, deadline)?.decode()?;
+            ClientError::of_code("JoinGroup", joined.error_code, None)?;
+            if joined.leader != joined.member_id {
+                return Ok(None);
+            }
+            self.membership =
+                Membership { member_id: joined.member_id.to_owned(), generation: joined.generation_id };
+            let members: Vec<String> = joined.members.iter().map(|one| one.member_id.to_owned()).collect();
+            let request = SyncGroupRequest {
+                group_id: self.group,
+                generation_id: self.membership.generation,
+                member_id: &self.membership.member_id,
+                protocol_type: Some(PROTOCOL_TYPE),
+                protocol_name: Some(self.assignor),
+                assignments: members
+                    .iter()
+                    .map(|member_id| SyncGroupRequestAssignment { member_id, assignment: NOTHING })
+                    .collect(),
+                ..SyncGroupRequest::default()
+            };
+            let version = connection.version(ApiKey::SyncGroup)?;
+            let synced: SyncGroupResponse<'_> = connection.call(&request, version, deadline)?.decode()?;
+            if synced.error_code != ErrorCode::RebalanceInProgress {
+                ClientError::of_code("SyncGroup", synced.error_code, None)?;
+                return Ok(Some(self.membership.clone()));
+            }
+        }
+    }
+}
+
+impl Member for Leader<'_> {
+    fn join(
+        &mut self,
+        cluster: &mut Cluster,
+        members: &[MemberDescription],
+    ) -> Result<Option<Membership>, ClientError> {
+        let deadline = cluster.deadline();
+        self.membership = Membership::default();
+        self.rebalance(cluster.connection(Target::Coordinator(self.group), deadline)?, members, deadline)
+    }
+
+    fn heartbeat(&mut self, cluster: &mut Cluster) -> Result<Option<Membership>, ClientError> {
+        let deadline = cluster.deadline();
+        cluster.with(Target::Coordinator(self.group), deadline, |connection| {
+            let Membership { member_id, generation } = &self.membership;
+            let request = HeartbeatRequest {
+                group_id: self.group,
+                generation_id: *generation,
+                member_id,
+                group_instance_id: None,
+            };
+            let version = connection.version(ApiKey::Heartbeat)?;
+            match connection.call(&request, version, deadline)?.decode::<HeartbeatResponse>()?.error_code {
+                ErrorCode::None => Ok(Some(self.membership.clone())),
+                ErrorCode::RebalanceInProgress | ErrorCode::IllegalGeneration => {
+                    self.rebalance(connection, &[], Deadline::after(REBALANCE_TIMEOUT))
+                }
+                code => Err(ClientError::refused("Heartbeat", code, None)),
+            }
+        })
+    }
+}

@@ -1,0 +1,66 @@
+//! The ways in which a tool can commit for a group.
+
+use std::collections::BTreeMap;
+
+use milepost_wire::ErrorCode;
+
+use super::{ATTEMPTS, Guest, HEARTBEAT_INTERVAL, Membership};
+use crate::cluster::Cluster;
+use crate::error::ClientError;
+use crate::groups::alter::{Sender, alter_as};
+use crate::groups::{Committed, alter, describe_one};
+use crate::leaders::PerPartition;
+use crate::topic_partition::TopicPartition;
+
+/// Who commits.
+#[derive(Clone, Copy, Debug)]
+pub enum Committer<'a> {
+    /// Somebody outside a group without members.
+    Outside,
+    /// Somebody outside, who removes all members and commits before they are back.
+    Evicting,
+    /// The guest of the group.
+    Guest(&'a Guest),
+}
+
+impl Committer<'_> {
+    /// Commits these offsets, and does so again if a rebalance came between.
+    ///
+    /// # Errors
+    /// If the members are not known, or the guest has lost the partitions. An earlier attempt may have stored offsets.
+    pub fn commit(
+        self,
+        cluster: &mut Cluster,
+        group: &str,
+        offsets: &BTreeMap<TopicPartition, Committed>,
+    ) -> Result<PerPartition<()>, ClientError> {
+        let (deadline, mut evictions) = (cluster.deadline(), 0);
+        loop {
+            let results = match self {
+                Self::Outside => return alter(cluster, group, offsets),
+                Self::Evicting => {
+                    let members = describe_one(cluster, group)?.members;
+                    evictions += 1;
+                    alter_as(cluster, group, Sender::Outside(&members), offsets)?
+                }
+                Self::Guest(guest) => {
+                    let Membership { member_id, generation } = guest.membership(cluster)?;
+                    alter_as(cluster, group, Sender::Member(&member_id, generation), offsets)?
+                }
+            };
+            if !results.values().any(|result| result.as_ref().is_err_and(is_fenced))
+                || evictions == ATTEMPTS
+                || deadline.left().is_none()
+            {
+                return Ok(results);
+            }
+            cluster.pause(HEARTBEAT_INTERVAL)?;
+        }
+    }
+}
+
+/// Whether the members have changed since the request was made.
+pub(super) fn is_fenced(error: &ClientError) -> bool {
+    use ErrorCode::{IllegalGeneration, RebalanceInProgress, StaleMemberEpoch, UnknownMemberId};
+    matches!(error.code(), Some(RebalanceInProgress | IllegalGeneration | StaleMemberEpoch | UnknownMemberId))
+}

@@ -1,0 +1,198 @@
+//! A guest: a member that keeps every partition from the others, so that a running group stands still (ADR 64).
+//!
+//! It removes all members and joins before they are back. A thread then keeps its place, until the [`Guest`] leaves or is dropped. If
+//! the process dies, the session timeout frees the group.
+
+mod checks;
+mod classic;
+mod commit;
+mod consumer;
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use milepost_records::consumer_protocol::{GUEST_PREFIX, is_guest};
+
+use crate::cluster::{Cluster, Target};
+use crate::error::ClientError;
+use crate::groups::{MemberDescription, describe_one, remove_members};
+use crate::options::Options;
+use crate::stop::Stop;
+
+pub use checks::{check_rights, common_assignor};
+pub use commit::Committer;
+
+/// The longest stay of a guest.
+pub const STAY_MAX: Duration = Duration::from_secs(24 * 3_600);
+/// How often the members are removed if one of them is faster than the guest.
+const ATTEMPTS: usize = 5;
+/// Kafka computes at most one assignment a second.
+const RETRY_PAUSE: Duration = Duration::from_millis(1_100);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// By then the session of a classic guest has ended anyway.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How a guest joins.
+#[derive(Clone, Debug)]
+pub enum Protocol {
+    /// As the leader of a classic group with this assignor.
+    Classic(String),
+    /// As the owner of all partitions of these topics (KIP-848).
+    Consumer(BTreeSet<String>),
+}
+
+/// What a commit of the guest needs.
+#[derive(Clone, Debug, Default)]
+struct Membership {
+    member_id: String,
+    /// Or the member epoch.
+    generation: i32,
+}
+
+/// The side of a guest that depends on the protocol. Each call returns `None` if other members may have partitions.
+trait Member {
+    /// Removes these members, and joins.
+    fn join(
+        &mut self,
+        cluster: &mut Cluster,
+        members: &[MemberDescription],
+    ) -> Result<Option<Membership>, ClientError>;
+    fn heartbeat(&mut self, cluster: &mut Cluster) -> Result<Option<Membership>, ClientError>;
+}
+
+/// `None` until the guest has joined.
+type State = Mutex<Option<Result<Membership, ClientError>>>;
+
+/// The handle of a guest.
+#[derive(Debug)]
+pub struct Guest {
+    state: Arc<State>,
+    stop: Stop,
+    thread: Option<JoinHandle<Result<(), ClientError>>>,
+}
+
+impl Guest {
+    /// Begins to remove the members of a group and to join it.
+    ///
+    /// # Errors
+    /// If no second connection to the cluster can be opened. Nobody was removed then.
+    pub fn start(cluster: &Cluster, group: &str, protocol: Protocol) -> Result<Self, ClientError> {
+        let random =
+            getrandom::u32().map_err(|error| ClientError::Guest(format!("no random number: {error}")))?;
+        let (stop, state) = (Stop::default(), Arc::new(State::default()));
+        let options = Options {
+            client_id: format!("{GUEST_PREFIX}{random:08x}"),
+            stop: stop.clone(),
+            ..cluster.options().clone()
+        };
+        let mut cluster = Cluster::connect(cluster.bootstrap().to_vec(), options)?;
+        let (group, shared) = (group.to_owned(), Arc::clone(&state));
+        let thread = std::thread::spawn(move || {
+            let Err(error) = match &protocol {
+                Protocol::Classic(assignor) => {
+                    stay(&mut cluster, &group, &mut classic::Leader::new(&group, assignor), &shared)
+                }
+                Protocol::Consumer(topics) => {
+                    stay(&mut cluster, &group, &mut consumer::Owner::new(&group, topics), &shared)
+                }
+            };
+            *lock(&shared) = Some(Err(error));
+            leave(&mut cluster, &group)
+        });
+        Ok(Self { state, stop, thread: Some(thread) })
+    }
+
+    /// Waits until it has joined. The stop of `cluster` ends the wait.
+    ///
+    /// # Errors
+    /// If it did not get the partitions, or has lost them since.
+    pub fn check(&self, cluster: &Cluster) -> Result<(), ClientError> {
+        self.membership(cluster).map(drop)
+    }
+
+    fn membership(&self, cluster: &Cluster) -> Result<Membership, ClientError> {
+        loop {
+            if let Some(state) = lock(&self.state).clone() {
+                return state;
+            }
+            cluster.pause(POLL_INTERVAL)?;
+        }
+    }
+
+    /// Frees the group.
+    ///
+    /// # Errors
+    /// If the guest may stay until its session ends.
+    pub fn leave(&mut self) -> Result<(), ClientError> {
+        self.stop.set();
+        self.thread
+            .take()
+            .map_or(Ok(()), |thread| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+    }
+}
+
+impl Drop for Guest {
+    fn drop(&mut self) {
+        // The thread leaves by itself.
+        self.stop.set();
+    }
+}
+
+fn lock<T>(state: &Mutex<T>) -> MutexGuard<'_, T> {
+    state.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn stay(
+    cluster: &mut Cluster,
+    group: &str,
+    member: &mut dyn Member,
+    state: &State,
+) -> Result<std::convert::Infallible, ClientError> {
+    let mut membership = enter(cluster, group, member)?;
+    loop {
+        *lock(state) = Some(Ok(membership));
+        cluster.pause(HEARTBEAT_INTERVAL)?;
+        membership = member
+            .heartbeat(cluster)?
+            .ok_or_else(|| ClientError::Guest("another member has become the leader".to_owned()))?;
+    }
+}
+
+fn enter(cluster: &mut Cluster, group: &str, member: &mut dyn Member) -> Result<Membership, ClientError> {
+    let mut last =
+        ClientError::Guest(format!("a consumer joined before milepost, {ATTEMPTS} times in a row"));
+    for _ in 0..ATTEMPTS {
+        let members = describe_one(cluster, group)?.members;
+        if members.iter().any(|one| is_guest(&one.member_id) && one.client_id != cluster.options().client_id)
+        {
+            return Err(ClientError::Guest("another command pauses the group".to_owned()));
+        }
+        match member.join(cluster, &members) {
+            Ok(Some(membership)) => return Ok(membership),
+            Ok(None) => {}
+            Err(error) if error.is_transient() || commit::is_fenced(&error) => {
+                cluster.forget(Target::Coordinator(group));
+                last = error;
+            }
+            Err(error) => return Err(error),
+        }
+        remove_self(cluster, group)?;
+        cluster.pause(RETRY_PAUSE)?;
+    }
+    Err(last)
+}
+
+fn leave(cluster: &mut Cluster, group: &str) -> Result<(), ClientError> {
+    cluster.finish_within(LEAVE_TIMEOUT);
+    remove_self(cluster, group)
+}
+
+/// A guest whose join had no answer knows only its client id.
+fn remove_self(cluster: &mut Cluster, group: &str) -> Result<(), ClientError> {
+    let mut members = describe_one(cluster, group)?.members;
+    members.retain(|one| one.client_id == cluster.options().client_id);
+    remove_members(cluster, group, &members)?.into_values().next().map_or(Ok(()), Err)
+}

@@ -1,0 +1,117 @@
+//! The time for which a guest keeps the partitions from the consumers of a group.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use milepost_client::groups::{Committed, GroupDescription, GroupKind, describe_one};
+use milepost_client::guest::{Committer, Guest};
+use milepost_client::{ClientError, Cluster, Deadline};
+use milepost_kafka_admin::{counted, shown_name};
+
+use super::running::Running;
+use super::{POLL_INTERVAL, committed};
+use crate::error::Error;
+use crate::session::Session;
+
+/// How long the members get to notice their removal: more than two heartbeat intervals of either protocol.
+const RETURN_TIMEOUT: Duration = Duration::from_secs(12);
+
+/// Dropping it frees the group.
+pub(in crate::change) struct Pause {
+    session: Session,
+    group: String,
+    guest: Guest,
+    back_by: Deadline,
+}
+
+impl Pause {
+    /// Begins to remove the members. `None` if the group cannot have a guest.
+    pub(in crate::change) fn begin(
+        session: &Session,
+        cluster: &Cluster,
+        running: &Running,
+    ) -> Result<Option<Self>, Error> {
+        let Some(protocol) = running.protocol.clone() else { return Ok(None) };
+        let guest = Guest::start(cluster, &running.group, protocol)?;
+        Ok(Some(Self {
+            session: session.clone(),
+            group: running.group.clone(),
+            guest,
+            back_by: Deadline::after(RETURN_TIMEOUT),
+        }))
+    }
+
+    /// Waits until the members are back without partitions. A removed member works on until it notices.
+    pub(in crate::change) fn settle(
+        &self,
+        cluster: &mut Cluster,
+        running: &mut Running,
+    ) -> Result<(), Error> {
+        self.check(cluster)?;
+        self.pin(cluster, running)?;
+        loop {
+            let now = self.check(cluster)?;
+            let missing = running.description.members.len().saturating_sub(now.consumers().count());
+            // Some clients repeat a failed commit as soon as they have joined.
+            cluster.pause(POLL_INTERVAL)?;
+            if missing == 0 && (now.kind != GroupKind::Classic || now.state == "Stable") {
+                return Ok(());
+            }
+            if self.back_by.left().is_none() {
+                if missing > 0 {
+                    let (group, members) = (shown_name(&self.group), counted(missing, "member"));
+                    self.session.note(&format!("{group}: {members} did not come back; one that is busy works on until its next poll, and one that never polls again needs a restart"));
+                }
+                return Ok(());
+            }
+        }
+    }
+
+    fn pin(&self, cluster: &mut Cluster, running: &mut Running) -> Result<(), Error> {
+        let now = committed(cluster, &self.group)?;
+        running.uncommitted.retain(|one, _| !now.contains_key(one));
+        let at = |offset| Committed { offset, leader_epoch: None, metadata: String::new() };
+        let starts: BTreeMap<_, _> =
+            running.pinned().map(|(one, log)| (one.clone(), at(log.start.offset))).collect();
+        self.committer()
+            .commit(cluster, &self.group, &starts)?
+            .into_values()
+            .try_for_each(|result| result)?;
+        running.uncommitted.retain(|one, _| !starts.contains_key(one));
+        Ok(())
+    }
+
+    /// Fails if a consumer may have a partition.
+    pub(in crate::change) fn check(&self, cluster: &mut Cluster) -> Result<GroupDescription, Error> {
+        let failed = |why: String| {
+            Error::Failed(format!("{}: cannot keep the group paused: {why}", shown_name(&self.group)))
+        };
+        match self.guest.check(cluster) {
+            Err(ClientError::Stopped) => return Err(Error::Stopped),
+            checked => checked.map_err(|error| failed(error.to_string()))?,
+        }
+        let now = describe_one(cluster, &self.group)?;
+        if now.guest().is_none() {
+            return Err(failed("milepost was removed from it".to_owned()));
+        }
+        if let Some(partition) = now.consumers().find_map(|member| member.assigned.first()) {
+            return Err(failed(format!("a consumer was assigned {partition}")));
+        }
+        Ok(now)
+    }
+
+    pub(super) fn committer(&self) -> Committer<'_> {
+        Committer::Guest(&self.guest)
+    }
+}
+
+impl Drop for Pause {
+    fn drop(&mut self) {
+        if let Err(error) = self.guest.leave() {
+            self.session.note(&format!(
+                "{}: the group may stay paused until the session of milepost times out: {error}",
+                shown_name(&self.group)
+            ));
+        }
+    }
+}

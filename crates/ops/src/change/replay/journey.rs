@@ -1,0 +1,197 @@
+//! Follows a group after the rewind of a replay, and moves it over the records that it has read before.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use milepost_client::groups::{Committed, describe_one};
+use milepost_client::{Cluster, TopicPartition};
+use milepost_history::{EventId, EventKind};
+use milepost_kafka_admin::plan::OffsetPlan;
+use milepost_kafka_admin::recorded::{partition, words};
+use milepost_kafka_admin::{counted, shown_name};
+use milepost_model::Offset;
+
+use super::route::Route;
+use super::{UNWATCHED, plan_move};
+use crate::change::groups::GroupChange;
+use crate::change::live::{POLL_INTERVAL, committed};
+use crate::change::prepared::{Approval, Prepared};
+use crate::change::request::Options;
+use crate::change::steps::Steps;
+use crate::error::Error;
+use crate::log::{Kind, Operation, Origin};
+use crate::recorded::past;
+use crate::recorded::skipped::Skipped;
+use crate::session::Session;
+
+pub(super) struct Journey<'a> {
+    session: &'a Session,
+    cluster: &'a mut Cluster,
+    rewind: &'a mut OffsetPlan,
+    options: &'a Options,
+    approval: Approval,
+    routes: BTreeMap<TopicPartition, Route>,
+    /// The events before the replay.
+    earlier: &'a BTreeSet<EventId>,
+    /// The offsets that the replay has committed.
+    own: BTreeSet<(TopicPartition, Offset)>,
+    /// Where the group has committed before its old position, which shows that it follows the rewind.
+    followed: BTreeSet<TopicPartition>,
+}
+
+impl<'a> Journey<'a> {
+    pub(super) fn new(
+        change: &'a mut GroupChange,
+        skipped: &'a Skipped,
+        options: &'a Options,
+        operation: &Operation,
+    ) -> Self {
+        let rewind = &mut change.plans[0];
+        let routes = rewind.moves.iter().filter_map(|one| {
+            let route = Route {
+                ranges: skipped.ranges[&one.partition].clone(),
+                home: one.old.clone()?,
+                at: one.new.offset,
+            };
+            Some((one.partition.clone(), route))
+        });
+        Self {
+            session: &change.session,
+            cluster: &mut change.cluster,
+            options,
+            approval: Approval {
+                user: operation.user.clone(),
+                origin: operation.origin.unwrap_or(Origin::CommandLine),
+                reason: operation.reason.clone(),
+            },
+            routes: routes.collect(),
+            earlier: &skipped.events,
+            own: rewind.moves.iter().map(|one| (one.partition.clone(), one.new.offset)).collect(),
+            followed: BTreeSet::new(),
+            rewind,
+        }
+    }
+
+    /// Returns what to say at the end.
+    pub(super) fn run(mut self) -> Result<String, Error> {
+        let (group, total) = (shown_name(&self.rewind.group).to_string(), self.left());
+        if self.rewind.held.is_none() {
+            self.session.note(&format!("{group}: the group has no members; start its consumers"));
+        }
+        let (progress, mut left) = (self.session.reporter.progress("skipped offsets", total), total);
+        while !self.routes.values().all(Route::is_done) {
+            self.look()?;
+            progress(left - self.left());
+            left = self.left();
+            let targets: BTreeMap<_, _> =
+                self.routes.iter().filter_map(|(one, route)| Some((one.clone(), route.jump()?))).collect();
+            if !targets.is_empty() {
+                self.check_history()?;
+                self.session.note(&format!(
+                    "{group}: {} of {total} skipped offsets are committed; moving forward in {}",
+                    total - left,
+                    counted(targets.len(), "partition")
+                ));
+                self.jump(targets)?;
+            }
+        }
+        self.check_history()?;
+        let unseen = self.routes.keys().filter(|one| !self.followed.contains(one)).count();
+        self.rewind.held = self.rewind.held.take().map(|_| self.followed);
+        Ok(match (left, unseen) {
+            (1.., _) => format!(
+                "{group}: the group has {} still to read, and needs no further move",
+                counted(left, "skipped offset")
+            ),
+            (0, 0) => {
+                format!("{group}: the group has committed all skipped offsets, and is back at its position")
+            }
+            (0, _) => format!(
+                "{group}: the group is back at its position; in {} its first commit was there already, so it has either read everything up to there, or keeps its own offsets",
+                counted(unseen, "partition")
+            ),
+        })
+    }
+
+    fn left(&self) -> usize {
+        self.routes.values().map(Route::left).sum()
+    }
+
+    fn look(&mut self) -> Result<(), Error> {
+        if self.session.stop.is_set() {
+            return Err(Error::Stopped);
+        }
+        self.cluster.pause(POLL_INTERVAL)?;
+        let group = &self.rewind.group;
+        let now = committed(self.cluster, group)?;
+        // A recorder that polls misses the moves of other guests.
+        if describe_one(self.cluster, group)?.guest().is_some() {
+            return Err(moved(group, "another command pauses it"));
+        }
+        for (one, route) in &mut self.routes {
+            let offset = now.get(one).map(|now| now.offset).filter(|offset| *offset >= route.at);
+            let offset = offset.ok_or_else(|| moved(group, &format!("its offset in {one} has gone back")))?;
+            if route.at < offset && offset < route.home.offset {
+                self.followed.insert(one.clone());
+            }
+            route.at = offset;
+        }
+        Ok(())
+    }
+
+    /// Only the history tells somebody's move forward from progress.
+    fn check_history(&mut self) -> Result<(), Error> {
+        let group = &self.rewind.group;
+        // The plan has reported what the history lacks.
+        let found = past::load(&self.session.with_notes().0, self.cluster, &past::events_of(group))?;
+        if !found.is_current {
+            return Err(moved(group, "the history is not current, so milepost cannot tell"));
+        }
+        let mut own = self.own.clone();
+        for event in found.history.events_of(group).filter(|event| !self.earlier.contains(&event.id())) {
+            // A recorder that polls sees our rewind together with the progress after it.
+            let is_polled_rewind = event.record.is_none() && event.kind == EventKind::Rewind;
+            for one in event
+                .moves
+                .iter()
+                .filter(|one| !is_polled_rewind && self.routes.contains_key(&partition(&one.place)))
+            {
+                if one.after.as_ref().is_none_or(|after| !own.remove(&(partition(&one.place), after.offset)))
+                {
+                    return Err(moved(group, &words::headline(event)));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn jump(&mut self, targets: BTreeMap<TopicPartition, Committed>) -> Result<(), Error> {
+        let (group, quiet) = (&self.rewind.group, self.session.with_notes());
+        let mut plan = plan_move(self.cluster, group, targets)?;
+        for one in &mut plan.moves {
+            let route = self.routes.get_mut(&one.partition).expect("each target is from a route");
+            // The change refuses an offset that has gone back since the last look, and leaves one that has passed the target.
+            one.old = Some(Committed { offset: route.at, ..one.new.clone() });
+            route.at = route.at.max(one.new.offset);
+            self.own.insert((one.partition.clone(), one.new.offset));
+        }
+        let is_last = self.routes.values().all(Route::is_done);
+        let mut change = GroupChange::empty(&quiet.0, self.session.connect()?)?;
+        change.add(plan)?;
+        change.allow_live(self.options.live.filter(|_| is_last).unwrap_or(UNWATCHED))?;
+        // The first plan has said all that.
+        quiet.1.take();
+        let outcome = Prepared::new(self.session, self.options, Kind::Replay, change)
+            .apply(self.approval.clone(), &mut |_| {});
+        quiet.1.take().iter().for_each(|note| self.session.note(note));
+        let report = outcome?.report;
+        report.notes.iter().for_each(|note| self.session.note(note));
+        self.session.fail(report.errors)
+    }
+}
+
+fn moved(group: &str, evidence: &str) -> Error {
+    Error::Failed(format!(
+        "{}: something else may have moved the group ({evidence}); check it with `milepost group history`",
+        shown_name(group)
+    ))
+}

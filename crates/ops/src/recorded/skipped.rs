@@ -1,0 +1,140 @@
+//! The offsets that a group has skipped and not read since, for `consume --skipped` and `group replay`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use milepost_client::{Cluster, TopicPartition};
+use milepost_history::{EventId, Evidence, Skip};
+use milepost_kafka_admin::recorded::{partition, skips, words};
+use milepost_kafka_admin::{TopicFilter, collect, counted, gather, same_topic, shown_name};
+use milepost_model::{Offset, Timestamp};
+
+use super::past;
+use crate::error::Error;
+use crate::log::events::unconfirmed_skips_at;
+use crate::session::Session;
+
+/// At the beginning of time, no skip is too old.
+const ANY_AGE: Timestamp = Timestamp(0);
+
+/// Which skips. Without an event: those that nobody has confirmed, or else the last confirmed one.
+pub struct Query<'a> {
+    /// The group.
+    pub group: &'a str,
+    /// The event that caused them.
+    pub event: Option<EventId>,
+    /// Only these topics or partitions.
+    pub topics: &'a [TopicFilter],
+    /// Whether later unconfirmed skips in the same partitions come along. A rewind ends their findings.
+    pub with_later: bool,
+}
+
+/// Skipped offsets.
+#[derive(Default)]
+pub struct Skipped {
+    /// Those that the logs still have, in order and apart.
+    pub ranges: BTreeMap<TopicPartition, Vec<Range<Offset>>>,
+    /// Why others cannot be read.
+    pub missing: Vec<Error>,
+    /// All events of the group so far.
+    pub(crate) events: BTreeSet<EventId>,
+}
+
+/// Finds them in the history, and reports their causes.
+pub fn find(session: &Session, cluster: &mut Cluster, query: &Query<'_>) -> Result<Skipped, Error> {
+    let group = gather::group_to_write(cluster, query.group)??;
+    session.fail(Vec::from_iter(group.unknown.clone()))?;
+    let history = &past::load(session, cluster, &past::events_of(query.group))?.history;
+    let now = gather::committed(&group);
+    let unread = |skip: &Skip<'_>| {
+        if skip.is_deleted {
+            return vec![skip.offsets.clone()];
+        }
+        skips::unread(history, skip, now.get(&partition(skip.place)).map(|one| one.offset))
+    };
+    let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
+    let [all, open] =
+        [history.skips(ANY_AGE), unconfirmed_skips_at(session, history, cluster_id.as_deref(), ANY_AGE)?]
+            .map(|mut skips| {
+                skips.retain(|skip| query.takes(skip) && !unread(skip).is_empty());
+                skips
+            });
+    let chosen = query.choose(all, open);
+    past::note_gap_after(session, history, query.group, chosen.iter().map(|skip| skip.time).min());
+    if chosen.is_empty() {
+        let of_event = query.event.map(|id| format!(" of event {id}")).unwrap_or_default();
+        return Err(Error::Failed(format!(
+            "{}: the history shows no skipped records{of_event} that are still unread; `milepost group history` lists its events",
+            shown_name(query.group)
+        )));
+    }
+    let mut skipped = Skipped {
+        events: history.events_of(query.group).map(milepost_history::Event::id).collect(),
+        ..Skipped::default()
+    };
+    let (logs, mut notes) = (logs(cluster, &chosen)?, Vec::new());
+    for skip in &chosen {
+        let one = partition(skip.place);
+        for range in unread(skip) {
+            let kept = logs[&one]
+                .clone()
+                .map(|log| range.start.max(log.start.offset)..range.end.min(log.end.offset));
+            let Ok(kept) = kept.map_err(|reason| skipped.missing.push(reason.into())) else { continue };
+            if let gone @ 1.. = kept.start.min(range.end).0 - range.start.0 {
+                skipped.missing.push(Error::Failed(format!(
+                    "{one}: the log no longer has {} from {} on",
+                    counted(gone, "skipped offset"),
+                    range.start
+                )));
+            }
+            if !kept.is_empty() {
+                let doubt = if skip.is_bound { "; the group may have read some of them" } else { "" };
+                notes.push(format!(
+                    "{one}: offsets {} to {}, passed with {}{doubt}",
+                    kept.start,
+                    kept.end.plus(-1),
+                    words::headline(skip.event)
+                ));
+                skipped.ranges.entry(one.clone()).or_default().push(kept);
+            }
+        }
+    }
+    session.note_few(&notes);
+    skipped.ranges.values_mut().for_each(skips::join);
+    Ok(skipped)
+}
+
+impl Query<'_> {
+    fn takes(&self, skip: &Skip<'_>) -> bool {
+        *skip.event.group == *self.group
+            && (skip.evidence != Evidence::Unverified || self.event == Some(skip.event.id()))
+            && (self.topics.is_empty() || self.topics.iter().any(|topic| topic.takes(&partition(skip.place))))
+    }
+
+    fn choose<'a>(&self, mut all: Vec<Skip<'a>>, mut open: Vec<Skip<'a>>) -> Vec<Skip<'a>> {
+        if self.event.is_none() && !open.is_empty() {
+            return open;
+        }
+        let id = self.event.or_else(|| all.iter().max_by_key(|skip| skip.time).map(|skip| skip.event.id()));
+        all.retain(|skip| Some(skip.event.id()) == id);
+        open.retain(|later| {
+            self.with_later
+                && all.iter().any(|skip| skip.place == later.place && skip.offsets.end < later.offsets.end)
+        });
+        [all, open].concat()
+    }
+}
+
+/// The logs of these skips, unless their topics were created again.
+fn logs(cluster: &mut Cluster, skips: &[Skip<'_>]) -> Result<milepost_kafka_admin::Logs, Error> {
+    let mut logs = collect::logs(cluster, skips.iter().map(|skip| partition(skip.place)))?;
+    let ids = skips.iter().filter_map(|skip| {
+        let moved = skip.event.move_in(skip.place)?;
+        let next = moved.resumed.as_ref().map(|one| &one.position).or(moved.after.as_ref());
+        Some((partition(skip.place), next?.topic_id?))
+    });
+    logs.extend(
+        same_topic::made_again(cluster, &ids.collect())?.into_iter().map(|(one, why)| (one, Err(why))),
+    );
+    Ok(logs)
+}
