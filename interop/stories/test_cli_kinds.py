@@ -135,7 +135,9 @@ def test_nothing_commits_for_a_share_group_and_it_can_be_deleted(ours, theirs, s
     ran = ours.run("group", "reset", "latest", "--all-groups", "--all-topics", "--yes")
     assert ran.code == 0 and "a share group moves only if you name it" in ran.err, ran
     ran = ours.run("group", "reset", name, "earliest", "--all", "--yes")
-    assert ran.code == 1 and "NON_EMPTY_GROUP" in ran.err, ran
+    assert ran.code == 1 and "NON_EMPTY_GROUP" in ran.err and "--live" not in ran.err, ran
+    ran = ours.run("group", "reset", name, "earliest", "--all", "--yes", "--live")
+    assert ran.code == 1 and "share" in ran.err.splitlines()[-1].replace(name, ""), ran
     ran = ours.run("group", "delete", name, "--yes")
     assert ran.code == 1 and "NON_EMPTY_GROUP" in ran.err, ran
     shared.close()

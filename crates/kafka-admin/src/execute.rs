@@ -130,15 +130,24 @@ pub fn write(
     Ok(outcomes)
 }
 
-fn write_share(cluster: &mut Cluster, plan: &OffsetPlan, wanted: &BTreeMap<TopicPartition, Committed>) -> Vec<Outcome> {
-    let starts: BTreeMap<_, _> = plan.touched().iter().map(|one| (one.clone(), wanted.get(one).map(|new| new.offset))).collect();
+fn write_share(
+    cluster: &mut Cluster,
+    plan: &OffsetPlan,
+    wanted: &BTreeMap<TopicPartition, Committed>,
+) -> Vec<Outcome> {
+    let starts: BTreeMap<_, _> =
+        plan.touched().iter().map(|one| (one.clone(), wanted.get(one).map(|new| new.offset))).collect();
     let mut replies = each(groups::alter_share_offsets(cluster, &plan.group, &starts), starts.keys());
     let mut outcomes = Vec::new();
     // A start offset that stays does not show whether a request without an answer has worked.
     for one in plan.written().filter(|one| !one.changes()) {
         if let Some(Reply::Missing(reason)) = replies.get(&one.partition).cloned() {
             replies.remove(&one.partition);
-            outcomes.push(Outcome { partition: one.partition.clone(), result: Err(in_doubt(reason)), is_refused: false });
+            outcomes.push(Outcome {
+                partition: one.partition.clone(),
+                result: Err(in_doubt(reason)),
+                is_refused: false,
+            });
         }
     }
     outcomes.extend(read_back(cluster, plan, wanted, replies));
@@ -250,7 +259,10 @@ fn read_back(
 fn stored(cluster: &mut Cluster, plan: &OffsetPlan) -> Result<groups::Commits, ClientError> {
     let group = plan.group.as_str();
     if plan.share.is_none() {
-        return Ok(groups::committed(cluster, &[group], Pending::Passed)?.remove(group).transpose()?.unwrap_or_default());
+        return Ok(groups::committed(cluster, &[group], Pending::Passed)?
+            .remove(group)
+            .transpose()?
+            .unwrap_or_default());
     }
     let starts = groups::share_offsets(cluster, &[group])?.remove(group).transpose()?.unwrap_or_default();
     let committed = |start: Option<groups::ShareStart>| start.map(|start| share::as_committed(start.offset));

@@ -45,7 +45,9 @@ pub trait Adapter: Send {
     /// # Errors
     /// If they cannot be read.
     fn peek(&mut self, _reader: &Reader, _window: Window) -> Result<Excerpt, Problem> {
-        Err(Problem::invalid("milepost reads records only in Kafka, NATS, Pulsar and PostgreSQL; `milepost group describe` shows the position"))
+        Err(Problem::invalid(
+            "milepost reads records only in Kafka, NATS, Pulsar and PostgreSQL; `milepost group describe` shows the position",
+        ))
     }
 
     /// Plans the skip of the record at this place, by default the first open one. The plan has one step, and a [`Plan::skip`].
@@ -53,7 +55,9 @@ pub trait Adapter: Send {
     /// # Errors
     /// If the system cannot skip that record by itself.
     fn plan_skip(&mut self, _reader: &Reader, _offset: Option<&str>) -> Result<Plan, Problem> {
-        Err(Problem::invalid("milepost skips single records only in Kafka, NATS and Pulsar; use `milepost group reset`"))
+        Err(Problem::invalid(
+            "milepost skips single records only in Kafka, NATS and Pulsar; use `milepost group reset`",
+        ))
     }
 
     /// Creates a reader with this name beside the given one, so that the system keeps the data. It is called if the

@@ -5,7 +5,10 @@ use std::collections::BTreeMap;
 
 use milepost_model::Timestamp;
 
-use crate::{Activity, Holes, Lane, Measure, Position, PositionStatus, Problem, Reader, Saved, SavedLane, Skip, SkipMethod};
+use crate::{
+    Activity, Holes, Lane, Measure, Position, PositionStatus, Problem, Reader, Saved, SavedLane, Skip,
+    SkipMethod,
+};
 
 /// Where a reader goes on.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -258,7 +261,10 @@ impl Plan {
     #[must_use]
     pub fn outdated_by(&self, reader: &Reader) -> Option<&Step> {
         let has_other_holes = |lane: &Lane| matches!(self.skip_method(), Some(SkipMethod::CloseLater { open }) if lane.holes != Holes::Open(open));
-        self.changes().find(|step| !position_in(reader, &step.lane).is_same(&step.from) || reader.lane(&step.lane).is_some_and(has_other_holes))
+        self.changes().find(|step| {
+            !position_in(reader, &step.lane).is_same(&step.from)
+                || reader.lane(&step.lane).is_some_and(has_other_holes)
+        })
     }
 
     /// How it skips a record, if it is such a plan.

@@ -102,7 +102,7 @@ fn all() -> Vec<Described> {
             Form::Document,
         ),
         described::<positions::changes::Moves>(
-            &["group reset ADDRESS", "group undo ADDRESS", "group snapshot restore"],
+            &["group reset ADDRESS", "group skip ADDRESS", "group undo ADDRESS", "group snapshot restore"],
             Form::Document,
         ),
         described::<positions::records::Records>(&["group peek ADDRESS"], Form::Document),

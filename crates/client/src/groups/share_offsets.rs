@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 
 use milepost_model::{Offset, PartitionIndex};
 use milepost_wire::messages::alter_share_group_offsets::{
-    AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic, AlterShareGroupOffsetsResponse,
+    AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition,
+    AlterShareGroupOffsetsRequestTopic, AlterShareGroupOffsetsResponse,
 };
 use milepost_wire::messages::describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
@@ -109,8 +110,13 @@ pub fn alter_share_offsets(
     let (deadline, mut results) = (cluster.deadline(), PerPartition::new());
     cluster.with(Target::Coordinator(group), deadline, |connection| {
         let version = connection.version(ApiKey::AlterShareGroupOffsets)?;
-        let answer: AlterShareGroupOffsetsResponse<'_> = connection.call(&request, version, deadline)?.decode()?;
-        ClientError::of_code(format!("start offsets of group {group}"), answer.error_code, answer.error_message)?;
+        let answer: AlterShareGroupOffsetsResponse<'_> =
+            connection.call(&request, version, deadline)?.decode()?;
+        ClientError::of_code(
+            format!("start offsets of group {group}"),
+            answer.error_code,
+            answer.error_message,
+        )?;
         for topic in &answer.responses {
             for one in &topic.partitions {
                 let place = TopicPartition::new(topic.topic_name, PartitionIndex(one.partition_index));
@@ -121,7 +127,9 @@ pub fn alter_share_offsets(
         Ok(())
     })?;
     let result = |one: &TopicPartition| {
-        let lacking = || Err(ClientError::Incomplete { what: "AlterShareGroupOffsets".to_owned(), lacks: one.to_string() });
+        let lacking = || {
+            Err(ClientError::Incomplete { what: "AlterShareGroupOffsets".to_owned(), lacks: one.to_string() })
+        };
         (one.clone(), results.remove(one).unwrap_or_else(lacking))
     };
     Ok(starts.keys().map(result).collect())

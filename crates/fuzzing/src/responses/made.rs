@@ -2,8 +2,11 @@
 //! they would make each recording different.
 
 use milepost_wire::messages::alter_cluster::AlterClusterResponse;
+use milepost_wire::messages::alter_share_group_offsets::{
+    AlterShareGroupOffsetsResponse, AlterShareGroupOffsetsResponsePartition,
+    AlterShareGroupOffsetsResponseTopic,
+};
 use milepost_wire::messages::consumer_group_describe::{DescribedAssignment, DescribedTopicPartitions};
-use milepost_wire::messages::alter_share_group_offsets::{AlterShareGroupOffsetsResponse, AlterShareGroupOffsetsResponsePartition, AlterShareGroupOffsetsResponseTopic};
 use milepost_wire::messages::describe_servers::{
     DescribeServersResponse, DescribedServer, DescribedTakeover,
 };

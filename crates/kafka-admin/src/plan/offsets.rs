@@ -233,7 +233,9 @@ impl OffsetPlan {
 
     /// The moves that are written.
     pub fn written(&self) -> impl Iterator<Item = &Move> {
-        self.moves.iter().filter(|one| self.unchanged == Unchanged::Renewed || one.changes() || self.shift(one) != Shift::Stays)
+        self.moves.iter().filter(|one| {
+            self.unchanged == Unchanged::Renewed || one.changes() || self.shift(one) != Shift::Stays
+        })
     }
 
     pub(super) fn progress(&self, partition: &TopicPartition) -> Option<Progress> {

@@ -100,11 +100,17 @@ mod tests {
     /// The move of a group that starts at 10 in a log of 20.
     fn planned(lag: Option<i64>, to: i64) -> OffsetPlan {
         let partition = TopicPartition::new("t", PartitionIndex(0));
-        let found = |offset| Found { offset: Offset(offset), timestamp: None, leader_epoch: Some(LeaderEpoch(1)) };
+        let found =
+            |offset| Found { offset: Offset(offset), timestamp: None, leader_epoch: Some(LeaderEpoch(1)) };
         let log = Bounds { start: found(0), end: found(20), stable_end: None };
         let start = Some(ShareStart { offset: Offset(10), lag });
-        let one = PartitionFacts { position: Position::Share(start), log: Ok(log), ..PartitionFacts::unasked(partition.clone()) };
-        let group = GroupFacts { group: "g".to_owned(), description: None, unknown: None, partitions: vec![one] };
+        let one = PartitionFacts {
+            position: Position::Share(start),
+            log: Ok(log),
+            ..PartitionFacts::unasked(partition.clone())
+        };
+        let group =
+            GroupFacts { group: "g".to_owned(), description: None, unknown: None, partitions: vec![one] };
         let facts = reset::Facts {
             group: "g".to_owned(),
             presence: Presence::Empty,
@@ -120,7 +126,10 @@ mod tests {
 
     #[test]
     fn finished_records_count_as_replayed_and_never_as_skipped() {
-        assert_eq!([0, 10, 12, 18, 20].map(|to| planned(Some(6), to).records()), [(14, 0), (4, 0), (4, 2), (2, 6), (0, 6)]);
+        assert_eq!(
+            [0, 10, 12, 18, 20].map(|to| planned(Some(6), to).records()),
+            [(14, 0), (4, 0), (4, 2), (2, 6), (0, 6)]
+        );
         assert_eq!([0, 12, 20].map(|to| planned(None, to).records()), [(20, 0), (8, 2), (0, 10)]);
     }
 

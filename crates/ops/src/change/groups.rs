@@ -160,7 +160,11 @@ impl Steps for GroupChange {
     fn refusals(&self) -> Vec<Error> {
         let refusal = |plan: &OffsetPlan| {
             let Presence::Members { count, state } = &plan.presence else { return None };
-            let or_live = if plan.deletion == Deletion::WithGroup { "" } else { "add --live, or " };
+            let or_live = if plan.deletion == Deletion::WithGroup || plan.share.is_some() {
+                ""
+            } else {
+                "add --live, or "
+            };
             Some(Error::Failed(format!(
                 "{}: the group has {} and is {state}; {or_live}stop all members first [NON_EMPTY_GROUP]",
                 shown_name(&plan.group),

@@ -35,7 +35,8 @@ pub(crate) fn of_plans(
     plans: &[&OffsetPlan],
 ) -> Result<Vec<PlanForecast>, Error> {
     // A share group has no history, and so no pace.
-    let plans: &[&OffsetPlan] = &plans.iter().copied().filter(|plan| plan.share.is_none()).collect::<Vec<_>>();
+    let plans: &[&OffsetPlan] =
+        &plans.iter().copied().filter(|plan| plan.share.is_none()).collect::<Vec<_>>();
     let message = match plans.len() {
         0 => return Ok(Vec::new()),
         1..=GROUPS_MAX => match lines(session, cluster, plans) {

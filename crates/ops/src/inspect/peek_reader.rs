@@ -10,8 +10,15 @@ use crate::select::Lanes;
 use crate::{Error, Session};
 
 /// Reads them. `None` if the name is that of a Kafka group.
-pub fn peek(session: &Session, name: &str, lanes: Lanes<'_>, window: Window) -> Result<Option<Records>, Error> {
-    let Some(pipeline) = Pipeline::of(session, &[name.to_owned()])?.filter(|one| !is_kafka(&one.addresses[0])) else {
+pub fn peek(
+    session: &Session,
+    name: &str,
+    lanes: Lanes<'_>,
+    window: Window,
+) -> Result<Option<Records>, Error> {
+    let Some(pipeline) =
+        Pipeline::of(session, &[name.to_owned()])?.filter(|one| !is_kafka(&one.addresses[0]))
+    else {
         return Ok(None);
     };
     let address = &pipeline.addresses[0];
@@ -21,7 +28,9 @@ pub fn peek(session: &Session, name: &str, lanes: Lanes<'_>, window: Window) -> 
     let (listing, mut adapter) = waiting(&session.stop, move || (adapter.read(Effort::Routine), adapter))?;
     let mut listing = listing.map_err(about)?;
     let Some(mut reader) = listing.readers.pop() else {
-        return Err(about(listing.missing.pop().unwrap_or_else(|| Problem::not_found("it does not exist"))).into());
+        return Err(
+            about(listing.missing.pop().unwrap_or_else(|| Problem::not_found("it does not exist"))).into()
+        );
     };
     lanes.check_used(&reader.lanes.iter().map(|lane| lane.name.as_str()).collect::<Vec<_>>())?;
     reader.lanes.retain(|lane| lanes.takes(&lane.name));

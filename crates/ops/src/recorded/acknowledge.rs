@@ -125,7 +125,8 @@ pub(crate) fn share(
             ranges: ranges.filter(|range| range.from < Some(range.to)).collect(),
         }
     };
-    let all: Vec<_> = plans.iter().filter(|plan| plan.share.is_none()).map(of_plan).flat_map(in_parts).collect();
+    let all: Vec<_> =
+        plans.iter().filter(|plan| plan.share.is_none()).map(of_plan).flat_map(in_parts).collect();
     if all.is_empty() {
         return Ok(());
     }

@@ -39,7 +39,11 @@ impl<'a> Wanted<'a> {
     pub(crate) fn known_to(self, group: &GroupFacts) -> Scope<'a> {
         let is_known =
             |filter: &&TopicFilter| group.partitions.iter().any(|one| *one.partition.topic == *filter.topic);
-        Scope { wanted: self, topics: self.topics.iter().filter(is_known).cloned().collect(), takes_share: false }
+        Scope {
+            wanted: self,
+            topics: self.topics.iter().filter(is_known).cloned().collect(),
+            takes_share: false,
+        }
     }
 }
 

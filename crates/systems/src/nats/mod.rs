@@ -17,7 +17,9 @@ mod skip;
 mod tests;
 
 use milepost_positions::rules::shared;
-use milepost_positions::{Adapter, Address, Effort, Excerpt, Listing, Plan, Problem, Reader, SkipMethod, Target, Window};
+use milepost_positions::{
+    Adapter, Address, Effort, Excerpt, Listing, Plan, Problem, Reader, SkipMethod, Target, Window,
+};
 
 use self::api::Api;
 use crate::retry::{Attempt, Retries};

@@ -19,7 +19,8 @@ pub(super) fn known(reader: &Reader) -> Result<(Facts, Log, u64), Problem> {
 pub(super) fn peek(api: &mut Api, reader: &Reader, window: Window) -> Result<Excerpt, Problem> {
     let ((facts, log, next), (stream, _)) = (known(reader)?, moves::names(&reader.address));
     let filters = facts.config.filters();
-    let back = seek::shifted(&log, next, -i64::from(window.before), &mut |seq| api.message(stream, seq, &filters))?;
+    let back =
+        seek::shifted(&log, next, -i64::from(window.before), &mut |seq| api.message(stream, seq, &filters))?;
     let (mut from, mut unread, mut excerpt) = (back.unwrap_or(log.start()), 0, Excerpt::default());
     for _ in 0..window.before.saturating_add(window.after) {
         let Some(seq) = api.message(stream, from, &filters)?.map(|message| message.seq) else { break };
@@ -41,10 +42,17 @@ pub(super) fn peek(api: &mut Api, reader: &Reader, window: Window) -> Result<Exc
 }
 
 /// `None` if the stream no longer has it.
-pub(super) fn record(api: &mut Api, stream: &str, seq: u64, progress: Progress) -> Result<Option<Record>, Problem> {
+pub(super) fn record(
+    api: &mut Api,
+    stream: &str,
+    seq: u64,
+    progress: Progress,
+) -> Result<Option<Record>, Problem> {
     let Some(message) = api.whole_message(stream, seq)? else { return Ok(None) };
     let decoded = |text: &str| {
-        BASE64.decode(text).map_err(|error| Problem::other(format!("the server sent message {seq} in invalid base64: {error}")))
+        BASE64.decode(text).map_err(|error| {
+            Problem::other(format!("the server sent message {seq} in invalid base64: {error}"))
+        })
     };
     // The first line has the version of the protocol.
     let headers = (String::from_utf8_lossy(&decoded(&message.hdrs)?).lines().skip(1))

@@ -1,6 +1,8 @@
 //! Skips one message. A reset would forget the acknowledgements above the floor, so an open message is terminated instead.
 
-use milepost_positions::{Effect, Measure, Plan, Position, Problem, Progress, Reader, Skip, SkipMethod, Step, Target, Undo, Unit};
+use milepost_positions::{
+    Effect, Measure, Plan, Position, Problem, Progress, Reader, Skip, SkipMethod, Step, Target, Undo, Unit,
+};
 
 use super::answers::{Consumer, Retention};
 use super::api::Api;
@@ -26,7 +28,9 @@ pub(super) fn plan(api: &mut Api, reader: &Reader, offset: Option<&str>) -> Resu
     let is_own = api.message(stream, seq, &filters)?.is_some_and(|message| message.seq == seq);
     let progress = if seq == first { Progress::Next } else { Progress::Delivered };
     let Some(record) = peek::record(api, stream, seq, progress)?.filter(|_| is_own) else {
-        return Err(Problem::other(format!("{stream} has no message {seq} for this consumer; `milepost group peek` shows those that it has")));
+        return Err(Problem::other(format!(
+            "{stream} has no message {seq} for this consumer; `milepost group peek` shows those that it has"
+        )));
     };
     let plan = if method == SkipMethod::Move {
         moves::plan(api, reader, &Target::Place(seq.saturating_add(1).to_string()))?
@@ -72,9 +76,17 @@ fn termination(undo: &Move<'_>, seq: u64, method: SkipMethod) -> Plan {
     let Move { stream, log, facts, from, .. } = *undo;
     let one = Measure::exact(1, Unit::Messages);
     let (to, skipped, note) = if method == SkipMethod::CloseFirst {
-        (seq.saturating_add(1), one, "the position then goes on to the next open message; a client that already has the skipped one can still process it")
+        (
+            seq.saturating_add(1),
+            one,
+            "the position then goes on to the next open message; a client that already has the skipped one can still process it",
+        )
     } else {
-        (from, Measure::at_most(1, Unit::Messages), "the server does not tell whether this message is still open; the position stays before the first open one")
+        (
+            from,
+            Measure::at_most(1, Unit::Messages),
+            "the server does not tell whether this message is still open; the position stays before the first open one",
+        )
     };
     let step = Step {
         effect: Effect::Skips(Some(skipped)),
@@ -85,7 +97,9 @@ fn termination(undo: &Move<'_>, seq: u64, method: SkipMethod) -> Plan {
     plan.notes.push(note.to_owned());
     let done = undo.done_from(from);
     if done.amount > 0 {
-        plan.limit_undo(format!("it also brings back {done} that the consumer has acknowledged above its floor"));
+        plan.limit_undo(format!(
+            "it also brings back {done} that the consumer has acknowledged above its floor"
+        ));
     }
     if let Some(why) = undo.obstacle() {
         plan.limit_undo(format!("it needs --recreate, because {why}"));
@@ -93,7 +107,9 @@ fn termination(undo: &Move<'_>, seq: u64, method: SkipMethod) -> Plan {
     match log.retention {
         Retention::Limits => {}
         Retention::Interest => plan.keeper = Some(keepers::cost(log, keepers::start(facts, log, from, to))),
-        Retention::Workqueue => plan.undo = Undo::Impossible("a work queue deletes the message, and allows no keeper".to_owned()),
+        Retention::Workqueue => {
+            plan.undo = Undo::Impossible("a work queue deletes the message, and allows no keeper".to_owned())
+        }
     }
     plan
 }
@@ -102,7 +118,9 @@ pub(super) fn apply(api: &mut Api, reader: &Reader, skip: &Skip) -> Result<(), P
     let ((stream, name), seq) = (moves::names(&reader.address), sequence(&skip.offset)?);
     api.terminate(stream, name, seq)?;
     match skip.method {
-        SkipMethod::CloseLater { open } if api.consumer::<Consumer>(stream, name)?.num_ack_pending == open => {
+        SkipMethod::CloseLater { open }
+            if api.consumer::<Consumer>(stream, name)?.num_ack_pending == open =>
+        {
             Err(Problem::other(format!("message {seq} was not open: {open} messages are, as before")))
         }
         _ => Ok(()),

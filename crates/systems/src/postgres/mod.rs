@@ -11,7 +11,9 @@ mod slots;
 #[cfg(test)]
 pub(crate) mod tests;
 
-use milepost_positions::{Adapter, Address, Cause, Effort, Excerpt, Listing, Plan, Problem, Reader, Target, Window};
+use milepost_positions::{
+    Adapter, Address, Cause, Effort, Excerpt, Listing, Plan, Problem, Reader, Target, Window,
+};
 
 pub(crate) use lsn::Lsn;
 use options::Options;

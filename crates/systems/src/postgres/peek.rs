@@ -20,7 +20,9 @@ pub(super) fn peek(database: &mut Database, reader: &Reader, window: Window) -> 
     }
     // For the server, 0 is no limit.
     if window.after == 0 {
-        return Err(Problem::invalid("--after 0 leaves nothing, because a slot cannot decode what is before its position; use 1 or more"));
+        return Err(Problem::invalid(
+            "--after 0 leaves nothing, because a slot cannot decode what is before its position; use 1 or more",
+        ));
     }
     let changes = database
         .peek(reader.address.name(), window.after)

@@ -18,7 +18,8 @@ const NULL_VALUE: u64 = 9;
 /// Clients put 1,000 messages into a batch by default. A larger one than this stays whole.
 const BATCH_MESSAGES_MAX: u64 = 100_000;
 /// The headers without which a payload cannot be decoded.
-const DECODING: [&str; 4] = ["x-pulsar-base64-schema", "x-pulsar-base64-encryption", "x-pulsar-encryption", "x-pulsar-chunk-id"];
+const DECODING: [&str; 4] =
+    ["x-pulsar-base64-schema", "x-pulsar-base64-encryption", "x-pulsar-encryption", "x-pulsar-chunk-id"];
 
 pub(super) struct Entry(pub(super) Response);
 
@@ -41,7 +42,12 @@ impl Entry {
     pub(super) fn records(&self, lane: &str, at: Boundary, progress: Progress) -> Vec<Record> {
         let header = |name| self.0.header(name);
         let headers = |prefixes: &[&str]| -> Vec<_> {
-            self.0.headers.iter().filter(|(name, _)| prefixes.iter().any(|prefix| name.starts_with(prefix))).cloned().collect()
+            self.0
+                .headers
+                .iter()
+                .filter(|(name, _)| prefixes.iter().any(|prefix| name.starts_with(prefix)))
+                .cloned()
+                .collect()
         };
         let time = header("x-pulsar-publish-time").and_then(|time| time.parse::<jiff::Timestamp>().ok());
         let mut record = Record {
@@ -78,7 +84,9 @@ fn split(mut rest: &[u8], count: u64, empty: &Record) -> Option<Vec<Record>> {
         let (mut record, mut size, mut is_null) = (empty.clone(), None, false);
         while !metadata.is_empty() {
             match field(&mut metadata)? {
-                (PROPERTY, Value::Bytes(mut pair)) => record.headers.push((field(&mut pair)?.1.text()?, field(&mut pair)?.1.text()?)),
+                (PROPERTY, Value::Bytes(mut pair)) => {
+                    record.headers.push((field(&mut pair)?.1.text()?, field(&mut pair)?.1.text()?))
+                }
                 (KEY, key) => record.key = Some(key.text()?),
                 (PAYLOAD_SIZE, Value::Number(bytes)) => size = Some(bytes),
                 (NULL_VALUE, Value::Number(flag)) => is_null = flag != 0,
@@ -131,7 +139,11 @@ mod tests {
 
     fn records(body: &[u8]) -> Vec<Record> {
         let headers = vec![("x-pulsar-num-batch-message".to_owned(), "2".to_owned())];
-        Entry(Response { status: 200, headers, body: body.to_vec() }).records("t", Boundary { ledger: 3, next: 1 }, Progress::Next)
+        Entry(Response { status: 200, headers, body: body.to_vec() }).records(
+            "t",
+            Boundary { ledger: 3, next: 1 },
+            Progress::Next,
+        )
     }
 
     #[test]

@@ -143,7 +143,10 @@ impl Ledgers {
 
     /// The first index from this one on that is in none of these ranges, which are in order.
     pub(super) fn first_open(&self, ranges: &[String], from: u64) -> u64 {
-        let ranges = ranges.iter().filter_map(|range| ends(range)).map(|(first, last)| self.index(first)..self.index(last));
+        let ranges = ranges
+            .iter()
+            .filter_map(|range| ends(range))
+            .map(|(first, last)| self.index(first)..self.index(last));
         ranges.fold(from, |index, range| if range.contains(&index) { range.end } else { index })
     }
 

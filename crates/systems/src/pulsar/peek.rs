@@ -44,7 +44,12 @@ impl<'a> Backlog<'a> {
     }
 }
 
-pub(super) fn peek(admin: &Admin, reader: &Reader, topic: &Topic, window: Window) -> Result<Excerpt, Problem> {
+pub(super) fn peek(
+    admin: &Admin,
+    reader: &Reader,
+    topic: &Topic,
+    window: Window,
+) -> Result<Excerpt, Problem> {
     let mut excerpt = Excerpt::default();
     for backlog in Backlog::all(reader, topic)? {
         let (name, first) = (&backlog.lane.name, backlog.first);

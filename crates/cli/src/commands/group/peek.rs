@@ -61,10 +61,16 @@ pub(crate) struct Peek {
 
 pub(super) fn run(peek: &Peek) -> Result<(), Failure> {
     let session = peek.cluster.session()?;
-    let [before, after] = [peek.before, peek.after].map(|count| u32::try_from(count).expect("the flags have a range"));
+    let [before, after] =
+        [peek.before, peek.after].map(|count| u32::try_from(count).expect("the flags have a range"));
     let lanes = Lanes { names: &[], topics: &peek.topics };
     if let Some(document) = peek_reader::peek(&session, &peek.group, lanes, Window { before, after })? {
-        return peek.report.show(&document, MESSAGES, &document.records, IfEmpty::Say("no records at this position"));
+        return peek.report.show(
+            &document,
+            MESSAGES,
+            &document.records,
+            IfEmpty::Say("no records at this position"),
+        );
     }
     peek.report.check_columns(RecordRow::COLUMNS)?;
     let query = Query {

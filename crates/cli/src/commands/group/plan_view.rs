@@ -262,6 +262,9 @@ pub(super) fn show_outcome(report: &ReportFlags, outcome: &Outcome) -> Result<()
     match &outcome.document {
         Document::Offsets(change) if report.is_for_people() => output::print(&results(change)),
         Document::Moves(moves) if report.is_for_people() && outcome.state == State::Done => {
+            if let Some(record) = moves.readers.iter().find_map(|one| one.records.first()) {
+                return output::print(&format!("skipped {} in {}\n", record.offset, visible(&record.lane)));
+            }
             let lanes = counted(moves.steps().filter(|step| step.result.is_some()).count(), "lane");
             let is_open = moves.readers.iter().any(|one| one.may_be_overwritten);
             output::print(&format!(

@@ -8,6 +8,7 @@ mod import;
 mod reset;
 mod restore;
 mod skip;
+mod skip_message;
 mod undo;
 mod undo_share;
 

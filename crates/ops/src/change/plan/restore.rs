@@ -87,8 +87,12 @@ pub(super) fn of_groups(
     let snapshot = snapshots::as_groups(&mut cluster, snapshot)?;
     let groups = chosen(&snapshot, names, options)?;
     let (whole, mut ids) = (snapshot.whole_groups(), snapshot.topic_ids());
-    let kinds: BTreeMap<&str, bool> =
-        snapshot.rows.iter().filter(|row| row.kind.is_some()).map(|row| (row.group.as_str(), row.is_share())).collect();
+    let kinds: BTreeMap<&str, bool> = snapshot
+        .rows
+        .iter()
+        .filter(|row| row.kind.is_some())
+        .map(|row| (row.group.as_str(), row.is_share()))
+        .collect();
     let mut plans = Vec::new();
     for (group, mut partitions) in groups {
         let now = gather::group(&mut cluster, group)?;

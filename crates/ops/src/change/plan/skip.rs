@@ -10,6 +10,7 @@ use milepost_kafka_admin::time::write_time;
 use milepost_kafka_admin::{LogFacts, TopicFilter, counted, gather, shown_name};
 use milepost_model::Offset;
 
+use crate::addresses::is_kafka;
 use crate::change::groups::GroupChange;
 use crate::change::passed::{Passed, excerpt};
 use crate::change::prepared::Prepared;
@@ -17,7 +18,7 @@ use crate::change::request::Options;
 use crate::documents;
 use crate::error::Error;
 use crate::log::Kind;
-use crate::pipeline::resolve_group;
+use crate::pipeline::{Pipeline, resolve_group};
 use crate::session::Session;
 
 const WAIT: Duration = Duration::from_millis(500);
@@ -34,7 +35,10 @@ pub(super) fn plan(
             "--yes needs --offset; --dry-run shows the record at the position".to_owned(),
         ));
     }
-    of_group(session, name, offset, options)
+    match Pipeline::of(session, &[name.to_owned()])?.filter(|one| !is_kafka(&one.addresses[0])) {
+        Some(pipeline) => super::skip_message::plan(&pipeline, offset, options),
+        None => of_group(session, name, offset, options),
+    }
 }
 
 fn of_group(
@@ -63,7 +67,9 @@ fn of_group(
         (Some(old), _) => old.max(log.start.offset),
         (None, Some(_)) => log.start.offset,
         (None, None) => {
-            return Err(failed("the group has no committed offset; name the record with --offset".to_owned()));
+            return Err(failed(
+                "the group has no committed offset; name the record with --offset".to_owned(),
+            ));
         }
     };
     let (mut passed, mut found) = (Passed::default(), None);

@@ -39,11 +39,14 @@ pub(super) fn plan(
         .filter(|(_, subject)| subject.name == *name && !subject.lanes.is_empty())
         .collect();
     let mut unfinished = Vec::new();
-    while let Some((undo, _)) = changes.pop_if(|(one, subject)| one.kind == Kind::Undo && subject.state != State::Done) {
+    while let Some((undo, _)) =
+        changes.pop_if(|(one, subject)| one.kind == Kind::Undo && subject.state != State::Done)
+    {
         unfinished.push(undo.clone());
     }
     let found = with_snapshot(session, name, changes.pop().map(|(operation, _)| operation));
-    let was_share = |snapshot: &Snapshot| snapshot.rows.iter().any(|row| row.group == *name && row.is_share());
+    let was_share =
+        |snapshot: &Snapshot| snapshot.rows.iter().any(|row| row.group == *name && row.is_share());
     if !group.is_share() && !found.as_ref().is_ok_and(|(_, snapshot)| was_share(snapshot)) {
         return Ok(None);
     }
@@ -61,16 +64,25 @@ pub(super) fn plan(
                 last.id
             )));
         }
-        session.note(&format!("{shown}: this may skip records that the {} has brought back", last.kind.name()));
+        session
+            .note(&format!("{shown}: this may skip records that the {} has brought back", last.kind.name()));
     }
     let mut prepared = Prepared::new(session, options, Kind::Undo, change);
     (prepared.undoes, prepared.finishes) = (Some(last.id.clone()), unfinished);
     Ok(Some(prepared))
 }
 
-fn with_snapshot<'a>(session: &Session, group: &str, last: Option<&'a Operation>) -> Result<(&'a Operation, Snapshot), Error> {
-    let failed = |why: &str| Error::Failed(format!("{}: {why}; use `milepost group reset` with a time", shown_name(group)));
-    let last = last.ok_or_else(|| failed("a share group has no history, and milepost has logged no change of it here"))?;
+fn with_snapshot<'a>(
+    session: &Session,
+    group: &str,
+    last: Option<&'a Operation>,
+) -> Result<(&'a Operation, Snapshot), Error> {
+    let failed = |why: &str| {
+        Error::Failed(format!("{}: {why}; use `milepost group reset` with a time", shown_name(group)))
+    };
+    let last = last.ok_or_else(|| {
+        failed("a share group has no history, and milepost has logged no change of it here")
+    })?;
     let name = last.snapshot.as_ref().ok_or_else(|| failed("its last change has saved no snapshot"))?;
     Ok((last, session.store()?.load(name)?))
 }
@@ -81,7 +93,8 @@ fn skips_again(plan: &OffsetPlan, last: &Operation, before_last: Option<&Subject
     if last.is_undo() || last.kind == Kind::Restore {
         return forward.next().is_some() || !plan.forgets.is_empty();
     }
-    let earlier: Vec<_> = before_last.iter().flat_map(|subject| &subject.lanes).filter_map(events::offsets).collect();
+    let earlier: Vec<_> =
+        before_last.iter().flat_map(|subject| &subject.lanes).filter_map(events::offsets).collect();
     forward.any(|one| {
         let now = one.old.as_ref().map(|old| old.offset);
         earlier.iter().any(|(place, [from, to])| partition(place) == one.partition && from < to && now < *to)

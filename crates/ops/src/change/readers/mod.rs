@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use milepost_kafka_admin::outside::Outside;
 use milepost_kafka_admin::plan::OffsetPlan;
 use milepost_kafka_admin::snapshot::{Header, Snapshot};
-use milepost_positions::{Activity, Cause, Plan, Problem, Saved, Step, Undo, keeper};
+use milepost_positions::{Activity, Cause, Plan, Problem, Record, Saved, Step, Undo, keeper};
 
 use super::request::Live;
 use crate::Error;
@@ -37,6 +37,11 @@ pub(super) struct ReaderChange {
 impl ReaderChange {
     pub(super) fn steps(&self) -> impl Iterator<Item = &Step> {
         self.moves.iter().flat_map(|one| &one.plan.steps)
+    }
+
+    /// The records that a skip passes.
+    pub(super) fn skipped(&self) -> impl Iterator<Item = &Record> {
+        self.moves.iter().flat_map(|one| &one.plan.skip).flat_map(|skip| &skip.records)
     }
 
     /// The change of a Kafka cluster that has the plan of this move, and that plan.
@@ -79,7 +84,11 @@ impl Steps for ReaderChange {
             shown
         };
         let commands = [&report.snapshot, &report.undo, &report.finish].map(Option::clone);
-        Document::Moves(Moves::new(self.moves.iter().map(of_one).collect(), commands))
+        Document::Moves(Moves::new(
+            self.moves.iter().map(of_one).collect(),
+            commands,
+            report.records.as_deref(),
+        ))
     }
 
     fn subjects(&self) -> Vec<Subject> {

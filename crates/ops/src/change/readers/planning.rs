@@ -49,7 +49,9 @@ impl ReaderChange {
             let planned = if is_kafka(&address) {
                 change.plan_group(&address, target, choice)
             } else {
-                change.plan_reader(&address, target, choice, |adapter, reader, target| adapter.plan(reader, target))
+                change.plan_reader(&address, target, choice, |adapter, reader, target| {
+                    adapter.plan(reader, target)
+                })
             };
             match planned? {
                 _ if session.stop.is_set() => return Err(Error::Stopped),
@@ -74,12 +76,18 @@ impl ReaderChange {
     }
 
     /// Plans the skip of one message of the pipeline's reader.
-    pub(in crate::change) fn plan_skip(pipeline: &Pipeline, options: &Options, offset: Option<String>) -> Result<Self, Error> {
+    pub(in crate::change) fn plan_skip(
+        pipeline: &Pipeline,
+        options: &Options,
+        offset: Option<String>,
+    ) -> Result<Self, Error> {
         let address = &pipeline.addresses[0];
         check_movable(address)?;
         let mut change = Self::plan(pipeline, options, Vec::new(), Choice::Named)?;
         let mut one = change
-            .plan_reader(address, Target::Shift(1), Choice::Named, move |adapter, reader, _| adapter.plan_skip(reader, offset.as_deref()))?
+            .plan_reader(address, Target::Shift(1), Choice::Named, move |adapter, reader, _| {
+                adapter.plan_skip(reader, offset.as_deref())
+            })?
             .map_err(|problem| problem.about(address))?;
         // The keeper and the undo must leave the other lanes alone.
         one.is_partial |= one.reader.lanes.len() > 1;

@@ -1,11 +1,13 @@
 //! The plan of a move by address, and its result.
 
+use std::path::Path;
+
 use milepost_positions::{self as model, Address, Plan, Target, Undo};
 use serde::Serialize;
 
 use super::records::Record;
 use super::{Measure, Position};
-use crate::documents::VERSION;
+use crate::documents::{Optional, VERSION};
 
 /// The plan of a move, and after the move its result.
 #[derive(Debug, Serialize)]
@@ -21,6 +23,9 @@ pub struct Moves {
     pub undo: Option<String>,
     /// The command that finishes an incomplete move; otherwise null.
     pub finish: Option<String>,
+    /// The file with the messages that `group skip` has passed; only if it has saved them.
+    #[serde(skip_serializing_if = "Optional::is_absent")]
+    records_file: Optional<String>,
 }
 
 /// The move of a reader.
@@ -186,8 +191,19 @@ pub struct ReleasedKeeper {
 }
 
 impl Moves {
-    pub(crate) fn new(readers: Vec<Move>, [snapshot, undo, finish]: [Option<String>; 3]) -> Self {
-        Self { version: VERSION, readers, snapshot, undo, finish }
+    pub(crate) fn new(
+        readers: Vec<Move>,
+        [snapshot, undo, finish]: [Option<String>; 3],
+        records: Option<&Path>,
+    ) -> Self {
+        Self {
+            version: VERSION,
+            readers,
+            snapshot,
+            undo,
+            finish,
+            records_file: Optional(records.map(|file| file.display().to_string())),
+        }
     }
 
     /// Those of all readers.
