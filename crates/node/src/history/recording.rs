@@ -171,15 +171,15 @@ impl Recording {
         let Some(reading) = &mut self.reading else { return Ok(true) };
         while let Some(end) = reading.ends.get(reading.source.unsigned_abs() as usize) {
             let id = self.sources.get(reading.source);
-            if self.recorder.next_offset(id.partition) >= *end {
-                logs.keep_uncleaned(id, Some(self.recorder.next_offset(id.partition)));
-                reading.source += 1;
-            } else if self.recorder.is_full() || !budget.take() {
-                return Ok(false);
-            } else {
-                read(logs, (id, *end), &mut self.recorder, witness, budget)?;
-                logs.keep_uncleaned(id, Some(self.recorder.next_offset(id.partition)));
+            let mut next = self.recorder.next_offset(id.partition);
+            if next < *end {
+                if self.recorder.is_full() || !budget.take() {
+                    return Ok(false);
+                }
+                next = read(logs, (id, next, *end), &mut self.recorder, witness, budget)?;
             }
+            logs.keep_uncleaned(id, Some(next));
+            reading.source += i32::from(next >= *end);
         }
         self.has_records |= reading.ends.iter().any(|end| *end > Offset::ZERO);
         self.recorder.caught_up(reading.sweep.began.wall);
@@ -210,15 +210,15 @@ impl Recording {
     }
 }
 
-/// Passes the next batches of a partition to the recorder. What cannot be read up to `end` becomes a gap.
+/// Passes the next batches of a partition to the recorder, and returns its next offset. What cannot be read up to `end` becomes a gap.
 fn read(
     logs: &mut LogSet,
-    (id, end): (TopicPartition, Offset),
+    (id, before, end): (TopicPartition, Offset, Offset),
     recorder: &mut Recorder,
     witness: &mut Witness<'_>,
     budget: &mut Budget<'_>,
-) -> Result<(), Unread> {
-    let (source, before) = (id.partition, recorder.next_offset(id.partition));
+) -> Result<Offset, Unread> {
+    let source = id.partition;
     let from = logs.log(id).map_or(before, |log| log.log_start_offset().max(before));
     let bytes = match logs.read(
         id,
@@ -246,11 +246,13 @@ fn read(
         (rest, records) = (after, records + batch.record_count().unsigned_abs() as usize);
     }
     budget.spend(records / RECORDS_PER_ENTRY);
-    if recorder.next_offset(source) == before {
+    let mut next = recorder.next_offset(source);
+    if next == before {
         recorder.skip_to(source, end, witness.now.wall);
+        next = recorder.next_offset(source);
     }
-    witness.causes.forget_before(source, recorder.next_offset(source));
-    Ok(())
+    witness.causes.forget_before(source, next);
+    Ok(next)
 }
 
 /// Continues to note the ends of the logs in which groups have offsets. Returns whether the budget allowed all of them.
