@@ -108,7 +108,7 @@ fn termination(undo: &Move<'_>, seq: u64, method: SkipMethod) -> Plan {
         Retention::Limits => {}
         Retention::Interest => plan.keeper = Some(keepers::cost(log, keepers::start(facts, log, from, to))),
         Retention::Workqueue => {
-            plan.undo = Undo::Impossible("a work queue deletes the message, and allows no keeper".to_owned())
+            plan.undo = Undo::Impossible("a work queue deletes the message, and allows no keeper".to_owned());
         }
     }
     plan

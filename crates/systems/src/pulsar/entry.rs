@@ -85,7 +85,7 @@ fn split(mut rest: &[u8], count: u64, empty: &Record) -> Option<Vec<Record>> {
         while !metadata.is_empty() {
             match field(&mut metadata)? {
                 (PROPERTY, Value::Bytes(mut pair)) => {
-                    record.headers.push((field(&mut pair)?.1.text()?, field(&mut pair)?.1.text()?))
+                    record.headers.push((field(&mut pair)?.1.text()?, field(&mut pair)?.1.text()?));
                 }
                 (KEY, key) => record.key = Some(key.text()?),
                 (PAYLOAD_SIZE, Value::Number(bytes)) => size = Some(bytes),
