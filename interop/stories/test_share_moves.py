@@ -99,7 +99,7 @@ def an_undo_brings_the_skipped_records_back(queue):
     queue.write(5)
     queue.write(2, partition=1)
     assert "has logged no change" in queue.run("undo").err
-    before = queue.starts()
+    assert (before := queue.starts()) == [4, None]
     ran = queue.run("reset", "latest", "--all-topics")
     assert ran.code == 0 and said("finished", ran.err) == UpTo(5), ran
     queue.read(last := queue.write(1))
