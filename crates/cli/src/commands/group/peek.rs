@@ -40,7 +40,7 @@ PLACE is `delivered` if the server does not tell whether a message is acknowledg
 #[derive(Debug, Args)]
 #[command(after_long_help = HELP)]
 pub(crate) struct Peek {
-    /// Name of the group, or the address of a reader in NATS, Pulsar or PostgreSQL
+    /// Group, or an address in NATS, Pulsar or PostgreSQL
     group: String,
     /// Only this topic, or partitions of it: orders:0,1
     ///
