@@ -14,6 +14,6 @@ pub mod settings;
 pub mod share;
 
 pub use offsets::{
-    Clamped, Deletion, Doubt, EpochSource, LeftOut, Move, OffsetPlan, Presence, Shift, Span, SpanEnd,
-    Unchanged,
+    Clamped, Deletion, Doubt, EpochSource, LeftOut, Move, OffsetPlan, Presence, Progress, Shift, Span,
+    SpanEnd, Unchanged,
 };

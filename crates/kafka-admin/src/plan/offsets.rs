@@ -7,7 +7,6 @@ use milepost_client::groups::{Committed, GroupDescription};
 use milepost_client::stamps::Stamp;
 use milepost_model::{LeaderEpoch, Offset, Timestamp};
 
-use super::share::Progress;
 use crate::commit_metadata::{self, Elsewhere};
 use crate::facts::LogFacts;
 use crate::outside::Outside;
@@ -135,6 +134,33 @@ impl Move {
     #[must_use]
     pub fn changes(&self) -> bool {
         self.old.as_ref() != Some(&self.new)
+    }
+}
+
+/// The records from a share group's start offset on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Progress {
+    /// The most that are acknowledged, rejected or given up.
+    pub finished_max: i64,
+    /// The most that are not.
+    pub open_max: i64,
+}
+
+impl Progress {
+    /// The most finished records that come again after a move.
+    fn forgotten(self, one: &Move) -> i64 {
+        let Some((old, log)) = one.old.as_ref().zip(one.log) else { return self.finished_max };
+        let from = old.offset.max(one.new.offset).max(log.start.offset);
+        self.finished_max.min(log.end.offset.0.saturating_sub(from.0)).max(0)
+    }
+
+    /// The most records that a move replays, and skips.
+    fn records(self, one: &Move) -> (i64, i64) {
+        match one.shift() {
+            Shift::Replays(count) => (count.saturating_add(self.forgotten(one)), 0),
+            Shift::Skips(count) => (self.forgotten(one), count.min(self.open_max)),
+            Shift::Stays | Shift::First => (self.forgotten(one), 0),
+        }
     }
 }
 

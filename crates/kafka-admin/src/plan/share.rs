@@ -5,36 +5,9 @@
 use milepost_client::groups::{Committed, ShareOffsets};
 use milepost_model::Offset;
 
-use super::offsets::{EpochSource, Move, OffsetPlan, Shift};
+use super::offsets::{EpochSource, OffsetPlan, Progress};
 use crate::facts::{GroupFacts, PartitionFacts};
 use crate::words::{counted, shown_name};
-
-/// The records from the start offset of a partition on.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Progress {
-    /// The most that are acknowledged, rejected or given up.
-    pub finished_max: i64,
-    /// The most that are not.
-    pub open_max: i64,
-}
-
-impl Progress {
-    /// The most finished records that come again after a move.
-    fn forgotten(self, one: &Move) -> i64 {
-        let Some((old, log)) = one.old.as_ref().zip(one.log) else { return self.finished_max };
-        let from = old.offset.max(one.new.offset).max(log.start.offset);
-        self.finished_max.min(log.end.offset.0.saturating_sub(from.0)).max(0)
-    }
-
-    /// The most records that a move replays, and skips.
-    pub(super) fn records(self, one: &Move) -> (i64, i64) {
-        match one.shift() {
-            Shift::Replays(count) => (count.saturating_add(self.forgotten(one)), 0),
-            Shift::Skips(count) => (self.forgotten(one), count.min(self.open_max)),
-            Shift::Stays | Shift::First => (self.forgotten(one), 0),
-        }
-    }
-}
 
 /// A start offset in the form of a committed one.
 #[must_use]
