@@ -1,7 +1,9 @@
 //! The guest of a classic group. The first member of an empty group becomes its leader, and this one assigns nothing to anybody.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use milepost_records::consumer_protocol::encode_subscription;
 use milepost_wire::messages::heartbeat::{HeartbeatRequest, HeartbeatResponse};
 use milepost_wire::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse};
 use milepost_wire::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse};
@@ -43,12 +45,13 @@ pub(super) fn join_request<'a>(
 pub(super) struct Leader<'a> {
     group: &'a str,
     assignor: &'a str,
+    topics: &'a BTreeSet<String>,
     membership: Membership,
 }
 
 impl<'a> Leader<'a> {
-    pub(super) fn new(group: &'a str, assignor: &'a str) -> Self {
-        Self { group, assignor, membership: Membership::default() }
+    pub(super) fn new(group: &'a str, assignor: &'a str, topics: &'a BTreeSet<String>) -> Self {
+        Self { group, assignor, topics, membership: Membership::default() }
     }
 
     /// Joins until a generation has its assignment.
@@ -58,8 +61,11 @@ impl<'a> Leader<'a> {
         mut removed: &[MemberDescription],
         deadline: Deadline,
     ) -> Result<Option<Membership>, ClientError> {
+        let subscription = encode_subscription(self.topics.iter().map(String::as_str))
+            .map_err(|error| ClientError::Guest(error.to_string()))?;
         loop {
-            let request = join_request(self.group, &self.membership.member_id, self.assignor);
+            let mut request = join_request(self.group, &self.membership.member_id, self.assignor);
+            request.protocols[0].metadata = &subscription;
             let removal = (self.group, std::mem::take(&mut removed));
             let joined: JoinGroupResponse<'_> =
                 call_after(connection, removal, &request, JOIN_VERSION, deadline)?.decode()?;

@@ -40,8 +40,8 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(10);
 pub enum Protocol {
     /// As the leader of a classic group with this assignor.
     Classic(String),
-    /// As the owner of all partitions of these topics (KIP-848).
-    Consumer(BTreeSet<String>),
+    /// As the owner of all partitions (KIP-848).
+    Consumer,
 }
 
 /// What a commit of the guest needs.
@@ -75,11 +75,16 @@ pub struct Guest {
 }
 
 impl Guest {
-    /// Begins to remove the members of a group and to join it.
+    /// Begins to remove the members of a group and to join it. It subscribes to these topics, so that their offsets do not expire.
     ///
     /// # Errors
     /// If no second connection to the cluster can be opened. Nobody was removed then.
-    pub fn start(cluster: &Cluster, group: &str, protocol: Protocol) -> Result<Self, ClientError> {
+    pub fn start(
+        cluster: &Cluster,
+        group: &str,
+        protocol: Protocol,
+        topics: BTreeSet<String>,
+    ) -> Result<Self, ClientError> {
         let random =
             getrandom::u32().map_err(|error| ClientError::Guest(format!("no random number: {error}")))?;
         let (stop, state) = (Stop::default(), Arc::new(State::default()));
@@ -93,10 +98,10 @@ impl Guest {
         let thread = std::thread::spawn(move || {
             let Err(error) = match &protocol {
                 Protocol::Classic(assignor) => {
-                    stay(&mut cluster, &group, &mut classic::Leader::new(&group, assignor), &shared)
+                    stay(&mut cluster, &group, &mut classic::Leader::new(&group, assignor, &topics), &shared)
                 }
-                Protocol::Consumer(topics) => {
-                    stay(&mut cluster, &group, &mut consumer::Owner::new(&group, topics), &shared)
+                Protocol::Consumer => {
+                    stay(&mut cluster, &group, &mut consumer::Owner::new(&group, &topics), &shared)
                 }
             };
             *lock(&shared) = Some(Err(error));

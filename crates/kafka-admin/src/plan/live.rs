@@ -23,7 +23,8 @@ pub fn rebase(
             return Err(one.partition.clone());
         }
         let target = one.new.offset;
-        let is_forward = old.is_some_and(|old| old < target)
+        let is_forward = plan.is_forward_only
+            || old.is_some_and(|old| old < target)
             || one.log.is_some_and(|log| log.end.offset == target && old <= Some(target));
         if offset != old {
             one.span = Span::default();
@@ -55,7 +56,8 @@ pub enum Verdict {
 pub struct Watch {
     old: Option<Offset>,
     target: Offset,
-    has_moved_on: bool,
+    /// The committed offset at the last look.
+    last: Option<Offset>,
     /// The verdict so far.
     pub verdict: Verdict,
 }
@@ -75,17 +77,17 @@ impl Watch {
     /// Begins after a move between these offsets.
     #[must_use]
     pub const fn new(old: Option<Offset>, target: Offset) -> Self {
-        Self { old, target, has_moved_on: false, verdict: Verdict::Unassigned }
+        Self { old, target, last: Some(target), verdict: Verdict::Unassigned }
     }
 
     /// Takes the committed offset of one look.
     pub fn see(&mut self, committed: Option<Offset>, readers: Readers) {
+        let last = std::mem::replace(&mut self.last, committed);
         let has_moved = committed != Some(self.target);
-        let has_returned = self.old > Some(self.target) && committed >= self.old && !self.has_moved_on;
-        self.has_moved_on |= has_moved;
+        let has_returned = self.old > Some(self.target) && committed >= self.old && last == Some(self.target);
         self.verdict = match (self.verdict, committed) {
             (Verdict::Overwritten(_), _) => return,
-            _ if committed < Some(self.target) || (has_moved && readers == Readers::Paused) => {
+            _ if committed < last || (has_moved && readers == Readers::Paused) => {
                 Verdict::Overwritten(committed)
             }
             (_, Some(offset)) if has_returned => Verdict::Returned(offset),
@@ -144,6 +146,7 @@ mod tests {
         assert_eq!(verdict(10, 20, &[(20, Assigned)]), Verdict::Held);
         assert_eq!(verdict(10, 20, &[(20, Assigned), (12, Assigned), (30, Assigned)]), overwritten(12));
         assert_eq!(verdict(20, 10, &[(21, Paused)]), overwritten(21));
+        assert_eq!(verdict(20, 10, &[(12, Assigned), (20, Assigned), (14, Assigned)]), overwritten(14));
         assert_eq!(verdict(20, 10, &[(15, Unknown), (25, Assigned)]), Verdict::Held);
         assert_eq!(
             verdict(20, 10, &[(10, Assigned), (20, Assigned), (25, Assigned)]),

@@ -187,6 +187,8 @@ pub struct OffsetPlan {
     pub doubts: BTreeMap<TopicPartition, Doubt>,
     /// Whether a consumer without membership still commits. Its next commit overwrites the change.
     pub outside: Outside,
+    /// Whether a partition stays if its group commits a later offset before the write.
+    pub is_forward_only: bool,
     /// For a move of a running group: the partitions in which it was seen to hold.
     pub held: Option<BTreeSet<TopicPartition>>,
 }
@@ -223,6 +225,7 @@ impl OffsetPlan {
             left_out: Vec::new(),
             doubts: BTreeMap::new(),
             outside: Outside::NotSeen,
+            is_forward_only: false,
             held: None,
         }
     }

@@ -100,6 +100,15 @@ impl Store {
         }
     }
 
+    /// Checks that the folder takes new files.
+    ///
+    /// # Errors
+    /// If it does not.
+    pub fn check_writable(&self) -> Result<(), StoreError> {
+        let made = fs::create_dir_all(&self.folder).and_then(|()| tempfile::tempfile_in(&self.folder));
+        made.map(drop).map_err(|source| StoreError::Io { path: self.folder.clone(), source })
+    }
+
     /// Writes a file into the folder, durably. At any moment it is absent, the old one or the new one.
     ///
     /// # Errors

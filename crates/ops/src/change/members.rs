@@ -58,7 +58,7 @@ impl MembersChange {
             )));
         }
         let mut change = Self::new(session, name, Some(duration))?;
-        change.running()?.announce(session);
+        change.running()?.announce(session, &BTreeSet::new());
         Ok(change)
     }
 
@@ -110,7 +110,7 @@ impl MembersChange {
         });
         drop(pause);
         self.cluster.finish_within(FINISH_TIMEOUT);
-        running.warn_of_arrivals(&self.session, &mut self.cluster);
+        running.warn_of_arrivals(&self.session, Some(&mut self.cluster));
         result
     }
 

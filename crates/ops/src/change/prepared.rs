@@ -135,6 +135,10 @@ impl Prepared {
         report: &mut Report,
         notify: &mut dyn FnMut(Notice),
     ) -> Result<State, Error> {
+        // The check that follows interrupts the consumers.
+        if self.options.live.is_some() && !self.options.no_snapshot {
+            self.session.store()?.check_writable().map_err(unsaved)?;
+        }
         self.steps.recheck(self.options.is_unattended)?;
         if self.subjects().is_empty() {
             const PASSED: &str = "nothing was changed: the group has passed the target by itself";
@@ -223,8 +227,7 @@ impl Prepared {
     /// Logs the operation first, so that no snapshot of a change that never began looks like one of an earlier version.
     fn save(&self, operation: &mut Operation, capture: Capture, report: &mut Report) -> Result<(), Error> {
         let Capture { snapshot, targets, restore_flags, can_be_undone } = capture;
-        let unsaved =
-            |error| Error::Failed(format!("cannot save a snapshot, so nothing was changed: {error}"));
+
         let store = self.session.store()?;
         log::save(&store, operation).map_err(unsaved)?;
         let header = Header { name: targets_name(&operation.id), ..snapshot.header.clone() };
@@ -265,4 +268,8 @@ impl Prepared {
             }
         }
     }
+}
+
+fn unsaved(error: impl std::fmt::Display) -> Error {
+    Error::Failed(format!("cannot save a snapshot, so nothing was changed: {error}"))
 }

@@ -85,7 +85,7 @@ pub(super) struct Capture {
     pub(super) can_be_undone: bool,
 }
 
-/// A planned change. No position changes before `write`.
+/// A planned change. Nothing moves before `write`.
 pub(super) trait Steps: Send {
     /// The plan, with the results so far.
     fn document(&self, report: &Report) -> Document;

@@ -4,14 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use milepost_client::{Cluster, TopicPartition};
-use milepost_history::{EventId, Evidence, Skip};
+use milepost_history::{EventId, EventKind, Evidence, History, SKIP_LASTS_MS, Skip};
 use milepost_kafka_admin::recorded::{partition, skips, words};
 use milepost_kafka_admin::{TopicFilter, collect, counted, gather, same_topic, shown_name};
 use milepost_model::{Offset, Timestamp};
 
 use super::past;
+use crate::clock;
 use crate::error::Error;
-use crate::log::events::unconfirmed_skips_at;
+use crate::log::Kind;
+use crate::log::events::{Causes, unconfirmed_skips_at};
 use crate::session::Session;
 
 /// At the beginning of time, no skip is too old.
@@ -38,13 +40,16 @@ pub struct Skipped {
     pub missing: Vec<Error>,
     /// All events of the group so far.
     pub(crate) events: BTreeSet<EventId>,
+    /// Whether the history reaches the present.
+    pub(crate) is_current: bool,
 }
 
 /// Finds them in the history, and reports their causes.
 pub fn find(session: &Session, cluster: &mut Cluster, query: &Query<'_>) -> Result<Skipped, Error> {
     let group = gather::group_to_write(cluster, query.group)??;
     session.fail(Vec::from_iter(group.unknown.clone()))?;
-    let history = &past::load(session, cluster, &past::events_of(query.group))?.history;
+    let found = past::load(session, cluster, &past::events_of(query.group))?;
+    let history = &found.history;
     let now = gather::committed(&group);
     let unread = |skip: &Skip<'_>| {
         if skip.is_deleted {
@@ -54,11 +59,12 @@ pub fn find(session: &Session, cluster: &mut Cluster, query: &Query<'_>) -> Resu
     };
     let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
     let [all, open] =
-        [history.skips(ANY_AGE), unconfirmed_skips_at(session, history, cluster_id.as_deref(), ANY_AGE)?]
-            .map(|mut skips| {
+        [with_resets(history), unconfirmed_skips_at(session, history, cluster_id.as_deref(), ANY_AGE)?].map(
+            |mut skips| {
                 skips.retain(|skip| query.takes(skip) && !unread(skip).is_empty());
                 skips
-            });
+            },
+        );
     let chosen = query.choose(all, open);
     past::note_gap_after(session, history, query.group, chosen.iter().map(|skip| skip.time).min());
     if chosen.is_empty() {
@@ -70,6 +76,7 @@ pub fn find(session: &Session, cluster: &mut Cluster, query: &Query<'_>) -> Resu
     }
     let mut skipped = Skipped {
         events: history.events_of(query.group).map(milepost_history::Event::id).collect(),
+        is_current: found.is_current,
         ..Skipped::default()
     };
     let (logs, mut notes) = (logs(cluster, &chosen)?, Vec::new());
@@ -100,22 +107,56 @@ pub fn find(session: &Session, cluster: &mut Cluster, query: &Query<'_>) -> Resu
         }
     }
     session.note_few(&notes);
+    let causes = Causes::read(session, cluster, history)?;
+    if chosen.iter().filter_map(|skip| causes.of(skip.event)).any(|cause| cause.kind == Kind::Skip) {
+        session.note("WARNING: `group skip` has passed these records; a consumer that failed on them needs its fix first");
+    }
     skipped.ranges.values_mut().for_each(skips::join);
     Ok(skipped)
+}
+
+/// All skips. The rewind of a replay takes later ones back, although it jumps over them, so their resets can still be named.
+fn with_resets(history: &History) -> Vec<Skip<'_>> {
+    let mut skips = history.skips(ANY_AGE);
+    let known: BTreeSet<_> = skips.iter().map(|skip| (skip.event.id(), skip.place)).collect();
+    for event in history.events.iter().filter(|event| event.kind == EventKind::Reset) {
+        let others = event.moves.iter().filter(|one| !known.contains(&(event.id(), &one.place)));
+        skips.extend(others.filter_map(|one| {
+            let offsets = one.offsets().map(|(before, after)| before..after)?;
+            Some(Skip {
+                event,
+                place: &one.place,
+                offsets,
+                time: event.time,
+                evidence: Evidence::Unverified,
+                is_bound: true,
+                is_deleted: false,
+            })
+        }));
+    }
+    skips
 }
 
 impl Query<'_> {
     fn takes(&self, skip: &Skip<'_>) -> bool {
         *skip.event.group == *self.group
+            && (!skip.is_deleted || clock::now() < skip.time.plus_ms(SKIP_LASTS_MS))
             && (skip.evidence != Evidence::Unverified || self.event == Some(skip.event.id()))
             && (self.topics.is_empty() || self.topics.iter().any(|topic| topic.takes(&partition(skip.place))))
     }
 
     fn choose<'a>(&self, mut all: Vec<Skip<'a>>, mut open: Vec<Skip<'a>>) -> Vec<Skip<'a>> {
-        if self.event.is_none() && !open.is_empty() {
+        if self.event.is_none()
+            && (open.iter().any(|skip| !skip.is_deleted) || all.iter().all(|skip| skip.is_deleted))
+        {
             return open;
         }
-        let id = self.event.or_else(|| all.iter().max_by_key(|skip| skip.time).map(|skip| skip.event.id()));
+        let id = self.event.or_else(|| {
+            all.iter()
+                .filter(|skip| !skip.is_deleted)
+                .max_by_key(|skip| skip.time)
+                .map(|skip| skip.event.id())
+        });
         all.retain(|skip| Some(skip.event.id()) == id);
         open.retain(|later| {
             self.with_later

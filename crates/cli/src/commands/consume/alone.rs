@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use milepost_client::start::{self, Start};
 use milepost_client::{ClientError, Cluster, Isolation, Reader, TopicPartition, offsets};
-use milepost_kafka_admin::TopicFilter;
 use milepost_kafka_admin::target::PastTarget;
 use milepost_model::{Offset, PartitionIndex};
 use milepost_ops::recorded::past::Past;

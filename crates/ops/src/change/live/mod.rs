@@ -59,17 +59,25 @@ impl LiveMoves {
     ) -> Result<Self, Error> {
         let mut moves = Self { session: session.clone(), watch: live.watch, groups: BTreeMap::new() };
         moves.find_running(cluster, plans)?;
-        moves.groups.values().for_each(|one| one.running.announce(session));
+
         Ok(moves)
     }
 
     fn find_running(&mut self, cluster: &mut Cluster, plans: &mut [OffsetPlan]) -> Result<(), Error> {
-        self.groups.clear();
+        let mut earlier = std::mem::take(&mut self.groups);
         for (index, plan) in plans.iter_mut().enumerate().filter(|(_, plan)| !plan.is_noop()) {
             refuse_unreachable(plan)?;
             let facts = gather::group(cluster, &plan.group)?;
             let written = plan.written().map(|one| one.partition.clone()).collect();
-            let Some(running) = Running::of(cluster, &facts, &written)? else { continue };
+            let running = match (Running::of(cluster, &facts, &written)?, earlier.remove(&index)) {
+                (Some(running), None) => {
+                    running.announce(&self.session, &written);
+                    running
+                }
+                // A consumer in a crash loop may be away just now.
+                (Some(running), Some(_)) | (None, Some(Group { running, .. })) => running,
+                (None, None) => continue,
+            };
             plan.left_out.extend(plan.forgets.drain(..).map(|(partition, _)| LeftOut {
                 why: Reason::other(format!("{partition}: a live move deletes no offset; stop the consumers, or choose an offset with `milepost group reset --live`")),
                 partition,
@@ -118,6 +126,7 @@ impl LiveMoves {
         let has_waited = has_rewind && !self.session.stop.is_set() && cluster.pause(REWIND_WATCH).is_ok();
         for (index, Group { running, pause, watches }) in &mut self.groups {
             *watches = Watches::of(&plans[*index], outcomes.get(&running.group).map_or(&[], Vec::as_slice));
+            running.exposed.retain(|one, _| !watches.covers(one));
             if let Some(pause) = pause.take()
                 && has_waited
                 && let Err(error) = watches.look(cluster, &running.group, Some(&pause))
@@ -142,10 +151,10 @@ impl LiveMoves {
             if is_watched && watched.is_ok() {
                 plans[*index].held = Some(watches.held(&self.session, &running.group));
             }
-            running.warn_of_arrivals(&self.session, cluster);
+            running.warn_of_arrivals(&self.session, Some(cluster));
         }
         watched.inspect_err(|_| {
-            self.session.note("the offsets are written, but it is not known whether the move holds")
+            self.session.note("the offsets are written, but it is not known whether the move holds");
         })
     }
 
@@ -173,6 +182,19 @@ impl LiveMoves {
             cluster.pause(POLL_INTERVAL)?;
         }
         Err(Error::Stopped)
+    }
+}
+
+impl Drop for LiveMoves {
+    /// A pause that is still there belongs to a change that has ended before its write.
+    fn drop(&mut self) {
+        for Group { running, .. } in self.groups.values().filter(|one| one.pause.is_some()) {
+            self.session.note(&format!(
+                "{}: the consumers were interrupted, but not moved",
+                shown_name(&running.group)
+            ));
+            running.warn_of_arrivals(&self.session, None);
+        }
     }
 }
 

@@ -32,7 +32,7 @@ impl Pause {
         running: &Running,
     ) -> Result<Option<Self>, Error> {
         let Some(protocol) = running.protocol.clone() else { return Ok(None) };
-        let guest = Guest::start(cluster, &running.group, protocol)?;
+        let guest = Guest::start(cluster, &running.group, protocol, running.topics.clone())?;
         Ok(Some(Self {
             session: session.clone(),
             group: running.group.clone(),
@@ -69,15 +69,26 @@ impl Pause {
 
     fn pin(&self, cluster: &mut Cluster, running: &mut Running) -> Result<(), Error> {
         let now = committed(cluster, &self.group)?;
-        running.uncommitted.retain(|one, _| !now.contains_key(one));
+
         let at = |offset| Committed { offset, leader_epoch: None, metadata: String::new() };
-        let starts: BTreeMap<_, _> =
-            running.pinned().map(|(one, log)| (one.clone(), at(log.start.offset))).collect();
+        let starts: BTreeMap<_, _> = running
+            .pinned
+            .iter()
+            .filter(|one| !now.contains_key(one))
+            .map(|one| (one.clone(), at(running.exposed[one])))
+            .collect();
         self.committer()
             .commit(cluster, &self.group, &starts)?
             .into_values()
             .try_for_each(|result| result)?;
-        running.uncommitted.retain(|one, _| !starts.contains_key(one));
+        running.exposed.retain(|one, _| !running.pinned.contains(one));
+        if !starts.is_empty() {
+            self.session.note(&format!(
+                "{}: committed the start of {}",
+                shown_name(&self.group),
+                counted(starts.len(), "empty partition")
+            ));
+        }
         Ok(())
     }
 

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use milepost_client::groups::{GroupDescription, GroupKind};
 use milepost_client::guest::{self, Protocol};
 use milepost_client::{Cluster, TopicPartition};
-use milepost_kafka_admin::{GroupFacts, LogFacts, Position, collect, counted, shown_name};
+use milepost_kafka_admin::{GroupFacts, PartitionFacts, collect, counted, shown_name};
+use milepost_model::Offset;
 
 use crate::error::Error;
 use crate::quote;
@@ -18,14 +19,16 @@ const ASSIGNORS: [&str; 6] =
     ["range", "roundrobin", "sticky", "cooperative-sticky", "RoundRobinAssigner", STREAMS];
 
 /// A group with members that this user can change.
-#[derive(Clone)]
 pub(in crate::change) struct Running {
     pub(in crate::change) group: String,
     pub(in crate::change) description: GroupDescription,
     /// `None` for Kafka Streams, which is evicted.
     pub(in crate::change) protocol: Option<Protocol>,
-    /// The logs that it reads without a committed offset, and that the change gives none. A consumer forgets its position there.
-    pub(super) uncommitted: BTreeMap<TopicPartition, LogFacts>,
+    pub(super) topics: BTreeSet<String>,
+    /// The ends of the logs that it reads without a usable offset. A removed consumer forgets its position there.
+    pub(super) exposed: BTreeMap<TopicPartition, Offset>,
+    /// Those of them that the guest commits, because an empty log has only one position.
+    pub(super) pinned: BTreeSet<TopicPartition>,
 }
 
 impl Running {
@@ -43,36 +46,39 @@ impl Running {
             return Ok(None);
         };
         let protocol = protocol(cluster, facts, description)?;
-        let subscribed = description.subscribed();
-        let uncommitted: BTreeMap<_, _> = facts
-            .partitions
-            .iter()
-            .filter(|one| {
-                matches!(one.position, Position::Never | Position::Negative)
-                    && !written.contains(&one.partition)
-            })
-            .filter(|one| subscribed.as_ref().is_none_or(|topics| topics.contains(&*one.partition.topic)))
-            .filter(|one| !one.log.as_ref().is_err_and(milepost_kafka_admin::Reason::is_gone))
-            .map(|one| Ok((one.partition.clone(), one.log.clone()?)))
-            .collect::<Result<_, Error>>()?;
-        let running =
-            Self { group: facts.group.clone(), description: description.clone(), protocol, uncommitted };
-        let topics: BTreeSet<&str> =
-            written.iter().chain(running.pinned().map(|(one, _)| one)).map(|one| &*one.topic).collect();
-        guest::check_rights(cluster, &facts.group, &Vec::from_iter(topics))?;
-        Ok(Some(running))
+        let (subscribed, mut exposed, mut pinned) =
+            (description.subscribed(), BTreeMap::new(), BTreeSet::new());
+        for PartitionFacts { partition, position, log, .. } in &facts.partitions {
+            let is_read = subscribed.as_ref().is_none_or(|topics| topics.contains(&*partition.topic));
+            let (start, end) = match log {
+                Ok(log) if is_read => (log.start.offset, log.end.offset),
+                Err(reason) if is_read && position.next().is_none() && !reason.is_gone() => {
+                    return Err(reason.clone().into());
+                }
+                _ => continue,
+            };
+            if position.next().is_none_or(|next| !(start..=end).contains(&next)) {
+                exposed.insert(partition.clone(), end);
+            }
+            if position.next().is_none() && start == end && protocol.is_some() && !written.contains(partition)
+            {
+                pinned.insert(partition.clone());
+            }
+        }
+        let committed: BTreeSet<&str> = written.union(&pinned).map(|one| &*one.topic).collect();
+        guest::check_rights(cluster, &facts.group, &Vec::from_iter(committed))?;
+        let topics = facts.topics().into_iter().map(str::to_owned).collect();
+        Ok(Some(Self {
+            group: facts.group.clone(),
+            description: description.clone(),
+            protocol,
+            topics,
+            exposed,
+            pinned,
+        }))
     }
 
-    /// An empty log has only one position, so the guest commits it.
-    fn is_pinned(&self, log: &LogFacts) -> bool {
-        self.protocol.is_some() && log.start.offset == log.end.offset
-    }
-
-    pub(super) fn pinned(&self) -> impl Iterator<Item = (&TopicPartition, &LogFacts)> {
-        self.uncommitted.iter().filter(|(_, log)| self.is_pinned(log))
-    }
-
-    pub(in crate::change) fn announce(&self, session: &Session) {
+    pub(in crate::change) fn announce(&self, session: &Session, written: &BTreeSet<TopicPartition>) {
         let (group, members) = (shown_name(&self.group), counted(self.description.members.len(), "member"));
         session.note(&format!(
             "{group}: milepost removes the group's {members}; those that run join again by themselves"
@@ -81,29 +87,29 @@ impl Running {
         if self.protocol.is_none() {
             session.note(&format!("WARNING: {group} is a Kafka Streams application; its state stores do not move, so they count repeated records twice and lack skipped ones"));
         }
-        if let count @ 1.. = self.pinned().count() {
+        if let count @ 1.. = self.pinned.len() {
             session.note(&format!("{group}: milepost commits the start of {} without an offset, so that no new record there is skipped", counted(count, "empty partition")));
         }
-        let open = self.uncommitted.iter().filter(|(_, log)| !self.is_pinned(log));
-        let warnings = open.map(|(one, _)| format!("WARNING: {group} has no offset in {one}; with auto.offset.reset=latest, it skips the records that wait or arrive there meanwhile; `milepost group reset --live` sets an offset"));
+        let open = self.exposed.keys().filter(|one| !self.pinned.contains(one) && !written.contains(one));
+        let warnings = open.map(|one| format!("WARNING: {group} has no usable offset in {one}; with auto.offset.reset=latest, it skips the records that wait or arrive there meanwhile; `milepost group reset --live` sets an offset"));
         session.note_few(&warnings.collect::<Vec<_>>());
     }
 
-    /// Names the records that have arrived where the group had no offset.
-    pub(in crate::change) fn warn_of_arrivals(&self, session: &Session, cluster: &mut Cluster) {
-        if self.uncommitted.is_empty() {
-            return;
-        }
-        // An unknown end gets the warning too.
-        let now = collect::logs(cluster, self.uncommitted.keys().cloned()).unwrap_or_default();
-        let grown = self.uncommitted.iter().filter(
-            |(one, then)| !matches!(now.get(*one), Some(Ok(now)) if now.end.offset == then.end.offset),
-        );
+    /// Names the exposed partitions in which records may have arrived. Without a cluster, or without its answer, these are all.
+    pub(in crate::change) fn warn_of_arrivals(&self, session: &Session, cluster: Option<&mut Cluster>) {
+        let now = cluster
+            .filter(|_| !self.exposed.is_empty())
+            .and_then(|cluster| collect::logs(cluster, self.exposed.keys().cloned()).ok())
+            .unwrap_or_default();
+        let grown = self
+            .exposed
+            .iter()
+            .filter(|(one, then)| !matches!(now.get(*one), Some(Ok(now)) if now.end.offset == **then));
         let warnings = grown.map(|(one, then)| {
-            let (group, offset) = (shown_name(&self.group), then.end.offset.to_string());
+            let (group, offset) = (shown_name(&self.group), then.to_string());
             let flags = format!(" --topic {}:{} --live{}", one.topic, one.partition, session.cluster_flags());
             let command = quote::command("group reset", [self.group.as_str(), &offset], &flags);
-            format!("WARNING: {group} had no offset in {one}; only with auto.offset.reset=latest, it may have skipped records from {offset} on; to read them: {command}")
+            format!("WARNING: {group} had no usable offset in {one}; only with auto.offset.reset=latest, it may have skipped records from {offset} on; to read them: {command}")
         });
         session.note_few(&warnings.collect::<Vec<_>>());
     }
@@ -123,7 +129,7 @@ fn protocol(
     }
     let what = match (&description.kind, description.protocol_type.as_str(), description.assignor.as_str()) {
         (GroupKind::Consumer, ..) => {
-            return Ok(Some(Protocol::Consumer(facts.topics().into_iter().map(str::to_owned).collect())));
+            return Ok(Some(Protocol::Consumer));
         }
         (GroupKind::Classic, "consumer", STREAMS) => return Ok(None),
         (GroupKind::Classic, "consumer", "") => {

@@ -35,6 +35,10 @@ impl Watches {
         )
     }
 
+    pub(super) fn covers(&self, partition: &TopicPartition) -> bool {
+        self.0.contains_key(partition)
+    }
+
     pub(super) fn has(&self, is_it: impl Fn(Verdict) -> bool) -> bool {
         self.0.values().any(|watch| is_it(watch.verdict))
     }

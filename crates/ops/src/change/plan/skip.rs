@@ -63,7 +63,9 @@ fn of_group(
         (Some(old), _) => old.max(log.start.offset),
         (None, Some(_)) => log.start.offset,
         (None, None) => {
-            return Err(failed("the group has no committed offset; name the record with --offset".to_owned()));
+            return Err(failed(
+                "the group has no committed offset; name the record with --offset".to_owned(),
+            ));
         }
     };
     let (mut passed, mut found) = (Passed::default(), None);
@@ -92,7 +94,8 @@ fn of_group(
         let (others, last) = (counted(passed.count - 1, "record"), offset.plus(-1));
         session.note(&format!("WARNING: the skip also passes {others} before it (offsets {from} to {last}), which the group has not committed and may not have processed; all are saved"));
     }
-    let plan = reset::plan(&facts, &Destination::At(offset.plus(1)), Metadata::Cleared);
+    let mut plan = reset::plan(&facts, &Destination::At(offset.plus(1)), Metadata::Cleared);
+    plan.is_forward_only = true;
     let mut prepared =
         Prepared::new(session, options, Kind::Skip, GroupChange::new(session, cluster, vec![plan])?);
     prepared.passed = Some(passed);

@@ -19,6 +19,7 @@ use crate::change::request::Options;
 use crate::change::steps::Steps;
 use crate::error::Error;
 use crate::log::{Kind, Operation, Origin};
+use crate::quote;
 use crate::recorded::past;
 use crate::recorded::skipped::Skipped;
 use crate::session::Session;
@@ -78,7 +79,7 @@ impl<'a> Journey<'a> {
             self.session.note(&format!("{group}: the group has no members; start its consumers"));
         }
         let (progress, mut left) = (self.session.reporter.progress("skipped offsets", total), total);
-        while !self.routes.values().all(Route::is_done) {
+        loop {
             self.look()?;
             progress(left - self.left());
             left = self.left();
@@ -93,10 +94,13 @@ impl<'a> Journey<'a> {
                 ));
                 self.jump(targets)?;
             }
+            if self.routes.values().all(Route::is_done) {
+                break;
+            }
         }
         self.check_history()?;
-        let unseen = self.routes.keys().filter(|one| !self.followed.contains(one)).count();
-        self.rewind.held = self.rewind.held.take().map(|_| self.followed);
+        let unseen = self.note_unseen();
+        self.rewind.held.iter_mut().for_each(|held| held.append(&mut self.followed));
         Ok(match (left, unseen) {
             (1.., _) => format!(
                 "{group}: the group has {} still to read, and needs no further move",
@@ -110,6 +114,25 @@ impl<'a> Journey<'a> {
                 counted(unseen, "partition")
             ),
         })
+    }
+
+    /// The history now counts these ranges as read, so it cannot name them later. Returns the number of their partitions.
+    fn note_unseen(&self) -> usize {
+        let unseen =
+            self.routes.iter().filter(|(one, route)| route.left() == 0 && !self.followed.contains(one));
+        for (one, route) in unseen.clone() {
+            for range in &route.ranges {
+                let flags = format!(
+                    " --partition {} --from {} --until {}{}",
+                    one.partition,
+                    range.start,
+                    range.end,
+                    self.session.cluster_flags()
+                );
+                self.session.note(&format!("{one}: no commit proves the replay, but the finding ends; if the consumer lacks the records: {}", quote::command("consume", [&*one.topic], &flags)));
+            }
+        }
+        unseen.count()
     }
 
     fn left(&self) -> usize {
@@ -184,7 +207,8 @@ impl<'a> Journey<'a> {
             .apply(self.approval.clone(), &mut |_| {});
         quiet.1.take().iter().for_each(|note| self.session.note(note));
         let report = outcome?.report;
-        report.notes.iter().for_each(|note| self.session.note(note));
+        // Without a snapshot, they say only that the group was there already.
+        report.notes.iter().filter(|_| report.snapshot.is_some()).for_each(|note| self.session.note(note));
         self.session.fail(report.errors)
     }
 }

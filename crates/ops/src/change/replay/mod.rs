@@ -54,6 +54,9 @@ impl Replay {
         if skipped.ranges.is_empty() {
             session.fail(skipped.missing.clone())?;
         }
+        if !skipped.is_current {
+            return Err(Error::Failed("a replay needs a current history, to see whether others move the group; start `milepost record`".to_owned()));
+        }
         let at = |offset| Committed { offset, leader_epoch: None, metadata: String::new() };
         let starts = skipped.ranges.iter().map(|(one, ranges)| (one.clone(), at(ranges[0].start)));
         let plan = plan_move(&mut cluster, group, starts.collect())?;
@@ -67,7 +70,7 @@ impl Replay {
             )));
         }
         let count: i64 = skipped.ranges.values().flatten().map(|range| range.end.0 - range.start.0).sum();
-        session.note(&format!("{group}: the group goes back, and returns to its position once it has committed the {}; what it reads beyond them until then repeats, at most the total of the plan", counted(count, "skipped offset")));
+        session.note(&format!("{group}: the group goes back, and returns to its position once it has committed the {}; what it reads beyond them until then repeats, at most the total of the plan; each move interrupts all consumers", counted(count, "skipped offset")));
         session.note("WARNING: old records then come after newer ones with the same key; if the consumer keeps the last value of each key, use `milepost group undo` instead");
         Ok(Self {
             rewind: GroupChange::new(session, cluster, vec![plan])?,
@@ -101,8 +104,12 @@ impl Steps for Replay {
         [self.rewind.shortfalls(), self.skipped.missing.clone()].concat()
     }
 
-    fn allow_live(&mut self, _: Live) -> Result<(), Error> {
-        self.rewind.allow_live(UNWATCHED)
+    fn allow_live(&mut self, live: Live) -> Result<(), Error> {
+        let mut moves = self.rewind.plans[0].moves.iter();
+        let returns = moves.any(|one| {
+            one.old.as_ref().is_some_and(|old| self.skipped.ranges[&one.partition][0].end < old.offset)
+        });
+        self.rewind.allow_live(if returns { UNWATCHED } else { live })
     }
 
     fn recheck(&mut self, is_unattended: bool) -> Result<(), Error> {
@@ -134,6 +141,11 @@ impl Steps for Replay {
                     "the replay has ended early; the group reads on from where it is, so records may repeat"
                         .to_owned(),
                 );
+                report.notes.extend(report.undo.iter().map(|undo| {
+                    format!(
+                        "to return to the old position, without the skipped records that are left: {undo}"
+                    )
+                }));
                 report.errors.push(error);
             }
             None => {}
