@@ -174,7 +174,7 @@ def test_nobody_is_removed_without_the_right_to_commit(new_server, pytestconfig,
     server = new_server(settings={**QUICK_SERVER, "authorizer.class.name": authorizer, "allow.everyone.if.no.acl.found": "true"}).start()
     group = LiveGroup(server, Cli(pytestconfig.getoption("--cli"), server), name)
     member, generation = group.ask(wire.joined_member, 240_000)
-    group.cli.run("acl", "create", "--allow", "ANONYMOUS", "--operation", "Describe", "--topic", name).ok()
+    group.cli.run("acl", "create", "--allow", "ANONYMOUS", "--operation", "Describe", "--topic", name, "--yes").ok()
     moved = group.move("reset", "latest", "--topic", name)
     assert moved.code == 1 and "a commit needs Read" in moved.err, moved
     assert group.ask(wire.heartbeat, member, generation) == wire.NO_ERROR
