@@ -7,6 +7,7 @@ use milepost_client::offsets::{self, Moment};
 use milepost_client::{ClientError, Cluster, TopicPartition};
 use milepost_model::{Timestamp, TopicId};
 
+use crate::by_record::{Limits, Located, Marks, Refusal};
 use crate::by_time::{self, Landmark};
 use crate::collect::{self, Detail};
 use crate::facts::{GroupFacts, Position};
@@ -161,6 +162,18 @@ pub struct Source {
     pub landmark: Landmark,
     /// The id of the topic, if it is known and the topic may have been recreated since.
     pub topic_id: Option<TopicId>,
+    /// The fingerprints of records before it.
+    pub marks: Option<Marks>,
+    /// Where a search has found them.
+    pub located: Result<Located, Refusal>,
+}
+
+impl Source {
+    /// An offset about which nothing else is known.
+    #[must_use]
+    pub fn new(committed: Committed, landmark: Landmark) -> Self {
+        Self { committed, landmark, topic_id: None, marks: None, located: Err(Refusal::NoMarks) }
+    }
 }
 
 /// The sources of a copy. Only a copy by time looks up their landmarks.
@@ -174,12 +187,12 @@ pub fn sources(
 ) -> Result<BTreeMap<TopicPartition, Source>, ClientError> {
     let mut landmarks = match places {
         Places::ByTime => by_time::landmarks(cluster, &committed)?,
-        Places::ByOffset => BTreeMap::new(),
+        Places::ByOffset | Places::ByRecord(_) => BTreeMap::new(),
     };
     let source = |(one, committed)| {
         let unasked = || Landmark::Unknown(Reason::other("its record was not looked up"));
         let landmark = landmarks.remove(&one).unwrap_or_else(unasked);
-        (one, Source { committed, landmark, topic_id: None })
+        (one, Source::new(committed, landmark))
     };
     Ok(committed.into_iter().map(source).collect())
 }
@@ -191,6 +204,8 @@ pub enum Places {
     ByOffset,
     /// By the timestamps of records. A partition without one is left out.
     ByTime,
+    /// By the content of records, as in [`Source::located`]. A partition without a proof is left out.
+    ByRecord(Limits),
 }
 
 /// The cluster from which the offsets are copied.
@@ -218,6 +233,7 @@ pub fn copy(
     let mut copied = BTreeMap::new();
     let mut foreign = BTreeSet::new();
     let mut landmarks = BTreeMap::new();
+    let mut by_record = BTreeMap::new();
     let mut ids = BTreeMap::new();
     let mut doubts = BTreeMap::new();
     for (one, source) in sources {
@@ -227,6 +243,8 @@ pub fn copy(
         }
         if places == Places::ByTime {
             landmarks.insert(to.clone(), source.landmark.clone());
+        } else if let Places::ByRecord(_) = places {
+            by_record.insert(to.clone(), source.located.clone());
         } else if origin == Origin::Elsewhere || !map.keeps(one) {
             doubts.insert(to.clone(), Doubt::OtherLog);
         } else if let (Origin::SameCluster, Some(id)) = (origin, source.topic_id) {
@@ -257,6 +275,7 @@ pub fn copy(
         logs,
         foreign,
         doubts,
+        by_record,
     })
 }
 

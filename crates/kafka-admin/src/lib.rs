@@ -7,6 +7,7 @@
 //! The crate never prints, asks a person, or reads a clock: the time is an argument. The command line calls it, and decides
 //! whether the user has confirmed a plan.
 
+pub mod by_record;
 pub mod by_time;
 pub mod checkup;
 pub mod collect;

@@ -17,7 +17,7 @@ pub(super) enum GroupExport {
     /// The first line.
     Header(Header),
     /// A partition of a group, or a group without partitions.
-    Row(Row),
+    Row(Box<Row>),
 }
 
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
@@ -76,6 +76,22 @@ pub(super) struct Row {
     /// Time of a record just before the committed offset; only if `record_time_ms` is null, as for a group that has caught up.
     #[serde(skip_serializing_if = "Option::is_none")]
     previous_record_time_ms: Option<i64>,
+    /// What `group import --by-record` needs; only with `--fingerprints`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    fingerprints: Option<Fingerprints>,
+}
+
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct Fingerprints {
+    /// Version of the fingerprints.
+    version: u32,
+    /// The committed offset that they belong to.
+    offset: i64,
+    /// Number of partitions of the topic.
+    partition_count: u32,
+    /// Runs of records before the offset, the newest run first. Each record is `TIME:HASH`.
+    marks: Vec<Vec<String>>,
 }
 
 /// How much of a group a file has.
@@ -104,6 +120,10 @@ fn the_description_is_that_of_the_lines() {
         log_end: Some(Offset(8)),
         record_time: Some(Timestamp(9)),
         previous_record_time: Some(Timestamp(8)),
+        marks: serde_json::from_str(
+            r#"{"version":1,"offset":4,"partition_count":4,"marks":[["8:00000000000000ff"]]}"#,
+        )
+        .unwrap(),
     };
     let row = |captured, place| snapshot::Row {
         group: "g".to_owned(),

@@ -1,5 +1,5 @@
 //! Copies committed offsets from one group to another: to topics with other names if wanted, within the range of the log, and by
-//! timestamp if the offsets are not valid there.
+//! timestamp or record if the offsets are not valid there.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,6 +9,7 @@ use milepost_client::offsets::Found;
 
 use super::offsets::{Doubt, EpochSource, LeftOut, Move, OffsetPlan, Presence, Span};
 use super::reset::carried;
+use crate::by_record::{Located, Match, Refusal};
 use crate::facts::Logs;
 use crate::reason::Reason;
 
@@ -40,12 +41,16 @@ pub struct Facts {
     pub foreign: BTreeSet<TopicPartition>,
     /// Partitions in which the new offset may not be that of the same record.
     pub doubts: BTreeMap<TopicPartition, Doubt>,
+    /// The results of the searches, if offsets are copied by record.
+    pub by_record: BTreeMap<TopicPartition, Result<Located, Refusal>>,
 }
 
 /// Plans a copy. Never writes an offset after the end of a log.
 #[must_use]
 pub fn plan(facts: &Facts) -> OffsetPlan {
     let mut plan = OffsetPlan::new(&facts.group, facts.presence.clone());
+    plan.matches =
+        facts.by_record.iter().map(|(one, answer)| (one.clone(), Match::of(answer.as_ref()))).collect();
     for (partition, copied) in &facts.copied {
         match one(facts, partition, copied) {
             Ok(planned) => {
@@ -72,7 +77,17 @@ fn one(facts: &Facts, partition: &TopicPartition, copied: &Copied) -> Result<Mov
     };
     let mut wanted = copied.committed.clone();
     let mut epoch = EpochSource::AsGiven;
-    if let Some(found) = copied.by_time {
+    if let Some(answer) = facts.by_record.get(partition) {
+        let offset = answer.as_ref().map_err(|refusal| refusal.reason(partition))?.offset;
+        if !(log.start.offset..=log.end.offset).contains(&offset) {
+            return Err(Reason::other(format!(
+                "{partition}: offset {offset} has left the log since the search; run the command again"
+            )));
+        }
+        // Metadata may list later records by their offsets, which can differ even if this one does not.
+        wanted = Committed { offset, leader_epoch: None, metadata: String::new() };
+        epoch = EpochSource::Log;
+    } else if let Some(found) = copied.by_time {
         if found.offset != wanted.offset {
             // It may list processed records by their offsets in the other log.
             wanted.metadata.clear();
@@ -145,6 +160,7 @@ mod tests {
                 .collect(),
             foreign: BTreeSet::from([place("other"), place("bare")]),
             doubts: BTreeMap::new(),
+            by_record: BTreeMap::new(),
         }
     }
 

@@ -7,6 +7,7 @@ use milepost_client::groups::{Committed, GroupDescription};
 use milepost_client::stamps::Stamp;
 use milepost_model::{LeaderEpoch, Offset, Timestamp};
 
+use crate::by_record::Match;
 use crate::commit_metadata::{self, Elsewhere};
 use crate::facts::LogFacts;
 use crate::outside::Outside;
@@ -183,6 +184,8 @@ pub struct OffsetPlan {
     pub deletion: Deletion,
     /// Partitions that the plan cannot change.
     pub left_out: Vec<LeftOut>,
+    /// What a copy by record has found in each partition.
+    pub matches: BTreeMap<TopicPartition, Match>,
     /// Why the group may miss records in a partition, although the change works.
     pub doubts: BTreeMap<TopicPartition, Doubt>,
     /// Whether a consumer without membership still commits. Its next commit overwrites the change.
@@ -219,6 +222,7 @@ impl OffsetPlan {
             forgets: Vec::new(),
             deletion: Deletion::ByPartition,
             left_out: Vec::new(),
+            matches: BTreeMap::new(),
             doubts: BTreeMap::new(),
             outside: Outside::NotSeen,
         }

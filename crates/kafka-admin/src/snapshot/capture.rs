@@ -170,6 +170,7 @@ fn place(partition: &TopicPartition, ids: &BTreeMap<String, String>) -> Place {
         log_end: None,
         record_time: None,
         previous_record_time: None,
+        marks: None,
     }
 }
 

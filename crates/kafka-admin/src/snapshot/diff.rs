@@ -78,6 +78,7 @@ mod tests {
                 log_end: None,
                 record_time: None,
                 previous_record_time: None,
+                marks: None,
             }),
             captured: Captured::Group,
             ..Row::default()

@@ -10,6 +10,7 @@ use milepost_model::{LeaderEpoch, Offset, PartitionIndex, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::{Captured, Header, Place, Row, Snapshot};
+use crate::by_record::Marks;
 use crate::formats::json_values::Values;
 
 /// The name of the format, in the first line.
@@ -72,6 +73,8 @@ struct RowLine {
     record_time_ms: Option<i64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     previous_record_time_ms: Option<i64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    fingerprints: Option<Marks>,
 }
 
 /// Writes a snapshot.
@@ -126,6 +129,7 @@ fn line_of(row: &Row, cluster_id: Option<&String>) -> RowLine {
         log_end: place.and_then(|place| place.log_end).map(|offset| offset.0),
         record_time_ms: place.and_then(|place| place.record_time).map(|time| time.0),
         previous_record_time_ms: place.and_then(|place| place.previous_record_time).map(|time| time.0),
+        fingerprints: place.and_then(|place| place.marks.clone()),
     }
 }
 
@@ -202,6 +206,7 @@ fn row_of(line: RowLine) -> Result<Row, String> {
                 log_end: line.log_end.map(Offset),
                 record_time: line.record_time_ms.map(Timestamp),
                 previous_record_time: line.previous_record_time_ms.map(Timestamp),
+                marks: line.fingerprints.map(Marks::checked).transpose()?,
             })
         }
         _ => return Err("specify both topic and partition, or neither".to_owned()),

@@ -11,6 +11,7 @@ fn place(partition: i32, committed: Option<Committed>) -> Option<Place> {
         log_end: Some(Offset(9)),
         record_time: Some(Timestamp(1_700_000_000_000)),
         previous_record_time: None,
+        marks: None,
     })
 }
 

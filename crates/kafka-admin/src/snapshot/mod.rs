@@ -19,6 +19,8 @@ use milepost_client::TopicPartition;
 use milepost_client::groups::Committed;
 use milepost_model::{Offset, Timestamp, TopicId};
 
+use crate::by_record::Marks;
+
 /// The header of a snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Header {
@@ -78,6 +80,8 @@ pub struct Place {
     pub record_time: Option<Timestamp>,
     /// The timestamp of a record just before the offset, which takes that role if the group has caught up.
     pub previous_record_time: Option<Timestamp>,
+    /// The fingerprints of records before the offset, if they were requested.
+    pub marks: Option<Marks>,
 }
 
 /// A snapshot.

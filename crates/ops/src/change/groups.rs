@@ -326,7 +326,7 @@ fn of_doubts(plan: &OffsetPlan) -> Vec<String> {
             "{group} {partition}: the search did not end at the timestamp of the position; if this topic begins after that record or has lost it, the group may skip records; check with group peek, and move it further back with group reset"
         ),
         Doubt::OtherLog => format!(
-            "{group} {partition}: the offset is from another topic or cluster; if the records have other offsets here, the group may skip some; group import and group copy translate offsets with --by-time"
+            "{group} {partition}: the offset is from another topic or cluster; if the records have other offsets here, the group may skip some; group import and group copy translate offsets with --by-record or --by-time"
         ),
         Doubt::NotCopied => format!(
             "{group} {partition}: no offset is copied for this partition, so the group keeps its own; set it with group reset if that is wrong"

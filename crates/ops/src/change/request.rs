@@ -28,6 +28,8 @@ pub enum Request {
     Copy {
         /// A group, or a reader that keeps offsets of Kafka.
         from: String,
+        /// The profile of its cluster, if that is another one.
+        from_profile: Option<String>,
         /// A group.
         to: String,
         /// Where they go.

@@ -81,6 +81,9 @@ pub struct Partition {
     pub way: Option<Way>,
     /// Outcome for this partition; null if nothing was written, because it was a dry run or nothing changes.
     pub result: Option<Written>,
+    /// Only with `--by-record`: `found`, or `earlier` if the search had to stop before the position.
+    #[serde(rename = "match", skip_serializing_if = "Option::is_none")]
+    pub matched: Option<&'static str>,
     /// Whether the group may miss records here that the plan does not count.
     #[serde(skip)]
     pub may_skip: bool,
@@ -146,6 +149,9 @@ struct Skipped {
     topic: String,
     /// Partition number.
     partition: i32,
+    /// Only with `--by-record`: the result of the search, such as `not mirrored yet` or `not proven`.
+    #[serde(rename = "match", skip_serializing_if = "Option::is_none")]
+    matched: Option<&'static str>,
     #[serde(flatten)]
     why: Problem,
 }
@@ -181,8 +187,10 @@ impl Group {
 
     fn new(plan: &OffsetPlan, outcomes: &[Outcome]) -> Self {
         let (replayed, skipped) = plan.records();
+        let matched = |partition: &TopicPartition| plan.matches.get(partition).map(|one| one.name());
         let moves = plan.moves.iter().map(|one| Partition {
             may_skip: plan.doubts.contains_key(&one.partition),
+            matched: matched(&one.partition),
             ..Partition::moved(one, outcomes)
         });
         let forgets = plan.forgets.iter().map(|(partition, old)| {
@@ -200,7 +208,11 @@ impl Group {
             outside_commit_unknown: plan.outside == Outside::Unknown,
             may_skip: !plan.doubts.is_empty(),
             partitions: moves.chain(forgets).collect(),
-            left_out: plan.left_out.iter().map(Skipped::from).collect(),
+            left_out: plan
+                .left_out
+                .iter()
+                .map(|one| Skipped { matched: matched(&one.partition), ..one.into() })
+                .collect(),
         }
     }
 }
@@ -237,6 +249,7 @@ impl Partition {
             offsets,
             change,
             way,
+            matched: None,
             may_skip: false,
             result: result.map(|result| if result.is_ok() { Written::Ok } else { Written::Failed }),
             problem: result.and_then(|result| result.as_ref().err()).map(Problem::from),
@@ -247,7 +260,7 @@ impl Partition {
 impl From<&LeftOut> for Skipped {
     fn from(one: &LeftOut) -> Self {
         let (topic, partition) = (one.partition.topic.to_string(), one.partition.partition.0);
-        Self { topic, partition, why: Problem::from(&one.why) }
+        Self { topic, partition, matched: None, why: Problem::from(&one.why) }
     }
 }
 

@@ -85,6 +85,7 @@ fn place(lane: &SavedLane, cluster_id: Option<&String>) -> Option<Place> {
         log_end: None,
         record_time: None,
         previous_record_time: None,
+        marks: None,
     })
 }
 

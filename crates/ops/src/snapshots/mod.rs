@@ -1,6 +1,7 @@
 //! Takes and compares snapshots on request.
 
 mod diff;
+mod fingerprints;
 mod forms;
 
 use milepost_client::groups::GroupKind;
@@ -13,6 +14,7 @@ use crate::select::{Filter, Selection};
 use crate::{Error, Session};
 
 pub use diff::{Diff, diff};
+pub use fingerprints::add_fingerprints;
 pub(crate) use forms::{as_groups, as_readers};
 
 /// Captures the committed offsets of the selected groups: all of them or none, because an incomplete backup is noticed

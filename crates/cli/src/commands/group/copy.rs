@@ -1,13 +1,17 @@
 //! `milepost group copy`.
 
+use std::time::Duration;
+
 use clap::Args;
 use milepost_kafka_admin::TopicFilter;
+use milepost_kafka_admin::by_record::Limits;
 use milepost_kafka_admin::gather::Places;
 use milepost_ops::change::{self as ops, Request};
 
 use super::change::ChangeFlags;
 use super::plan_view;
 use super::readers::MoveFlags;
+use crate::cluster_flags::parse_seconds_or_none;
 use crate::failure::Failure;
 
 /// The flags of `group copy`.
@@ -19,7 +23,14 @@ pub(crate) struct Copy {
     /// It can also be the address of a Flink savepoint, or of a group in ZooKeeper. Name the cluster with kafka://HOST/GROUP then.
     from: String,
     /// Group to copy to; created if it does not exist
+    ///
+    /// To copy between two clusters, write both groups as kafka://HOST/GROUP, or use --from-profile.
     to: String,
+    /// Profile of the cluster to copy from
+    ///
+    /// The other connection options then apply only to the cluster to copy to.
+    #[arg(long, value_name = "PROFILE", hide_short_help = true)]
+    from_profile: Option<String>,
     /// Only this topic, or partitions of it: orders:0,1
     ///
     /// Can be given several times.
@@ -45,6 +56,19 @@ pub(super) struct PlaceFlags {
     /// records again. A partition without a known record time is left out, and the exit code is 1; CSV files have no times.
     #[arg(long)]
     by_time: bool,
+    /// Find positions by the content of records
+    ///
+    /// The group continues in a mirrored topic after the last record that it has read. The plan names what it assumes. A partition
+    /// whose position cannot be proven is left out, and the exit code is 1. An import needs a file of `group export --fingerprints`.
+    #[arg(long, conflicts_with = "by_time")]
+    by_record: bool,
+    /// With --by-record, wait this long for a mirror that lags
+    #[arg(long, value_name = "SECONDS", value_parser = parse_seconds_or_none, requires = "by_record", conflicts_with = "by_time", hide_short_help = true)]
+    wait: Option<Duration>,
+    /// With --by-record, read at most this much in one pass over a partition
+    #[arg(long, value_name = "MIB", default_value_t = Limits::DEFAULT_READ_MIB, value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(requires = "by_record", conflicts_with = "by_time", hide_short_help = true)]
+    search_mib: u32,
     /// Skip groups with members instead of failing
     #[arg(long)]
     skip_non_empty: bool,
@@ -52,7 +76,13 @@ pub(super) struct PlaceFlags {
 
 impl PlaceFlags {
     pub(super) fn mapping(&self) -> ops::Mapping {
-        let places = if self.by_time { Places::ByTime } else { Places::ByOffset };
+        let places = if self.by_record {
+            Places::ByRecord(Limits { read_mib: self.search_mib, wait: self.wait.unwrap_or_default() })
+        } else if self.by_time {
+            Places::ByTime
+        } else {
+            Places::ByOffset
+        };
         ops::Mapping { topics: self.maps.clone(), places, skip_non_empty: self.skip_non_empty }
     }
 }
@@ -71,7 +101,11 @@ fn topics(text: &str) -> Result<(String, String), String> {
 }
 
 pub(super) fn run(copy: &Copy) -> Result<(), Failure> {
-    let request =
-        Request::Copy { from: copy.from.clone(), to: copy.to.clone(), mapping: copy.places.mapping() };
+    let request = Request::Copy {
+        from: copy.from.clone(),
+        from_profile: copy.from_profile.clone(),
+        to: copy.to.clone(),
+        mapping: copy.places.mapping(),
+    };
     copy.change.run(request, &copy.topics, &MoveFlags::default())
 }

@@ -78,6 +78,11 @@ impl<'a> PartitionRow<'a> {
                 Cell::toned(error.unwrap_or("failed"), Tone::Bad)
             }
         }),
+        Column::if_any(
+            "MATCH",
+            |row| row.partition.matched.is_some(),
+            |row| Cell::or_dash(row.partition.matched),
+        ),
     ];
 
     fn all(document: &'a OffsetChange) -> impl Iterator<Item = Self> {

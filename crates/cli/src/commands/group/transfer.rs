@@ -43,6 +43,12 @@ pub(crate) struct Export {
     /// Format of the file
     #[arg(long = "as", value_enum, default_value_t = FileFormat::Jsonl)]
     form: FileFormat,
+    /// Add what `group import --by-record` needs
+    ///
+    /// These are the timestamps and hashes of some records before each offset. Whoever has the file can guess short keys and values
+    /// from their hashes.
+    #[arg(long)]
+    fingerprints: bool,
     #[command(flatten)]
     cluster: ClusterFlags,
 }
@@ -83,9 +89,17 @@ pub(crate) struct Import {
 }
 
 pub(super) fn run_export(export: &Export) -> Result<(), Failure> {
+    if export.fingerprints && export.form != FileFormat::Jsonl {
+        return Err(Failure::Usage(
+            "the formats csv and rpk have no place for --fingerprints; use --as jsonl".to_owned(),
+        ));
+    }
     let (session, selection) = export.selection.get().resolve_groups(&export.cluster.session()?)?;
     let header = Header { name: EXPORT_NAME.to_owned(), created: clock::now(), ..Header::default() };
-    let snapshot = snapshots::of_groups(&session, &selection, header)?;
+    let mut snapshot = snapshots::of_groups(&session, &selection, header)?;
+    if export.fingerprints {
+        snapshots::add_fingerprints(&session, &mut snapshot)?;
+    }
     let groups = snapshot.groups().len();
     if export.form == FileFormat::Rpk && groups != 1 {
         return Err(Failure::Usage("the rpk format does not name groups; export a single group".to_owned()));

@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::groups::Committed;
 use milepost_client::{Cluster, TopicPartition};
-use milepost_kafka_admin::gather::{self, Origin};
+use milepost_kafka_admin::gather::{self, Origin, Places};
 use milepost_kafka_admin::plan::{LeftOut, OffsetPlan, Presence, copy};
 use milepost_kafka_admin::{GroupFacts, NameMap, Reason, TopicFilter, counted, shown_name};
 use milepost_positions::{Activity, Effort, Known};
 use milepost_systems::kafka::logs;
 
-use super::check_new_name;
-use crate::addresses::{check_one, is_kafka};
+use super::{by_record, check_new_name};
+use crate::addresses::{check_one, is_address, is_kafka};
 use crate::change::groups::GroupChange;
 use crate::change::{Mapping, Options, Prepared};
 use crate::log::Kind;
@@ -24,23 +24,20 @@ type Offsets = (BTreeMap<TopicPartition, Committed>, BTreeMap<TopicPartition, Re
 pub(super) fn plan(
     session: &Session,
     mut names: [String; 2],
+    from_profile: Option<String>,
     mapping: &Mapping,
     options: &Options,
 ) -> Result<Prepared, Error> {
     let pipeline = Pipeline::of(session, &names)?.filter(|pipeline| !is_kafka(&pipeline.addresses[0]));
-    let session = &resolve_groups(session, &mut names[usize::from(pipeline.is_some())..])?;
+    let (elsewhere, session) =
+        &sessions(session, &mut names[usize::from(pipeline.is_some())..], from_profile)?;
     let [from, to] = names;
-    let (mut cluster, (mut committed, mut unknown)) = match pipeline {
-        Some(pipeline) => {
-            let offsets = of_reader(&pipeline)?;
-            (session.connect()?, offsets)
-        }
-        None => {
-            let mut cluster = session.connect()?;
-            let offsets = of_group(&mut cluster, &from)?;
-            (cluster, offsets)
-        }
-    };
+    let of_reader = pipeline.as_ref().map(of_reader).transpose()?;
+    let mut cluster = session.connect()?;
+    let mut other = elsewhere.as_ref().map(Session::connect).transpose()?;
+    let origin = other.as_mut().map_or(Ok(Origin::SameCluster), |other| origin(other, &mut cluster))?;
+    let source = other.as_mut().unwrap_or(&mut cluster);
+    let (mut committed, mut unknown) = of_reader.map_or_else(|| of_group(source, &from), Ok)?;
 
     TopicFilter::check_used(&options.topics, &committed.keys().chain(unknown.keys()).collect())
         .map_err(Error::Usage)?;
@@ -52,10 +49,14 @@ pub(super) fn plan(
             shown_name(&from)
         )));
     }
-    let sources = gather::sources(&mut cluster, committed, mapping.places)?;
-    let to = gather::group_to_write(&mut cluster, &to)?.map_err(Error::from)?;
-    let map = mapping.map([&sources].into_iter())?;
-    let mut plan = planned(session, &mut cluster, &to, (&sources, &map), mapping, Origin::SameCluster)?;
+    let mut groups = BTreeMap::from([(to.clone(), gather::sources(source, committed, mapping.places)?)]);
+    let map = mapping.map(groups.values())?;
+    if let Places::ByRecord(limits) = mapping.places {
+        let mut source = other.map_or_else(|| cluster.another(session.stop.clone()), Ok)?;
+        by_record::locate(session, (Some(&mut source), &mut cluster), &mut groups, &map, limits)?;
+    }
+    let group = gather::group_to_write(&mut cluster, &to)?.map_err(Error::from)?;
+    let mut plan = planned(session, &mut cluster, &group, (&groups[&to], &map), mapping, origin)?;
     if let Some(plan) = &mut plan {
         let unknown =
             unknown.iter().map(|(one, why)| LeftOut { partition: map.apply(one), why: why.clone() });
@@ -67,6 +68,30 @@ pub(super) fn plan(
         Kind::Copy,
         GroupChange::new(session, cluster, plan.into_iter().collect())?,
     ))
+}
+
+/// The session of the source, if it has its own, and that of the target, which is the last name. Turns addresses into names of groups.
+fn sessions(
+    session: &Session,
+    names: &mut [String],
+    profile: Option<String>,
+) -> Result<(Option<Session>, Session), Error> {
+    let source = if profile.is_some() {
+        Session { profile, bootstrap: None, client_config: None, ..session.clone() }
+    } else if matches!(&*names, [from, to] if is_address(from) && is_address(to)) {
+        session.clone()
+    } else {
+        return Ok((None, resolve_groups(session, names)?));
+    };
+    let (from, to) = names.split_at_mut(names.len() - 1);
+    let (source, target) = (resolve_groups(&source, from)?, resolve_groups(session, to)?);
+    Ok(((source.cluster_flags() != target.cluster_flags()).then_some(source), target))
+}
+
+/// Two addresses can lead to one cluster.
+fn origin(source: &mut Cluster, target: &mut Cluster) -> Result<Origin, Error> {
+    let (theirs, ours) = (source.metadata(Some(&[]))?.cluster_id, target.metadata(Some(&[]))?.cluster_id);
+    Ok(if theirs.is_some() && theirs == ours { Origin::SameCluster } else { Origin::Elsewhere })
 }
 
 fn of_group(cluster: &mut Cluster, name: &str) -> Result<Offsets, Error> {

@@ -6,9 +6,10 @@ use milepost_client::TopicPartition;
 use milepost_client::groups::Committed;
 use milepost_kafka_admin::by_time::Landmark;
 use milepost_kafka_admin::formats::{OffsetFile, Rows};
-use milepost_kafka_admin::gather::{self, Origin, Source};
+use milepost_kafka_admin::gather::{self, Origin, Places, Source};
 use milepost_kafka_admin::{NameMap, TopicFilter, shown_name};
 
+use super::by_record;
 use super::copy::planned;
 use crate::change::groups::GroupChange;
 use crate::change::{Import, Options, Prepared};
@@ -22,7 +23,7 @@ pub(super) fn plan(session: &Session, import: Import, options: &Options) -> Resu
         OffsetFile::Snapshot(snapshot) => Some(snapshot.header.cluster_id.clone()),
         OffsetFile::Rows(_) => None,
     };
-    let groups = chosen(by_group(import.file, import.group.as_deref())?, &import.groups, options)?;
+    let mut groups = chosen(by_group(import.file, import.group.as_deref())?, &import.groups, options)?;
     let topics = import.mapping.map(groups.values())?;
     let mut cluster = session.connect()?;
     let ours = cluster.metadata(Some(&[]))?.cluster_id;
@@ -31,6 +32,9 @@ pub(super) fn plan(session: &Session, import: Import, options: &Options) -> Resu
         Some(_) => Origin::Elsewhere,
         None => Origin::Unnamed,
     };
+    if let Places::ByRecord(limits) = import.mapping.places {
+        by_record::locate(session, (None, &mut cluster), &mut groups, &topics, limits)?;
+    }
     let mut plans = Vec::new();
     for (group, sources) in &groups {
         let to = gather::group_to_write(&mut cluster, group)?.map_err(Error::from)?;
@@ -83,8 +87,8 @@ fn by_group(file: OffsetFile, unnamed: Option<&str>) -> Result<BTreeMap<String, 
                 let Some(place) = row.place else { continue };
                 let topic_id = place.topic_id();
                 let Some(committed) = place.committed.clone() else { continue };
-                let source =
-                    Source { landmark: Landmark::of_place(&place, committed.offset), committed, topic_id };
+                let landmark = Landmark::of_place(&place, committed.offset);
+                let source = Source { topic_id, marks: place.marks, ..Source::new(committed, landmark) };
                 groups.entry(row.group).or_default().insert(place.partition, source);
             }
         }
@@ -94,8 +98,7 @@ fn by_group(file: OffsetFile, unnamed: Option<&str>) -> Result<BTreeMap<String, 
                     Error::Usage("the file does not name the group; specify it with --group".to_owned())
                 })?;
                 let committed = Committed { offset: row.offset, leader_epoch: None, metadata: String::new() };
-                let source =
-                    Source { committed, landmark: Landmark::without_time(row.offset), topic_id: None };
+                let source = Source::new(committed, Landmark::without_time(row.offset));
                 groups.entry(group).or_default().insert(row.partition, source);
             }
         }

@@ -1,5 +1,6 @@
 //! Turns a request into a plan.
 
+mod by_record;
 mod copy;
 mod delete;
 mod filtered;
@@ -22,7 +23,9 @@ pub fn plan(session: &Session, request: Request, options: &Options) -> Result<Pr
     match request {
         Request::Reset(reset) => reset::plan(session, &reset, options),
         Request::Create { group, target } => reset::plan_create(session, &group, &target, options),
-        Request::Copy { from, to, mapping } => copy::plan(session, [from, to], &mapping, options),
+        Request::Copy { from, from_profile, to, mapping } => {
+            copy::plan(session, [from, to], from_profile, &mapping, options)
+        }
         Request::Import(import) => import::plan(session, import, options),
         Request::Undo { name, event } => undo::plan(session, &name, event, options),
         Request::Undelete(group) => undo::plan_undelete(session, &group, options),

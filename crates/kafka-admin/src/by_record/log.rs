@@ -1,0 +1,100 @@
+//! A partition as a search sees it: offsets with the fingerprints of their records.
+
+use std::ops::{ControlFlow, Range};
+
+use milepost_client::Isolation;
+use milepost_model::{Offset, Timestamp};
+use ring::digest::{Context, SHA256};
+use serde::{Deserialize, Serialize};
+
+use super::answer::Refusal;
+
+/// What identifies a record in every copy of its log. Headers do not count, because mirrors add some.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(into = "String", try_from = "String")]
+pub(super) struct Fingerprint {
+    /// As in a batch: negative for a record without a timestamp.
+    pub(super) time_ms: i64,
+    pub(super) hash: u64,
+}
+
+impl Fingerprint {
+    /// Exports store the result, so another hash needs another version of the marks.
+    pub(super) fn of(time: Option<Timestamp>, key: Option<&[u8]>, value: Option<&[u8]>) -> Self {
+        let mut context = Context::new(&SHA256);
+        for part in [key, value] {
+            context.update(&part.map_or(u64::MAX, |bytes| bytes.len() as u64).to_be_bytes());
+            context.update(part.unwrap_or_default());
+        }
+        let hash = *context.finish().as_ref().first_chunk().expect("SHA-256 has 32 bytes");
+        Self { time_ms: time.map_or(-1, |time| time.0), hash: u64::from_be_bytes(hash) }
+    }
+}
+
+impl From<Fingerprint> for String {
+    fn from(one: Fingerprint) -> Self {
+        format!("{}:{:016x}", one.time_ms, one.hash)
+    }
+}
+
+impl TryFrom<String> for Fingerprint {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        let parsed = text.split_once(':').and_then(|(time, hash)| {
+            Some(Self { time_ms: time.parse().ok()?, hash: u64::from_str_radix(hash, 16).ok()? })
+        });
+        parsed.ok_or_else(|| format!("invalid fingerprint {text:?}; expected TIME:HASH"))
+    }
+}
+
+/// Gets records in order, until it breaks.
+pub(super) type Take<'a> = dyn FnMut(Offset, Fingerprint) -> ControlFlow<()> + 'a;
+
+/// One partition, with the ends that it had when it was opened.
+pub(super) trait Log {
+    fn start(&self) -> Offset;
+
+    fn end(&self, isolation: Isolation) -> Offset;
+
+    /// An offset before which all records are older than this time.
+    fn since(&mut self, time_ms: i64) -> Result<Offset, Refusal>;
+
+    fn read(
+        &mut self,
+        range: Range<Offset>,
+        isolation: Isolation,
+        take: &mut Take<'_>,
+    ) -> Result<(), Refusal>;
+
+    /// Reads the committed records from this offset to the end.
+    fn read_from(&mut self, from: Offset, take: &mut Take<'_>) -> Result<(), Refusal> {
+        self.read(from..self.end(Isolation::ReadCommitted), Isolation::ReadCommitted, take)
+    }
+
+    /// The first committed record from this offset on.
+    fn first(&mut self, from: Offset) -> Result<Option<(Offset, Fingerprint)>, Refusal> {
+        let mut first = None;
+        self.read_from(from, &mut |offset, record| {
+            first = Some((offset, record));
+            ControlFlow::Break(())
+        })?;
+        Ok(first)
+    }
+
+    /// The last `count` committed records before this offset, or all if there are fewer.
+    fn last(&mut self, mut end: Offset, count: u16) -> Result<Vec<Fingerprint>, Refusal> {
+        let (mut records, mut step) = (Vec::new(), i64::from(count));
+        // Markers and compaction leave offsets without records.
+        while records.len() < count.into() && end > self.start() {
+            let (from, mut earlier) = (Offset(end.0.saturating_sub(step)).max(self.start()), Vec::new());
+            self.read(from..end, Isolation::ReadCommitted, &mut |_, record| {
+                earlier.push(record);
+                ControlFlow::Continue(())
+            })?;
+            earlier.append(&mut records);
+            (records, end, step) = (earlier, from, step.saturating_mul(2));
+        }
+        Ok(records.split_off(records.len().saturating_sub(count.into())))
+    }
+}
