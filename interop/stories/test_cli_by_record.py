@@ -109,6 +109,19 @@ def test_a_position_without_a_proof_is_refused(move, mirrored, flags, why):
     move.refused("copy", why)
 
 
+@pytest.mark.parametrize("way", ["copy", "import"])
+def test_a_group_that_has_read_nothing_and_an_empty_partition_begin_at_the_start(cli, server, name, way):
+    check, mirror = RecordCheck(), f"{name}-mirror"
+    for topic in (name, mirror):
+        cli.run("topic", "create", topic, "-p", "2").ok()
+        write(server, topic, PLAIN)
+    check.wrote(range(200))
+    cli.run("group", "create", name, "0", "--topic", name, "--yes").ok()
+    words, export = ((name, name), "") if way == "copy" else (("-",), cli.run("group", "export", name, "--fingerprints").ok())
+    assert cli.run("group", way, *words, f"--map-topic={name}={mirror}", "--by-record", "--yes", stdin=export).ok().count(" found") == 2
+    check.judge(lambda: (check.wrote(write(server, mirror, [Record(9999)])), check.processed(read(server, name, mirror, 9999))))
+
+
 def test_an_older_mark_serves_a_mirror_that_has_died(move):
     move.prepare(PLAIN[:140], PLAIN[30:135])
     move.check.wrote(write(move.new, move.name, [Record(500)]))

@@ -30,6 +30,8 @@ pub enum Precision {
 /// Why a translation skips nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Proof {
+    /// It is the start of the target.
+    Start,
     /// It follows the first occurrence of a mark in a complete log.
     Mark,
     /// No record before it equals an unread one.
@@ -46,11 +48,12 @@ impl Proof {
         const OTHERS: &str =
             "other producers wrote to the target only after the mirror, and no copies of mirrored records";
         match self {
+            Self::Start => &["the mirror began at the first record of the source"],
             Self::Mark => &[
                 ORDER,
                 OTHERS,
                 "the mirror left out no record, and the target was never compacted",
-                "a target with timestamps out of order begins before the position",
+                "the target reaches back to the last committed record before the position, or the timestamps of the source are in order",
             ],
             Self::Unread => &[ORDER, OTHERS],
             Self::UnreadByHash => &[

@@ -1,5 +1,6 @@
 //! A random model of mirrors. It knows the origin of each record in the target, and so whether a position skips one.
 
+use std::fmt;
 use std::ops::Range;
 
 use fastrand::Rng;
@@ -15,13 +16,26 @@ const CASES: u64 = 30_000;
 /// The unit of time. A log spans several times the tolerated skew.
 const TICK_MS: i64 = SKEW_MS / 10;
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 struct Record {
     offset: i64,
     print: Fingerprint,
     /// Its offset in the source; `None` if a producer wrote it to the target.
     origin: Option<i64>,
     is_aborted: bool,
+}
+
+impl fmt::Debug for Record {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { offset, print, origin, is_aborted } = self;
+        write!(
+            f,
+            "{offset} from {origin:?} {}:{}{}",
+            print.time_ms,
+            print.hash,
+            if *is_aborted { " aborted" } else { "" }
+        )
+    }
 }
 
 #[derive(Clone, Debug, Default)]
@@ -174,8 +188,10 @@ impl Case {
 
     /// The only assumption of [`Proof::Mark`] that the model can break.
     fn begins_late_and_out_of_order(&self) -> bool {
-        self.target.records.first().is_some_and(|first| self.is_unread(first))
-            && !self.target.records.is_sorted_by_key(|one| one.print.time_ms)
+        let end = self.position.min(self.source.end(Isolation::ReadCommitted).0);
+        let last = self.source.records.iter().rfind(|one| one.offset < end && !one.is_aborted);
+        self.target.records.first().zip(last).is_some_and(|(first, last)| first.origin > last.origin)
+            && !self.source.records.is_sorted_by_key(|one| one.print.time_ms)
     }
 }
 
@@ -201,7 +217,7 @@ fn no_answer_skips_a_record_and_a_plain_mirror_repeats_none() {
     }
     // A search that refuses everything would skip nothing either.
     assert!(answers[0] > CASES * 2 / 3 && answers[1] > CASES / 6, "{answers:?}");
-    assert_eq!(kinds.len(), 8, "{kinds:?}");
+    assert_eq!(kinds.len(), 9, "{kinds:?}");
 }
 
 #[test]
@@ -240,13 +256,14 @@ fn the_model_catches_weaker_rules() {
     }
 }
 
-/// For example, new schema ids change every record but the tombstones.
+/// For example, new schema ids change every record but the tombstones. Together with a restart, that can skip.
 #[test]
 fn a_mirror_that_drops_or_changes_some_values_causes_no_skip() {
     let mut answers = 0;
     for seed in 0..CASES / 5 {
         let mut case = Case::new(seed);
-        if seed % 2 == 0 {
+        let has_restarted = !case.target.records.iter().filter_map(|one| one.origin).is_sorted();
+        if seed % 2 == 0 || has_restarted {
             case.target.records.retain(|one| one.print.hash % 3 == 0);
         }
         for one in case.target.records.iter_mut().filter(|one| one.print.hash % 3 != 0) {

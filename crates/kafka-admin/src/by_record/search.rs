@@ -55,7 +55,7 @@ fn by_marks(marks: &Marks, target: &mut dyn Log, policy: &Policy) -> Result<Loca
         let is_at_start =
             if marks.position() == Offset::ZERO { start == Offset::ZERO } else { first.is_none() };
         return if is_at_start {
-            located(start, Precision::Found)
+            Ok(Located { offset: start, precision: Precision::Found, proof: Proof::Start })
         } else {
             needs_source("no record precedes the position")
         };
