@@ -7,6 +7,7 @@ from collections.abc import Iterable
 
 from confluent_kafka import Consumer, Producer, TopicPartition
 
+from harness import wire
 from harness.asked import BESIDE
 from harness.patience import PATIENCE_SECONDS
 from harness.server import Server
@@ -48,11 +49,15 @@ def read(server: Server, group: str, topic: str, last: int) -> list[int]:
     """Reads from the group's position up to the record `last`, and commits."""
     settings = {"group.id": group, "enable.auto.commit": False, "auto.offset.reset": "earliest", "fetch.wait.max.ms": 20}
     numbers: list[int] = []
+    with server.connect() as connection:
+        # A new Kafka broker has no coordinator yet, which a consumer without membership reports as an error.
+        wire.find_coordinator(connection, group)
     with contextlib.closing(Consumer({"bootstrap.servers": server.bootstrap, **settings, **BESIDE})) as consumer:
         consumer.assign([TopicPartition(topic, 0)])
         while numbers[-1:] != [last]:
             record = consumer.poll(PATIENCE_SECONDS)
-            assert record is not None and record.error() is None, (topic, numbers[-5:])
+            assert record is not None, (topic, numbers[-5:])
+            assert record.error() is None, record.error()
             numbers.append(int(dict(record.headers() or [])["number"] or b""))
         consumer.commit(asynchronous=False)
     return numbers
