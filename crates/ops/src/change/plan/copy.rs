@@ -88,10 +88,16 @@ fn sessions(
     Ok(((source.cluster_flags() != target.cluster_flags()).then_some(source), target))
 }
 
-/// Two addresses can lead to one cluster.
+/// Two addresses can lead to one cluster. Its id alone does not show that, because people copy ids with their settings.
 fn origin(source: &mut Cluster, target: &mut Cluster) -> Result<Origin, Error> {
-    let (theirs, ours) = (source.metadata(Some(&[]))?.cluster_id, target.metadata(Some(&[]))?.cluster_id);
-    Ok(if theirs.is_some() && theirs == ours { Origin::SameCluster } else { Origin::Elsewhere })
+    let (theirs, ours) = (source.metadata(Some(&[]))?, target.metadata(Some(&[]))?);
+    let shares_broker =
+        theirs.brokers.iter().any(|one| ours.brokers.iter().any(|other| one.address == other.address));
+    Ok(if shares_broker && theirs.cluster_id == ours.cluster_id {
+        Origin::SameCluster
+    } else {
+        Origin::Elsewhere
+    })
 }
 
 fn of_group(cluster: &mut Cluster, name: &str) -> Result<Offsets, Error> {
