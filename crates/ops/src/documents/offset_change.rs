@@ -89,6 +89,9 @@ pub struct Partition {
     /// against the move. If it is false and `result` is `ok`, it is not known whether the move holds.
     #[serde(skip_serializing_if = "Optional::is_absent")]
     pub held: Optional<bool>,
+    /// Only with `--by-record`: `found`, or `earlier` if the search had to stop before the position.
+    #[serde(rename = "match", skip_serializing_if = "Option::is_none")]
+    pub matched: Option<&'static str>,
     /// Whether the group may miss records here that the plan does not count.
     #[serde(skip)]
     pub may_skip: bool,
@@ -154,6 +157,9 @@ struct Skipped {
     topic: String,
     /// Partition number.
     partition: i32,
+    /// Only with `--by-record`: the result of the search, such as `not mirrored yet` or `not proven`.
+    #[serde(rename = "match", skip_serializing_if = "Option::is_none")]
+    matched: Option<&'static str>,
     #[serde(flatten)]
     why: Problem,
 }
@@ -194,9 +200,11 @@ impl Group {
 
     fn new(plan: &OffsetPlan, outcomes: &[Outcome]) -> Self {
         let (replayed, skipped) = plan.records();
+        let matched = |partition: &TopicPartition| plan.matches.get(partition).map(|one| one.name());
         let moves = plan.moves.iter().map(|one| Partition {
             may_skip: plan.doubts.contains_key(&one.partition),
             held: Optional(plan.held.as_ref().map(|held| held.contains(&one.partition))),
+            matched: matched(&one.partition),
             ..Partition::moved(one, outcomes)
         });
         let forgets = plan.forgets.iter().map(|(partition, old)| {
@@ -214,7 +222,11 @@ impl Group {
             outside_commit_unknown: plan.outside == Outside::Unknown,
             may_skip: !plan.doubts.is_empty(),
             partitions: moves.chain(forgets).collect(),
-            left_out: plan.left_out.iter().map(Skipped::from).collect(),
+            left_out: plan
+                .left_out
+                .iter()
+                .map(|one| Skipped { matched: matched(&one.partition), ..one.into() })
+                .collect(),
         }
     }
 }
@@ -251,6 +263,7 @@ impl Partition {
             offsets,
             change,
             way,
+            matched: None,
             may_skip: false,
             held: Optional(None),
             result: result.map(|result| if result.is_ok() { Written::Ok } else { Written::Failed }),
@@ -262,7 +275,7 @@ impl Partition {
 impl From<&LeftOut> for Skipped {
     fn from(one: &LeftOut) -> Self {
         let (topic, partition) = (one.partition.topic.to_string(), one.partition.partition.0);
-        Self { topic, partition, why: Problem::from(&one.why) }
+        Self { topic, partition, matched: None, why: Problem::from(&one.why) }
     }
 }
 
