@@ -120,7 +120,7 @@ def test_each_move_holds_or_fails_and_no_group_stays_paused(pytestconfig, tmp_pa
     cli.run("topic", "create", "orders", "--partitions", str(PARTITIONS)).ok()
     for partition in range(PARTITIONS):
         cli.run("produce", "orders", "--partition", str(partition), stdin="x\n" * RECORDS).ok()
-    cli.run("acl", "create", "--allow", "ops", "--operation", "Read", "--group", "*", "--topic", "orders").ok()
+    cli.run("acl", "create", "--allow", "ops", "--operation", "Read", "--group", "*", "--topic", "orders", "--yes").ok()
     login = tmp_path / "ops.properties"
     login.write_text("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.username=ops\nsasl.password=secret\n")
     start = cli.start
