@@ -138,6 +138,33 @@ impl Move {
     }
 }
 
+/// The records from a share group's start offset on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Progress {
+    /// The most that are acknowledged, rejected or given up.
+    pub finished_max: i64,
+    /// The most that are not.
+    pub open_max: i64,
+}
+
+impl Progress {
+    /// The most finished records that come again after a move.
+    fn forgotten(self, one: &Move) -> i64 {
+        let Some((old, log)) = one.old.as_ref().zip(one.log) else { return self.finished_max };
+        let from = old.offset.max(one.new.offset).max(log.start.offset);
+        self.finished_max.min(log.end.offset.0.saturating_sub(from.0)).max(0)
+    }
+
+    /// The most records that a move replays, and skips.
+    fn records(self, one: &Move) -> (i64, i64) {
+        match one.shift() {
+            Shift::Replays(count) => (count.saturating_add(self.forgotten(one)), 0),
+            Shift::Skips(count) => (self.forgotten(one), count.min(self.open_max)),
+            Shift::Stays | Shift::First => (self.forgotten(one), 0),
+        }
+    }
+}
+
 /// A partition that the plan cannot change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeftOut {
@@ -174,6 +201,8 @@ pub struct OffsetPlan {
     pub group: String,
     /// Whether it exists.
     pub presence: Presence,
+    /// Only for a share group, whose start offsets take the place of committed ones.
+    pub share: Option<BTreeMap<TopicPartition, Progress>>,
     /// The new offsets, by partition.
     pub moves: Vec<Move>,
     /// What happens to those of them that change nothing.
@@ -221,6 +250,7 @@ impl OffsetPlan {
         Self {
             group: group.into(),
             presence,
+            share: None,
             moves: Vec::new(),
             unchanged: Unchanged::Skipped,
             forgets: Vec::new(),
@@ -236,7 +266,32 @@ impl OffsetPlan {
 
     /// The moves that are written.
     pub fn written(&self) -> impl Iterator<Item = &Move> {
-        self.moves.iter().filter(|one| self.unchanged == Unchanged::Renewed || one.changes())
+        self.moves.iter().filter(|one| {
+            self.unchanged == Unchanged::Renewed || one.changes() || self.shift(one) != Shift::Stays
+        })
+    }
+
+    pub(super) fn progress(&self, partition: &TopicPartition) -> Option<Progress> {
+        self.share.as_ref()?.get(partition).copied()
+    }
+
+    /// What one of its moves means for the consumers. For a share group, the number is an upper bound.
+    #[must_use]
+    pub fn shift(&self, one: &Move) -> Shift {
+        match (one.shift(), self.records_of(one)) {
+            (Shift::Skips(_), (_, skipped)) => Shift::Skips(skipped),
+            (_, (replayed @ 1.., _)) => Shift::Replays(replayed),
+            (shift, _) => shift,
+        }
+    }
+
+    fn records_of(&self, one: &Move) -> (i64, i64) {
+        match (self.progress(&one.partition), one.shift()) {
+            (Some(progress), _) => progress.records(one),
+            (None, Shift::Replays(count)) => (count, 0),
+            (None, Shift::Skips(count)) => (0, count),
+            (None, Shift::Stays | Shift::First) => (0, 0),
+        }
     }
 
     /// Whether there is nothing to write.
@@ -248,11 +303,8 @@ impl OffsetPlan {
     /// The numbers of records that the group reads again and that it does not read, over all partitions.
     #[must_use]
     pub fn records(&self) -> (i64, i64) {
-        self.moves.iter().fold((0_i64, 0_i64), |(replayed, skipped), one| match one.shift() {
-            Shift::Replays(count) => (replayed.saturating_add(count), skipped),
-            Shift::Skips(count) => (replayed, skipped.saturating_add(count)),
-            Shift::Stays | Shift::First => (replayed, skipped),
-        })
+        let each = self.moves.iter().map(|one| self.records_of(one));
+        each.fold((0_i64, 0_i64), |sum, one| (sum.0.saturating_add(one.0), sum.1.saturating_add(one.1)))
     }
 
     /// The offsets whose leader epoch must be looked up in the log.

@@ -80,7 +80,7 @@ impl GroupChange {
 
     /// Reports what may cost records, or overwrite the change.
     pub(super) fn warn(&mut self) -> Result<(), Error> {
-        self.report(&[of_doubts, of_restored]);
+        self.report(&[of_doubts, of_restored, milepost_kafka_admin::plan::share::warnings]);
         let holds = holds(&mut self.cluster)
             .map_err(|error| self.session.note(&format!("cannot tell which groups are protected: {error}")))
             .unwrap_or_default();
@@ -160,7 +160,11 @@ impl Steps for GroupChange {
     fn refusals(&self) -> Vec<Error> {
         let refusal = |plan: &OffsetPlan| {
             let Presence::Members { count, state } = &plan.presence else { return None };
-            let or_live = if plan.deletion == Deletion::WithGroup { "" } else { "add --live, or " };
+            let or_live = if plan.deletion == Deletion::WithGroup || plan.share.is_some() {
+                ""
+            } else {
+                "add --live, or "
+            };
             Some(Error::Failed(format!(
                 "{}: the group has {} and is {state}; {or_live}stop all members first [NON_EMPTY_GROUP]",
                 shown_name(&plan.group),

@@ -60,7 +60,7 @@ impl<'a> PartitionRow<'a> {
         Column::new("PARTITION", |row| row.partition.partition.to_string().into()),
         Column::new("OLD", |row| Cell::or_dash(row.partition.offsets.old_offset)),
         Column::new("NEW", |row| Cell::or_dash(row.partition.offsets.new_offset)),
-        Column::new("CHANGE", |row| change(row.partition)),
+        Column::new("CHANGE", |row| change(row.partition, row.group.is_share_group)),
         Column::new("FROM", |row| time(row.partition.way.and_then(|way| way.from_time_ms))),
         Column::new("TO", |row| time(row.partition.way.and_then(|way| way.to_time_ms))),
         Column::wide("OLD-EPOCH", |row| Cell::or_dash(row.partition.offsets.old_leader_epoch)),
@@ -128,6 +128,9 @@ const STEPS: &[Column<Step>] = &[
 fn moves(document: &Moves, palette: Palette) -> String {
     let mut text = report::table(STEPS, document.steps(), palette);
     for one in &document.readers {
+        if !one.records.is_empty() {
+            text += &report::table(super::peek::MESSAGES, &one.records, palette);
+        }
         let subject = if document.readers.len() > 1 { format!("{}: ", one.address) } else { String::new() };
         text.extend(one.sentences().iter().map(|sentence| format!("{subject}{}\n", visible(sentence))));
     }
@@ -264,6 +267,9 @@ pub(super) fn show_outcome(report: &ReportFlags, outcome: &Outcome) -> Result<()
     match &outcome.document {
         Document::Offsets(change) if report.is_for_people() => output::print(&results(change)),
         Document::Moves(moves) if report.is_for_people() && outcome.state == State::Done => {
+            if let Some(record) = moves.readers.iter().find_map(|one| one.records.first()) {
+                return output::print(&format!("skipped {} in {}\n", record.offset, visible(&record.lane)));
+            }
             let lanes = counted(moves.steps().filter(|step| step.result.is_some()).count(), "lane");
             let is_open = moves.readers.iter().any(|one| one.may_be_overwritten);
             output::print(&format!(
@@ -286,8 +292,9 @@ fn time(ms: Option<i64>) -> Cell {
     Cell::or_dash(ms.map(|ms| write_time(Timestamp(ms))))
 }
 
-fn change(partition: &Partition) -> Cell {
+fn change(partition: &Partition, is_bound: bool) -> Cell {
     let records = partition.way.and_then(|way| way.records).unwrap_or_default();
+    let records = format!("{}{records}", up_to(records, is_bound));
     let is_clamped = partition.way.is_some_and(|way| way.clamped_from.is_some());
     let clamped = if is_clamped { " (clamped)" } else { "" };
     match partition.change {
@@ -309,7 +316,13 @@ fn sums(plan: &OffsetChange) -> String {
         0 => String::new(),
         deleted => format!(", deletes {}", counted(deleted, "committed offset")),
     };
+    let is_bound = plan.groups.iter().any(|one| one.is_share_group);
+    let records = |count| format!("{}{}", up_to(count, is_bound), records(count));
     format!("total: replays {}, skips {}{deleted}\n", records(replayed), records(skipped))
+}
+
+fn up_to(count: i64, is_bound: bool) -> &'static str {
+    if is_bound && count > 0 { "up to " } else { "" }
 }
 
 fn records(count: i64) -> String {

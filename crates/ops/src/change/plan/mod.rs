@@ -9,8 +9,11 @@ mod import;
 mod reset;
 mod restore;
 mod skip;
+mod skip_message;
 mod undo;
+mod undo_share;
 
+use milepost_kafka_admin::formats::OffsetFile;
 use milepost_kafka_admin::plan::delete_offsets::{self, Gone, Unsubscribed};
 
 use super::members::MembersChange;
@@ -39,7 +42,13 @@ fn of_request(session: &Session, request: Request, options: &Options) -> Result<
         Request::Copy { from, from_profile, to, mapping } => {
             copy::plan(session, [from, to], from_profile, &mapping, options)
         }
-        Request::Import(import) => import::plan(session, import, options),
+
+        Request::Import(mut import) => {
+            if let OffsetFile::Snapshot(snapshot) = &mut import.file {
+                crate::snapshots::leave_out_share_groups(session, snapshot);
+            }
+            import::plan(session, import, options)
+        }
         Request::Undo { name, event } => undo::plan(session, &name, event, options),
         Request::Undelete(group) => undo::plan_undelete(session, &group, options),
         Request::Restore { snapshot, names } => restore::plan(session, &snapshot, &names, options),
