@@ -130,6 +130,11 @@ def test_an_older_mark_serves_a_mirror_that_has_died(move):
     move.judge(replays=5)
 
 
+def test_one_address_does_not_name_two_clusters(move):
+    ran = move.cli.run("group", "copy", f"kafka://{move.old.bootstrap}/{move.name}", move.name, "--by-record", "--yes")
+    assert ran.code == 2 and "only one group has an address" in ran.err, ran
+
+
 def test_a_copy_waits_for_the_mirror(move):
     move.prepare(PLAIN, PLAIN[10:20])
     move.refused("copy", "add --wait", match="not mirrored yet")

@@ -146,6 +146,8 @@ fn by_unread(
     }
     let precision = match stop {
         Some(stop) if read.contains(&stop) || (has_unknown && !has_last_read) => Precision::Ambiguous,
+        // The search began earlier than the records that it knows as read.
+        Some(_) if policy.has_append_time && !has_last_read && last_read.is_some() => Precision::Ambiguous,
         None if !has_last_read => Precision::Behind,
         _ => Precision::Found,
     };

@@ -7,6 +7,7 @@ mod forms;
 use milepost_kafka_admin::snapshot::{self, Header, Scope, Snapshot};
 use milepost_kafka_admin::{Reason, shown_name};
 use milepost_positions::{Effort, Position, Problem, Saved, keeper};
+use milepost_systems::kafka;
 
 use crate::pipeline::{Pipeline, Poller};
 use crate::select::{Filter, Selection};
@@ -58,10 +59,13 @@ pub fn of_readers(pipeline: &Pipeline, filter: &Filter, header: Header) -> Resul
     let session = &pipeline.session;
     let poll = Poller::new(pipeline)?.poll(Effort::Thorough)?;
     let readers = poll.readers().map(|(_, reader)| reader);
-    let readers: Vec<Saved> = readers
+    let (shares, readers): (Vec<_>, Vec<_>) = readers
         .filter(|one| filter.takes_reader(one) && keeper::made(&one.address).is_none())
-        .map(Saved::of)
-        .collect();
+        .partition(|one| kafka::is_share(one));
+    for one in shares {
+        session.note(&format!("{}: left out, because it is a share group; save it by its name", one.address));
+    }
+    let readers: Vec<Saved> = readers.into_iter().map(Saved::of).collect();
     let mut lacking = poll.errors();
     for saved in &readers {
         let unknown = saved

@@ -70,6 +70,14 @@ struct Commit {
 #[derive(Serialize, Deserialize)]
 struct Group {
     never_had_members: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_share: bool,
+}
+
+/// Whether a reader of this system is a share group.
+#[must_use]
+pub fn is_share(group: &Reader) -> bool {
+    group.native.get::<Group>().is_some_and(|group| group.is_share)
 }
 
 /// Whether a reader of this system has only commits, as after `assign()`.
@@ -164,7 +172,9 @@ fn reader(address: &Address, group: &GroupFacts, metadata: &milepost_client::Met
         lane
     };
     let lanes = group.partitions.iter().map(lane).collect();
-    let own = |known: &GroupDescription| Native::of(&Group { never_had_members: known.never_had_members() });
+    let own = |known: &GroupDescription| {
+        Native::of(&Group { never_had_members: known.never_had_members(), is_share: group.is_share() })
+    };
     let native = group.known().map(own).unwrap_or_default();
     Reader { address: address.with_path([&group.group]), activity, lanes, native }
 }

@@ -56,6 +56,10 @@ pub(super) fn locate(
         }
         to.pause(left.min(PAUSE))?;
     }
+    // A script that waits must not retire the source while records are only there.
+    for (_, source) in open.into_iter().filter(|_| !limits.wait.is_zero()) {
+        source.located = Err(Refusal::NotMirrored);
+    }
     report(session, groups, map);
     Ok(())
 }

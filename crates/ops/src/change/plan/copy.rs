@@ -29,6 +29,17 @@ pub(super) fn plan(
     options: &Options,
 ) -> Result<Prepared, Error> {
     let pipeline = Pipeline::of(session, &names)?.filter(|pipeline| !is_kafka(&pipeline.addresses[0]));
+    // The name would mean a group in the cluster of the address.
+    if matches!(mapping.places, Places::ByRecord(_))
+        && pipeline.is_none()
+        && from_profile.is_none()
+        && is_address(&names[0]) != is_address(&names[1])
+    {
+        return Err(Error::Usage(
+            "only one group has an address; give both as kafka://HOST/GROUP, or use --from-profile"
+                .to_owned(),
+        ));
+    }
     let (elsewhere, session) =
         &sessions(session, &mut names[usize::from(pipeline.is_some())..], from_profile)?;
     let [from, to] = names;
@@ -76,6 +87,7 @@ fn sessions(
     names: &mut [String],
     profile: Option<String>,
 ) -> Result<(Option<Session>, Session), Error> {
+    let shares_profile = profile.is_none() && session.profile.is_some();
     let source = if profile.is_some() {
         Session { profile, bootstrap: None, client_config: None, ..session.clone() }
     } else if matches!(&*names, [from, to] if is_address(from) && is_address(to)) {
@@ -85,6 +97,12 @@ fn sessions(
     };
     let (from, to) = names.split_at_mut(names.len() - 1);
     let (source, target) = (resolve_groups(&source, from)?, resolve_groups(session, to)?);
+    if shares_profile && source.bootstrap != target.bootstrap {
+        return Err(Error::Usage(
+            "the login of --profile would go to both clusters; name that of the source with --from-profile"
+                .to_owned(),
+        ));
+    }
     Ok(((source.cluster_flags() != target.cluster_flags()).then_some(source), target))
 }
 

@@ -93,10 +93,21 @@ pub(super) fn of_groups(
         .filter(|row| row.kind.is_some())
         .map(|row| (row.group.as_str(), row.is_share()))
         .collect();
+    // The restore of a share group discards its acknowledgements, also where its start offsets stay.
+    let takes_shares = !names.is_empty()
+        || groups.keys().all(|group| kinds.get(group) == Some(&true))
+        || log::has(&session.store()?, &snapshot.header.name);
     let mut plans = Vec::new();
     for (group, mut partitions) in groups {
         let now = gather::group(&mut cluster, group)?;
         let is_share = kinds.get(group).copied().unwrap_or_else(|| now.is_share());
+        if is_share && !takes_shares && !partitions.is_empty() {
+            session.note(&format!(
+                "{}: left out, because it is a share group; name it to restore it",
+                shown_name(group)
+            ));
+            continue;
+        }
         match obstacle(&now, is_share, !partitions.is_empty()) {
             None => {}
             // Such a group had no offsets in the snapshot either, and must not prevent restoring the others.

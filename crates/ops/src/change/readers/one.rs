@@ -152,7 +152,9 @@ impl Move {
         let unread = self.read_back(pipeline, applied.is_some()).err();
         // A request without an answer may still take effect, so only a refusal shows that the keeper protects nothing.
         let is_refused = applied.as_ref().is_some_and(|problem| problem.cause != Cause::Unreachable)
-            && !pipeline.session.stop.is_set();
+            // A skip can delete a message and leave the position.
+&& self.plan.skip.is_none()
+&& !pipeline.session.stop.is_set();
         let unused = self.keeper.as_ref().filter(|_| kept.is_ok() && self.state() == State::Unchanged);
         let unreleased = unused
             .and_then(|name| release_unused(pipeline, &self.reader.address.sibling(name), is_refused).err());
