@@ -125,6 +125,7 @@ def test_a_group_that_has_read_nothing_and_an_empty_partition_begin_at_the_start
 def test_an_older_mark_serves_a_mirror_that_has_died(move):
     move.prepare(PLAIN[:140], PLAIN[30:135])
     move.check.wrote(write(move.new, move.name, [Record(500)]))
+    move.refused("import", "--wait", "--wait", "1", match="not mirrored yet")
     ran = move.run("import")
     assert " earlier" in ran.ok() and "the mirror has not reached the position" in ran.err, ran
     move.judge(replays=5)

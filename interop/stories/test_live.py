@@ -10,7 +10,7 @@ import time
 
 import pytest
 
-from harness import capabilities, wire
+from harness import capabilities, wire, wire_admin
 from harness.cli import Cli
 from harness.live import MODES, QUICK_SERVER, LiveGroup, wait_for_note
 from harness.member import Refused
@@ -269,6 +269,30 @@ def test_a_pause_shows_and_loses_nothing_where_no_offset_is_committed(group, mod
         pause.stop().ok()
         assert "paused" not in rules(group)
     group.judge()
+
+
+def test_a_partition_that_is_added_in_a_pause_is_read_from_its_start(group):
+    group.consume(policy="latest")
+    wait_until(lambda: any(one["assigned"] for one in group.members()))
+    pause = group.pause()
+    group.ask(wire_admin.create_partitions, 2)
+    group.ask(wire.wait_for_leaders, 2)
+    group.ends.append(0)
+    group.write(5)
+    pause.stop().ok()
+    group.stop()
+    group.consume(policy="latest")
+    group.judge()
+
+
+def test_the_skips_of_a_group_without_members_can_be_read(group):
+    group.write(5)
+    group.ask(wire.commit, {(group.name, 0): (2, "")})
+    for offset in "23":
+        group.run("skip", "--topic", group.name, "--offset", offset, "--yes").ok()
+    last = group.cli.run("consume", "--skipped", group.name)
+    assert last.lines() == ["3"]
+    assert group.cli.run("consume", "--skipped", group.name, "--event", re.search(r"--event (\w+)", last.err)[1]).lines() == ["2"]
 
 
 def test_a_static_member_that_is_gone_is_removed(group):

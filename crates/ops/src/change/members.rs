@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use milepost_client::Cluster;
 use milepost_client::groups::{GroupKind, MemberDescription, describe_one, remove_members};
 use milepost_client::guest::STAY_MAX;
+use milepost_client::{Cluster, Metadata};
 use milepost_kafka_admin::snapshot::Header;
 use milepost_kafka_admin::{Reason, gather, shown_name};
 
@@ -17,7 +17,7 @@ use crate::log::{State, Subject};
 use crate::pipeline::resolve_group;
 use crate::session::Session;
 
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// The time for the last requests after a stop.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -97,6 +97,7 @@ impl MembersChange {
 
     fn pause(&mut self, duration: Duration) -> Result<(), Error> {
         self.pause = Some(Duration::ZERO);
+        let before = self.cluster.metadata(None)?;
         let mut running = self.running()?;
         let pause =
             Pause::begin(&self.session, &self.cluster, &running)?.expect("the group can have a guest");
@@ -104,12 +105,13 @@ impl MembersChange {
         let result = pause.settle(&mut self.cluster, &mut running).and_then(|()| {
             let (group, began) = (shown_name(&running.group), Instant::now());
             self.session.note(&format!("{group}: paused for {}; Ctrl-C ends the pause", in_words(duration)));
-            let waited = wait(&mut self.cluster, &pause, began + duration);
+            let waited = wait(&mut self.cluster, &pause, &before, began + duration);
             self.pause = Some(began.elapsed());
             if matches!(waited, Err(Error::Stopped)) { Ok(()) } else { waited }
         });
-        drop(pause);
         self.cluster.finish_within(FINISH_TIMEOUT);
+        let result = result.and_then(|()| pause.pin_new(&mut self.cluster, &before));
+        drop(pause);
         running.warn_of_arrivals(&self.session, Some(&mut self.cluster));
         result
     }
@@ -130,10 +132,12 @@ impl MembersChange {
     }
 }
 
-fn wait(cluster: &mut Cluster, pause: &Pause, end: Instant) -> Result<(), Error> {
+fn wait(cluster: &mut Cluster, pause: &Pause, before: &Metadata, end: Instant) -> Result<(), Error> {
     while let Some(left) = end.checked_duration_since(Instant::now()) {
         cluster.pause(left.min(CHECK_INTERVAL))?;
         pause.check(cluster)?;
+        // Not only at the end, because the command may be killed.
+        pause.pin_new(cluster, before)?;
     }
     Ok(())
 }

@@ -1,5 +1,6 @@
 //! The offsets that a group has skipped and not read since, for `consume --skipped` and `group replay`.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
@@ -65,9 +66,19 @@ pub fn find(session: &Session, cluster: &mut Cluster, query: &Query<'_>) -> Resu
                 skips
             },
         );
-    let chosen = query.choose(all, open);
+    let causes = Causes::read(session, cluster, history)?;
+    let is_shown = |skip: &&Skip<'_>| {
+        skip.evidence != Evidence::Unverified
+            || skip.event.is_own()
+            || causes.of(skip.event).is_some()
+            || query.event == Some(skip.event.id())
+    };
+    let [shown, open] = [&all, &open].map(|skips| skips.iter().filter(is_shown).cloned().collect());
+    let chosen = query.choose(shown, open);
+    note_others(session, &all, &chosen);
     past::note_gap_after(session, history, query.group, chosen.iter().map(|skip| skip.time).min());
     if chosen.is_empty() {
+        session.fail(Vec::from_iter(group.absence()))?;
         let of_event = query.event.map(|id| format!(" of event {id}")).unwrap_or_default();
         return Err(Error::Failed(format!(
             "{}: the history shows no skipped records{of_event} that are still unread; `milepost group history` lists its events",
@@ -79,40 +90,69 @@ pub fn find(session: &Session, cluster: &mut Cluster, query: &Query<'_>) -> Resu
         is_current: found.is_current,
         ..Skipped::default()
     };
-    let (logs, mut notes) = (logs(cluster, &chosen)?, Vec::new());
-    for skip in &chosen {
-        let one = partition(skip.place);
-        for range in unread(skip) {
-            let kept = logs[&one]
-                .clone()
-                .map(|log| range.start.max(log.start.offset)..range.end.min(log.end.offset));
-            let Ok(kept) = kept.map_err(|reason| skipped.missing.push(reason.into())) else { continue };
-            if let gone @ 1.. = kept.start.min(range.end).0 - range.start.0 {
-                skipped.missing.push(Error::Failed(format!(
-                    "{one}: the log no longer has {} from {} on",
-                    counted(gone, "skipped offset"),
-                    range.start
-                )));
-            }
-            if !kept.is_empty() {
-                let doubt = if skip.is_bound { "; the group may have read some of them" } else { "" };
-                notes.push(format!(
-                    "{one}: offsets {} to {}, passed with {}{doubt}",
-                    kept.start,
-                    kept.end.plus(-1),
-                    words::headline(skip.event)
-                ));
-                skipped.ranges.entry(one.clone()).or_default().push(kept);
-            }
-        }
-    }
-    session.note_few(&notes);
-    let causes = Causes::read(session, cluster, history)?;
+    skipped.add(session, cluster, &chosen, unread)?;
+
     if chosen.iter().filter_map(|skip| causes.of(skip.event)).any(|cause| cause.kind == Kind::Skip) {
         session.note("WARNING: `group skip` has passed these records; a consumer that failed on them needs its fix first");
     }
-    skipped.ranges.values_mut().for_each(skips::join);
+
     Ok(skipped)
+}
+
+impl Skipped {
+    fn add(
+        &mut self,
+        session: &Session,
+        cluster: &mut Cluster,
+        chosen: &[Skip<'_>],
+        unread: impl Fn(&Skip<'_>) -> Vec<Range<Offset>>,
+    ) -> Result<(), Error> {
+        let (logs, mut notes) = (logs(cluster, chosen)?, Vec::new());
+        for skip in chosen {
+            let one = partition(skip.place);
+            for range in unread(skip) {
+                let kept = logs[&one]
+                    .clone()
+                    .map(|log| range.start.max(log.start.offset)..range.end.min(log.end.offset));
+                let Ok(kept) = kept.map_err(|reason| self.missing.push(reason.into())) else { continue };
+                if let gone @ 1.. = kept.start.min(range.end).0 - range.start.0 {
+                    self.missing.push(Error::Failed(format!(
+                        "{one}: the log no longer has {} from {} on",
+                        counted(gone, "skipped offset"),
+                        range.start
+                    )));
+                }
+                if !kept.is_empty() {
+                    let doubt = if skip.is_bound { "; the group may have read some of them" } else { "" };
+                    notes.push(format!(
+                        "{one}: offsets {} to {}, passed with {}{doubt}",
+                        kept.start,
+                        kept.end.plus(-1),
+                        words::headline(skip.event)
+                    ));
+                    self.ranges.entry(one.clone()).or_default().push(kept);
+                }
+            }
+        }
+        session.note_few(&notes);
+        self.ranges.values_mut().for_each(skips::join);
+        Ok(())
+    }
+}
+
+fn note_others(session: &Session, all: &[Skip<'_>], chosen: &[Skip<'_>]) {
+    let taken: BTreeSet<_> = chosen.iter().map(|skip| skip.event.id()).collect();
+    let others = all.iter().filter(|skip| !skip.is_deleted && !taken.contains(&skip.event.id()));
+    let events: BTreeMap<_, _> =
+        others.map(|skip| ((Reverse(skip.event.time), skip.event.id()), skip.event)).collect();
+    let notes = events.values().map(|event| {
+        format!(
+            "{} may have skipped other records; for those, add --event {}",
+            words::headline(event),
+            event.id()
+        )
+    });
+    session.note_few(&notes.collect::<Vec<_>>());
 }
 
 /// All skips. The rewind of a replay takes later ones back, although it jumps over them, so their resets can still be named.
@@ -141,7 +181,6 @@ impl Query<'_> {
     fn takes(&self, skip: &Skip<'_>) -> bool {
         *skip.event.group == *self.group
             && (!skip.is_deleted || clock::now() < skip.time.plus_ms(SKIP_LASTS_MS))
-            && (skip.evidence != Evidence::Unverified || self.event == Some(skip.event.id()))
             && (self.topics.is_empty() || self.topics.iter().any(|topic| topic.takes(&partition(skip.place))))
     }
 

@@ -25,6 +25,7 @@ pub(super) struct Printer<'a> {
     output: Output,
     /// How many records are left to write, if there is a limit.
     left: Option<u64>,
+    pub(super) printed: u64,
     /// The offsets before which it stops.
     pub(super) until: BTreeMap<TopicPartition, Offset>,
     /// The offsets to commit since the last [`Printer::take_written`].
@@ -38,6 +39,7 @@ impl<'a> Printer<'a> {
             template,
             output: Output::new(notation),
             left: count,
+            printed: 0,
             until: BTreeMap::new(),
             written: BTreeMap::new(),
         }
@@ -77,6 +79,7 @@ impl<'a> Printer<'a> {
                 return Ok(ControlFlow::Break(()));
             }
             self.output.write(|out| self.template.write(record, out))?;
+            self.printed += 1;
             self.left = self.left.map(|left| left - 1);
             written.insert(partition.clone(), record.next());
             Ok::<_, Failure>(ControlFlow::Continue(()))

@@ -7,7 +7,7 @@ use super::Consume;
 use super::alone::WAIT;
 use super::printer::{Appetite, Printer};
 use crate::cluster_flags::StoreFlags;
-use crate::failure::Failure;
+use crate::failure::{Failure, say};
 
 pub(super) fn run(consume: &Consume, group: &str) -> Result<(), Failure> {
     if consume.partition.is_some() && consume.topics.is_empty() {
@@ -35,6 +35,13 @@ pub(super) fn run(consume: &Consume, group: &str) -> Result<(), Failure> {
                 return Failure::of_all(missing);
             }
         }
+    }
+    let offsets: u64 = ranges.values().flatten().map(|range| range.end.0.abs_diff(range.start.0)).sum();
+    if printer.printed < offsets {
+        say(&format!(
+            "{} of the {offsets} offsets have a record; the others were compacted, or belong to transactions",
+            printer.printed
+        ));
     }
     Failure::of_all(missing)
 }

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use milepost_client::groups::{Committed, GroupDescription, GroupKind, describe_one};
 use milepost_client::guest::{Committer, Guest};
-use milepost_client::{ClientError, Cluster, Deadline};
-use milepost_kafka_admin::{counted, shown_name};
+use milepost_client::{ClientError, Cluster, Deadline, Metadata, TopicPartition};
+use milepost_kafka_admin::{Position, counted, gather, shown_name};
+use milepost_model::Offset;
 
 use super::running::Running;
 use super::{POLL_INTERVAL, committed};
@@ -70,23 +71,48 @@ impl Pause {
     fn pin(&self, cluster: &mut Cluster, running: &mut Running) -> Result<(), Error> {
         let now = committed(cluster, &self.group)?;
 
-        let at = |offset| Committed { offset, leader_epoch: None, metadata: String::new() };
-        let starts: BTreeMap<_, _> = running
-            .pinned
-            .iter()
-            .filter(|one| !now.contains_key(one))
-            .map(|one| (one.clone(), at(running.exposed[one])))
+        let starts = running.pinned.iter().filter(|one| !now.contains_key(one));
+        self.commit_starts(
+            cluster,
+            starts.map(|one| (one.clone(), running.exposed[one])),
+            "empty partition",
+        )?;
+        running.exposed.retain(|one, _| !running.pinned.contains(one));
+        Ok(())
+    }
+
+    /// Gives the group the start of each partition that was created since `before`. Without the pause, it would be reading there.
+    pub(in crate::change) fn pin_new(&self, cluster: &mut Cluster, before: &Metadata) -> Result<(), Error> {
+        let group = gather::group(cluster, &self.group)?;
+        let is_new = |one: &TopicPartition| {
+            !before
+                .topic(&one.topic)
+                .is_some_and(|topic| topic.partitions.iter().any(|old| old.index == one.partition))
+        };
+        let new =
+            group.partitions.iter().filter(|one| one.position == Position::Never && is_new(&one.partition));
+        let starts = new.filter_map(|one| Some((one.partition.clone(), one.log.as_ref().ok()?.start.offset)));
+        self.commit_starts(cluster, starts, "new partition")
+    }
+
+    fn commit_starts(
+        &self,
+        cluster: &mut Cluster,
+        starts: impl Iterator<Item = (TopicPartition, Offset)>,
+        noun: &str,
+    ) -> Result<(), Error> {
+        let starts: BTreeMap<_, _> = starts
+            .map(|(one, offset)| (one, Committed { offset, leader_epoch: None, metadata: String::new() }))
             .collect();
         self.committer()
             .commit(cluster, &self.group, &starts)?
             .into_values()
             .try_for_each(|result| result)?;
-        running.exposed.retain(|one, _| !running.pinned.contains(one));
         if !starts.is_empty() {
             self.session.note(&format!(
                 "{}: committed the start of {}",
                 shown_name(&self.group),
-                counted(starts.len(), "empty partition")
+                counted(starts.len(), noun)
             ));
         }
         Ok(())

@@ -103,11 +103,13 @@ impl<'a> Journey<'a> {
         self.rewind.held.iter_mut().for_each(|held| held.append(&mut self.followed));
         Ok(match (left, unseen) {
             (1.., _) => format!(
-                "{group}: the group has {} still to read, and needs no further move",
+                "{group}: the group needs no further move; it has not committed {} yet, which may be records or markers",
                 counted(left, "skipped offset")
             ),
             (0, 0) => {
-                format!("{group}: the group has committed all skipped offsets, and is back at its position")
+                format!(
+                    "{group}: the group has committed the skipped offsets of this plan, and is back at its position"
+                )
             }
             (0, _) => format!(
                 "{group}: the group is back at its position; in {} its first commit was there already, so it has either read everything up to there, or keeps its own offsets",
