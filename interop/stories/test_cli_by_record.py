@@ -125,9 +125,15 @@ def test_a_group_that_has_read_nothing_and_an_empty_partition_begin_at_the_start
 def test_an_older_mark_serves_a_mirror_that_has_died(move):
     move.prepare(PLAIN[:140], PLAIN[30:135])
     move.check.wrote(write(move.new, move.name, [Record(500)]))
+    move.refused("import", "--wait", "--wait", "1", match="not mirrored yet")
     ran = move.run("import")
     assert " earlier" in ran.ok() and "the mirror has not reached the position" in ran.err, ran
     move.judge(replays=5)
+
+
+def test_one_address_does_not_name_two_clusters(move):
+    ran = move.cli.run("group", "copy", f"kafka://{move.old.bootstrap}/{move.name}", move.name, "--by-record", "--yes")
+    assert ran.code == 2 and "only one group has an address" in ran.err, ran
 
 
 def test_a_copy_waits_for_the_mirror(move):
