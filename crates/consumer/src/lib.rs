@@ -37,7 +37,7 @@ mod window;
 
 pub use commit::{Commit, Position};
 #[cfg(feature = "rdkafka")]
-pub use kafka::{Cause, Consumer, Error, OnFailure, Options, Order, Record, Start, Status};
+pub use kafka::{Cause, Consumer, Error, OnFailure, Options, Order, Problem, Record, Start, Status, Undone};
 pub use partition::Partition;
 #[cfg(feature = "rdkafka")]
 pub use sql::SqlConsumer;

@@ -139,6 +139,11 @@ impl Tracker {
         self.partitions.iter().map(|(partition, window)| window.status(partition))
     }
 
+    #[cfg(feature = "rdkafka")]
+    pub(crate) fn window(&self, partition: &Partition) -> Option<&Window> {
+        self.partitions.get(partition)
+    }
+
     /// The totals.
     pub fn counts(&self) -> Counts {
         self.counts

@@ -142,6 +142,21 @@ impl Window {
         }
     }
 
+    /// The finished records after the position. A range includes the offsets between its records that never arrived.
+    #[cfg(feature = "rdkafka")]
+    pub(crate) fn finished_ranges(&self) -> VecDeque<std::ops::Range<i64>> {
+        let (mut ranges, mut start) = (VecDeque::new(), None);
+        for (index, entry) in self.entries.iter().enumerate().skip(self.finished_prefix()) {
+            if self.state(index) != FINISHED {
+                start = None;
+                continue;
+            }
+            ranges.pop_back_if(|_| start.is_some());
+            ranges.push_back(*start.get_or_insert(entry.offset)..entry.offset + 1);
+        }
+        ranges
+    }
+
     fn forget_finished(&mut self) {
         let prefix = self.finished_prefix();
         self.start = self.mark_after(prefix);

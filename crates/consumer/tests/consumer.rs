@@ -4,7 +4,6 @@ use std::sync::Mutex;
 use std::thread;
 
 use milepost_consumer::{Consumer, Error, OnFailure, Order, Record};
-use milepost_testing::Fault;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 use rdkafka::{ClientConfig, Message};
 
@@ -12,13 +11,6 @@ use crate::support::{Kafka, NEVER, OFTEN, TIMEOUT, eventually, options, receive}
 
 fn offsets(records: &[Record]) -> Vec<i64> {
     records.iter().map(|record| record.offset()).collect()
-}
-
-fn refuse_commits(kafka: &Kafka, error: &str) {
-    kafka
-        .server
-        .inject(Fault::RefuseCommits { group: None, count: 1, error: Some(error.to_owned()) })
-        .unwrap();
 }
 
 #[test]
@@ -112,24 +104,42 @@ fn a_refused_commit_is_followed_by_a_new_one_unless_it_is_fatal() {
     kafka.commit(0);
     let consumer = kafka.consumer(options());
     let mut records = receive(&consumer, 3).into_iter();
-    refuse_commits(&kafka, "REBALANCE_IN_PROGRESS");
+    kafka.refuse_commits(1, "REBALANCE_IN_PROGRESS");
     records.next().unwrap().finish();
     eventually(|| kafka.committed() == Some(1));
     assert_eq!(consumer.status().retriable_commits, 1);
 
-    refuse_commits(&kafka, "GROUP_AUTHORIZATION_FAILED");
+    kafka.refuse_commits(1, "GROUP_AUTHORIZATION_FAILED");
     records.for_each(Record::finish);
     assert!(matches!(consumer.recv(), Err(Error::Kafka(_))));
 }
 
 #[test]
-fn a_stop_reports_that_its_commit_failed() {
-    let kafka = Kafka::with_records(1);
+fn a_stop_retries_its_commit_and_reports_if_that_does_not_help() {
+    let kafka = Kafka::with_records(2);
+    for (refusals, is_reported) in [(4, false), (1000, true)] {
+        let consumer = kafka.consumer(options().commit_interval(NEVER).drain_timeout(OFTEN));
+        consumer.recv().unwrap().unwrap().finish();
+        kafka.refuse_commits(refusals, "REBALANCE_IN_PROGRESS");
+        consumer.stop();
+        assert_eq!(matches!(consumer.recv(), Err(Error::LastCommit(_))), is_reported);
+        assert_eq!(kafka.committed(), Some(1));
+    }
+}
+
+#[test]
+fn a_stop_without_a_broker_ends_and_says_what_is_undone() {
+    let mut kafka = Kafka::with_records(3);
+    // The client would wait this long for its commit.
+    kafka.config.set("session.timeout.ms", "1800000").set("max.poll.interval.ms", "1800000");
     let consumer = kafka.consumer(options().commit_interval(NEVER));
-    consumer.recv().unwrap().unwrap().finish();
-    refuse_commits(&kafka, "REBALANCE_IN_PROGRESS");
-    consumer.stop();
-    assert!(matches!(consumer.recv(), Err(Error::LastCommit(_))));
+    let mut records = receive(&consumer, 3);
+    records.remove(0).finish();
+    drop(kafka);
+    consumer.stop_within(100 * OFTEN);
+    eventually(|| consumer.status().undone.is_some());
+    let Err(Error::Undone(undone)) = consumer.recv() else { panic!("the stop reports nothing") };
+    assert_eq!((undone.in_work, undone.uncommitted.len()), (2, 1));
 }
 
 #[tokio::test]

@@ -11,3 +11,4 @@ mod sql;
 mod starts;
 mod support;
 mod tracker;
+mod work;

@@ -1,12 +1,12 @@
 //! Positions in SQLite. The stories run the same statements on PostgreSQL.
 
-use milepost_consumer::sql::{Batch, CREATE_TABLE, MARK};
-use milepost_consumer::{Options, SqlConsumer, Start};
+use milepost_consumer::sql::{Batch, CREATE_TABLE, MARK, Parameter};
+use milepost_consumer::{Error, Options, SqlConsumer, Start};
 use milepost_testing::Fault;
 use rdkafka::Message;
 use rusqlite::Connection;
 
-use crate::support::{Kafka, OFTEN, eventually, options};
+use crate::support::{Kafka, NEVER, OFTEN, eventually, options};
 
 #[derive(Clone, Copy, PartialEq)]
 enum Ending {
@@ -71,7 +71,7 @@ fn next(consumer: &SqlConsumer) -> Batch {
 #[test]
 fn each_record_is_stored_once_however_its_transactions_end() {
     let (kafka, mut database) = (Kafka::with_records(40), Database::new());
-    let consumer = start(&kafka, options().window(4));
+    let consumer = start(&kafka, options().window(4).commit_interval(NEVER));
     for ending in [Ending::Rollback, Ending::CommitUnseen, Ending::RollbackUnseen] {
         let before = database.orders().len();
         while database.orders().len() == before {
@@ -83,7 +83,11 @@ fn each_record_is_stored_once_however_its_transactions_end() {
     assert_eq!(database.orders(), Vec::from_iter(0..40));
     let status = consumer.status();
     assert_eq!((status.failed_work, status.fenced_batches), (2, 1));
-    eventually(|| kafka.committed_with_metadata() == Some((40, MARK.to_owned())));
+    consumer.stop();
+    while let Some(batch) = consumer.recv().unwrap() {
+        assert_eq!(database.write(batch, Ending::Commit), Some(0));
+    }
+    assert_eq!(kafka.committed_with_metadata(), Some((40, MARK.to_owned())));
 }
 
 #[test]
@@ -135,4 +139,35 @@ fn a_table_of_66985419_keeps_its_position() {
     let kafka = Kafka::with_records(10);
     database.run_to(&start(&kafka, options()), 10);
     assert_eq!(database.orders(), [7, 8, 9]);
+}
+
+#[test]
+fn a_position_that_was_rolled_back_is_not_copied_and_counts_as_stuck() {
+    for ending in [Ending::RollbackUnseen, Ending::Rollback] {
+        let (kafka, mut database) = (Kafka::with_records(5), Database::new());
+        let consumer = start(&kafka, options().batch(5, NEVER).stuck_after(150 * OFTEN));
+        eventually(|| {
+            let batch = next(&consumer);
+            let has_records = batch.statement().parameters[0] == Parameter::Integer(Some(5));
+            database.write(batch, if has_records { ending } else { Ending::Commit });
+            let (committed, status) = (kafka.committed(), consumer.status());
+            assert!(committed <= Some(0));
+            committed.is_some()
+                && !status.stuck_partitions.is_empty()
+                && status.failed_work + status.fenced_batches > 1
+        });
+        database.run_to(&consumer, 5);
+        assert_eq!(database.write(next(&consumer), Ending::Commit), Some(0));
+        eventually(|| kafka.committed() == Some(5) && consumer.status().stuck_partitions.is_empty());
+    }
+}
+
+#[test]
+fn a_start_at_the_end_never_replaces_the_offset_of_another_consumer() {
+    let (kafka, mut database) = (Kafka::with_records(8), Database::new());
+    kafka.commit(5);
+    let consumer = start(&kafka, Options::new(Start::Latest));
+    database.write(next(&consumer), Ending::Commit);
+    assert!(matches!(consumer.recv(), Err(Error::NoRow { offset: 5, .. })));
+    assert_eq!((kafka.committed_with_metadata(), database.position()), (Some((5, String::new())), None));
 }

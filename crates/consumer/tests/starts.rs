@@ -4,9 +4,11 @@ use std::time::{Duration, SystemTime};
 
 use milepost_consumer::{Error, Options, Start};
 use rdkafka::Message;
+use rdkafka::admin::{AdminClient, AdminOptions, NewPartitions};
+use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 use rdkafka::util::millis_to_epoch;
 
-use crate::support::{Kafka, OFTEN, eventually};
+use crate::support::{Kafka, OFTEN, TIMEOUT, eventually};
 
 const HOUR: Duration = Duration::from_secs(3600);
 
@@ -47,4 +49,33 @@ fn a_log_that_ends_before_the_offset_never_lowers_it() {
     let consumer = kafka.consumer(Options::new(Start::Latest));
     assert!(matches!(consumer.recv(), Err(Error::WentBack { offset: 0, expected: 9, .. })));
     assert_eq!(kafka.committed(), Some(9));
+}
+
+#[test]
+fn a_partition_without_an_offset_in_a_known_topic_starts_at_its_beginning() {
+    let kafka = Kafka::with_partitions(2, 5);
+    kafka.commit(5);
+    let consumer = kafka.consumer(Options::new(Start::Latest));
+    eventually(|| consumer.status().partitions.len() == 2);
+    assert_eq!(consumer.status().partitions[1].position, Some(0));
+}
+
+#[tokio::test]
+async fn a_partition_that_is_added_under_a_new_group_starts_at_its_beginning() {
+    let mut kafka = Kafka::with_records(5);
+    kafka.config.set("topic.metadata.refresh.interval.ms", "500");
+    let consumer = kafka.consumer(Options::new(Start::Latest).drain_timeout(TIMEOUT));
+    eventually(|| kafka.committed() == Some(5));
+    // This record holds the rebalance up until the new partition has a record.
+    kafka.produce(1, None);
+    let slow = consumer.recv().unwrap().unwrap();
+    let admin: AdminClient<_> = kafka.config.create().unwrap();
+    let added = admin.create_partitions([&NewPartitions::new("orders", 2)], &AdminOptions::new()).await;
+    added.unwrap().remove(0).unwrap();
+    let producer: BaseProducer = kafka.config.create().unwrap();
+    producer.send(BaseRecord::<(), _>::to("orders").partition(1).payload("an order")).unwrap();
+    producer.flush(TIMEOUT).unwrap();
+    slow.finish();
+    eventually(|| consumer.status().counts.delivered == 2);
+    assert_eq!(consumer.recv().unwrap().unwrap().partition(), 1);
 }

@@ -4,7 +4,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use milepost_consumer::{Consumer, Options, Record, Start};
-use milepost_testing::Server;
+use milepost_testing::{Fault, Server};
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer as _};
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 use rdkafka::{ClientConfig, Offset, TopicPartitionList};
@@ -40,7 +40,16 @@ pub(crate) struct Kafka {
 impl Kafka {
     /// The topic has one partition with this many records.
     pub(crate) fn with_records(count: usize) -> Self {
-        let server = Server::start().expect("a server");
+        Self::with_partitions(1, count)
+    }
+
+    /// Each partition has this many records.
+    pub(crate) fn with_partitions(partitions: i32, count: usize) -> Self {
+        Self::start(milepost_testing::Options::default(), partitions, count)
+    }
+
+    pub(crate) fn start(options: milepost_testing::Options, partitions: i32, count: usize) -> Self {
+        let server = Server::start_with(options.set("num.partitions", partitions)).expect("a server");
         let mut config = ClientConfig::new();
         config.set("bootstrap.servers", server.bootstrap_servers());
         let producer = config.create().expect("a producer");
@@ -48,15 +57,21 @@ impl Kafka {
         let observer = config.create().expect("a consumer");
         config.set("heartbeat.interval.ms", "100");
         let kafka = Self { producer, observer, config, server };
-        kafka.produce(count, None);
+        (0..partitions).for_each(|partition| kafka.produce_to(partition, count, None));
         kafka
     }
 
-    /// The records have three keys in turn.
     pub(crate) fn produce(&self, count: usize, time_ms: Option<i64>) {
+        self.produce_to(0, count, time_ms);
+    }
+
+    /// The records have three keys in turn.
+    pub(crate) fn produce_to(&self, partition: i32, count: usize, time_ms: Option<i64>) {
         for key in ["a", "b", "c"].into_iter().cycle().take(count) {
-            let record =
-                BaseRecord { timestamp: time_ms, ..BaseRecord::to("orders").key(key).payload("an order") };
+            let record = BaseRecord {
+                timestamp: time_ms,
+                ..BaseRecord::to("orders").partition(partition).key(key).payload("an order")
+            };
             self.producer.send(record).map_err(|(error, _)| error).expect("room in the producer");
         }
         self.producer.flush(TIMEOUT).expect("the records are stored");
@@ -68,6 +83,11 @@ impl Kafka {
 
     pub(crate) fn commit(&self, offset: i64) {
         self.observer.commit(&list(Offset::Offset(offset)), CommitMode::Sync).expect("an empty group");
+    }
+
+    pub(crate) fn refuse_commits(&self, count: u32, error: &str) {
+        let fault = Fault::RefuseCommits { group: None, count, error: Some(error.to_owned()) };
+        self.server.inject(fault).expect("a known error");
     }
 
     pub(crate) fn committed(&self) -> Option<i64> {

@@ -1,11 +1,15 @@
 //! The consumer whose positions are the offsets of its group.
 
+use std::sync::Arc;
+use std::task::Poll;
 use std::thread;
+use std::time::{Duration, Instant};
 
+use futures_util::stream::{FuturesUnordered, StreamExt};
 use rdkafka::client::DefaultClientContext;
 use rdkafka::{ClientConfig, ClientContext};
 
-use super::dispatch::Dispatch;
+use super::dispatch::{Delivered, Lease};
 use super::error::{Cause, Error};
 use super::options::Options;
 use super::record::Record;
@@ -13,10 +17,13 @@ use super::running::Running;
 use super::settings::Home;
 use super::status::Status;
 
+/// Kafka's limit for the name of a topic.
+const MAX_TOPIC_BYTES: usize = 249;
+
 /// A member of a group that hands out records for parallel work, and commits those that are finished. Each record is
 /// processed at least once.
 ///
-/// Any number of threads and tasks may share it. Dropping it stops it, and blocks until it has left its group.
+/// Any number of threads and tasks may share it. Dropping it stops it, and blocks until the stop is over.
 pub struct Consumer {
     running: Running,
 }
@@ -43,6 +50,27 @@ impl Consumer {
         Ok(Self { running: Running::start(config, context, topics, options, Home::Group)? })
     }
 
+    /// Writes each record whose last attempt fails to this topic of the same cluster, instead of stopping. The record is
+    /// finished when the broker has acknowledged that.
+    ///
+    /// # Errors
+    /// If the name is invalid or subscribed to, or if the options retry without end.
+    pub fn dead_letters(self, topic: &str) -> Result<Self, Error> {
+        let settings = &self.running.settings;
+        let is_plain = topic.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
+        let advice = if !is_plain || !(1..=MAX_TOPIC_BYTES).contains(&topic.len()) {
+            "choose 1 to 249 letters, digits, dots, underscores and hyphens"
+        } else if settings.topics.iter().any(|it| it == topic) {
+            "choose one that the consumer does not read"
+        } else if settings.options.attempts().is_none() {
+            "set `max_attempts`, or no record ever goes there"
+        } else {
+            self.running.shared.with(|dispatch| dispatch.dead_letter_topic = Some(topic.into()));
+            return Ok(self);
+        };
+        Err(Error::Config(format!("the dead-letter topic is {topic:?}; {advice}")))
+    }
+
     /// Runs `work` for each record on this many threads, until the consumer has stopped. A record is finished when `work`
     /// returns `Ok`.
     ///
@@ -56,17 +84,76 @@ impl Consumer {
         threads: usize,
         work: impl Fn(&Record) -> Result<(), Cause> + Sync,
     ) -> Result<(), Error> {
+        self.on_threads(threads, || {
+            while let Ok(Some(record)) = self.recv() {
+                record.settle(work(&record));
+            }
+        })
+    }
+
+    /// As [`Self::process`], for the batches of [`Self::recv_batch`]. The result counts for each record of the batch.
+    ///
+    /// # Errors
+    /// The error that stopped the consumer.
+    ///
+    /// # Panics
+    /// After the consumer has stopped, if `work` panicked.
+    pub fn process_batches(
+        &self,
+        threads: usize,
+        work: impl Fn(&[Record]) -> Result<(), Cause> + Sync,
+    ) -> Result<(), Error> {
+        self.on_threads(threads, || {
+            while let Ok(Some(records)) = self.recv_batch() {
+                let result = work(&records);
+                Record::settle_all(records, result);
+            }
+        })
+    }
+
+    /// Runs `work` for up to `concurrency` records at once, within the calling task and on any executor, until the consumer has
+    /// stopped. Work that outlasts the stop is cancelled. Dropping the future cancels all work, and stops the consumer.
+    ///
+    /// # Errors
+    /// The error that stopped the consumer.
+    ///
+    /// # Panics
+    /// If `work` panics. The consumer stops then.
+    pub async fn process_async<F: Future<Output = Result<(), Cause>>>(
+        &self,
+        concurrency: usize,
+        work: impl Fn(Arc<Record>) -> F,
+    ) -> Result<(), Error> {
+        if concurrency == 0 {
+            return Err(Error::Config("the concurrency is 0; choose at least 1".to_owned()));
+        }
+        let (shared, mut in_work) = (&self.running.shared, FuturesUnordered::new());
+        // It is dropped before the work, so that cancelled records do not count as failed.
+        let _stop = StopOnDrop(self);
+        std::future::poll_fn(|context| {
+            while let Poll::Ready(next) = shared
+                .poll(context, |dispatch| (in_work.len() < concurrency).then(|| dispatch.take_record())?)
+            {
+                let Some(next) = next? else { return Poll::Ready(Ok(())) };
+                let record = Arc::new(Record::new(shared, next));
+                let future = work(Arc::clone(&record));
+                in_work.push(async move { record.settle(future.await) });
+            }
+            let before = in_work.len();
+            while in_work.poll_next_unpin(context) == Poll::Ready(Some(())) {}
+            if in_work.len() < before {
+                // Other tasks get their turn before the free places are filled.
+                context.waker().wake_by_ref();
+            }
+            Poll::Pending
+        })
+        .await
+    }
+
+    fn on_threads(&self, threads: usize, worker: impl Fn() + Copy + Send) -> Result<(), Error> {
         if threads == 0 {
             return Err(Error::Config("the number of threads is 0; choose at least 1".to_owned()));
         }
-        let worker = || {
-            while let Ok(Some(record)) = self.recv() {
-                match work(&record) {
-                    Ok(()) => record.finish(),
-                    Err(cause) => record.fail(cause),
-                }
-            }
-        };
         thread::scope(|scope| {
             for _ in 0..threads {
                 if let Err(error) = thread::Builder::new().spawn_scoped(scope, worker) {
@@ -84,7 +171,7 @@ impl Consumer {
     /// The error that stopped the consumer, at the same point.
     pub fn recv(&self) -> Result<Option<Record>, Error> {
         let shared = &self.running.shared;
-        Ok(shared.wait(Dispatch::take_record)?.map(|work| Record::new(shared, work)))
+        Ok(shared.wait(|it| it.without_default_limit().take_record())?.map(|work| Record::new(shared, work)))
     }
 
     /// As [`Self::recv`], for any executor. Cancelling the future loses no record.
@@ -93,17 +180,67 @@ impl Consumer {
     /// As [`Self::recv`].
     pub async fn recv_async(&self) -> Result<Option<Record>, Error> {
         let shared = &self.running.shared;
-        Ok(shared.wait_async(Dispatch::take_record).await?.map(|work| Record::new(shared, work)))
+        Ok(shared
+            .wait_async(|it| it.without_default_limit().take_record())
+            .await?
+            .map(|work| Record::new(shared, work)))
+    }
+
+    /// Waits for the next batch, as [`Options::batch`] describes it. Finish or fail each of its records.
+    ///
+    /// A batch may span partitions. Records that wait for each other are in their order, and a retry comes alone.
+    ///
+    /// # Errors
+    /// As [`Self::recv`].
+    pub fn recv_batch(&self) -> Result<Option<Vec<Record>>, Error> {
+        Ok(self.running.shared.wait(|it| it.take_batch(Instant::now()))?.map(|batch| self.records(batch)))
+    }
+
+    /// As [`Self::recv_batch`], for any executor. Cancelling the future loses no record.
+    ///
+    /// # Errors
+    /// As [`Self::recv`].
+    pub async fn recv_batch_async(&self) -> Result<Option<Vec<Record>>, Error> {
+        let batch = self.running.shared.wait_async(|it| it.take_batch(Instant::now())).await?;
+        Ok(batch.map(|batch| self.records(batch)))
+    }
+
+    fn records(&self, batch: Vec<(Lease, Delivered)>) -> Vec<Record> {
+        batch.into_iter().map(|work| Record::new(&self.running.shared, work)).collect()
     }
 
     /// Begins to stop, and returns at once. The consumer hands out nothing more, waits for the records in work, commits, and
-    /// leaves its group.
+    /// leaves its group. That takes at most [`Options::drain_timeout`] and 10 s; [`Status::undone`] has what it leaves undone.
     pub fn stop(&self) {
         self.running.stop();
+    }
+
+    /// As [`Self::stop`], with a deadline for the whole stop. Its last quarter, at most 10 s, is kept for the commit.
+    /// If anything is left undone, the consumer ends with [`Error::Undone`].
+    pub fn stop_within(&self, timeout: Duration) {
+        self.running.stop_within(timeout);
+    }
+
+    /// Hands out nothing until [`Self::resume`]. The consumer stays in its group, and commits the work that comes back.
+    pub fn pause(&self) {
+        self.running.shared.with(|dispatch| dispatch.totals.is_paused = true);
+    }
+
+    /// Ends a pause.
+    pub fn resume(&self) {
+        self.running.shared.with(|dispatch| dispatch.totals.is_paused = false);
     }
 
     /// The progress of each partition with its oldest unfinished record, and the totals.
     pub fn status(&self) -> Status {
         self.running.status()
+    }
+}
+
+struct StopOnDrop<'a>(&'a Consumer);
+
+impl Drop for StopOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.stop();
     }
 }

@@ -1,7 +1,7 @@
 //! The callbacks of the client. A rebalance is only noted, so that the polling loop handles it with all its state at hand.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use rdkafka::client::OAuthToken;
 use rdkafka::config::RDKafkaLogLevel;
@@ -30,15 +30,33 @@ impl Rebalance {
 }
 
 pub(super) struct Context<C> {
-    caller: C,
+    caller: Arc<C>,
+    is_helper: bool,
+    /// The words of the last error, which name the broker or the topic. A poll returns only its code.
+    reason: Mutex<Option<String>>,
     /// One is enough: a poll returns after each rebalance.
     noted: Mutex<Option<Rebalance>>,
     closing: AtomicBool,
 }
 
 impl<C> Context<C> {
-    pub(super) fn new(caller: C) -> Self {
-        Self { caller, noted: Mutex::new(None), closing: AtomicBool::new(false) }
+    pub(super) fn new(caller: Arc<C>) -> Self {
+        Self {
+            caller,
+            is_helper: false,
+            reason: Mutex::new(None),
+            noted: Mutex::new(None),
+            closing: AtomicBool::new(false),
+        }
+    }
+
+    /// For a further client, which logs in as the member does.
+    pub(super) fn for_helper(&self) -> Self {
+        Self { is_helper: true, ..Self::new(Arc::clone(&self.caller)) }
+    }
+
+    pub(super) fn take_reason(&self) -> Option<String> {
+        self.reason.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
 
     pub(super) fn take_rebalance(&self) -> Option<Rebalance> {
@@ -69,7 +87,10 @@ impl<C: ClientContext> ClientContext for Context<C> {
     const ENABLE_REFRESH_OAUTH_TOKEN: bool = C::ENABLE_REFRESH_OAUTH_TOKEN;
 
     fn log(&self, level: RDKafkaLogLevel, facility: &str, message: &str) {
-        self.caller.log(level, facility, message);
+        // A producer would warn of each setting of the consumer.
+        if !(self.is_helper && facility == "CONFWARN") {
+            self.caller.log(level, facility, message);
+        }
     }
 
     fn stats_raw(&self, statistics: &[u8]) {
@@ -77,6 +98,7 @@ impl<C: ClientContext> ClientContext for Context<C> {
     }
 
     fn error(&self, error: KafkaError, reason: &str) {
+        *self.reason.lock().unwrap_or_else(PoisonError::into_inner) = Some(reason.to_owned());
         self.caller.error(error, reason);
     }
 

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use rdkafka::error::KafkaError;
+use rdkafka::error::{KafkaError, RDKafkaErrorCode as Code};
 
+use super::status::Undone;
 use crate::Partition;
 
 /// An error of the caller's work.
@@ -64,4 +65,53 @@ pub enum Error {
     /// A thread of the consumer did not start, or panicked.
     #[error("a thread of the consumer failed: {0}")]
     Thread(String),
+    /// A record could not be written to the dead-letter topic. The position stays before it.
+    #[error(
+        "the record at offset {offset} of {partition} was not written to {topic} ({source}); check that this topic exists \
+         and accepts it"
+    )]
+    #[non_exhaustive]
+    DeadLetter {
+        /// The partition of the record.
+        partition: Partition,
+        /// Its offset.
+        offset: i64,
+        /// The dead-letter topic.
+        topic: String,
+        /// The error of the client.
+        source: KafkaError,
+    },
+    /// The table has no position, and the start could skip records after the offset that another consumer has left in the group.
+    #[error(
+        "{partition} has offset {offset} in the group, but none in the table milepost_offsets; write it into the table, \
+         or delete it from the group"
+    )]
+    #[non_exhaustive]
+    NoRow {
+        /// The partition.
+        partition: Partition,
+        /// The offset of the group.
+        offset: i64,
+    },
+    /// `stop_within` has left something undone.
+    #[error("the stop is incomplete: {0}")]
+    Undone(Undone),
+}
+
+/// Whether only a person can remove the cause.
+pub(super) fn is_fatal(error: &KafkaError) -> bool {
+    matches!(error, KafkaError::MessageConsumptionFatal(_))
+        || matches!(
+            error.rdkafka_error_code(),
+            Some(
+                Code::Fatal
+                    | Code::FencedInstanceId
+                    | Code::GroupAuthorizationFailed
+                    | Code::TopicAuthorizationFailed
+                    | Code::OffsetMetadataTooLarge
+                    | Code::InvalidGroupId
+                    | Code::InvalidSessionTimeout
+                    | Code::InconsistentGroupProtocol
+            )
+        )
 }

@@ -1,101 +1,110 @@
-//! Finds the offset at which each partition starts, and seeks there.
-//!
-//! A failed lookup never counts as "no position": the partition stays paused, and the poller asks again.
+//! Subscribes, and seeks each assigned partition to its start. A partition stays paused until that has succeeded.
 
-use std::time::{Duration, SystemTime};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use rdkafka::consumer::Consumer as _;
-use rdkafka::error::KafkaResult;
-use rdkafka::topic_partition_list::TopicPartitionListElem;
-use rdkafka::util::millis_to_epoch;
 use rdkafka::{ClientContext, Offset, TopicPartitionList};
 
+use super::call::Call;
 use super::context::Client;
-use super::error::Error;
-use super::options::Start;
-use super::settings::{Home, Settings};
-use crate::Partition;
+use super::dispatch::Located;
+use super::error::{Error, is_fatal};
+use super::lists::{entries, list_of};
+use super::lookup::{self, Offsets};
+use super::settings::{CALL_TIMEOUT, Settings};
+use super::shared::Shared;
 
-pub(super) struct Located {
-    pub(super) partition: Partition,
-    pub(super) offset: i64,
-    /// The same offset, if it came from the group.
-    pub(super) committed: Option<i64>,
+/// The pause after a failed lookup.
+const BACKOFF: Duration = Duration::from_millis(500);
+/// How long the starts count after the first assignment. The group has committed them by then, and a partition that lacks a
+/// position later may have another log.
+const STARTS_LIFETIME: Duration = Duration::from_secs(300);
+
+enum Answer {
+    Starts(Offsets),
+    Positions((Vec<Located>, TopicPartitionList)),
 }
 
-pub(super) fn number(offset: Offset) -> Option<i64> {
-    offset.to_raw().filter(|offset| *offset >= 0)
+pub(super) struct Locator<C: ClientContext> {
+    client: Arc<Client<C>>,
+    shared: Arc<Shared>,
+    settings: Arc<Settings>,
+    /// `None` until the member has subscribed.
+    starts: Option<Arc<Offsets>>,
+    first_located: Option<Instant>,
+    in_flight: Option<Call<Result<Answer, Error>>>,
+    due: Instant,
 }
 
-/// The entries of a list that have no error.
-pub(super) fn entries(list: &TopicPartitionList) -> Vec<(Partition, Option<i64>)> {
-    let elements = list.elements();
-    let valid = elements.iter().filter(|element| element.error().is_ok());
-    valid.map(|it| (Partition::new(it.topic(), it.partition()), number(it.offset()))).collect()
-}
-
-fn list_of<'a>(entries: impl Iterator<Item = (&'a Partition, Offset)>) -> KafkaResult<TopicPartitionList> {
-    let mut list = TopicPartitionList::new();
-    for (partition, offset) in entries {
-        list.add_partition(partition.topic(), partition.index()).set_offset(offset)?;
-    }
-    Ok(list)
-}
-
-/// Seeks and resumes the partitions, each given with the offset in its row. Returns those for which that succeeded.
-pub(super) fn locate<C: ClientContext>(
-    client: &Client<C>,
-    settings: &Settings,
-    partitions: &[(Partition, Option<i64>)],
-) -> Result<Vec<Located>, Error> {
-    let timeout = settings.call_timeout;
-    let rows =
-        partitions.iter().map(|(partition, row)| (partition, row.map_or(Offset::Invalid, Offset::Offset)));
-    let mut list = list_of(rows)?;
-    if settings.home == Home::Group {
-        // This list keeps the committed leader epochs, with which the client detects a truncation.
-        list = client.committed_offsets(list, timeout)?;
-        list.elements().iter().try_for_each(TopicPartitionListElem::error)?;
-    }
-    let stored = entries(&list);
-    let missing: Vec<_> = stored.iter().filter(|(_, offset)| offset.is_none()).map(|(it, _)| it).collect();
-    for (partition, offset) in starts(client, settings.options.start, &missing, timeout)? {
-        list.set_partition_offset(partition.topic(), partition.index(), Offset::Offset(offset))?;
-    }
-
-    // A seek fails until the client has started the partition.
-    let sought = entries(&client.seek_partitions(list, timeout)?);
-    client.resume(&list_of(sought.iter().map(|(partition, _)| (partition, Offset::Invalid)))?)?;
-    let located = sought.into_iter().filter_map(|(partition, offset)| {
-        let committed = offset.filter(|_| settings.home == Home::Group && !missing.contains(&&partition));
-        Some(Located { partition, offset: offset?, committed })
-    });
-    Ok(located.collect())
-}
-
-fn starts<C: ClientContext>(
-    client: &Client<C>,
-    start: Start,
-    partitions: &[&Partition],
-    timeout: Duration,
-) -> Result<Vec<(Partition, i64)>, Error> {
-    let Some(first) = partitions.first() else { return Ok(Vec::new()) };
-    let ask = |time: Offset| -> KafkaResult<Vec<(Partition, Option<i64>)>> {
-        let answer = client.offsets_for_times(list_of(partitions.iter().map(|it| (*it, time)))?, timeout)?;
-        answer.elements().iter().try_for_each(TopicPartitionListElem::error)?;
-        Ok(entries(&answer))
-    };
-    let offsets = match start {
-        Start::Fail => return Err(Error::NoPosition((*first).clone())),
-        Start::Earliest => ask(Offset::Beginning)?,
-        Start::Latest => ask(Offset::End)?,
-        Start::Ago(age) => {
-            // The ends come first, so that a record which arrives between the two questions is not skipped.
-            let ends = ask(Offset::End)?;
-            let time_ms = SystemTime::now().checked_sub(age).map_or(0, millis_to_epoch);
-            let found = ask(Offset::Offset(time_ms))?.into_iter().zip(ends);
-            found.map(|((partition, offset), (_, end))| (partition, offset.or(end))).collect()
+impl<C: ClientContext + 'static> Locator<C> {
+    pub(super) fn new(client: Arc<Client<C>>, shared: Arc<Shared>, settings: Arc<Settings>) -> Self {
+        Self {
+            client,
+            shared,
+            settings,
+            starts: None,
+            first_located: None,
+            in_flight: None,
+            due: Instant::now(),
         }
-    };
-    Ok(offsets.into_iter().filter_map(|(partition, offset)| Some((partition, offset?))).collect())
+    }
+
+    /// Begins a lookup if one is needed.
+    pub(super) fn ask(&mut self) -> Result<(), Error> {
+        let waiting = self.shared.with(|dispatch| dispatch.to_locate());
+        if self.in_flight.is_some()
+            || Instant::now() < self.due
+            || (waiting.is_empty() && self.starts.is_some())
+        {
+            return Ok(());
+        }
+        if self.first_located.is_some_and(|at| at.elapsed() > STARTS_LIFETIME) {
+            self.starts = Some(Arc::default());
+        }
+        let (client, settings, starts) =
+            (Arc::clone(&self.client), Arc::clone(&self.settings), self.starts.clone());
+        self.in_flight = Some(Call::start("consumer-lookup", move || match starts {
+            None => Ok(Answer::Starts(lookup::starts(&client, &settings)?)),
+            Some(starts) => lookup::positions(&client, &settings, &starts, waiting).map(Answer::Positions),
+        })?);
+        Ok(())
+    }
+
+    /// Acts on the answer, if it has come. Returns the assignments that the client reads from now on.
+    pub(super) fn collect(&mut self) -> Result<Vec<Located>, Error> {
+        let result = match Call::take(&mut self.in_flight)? {
+            None => Ok(Vec::new()),
+            Some(Ok(Answer::Starts(starts))) => {
+                self.starts = Some(Arc::new(starts));
+                self.client.subscribe(&Vec::from_iter(self.settings.topics.iter().map(String::as_str)))?;
+                Ok(Vec::new())
+            }
+            Some(Ok(Answer::Positions((located, list)))) => {
+                self.first_located.get_or_insert_with(Instant::now);
+                self.seek(located, list)
+            }
+            Some(Err(error)) => Err(error),
+        };
+        match result {
+            Err(Error::Kafka(error)) if !is_fatal(&error) => {
+                self.shared.warn(format!("the consumer will ask again where its partitions start: {error}"));
+                self.due = Instant::now() + BACKOFF;
+                Ok(Vec::new())
+            }
+            result => result,
+        }
+    }
+
+    fn seek(&self, mut located: Vec<Located>, list: TopicPartitionList) -> Result<Vec<Located>, Error> {
+        // After a rebalance the answer may be outdated.
+        if located.iter().any(|it| it.lease.is_ending()) {
+            return Ok(Vec::new());
+        }
+        // A seek asks no broker. It fails until the client has started the partition.
+        let sought = entries(&self.client.seek_partitions(list, CALL_TIMEOUT)?);
+        self.client.resume(&list_of(sought.iter().map(|(partition, _)| (partition, Offset::Invalid)))?)?;
+        located.retain(|it| sought.iter().any(|(partition, _)| *partition == it.lease.partition));
+        Ok(located)
+    }
 }

@@ -1,16 +1,22 @@
 //! The adapter for rdkafka.
 //!
-//! One thread polls (`poller`) and one commits (`committer`); neither runs the caller's work. They meet the caller's threads
-//! in `dispatch`, which does no I/O, behind the lock of `shared`.
+//! One thread polls (`poller`), and leaves all that waits for a broker to others (`call`). It meets the caller's threads in
+//! `dispatch`, behind the lock of `shared`.
 
+mod call;
 mod committer;
 mod consumer;
 mod context;
+mod dead_letters;
 pub(crate) mod dispatch;
+mod done;
 mod error;
+mod lists;
 mod locate;
+mod lookup;
 mod options;
 mod poller;
+mod reader;
 mod record;
 pub(crate) mod running;
 mod settings;
@@ -22,4 +28,4 @@ pub use error::{Cause, Error};
 pub use options::{OnFailure, Options, Order, Start};
 pub use record::Record;
 pub(crate) use settings::Home;
-pub use status::Status;
+pub use status::{Problem, Status, Undone};

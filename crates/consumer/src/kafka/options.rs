@@ -2,8 +2,16 @@
 
 use std::time::Duration;
 
+/// The longest interval or delay. A longer one could overflow an `Instant`, and is as good as never.
+pub(super) const MAX_DELAY: Duration = Duration::from_secs(365 * 24 * 3600);
+/// See [`Options::max_bytes`].
+pub(super) const DEFAULT_MAX_BYTES: usize = 64 << 20;
+
 /// Where a partition starts if it has no position: because the group is new, or because its offsets have expired.
 /// Kafka does not say which.
+///
+/// `Latest` and `Ago` apply to the topics in which the group has no position when the consumer starts. A partition that is
+/// added to a topic, or a topic that is created later, starts at its oldest record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Start {
@@ -33,10 +41,18 @@ pub enum Order {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum OnFailure {
-    /// The consumer commits what precedes the record, and stops with an error.
+    /// The consumer commits what precedes the record, and stops with an error. With a dead-letter topic, the record goes
+    /// there instead.
     Stop,
-    /// The consumer hands the record out again after this delay, until it is finished. A panic still stops the consumer.
+    /// The consumer hands the record out again after this delay, up to [`Options::max_attempts`]. A panic still stops the consumer.
     RetryAfter(Duration),
+    /// As `RetryAfter`, with a delay that doubles after each attempt.
+    Backoff {
+        /// The delay after the first attempt.
+        first: Duration,
+        /// The longest delay.
+        max: Duration,
+    },
 }
 
 /// The options of a consumer.
@@ -50,6 +66,11 @@ pub struct Options {
     pub(crate) commit_interval: Duration,
     pub(crate) drain_timeout: Duration,
     pub(crate) stuck_after: Duration,
+    pub(crate) max_attempts: Option<u32>,
+    pub(crate) max_in_work: usize,
+    pub(crate) max_bytes: Option<usize>,
+    batch_records: Option<usize>,
+    pub(crate) batch_wait: Duration,
 }
 
 impl Options {
@@ -63,6 +84,11 @@ impl Options {
             commit_interval: Duration::from_secs(1),
             drain_timeout: Duration::from_secs(10),
             stuck_after: Duration::from_secs(60),
+            max_attempts: None,
+            max_in_work: usize::MAX,
+            max_bytes: None,
+            batch_records: None,
+            batch_wait: Duration::ZERO,
         }
     }
 
@@ -93,8 +119,53 @@ impl Options {
         Self { drain_timeout, ..self }
     }
 
-    /// The age of an unfinished record at which the consumer logs a warning. The default is 60 s.
+    /// How long the position of a partition with work may stand still before the consumer warns. The default is 60 s.
     pub fn stuck_after(self, stuck_after: Duration) -> Self {
         Self { stuck_after, ..self }
+    }
+
+    /// How often a record is tried if [`Self::on_failure`] retries. After that it goes to the dead-letter topic, or stops the
+    /// consumer if there is none. The default is no limit.
+    pub fn max_attempts(self, attempts: u32) -> Self {
+        Self { max_attempts: Some(attempts), ..self }
+    }
+
+    /// How many records of all partitions may be handed out and not back. The default is no limit beside the windows.
+    pub fn max_in_work(self, records: usize) -> Self {
+        Self { max_in_work: records, ..self }
+    }
+
+    /// The size of the records of all partitions that wait or are in work: their keys, their values, and 256 bytes for each.
+    /// Each partition may exceed it by one record.
+    ///
+    /// The default is 64 MiB for `process_async` and the batches of a `Consumer`, and no limit for the other calls.
+    pub fn max_bytes(self, bytes: usize) -> Self {
+        Self { max_bytes: Some(bytes), ..self }
+    }
+
+    /// A batch is handed out when it has this many records, or when its first record has waited this long. The default is
+    /// half a window, without waiting.
+    pub fn batch(self, records: usize, wait: Duration) -> Self {
+        Self { batch_records: Some(records), batch_wait: wait, ..self }
+    }
+
+    pub(crate) fn batch_records(&self) -> usize {
+        // The other half of the window fills while the caller works on this one.
+        self.batch_records.unwrap_or(self.window.div_ceil(2)).min(self.max_in_work)
+    }
+
+    /// `None` if a record is tried without end.
+    pub(crate) fn attempts(&self) -> Option<u32> {
+        if self.on_failure == OnFailure::Stop { Some(1) } else { self.max_attempts }
+    }
+
+    pub(crate) fn delay_after(&self, attempt: u32) -> Duration {
+        MAX_DELAY.min(match self.on_failure {
+            OnFailure::Stop => Duration::ZERO,
+            OnFailure::RetryAfter(delay) => delay,
+            OnFailure::Backoff { first, max } => {
+                first.saturating_mul(2u32.saturating_pow(attempt - 1)).min(max)
+            }
+        })
     }
 }

@@ -1,95 +1,147 @@
-//! The thread that polls the client. It never runs the caller's work, so slow work cannot exceed `max.poll.interval.ms`.
-//!
-//! Each partition has its own queue in the client, and the thread reads it only while the window has room. Pausing would
-//! discard what the client has fetched.
+//! The thread that polls the client, and hands partitions over. It neither runs the caller's work nor waits for it or for a
+//! broker, so nothing can make it exceed `max.poll.interval.ms` or the deadline of a stop.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{mem, thread};
 
 use rdkafka::consumer::Consumer as _;
-use rdkafka::consumer::base_consumer::PartitionQueue;
-use rdkafka::error::{KafkaError, RDKafkaErrorCode as Code};
+use rdkafka::error::RDKafkaErrorCode as Code;
 use rdkafka::{ClientContext, Message, Offset, TopicPartitionList};
 
-use super::committer::{Committer, is_fatal};
-use super::context::{Client, Context, Rebalance};
-use super::error::Error;
-use super::locate::{entries, locate};
-use super::settings::{Home, Settings};
+use super::call::Call;
+use super::committer::Committer;
+use super::context::{Client, Rebalance};
+use super::dead_letters::DeadLetters;
+use super::error::{Error, is_fatal};
+use super::lists::entries;
+use super::locate::Locator;
+use super::reader::Reader;
+use super::settings::{CALL_TIMEOUT, Deadlines, Home, Settings};
 use super::shared::Shared;
+use super::status::Undone;
 use crate::Partition;
 
-/// How often the thread looks at the group, the commits and the delayed jobs. Records wake it at once.
+/// How often the thread looks at the group, the hand-overs and the delayed jobs. Records and answers wake it at once.
 const TICK: Duration = Duration::from_millis(50);
-/// The pause after a failed lookup of positions.
-const LOCATE_BACKOFF: Duration = Duration::from_millis(500);
-/// How often the thread looks for stuck records.
+/// How often the thread looks for stuck partitions.
 const ALARM_INTERVAL: Duration = Duration::from_secs(1);
-/// The most records that it reads from one partition before it turns to the next.
-const MAX_READ: usize = 500;
+/// A shorter revocation is not worth the connections of a second client.
+const STAND_IN_DELAY: Duration = Duration::from_millis(300);
+/// When a member that never got a partition says so. With `group.protocol=consumer`, a wrong topic causes no error.
+const UNASSIGNED_DELAY: Duration = Duration::from_secs(15);
 
-struct Source<C: ClientContext> {
-    queue: PartitionQueue<Context<C>>,
-    /// The stuck record that was logged last.
-    reported: Option<i64>,
+/// Partitions that are drained, committed and then given up.
+struct HandOver {
+    partitions: Vec<Partition>,
+    deadlines: Deadlines,
 }
 
-pub(super) struct Poller<C: ClientContext> {
-    sources: BTreeMap<Partition, Source<C>>,
+pub(super) struct Poller<C: ClientContext + 'static> {
+    reader: Reader<C>,
+    locator: Locator<C>,
     committer: Committer<C>,
+    dead_letters: Option<DeadLetters<C>>,
     client: Arc<Client<C>>,
     shared: Arc<Shared>,
-    settings: Settings,
-    locate_due: Instant,
+    settings: Arc<Settings>,
+    /// The group waits for this one.
+    revocation: Option<(HandOver, TopicPartitionList)>,
+    /// What is left undone since the stop began. `None` before that.
+    undone: Option<Undone>,
     alarm_due: Instant,
+    unassigned_due: Option<Instant>,
 }
 
 impl<C: ClientContext + 'static> Poller<C> {
-    pub(super) fn new(
-        client: Arc<Client<C>>,
-        committer: Committer<C>,
-        shared: Arc<Shared>,
-        settings: Settings,
-    ) -> Self {
-        let now = Instant::now();
+    pub(super) fn new(client: Arc<Client<C>>, shared: Arc<Shared>, settings: Arc<Settings>) -> Self {
         Self {
-            sources: BTreeMap::new(),
-            committer,
+            reader: Reader::new(Arc::clone(&client), Arc::clone(&shared)),
+            locator: Locator::new(Arc::clone(&client), Arc::clone(&shared), Arc::clone(&settings)),
+            committer: Committer::new(Arc::clone(&client), Arc::clone(&shared), &settings),
+            dead_letters: None,
             client,
             shared,
             settings,
-            locate_due: now,
-            alarm_due: now,
+            revocation: None,
+            undone: None,
+            alarm_due: Instant::now(),
+            unassigned_due: Some(Instant::now() + UNASSIGNED_DELAY),
         }
     }
 
-    /// Runs until the consumer is to stop, and gives its partitions up.
+    /// Runs until the consumer is to stop, gives its partitions up, and leaves the group.
     pub(super) fn run(mut self) -> Result<(), Error> {
-        if let Err(error) = self.poll_until_stopped() {
-            self.shared.with(|dispatch| dispatch.stop(Err(error)));
+        let shared = Arc::clone(&self.shared);
+        let note = |result| shared.with(|dispatch| dispatch.stop(result));
+        note(self.poll_until_stopped());
+
+        // The member keeps polling, because a commit that crosses a rebalance succeeds only after it.
+        self.undone = Some(Undone::default());
+        let usual = Deadlines::after(self.settings.options.drain_timeout, CALL_TIMEOUT);
+        let mut stop = self.drain(self.reader.partitions(), usual);
+        loop {
+            stop.deadlines = shared.with(|dispatch| dispatch.stop_by).unwrap_or(usual);
+            note(self.send_letters());
+            note(self.committer.collect());
+            note(self.poll_group());
+            if self.advance(&stop) {
+                break;
+            }
+            note(self.committer.send());
+            thread::park_timeout(TICK);
         }
-        let partitions: Vec<_> = self.sources.keys().cloned().collect();
-        match self.give_up(&partitions) {
-            Err(error) if self.settings.home == Home::Group => Err(Error::LastCommit(error)),
-            // The database has the positions, and the failure of their copy is logged.
-            _ => Ok(()),
-        }
+        let is_committed = shared.with(|dispatch| dispatch.is_committed(&stop.partitions));
+        // With a database, the group has only a copy.
+        let has_failed = !is_committed && !self.committer.is_fenced() && self.settings.home == Home::Group;
+        let failure = has_failed.then(|| Error::LastCommit(self.committer.failure()));
+        note(self.end_revocation());
+        note(self.give_up(&stop.partitions));
+
+        let mut undone = self.undone.take().unwrap_or_default();
+        undone.may_be_member = !self.leave()?.ends_by(stop.deadlines.end.min(Instant::now() + CALL_TIMEOUT));
+        shared.with(|dispatch| {
+            if undone != Undone::default() {
+                dispatch.totals.undone = Some(undone.clone());
+                let error = Error::Undone(undone);
+                dispatch.totals.alarm(error.to_string(), Instant::now());
+                if dispatch.stop_by.is_some() {
+                    return Err(error);
+                }
+            }
+            failure.map_or(Ok(()), Err)
+        })
+    }
+
+    /// Dropping the client leaves the group. Calls that wait for a broker still share it.
+    fn leave(self) -> Result<Call<()>, Error> {
+        let client = Arc::clone(&self.client);
+        Call::start("consumer-close", move || {
+            drop(self);
+            while Arc::strong_count(&client) > 1 {
+                thread::sleep(TICK);
+            }
+            drop(client);
+        })
     }
 
     fn poll_until_stopped(&mut self) -> Result<(), Error> {
         let mut tick_due = Instant::now();
         while self.shared.with(|dispatch| dispatch.outcome.is_none()) {
+            self.committer.collect()?;
+            self.locator.collect()?.into_iter().for_each(|located| self.reader.begin(located));
             if tick_due <= Instant::now() {
                 self.poll_group()?;
-                self.locate()?;
-                self.committer.tick()?;
-                self.shared.with(|dispatch| dispatch.release_delayed(Instant::now()));
-                self.report_stuck();
+                self.locator.ask()?;
+                self.committer.send()?;
+                self.raise_alarms();
                 tick_due = Instant::now() + TICK;
             }
-            if self.read()? == 0 {
+            self.send_letters()?;
+            self.shared.with(|dispatch| dispatch.release_delayed(Instant::now()));
+            let count = self.reader.read()?;
+            self.shared.wake_gatherers();
+            if count == 0 {
                 thread::park_timeout(tick_due.saturating_duration_since(Instant::now()));
             }
         }
@@ -101,124 +153,144 @@ impl<C: ClientContext + 'static> Poller<C> {
         match self.client.poll(Duration::from_millis(1)) {
             None => {}
             Some(Err(error)) if is_fatal(&error) => return Err(error.into()),
-            Some(Err(error)) => log::warn!("the consumer continues after an error: {error}"),
+            Some(Err(error)) => {
+                let mut reason = self.client.context().take_reason().unwrap_or_else(|| error.to_string());
+                if error.rdkafka_error_code() == Some(Code::AllBrokersDown) {
+                    let brokers = self.settings.config.get("bootstrap.servers").unwrap_or_default();
+                    reason += &format!("; check bootstrap.servers ({brokers}) and the security settings");
+                }
+                self.shared.warn(format!("the consumer continues after an error: {reason}"));
+            }
             Some(Ok(message)) => {
                 let partition = Partition::new(message.topic(), message.partition());
                 return Err(Error::Thread(format!("a record of {partition} arrived outside its queue")));
             }
         }
-        match self.client.context().take_rebalance() {
-            None => Ok(()),
-            Some(Rebalance::Assign(list)) => self.assign(list),
-            Some(Rebalance::Revoke(list)) => {
-                let partitions: Vec<_> = entries(&list).into_iter().map(|(partition, _)| partition).collect();
-                // A failed commit is logged and counted, and the next owner repeats the records.
-                let _ = self.give_up(&partitions);
-                Ok(Rebalance::Revoke(list).apply(&self.client)?)
+        if let Some(rebalance) = self.client.context().take_rebalance() {
+            self.end_revocation()?;
+            match rebalance {
+                Rebalance::Assign(list) => self.assign(list)?,
+                Rebalance::Revoke(list) => {
+                    let partitions = entries(&list).into_iter().map(|(partition, _)| partition).collect();
+                    let deadlines =
+                        Deadlines::after(self.settings.options.drain_timeout, self.settings.commit_timeout);
+                    self.revocation = Some((self.drain(partitions, deadlines), list));
+                    self.committer.revoking_since = Some(Instant::now());
+                }
             }
         }
+        let Some(revocation) = self.revocation.take() else { return Ok(()) };
+        let is_over = self.advance(&revocation.0);
+        self.revocation = Some(revocation);
+        if is_over {
+            return self.end_revocation();
+        }
+        if self.committer.revoking_since.is_some_and(|since| since.elapsed() >= STAND_IN_DELAY)
+            && let Err(error) = self.reader.run_stand_in(&self.settings)
+        {
+            self.shared.warn(format!("the other partitions may have to wait for a hand-over: {error}"));
+        }
+        Ok(())
     }
 
-    /// The partitions stay paused until `locate` has replaced their offset of 0.
+    /// The partitions stay paused until the locator has replaced their offset of 0. A stopping consumer never does that.
     fn assign(&mut self, mut list: TopicPartitionList) -> Result<(), Error> {
         self.committer.on_assignment();
         for (partition, _) in entries(&list) {
-            let queue = self.client.split_partition_queue(partition.topic(), partition.index());
-            let mut queue = queue.ok_or(KafkaError::Rebalance(Code::UnknownPartition))?;
-            let poller = thread::current();
-            queue.set_nonempty_callback(move || poller.unpark());
-            self.shared.with(|dispatch| dispatch.assign(&partition));
-            self.sources.insert(partition, Source { queue, reported: None });
+            self.unassigned_due = None;
+            if self.undone.is_none() {
+                self.shared.with(|dispatch| dispatch.assign(&partition, Instant::now()));
+            }
+            self.reader.add(partition)?;
         }
         list.set_all_offsets(Offset::Offset(0))?;
         self.client.pause(&list)?;
         Ok(Rebalance::Assign(list).apply(&self.client)?)
     }
 
-    /// Drains the partitions and commits, unless they are lost. Returns the result of the commit.
-    fn give_up(&mut self, partitions: &[Partition]) -> Result<(), KafkaError> {
-        self.shared.with(|dispatch| partitions.iter().for_each(|partition| dispatch.drain(partition)));
-        let deadline = Instant::now() + self.settings.options.drain_timeout;
-        while !self.committer.is_fenced() && Instant::now() < deadline {
-            let drained = self.shared.ask_or_watch(|dispatch| {
-                usize::from(partitions.iter().all(|partition| dispatch.in_work(partition) == 0))
-            });
-            if drained > 0 {
-                break;
-            }
-            thread::park_timeout(TICK);
-        }
-        let result = self.committer.commit_last();
-        let lost = if self.committer.is_fenced() { partitions.len() } else { 0 };
-        if lost > 0 {
-            log::warn!("the consumer lost {lost} partitions; their next owner repeats what is not committed");
-        }
+    fn drain(&self, partitions: Vec<Partition>, deadlines: Deadlines) -> HandOver {
+        let positions = self.client.position();
         self.shared.with(|dispatch| {
-            dispatch.totals.lost_partitions += lost as u64;
-            partitions.iter().for_each(|partition| dispatch.revoke(partition));
+            match positions {
+                Ok(list) => dispatch.catch_up(&entries(&list), Instant::now()),
+                Err(error) => dispatch.stop(Err(error.into())),
+            }
+            partitions.iter().for_each(|partition| dispatch.drain(partition));
         });
-        self.sources.retain(|partition, _| !partitions.contains(partition));
+        HandOver { partitions, deadlines }
+    }
+
+    /// Asks for a commit once the work is back. Returns whether there is nothing more to wait for.
+    fn advance(&mut self, HandOver { partitions, deadlines }: &HandOver) -> bool {
+        let now = Instant::now();
+        if self.committer.is_fenced() || deadlines.end <= now {
+            return true;
+        }
+        if now < deadlines.drain && !self.shared.with(|dispatch| dispatch.is_drained(partitions, now)) {
+            return false;
+        }
+        let is_over =
+            self.committer.is_broken || self.shared.with(|dispatch| dispatch.is_committed(partitions));
+        if !is_over {
+            self.committer.hurry();
+        }
+        is_over
+    }
+
+    fn end_revocation(&mut self) -> Result<(), Error> {
+        let Some((hand_over, list)) = self.revocation.take() else { return Ok(()) };
+        self.committer.revoking_since = None;
+        let result = self.give_up(&hand_over.partitions);
+        Rebalance::Revoke(list).apply(&self.client)?;
         result
     }
 
-    fn locate(&mut self) -> Result<(), Error> {
-        let waiting = self.shared.with(|dispatch| dispatch.to_locate());
-        if waiting.is_empty() || Instant::now() < self.locate_due {
-            return Ok(());
-        }
-        match locate(&self.client, &self.settings, &waiting) {
-            Ok(located) => self.shared.with(|dispatch| {
-                located.iter().for_each(|it| dispatch.located(&it.partition, it.offset, it.committed));
-            }),
-            Err(Error::Kafka(error)) if !is_fatal(&error) => {
-                log::warn!("the consumer will ask again where its partitions start: {error}");
-                self.locate_due = Instant::now() + LOCATE_BACKOFF;
+    fn give_up(&mut self, partitions: &[Partition]) -> Result<(), Error> {
+        let owned = self.reader.partitions().iter().filter(|it| partitions.contains(it)).count();
+        let lost = if self.committer.is_fenced() { owned } else { 0 };
+        self.shared.with(|dispatch| {
+            let undone = dispatch.give_up(partitions);
+            dispatch.totals.lost_partitions += lost as u64;
+            if let Some(total) = &mut self.undone {
+                total.in_work += undone.in_work;
+                total.uncommitted.extend(undone.uncommitted);
+            } else if lost > 0 {
+                let text = format!(
+                    "the consumer lost {lost} partitions; their next owner repeats what is not committed"
+                );
+                dispatch.totals.alarm(text, Instant::now());
+            } else if undone != Undone::default() {
+                dispatch.totals.alarm(format!("a hand-over is incomplete: {undone}"), Instant::now());
             }
-            Err(error) => return Err(error),
+        });
+        self.reader.remove(partitions)
+    }
+
+    fn send_letters(&mut self) -> Result<(), Error> {
+        for letter in self.shared.with(|dispatch| mem::take(&mut dispatch.letters)) {
+            let producer = match &mut self.dead_letters {
+                Some(producer) => producer,
+                none => none.insert(DeadLetters::new(&self.settings, self.client.context().for_helper())?),
+            };
+            producer.send(&self.shared, &self.settings.group, letter);
         }
         Ok(())
     }
 
-    /// Delivers what the windows have room for, and returns the number of records.
-    fn read(&self) -> Result<usize, Error> {
-        let mut count = 0;
-        for (partition, source) in &self.sources {
-            let room = self.shared.ask_or_watch(|dispatch| dispatch.tracker.room(partition));
-            let (mut messages, mut result) = (Vec::new(), Ok(()));
-            while messages.len() < room.min(MAX_READ) && result.is_ok() {
-                match source.queue.poll(Duration::ZERO) {
-                    None => break,
-                    Some(Ok(message)) => messages.push(message.detach()),
-                    Some(Err(error)) => result = check_fetch_error(partition, error),
-                }
-            }
-            count += messages.len();
-            let now = Instant::now();
-            self.shared
-                .with(|dispatch| messages.into_iter().for_each(|it| dispatch.deliver(partition, it, now)));
-            result?;
+    fn raise_alarms(&mut self) {
+        let now = Instant::now();
+        if self.alarm_due <= now {
+            self.alarm_due = now + ALARM_INTERVAL;
+            self.shared.with(|dispatch| dispatch.find_stuck(now));
         }
-        Ok(count)
-    }
-
-    fn report_stuck(&mut self) {
-        if Instant::now() < self.alarm_due {
-            return;
-        }
-        self.alarm_due = Instant::now() + ALARM_INTERVAL;
-        for (partition, source) in &mut self.sources {
-            let status = self.shared.with(|dispatch| dispatch.tracker.status(partition));
-            let Some(oldest) = status.and_then(|status| status.oldest) else { continue };
-            let age = oldest.delivered_at.elapsed();
-            if age >= self.settings.options.stuck_after && source.reported != Some(oldest.offset) {
-                source.reported = Some(oldest.offset);
-                log::warn!(
-                    "the record at offset {} of {partition} is unfinished after {} s, and holds back {} records",
-                    oldest.offset,
-                    age.as_secs(),
-                    oldest.records_behind
-                );
-            }
+        if self.unassigned_due.take_if(|due| *due <= now).is_some() {
+            let text = format!(
+                "the consumer has no partition of {:?} after {} s; unless other members have them all, check the brokers \
+                 and the topics",
+                self.settings.topics,
+                UNASSIGNED_DELAY.as_secs()
+            );
+            self.shared.with(|dispatch| dispatch.totals.alarm(text, now));
         }
     }
 }
@@ -226,21 +298,11 @@ impl<C: ClientContext + 'static> Poller<C> {
 impl<C: ClientContext> Drop for Poller<C> {
     fn drop(&mut self) {
         self.client.context().close();
-    }
-}
-
-/// Fails if the consumer must not continue after an error in the queue of a partition.
-fn check_fetch_error(partition: &Partition, error: KafkaError) -> Result<(), Error> {
-    match error.rdkafka_error_code() {
-        _ if is_fatal(&error) => Err(error.into()),
-        _ if matches!(error, KafkaError::PartitionEOF(_)) => Ok(()),
-        Some(Code::AutoOffsetReset | Code::LogTruncation) => Err(Error::OutOfRange(partition.clone())),
-        Some(
-            Code::BadMessage | Code::BadCompression | Code::NotImplemented | Code::CriticalSystemResource,
-        ) => Err(Error::Unreadable { partition: partition.clone(), source: error }),
-        _ => {
-            log::warn!("the consumer continues after an error of {partition}: {error}");
-            Ok(())
+        // After a panic, the client would wait for this without end.
+        if let Some(Err(error)) =
+            self.revocation.take().map(|(_, list)| Rebalance::Revoke(list).apply(&self.client))
+        {
+            log::warn!("the consumer could not give its partitions back: {error}");
         }
     }
 }

@@ -2,7 +2,8 @@
 
 use std::fmt;
 use std::ops::Deref;
-use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
 use rdkafka::message::OwnedMessage;
@@ -17,60 +18,105 @@ use super::shared::Shared;
 #[must_use = "call `finish` after the work"]
 pub struct Record {
     shared: Arc<Shared>,
-    /// `None` only while the record is consumed.
-    work: Option<(Lease, Delivered)>,
+    lease: Lease,
+    message: Arc<OwnedMessage>,
+    attempt: u32,
+    /// `None` once it is given back. Async work may keep the record beyond that.
+    work: Mutex<Option<Delivered>>,
+    /// Whether `is_revoked` has told the worker that it may leave the work undone.
+    is_excused: AtomicBool,
 }
 
 impl Record {
-    pub(super) fn new(shared: &Arc<Shared>, work: (Lease, Delivered)) -> Self {
-        Self { shared: Arc::clone(shared), work: Some(work) }
+    pub(super) fn new(shared: &Arc<Shared>, (lease, work): (Lease, Delivered)) -> Self {
+        Self {
+            shared: Arc::clone(shared),
+            lease,
+            message: Arc::clone(&work.message),
+            attempt: work.attempt,
+            work: Mutex::new(Some(work)),
+            is_excused: AtomicBool::new(false),
+        }
     }
 
     /// Reports that the record needs no more work, so that a commit may pass it.
-    pub fn finish(mut self) {
-        if let Some((lease, record)) = self.work.take() {
-            record.token.finish();
-            self.shared.report(|dispatch| dispatch.finished(&lease, None));
-        }
+    pub fn finish(self) {
+        self.give_back(End::Finished);
     }
 
     /// Reports that the work failed. [`crate::OnFailure`] decides what follows.
-    pub fn fail(mut self, cause: impl Into<Cause>) {
-        self.give_back(Some(cause.into()));
+    pub fn fail(self, cause: impl Into<Cause>) {
+        self.give_back(End::Failed(cause.into()));
     }
 
-    /// Whether the consumer has given the partition up. The next owner gets the record again, so long work can stop.
+    /// Whether the consumer is giving the partition up, or has done so, in a rebalance or a stop. Long work can end then.
+    ///
+    /// Once this has returned `true`, the next owner gets the record again, even if you finish it.
     pub fn is_revoked(&self) -> bool {
-        self.delivered().token.is_revoked()
+        let is_ending = self.lease.is_ending();
+        self.is_excused.fetch_or(is_ending, Ordering::Relaxed);
+        is_ending
     }
 
-    fn delivered(&self) -> &Delivered {
-        &self.work.as_ref().expect("only the methods that consume a record take its work").1
+    /// Which attempt this is, from 1. The count begins again when the partition is assigned again.
+    pub fn attempt(&self) -> u32 {
+        self.attempt
     }
 
-    fn give_back(&mut self, cause: Option<Cause>) {
-        if let Some((lease, record)) = self.work.take() {
-            self.shared.report(|dispatch| dispatch.record_failed(lease, record, cause, Instant::now()));
+    pub(super) fn settle(&self, result: Result<(), Cause>) {
+        self.give_back(result.map_or_else(End::Failed, |()| End::Finished));
+    }
+
+    /// Gives all records the result of their batch. Work that was told of one revocation may have left any of them undone.
+    pub(super) fn settle_all(records: Vec<Self>, result: Result<(), Cause>) {
+        let is_excused = records.iter().any(|record| record.is_excused.load(Ordering::Relaxed));
+        let result = result.map_err(Arc::<dyn std::error::Error + Send + Sync>::from);
+        for record in records {
+            match is_excused {
+                true => record.give_back(End::Untried),
+                false => record.settle(result.clone().map_err(Cause::from)),
+            }
         }
     }
+
+    fn give_back(&self, end: End) {
+        let Some(record) = self.work.lock().unwrap_or_else(PoisonError::into_inner).take() else { return };
+        let (lease, is_excused) = (self.lease.clone(), self.is_excused.load(Ordering::Relaxed));
+        self.shared.report(|dispatch| match end {
+            End::Panicked => dispatch.record_fatal(lease, &record, "its thread panicked".into()),
+            _ if is_excused => dispatch.record_left(&lease),
+            End::Finished => dispatch.record_finished(&lease, record),
+            End::Failed(cause) => dispatch.record_failed(lease, record, cause, Instant::now()),
+            End::Untried => dispatch.retry(lease, record, Instant::now()),
+            End::Dropped => dispatch.record_dropped(lease, record, Instant::now()),
+        });
+    }
+}
+
+enum End {
+    Finished,
+    Failed(Cause),
+    Untried,
+    Dropped,
+    Panicked,
 }
 
 impl Deref for Record {
     type Target = OwnedMessage;
 
     fn deref(&self) -> &OwnedMessage {
-        &self.delivered().message
+        &self.message
     }
 }
 
 impl fmt::Debug for Record {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Record").field(&self.delivered().message).finish()
+        f.debug_tuple("Record").field(&self.message).finish()
     }
 }
 
 impl Drop for Record {
     fn drop(&mut self) {
-        self.give_back(None);
+        self.give_back(if std::thread::panicking() { End::Panicked } else { End::Dropped });
     }
 }

@@ -3,22 +3,22 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
+use std::time::Duration;
 
-use rdkafka::consumer::Consumer as _;
 use rdkafka::{ClientConfig, ClientContext};
 
-use super::committer::Committer;
 use super::context::{Client, Context};
 use super::dispatch::Dispatch;
 use super::error::Error;
 use super::options::Options;
 use super::poller::Poller;
-use super::settings::{Home, Settings};
+use super::settings::{CALL_TIMEOUT, Deadlines, Home, Settings};
 use super::shared::Shared;
 use super::status::Status;
 
 pub(crate) struct Running {
     pub(crate) shared: Arc<Shared>,
+    pub(super) settings: Arc<Settings>,
     thread: Option<JoinHandle<()>>,
 }
 
@@ -30,25 +30,29 @@ impl Running {
         options: Options,
         home: Home,
     ) -> Result<Self, Error> {
-        let (settings, config) = Settings::new(config, topics, options, home)?;
-        let client: Arc<Client<C>> = Arc::new(config.create_with_context(Context::new(context))?);
-        let shared = Arc::new(Shared::new(Dispatch::new(settings.options, home)));
-        let no_thread = |error: std::io::Error| Error::Thread(error.to_string());
-        let (committer, commit_thread) =
-            Committer::start(Arc::clone(&client), Arc::clone(&shared), settings).map_err(no_thread)?;
-        let poller = Poller::new(Arc::clone(&client), committer, Arc::clone(&shared), settings);
-        client.subscribe(topics)?;
-        drop(client);
+        let settings = Arc::new(Settings::new(config, topics, options, home)?);
+        let client: Client<C> = settings.config.create_with_context(Context::new(Arc::new(context)))?;
+        let shared =
+            Arc::new(Shared::new(Dispatch::new(Arc::clone(&settings.group), settings.options, home)));
+        let poller = Poller::new(Arc::new(client), Arc::clone(&shared), Arc::clone(&settings));
 
         let ended = Arc::clone(&shared);
         let run = move || {
-            let outcome = catch_unwind(AssertUnwindSafe(|| poller.run())).ok();
-            // The thread that drops the client last leaves the group.
-            let outcome = outcome.zip(commit_thread.join().ok());
-            ended.end(outcome.map_or_else(|| Err(Error::Thread("it panicked".to_owned())), |(it, ())| it));
+            ended.poller.get_or_init(thread::current);
+            let outcome = catch_unwind(AssertUnwindSafe(|| poller.run()));
+            ended.end(outcome.unwrap_or_else(|_| Err(Error::Thread("it panicked".to_owned()))));
         };
-        let thread = thread::Builder::new().name("consumer-poll".to_owned()).spawn(run).map_err(no_thread)?;
-        Ok(Self { shared, thread: Some(thread) })
+        let thread = thread::Builder::new().name("consumer-poll".to_owned()).spawn(run);
+        Ok(Self { shared, settings, thread: Some(thread.map_err(|error| Error::Thread(error.to_string()))?) })
+    }
+
+    pub(crate) fn stop_within(&self, timeout: Duration) {
+        let commit = CALL_TIMEOUT.min(timeout / 4);
+        let new = Deadlines::after(timeout - commit, commit);
+        self.shared.with(|dispatch| {
+            dispatch.stop_by = dispatch.stop_by.filter(|old| old.end < new.end).or(Some(new))
+        });
+        self.stop();
     }
 
     pub(crate) fn stop(&self) {

@@ -1,22 +1,38 @@
 //! Checks the caller's settings, and derives those of the client and the time limits.
 
-use std::time::Duration;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use rdkafka::ClientConfig;
 
 use super::error::Error;
-use super::options::{Options, Start};
+use super::options::{MAX_DELAY, OnFailure, Options, Start};
 use crate::MAX_WINDOW;
 
-/// The longest wait for an answer of the client on the polling thread.
-const MAX_CALL_TIMEOUT: Duration = Duration::from_secs(10);
-/// The longest interval or delay. A longer one could overflow an `Instant`, and is as good as never.
-pub(super) const MAX_DELAY: Duration = Duration::from_secs(365 * 24 * 3600);
+/// The longest wait for an answer of a broker.
+pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Each partition has a queue of its own in the client, so its default of 64 MB would apply to each. A full queue is usual here,
 /// and the client's pause of 1 s after it would starve the workers.
 const DEFAULTS: [(&str, &str); 2] =
     [("queued.max.messages.kbytes", "4096"), ("fetch.queue.backoff.ms", "10")];
+/// For a caller who limits memory. A short queue runs empty sooner, so a fetch of idle partitions must not delay it for long.
+const SMALL_DEFAULTS: [(&str, &str); 2] =
+    [("queued.max.messages.kbytes", "1024"), ("fetch.wait.max.ms", "100")];
+
+/// Until when a hand-over waits for work, and until when for anything.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Deadlines {
+    pub(super) drain: Instant,
+    pub(super) end: Instant,
+}
+
+impl Deadlines {
+    pub(super) fn after(drain: Duration, commit: Duration) -> Self {
+        let drain = Instant::now() + drain.min(MAX_DELAY);
+        Self { drain, end: drain + commit }
+    }
+}
 
 /// Where the positions are stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,11 +44,14 @@ pub(crate) enum Home {
     },
 }
 
-#[derive(Clone, Copy, Debug)]
 pub(super) struct Settings {
+    pub(super) config: ClientConfig,
+    pub(super) group: Arc<str>,
+    pub(super) topics: Vec<String>,
     pub(super) options: Options,
     pub(super) home: Home,
-    pub(super) call_timeout: Duration,
+    /// What a revocation has for its commit beyond the drain.
+    pub(super) commit_timeout: Duration,
 }
 
 impl Settings {
@@ -41,14 +60,15 @@ impl Settings {
         topics: &[&str],
         mut options: Options,
         home: Home,
-    ) -> Result<(Self, ClientConfig), Error> {
+    ) -> Result<Self, Error> {
         check(given, topics, &options).map_err(Error::Config)?;
         let mut config = given.clone();
         // The client only applies this to a position outside the log: `locate` gives every partition an offset.
         let reset = if options.start == Start::Fail { "error" } else { "earliest" };
         config.set("auto.offset.reset", reset);
         config.set("enable.auto.commit", "false").set("enable.auto.offset.store", "false");
-        for (name, value) in DEFAULTS.into_iter().filter(|(name, _)| given.get(name).is_none()) {
+        let small = SMALL_DEFAULTS.into_iter().filter(|_| options.max_bytes.is_some());
+        for (name, value) in DEFAULTS.into_iter().chain(small).filter(|(name, _)| given.get(name).is_none()) {
             config.set(name, value);
         }
 
@@ -56,10 +76,19 @@ impl Settings {
         let interval = interval_ms.parse().map(Duration::from_millis).map_err(|_| {
             Error::Config(format!("max.poll.interval.ms is `{interval_ms}`; set it to a whole number"))
         })?;
-        // A revocation drains and then commits, without a poll between.
+        // The group waits only this long for a revocation.
         options.drain_timeout = options.drain_timeout.min(interval / 2);
         options.commit_interval = options.commit_interval.min(MAX_DELAY);
-        Ok((Self { options, home, call_timeout: MAX_CALL_TIMEOUT.min(interval / 4) }, config))
+        let group = given.get("group.id").unwrap_or_default().into();
+        let topics = topics.iter().map(|topic| (*topic).to_owned()).collect();
+        Ok(Self { config, group, topics, options, home, commit_timeout: CALL_TIMEOUT.min(interval / 4) })
+    }
+
+    /// For a further client, which joins no group. The caller's statistics stay those of the member.
+    pub(super) fn helper_config(&self) -> ClientConfig {
+        let mut config = self.config.clone();
+        config.remove("statistics.interval.ms").remove("group.instance.id");
+        config
     }
 }
 
@@ -85,5 +114,22 @@ fn check(config: &ClientConfig, topics: &[&str], options: &Options) -> Result<()
     if !(1..=MAX_WINDOW).contains(&options.window) {
         return Err(format!("the window is {}; choose 1 to {MAX_WINDOW} records", options.window));
     }
-    Ok(())
+    let zeros = [
+        ("max_attempts", options.max_attempts == Some(0)),
+        ("max_in_work", options.max_in_work == 0),
+        ("max_bytes", options.max_bytes == Some(0)),
+        ("the size of a batch", options.batch_records() == 0),
+    ];
+    if let Some((name, _)) = zeros.into_iter().find(|(_, is_zero)| *is_zero) {
+        return Err(format!("{name} is 0; choose at least 1"));
+    }
+    match (options.on_failure, options.max_attempts) {
+        (OnFailure::Stop, Some(attempts @ 2..)) => Err(format!(
+            "max_attempts is {attempts}, but nothing is retried; choose a delay with `on_failure`"
+        )),
+        (OnFailure::Backoff { first, max }, _) if first.is_zero() || first > max => {
+            Err(format!("the first delay is {first:?}; choose one above 0 and up to the longest, {max:?}"))
+        }
+        _ => Ok(()),
+    }
 }

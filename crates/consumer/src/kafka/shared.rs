@@ -1,26 +1,29 @@
 //! The lock around the dispatch, and the waits of threads and tasks for work.
 
 use std::mem;
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
-use std::task::{Poll, Waker};
-use std::thread::{self, Thread};
+use std::sync::{Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::task::{Context, Poll, Waker};
+use std::thread::Thread;
+use std::time::Instant;
 
 use super::dispatch::Dispatch;
 use super::error::Error;
 
+/// Work, or how the consumer has ended.
+type Next<T> = Result<Option<T>, Error>;
+
 struct State {
     dispatch: Dispatch,
-    /// Whether the consumer has left its group.
+    /// Whether the stop is over.
     ended: bool,
     /// One for each task that waits for work.
     tasks: Vec<Waker>,
-    /// The polling thread, while it waits for work to come back.
-    poller: Option<Thread>,
+    waiting_threads: usize,
 }
 
 impl State {
     /// `None` if the caller has to wait.
-    fn next<T>(&mut self, take: fn(&mut Dispatch) -> Option<T>) -> Option<Result<Option<T>, Error>> {
+    fn next<T>(&mut self, take: impl Fn(&mut Dispatch) -> Option<T>) -> Option<Next<T>> {
         match &self.dispatch.outcome {
             Some(outcome) if self.ended => Some(outcome.clone().map(|()| None)),
             _ => take(&mut self.dispatch).map(|work| Ok(Some(work))),
@@ -31,12 +34,13 @@ impl State {
 pub(crate) struct Shared {
     state: Mutex<State>,
     threads: Condvar,
+    pub(super) poller: OnceLock<Thread>,
 }
 
 impl Shared {
     pub(super) fn new(dispatch: Dispatch) -> Self {
-        let state = State { dispatch, ended: false, tasks: Vec::new(), poller: None };
-        Self { state: Mutex::new(state), threads: Condvar::new() }
+        let state = State { dispatch, ended: false, tasks: Vec::new(), waiting_threads: 0 };
+        Self { state: Mutex::new(state), threads: Condvar::new(), poller: OnceLock::new() }
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -44,70 +48,81 @@ impl Shared {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Reads or changes the dispatch, and wakes workers for the jobs that became ready.
-    pub(super) fn with<T>(&self, action: impl FnOnce(&mut Dispatch) -> T) -> T {
+    fn wake(&self, mut state: MutexGuard<'_, State>, jobs: usize) {
+        let (tasks, threads) = (mem::take(&mut state.tasks), state.waiting_threads.min(jobs));
+        drop(state);
+        (0..threads).for_each(|_| self.threads.notify_one());
+        tasks.into_iter().for_each(Waker::wake);
+    }
+
+    /// Reads or changes the dispatch, and wakes workers for the jobs that became available.
+    pub(crate) fn with<T>(&self, action: impl FnOnce(&mut Dispatch) -> T) -> T {
         let mut state = self.lock();
-        let before = state.dispatch.ready_count();
+        let before = state.dispatch.available();
         let result = action(&mut state.dispatch);
-        let added = state.dispatch.ready_count().saturating_sub(before);
+        let added = state.dispatch.available().saturating_sub(before);
         if added > 0 {
-            let tasks = mem::take(&mut state.tasks);
-            drop(state);
-            (0..added).for_each(|_| self.threads.notify_one());
-            tasks.into_iter().for_each(Waker::wake);
+            self.wake(state, added);
         }
         result
     }
 
-    /// As `with`, for a worker that returns work. It wakes the polling thread if that waits for it.
+    /// As `with`, for a worker that returns work. It wakes the polling thread if the jobs run low.
     pub(crate) fn report(&self, action: impl FnOnce(&mut Dispatch)) {
-        self.with(action);
-        let poller = self.lock().poller.take();
-        poller.inspect(Thread::unpark);
+        let needs_poller = self.with(|dispatch| {
+            action(dispatch);
+            dispatch.needs_poller()
+        });
+        if let Some(poller) = self.poller.get().filter(|_| needs_poller) {
+            poller.unpark();
+        }
     }
 
-    /// Asks a question. If the answer is 0, the next report unparks the calling thread.
-    pub(super) fn ask_or_watch(&self, question: impl FnOnce(&Dispatch) -> usize) -> usize {
+    pub(super) fn warn(&self, text: String) {
+        self.with(|dispatch| dispatch.totals.warn(text, Instant::now()));
+    }
+
+    /// Lets the workers that wait for a batch look again. The polling thread is their timer, so tasks need none of a runtime.
+    pub(super) fn wake_gatherers(&self) {
         let mut state = self.lock();
-        let answer = question(&state.dispatch);
-        if answer == 0 {
-            state.poller = Some(thread::current());
+        if mem::take(&mut state.dispatch.is_gathering) {
+            self.wake(state, usize::MAX);
         }
-        answer
     }
 
     pub(super) fn end(&self, outcome: Result<(), Error>) {
         let mut state = self.lock();
         state.dispatch.stop(outcome);
         state.ended = true;
-        let tasks = mem::take(&mut state.tasks);
-        drop(state);
-        self.threads.notify_all();
-        tasks.into_iter().for_each(Waker::wake);
+        self.wake(state, usize::MAX);
     }
 
-    pub(crate) fn wait<T>(&self, take: fn(&mut Dispatch) -> Option<T>) -> Result<Option<T>, Error> {
+    pub(crate) fn wait<T>(&self, take: fn(&mut Dispatch) -> Option<T>) -> Next<T> {
         let mut state = self.lock();
         loop {
             if let Some(result) = state.next(take) {
                 return result;
             }
+            state.waiting_threads += 1;
             state = self.threads.wait(state).unwrap_or_else(PoisonError::into_inner);
+            state.waiting_threads -= 1;
         }
     }
 
-    pub(crate) async fn wait_async<T>(
+    pub(super) fn poll<T>(
         &self,
-        take: fn(&mut Dispatch) -> Option<T>,
-    ) -> Result<Option<T>, Error> {
-        std::future::poll_fn(|context| {
-            let mut state = self.lock();
-            let result = state.next(take);
-            if result.is_none() && !state.tasks.iter().any(|task| task.will_wake(context.waker())) {
-                state.tasks.push(context.waker().clone());
-            }
-            result.map_or(Poll::Pending, Poll::Ready)
-        })
-        .await
+        context: &Context<'_>,
+        take: impl Fn(&mut Dispatch) -> Option<T>,
+    ) -> Poll<Next<T>> {
+        let mut state = self.lock();
+        let result = state.next(take);
+        if result.is_none() && !state.tasks.iter().any(|task| task.will_wake(context.waker())) {
+            state.tasks.push(context.waker().clone());
+        }
+        result.map_or(Poll::Pending, Poll::Ready)
+    }
+
+    pub(crate) async fn wait_async<T>(&self, take: fn(&mut Dispatch) -> Option<T>) -> Next<T> {
+        std::future::poll_fn(|context| self.poll(context, take)).await
     }
 }

@@ -1,8 +1,13 @@
 //! What a consumer shows for logs and metrics.
 
-use std::time::Duration;
+use std::fmt;
+use std::io::{self, Write};
+use std::time::{Duration, Instant};
 
-use crate::{Counts, PartitionStatus};
+use crate::{Counts, Partition, PartitionStatus};
+
+/// The least time between two lines on standard error about problems that may repeat.
+const PRINT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The progress of a consumer, and its totals since the start.
 #[derive(Clone, Debug, Default)]
@@ -26,4 +31,74 @@ pub struct Status {
     pub lost_partitions: u64,
     /// How long the last commit took.
     pub commit_latency: Option<Duration>,
+    /// Records that are handed out and not back.
+    pub records_in_work: usize,
+    /// The size of the records that wait or are in work, as [`crate::Options::max_bytes`] counts it.
+    pub held_bytes: usize,
+    /// Records that were written to the dead-letter topic.
+    pub dead_letters: u64,
+    /// Whether the caller has paused the consumer.
+    pub is_paused: bool,
+    /// The partitions that have work, and whose position has stood still for [`crate::Options::stuck_after`].
+    pub stuck_partitions: Vec<Partition>,
+    /// The last problem, such as a broker that cannot be reached. It stays when the problem is over.
+    pub last_problem: Option<Problem>,
+    /// What the stop has left undone, if it is over and has left anything.
+    pub undone: Option<Undone>,
+    pub(super) printed_at: Option<Instant>,
+}
+
+impl Status {
+    /// Notes and logs a problem. Without a logger it goes to standard error, or the program would fail in silence.
+    pub(crate) fn warn(&mut self, text: String, at: Instant) {
+        log::warn!("{text}");
+        if log::max_level() == log::LevelFilter::Off
+            && self.printed_at.is_none_or(|it| it + PRINT_INTERVAL <= at)
+        {
+            self.printed_at = writeln!(io::stderr(), "milepost-consumer: {text}").is_ok().then_some(at);
+        }
+        self.last_problem = Some(Problem { text, at });
+    }
+
+    /// As `warn`, for a problem that is reported only once.
+    pub(crate) fn alarm(&mut self, text: String, at: Instant) {
+        self.printed_at = None;
+        self.warn(text, at);
+    }
+}
+
+/// A problem that the consumer has logged.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Problem {
+    /// The line of the log.
+    pub text: String,
+    /// When it happened.
+    pub at: Instant,
+}
+
+/// What a stop has left undone. None of it loses a record.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Undone {
+    /// How many records, or batches of a `SqlConsumer`, were still in work.
+    pub in_work: usize,
+    /// The partitions whose progress is not known to be committed in full.
+    pub uncommitted: Vec<Partition>,
+    /// Whether the client was still closing. The group may then wait until the member's session ends.
+    pub may_be_member: bool,
+}
+
+impl fmt::Display for Undone {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let names = Vec::from_iter(self.uncommitted.iter().map(Partition::to_string)).join(", ");
+        let parts = [
+            (self.in_work > 0)
+                .then(|| format!("the next owner repeats what was still in work ({})", self.in_work)),
+            (!names.is_empty())
+                .then(|| format!("finished records of {names} are not committed, and may come again")),
+            self.may_be_member.then(|| "the member may not have left its group".to_owned()),
+        ];
+        f.write_str(&Vec::from_iter(parts.into_iter().flatten()).join("; "))
+    }
 }

@@ -11,7 +11,7 @@ use crate::Partition;
 use crate::kafka::dispatch::{Chunk, Row};
 use crate::kafka::shared::Shared;
 
-/// Consecutive records of one partition, for one transaction. It has none if it only claims the partition or moves its position.
+/// Consecutive records of one partition, for one transaction. It has none if it only claims, moves or reads back the position.
 ///
 /// If a batch is dropped unfinished, the consumer claims the partition again and continues at the stored position.
 #[must_use = "save the batch in a transaction"]
@@ -48,27 +48,33 @@ impl Batch {
     /// Takes the row that [`Self::statement`] returned, if any. `None` if the database has fenced the batch: roll back then.
     pub fn saved(mut self, row: Option<(i64, Option<i64>)>) -> Option<Saved> {
         let Some((claim, next_offset)) = row else {
-            log::warn!("the row of {} has changed, so the consumer drops a batch", self.partition());
             self.end = End::Fenced;
             return None;
         };
+        // A claim returns the offset that it found. Any other statement returns a row only if it found the expected one.
+        let found = self.chunk.step.map_or(next_offset, |(expected, _)| expected.next_offset);
+        self.shared.with(|dispatch| dispatch.read_back(&self.chunk.lease, found));
         Some(Saved { batch: self, row: Row { claim, next_offset } })
     }
 }
 
 impl Drop for Batch {
     fn drop(&mut self) {
-        let lease = &self.chunk.lease;
-        if let End::Committed(row) = self.end {
-            mem::take(&mut self.chunk.records).into_iter().for_each(|record| record.token.finish());
-            return self.shared.report(|dispatch| dispatch.finished(lease, Some(row)));
-        }
+        let (lease, records, now) = (&self.chunk.lease, mem::take(&mut self.chunk.records), Instant::now());
         self.shared.report(|dispatch| {
-            match self.end {
-                End::Fenced => dispatch.totals.fenced_batches += 1,
-                _ => dispatch.totals.failed_work += 1,
-            }
-            dispatch.chunk_failed(lease, Instant::now());
+            let why = match self.end {
+                End::Committed(row) => return dispatch.chunk_finished(lease, records, row),
+                End::Fenced => {
+                    dispatch.totals.fenced_batches += 1;
+                    "the transaction before it was rolled back, or somebody else has changed the row"
+                }
+                End::Dropped => {
+                    dispatch.totals.failed_work += 1;
+                    "it was not finished"
+                }
+            };
+            dispatch.totals.warn(format!("the consumer drops a batch of {}: {why}", lease.partition), now);
+            dispatch.chunk_failed(lease, records.len(), now);
         });
     }
 }
@@ -83,7 +89,7 @@ pub struct Saved {
 impl Saved {
     /// The records, in their order.
     pub fn records(&self) -> impl ExactSizeIterator<Item = &OwnedMessage> {
-        self.batch.chunk.records.iter().map(|record| &record.message)
+        self.batch.chunk.records.iter().map(|record| &*record.message)
     }
 
     /// Reports that the transaction is committed. If it is not, the database fences the next batch, and the records come again.

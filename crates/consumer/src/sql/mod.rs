@@ -9,6 +9,7 @@ mod drivers;
 mod statement;
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use rdkafka::client::DefaultClientContext;
 use rdkafka::{ClientConfig, ClientContext};
@@ -16,7 +17,7 @@ use rdkafka::{ClientConfig, ClientContext};
 pub use batch::{Batch, Saved};
 pub use statement::{CREATE_TABLE, Parameter, Statement};
 
-use crate::kafka::dispatch::Dispatch;
+use crate::kafka::dispatch::{Chunk, Dispatch};
 use crate::kafka::running::Running;
 use crate::kafka::{Error, Home, Options, Order, Status};
 
@@ -27,7 +28,7 @@ pub const MARK: &str = "milepost:copy-of-table=milepost_offsets";
 /// exactly once.
 ///
 /// It hands out one batch of a partition at a time, so [`Options::order`] and [`Options::on_failure`] do not apply.
-/// Any number of threads and tasks may share it. Dropping it stops it, and blocks until it has left its group.
+/// Any number of threads and tasks may share it. Dropping it stops it, and blocks until the stop is over.
 pub struct SqlConsumer {
     running: Running,
     group: Arc<str>,
@@ -63,7 +64,7 @@ impl SqlConsumer {
     /// The error that stopped the consumer, at the same point.
     pub fn recv(&self) -> Result<Option<Batch>, Error> {
         let shared = &self.running.shared;
-        Ok(shared.wait(Dispatch::take_chunk)?.map(|chunk| Batch::new(shared, &self.group, chunk)))
+        Ok(shared.wait(take)?.map(|chunk| Batch::new(shared, &self.group, chunk)))
     }
 
     /// As [`Self::recv`], for any executor. Cancelling the future loses no batch.
@@ -72,16 +73,37 @@ impl SqlConsumer {
     /// As [`Self::recv`].
     pub async fn recv_async(&self) -> Result<Option<Batch>, Error> {
         let shared = &self.running.shared;
-        Ok(shared.wait_async(Dispatch::take_chunk).await?.map(|chunk| Batch::new(shared, &self.group, chunk)))
+        Ok(shared.wait_async(take).await?.map(|chunk| Batch::new(shared, &self.group, chunk)))
     }
 
-    /// Begins to stop, and returns at once. The consumer hands out nothing more, waits for the batches in work, and leaves its group.
+    /// Begins to stop, and returns at once. The consumer hands out no more records, waits for the batches in work, and leaves
+    /// its group. That takes at most [`Options::drain_timeout`] and 10 s; [`Status::undone`] has what it leaves undone.
     pub fn stop(&self) {
         self.running.stop();
+    }
+
+    /// As [`Self::stop`], with a deadline for the whole stop. Its last quarter, at most 10 s, is kept for the commit.
+    /// If anything is left undone, the consumer ends with [`Error::Undone`].
+    pub fn stop_within(&self, timeout: Duration) {
+        self.running.stop_within(timeout);
+    }
+
+    /// Hands out nothing until [`Self::resume`]. The consumer stays in its group, and commits the work that comes back.
+    pub fn pause(&self) {
+        self.running.shared.with(|dispatch| dispatch.totals.is_paused = true);
+    }
+
+    /// Ends a pause.
+    pub fn resume(&self) {
+        self.running.shared.with(|dispatch| dispatch.totals.is_paused = false);
     }
 
     /// The progress of each partition, and the totals.
     pub fn status(&self) -> Status {
         self.running.status()
     }
+}
+
+fn take(dispatch: &mut Dispatch) -> Option<Chunk> {
+    dispatch.without_default_limit().take_chunk(Instant::now())
 }
