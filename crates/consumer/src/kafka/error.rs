@@ -79,7 +79,7 @@ pub enum Error {
         /// The dead-letter topic.
         topic: String,
         /// The error of the client.
-        source: KafkaError,
+        source: Box<KafkaError>,
     },
     /// The table has no position, and the start could skip records after the offset that another consumer has left in the group.
     #[error(

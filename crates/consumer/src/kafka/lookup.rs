@@ -93,7 +93,7 @@ pub(super) fn positions<C: ClientContext>(
         let element = list.find_partition(partition.topic(), partition.index());
         match (row, element.and_then(|it| Some((number(it.offset())?, it.metadata().to_owned())))) {
             (Some(offset), _) => {
-                located.push(Located { lease, offset, metadata: None, done: Done::default() })
+                located.push(Located { lease, offset, metadata: None, done: Done::default() });
             }
             (None, Some((offset, metadata))) if settings.home == Home::Group => {
                 let done = Done::decode(&settings.group, partition, offset, &metadata).unwrap_or_default();

@@ -50,7 +50,7 @@ impl Running {
         let commit = CALL_TIMEOUT.min(timeout / 4);
         let new = Deadlines::after(timeout - commit, commit);
         self.shared.with(|dispatch| {
-            dispatch.stop_by = dispatch.stop_by.filter(|old| old.end < new.end).or(Some(new))
+            dispatch.stop_by = dispatch.stop_by.filter(|old| old.end < new.end).or(Some(new));
         });
         self.stop();
     }

@@ -112,7 +112,7 @@ impl Dispatch {
     /// The broker has answered for a dead letter. Only its acknowledgement finishes the record.
     pub(crate) fn letter_written(&mut self, letter: Letter, result: KafkaResult<()>) {
         let Letter { lease, record, topic, .. } = letter;
-        let Err(source) = result else {
+        let Err(source) = result.map_err(Box::new) else {
             self.totals.dead_letters += 1;
             return self.record_finished(&lease, record);
         };

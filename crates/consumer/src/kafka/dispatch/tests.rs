@@ -146,7 +146,7 @@ impl Play {
             Step::Read(count) => self.read(count),
             Step::Take => self.dispatch.take_record().into_iter().for_each(|work| self.begin(vec![work])),
             Step::TakeBatch => {
-                self.dispatch.take_batch(self.now).into_iter().for_each(|batch| self.begin(batch))
+                self.dispatch.take_batch(self.now).into_iter().for_each(|batch| self.begin(batch));
             }
             Step::Finish(_) | Step::Fail(_) if self.in_work.is_empty() => {}
             Step::Finish(which) => self.finish(which.index(self.in_work.len())),
