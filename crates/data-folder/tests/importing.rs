@@ -409,3 +409,22 @@ fn an_import_goes_on_where_it_was_interrupted() {
     let (mut logs, _) = opened(target.path());
     assert_eq!(read_all(&mut logs, OFFSETS, index), batches.concat());
 }
+
+#[test]
+fn a_last_commit_with_the_map_of_our_library_is_repeated_without_it() {
+    let mapped = |base, topic| {
+        let ((key, plain), mut value) = (commit("g", topic, 17), Vec::new());
+        let plain = OffsetCommitValue::decode(&plain).unwrap();
+        OffsetCommitValue { metadata: "milepost:done=1:17:0:bb:0", ..plain }.encode(&mut value).unwrap();
+        batch(base, 3, BatchOptions::coordinator(None), &[(&key, Some(&value))])
+    };
+    let (source, target) = (Source::new(), tempfile::tempdir().unwrap());
+    let committed = [mapped(0, "orders"), mapped(1, "refunds"), offsets_batch(2, "g", 18)];
+    source.group_log("g", &committed);
+    source.import(target.path()).unwrap();
+    let log = read_all(&mut opened(target.path()).0, OFFSETS, partition_for("g", 4).0);
+    let (added, rest) = BatchView::parse(log.strip_prefix(&committed.concat()[..]).unwrap()).unwrap();
+    let (records, (key, value)) = (added.records().unwrap(), commit("g", "refunds", 17));
+    let record = (&records).into_iter().next().unwrap().unwrap();
+    assert_eq!((record.key, record.value, rest.len()), (Some(&key[..]), Some(&value[..]), 0));
+}

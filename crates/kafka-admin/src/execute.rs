@@ -6,6 +6,7 @@ use std::time::Duration;
 use milepost_client::groups::{self, Committed, Pending};
 use milepost_client::{ClientError, Cluster, PerPartition, TopicPartition, epochs, stamps};
 
+use crate::commit_metadata;
 use crate::plan::{Deletion, OffsetPlan, SpanEnd};
 use crate::reason::Reason;
 
@@ -23,11 +24,15 @@ pub struct Outcome {
     pub is_refused: bool,
 }
 
-/// Looks up what a plan lacks: leader epochs of its offsets, and the times of the records in between.
+/// Looks up what a plan lacks: leader epochs of its offsets, and the times of the records in between. Every plan passes
+/// through here, so it also removes the metadata that no change may write.
 ///
 /// # Errors
 /// If the cluster does not answer. What is not known of a single partition stays open.
 pub fn complete(cluster: &mut Cluster, plan: &mut OffsetPlan) -> Result<(), ClientError> {
+    for one in &mut plan.moves {
+        one.new.metadata = commit_metadata::writable(&one.new.metadata).to_owned();
+    }
     let lacking = plan.without_epoch();
     if !lacking.is_empty() {
         let found = epochs::before(cluster, &lacking)?;

@@ -120,3 +120,16 @@ fn wrong_names_and_unconfirmed_changes_are_refused() {
     assert!(!folder.path().join("typo").exists());
     assert_eq!(offsets(&folder), untouched());
 }
+
+#[test]
+fn a_change_and_its_undo_leave_out_the_map_of_our_library() {
+    let (folder, store) = in_use();
+    let mapped =
+        NextOffset::new(PATH, PartitionIndex(0), Offset(42)).with_metadata("milepost:done=1:42:0:bb:0");
+    store.commit("tail", store.rebalance("tail").unwrap(), [mapped]).unwrap();
+    store.close().unwrap();
+    let changed =
+        run(&folder, &["set", "data", "tail", "42", "--topic", PATH, "--yes", "--format", "json"]).json();
+    assert!(!changed["partitions"][0]["undo"].as_str().unwrap().contains("--metadata"));
+    assert_eq!(offsets(&folder)[1], json!([PATH, 0, 42, null, ""]));
+}

@@ -3,14 +3,14 @@
 //! It passes every record of `__consumer_offsets` to a shard of groups, as a start of the server does. So it finds what could not be
 //! served, with the file and the offset, and the totals are those of the groups themselves.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use milepost_batch::{BatchView, ControlType};
+use milepost_batch::{BatchBuilder, BatchOptions, BatchView, ControlType};
 use milepost_coordinator::{Failure, replay_batch};
 use milepost_groups::{CollectGroups, GroupSettings, Groups, Reply, Request, partition_for};
 use milepost_model::{LeaderEpoch, Now, Offset, PartitionIndex, ProducerId, Shard as _, Ticket};
-use milepost_records::offsets::Record;
+use milepost_records::offsets::{DONE_MAP_PREFIX, OffsetCommitValue, Record};
 
 use super::batches::{Batches, TornEnd};
 use super::source::{Source, SourcePartition, SourceTopic};
@@ -28,6 +28,8 @@ pub(super) struct Survey {
     pub(super) open_transactions: usize,
     /// Topics that have committed offsets and are not imported.
     pub(super) missing_topics: BTreeSet<String>,
+    /// Batches to append to partitions of `__consumer_offsets`: see `without_map`.
+    pub(super) stripped: Vec<(PartitionIndex, Vec<u8>)>,
     pub(super) torn_ends: Vec<TornEnd>,
     pub(super) partitions: usize,
     pub(super) bytes: u64,
@@ -91,6 +93,7 @@ impl Survey {
             seen.note(&place, batch, topic.partitions.len(), here)
         })?;
         self.highest_epoch = self.highest_epoch.max(seen.highest_epoch);
+        self.stripped.extend(seen.stripped.into_values().map(|batch| (here, batch)));
         self.missing_topics.extend(committed_topics(&mut groups));
         self.groups += groups.group_count();
         self.committed_offsets += groups.offset_count();
@@ -109,9 +112,21 @@ fn committed_topics(groups: &mut Groups) -> BTreeSet<String> {
     collected.groups.iter().flat_map(|group| &group.topics).map(|topic| topic.topic.to_string()).collect()
 }
 
+/// A batch that repeats a commit without its map of `milepost-consumer`, if it has one. The import may lack the records in it.
+fn without_map(key: &[u8], value: OffsetCommitValue<'_>) -> Option<Vec<u8>> {
+    value.metadata.starts_with(DONE_MAP_PREFIX).then(|| {
+        let (mut bytes, mut batch) = (Vec::new(), BatchBuilder::new(BatchOptions::coordinator(None)));
+        OffsetCommitValue { metadata: "", ..value }.encode(&mut bytes).expect("it was decoded");
+        batch.append(value.commit_timestamp, Some(key), Some(&bytes), &[]).expect("one commit fits");
+        batch.build(Offset::ZERO)
+    })
+}
+
 /// The result of the records in one partition of `__consumer_offsets`.
 #[derive(Default)]
 struct Seen {
+    /// By the key of each offset whose last commit has a map.
+    stripped: BTreeMap<Vec<u8>, Vec<u8>>,
     highest_epoch: Option<LeaderEpoch>,
 }
 
@@ -136,6 +151,14 @@ impl Seen {
                 Record::OffsetCommit { key, value } => {
                     let epoch = value.as_ref().and_then(|value| value.leader_epoch);
                     self.highest_epoch = self.highest_epoch.max(epoch);
+                    let mut bytes = Vec::new();
+                    key.encode(&mut bytes).expect("it was decoded");
+                    // A transaction may be aborted, so its offset is never committed again.
+                    let plain = value.filter(|_| !batch.is_transactional());
+                    match plain.and_then(|value| without_map(&bytes, value)) {
+                        Some(stripped) => self.stripped.insert(bytes, stripped),
+                        None => self.stripped.remove(&bytes),
+                    };
                     key.group
                 }
                 Record::GroupMetadata { key, .. } => key.group,

@@ -72,6 +72,13 @@ pub(super) fn write(
     for (from, topic) in source.all().zip(&topics) {
         target.advance_log_starts(from, topic)?;
     }
+    for (partition, batch) in &survey.stripped {
+        let id = TopicPartition { topic: topics[0].id, partition: *partition };
+        target
+            .logs
+            .append(id, batch, AppendOrigin::Coordinator, clock())
+            .map_err(of_append("the committed offsets"))?;
+    }
     target.settle("the partitions")?;
     let cluster_id = source.cluster_id.clone().unwrap_or_else(|| random::uuid(random).to_string());
     target.make_topics(topics, cluster_id, survey.highest_producer)?;

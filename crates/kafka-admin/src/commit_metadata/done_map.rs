@@ -16,7 +16,7 @@ pub const RANGES_MAX: usize = 1000;
 /// The records from the committed offset on that are done.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DoneMap {
-    /// The encoding, by its name in the parallel consumer.
+    /// The encoding, by its name in the parallel consumer, or `MilepostV1`.
     pub encoding: &'static str,
     /// The committed offset.
     pub base: Offset,
@@ -83,6 +83,21 @@ pub(super) fn decode(base: Offset, bytes: &[u8]) -> Option<DoneMap> {
         Body::Runs(width) => read_runs(&body, width, &mut collected)?,
     }
     Some(collected.map)
+}
+
+/// Decodes the map of `milepost-consumer` from its version on; `kafka/done.rs` of that crate has the format. It checks the offset
+/// in the map, but not the checksum, which needs the names of the group and the partition.
+pub(super) fn decode_own(base: Offset, text: &str) -> Option<DoneMap> {
+    let fields: Vec<&str> = text.strip_prefix(&format!("1:{}:", base.0))?.split(':').collect();
+    let [_newest_ms, runs, _checksum] = fields[..] else { return None };
+    let mut collected = Collected::new("MilepostV1", base);
+    let marks = [Mark::Open, Mark::Done].into_iter().cycle();
+    for (run, mark) in runs.split_inclusive(|one: char| one.is_ascii_lowercase()).zip(marks) {
+        let letter = run.bytes().last().filter(u8::is_ascii_lowercase)?;
+        let high: u32 = format!("0{}", &run[..run.len() - 1]).parse().ok()?;
+        collected.add(i64::from(high) * 26 + i64::from(letter - b'a'), mark)?;
+    }
+    (collected.before == Mark::Done).then_some(collected.map)
 }
 
 impl Width {

@@ -1,7 +1,7 @@
 //! Decodes the metadata that well-known programs commit with an offset, to show it to people. Everything is a pure function of
 //! the text. Text in any other format is not decoded, and callers show it unchanged.
 //!
-//! - [`done_map`]: Confluent's parallel consumer, and its fork, store which records after the offset are already done.
+//! - [`done_map`]: Confluent's parallel consumer, its fork and `milepost-consumer` store which records after the offset are already done.
 //! - [`streams`]: Kafka Streams stores the stream time of a partition.
 //! - [`elsewhere`]: the library `milepost-consumer` marks an offset that is a copy of a row in a database.
 
@@ -12,6 +12,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use milepost_client::groups::Committed;
 pub use milepost_doctor::Elsewhere;
+use milepost_records::offsets::DONE_MAP_PREFIX;
 
 use done_map::DoneMap;
 use streams::StreamsMetadata;
@@ -45,6 +46,13 @@ fn table(committed: &Committed) -> Option<String> {
     (is_plain && (1..=MAX_TABLE_BYTES).contains(&name.len())).then(|| name.to_owned())
 }
 
+/// The metadata that a change of an offset may write: none instead of a map of `milepost-consumer`, of any version. With the
+/// map, the consumer would leave out records that the change promises it.
+#[must_use]
+pub fn writable(metadata: &str) -> &str {
+    if metadata.starts_with(DONE_MAP_PREFIX) { "" } else { metadata }
+}
+
 /// Decodes metadata. `None` if no known program wrote it.
 #[must_use]
 pub fn decode(committed: &Committed) -> Option<CommitMetadata> {
@@ -53,6 +61,9 @@ pub fn decode(committed: &Committed) -> Option<CommitMetadata> {
     }
     if let Some(table) = table(committed) {
         return Some(CommitMetadata::CopyOfTable(table));
+    }
+    if let Some(text) = committed.metadata.strip_prefix(DONE_MAP_PREFIX) {
+        return done_map::decode_own(committed.offset, text).map(CommitMetadata::Done);
     }
     let bytes = BASE64.decode(&committed.metadata).ok()?;
     let done = done_map::decode(committed.offset, &bytes).map(CommitMetadata::Done);

@@ -129,3 +129,12 @@ fn metadata_of_unknown_programs_is_not_decoded() {
     let lie = BASE64.encode(b"\x02\0\0\0\0\0\0\0\x05\x7f\xff\xff\xff");
     assert_eq!(read(5, &lie), None, "the text has fewer processors than it announces");
 }
+
+#[test]
+fn the_map_of_our_library_is_read_at_its_own_offset_and_never_written() {
+    let text = "milepost:done=1:100:1700000000000:bcc2i:d6100a3e";
+    assert_eq!(ranges(&map(100, text)), [(101, 102), (105, 164)]);
+    let later = text.replace("=1", "=2");
+    assert_eq!([read(10, text), read(100, &later), read(100, &text.replace("2i", "2é"))], [None, None, None]);
+    assert_eq!([text, &later, "state"].map(writable), ["", "", "state"]);
+}

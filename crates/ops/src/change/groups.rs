@@ -10,7 +10,7 @@ use milepost_kafka_admin::execute::{self, Outcome};
 use milepost_kafka_admin::outside::Outside;
 use milepost_kafka_admin::plan::{Doubt, Move, OffsetPlan, Presence, restore};
 use milepost_kafka_admin::snapshot::{self, Header, Scope, Snapshot};
-use milepost_kafka_admin::{GroupFacts, Reason, counted, gather, shown_name};
+use milepost_kafka_admin::{GroupFacts, Reason, commit_metadata, counted, gather, shown_name};
 
 use super::outside;
 use crate::change::steps::{Capture, Document, Notice, Report, Steps};
@@ -75,7 +75,7 @@ impl GroupChange {
 
     /// Reports what may cost records, or overwrite the change.
     pub(super) fn warn(&mut self) -> Result<(), Error> {
-        self.report(&[of_doubts, of_restored]);
+        self.report(&[of_doubts, of_restored, of_done]);
         let holds = holds(&mut self.cluster)
             .map_err(|error| self.session.note(&format!("cannot tell which groups are protected: {error}")))
             .unwrap_or_default();
@@ -306,6 +306,24 @@ fn of_copy(plan: &OffsetPlan) -> Vec<String> {
         format!("{group}: {}. This change does not reach it; {}", elsewhere.says(), elsewhere.how_to_move())
     });
     Vec::from_iter(warning)
+}
+
+/// The counts of a plan are distances between offsets, so they lack the records that were done out of order.
+fn of_done(plan: &OffsetPlan) -> Vec<String> {
+    let warning = |one: &Move| match commit_metadata::decode(one.old.as_ref()?)? {
+        commit_metadata::CommitMetadata::Done(map)
+            if one.new.metadata.is_empty() && one.new.offset < map.end =>
+        {
+            let (group, records) =
+                (shown_name(&plan.group), counted(usize::try_from(map.done).ok()?, "record"));
+            Some(format!(
+                "{group} {}: also repeats up to {records} that the consumer finished out of order",
+                one.partition
+            ))
+        }
+        _ => None,
+    };
+    plan.written().filter_map(warning).collect()
 }
 
 /// Warns about offsets outside the log.

@@ -19,6 +19,9 @@ mod tests;
 pub use group_metadata::{GroupMetadataKey, GroupMetadataMember, GroupMetadataValue};
 pub use offset_commit::{OffsetCommitKey, OffsetCommitValue};
 
+/// Begins the metadata in which `milepost-consumer` lists the finished records after an offset. Its version follows.
+pub const DONE_MAP_PREFIX: &str = "milepost:done=";
+
 use crate::DecodeError;
 use crate::bytes::Reader;
 use consumer_group::{ConsumerGroupKey, ConsumerGroupRecord};

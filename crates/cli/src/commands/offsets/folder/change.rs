@@ -6,7 +6,7 @@ use clap::{Args, value_parser};
 use milepost::{CommittedOffset, NextOffset, OffsetStore};
 use milepost_client::Stop;
 use milepost_client::groups::Committed;
-use milepost_kafka_admin::counted;
+use milepost_kafka_admin::{commit_metadata, counted};
 use milepost_model::{LeaderEpoch, Offset, PartitionIndex};
 use milepost_ops::quote;
 
@@ -94,7 +94,7 @@ pub(super) fn set(set: &Set) -> Result<(), Failure> {
         let new = Committed {
             offset: Offset(set.offset),
             leader_epoch: set.leader_epoch.map(LeaderEpoch),
-            metadata,
+            metadata: commit_metadata::writable(&metadata).to_owned(),
         };
         Ok(vec![Step { topic: set.topic.clone(), partition, old, new: Some(new) }])
     })
@@ -189,7 +189,7 @@ impl Target {
 
     fn undo(&self, step: &Step) -> Option<String> {
         let dir = self.dir.to_str()?;
-        let metadata = step.old.as_ref().map_or("", |old| &old.metadata);
+        let metadata = step.old.as_ref().map_or("", |old| commit_metadata::writable(&old.metadata));
         if ![step.topic.as_str(), metadata].into_iter().all(quote::can_be_passed) {
             return None;
         }
