@@ -140,6 +140,16 @@ def kafka_server(pytestconfig):
     shutil.rmtree(folder, ignore_errors=True)
 
 
+@pytest.fixture
+def examples(pytestconfig: pytest.Config) -> pathlib.Path:
+    """The examples of `milepost-consumer`. The Rust tests build them, beside the program of the benchmarks."""
+    bench = pytestconfig.getoption("--bench")
+    folder = pathlib.Path(bench or ".").parent / "examples"
+    if not (folder / "consumer_threads").exists():
+        pytest.skip("the examples are not built; run cargo test --workspace --no-run")
+    return folder
+
+
 @pytest.fixture(scope="session")
 def server(new_server):
     """A running server that many stories share. A story that stops or breaks its server uses `own_server`."""

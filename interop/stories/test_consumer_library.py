@@ -49,16 +49,6 @@ CREATE TRIGGER slowly BEFORE INSERT ON orders FOR EACH ROW EXECUTE FUNCTION slow
 """
 
 
-@pytest.fixture
-def examples(pytestconfig: pytest.Config) -> pathlib.Path:
-    """The Rust tests build them, beside the program of the benchmarks."""
-    bench = pytestconfig.getoption("--bench")
-    folder = pathlib.Path(bench or ".").parent / "examples"
-    if not (folder / "consumer_threads").exists():
-        pytest.skip("the examples are not built; run cargo test --workspace --no-run")
-    return folder
-
-
 class Postgres:
     """One session of psql."""
 
