@@ -84,7 +84,7 @@ impl Member for Owner<'_> {
         self.owned.clear();
         let deadline = cluster.deadline();
         self.send(cluster.connection(Target::Coordinator(self.group), deadline)?, members, deadline)?;
-        let assigned_by = Deadline::after(ASSIGNMENT_TIMEOUT);
+        let assigned_by = deadline.or_after(ASSIGNMENT_TIMEOUT);
         while self.owned.values().map(BTreeSet::len).sum::<usize>() < partitions {
             // A part means that another member has the rest.
             if !self.owned.is_empty() || assigned_by.left().is_none() {

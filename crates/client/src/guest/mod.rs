@@ -185,13 +185,13 @@ fn enter(cluster: &mut Cluster, group: &str, member: &mut dyn Member) -> Result<
             Err(error) => return Err(error),
         }
         remove_self(cluster, group)?;
-        cluster.pause(RETRY_PAUSE)?;
+        cluster.pause(RETRY_PAUSE.min(cluster.options().timeout))?;
     }
     Err(last)
 }
 
 fn leave(cluster: &mut Cluster, group: &str) -> Result<(), ClientError> {
-    cluster.finish_within(LEAVE_TIMEOUT);
+    cluster.finish_within(LEAVE_TIMEOUT.min(cluster.options().timeout));
     remove_self(cluster, group)
 }
 

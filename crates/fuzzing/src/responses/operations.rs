@@ -13,6 +13,7 @@ use milepost_client::{
     history, servers, stamps, transactions, users,
 };
 use milepost_model::{Offset, PartitionIndex, ProducerEpoch, ProducerId, ProducerIdentity, Timestamp};
+use milepost_client::guest::{self, Guest, Protocol};
 
 use super::BROKER;
 
@@ -48,7 +49,7 @@ pub(super) const OPERATIONS: &[Operation] = &[
     operation(manage_users),
     operation(abort_hanging),
     operation(acknowledge),
-    operation(holds),
+    operation(holds), operation(pause),
 ];
 
 pub(super) const TOPIC: &str = "orders";
@@ -256,4 +257,12 @@ fn join(cluster: &mut Cluster) -> Result<(), ClientError> {
     }
     _ = member.commit(cluster, &commits());
     member.leave(cluster)
+}
+
+fn pause(cluster: &mut Cluster) -> Result<(), ClientError> {
+_ = guest::check_rights(cluster, GROUP, &[TOPIC]);
+_ = guest::common_assignor(cluster, GROUP, &["range"]);
+let mut guest = Guest::start(cluster, GROUP, Protocol::Consumer, [TOPIC.to_owned()].into())?;
+_ = guest.check(cluster);
+guest.leave()
 }

@@ -69,7 +69,7 @@ impl Proof {
 pub enum Refusal {
     /// Nothing matches.
     #[error(
-        "the target has none of the records near the position; if the mirror lags, add --wait; if it changes keys or values, use --by-time"
+        "the target lacks the records just before the position; if the mirror lags, add --wait or raise it; if it changes keys or values, use --by-time"
     )]
     NotMirrored,
     /// The file cannot be used.
