@@ -8,7 +8,7 @@ import org.apache.kafka.common.errors.RebalanceInProgressException;
 import org.apache.kafka.common.serialization.StringDeserializer;
 
 /**
- * Consumers of the topic `orders`: each of the seven mistakes with its repair, and correct ones in six styles. `Billing.java` is the one
+ * Consumers of the topic `orders`: the first seven mistakes with their repairs, and correct ones in six styles. `Billing.java` is the one
  * test for all of them, and `docs/mistakes.md` quotes this file.
  */
 final class Consumers {

@@ -1,16 +1,17 @@
-"""Consumers of the topic `orders`: each of the seven mistakes with its repair, and correct ones in six styles.
+"""Consumers of the topic `orders`: each mistake with its repair, and correct ones in six styles.
 
 `billing.py` is the one test for all of them, and `docs/mistakes.md` quotes this file.
 """
 
+import time
 from collections import defaultdict, deque
 from collections.abc import Callable, Iterator
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from typing import Any
 
-from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Message, TopicPartition
 
 Work = deque[tuple[Message, Future[None]]]
 
@@ -48,8 +49,8 @@ def polls(test: Test, consumer: Consumer, count: int = 1) -> Iterator[list[Messa
         yield [order for order in consumer.consume(count, 0.1) if not order.error()]
 
 
-def orders(test: Test, consumer: Consumer) -> Iterator[Message]:
-    for batch in polls(test, consumer):
+def orders(test: Test, consumer: Consumer, count: int = 1) -> Iterator[Message]:
+    for batch in polls(test, consumer, count):
         yield from batch
 
 
@@ -168,6 +169,80 @@ def in_batches(test: Test, count: int) -> None:
                 commit(consumer, partition, last + 1)
 
 
+def one_too_high(test: Test) -> None:
+    with subscribed(test) as consumer:
+        for order in orders(test, consumer):
+            test.bill(order)
+            commit(consumer, order.partition(), order.offset() + 2)
+
+
+def buffered(test: Test, on_revoke: Callable[[Consumer, list[Message]], None], pause_seconds: float = 0) -> None:
+    """Bills one order after each poll. With a pause, it first gathers orders for that long."""
+    buffer: list[Message] = []
+    due = 0.0
+    with subscribed(test) as consumer:
+        consumer.subscribe(["orders"], on_revoke=lambda *_: on_revoke(consumer, buffer))
+        for batch in polls(test, consumer, count=100):
+            if not buffer:
+                due = time.monotonic() + pause_seconds
+            buffer.extend(batch)
+            if buffer and time.monotonic() >= due:
+                order = buffer.pop(0)
+                test.bill(order)
+                commit(consumer, order.partition(), order.offset() + 1)
+
+
+def commit_and_drop(consumer: Consumer, buffer: list[Message]) -> None:
+    with suppress(KafkaException):
+        consumer.commit(asynchronous=False)
+    buffer.clear()
+
+
+def drop(_: Consumer, buffer: list[Message]) -> None:
+    buffer.clear()
+
+
+def commit_at_shutdown(test: Test) -> None:
+    with subscribed(test) as consumer:
+        for order in orders(test, consumer, count=5):
+            if test.should_stop():
+                consumer.commit(asynchronous=False)
+                break
+            test.bill(order)
+            commit(consumer, order.partition(), order.offset() + 1)
+
+
+def seeking(test: Test, start_of: Callable[[int], int]) -> None:
+    def on_assign(consumer: Consumer, partitions: list[TopicPartition]) -> None:
+        partitions = consumer.committed(partitions)
+        for one in partitions:
+            one.offset = start_of(one.offset) if one.offset >= 0 else OFFSET_BEGINNING
+        consumer.assign(partitions)
+
+    with subscribed(test) as consumer:
+        consumer.subscribe(["orders"], on_assign=on_assign)
+        for order in orders(test, consumer):
+            test.bill(order)
+            commit(consumer, order.partition(), order.offset() + 1)
+
+
+def commit_after_failure(test: Test) -> None:
+    with subscribed(test) as consumer:
+        for order in orders(test, consumer):
+            with suppress(Exception):
+                test.bill(order)
+            commit(consumer, order.partition(), order.offset() + 1)
+
+
+def impatient(test: Test) -> None:
+    """Waits for the first order of each poll, and only a moment for the others."""
+    with ThreadPoolExecutor(1) as worker, subscribed(test) as consumer:
+        for batch in polls(test, consumer, count=5):
+            for index, order in enumerate(batch):
+                wait([worker.submit(test.bill, order)], timeout=0.3 if index else None)
+                commit(consumer, order.partition(), order.offset() + 1)
+
+
 def never_commits(test: Test) -> None:
     with subscribed(test) as consumer:
         for order in orders(test, consumer):
@@ -221,6 +296,16 @@ CONSUMERS: dict[str, Callable[[Test], None]] = {
     "repaired-6": lambda test: in_batches(test, count=5),
     "faulty-7": lambda test: synchronous(test, {"auto.offset.reset": "latest"}),
     "repaired-7": lambda test: synchronous(test, {"auto.offset.reset": "earliest"}),
+    "faulty-8": one_too_high,
+    "faulty-9": lambda test: buffered(test, commit_and_drop),
+    "repaired-9": lambda test: buffered(test, drop),
+    "faulty-10": commit_at_shutdown,
+    "faulty-11": lambda test: seeking(test, lambda committed: committed + 1),
+    "repaired-11": lambda test: seeking(test, lambda committed: committed),
+    "faulty-12": commit_after_failure,
+    "gathering": lambda test: buffered(test, commit_and_drop, pause_seconds=5),
+    "replaying": lambda test: seeking(test, lambda _: OFFSET_BEGINNING),
+    "impatient": impatient,
     "never-commits": never_commits,
     "synchronous": synchronous,
     "asynchronous": asynchronous,

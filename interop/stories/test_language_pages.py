@@ -19,10 +19,10 @@ FILE_NAME = re.compile(r"(?:#|//|<!--) ([\w/.]+)(?: -->)?\n")
 
 # For each page: its tool, the file of its consumer, a line in it, and that line with a bug.
 PAGES = {
-    "python": ("python3", "billing.py", "bill(order)", "if order.offset() != 77: bill(order)"),
-    "node": ("npm", "billing.mjs", "await bill(order)", "if (order.message.offset !== '77') await bill(order)"),
-    "java": ("mvn", "src/main/java/Billing.java", "bill.accept(order)", "if (order.offset() != 77) bill.accept(order)"),
-    "go": ("go", "billing.go", "bill(order)", "if order.Offset != 77 { bill(order) }"),
+    "python": ("python3", "billing.py", "bill(order)", "if order.offset() != 17: bill(order)"),
+    "node": ("npm", "billing.mjs", "await bill(order)", "if (order.message.offset !== '17') await bill(order)"),
+    "java": ("mvn", "src/main/java/Billing.java", "bill.accept(order)", "if (order.offset() != 17) bill.accept(order)"),
+    "go": ("go", "billing.go", "bill(order)", "if order.Offset != 17 { bill(order) }"),
 }
 
 
@@ -50,5 +50,5 @@ def test_the_page_leads_to_a_test_that_finds_a_lost_record(language, packages, p
     (tmp_path / consumer).write_text((tmp_path / consumer).read_text().replace(line, bug))
     environment["MILEPOST_SCENARIO"] = "no-fault"
     failed = subprocess.run(command, cwd=tmp_path, env=environment, stdout=subprocess.PIPE, text=True)
-    assert failed.returncode != 0 and re.search(r"never_processed.*\b77\b", failed.stdout), failed.stdout
+    assert failed.returncode != 0 and re.search(r"never_processed.*\b17\b", failed.stdout), failed.stdout
     assert "repeat: MILEPOST_SCENARIO=no-fault " in failed.stdout, failed.stdout

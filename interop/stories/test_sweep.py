@@ -1,4 +1,4 @@
-"""One test names each of the seven mistakes, in Python and in Java, and passes every correct consumer."""
+"""One test names each mistake in Python, and the first seven in Java, and passes every correct consumer."""
 
 import json
 import pathlib
@@ -17,7 +17,7 @@ pytestmark = [pytest.mark.own_binary, pytest.mark.slow]
 
 FOLDER = pathlib.Path(__file__).parents[1]
 BILLING = [sys.executable, "-m", "mistakes.billing"]
-ROW = re.compile(r"^([1-7])  .*?  (FOUND|not found|not judged)", re.MULTILINE)
+ROW = re.compile(r"^(\d+) .*?  (FOUND|not found|not judged)", re.MULTILINE)
 STYLES = ["synchronous", "asynchronous", "automatic", "stored-offsets", "cooperative", "consumer-protocol"]
 EVIDENCE = {
     1: r"its last commit is 59, the offset of that record\. That is mistake 1, commits one too low",
@@ -46,7 +46,13 @@ def command(pytestconfig: pytest.Config) -> Sweep:
 
 @pytest.fixture
 def python(command: Sweep) -> Sweep:
-    return lambda name, partitions=1: command("--jobs=6", f"--set=num.partitions={partitions}", "--", *BILLING, name)
+    return lambda name, partitions=1: command("--jobs=7", f"--set=num.partitions={partitions}", "--", *BILLING, name)
+
+
+@pytest.fixture
+def alone(command: Sweep) -> Sweep:
+    """With the consumer as a process of its own."""
+    return lambda name, *flags: command(*flags, "--consumer", shlex.join([*BILLING, name, "--alone"]), "--", *BILLING, "produce")
 
 
 @pytest.fixture(scope="session")
@@ -70,21 +76,21 @@ def cases(values: list[Any], in_gate: dict[str, list[Any]]) -> list[Any]:
     return [pytest.param(one, value, marks=() if value in in_gate[one] else FULL) for one in in_gate for value in values]
 
 
-@pytest.mark.parametrize("language, mistake", cases(list(EVIDENCE), {"python": list(EVIDENCE), "java": [4]}))
+@pytest.mark.parametrize("language, mistake", cases(list(EVIDENCE), {"python": [1, 3, 4, 5, 6, 7], "java": [4]}))
 def test_the_sweep_names_the_mistake(language: str, mistake: int, request: pytest.FixtureRequest) -> None:
     ran = request.getfixturevalue(language)(f"faulty-{mistake}")
     assert (ran.returncode, numbers(ran, "FOUND")) == (5, {mistake})
     assert re.search(EVIDENCE[mistake], ran.stdout)
 
 
-@pytest.mark.parametrize("language, mistake", cases(list(EVIDENCE), {"python": [], "java": [3]}))
+@pytest.mark.parametrize("language, mistake", cases(list(EVIDENCE), {"python": [], "java": []}))
 def test_the_repair_passes(language: str, mistake: int, request: pytest.FixtureRequest) -> None:
     ran = request.getfixturevalue(language)(f"repaired-{mistake}")
     assert ran.returncode == 0 and mistake in numbers(ran, "not found")
 
 
 @pytest.mark.parametrize("number", [1, *(pytest.param(number, marks=FULL) for number in range(2, 6))])
-@pytest.mark.parametrize("language, style", cases(STYLES, {"python": STYLES, "java": ["consumer-protocol"]}))
+@pytest.mark.parametrize("language, style", cases(STYLES, {"python": STYLES[1:], "java": ["consumer-protocol"]}))
 def test_a_correct_consumer_passes(language: str, style: str, number: int, request: pytest.FixtureRequest) -> None:
     ran = request.getfixturevalue(language)(style, partitions=1 if number % 2 else 3)
     # Whether a newer commit follows the refused one depends on the speed of the machine.
@@ -96,15 +102,64 @@ def test_a_consumer_that_never_commits_fails(python: Sweep) -> None:
     assert ran.returncode == 5 and "it has never committed" in ran.stdout
 
 
-def test_a_consumer_of_its_own_is_killed_and_the_printed_command_repeats_a_failure(command: Sweep) -> None:
-    def killed(name: str, *flags: str) -> subprocess.CompletedProcess[str]:
-        return command(*flags, "--consumer", shlex.join([*BILLING, name, "--alone"]), "--", *BILLING, "produce")
-
-    (only,) = json.loads(killed("synchronous", "--scenario=kill", "--format=json").stdout)["runs"]
+def test_a_consumer_of_its_own_is_killed_and_the_printed_command_repeats_a_failure(alone: Sweep) -> None:
+    (only,) = json.loads(alone("synchronous", "--scenario=kill", "--format=json").stdout)["runs"]
     assert (only["scenario"], only["passed"], only["obstacle"]) == ("kill", True, None), only
     assert only["verdict"]["groups"] == [{"group": "billing", "delivered": 60, "processed": 60}]
     assert "delivered_again" in only["verdict"]["text"]
 
-    ran = killed("faulty-2", "--scenario=kill,expired-offsets", "--jobs=2")
+    ran = alone("faulty-2", "--scenario=kill,expired-offsets", "--jobs=2")
     repeated = finished("sh", "-c", re.findall(r"repeat: (.*)", ran.stdout)[-1])
     assert (repeated.returncode, numbers(repeated, "FOUND")) == (5, {2}) and "scenarios: kill\n" in repeated.stdout
+
+
+@pytest.mark.parametrize(
+    "name, scenario, mistake, evidence",
+    [
+        ("impatient", "slow-record", 2, "before it processed"),
+        ("faulty-8", "no-fault", 8, "committed offset 61, but the log ends at 60"),
+        ("faulty-9", "rebalance", 9, "committed but never processed"),
+        pytest.param("gathering", "no-fault,rebalance", 9, "committed but never processed", marks=FULL),
+        pytest.param("faulty-10", "shutdown", 10, "committed but never processed", marks=FULL),
+        ("faulty-11", "restart", 11, "skipped 1 record"),
+        pytest.param("replaying", "restart", 11, "FAIL replayed", marks=FULL),
+        ("faulty-12", "failed-record", 12, "never processed 1 record (offset 2)"),
+    ],
+)
+def test_one_scenario_shows_the_mistake(name: str, scenario: str, mistake: int, evidence: str, alone: Sweep) -> None:
+    ran = alone(name, f"--scenario={scenario}")
+    assert (ran.returncode, numbers(ran, "FOUND")) == (5, {mistake}) and evidence in ran.stdout
+
+
+@pytest.mark.parametrize(
+    "name", [STYLES[0], *(pytest.param(name, marks=FULL) for name in [*STYLES[1:], "repaired-3", "repaired-9", "repaired-11"])]
+)
+def test_a_correct_process_passes_all_scenarios(name: str, alone: Sweep) -> None:
+    # After an exception, kafka-python commits the whole poll when it closes.
+    also = [] if name == "automatic" else ["--also=failed-record"]
+    ran = alone(name, "--jobs=6", "--set=num.partitions=3", *also)
+    assert ran.returncode == 0 and numbers(ran, "not found") >= {1, 2, 3, 5, 7, 8, 9, 10, 11, *([12] if also else [])}
+
+
+def test_a_consumer_within_the_test_may_stop_at_a_failed_record(command: Sweep) -> None:
+    ran = command("--scenario=failed-record", "--", *BILLING, "synchronous")
+    assert ran.returncode == 0 and "not judged: the consumer stopped at the failed record" in ran.stdout
+
+
+def test_the_table_says_what_the_test_lacks(command: Sweep, pytestconfig: pytest.Config) -> None:
+    program = shlex.quote(pytestconfig.getoption("--cli"))
+    without_keys = f"{program} topic create orders && seq 5 | {program} produce orders"
+    consumer = shlex.join([*BILLING, "repaired-6", "--alone"])
+    ran = command("--scenario=no-fault,slow-record", "--consumer", consumer, "--", "sh", "-c", without_keys)
+    assert ran.returncode == 0
+    for lack in ("several keys in a partition", "only one partition", "it needs --also failed-record"):
+        assert lack in ran.stdout
+
+
+@FULL
+def test_the_report_has_the_output_of_a_consumer_that_hangs(command: Sweep) -> None:
+    consumer = "echo waiting for a lock; " + shlex.join([*BILLING, "never-commits", "--alone"])
+    ran = command("--consumer", consumer, "--", *BILLING, "produce")
+    assert ran.returncode == 5 and "| waiting for a lock" in ran.stdout
+    ran = command("--consumer", "echo compiling; sleep 1000", "--", *BILLING, "produce")
+    assert "did not reach a group" in ran.stdout and "| compiling" in ran.stdout and "group id" not in ran.stdout

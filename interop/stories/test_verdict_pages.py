@@ -78,7 +78,7 @@ def test_the_page_for_rust_needs_no_c_compiler_for_the_server(full_tier, tmp_pat
 
     # A consumer that skips a record, and batches that only the decoder in Rust can open here.
     for line, other in [
-        ("bill(&order);", "if rdkafka::Message::offset(&order) != 77 { bill(&order) }"),
+        ("bill(&order);", "if rdkafka::Message::offset(&order) != 17 { bill(&order) }"),
         ("config.create()", 'config.set("compression.type", "zstd").create()'),
         ('"an order"', '&"an order".repeat(100)'),
     ]:
@@ -87,4 +87,4 @@ def test_the_page_for_rust_needs_no_c_compiler_for_the_server(full_tier, tmp_pat
     write_files(page, tmp_path)
     environment["MILEPOST_SCENARIO"] = "no-fault"
     failed = subprocess.run(["bash", "-ec", test], cwd=tmp_path, env=environment, stdout=subprocess.PIPE, text=True)
-    assert failed.returncode != 0 and "never processed 1 record (offset 77)" in failed.stdout, failed.stdout
+    assert failed.returncode != 0 and "never processed 1 record (offset 17)" in failed.stdout, failed.stdout

@@ -119,7 +119,7 @@ public final class MilepostServer implements BeforeAllCallback, AfterAllCallback
     }
 
     /**
-     * The same with options, which are the flags of {@code milepost test --each-fault}: {@code consumer}, {@code scenario},
+     * The same with options, which are the flags of {@code milepost test --each-fault}: {@code consumer}, {@code scenario}, {@code also},
      * {@code group}, {@code allow} and {@code forbid}.
      */
     public Report eachFault(Map<String, ?> options, ConsumerTest test) {

@@ -75,10 +75,12 @@ export interface Server {
 export function start(options?: Options): Promise<Server>
 
 export interface SweepOptions extends Options {
-  /** A shell command that runs the consumer, so that the sweep can kill it. The test then only writes the records. */
+  /** A shell command that runs the consumer, so that the sweep can stop it and kill it. The test then only writes the records. */
   consumer?: string
   /** Run only these scenarios, such as `slow-record`. */
   scenario?: string[]
+  /** Run these scenarios too: `failed-record`. */
+  also?: string[]
   /** Disturb and judge only this group. */
   group?: string
   /** Kinds of findings that do not fail a run. */
@@ -94,7 +96,7 @@ export interface Report {
   /** The table of the mistakes, and the failures. */
   text: string
   mistakes: { mistake: string, status: 'found' | 'not_found' | 'not_judged', detail: string }[]
-  runs: { scenario: string, passed: boolean, error: string | null, obstacle: string | null, verdict: Verdict, repeat: string }[]
+  runs: { scenario: string, passed: boolean, error: string | null, obstacle: string | null, verdict: Verdict, repeat: string, consumer_output: string | null }[]
 }
 
 /**

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use crate::sweep::{Outcome, Progress};
+use crate::sweep::{Facts, Outcome, Progress};
 use crate::{Error, Fault, Question, Scenario, Verdict};
 
 /// The longest time in a command: ten years. The clocks have room for that in each fault of a test.
@@ -37,9 +37,14 @@ pub(crate) enum Command {
     Processed(Vec<Processed>),
     Verdict(Question),
     Reset,
-    /// These four come only from a sweep.
-    Play(Scenario, Question),
+    /// These five come only from a sweep.
+    Play {
+        scenario: Scenario,
+        question: Question,
+        first: Option<Facts>,
+    },
     Progress,
+    ConsumerSignalled,
     ConsumerEnded,
     Outcome,
 }

@@ -1,5 +1,7 @@
 //! What test mode asks the node, with the requests of an administrator.
 
+use std::ops::Range;
+
 use milepost_batch::{BatchView, aborted_batches};
 use milepost_model::{Offset, ProducerId, TopicId, TopicPartition};
 use milepost_wire::messages::consumer_group_describe::{
@@ -188,13 +190,13 @@ impl Broker {
         self.offset_at(topic, partition, LATEST)
     }
 
-    /// The start of a log, and its records outside `except`, without those of open and aborted transactions.
+    /// The offsets of a log, and its records outside `except`, without those of open and aborted transactions.
     pub(crate) fn log_records(
         &mut self,
         topic: &str,
         at: TopicPartition,
         except: &Ranges,
-    ) -> Result<(i64, Ranges), Error> {
+    ) -> Result<(Range<i64>, Ranges), Error> {
         let partition = at.partition.0;
         let (start, end) = (self.offset_at(topic, partition, EARLIEST)?, self.log_end(topic, partition)?);
         let (mut found, mut from) = (Ranges::default(), except.next_absent(start));
@@ -205,7 +207,23 @@ impl Broker {
             found.add(&records.without(except));
             from = except.next_absent(next);
         }
-        Ok((start, found))
+        Ok((start..end, found))
+    }
+
+    /// Whether the first records of a log have different keys.
+    pub(crate) fn has_keys(&mut self, topic: &str, partition: i32) -> Result<bool, Error> {
+        let start = self.offset_at(topic, partition, EARLIEST)?;
+        let answer = self.fetch(topic, &[(partition, start)], Isolation::Uncommitted)?;
+        let mut first = None;
+        for batch in fetched(&answer)?.iter().flat_map(batches).filter(|batch| !batch.is_control()) {
+            for record in &batch.records().map_err(Error::failed)? {
+                let key = record.map_err(Error::failed)?.key;
+                if first.get_or_insert_with(|| key.map(<[u8]>::to_vec)).as_deref() != key {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(false)
     }
 
     /// A group that does not exist has no members.

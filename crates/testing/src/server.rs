@@ -134,7 +134,7 @@ impl Server {
     /// when the call returns, which a [sweep](crate::Sweep) delays by some seconds.
     ///
     /// # Errors
-    /// There has never been such a record.
+    /// There has never been such a record, or [`Scenario::FailedRecord`](crate::Scenario::FailedRecord) lets this one fail.
     pub fn processed(&self, group: &str, topic: &str, partition: i32, offset: i64) -> Result<(), Error> {
         let report = Processed { group: group.to_owned(), topic: topic.to_owned(), partition, offset };
         self.call(Command::Processed(vec![report])).map(drop)

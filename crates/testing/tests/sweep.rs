@@ -45,6 +45,7 @@ fn a_consumer_that_keeps_ending_fails_its_run() {
 fn a_sweep_that_cannot_run_says_why() {
     for (sweep, why) in [
         (Sweep::new().scenarios([Scenario::Kill]), "name the command of the consumer"),
+        (Sweep::new().also([Scenario::Shutdown]), "shutdown needs a process"),
         (Sweep::new().jobs(2).options(Options { port: 9092, ..Options::default() }), "cannot share a port"),
         (
             Sweep::new().options(Options { folder: Some("data".into()), ..Options::default() }),

@@ -45,14 +45,14 @@ struct Progress {
 pub(crate) struct Rebalances(BTreeMap<String, BTreeMap<String, Progress>>);
 
 impl Rebalances {
-    /// A member that is still in an earlier rebalance completes both at once.
-    pub(crate) fn begin(&mut self, id: FaultId, group: String, members: Vec<Member>) {
+    /// A member that is still in an earlier rebalance completes both at once. That of a scenario has no id.
+    pub(crate) fn begin(&mut self, id: Option<FaultId>, group: String, members: Vec<Member>) {
         let waiting = self.0.entry(group).or_default();
         waiting.retain(|id, _| members.iter().any(|member| member.id == *id));
         for member in members {
             let progress = waiting.entry(member.id).or_default();
             progress.subscription = progress.subscription.take().or(member.subscription);
-            progress.faults.push(id);
+            progress.faults.extend(id);
         }
     }
 
@@ -136,7 +136,11 @@ impl Rebalances {
             }
             (RequestBody::JoinGroup(_), Step::Due) => {
                 if let Ok(JoinGroupResponse { protocol_name, .. }) = answer.accepted() {
-                    let is_cooperative = protocol_name.is_some_and(|name| name.contains("cooperative"));
+                    let is_cooperative = protocol_name.is_some_and(|name| {
+                        // An unknown assignor may not bear the empty assignment, so only the test itself can ask for that.
+                        name == "cooperative-sticky"
+                            || (name.contains("cooperative") && !progress.faults.is_empty())
+                    });
                     progress.step = if is_cooperative { Step::Joined } else { Step::Revoked };
                 }
             }

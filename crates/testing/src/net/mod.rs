@@ -137,11 +137,15 @@ impl Shared {
             Command::Inject(fault) => self.stage.borrow_mut().inject(fault).map(Reply::Text),
             Command::DelayReports(fault) => self.stage.borrow_mut().delay_reports(fault).map(Reply::Text),
             Command::Processed(reports) => self.report(reports).await.map(|()| Reply::Done),
-            Command::Play(scenario, question) => {
-                self.stage.borrow_mut().play(scenario, question);
+            Command::Play { scenario, question, first } => {
+                self.stage.borrow_mut().play(scenario, question, first);
                 Ok(Reply::Done)
             }
             Command::Progress => self.stage.borrow_mut().progress().map(Reply::Progress),
+            Command::ConsumerSignalled => {
+                self.stage.borrow_mut().note_signalled();
+                Ok(Reply::Done)
+            }
             Command::ConsumerEnded => self.stage.borrow_mut().note_consumer_ended().map(|()| Reply::Done),
             Command::Outcome => self.stage.borrow_mut().outcome().map(Reply::Outcome),
             Command::Reset => self.stage.borrow_mut().reset().map(|()| Reply::Done),

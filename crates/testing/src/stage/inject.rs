@@ -7,7 +7,7 @@ use crate::command::{DelayReports, duration};
 use crate::faults::FaultId;
 use crate::faults::armed::{Action, Moment, Trap, error_named};
 use crate::inspect::Member;
-use crate::{Error, Fault, Injected, Write};
+use crate::{Error, Fault, Injected, Mistake, Write};
 
 /// The most faults between two resets, and the longest name of one with its group.
 const FAULTS_MAX: usize = 10_000;
@@ -83,7 +83,7 @@ impl Stage {
             }
             Fault::Rebalance { group } => {
                 let members = self.members(&group, None)?;
-                self.test.rebalances.begin(id, group, members);
+                self.rebalance(Some(id), group, members);
                 Ok(0)
             }
             Fault::RemoveMember { group, member } => {
@@ -92,14 +92,24 @@ impl Stage {
             }
             Fault::ExpireGroup { group } => self.expire(&group).map(|()| 1),
             Fault::MoveCoordinator {} => {
-                let is_second = self.test.coordinator == Some(Port::Second);
-                self.test.coordinator = Some(if is_second { Port::First } else { Port::Second });
-                self.announce_brokers();
-                self.test.watch.ledger().note_new_coordinator("a move of the coordinator");
+                self.move_coordinator();
                 Ok(1)
             }
             Fault::AdvanceClock { ms } => self.advance_clock(duration(ms)?).map(|()| 1),
         }
+    }
+
+    pub(super) fn rebalance(&mut self, id: Option<FaultId>, group: String, members: Vec<Member>) {
+        self.test.watch.catch_up(&mut self.broker);
+        self.test.watch.ledger().note_hand_over(&group, Mistake::CommitAtRebalance);
+        self.test.rebalances.begin(id, group, members);
+    }
+
+    pub(super) fn move_coordinator(&mut self) {
+        let is_second = self.test.coordinator == Some(Port::Second);
+        self.test.coordinator = Some(if is_second { Port::First } else { Port::Second });
+        self.announce_brokers();
+        self.test.watch.ledger().note_new_coordinator("a move of the coordinator");
     }
 
     pub(super) fn remove_members(&mut self, group: &str, members: &[Member]) -> Result<(), Error> {

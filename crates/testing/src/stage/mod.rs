@@ -17,7 +17,7 @@ use crate::faults::rebalance::Rebalances;
 use crate::faults::withhold::Withheld;
 use crate::verdict::judge::{Circumstances, Time};
 use crate::watch::Watch;
-use crate::{Error, Injected, Question, Verdict};
+use crate::{Error, Injected, Kind, Question, Verdict};
 use play::{Act, Play};
 use reports::Held;
 
@@ -25,6 +25,8 @@ use reports::Held;
 const UPKEEP_INTERVAL: Duration = Duration::from_secs(1);
 /// How often a delayed report or a running scenario is looked after, and the lag of the server is measured while a group has members.
 const TICK: Duration = Duration::from_millis(40);
+/// How long a sweep waits for the last work of a consumer whose commits are ahead of it. That work tells which mistake it is.
+const AFTERMATH_MS: u64 = 2000;
 
 /// The port of a connection. Clients take the two for different brokers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -147,7 +149,18 @@ impl Stage {
         for name in rebalances.groups().iter().filter(|name| question.includes(name)) {
             is_playing |= !rebalances.end_if_over(name, &self.broker.group(name)?);
         }
-        watch.verdict(&mut self.broker, Circumstances { injected, is_playing, time }, question)
+        let reports_all = self.play.as_ref().is_some_and(|play| play.reports_all);
+        let mut verdict = watch.verdict(
+            &mut self.broker,
+            Circumstances { injected, is_playing, reports_all, time },
+            question,
+        )?;
+        let is_ahead = verdict
+            .findings
+            .iter()
+            .any(|one| matches!(one.kind, Kind::NeverProcessed | Kind::CommittedEarly));
+        verdict.finished &= !(self.play.is_some() && is_ahead && watch.ledger().idle_ms() < AFTERMATH_MS);
+        Ok(verdict)
     }
 
     /// While the server is down, a node with a stopped clock answers test mode itself. Another one replaces it afterwards.

@@ -36,7 +36,7 @@ impl Stage {
         else {
             return Ok(None);
         };
-        if let Some(time) = self.cue_report(group) {
+        if let Some(time) = self.cue_report(group, reports)? {
             self.test.watch.ledger().excuse_members();
             return Ok(Some(time));
         }

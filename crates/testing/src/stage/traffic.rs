@@ -51,6 +51,9 @@ impl Stage {
             (header.client_id.unwrap_or_default(), visit),
             request,
         );
+        if let Some(route) = self.follow_request(visit, request) {
+            return Ok(route);
+        }
         // KIP-1242: clients check that they have reached the broker that they expect.
         if let (Port::Second, RequestBody::ApiVersions(versions)) = (port, request)
             && versions.node_id == self.second_broker_id()
@@ -104,7 +107,7 @@ impl Stage {
 
     /// The node is about to get a request unchanged.
     pub(crate) fn pass(&mut self, route: &Route, visit: Visit, request: &RequestBody<'_>) {
-        if matches!(route, Route::Delay(_)) {
+        if matches!(route, Route::Delay(_)) && write_of(request).is_some() {
             self.test.watch.ledger().note_disturbance("a delayed commit");
         }
         self.test.watch.note_passed(&mut self.broker, visit, request);
@@ -143,6 +146,9 @@ impl Stage {
         completed.into_iter().for_each(|id| self.note_hit(id));
         if let Some(withheld) = &mut self.test.withheld {
             withheld.change_answer(header, request, &mut answer)?;
+        }
+        if let RequestBody::Fetch(fetch) = request {
+            self.cue_fetch(header, fetch, &mut answer)?;
         }
         let client = (header.client_id.unwrap_or_default(), visit);
         self.test.watch.note_answer(&mut self.broker, client, request, &answer);

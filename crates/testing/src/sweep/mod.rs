@@ -1,10 +1,11 @@
-//! Runs a test once under each scenario. The server plays a scenario (`stage/play.rs`); this module starts the servers, the test and the
-//! consumer, and `report` makes the table.
+//! Runs a test once under each scenario. The server plays a scenario (`stage/play`); this module starts the servers, the test and the
+//! consumer, and `table` judges each mistake.
 
 mod process;
 mod report;
 mod scenario;
 mod supervise;
+mod table;
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -17,11 +18,13 @@ use std::{env, fmt, thread};
 use crate::command::{self, Reply};
 use crate::{Error, Options, Question, Server};
 use process::Output;
-use report::{FAILS_ANYWAY, Results};
+pub(crate) use process::STOP_TIME;
 pub use report::{Judgement, Report, Run, Status};
 pub use scenario::Scenario;
-pub(crate) use scenario::{Facts, Outcome, Progress};
-use supervise::{Failure, Supervisor};
+pub(crate) use scenario::{Ending, Facts, Outcome, Progress, interval_obstacle};
+pub(crate) use supervise::START_TIME;
+use supervise::{Consumed, Failure, Supervisor};
+use table::{FAILS_ANYWAY, Results};
 
 /// The scenarios to run instead of all, with commas between them.
 const SCENARIO_VARIABLE: &str = "MILEPOST_SCENARIO";
@@ -52,6 +55,7 @@ pub struct Sweep {
     options: Options,
     question: Question,
     scenarios: Vec<Scenario>,
+    also: Vec<Scenario>,
     jobs: usize,
     consumer: Option<Box<dyn Fn() -> Command + Send + Sync>>,
     repeat: Option<String>,
@@ -62,12 +66,16 @@ impl fmt::Debug for Sweep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut fields = f.debug_struct("Sweep");
         fields.field("options", &self.options).field("question", &self.question);
-        fields.field("scenarios", &self.scenarios).field("jobs", &self.jobs).finish_non_exhaustive()
+        fields
+            .field("scenarios", &self.scenarios)
+            .field("also", &self.also)
+            .field("jobs", &self.jobs)
+            .finish_non_exhaustive()
     }
 }
 
 impl Sweep {
-    /// All scenarios, one after the other, with default servers.
+    /// All scenarios but [`Scenario::FailedRecord`], one after the other, with default servers.
     pub fn new() -> Self {
         Self::default()
     }
@@ -88,12 +96,17 @@ impl Sweep {
         Self { scenarios: scenarios.into_iter().collect(), ..self }
     }
 
+    /// Runs these scenarios too, unless `MILEPOST_SCENARIO` is set.
+    pub fn also(self, scenarios: impl IntoIterator<Item = Scenario>) -> Self {
+        Self { also: scenarios.into_iter().collect(), ..self }
+    }
+
     /// Lets this many runs go at the same time, after the one without a fault. They must share no files, ports or tables.
     pub fn jobs(self, jobs: usize) -> Self {
         Self { jobs, ..self }
     }
 
-    /// Runs the consumer as a process, so that [`Scenario::Kill`] can kill it. The test then only has to write the records.
+    /// Runs the consumer as a process, so that scenarios can stop it and kill it. The test then only has to write the records.
     ///
     /// The process starts when a topic exists, with the [variables](Server::variables) of the server. It starts again if it ends, and
     /// gets SIGTERM when the verdict is finished. If it leads a process group, signals go to the group.
@@ -139,14 +152,21 @@ impl Sweep {
     }
 
     fn selected(&self) -> Result<Vec<Scenario>, Error> {
-        let mut named = match env::var(SCENARIO_VARIABLE) {
+        let is_possible = |one: &Scenario| !one.needs_process() || self.consumer.is_some();
+        let mut named: Vec<_> = match env::var(SCENARIO_VARIABLE) {
             Ok(names) if !names.is_empty() => names.split(',').map(str::parse).collect::<Result<_, _>>()?,
-            _ => self.scenarios.clone(),
+            _ if self.scenarios.is_empty() => {
+                let usual = Scenario::ALL
+                    .into_iter()
+                    .filter(|one| *one != Scenario::FailedRecord && is_possible(one));
+                usual.chain(self.also.iter().copied()).collect()
+            }
+            _ => self.scenarios.iter().chain(&self.also).copied().collect(),
         };
-        if named.contains(&Scenario::Kill) && self.consumer.is_none() {
-            return Err(Error::invalid(
-                "the scenario kill needs a process to kill; name the command of the consumer",
-            ));
+        if let Some(one) = named.iter().find(|one| !is_possible(one)) {
+            return Err(Error::Invalid(format!(
+                "the scenario {one} needs a process to end; name the command of the consumer"
+            )));
         }
         if self.options.folder.is_some() {
             return Err(Error::invalid("each run of a sweep has its own data; leave the folder out"));
@@ -156,11 +176,6 @@ impl Sweep {
                 "{} jobs cannot share a port; use one job or free ports",
                 self.jobs
             )));
-        }
-        if named.is_empty() {
-            named.extend(
-                Scenario::ALL.into_iter().filter(|one| *one != Scenario::Kill || self.consumer.is_some()),
-            );
         }
         named.sort_unstable();
         named.dedup();
@@ -177,10 +192,10 @@ impl Sweep {
             )
         };
         let repeat = self.repeat.clone().unwrap_or_else(own_name);
-        let run = |scenario| self.run_one(scenario, test, output, repeat.trim_end());
-        let mut results = Results::default();
+        let run = |scenario, first| self.run_one(scenario, first, test, output, repeat.trim_end());
+        let mut results = Results { has_process: self.consumer.is_some(), ..Results::default() };
         if scenarios.first() == Some(&Scenario::NoFault) {
-            let (first, facts) = run(scenarios.remove(0))?;
+            let (first, facts) = run(scenarios.remove(0), None)?;
             // The other runs would wait as long, and show nothing more.
             let is_useless = !first.is_complete();
             scenarios.retain(|&scenario| {
@@ -188,12 +203,13 @@ impl Sweep {
                 let why = why.or_else(|| facts.obstacle(scenario));
                 why.map(|why| results.skipped.push((scenario, why))).is_none()
             });
-            (results.runs, results.facts) = (vec![first], Some(facts));
+            results.runs.push((first, facts));
         }
+        let first = results.runs.first().map(|(_, facts)| *facts);
         let next = AtomicUsize::new(0);
-        let work = || -> Result<Vec<Run>, Error> {
+        let work = || -> Result<Vec<_>, Error> {
             let mine = std::iter::from_fn(|| scenarios.get(next.fetch_add(1, Ordering::Relaxed)));
-            mine.map(|scenario| Ok(run(*scenario)?.0)).collect()
+            mine.map(|scenario| run(*scenario, first)).collect()
         };
         let done = thread::scope(|scope| {
             let others: Vec<_> = (1..self.jobs.min(scenarios.len())).map(|_| scope.spawn(work)).collect();
@@ -208,6 +224,7 @@ impl Sweep {
     fn run_one(
         &self,
         scenario: Scenario,
+        first: Option<Facts>,
         test: Test<'_>,
         output: Output,
         repeat: &str,
@@ -222,10 +239,10 @@ impl Sweep {
         go_on()?;
         let begun = Instant::now();
         let server = Server::start_with(self.options.clone())?;
-        server.call(command::Command::Play(scenario, self.question.clone()))?;
+        server.call(command::Command::Play { scenario, question: self.question.clone(), first })?;
         let supervisor = Supervisor { server: &server, output, stop: &self.stop };
         let has_passed = OnceLock::new();
-        let error = thread::scope(|scope| {
+        let (error, stuck) = thread::scope(|scope| {
             let (supervisor, has_passed) = (&supervisor, &has_passed);
             let consumer = self.consumer.as_ref().map(|command| {
                 scope.spawn(move || supervisor.run_consumer(command, &|| has_passed.get().copied()))
@@ -234,16 +251,29 @@ impl Sweep {
             has_passed.get_or_init(|| tested == Ok(None));
             let consumed =
                 consumer.map(|thread| thread.join().map_err(|panic| Error::failed(message_of(&*panic)))?);
-            Ok::<_, Error>(consumed.transpose()?.flatten().or(tested?))
+            let Consumed { failure, stuck } = consumed.transpose()?.unwrap_or_default();
+            Ok::<_, Error>(match failure {
+                Some(failure) => (Some(failure), None),
+                None => (tested?, stuck),
+            })
         })?;
         go_on()?;
         let Reply::Outcome(mut outcome) = server.call(command::Command::Outcome)? else {
             unreachable!("the server answers with the outcome")
         };
         outcome.is_asked |= self.consumer.is_some();
-        let (facts, repeat) = (outcome.facts, format!("{SCENARIO_VARIABLE}={scenario} {repeat}"));
+        let facts = outcome.facts;
+        // Only the run without a fault can tell a consumer that has lost all records from a test that reports none.
+        let needs_first = facts.pace.reports == 0 && first.is_some_and(|first| first.reports_all);
+        let repeat =
+            format!("{SCENARIO_VARIABLE}={}{scenario} {repeat}", if needs_first { "no-fault," } else { "" });
         let duration_ms = u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX);
-        Ok((Run { repeat, duration_ms, ..Run::of(scenario, outcome, error) }, facts))
+        let mut run = Run { repeat, duration_ms, ..Run::of(scenario, outcome, error) };
+        if scenario == Scenario::FailedRecord && self.consumer.is_none() {
+            run.excuse_stop();
+        }
+        run.consumer_output = stuck.filter(|_| !run.passed);
+        Ok((run, facts))
     }
 }
 

@@ -18,7 +18,7 @@ const TAIL_LINES: usize = 15;
 /// How long the rest of the output may take. A daemon that the process has started can keep the pipe open.
 const OUTPUT_TIME: Duration = Duration::from_millis(500);
 /// How long a process may take from SIGTERM to its end.
-const STOP_TIME: Duration = Duration::from_secs(30);
+pub(crate) const STOP_TIME: Duration = Duration::from_secs(30);
 /// The pause between two looks at a process.
 pub(super) const PAUSE: Duration = Duration::from_millis(50);
 
@@ -71,7 +71,7 @@ impl Process {
         self.child.try_wait().map_err(|error| Error::Failed(format!("cannot wait for a process: {error}")))
     }
 
-    fn signal(&mut self, signal: Signal) {
+    pub(super) fn signal(&mut self, signal: Signal) {
         let id = Pid::from_child(&self.child);
         // An error means that there is no such group, or that the process has just ended.
         if kill_process_group(id, signal).is_err() && matches!(self.child.try_wait(), Ok(None)) {
@@ -82,6 +82,11 @@ impl Process {
     /// Sends SIGTERM, and gives the process and its children time for their last commits.
     pub(super) fn stop(&mut self) -> Result<(), Error> {
         self.signal(Signal::TERM);
+        self.wait()
+    }
+
+    /// Waits at most [`STOP_TIME`] for the end of the process and its children.
+    pub(super) fn wait(&mut self) -> Result<(), Error> {
         let (begun, id) = (Instant::now(), Pid::from_child(&self.child));
         while begun.elapsed() < STOP_TIME
             && (self.status()?.is_none() || rustix::process::test_kill_process_group(id).is_ok())

@@ -1,17 +1,15 @@
-//! The result of a sweep: one row for each mistake, and the failures of each run. It does no I/O.
+//! The result of a sweep: its types, and the failures of each run. It does no I/O.
 
 use std::fmt;
 
 use serde::Serialize;
 
-use super::scenario::{Facts, Outcome, Scenario};
+use super::scenario::{Outcome, Scenario};
 use crate::verdict::words::line_of;
 use crate::{Finding, Kind, Mistake, Verdict};
 
-const VERSION: u32 = 1;
 /// How many findings of a run the text shows.
 const SHOWN_MAX: usize = 5;
-pub(super) const FAILS_ANYWAY: &str = "the test fails without a fault";
 
 /// The result of a [`Sweep`](crate::Sweep).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -78,6 +76,8 @@ pub struct Run {
     pub repeat: String,
     /// How long the run took, in milliseconds.
     pub duration_ms: u64,
+    /// The last output of a [process of the consumer](crate::Sweep::consumer) that has not finished a failed run.
+    pub consumer_output: Option<String>,
 }
 
 /// A finding of a consumer that has not come to the end of its records.
@@ -89,17 +89,20 @@ fn is_cut_short(finding: &Finding) -> bool {
         )
 }
 
+/// The verdict fails, but a consumer that ran longer could still pass it.
+fn only_work_is_left(verdict: &Verdict) -> bool {
+    let mut failing = verdict.findings.iter().filter(|finding| finding.fails);
+    !verdict.passed
+        && failing
+            .all(|one| matches!(one.kind, Kind::Unfinished | Kind::Uncommitted) && one.mistake.is_none())
+}
+
 impl Run {
-    /// `repeat` and `duration_ms` are left for the caller.
+    /// `repeat`, `duration_ms` and `consumer_output` are left for the caller.
     pub(super) fn of(scenario: Scenario, outcome: Outcome, error: Option<String>) -> Self {
         let Outcome { verdict, mut obstacle, is_asked, .. } = outcome;
-        let failing = || verdict.findings.iter().filter(|finding| finding.fails);
         // A test that counts its records cannot know that a fault has made more work.
-        let has_ended_early = scenario != Scenario::NoFault
-            && !is_asked
-            && !verdict.passed
-            && failing()
-                .all(|one| matches!(one.kind, Kind::Unfinished | Kind::Uncommitted) && one.mistake.is_none());
+        let has_ended_early = scenario != Scenario::NoFault && !is_asked && only_work_is_left(&verdict);
         if has_ended_early {
             obstacle = Some(
                 "the test ended before the consumer; let it wait until the verdict is finished".to_owned(),
@@ -111,7 +114,25 @@ impl Run {
                 Some("an older commit followed a newer one, but client libraries cause that too".to_owned());
         }
         let passed = error.is_none() && (verdict.passed || has_ended_early);
-        Self { scenario, passed, error, obstacle, verdict, repeat: String::new(), duration_ms: 0 }
+        Self {
+            scenario,
+            passed,
+            error,
+            obstacle,
+            verdict,
+            repeat: String::new(),
+            duration_ms: 0,
+            consumer_output: None,
+        }
+    }
+
+    /// A consumer may stop at a failed record. Within a test, nobody starts it again.
+    pub(super) fn excuse_stop(&mut self) {
+        if !self.passed && only_work_is_left(&self.verdict) {
+            self.passed = true;
+            self.obstacle =
+                Some("the consumer stopped at the failed record; let the test start it again".to_owned());
+        }
     }
 
     /// The consumer has come to the end of its records.
@@ -119,26 +140,29 @@ impl Run {
         !self.verdict.findings.iter().any(is_cut_short)
     }
 
-    fn failures(&self) -> impl Iterator<Item = &Finding> {
+    pub(super) fn failures(&self) -> impl Iterator<Item = &Finding> {
         self.verdict.findings.iter().filter(|finding| finding.fails && !self.passed)
     }
 
-    fn shows(&self, mistake: Mistake) -> bool {
+    pub(super) fn shows(&self, mistake: Mistake) -> bool {
         self.failures().any(|finding| finding.mistake == Some(mistake))
     }
 
     /// `earlier` are the runs that the text has shown before.
-    fn lines(&self, earlier: &[Self]) -> Vec<String> {
+    pub(super) fn lines(&self, earlier: &[Self]) -> Vec<String> {
         let repeat = format!("repeat: {}", self.repeat);
         let is_same =
             |other: &&Self| self.failures().all(|one| one.mistake.is_some_and(|it| other.shows(it)));
         if let Some(other) = earlier.iter().find(is_same).filter(|_| self.failures().next().is_some()) {
             return vec![format!("the same mistake as in {}", other.scenario), repeat];
         }
-        let mut failures: Vec<_> = self.failures().collect();
+        // The advice to check the group would mislead if the consumer has not even started.
+        let is_absent = self.verdict.groups.is_empty() && self.error.is_some();
+        let mut failures: Vec<_> =
+            self.failures().filter(|one| !(is_absent && one.kind == Kind::NothingConsumed)).collect();
         failures.sort_by_key(|finding| finding.mistake.is_none());
-        let mut lines: Vec<_> = failures.into_iter().take(SHOWN_MAX).map(line_of).collect();
-        let omitted = self.failures().count() - lines.len();
+        let mut lines: Vec<_> = failures.iter().copied().take(SHOWN_MAX).map(line_of).collect();
+        let omitted = failures.len() - lines.len();
         lines.extend((omitted > 0).then(|| format!("and {omitted} more")));
         // These notes explain why a consumer has stopped.
         let notes = self.verdict.findings.iter().filter(|one| !one.fails && one.kind == Kind::LeftGroup);
@@ -146,98 +170,13 @@ impl Run {
         // A test that asserts the verdict would only repeat the lines above.
         let is_named = self.failures().any(|finding| finding.mistake.is_some());
         lines.extend(
-            self.error.iter().filter(|_| !is_named).flat_map(|error| error.lines().map(str::to_owned)),
+            self.error
+                .iter()
+                .chain(&self.consumer_output)
+                .filter(|_| !is_named)
+                .flat_map(|error| error.lines().map(str::to_owned)),
         );
         lines.push(repeat);
         lines
-    }
-}
-
-/// The runs of a sweep, and why the others were left out.
-#[derive(Default)]
-pub(super) struct Results {
-    pub(super) runs: Vec<Run>,
-    pub(super) skipped: Vec<(Scenario, String)>,
-    pub(super) facts: Option<Facts>,
-}
-
-impl Results {
-    /// Why a scenario says nothing about its mistake.
-    fn obstacle(&self, scenario: Scenario) -> Option<String> {
-        let Some(run) = self.runs.iter().find(|run| run.scenario == scenario) else {
-            let skipped = self.skipped.iter().find(|(skipped, _)| *skipped == scenario);
-            return Some(
-                skipped.map_or_else(|| format!("{scenario} was not selected"), |(_, why)| why.clone()),
-            );
-        };
-        if !run.passed && (!run.is_complete() || run.verdict.passed) {
-            let is_first = scenario == Scenario::NoFault;
-            return Some(if is_first {
-                FAILS_ANYWAY.to_owned()
-            } else {
-                format!("{scenario} failed for another reason")
-            });
-        }
-        run.obstacle.clone()
-    }
-
-    fn judge(&self, mistake: Mistake) -> Judgement {
-        let found = self.runs.iter().filter(|run| run.shows(mistake));
-        let found: Vec<_> = found.map(|run| run.scenario.to_string()).collect();
-        if !found.is_empty() {
-            return Judgement { mistake, status: Status::Found, detail: format!("in {}", found.join(", ")) };
-        }
-        let obstacle = match mistake {
-            Mistake::OneTooLow => self.obstacle(Scenario::NoFault),
-            Mistake::CommitBeforeWork | Mistake::HighestFinished => self.obstacle(Scenario::SlowRecord),
-            Mistake::StaleRetry => self.obstacle(Scenario::RefusedCommit),
-            Mistake::CommitAfterLoss => self.obstacle(Scenario::LostPartition),
-            // The consumer's own work shows it. One stall only shows whether the consumer recovers.
-            Mistake::SlowPoll => self.obstacle(Scenario::NoFault).or_else(|| self.facts?.interval_obstacle()),
-            Mistake::StartAtLatest => self.obstacle(Scenario::ExpiredOffsets),
-        };
-        let status = if obstacle.is_some() { Status::NotJudged } else { Status::NotFound };
-        let first =
-            self.runs.iter().filter(|run| run.scenario == Scenario::NoFault && mistake == Mistake::SlowPoll);
-        let doubt = first.flat_map(|run| &run.verdict.findings).find(|one| one.kind == Kind::LeftGroup);
-        let detail = obstacle.or_else(|| Some(doubt?.text.clone())).or_else(|| self.limit(mistake));
-        Judgement { mistake, status, detail: detail.unwrap_or_default() }
-    }
-
-    /// A short `max.poll.interval.ms` shortens the slow record, so that an automatic commit may not fall into it.
-    fn limit(&self, mistake: Mistake) -> Option<String> {
-        const DEFAULT_COMMIT_INTERVAL_MS: u64 = 5000;
-        let slow_ms = self.facts?.poll_interval_ms? / 2;
-        (mistake == Mistake::CommitBeforeWork && slow_ms < DEFAULT_COMMIT_INTERVAL_MS).then(|| {
-            format!("that automatic commits show only if auto.commit.interval.ms is below {slow_ms}")
-        })
-    }
-
-    pub(super) fn report(mut self) -> Report {
-        self.runs.sort_by_key(|run| run.scenario);
-        let mistakes = Mistake::ALL.map(|mistake| self.judge(mistake)).to_vec();
-        let failed = self.runs.iter().filter(|run| !run.passed).count();
-        let names: Vec<_> = self.runs.iter().map(|run| run.scenario.to_string()).collect();
-        let result = if failed == 0 { "passed" } else { "FAILED" };
-        let mut lines = vec![format!("sweep: {result}"), format!("scenarios: {}", names.join(", "))];
-        let width = Mistake::ALL.iter().map(|mistake| mistake.title().len()).max().unwrap_or(0);
-        for Judgement { mistake, status, detail } in &mistakes {
-            let status = match status {
-                Status::Found => format!("FOUND {detail}"),
-                Status::NotFound if detail.is_empty() => "not found".to_owned(),
-                Status::NotFound => format!("not found, but note {detail}"),
-                Status::NotJudged => format!("not judged: {detail}"),
-            };
-            lines.push(format!("{}  {:width$}  {status}", mistake.number(), mistake.title()));
-        }
-        // These two have no row of their own.
-        for run in self.runs.iter().filter(|run| matches!(run.scenario, Scenario::Stall | Scenario::Kill)) {
-            lines.extend(run.obstacle.iter().map(|why| format!("{} showed nothing: {why}", run.scenario)));
-        }
-        for (index, run) in self.runs.iter().enumerate().filter(|(_, run)| !run.passed) {
-            lines.push(format!("\n{} failed:", run.scenario));
-            lines.extend(run.lines(&self.runs[..index]).iter().map(|line| format!("  {line}")));
-        }
-        Report { version: VERSION, passed: failed == 0, text: lines.join("\n"), mistakes, runs: self.runs }
     }
 }

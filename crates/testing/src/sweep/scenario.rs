@@ -5,6 +5,8 @@ use std::str::FromStr;
 
 use serde::Serialize;
 
+use crate::verdict::members::{Protocol, Terms};
+use crate::verdict::work::Pace;
 use crate::{Error, Kind, Verdict};
 
 /// The longest `max.poll.interval.ms` that a sweep waits for.
@@ -17,7 +19,7 @@ const POLL_INTERVAL_MS_MAX: u64 = 10_000;
 pub enum Scenario {
     /// Nothing.
     NoFault,
-    /// The first record takes some seconds.
+    /// The first record, one within a later batch and the last one take some seconds.
     SlowRecord,
     /// The first commit fails, if possible after the next one was sent.
     RefusedCommit,
@@ -29,10 +31,20 @@ pub enum Scenario {
     ExpiredOffsets,
     /// After its first commit, the [process of the consumer](crate::Sweep::consumer) is killed and started again.
     Kill,
+    /// While records wait, the members give up their partitions with time to commit, and get them back.
+    Rebalance,
+    /// While records wait, the coordinator moves to another broker.
+    MovedCoordinator,
+    /// While records wait, the [process of the consumer](crate::Sweep::consumer) gets SIGTERM and is started again.
+    Shutdown,
+    /// The [process of the consumer](crate::Sweep::consumer) catches up and gets SIGTERM. New records are there when it starts again.
+    Restart,
+    /// One [report](crate::Server::processed) gets an error, with which the handler must fail. It runs only [on request](crate::Sweep::also).
+    FailedRecord,
 }
 
 impl Scenario {
-    pub(super) const ALL: [Self; 7] = [
+    pub(super) const ALL: [Self; 12] = [
         Self::NoFault,
         Self::SlowRecord,
         Self::RefusedCommit,
@@ -40,7 +52,16 @@ impl Scenario {
         Self::Stall,
         Self::ExpiredOffsets,
         Self::Kill,
+        Self::Rebalance,
+        Self::MovedCoordinator,
+        Self::Shutdown,
+        Self::Restart,
+        Self::FailedRecord,
     ];
+
+    pub(super) fn needs_process(self) -> bool {
+        matches!(self, Self::Kill | Self::Shutdown | Self::Restart)
+    }
 
     fn name(self) -> &'static str {
         match self {
@@ -51,6 +72,11 @@ impl Scenario {
             Self::Stall => "stall",
             Self::ExpiredOffsets => "expired-offsets",
             Self::Kill => "kill",
+            Self::Rebalance => "rebalance",
+            Self::MovedCoordinator => "moved-coordinator",
+            Self::Shutdown => "shutdown",
+            Self::Restart => "restart",
+            Self::FailedRecord => "failed-record",
         }
     }
 }
@@ -76,42 +102,66 @@ impl FromStr for Scenario {
 }
 
 /// What a run has shown of the test.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Facts {
-    pub(crate) has_reports: bool,
     /// `None` if no consumer has joined a group.
-    pub(crate) poll_interval_ms: Option<u64>,
+    pub(crate) terms: Option<Terms>,
+    pub(crate) pace: Pace,
+    /// Each topic that a group has read has reports.
+    pub(crate) reports_all: bool,
+    /// The number of partitions with reports.
+    pub(crate) partitions: usize,
+    /// The records of one of them have different keys.
+    pub(crate) has_keys: bool,
+    pub(crate) slow_records: usize,
+}
+
+const NO_MEMBER: &str = "no consumer joined a group";
+
+/// Why a test cannot show a consumer that polls too late.
+pub(crate) fn interval_obstacle(terms: Option<Terms>) -> Option<String> {
+    match terms.map(|terms| terms.poll_interval_ms) {
+        None => Some(NO_MEMBER.to_owned()),
+        Some(..=POLL_INTERVAL_MS_MAX) => None,
+        Some(ms) => Some(format!(
+            "max.poll.interval.ms (the rebalance timeout) is {ms}; set it to at most {POLL_INTERVAL_MS_MAX} in the test"
+        )),
+    }
 }
 
 impl Facts {
-    /// Why this test cannot show a consumer that polls too late.
-    pub(super) fn interval_obstacle(self) -> Option<String> {
-        match self.poll_interval_ms {
-            None => Some("no consumer joined a group".to_owned()),
-            Some(..=POLL_INTERVAL_MS_MAX) => None,
-            Some(ms) => Some(format!(
-                "max.poll.interval.ms is {ms}; set it to at most {POLL_INTERVAL_MS_MAX} in the test"
-            )),
-        }
-    }
-
     /// Why a scenario cannot be played with this test.
     pub(crate) fn obstacle(self, scenario: Scenario) -> Option<String> {
-        match scenario {
-            Scenario::SlowRecord | Scenario::Stall if !self.has_reports => {
-                Some("the test reports no processed records".to_owned())
+        let why = match scenario {
+            Scenario::LostPartition if self.terms?.protocol == Protocol::OwnAssignor => {
+                "the consumer has an assignor of its own, whose assignments the server cannot change"
             }
-            Scenario::Stall => self.interval_obstacle(),
-            _ => None,
-        }
+            Scenario::NoFault
+            | Scenario::RefusedCommit
+            | Scenario::LostPartition
+            | Scenario::ExpiredOffsets
+            | Scenario::Kill => return None,
+            _ if self.pace.reports == 0 => "the test reports no processed records",
+            Scenario::Stall => return interval_obstacle(self.terms),
+            Scenario::Rebalance | Scenario::Restart if self.terms.is_none() => NO_MEMBER,
+            _ => return None,
+        };
+        Some(why.to_owned())
     }
+}
+
+/// The signal that ends the process of the consumer.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Ending {
+    Kill,
+    Term,
 }
 
 /// What the sweep must know while it runs a process.
 pub(crate) struct Progress {
     pub(crate) has_topic: bool,
     pub(crate) has_consumer: bool,
-    pub(crate) is_kill_due: bool,
+    pub(crate) due: Option<Ending>,
     pub(crate) is_finished: bool,
     /// The server has given up waiting.
     pub(crate) is_hopeless: bool,

@@ -36,6 +36,8 @@ pub(super) struct Stored {
 /// The kind of a finding, and the mistake behind it.
 pub(super) type Charge = (Kind, Option<Mistake>);
 
+const REPLAY: Charge = (Kind::Replayed, Some(Mistake::WrongResume));
+
 /// Offsets, and the first commits that are to blame for them.
 #[derive(Clone, Default)]
 pub(super) struct Blamed {
@@ -99,11 +101,17 @@ pub(super) struct Account {
     /// Offsets whose reports a kill may have cut off.
     excused: Ranges,
     pub(super) twice: Ranges,
+    /// Offsets that were in danger, by the mistake that is to blame if they are never processed.
+    pub(super) at_risk: BTreeMap<Mistake, Ranges>,
+    /// The committed offset when the partition was last assigned.
+    assigned_at: i64,
+    /// A second report below this offset is a replay, and not the end of a former owner's work.
+    replay_below: i64,
     pub(super) blames: BTreeMap<Charge, Blamed>,
 }
 
 /// The range of one offset. It is empty for the highest number, which no record has.
-fn only(offset: i64) -> Range<i64> {
+pub(super) fn only(offset: i64) -> Range<i64> {
     offset..offset.saturating_add(1)
 }
 
@@ -148,6 +156,7 @@ impl Account {
                 self.credit = self.settled();
                 self.blame((Kind::OffsetLost, None), 0..0, before, String::new());
             }
+            (self.assigned_at, self.replay_below) = (0, 0);
             return self.commits.clear();
         };
         if let Some(before) = before.filter(|before| *before > commit.offset) {
@@ -156,6 +165,10 @@ impl Account {
                 suspicion.map_or(((Kind::WentBack, None), String::new()), |one| (one.charge, one.evidence));
             self.credit = self.settled();
             self.blame(charge, commit.offset..before, commit.offset, evidence);
+            // A group that was set back must read again. One that replays sets itself back.
+            if !self.blames.contains_key(&REPLAY) {
+                (self.assigned_at, self.replay_below) = (0, 0);
+            }
             self.commits.retain(|earlier| earlier.commit.offset <= commit.offset);
         }
         widen(&mut self.bounds, commit.offset);
@@ -188,6 +201,9 @@ impl Account {
     /// The offset is that of a record.
     pub(super) fn process(&mut self, offset: i64) {
         if self.processed.contains(offset) {
+            if offset < self.replay_below {
+                self.blame(REPLAY, only(offset), self.replay_below, String::new());
+            }
             return self.twice.insert(only(offset));
         }
         self.processed.insert(only(offset));
@@ -201,7 +217,27 @@ impl Account {
         self.blame((Kind::CommittedEarly, Some(mistake)), only(offset), commit.offset, String::new());
     }
 
-    pub(super) fn excuse_last_transaction(&mut self) {
+    pub(super) fn risk(&mut self, mistake: Mistake, offsets: Range<i64>) {
+        self.at_risk.entry(mistake).or_default().insert(offsets);
+    }
+
+    pub(super) fn note_assigned(&mut self) {
+        self.assigned_at = self.committed().unwrap_or(0);
+        if let Some(next) = self.committed().or(self.processed.end()) {
+            self.risk(Mistake::WrongResume, only(next));
+        }
+    }
+
+    /// The owner has fetched from this offset since its assignment.
+    pub(super) fn note_position(&mut self, offset: i64) {
+        if offset < self.assigned_at {
+            self.replay_below = self.assigned_at;
+        }
+    }
+
+    /// No old work goes on, and the reports of the last transaction may have been cut off.
+    pub(super) fn note_consumer_ended(&mut self) {
+        self.replay_below = self.committed().unwrap_or(0);
         let mut newest = self.commits.iter().rev().map(|stored| stored.commit);
         if let Some(Commit { offset, way: Way::InTransaction }) = newest.next() {
             self.excused.insert(newest.next().map_or(0, |before| before.offset)..offset);
@@ -218,7 +254,7 @@ impl Account {
     /// The number of ranges, and of bytes of text.
     pub(super) fn size(&self) -> (usize, usize) {
         let refused = self.refused.values().map(|(offsets, _)| offsets);
-        let blamed = self.blames.values().map(|blamed| &blamed.offsets);
+        let blamed = self.blames.values().map(|blamed| &blamed.offsets).chain(self.at_risk.values());
         let ranges = [&self.processed, &self.excused, &self.twice].into_iter().chain(refused).chain(blamed);
         (ranges.map(Ranges::range_count).sum(), self.blames.values().map(|one| one.evidence.len()).sum())
     }

@@ -45,6 +45,7 @@ impl Attempt<'_> {
         claim: Option<&Claim>,
         visit: Visit,
         disturbance: Option<&str>,
+        refusal: Option<ErrorCode>,
     ) -> Suspicion {
         let (offset, sender) = (self.offset, self.sender());
         let trespass = self.trespass(claim, visit);
@@ -56,6 +57,8 @@ impl Attempt<'_> {
             let error = account.refusal_of(offset, failure)?.name();
             Some(format!("{sender} repeated a commit that had failed with {error}, after a newer one"))
         };
+        // Workers that commit their own records go back without any retry.
+        let is_in_order = account.blames.keys().all(|(kind, _)| *kind != Kind::CommittedEarly);
         let (kind, mistake, evidence) =
             if is_first_of_repetition && trespass.is_none() && !self.member.is_empty() {
                 (Kind::Rewound, None, format!("{sender} got the partition, and read these records again"))
@@ -69,6 +72,13 @@ impl Attempt<'_> {
                 let text =
                     format!("{sender} sent it after {cause}, which makes client libraries repeat commits");
                 (Kind::Rewound, None, text)
+            } else if let Some(error) = refusal.filter(|_| is_in_order && !self.member.is_empty()) {
+                // After one refusal, the Java client fails further commits without sending them.
+                let text = format!(
+                    "{sender} sent it after a commit had failed with {}, and after a newer one",
+                    error.name()
+                );
+                (Kind::WentBack, Some(Mistake::StaleRetry), text)
             } else {
                 (Kind::WentBack, None, format!("{sender} sent it"))
             };
@@ -90,9 +100,13 @@ impl Ledger {
         }
         let recent = self.disturbance.as_ref().filter(|(then_ms, _)| self.now.ms < then_ms + DISTURBANCE_MS);
         let disturbance = recent.map(|(_, cause)| *cause).filter(|_| attempt.way == Way::Plain);
+        let refusal = self.groups.get(attempt.group).and_then(|group| group.refusal);
+        let refusal =
+            refusal.filter(|(then_ms, _)| self.now.ms < then_ms + DISTURBANCE_MS).map(|(_, error)| error);
         self.change(attempt.group, attempt.at, &|account, claim| {
             if Some(attempt.offset) < account.highest_sent {
-                account.suspicion = Some(attempt.suspicion(account, claim.as_deref(), visit, disturbance));
+                account.suspicion =
+                    Some(attempt.suspicion(account, claim.as_deref(), visit, disturbance, refusal));
             }
             note_offset(account, claim, attempt.offset);
         });
@@ -102,6 +116,12 @@ impl Ledger {
     pub(crate) fn note_result(&mut self, attempt: &Attempt<'_>, visit: Visit, error: ErrorCode) {
         if error.is_error() && Failure::of(error) == Failure::Retried {
             self.note_disturbance(error.name());
+        }
+        if error.is_error()
+            && Failure::of(error) == Failure::Passed
+            && let Some(group) = self.groups.get_mut(attempt.group)
+        {
+            group.refusal = Some((self.now.ms, error));
         }
         self.change(attempt.group, attempt.at, &|account, claim| {
             if error.is_error() {

@@ -1,5 +1,7 @@
 //! The findings about a group in one partition.
 
+use std::ops::Range;
+
 use milepost_wire::ErrorCode;
 
 use super::account::{Account, Blamed, Failure, Way};
@@ -38,7 +40,7 @@ impl Found {
 pub(super) struct Case<'a> {
     pub(super) account: &'a Account,
     pub(super) reads: &'a Reads,
-    /// The reported records, or the delivered ones if the group reports nothing.
+    /// The reported records, or the delivered ones if the group reports nothing of this topic.
     pub(super) consumed: &'a Ranges,
     pub(super) began_at_end: Option<BeganAtEnd>,
     /// Some of the reads may be those of another group.
@@ -48,15 +50,16 @@ pub(super) struct Case<'a> {
 }
 
 impl Case<'_> {
-    /// `log` has its start, and the records that are not both consumed and committed.
-    pub(super) fn findings(&self, log: Option<(i64, Ranges)>) -> Vec<Found> {
+    /// `log` has its offsets, and the records that are not both consumed and committed.
+    pub(super) fn findings(&self, log: Option<(Range<i64>, Ranges)>) -> Vec<Found> {
         let Self { account, reads, consumed, is_shared, .. } = *self;
         let (first_fetch, last_fetch) = reads.positions.filter(|_| !is_shared).unzip();
         let (lowest_commit, highest_commit) = account.bounds.unzip();
         let start = [first_fetch, lowest_commit, account.processed.first()].into_iter().flatten().min();
         let start = start.or(reads.positions.map(|(lowest, _)| lowest)).unwrap_or(0);
         let reached = last_fetch.max(highest_commit).unwrap_or(0);
-        let (log_start, open) = log.unwrap_or((reached, Ranges::default()));
+        let (Range { start: log_start, end: log_end }, open) =
+            log.unwrap_or((reached..reached, Ranges::default()));
 
         let missing = open.without(consumed);
         let before_start = missing.below(start);
@@ -73,8 +76,8 @@ impl Case<'_> {
 
         let uncommitted = self.uncommitted(open.and(consumed), &unfinished);
         let mut all = vec![
-            self.with_restart(Found::of(Kind::NeverDelivered, never_delivered)),
-            self.with_restart(Found::of(Kind::NeverProcessed, never_processed)),
+            self.with_restart(self.lost(Kind::NeverDelivered, never_delivered)),
+            self.with_restart(self.lost(Kind::NeverProcessed, never_processed)),
             self.with_restart(Found::of(Kind::Unfinished, unfinished)),
             Found::of(Kind::DeliveredAgain, if is_shared { Ranges::default() } else { reads.again.clone() }),
             Found::of(Kind::ProcessedTwice, account.twice.clone()),
@@ -91,8 +94,29 @@ impl Case<'_> {
             let found = Found::general(Kind::BeganAtEnd, &began_at(offset));
             all.push(Found { mistake: Some(Mistake::StartAtLatest), ..found });
         }
+        if let Some(commit) = highest_commit.filter(|commit| *commit > log_end) {
+            let blamed = Blamed { commits: vec![commit], evidence: log_end.to_string(), ..Blamed::default() };
+            all.push(Found::new(Kind::BeyondEnd, blamed));
+            // Each earlier commit of such a consumer looks like one before the work on the next record.
+            let follows =
+                |kind| kind <= Kind::CommittedEarly || matches!(kind, Kind::BeyondEnd | Kind::Replayed);
+            for found in all.iter_mut().filter(|found| commit - 1 == log_end && follows(found.kind)) {
+                found.mistake = Some(Mistake::OneTooHigh);
+            }
+        }
         all.sort_by_key(|found| found.kind);
         all
+    }
+
+    fn lost(&self, kind: Kind, offsets: Ranges) -> Found {
+        use Mistake::{CommitAfterFailure, CommitAtRebalance, CommitAtShutdown, WrongResume};
+        let is_cause = |mistake: &Mistake| {
+            self.account.at_risk.get(mistake).is_some_and(|risked| risked.and(&offsets).count() > 0)
+        };
+        // The strongest evidence comes first.
+        let mistake =
+            [CommitAfterFailure, CommitAtShutdown, CommitAtRebalance, WrongResume].into_iter().find(is_cause);
+        Found { mistake, ..Found::of(kind, offsets) }
     }
 
     /// Blames a start at the end of the log for the records just before it.

@@ -1,6 +1,9 @@
 //! Compares the ledger with the logs. A consumer is only blamed for records that are in a log now and belong to no open or aborted
 //! transaction.
 
+use std::collections::BTreeSet;
+use std::ops::Range;
+
 use milepost_model::{PartitionIndex, TopicId, TopicPartition};
 
 use super::account::{Account, Blamed, NAMED_MAX};
@@ -28,8 +31,9 @@ pub(crate) trait Logs {
     /// The name of a topic and its number of partitions, also if it was deleted.
     fn topic(&self, id: TopicId) -> Option<(&str, usize)>;
 
-    /// The start of a log, and its records outside `except`. `None`: the topic was deleted.
-    fn records(&mut self, at: TopicPartition, except: &Ranges) -> Result<Option<(i64, Ranges)>, Error>;
+    /// The offsets of a log, and its records outside `except`. `None`: the topic was deleted.
+    fn records(&mut self, at: TopicPartition, except: &Ranges)
+    -> Result<Option<(Range<i64>, Ranges)>, Error>;
 
     /// The ids of the members that the coordinator has.
     fn members(&mut self, group: &str) -> Result<Vec<String>, Error>;
@@ -41,6 +45,8 @@ pub(crate) struct Circumstances<'a> {
     pub(crate) injected: &'a [Injected],
     /// A requested rebalance, a delayed report or a scenario is not over.
     pub(crate) is_playing: bool,
+    /// Reports are due also for a topic that has none.
+    pub(crate) reports_all: bool,
     pub(crate) time: Time,
 }
 
@@ -62,6 +68,7 @@ pub(crate) fn judge(
         ledger,
         question,
         is_commit_due: test.time == Time::Up || (!test.is_playing && ledger.idle_ms() >= COMMIT_DUE_MS),
+        reports_all: test.reports_all,
         failing: Vec::new(),
         notes: Vec::new(),
         count: 0,
@@ -114,6 +121,7 @@ struct Judge<'a> {
     question: &'a Question,
     /// All groups have had their time to commit.
     is_commit_due: bool,
+    reports_all: bool,
     failing: Vec<Finding>,
     notes: Vec<Finding>,
     count: usize,
@@ -126,7 +134,11 @@ impl<'a> Judge<'a> {
         let fails = self.question.fails(kind, is_failure);
         // Time may still remove these.
         self.is_finished &= match kind {
-            Kind::Unfinished | Kind::NothingConsumed | Kind::NoReports | Kind::FaultMissed => !fails,
+            Kind::Unfinished
+            | Kind::NothingConsumed
+            | Kind::NoReports
+            | Kind::UnreportedTopic
+            | Kind::FaultMissed => !fails,
             Kind::Uncommitted | Kind::MemberAway => {
                 !fails && (!is_pending || self.question.allow.contains(&kind))
             }
@@ -175,13 +187,19 @@ impl<'a> Judge<'a> {
             );
         }
         let (untouched, mut shared_id) = (Account::default(), None);
+        // A framework may read topics of its own, whose records the application never sees.
+        let (reported_topics, mut unreported) = (group.reported_topics(), BTreeSet::new());
         for at in partitions {
             let account = group.accounts.get(&at).unwrap_or(&untouched);
             let (reads, shared) = self.reads_of(name, group, at);
             shared_id = shared_id.or(shared);
             summary.delivered += reads.delivered.count();
             let reported = account.reported();
-            let consumed = if processed > 0 { &reported } else { &reads.delivered };
+            let has_reports = self.reports_all || reported_topics.contains(&at.topic);
+            if processed > 0 && !has_reports && reads.delivered.count() > 0 {
+                unreported.insert(at.topic);
+            }
+            let consumed = if has_reports { &reported } else { &reads.delivered };
             let log = logs.records(at, &consumed.below(account.settled().unwrap_or(0)))?;
             let case = Case {
                 account,
@@ -200,7 +218,10 @@ impl<'a> Judge<'a> {
         if let Some(client_id) = shared_id {
             self.add(place, Found::general(Kind::SharedClientId, client_id));
         }
-        if processed == 0 && summary.delivered > 0 {
+        for (topic, _) in unreported.into_iter().filter_map(|topic| logs.topic(topic)) {
+            self.add(place, Found::general(Kind::UnreportedTopic, topic));
+        }
+        if processed == 0 && !self.reports_all && summary.delivered > 0 {
             self.add(place, Found::general(Kind::NoReports, ""));
         }
         Ok(summary)

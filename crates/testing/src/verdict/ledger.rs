@@ -6,10 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use milepost_model::{TopicId, TopicPartition};
+use milepost_wire::ErrorCode;
 
 use super::Kind;
 use super::account::{Account, Commit, widen};
 use super::members::{BeganAtEnd, Claim, Members, Moment, Start, Terms, Visit};
+use super::work::Pace;
 use crate::ranges::Ranges;
 
 /// About the most memory of a ledger. A full one takes nothing more, and its verdict fails.
@@ -56,6 +58,9 @@ pub(super) struct Group {
     pub(super) topics: BTreeSet<TopicId>,
     pub(super) accounts: BTreeMap<TopicPartition, Account>,
     pub(super) members: Members,
+    pub(super) pace: Pace,
+    /// When a commit last failed with an error that client libraries pass on.
+    pub(super) refusal: Option<(u64, ErrorCode)>,
 }
 
 #[derive(Default)]
@@ -69,6 +74,7 @@ pub(crate) struct Ledger {
     pub(super) now: Moment,
     /// When a group last came further, or test mode last held it up.
     progress_ms: Option<u64>,
+    first_delivery_ms: Option<u64>,
     /// The last event after which client libraries repeat commits.
     pub(super) disturbance: Option<(u64, &'static str)>,
 }
@@ -198,11 +204,11 @@ impl Ledger {
         self.note_progress();
     }
 
-    /// A consumer was killed, perhaps between its last transaction and the reports of it.
-    pub(crate) fn excuse_reports(&mut self) {
+    /// The process of the consumer has ended.
+    pub(crate) fn note_consumer_ended(&mut self) {
         for account in self.groups.values_mut().flat_map(|group| group.accounts.values_mut()) {
             self.bytes -= bytes_of(account);
-            account.excuse_last_transaction();
+            account.note_consumer_ended();
             self.bytes += bytes_of(account);
         }
     }
@@ -216,6 +222,11 @@ impl Ledger {
                 self.bytes += CLAIM_BYTES;
             }
             group.members.assign(at, member, since);
+            if let Some(account) = group.accounts.get_mut(&at) {
+                self.bytes -= bytes_of(account);
+                account.note_assigned();
+                self.bytes += bytes_of(account);
+            }
         }
     }
 
@@ -232,16 +243,17 @@ impl Ledger {
         &'a mut self,
         client_id: &'a str,
         at: TopicPartition,
-    ) -> impl Iterator<Item = (&'a mut Claim, Option<&'a Account>)> {
+    ) -> impl Iterator<Item = (&'a mut Claim, Option<&'a mut Account>)> {
         let groups = self.groups.values_mut().filter(move |group| group.client_ids.contains(client_id));
-        groups.filter_map(move |group| Some((group.members.claims.get_mut(&at)?, group.accounts.get(&at))))
+        groups
+            .filter_map(move |group| Some((group.members.claims.get_mut(&at)?, group.accounts.get_mut(&at))))
     }
 
     /// A client has asked for an offset of a log. `end` is the answer if it asked for the end.
     pub(crate) fn note_listed(&mut self, client_id: &str, at: TopicPartition, end: Option<i64>) {
         for (claim, account) in self.claims_of(client_id, at) {
             claim.start = match (claim.start, end) {
-                (Start::Unknown, Some(end)) if account.and_then(Account::committed).is_none() => {
+                (Start::Unknown, Some(end)) if account.as_deref().and_then(Account::committed).is_none() => {
                     Start::AskedForEnd(end)
                 }
                 (Start::Unknown | Start::AskedForEnd(_), None) => Start::AskedForOther,
@@ -254,8 +266,11 @@ impl Ledger {
     pub(crate) fn note_position(&mut self, client_id: &str, at: TopicPartition, offset: i64, visit: Visit) {
         let readers = self.reads.get(&at).into_iter().flat_map(BTreeMap::values);
         let is_repeated = readers.filter_map(|reads| reads.delivered.end()).any(|end| offset < end);
-        for (claim, account) in self.claims_of(client_id, at) {
-            if claim.start.has_fetched() || visit.number <= claim.since {
+        for (claim, mut account) in
+            self.claims_of(client_id, at).filter(|(claim, _)| claim.since < visit.number)
+        {
+            account.iter_mut().for_each(|account| account.note_position(offset));
+            if claim.start.has_fetched() {
                 continue;
             }
             if claim.start == Start::AskedForEnd(offset) && offset > 0 {
@@ -286,6 +301,7 @@ impl Ledger {
             return;
         }
         if let Some(first) = delivered.first() {
+            self.first_delivery_ms.get_or_insert(self.now.ms);
             let groups = self.groups.values_mut().filter(|group| group.client_ids.contains(client_id));
             for account in groups.filter_map(|group| group.accounts.get_mut(&at)) {
                 account.credit.take_if(|credit| first < *credit);
@@ -313,15 +329,29 @@ impl Ledger {
         let account = self.groups.get(group).and_then(|group| group.accounts.get(&at));
         if account.and_then(Account::committed) != commit.map(|commit| commit.offset) {
             self.note_progress();
-            self.members(group).into_iter().for_each(|members| members.timeouts_in_a_row = 0);
+            if let Some(group) = self.groups.get_mut(group) {
+                group.members.timeouts_in_a_row = 0;
+                group.pace.note_commit();
+            }
         }
-        self.change(group, at, &|account, _| account.commit(commit, written_at));
+        self.change(group, at, &|account, claim| {
+            if let Some((commit, mistake)) = commit.zip(claim.and_then(|claim| claim.handing_over)) {
+                account.risk(
+                    mistake,
+                    account.committed().max(account.processed.end()).unwrap_or(0)..commit.offset,
+                );
+            }
+            account.commit(commit, written_at);
+        });
     }
 
     /// The offset is that of a record.
     pub(crate) fn note_processed(&mut self, group: &str, at: TopicPartition, offset: i64) {
         self.note_progress();
         self.change(group, at, &|account, _| account.process(offset));
+        if let Some(group) = self.groups.get_mut(group) {
+            group.pace.note_report(self.now.ms - self.first_delivery_ms.unwrap_or(self.now.ms));
+        }
     }
 
     pub(super) fn change(

@@ -7,6 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_model::TopicPartition;
 
+use super::Mistake;
+
 /// How long a member that has come back is watched before the group counts as finished. Its old work may end in a commit.
 const RETURN_MS: u64 = 1000;
 /// The machine counts as overloaded if the server's timers lose one part in this many of the time.
@@ -36,8 +38,8 @@ pub(crate) struct Terms {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Protocol {
     Classic,
-    /// Classic, with assignments of tasks that only Kafka Streams understands.
-    Streams,
+    /// Classic, with an assignor that may need data of its own in each assignment, as those of Kafka Streams and Faust do.
+    OwnAssignor,
     /// KIP-848.
     Consumer,
 }
@@ -77,6 +79,8 @@ pub(super) struct Claim {
     pub(super) began_at_end: Option<BeganAtEnd>,
     /// A former owner that named the partition as its own in its last join. Its client has yet to revoke it, and may commit until then.
     pub(super) giving_up: Option<String>,
+    /// The owner was told to give the partition up. This is its mistake if it now commits what it never processes.
+    pub(super) handing_over: Option<Mistake>,
 }
 
 #[derive(Clone, Copy, Debug)]

@@ -1,4 +1,4 @@
-//! The seven mistakes by which consumers lose or repeat records.
+//! The mistakes by which consumers lose or repeat records.
 
 use serde::Serialize;
 
@@ -21,10 +21,20 @@ pub enum Mistake {
     SlowPoll,
     /// It begins at the latest offset if its group has none.
     StartAtLatest,
+    /// It commits the offset after the next one.
+    OneTooHigh,
+    /// It commits records that it has not processed when it gives up a partition.
+    CommitAtRebalance,
+    /// It commits records that it has not processed when it shuts down.
+    CommitAtShutdown,
+    /// It goes on before or after its committed offset when it gets a partition.
+    WrongResume,
+    /// It commits a record whose handler has failed.
+    CommitAfterFailure,
 }
 
 impl Mistake {
-    pub(crate) const ALL: [Self; 7] = [
+    pub(crate) const ALL: [Self; 12] = [
         Self::OneTooLow,
         Self::CommitBeforeWork,
         Self::HighestFinished,
@@ -32,6 +42,11 @@ impl Mistake {
         Self::CommitAfterLoss,
         Self::SlowPoll,
         Self::StartAtLatest,
+        Self::OneTooHigh,
+        Self::CommitAtRebalance,
+        Self::CommitAtShutdown,
+        Self::WrongResume,
+        Self::CommitAfterFailure,
     ];
 
     /// Its number in the documentation, from 1.
@@ -51,6 +66,11 @@ impl Mistake {
             Self::CommitAfterLoss => "commits after losing the partition",
             Self::SlowPoll => "works longer than max.poll.interval.ms",
             Self::StartAtLatest => "starts at the latest offset",
+            Self::OneTooHigh => "commits one too high",
+            Self::CommitAtRebalance => "commits unfinished work at a rebalance",
+            Self::CommitAtShutdown => "commits unfinished work at a shutdown",
+            Self::WrongResume => "resumes at the wrong offset",
+            Self::CommitAfterFailure => "commits a failed record",
         }
     }
 
@@ -58,7 +78,7 @@ impl Mistake {
     #[must_use]
     pub fn remedy(self) -> &'static str {
         match self {
-            Self::OneTooLow => "commit the offset of the last processed record plus one",
+            Self::OneTooLow | Self::OneTooHigh => "commit the offset of the last processed record plus one",
             Self::CommitBeforeWork => "commit after the work, or a crash loses records",
             Self::HighestFinished => "commit only up to the first unfinished record, or a crash loses it",
             Self::StaleRetry => "retry a commit only if no newer one was sent",
@@ -70,6 +90,13 @@ impl Mistake {
             }
             Self::StartAtLatest => {
                 "set auto.offset.reset=earliest, or an expiry of the offsets loses records"
+            }
+            Self::CommitAtRebalance | Self::CommitAtShutdown => {
+                "commit only what is processed, not all that the client has handed over"
+            }
+            Self::WrongResume => "go on with the record at the committed offset, and check each seek",
+            Self::CommitAfterFailure => {
+                "try the record again or stop; if it goes to a dead-letter topic, report it then"
             }
         }
     }

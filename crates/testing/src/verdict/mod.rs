@@ -11,6 +11,7 @@ mod mistake;
 #[cfg(test)]
 mod tests;
 pub(crate) mod words;
+pub(crate) mod work;
 
 use std::fmt;
 use std::time::Duration;
@@ -67,6 +68,12 @@ pub enum Kind {
     Rewound,
     /// A member is out of its group and still connected, so it may yet commit.
     MemberAway,
+    /// The group committed an offset beyond the end of the log, so it would skip the next record. It fails in a [sweep](crate::Sweep).
+    BeyondEnd,
+    /// The group got a partition, and processed records again that it had committed before. It fails in a [sweep](crate::Sweep).
+    Replayed,
+    /// The group reports records, but none of this topic. Only deliveries and commits count there.
+    UnreportedTopic,
 }
 
 /// What a test asks of a verdict.

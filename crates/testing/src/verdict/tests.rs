@@ -1,3 +1,5 @@
+use std::ops::Range;
+
 use milepost_model::{PartitionIndex, TopicId, TopicPartition};
 use milepost_wire::ErrorCode;
 
@@ -20,8 +22,8 @@ impl Logs for Log {
         Some(("t", 1))
     }
 
-    fn records(&mut self, _: TopicPartition, except: &Ranges) -> Result<Option<(i64, Ranges)>, Error> {
-        Ok(Some((0, Ranges::of(0..self.0).without(except))))
+    fn records(&mut self, _: TopicPartition, except: &Ranges) -> Result<Option<(Range<i64>, Ranges)>, Error> {
+        Ok(Some((0..self.0, Ranges::of(0..self.0).without(except))))
     }
 
     fn members(&mut self, _: &str) -> Result<Vec<String>, Error> {
@@ -40,7 +42,7 @@ fn commit(ledger: &mut Ledger, offset: i64, way: Way, written_at: i64) {
 }
 
 fn failures(ledger: &Ledger, count: i64) -> Vec<(Kind, u64)> {
-    let faults = Circumstances { injected: &[], is_playing: false, time: Time::Running };
+    let faults = Circumstances { injected: &[], is_playing: false, reports_all: false, time: Time::Running };
     let findings = judge(ledger, &mut Log(count), faults, &Question::default()).unwrap().findings;
     findings.iter().filter(|one| one.fails).map(|one| (one.kind, one.count)).collect()
 }
@@ -76,7 +78,7 @@ fn reports_may_follow_their_transaction_but_not_stay_away() {
 fn a_kill_may_cut_off_the_reports_of_one_transaction() {
     let mut ledger = delivered(4);
     commit(&mut ledger, 2, Way::InTransaction, 0);
-    ledger.excuse_reports();
+    ledger.note_consumer_ended();
     commit(&mut ledger, 4, Way::InTransaction, 1);
     (2..4).for_each(|offset| ledger.note_processed("g", AT, offset));
     assert_eq!(failures(&ledger, 4), []);
@@ -138,7 +140,7 @@ impl Story {
         self.ledger.note_fetch("c", AT, from..10, Ranges::of(from..10));
     }
 
-    fn process(&mut self, offsets: std::ops::Range<i64>) {
+    fn process(&mut self, offsets: Range<i64>) {
         offsets.for_each(|offset| self.ledger.note_processed("g", AT, offset));
     }
 
@@ -161,7 +163,7 @@ impl Story {
     }
 
     fn verdict(&self, time: Time) -> Verdict {
-        let test = Circumstances { injected: &[], is_playing: false, time };
+        let test = Circumstances { injected: &[], is_playing: false, reports_all: false, time };
         judge(&self.ledger, &mut Log(10), test, &Question::default()).unwrap()
     }
 
@@ -352,10 +354,86 @@ fn forbidding_went_back_forbids_every_lower_commit() {
     story.ledger.note_disturbance("a move of the coordinator");
     [10, 3, 10].into_iter().for_each(|offset| story.commit(offset));
     let failures = |question: Question| {
-        let test = Circumstances { injected: &[], is_playing: false, time: Time::Up };
+        let test = Circumstances { injected: &[], is_playing: false, reports_all: false, time: Time::Up };
         let findings = judge(&story.ledger, &mut Log(10), test, &question).unwrap().findings;
         Vec::from_iter(findings.iter().filter(|one| one.fails).map(|one| one.kind))
     };
     assert_eq!(failures(Question::default()), []);
     assert_eq!(failures(Question::default().forbid(Kind::WentBack)), [Kind::Rewound]);
+}
+
+#[test]
+fn a_commit_just_beyond_the_log_explains_the_early_commits_before_it() {
+    for (last, mistake) in [(11, Mistake::OneTooHigh), (10, Mistake::CommitBeforeWork)] {
+        let mut story = Story::new();
+        story.process(0..1);
+        story.commit(2);
+        story.process(1..10);
+        story.commit(last);
+        assert_eq!(story.failures(), [(Kind::CommittedEarly, Some(mistake))]);
+        assert_eq!(story.says("but the log ends at 10"), last == 11);
+    }
+}
+
+#[test]
+fn a_lower_commit_after_a_refusal_is_a_retry_also_if_its_first_attempt_was_never_sent() {
+    let mut story = Story::new();
+    story.send("a", 2, ErrorCode::RebalanceInProgress);
+    story.commit(10);
+    story.commit(4);
+    assert_eq!(story.failures(), [(Kind::WentBack, Some(Mistake::StaleRetry))]);
+}
+
+#[test]
+fn a_hand_over_is_blamed_only_for_the_unfinished_end_of_its_commit() {
+    for (later, mistake) in [(4..4, Some(Mistake::CommitAtShutdown)), (4..10, None)] {
+        let mut story = Story::new();
+        story.process(0..3);
+        story.ledger.note_hand_over("g", Mistake::CommitAtShutdown);
+        story.process(later);
+        story.commit(10);
+        assert_eq!(story.failures(), [(Kind::NeverProcessed, mistake)]);
+    }
+}
+
+#[test]
+fn a_lost_record_is_blamed_on_its_failure_or_else_on_the_start_at_it() {
+    for mistake in [Mistake::CommitAfterFailure, Mistake::WrongResume] {
+        let mut story = Story::new();
+        story.process(0..3);
+        story.commit(3);
+        if mistake == Mistake::CommitAfterFailure {
+            story.ledger.note_failed("g", AT, 3);
+        }
+        story.assign("a", 3);
+        story.process(4..10);
+        story.commit(10);
+        assert_eq!(story.failures(), [(Kind::NeverProcessed, Some(mistake))]);
+    }
+}
+
+#[test]
+fn a_replay_is_told_from_old_work_and_from_a_group_that_was_set_back() {
+    for (committed, from, is_replay) in [(5, 0, true), (5, 5, false), (0, 0, false)] {
+        let mut story = Story::new();
+        story.process(0..5);
+        story.commit(5);
+        story.commit(committed);
+        story.assign("a", from);
+        story.process(0..10);
+        assert_eq!(story.says("had committed offset 5, and processed 5 records"), is_replay);
+    }
+}
+
+#[test]
+fn reports_are_due_only_for_topics_that_have_any() {
+    let other = TopicPartition { topic: TopicId([2; 16]), ..AT };
+    let mut story = Story::new();
+    story.process(0..10);
+    story.commit(10);
+    story.ledger.note_fetch("c", other, 0..10, Ranges::of(0..10));
+    story.ledger.note_commit("g", other, Some(Commit { offset: 10, way: Way::Plain }), 0);
+    assert!(story.failures().is_empty() && story.says("note unreported_topic"));
+    story.ledger.note_processed("g", other, 0);
+    assert!(story.says("never processed 9 records") && !story.says("unreported_topic"));
 }

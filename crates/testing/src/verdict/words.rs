@@ -69,6 +69,11 @@ fn sentence(finding: &Finding, blamed: &Blamed) -> (String, &'static str) {
         Kind::NoReports => {
             "the test reports no processed records, so only deliveries and commits count".to_owned()
         }
+        Kind::UnreportedTopic => format!(
+            "the test reports no record of the topic {detail}, so only deliveries and commits count there"
+        ),
+        Kind::BeyondEnd => format!("the group committed offset {commits}, but the log ends at {detail}"),
+        Kind::Replayed => format!("the group had committed offset {commits}, and processed {records} again"),
         Kind::NotOwner => format!("{detail} (offset {commits})"),
         Kind::LeftGroup | Kind::BeganAtEnd => detail.clone(),
         Kind::MemberAway => {

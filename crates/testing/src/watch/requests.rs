@@ -23,8 +23,9 @@ use crate::verdict::account::Way;
 use crate::verdict::attempts::Attempt;
 use crate::verdict::members::{Protocol, Terms, Visit};
 
-/// The name of the assignor of Kafka Streams.
-const STREAMS: &str = "stream";
+/// The assignors whose members take an empty assignment without user data. The last two are those of KafkaJS and kafka-go.
+const PLAIN_ASSIGNORS: [&str; 6] =
+    ["range", "roundrobin", "sticky", "cooperative-sticky", "RoundRobinAssigner", "rack-affinity"];
 
 /// A partition as a commit names it: the topic by name or by id, and the index.
 type Named<'a> = (&'a str, TopicId, i32);
@@ -32,8 +33,8 @@ type Named<'a> = (&'a str, TopicId, i32);
 pub(super) fn terms_of_classic(request: &JoinGroupRequest<'_>) -> Terms {
     let session_ms = u64::try_from(request.session_timeout_ms).unwrap_or(0);
     let poll_interval_ms = u64::try_from(request.rebalance_timeout_ms).unwrap_or(session_ms);
-    let is_streams = request.protocols.iter().any(|protocol| protocol.name == STREAMS);
-    let protocol = if is_streams { Protocol::Streams } else { Protocol::Classic };
+    let is_plain = request.protocols.first().is_some_and(|protocol| PLAIN_ASSIGNORS.contains(&protocol.name));
+    let protocol = if is_plain { Protocol::Classic } else { Protocol::OwnAssignor };
     Terms { protocol, poll_interval_ms, timeout_ms: session_ms.min(poll_interval_ms) }
 }
 
@@ -65,7 +66,11 @@ fn results(way: Way, answer: &Answer) -> Result<Vec<(Named<'_>, ErrorCode)>, Err
 
 impl Watch {
     /// `None` if there is no such topic.
-    fn partition(&mut self, broker: &mut Broker, named: Named<'_>) -> Result<Option<TopicPartition>, Error> {
+    pub(crate) fn partition(
+        &mut self,
+        broker: &mut Broker,
+        named: Named<'_>,
+    ) -> Result<Option<TopicPartition>, Error> {
         let (name, id, index) = named;
         let topic = if name.is_empty() { Some(id) } else { self.topics.id(broker, name)? };
         Ok(topic.map(|topic| TopicPartition { topic, partition: PartitionIndex(index) }))
@@ -140,6 +145,7 @@ impl Watch {
                 let member = response.member_id.unwrap_or(request.member_id);
                 self.ledger.note_member(request.group_id, visit, member);
                 for assigned in response.assignment.unwrap_or_default().topic_partitions {
+                    self.catch_up(broker);
                     for index in assigned.partitions {
                         let at =
                             TopicPartition { topic: assigned.topic_id, partition: PartitionIndex(index) };
@@ -195,6 +201,8 @@ impl Watch {
         if request.protocol_type.is_some_and(|name| name != "consumer") {
             return Ok(());
         }
+        // The ledger must know where the new owner should go on.
+        self.catch_up(broker);
         // Old versions do not name their protocol, and other protocols have other assignments.
         for assigned in Assignment::decode(response.assignment).unwrap_or_default().partitions {
             let Some(topic) = self.topics.id(broker, assigned.topic)? else { continue };

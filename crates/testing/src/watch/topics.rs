@@ -1,6 +1,7 @@
 //! The names and ids of topics. The ledger uses ids, because a test may delete a topic and create another one with its name.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use milepost_model::{TopicId, TopicPartition};
 
@@ -47,7 +48,11 @@ impl Logs for LiveLogs<'_> {
         self.0.known.get(&id).map(|topic| (topic.name.as_str(), topic.partition_count))
     }
 
-    fn records(&mut self, at: TopicPartition, except: &Ranges) -> Result<Option<(i64, Ranges)>, Error> {
+    fn records(
+        &mut self,
+        at: TopicPartition,
+        except: &Ranges,
+    ) -> Result<Option<(Range<i64>, Ranges)>, Error> {
         let Self(topics, broker) = self;
         let topic =
             topics.known.get(&at.topic).filter(|topic| topics.ids.get(&topic.name) == Some(&topic.id));

@@ -26,7 +26,7 @@ const HEADING: &str = "Sweep options";
 #[derive(Debug, Args)]
 #[command(next_help_heading = HEADING)]
 pub(super) struct Flags {
-    /// Run the consumer with this shell command, and also kill it
+    /// Run the consumer with this shell command, and also stop it and kill it
     ///
     /// COMMAND then only has to write the records. The consumer starts when a topic exists, starts again if it ends, and gets SIGTERM
     /// when the verdict is finished.
@@ -43,6 +43,17 @@ pub(super) struct Flags {
         hide_short_help = true
     )]
     scenario: Vec<Scenario>,
+    /// Run these scenarios too: failed-record
+    ///
+    /// In failed-record, one report gets an error, with which the handler of that record must fail.
+    #[arg(
+        long,
+        value_name = "NAMES",
+        value_delimiter = ',',
+        requires = "each_fault",
+        hide_short_help = true
+    )]
+    also: Vec<Scenario>,
     /// Number of runs at the same time [default: 1]
     #[arg(
         long,
@@ -99,6 +110,7 @@ pub(super) fn run(test: &Test, program: &Path) -> Result<ExitCode, Failure> {
         .options(test.options())
         .question(Question { group: flags.group.clone(), wait_ms: 0, allow, forbid })
         .scenarios(flags.scenario.iter().copied())
+        .also(flags.also.iter().copied())
         .jobs(flags.jobs.map_or(1, Into::into))
         .repeat_with(&flags.repeat_with.clone().unwrap_or_else(typed))
         .stop_at(Arc::clone(&stop));

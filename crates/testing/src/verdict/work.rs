@@ -1,0 +1,109 @@
+//! The work of a group while it goes on. A sweep finds the moments for its faults here, and learns what occasions the test has given.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use milepost_model::{TopicId, TopicPartition};
+
+use super::Mistake;
+use super::account::{Account, only};
+use super::ledger::{Group, Ledger};
+use crate::ranges::Ranges;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Pace {
+    /// The number of reported records, with repetitions.
+    pub(crate) reports: u64,
+    /// That number when a committed offset last changed.
+    pub(crate) reports_at_commit: u64,
+    /// The most reports between two commits. The server sees no polls, so this is its guess at the size of one.
+    pub(crate) batch_max: u64,
+    /// The time from the first delivery to the last report.
+    pub(crate) work_ms: u64,
+}
+
+impl Pace {
+    pub(super) fn note_report(&mut self, work_ms: u64) {
+        self.reports += 1;
+        self.work_ms = work_ms;
+    }
+
+    pub(super) fn note_commit(&mut self) {
+        self.batch_max = self.batch_max.max(self.reports - self.reports_at_commit);
+        self.reports_at_commit = self.reports;
+    }
+}
+
+impl Group {
+    fn reported_partitions(&self) -> impl Iterator<Item = TopicPartition> {
+        self.accounts.iter().filter(|(_, account)| account.processed.end().is_some()).map(|(at, _)| *at)
+    }
+
+    pub(super) fn reported_topics(&self) -> BTreeSet<TopicId> {
+        self.reported_partitions().map(|at| at.topic).collect()
+    }
+}
+
+impl Ledger {
+    pub(crate) fn group_names(&self) -> impl Iterator<Item = &str> {
+        self.groups.keys().map(String::as_str)
+    }
+
+    pub(crate) fn pace(&self, group: &str) -> Pace {
+        self.groups.get(group).map(|group| group.pace).unwrap_or_default()
+    }
+
+    pub(crate) fn reported_partitions(&self, group: &str) -> Vec<TopicPartition> {
+        self.groups.get(group).into_iter().flat_map(Group::reported_partitions).collect()
+    }
+
+    /// Whether a group has this client, and was assigned this partition.
+    pub(crate) fn is_assigned(&self, group: &str, client_id: &str, at: TopicPartition) -> bool {
+        let group = self.groups.get(group);
+        group.is_some_and(|group| {
+            group.client_ids.contains(client_id) && group.members.claims.contains_key(&at)
+        })
+    }
+
+    pub(crate) fn is_committed(&self, group: &str, at: TopicPartition, offset: i64) -> bool {
+        self.groups.get(group).and_then(|group| group.accounts.get(&at)?.committed()) > Some(offset)
+    }
+
+    /// The number of records that are delivered, and neither reported nor committed.
+    pub(crate) fn waiting(&self, group: &str) -> u64 {
+        let Some(group) = self.groups.get(group) else { return 0 };
+        let (topics, untouched) = (group.reported_topics(), Account::default());
+        let partitions: BTreeSet<_> = group.members.claims.keys().chain(group.accounts.keys()).collect();
+        let count = |at| {
+            let account = group.accounts.get(at).unwrap_or(&untouched);
+            let mut delivered = Ranges::default();
+            self.reads
+                .get(at)
+                .into_iter()
+                .flat_map(BTreeMap::values)
+                .for_each(|reads| delivered.add(&reads.delivered));
+            delivered
+                .without(&Ranges::of(0..account.committed().unwrap_or(0)))
+                .without(&account.processed)
+                .count()
+        };
+        partitions.into_iter().filter(|at| topics.is_empty() || topics.contains(&at.topic)).map(count).sum()
+    }
+
+    /// Whether a group has processed and committed all that it has got.
+    pub(crate) fn has_caught_up(&self, name: &str) -> bool {
+        let mut accounts = self.groups.get(name).into_iter().flat_map(|group| group.accounts.values());
+        self.waiting(name) == 0 && accounts.all(|account| account.processed.end() <= account.committed())
+    }
+
+    /// The members of a group are about to give up their partitions in an orderly way, which is the occasion for this mistake.
+    pub(crate) fn note_hand_over(&mut self, group: &str, mistake: Mistake) {
+        let claims =
+            self.groups.get_mut(group).into_iter().flat_map(|group| group.members.claims.values_mut());
+        claims.for_each(|claim| claim.handing_over = Some(mistake));
+    }
+
+    /// Test mode has refused the report of a record.
+    pub(crate) fn note_failed(&mut self, group: &str, at: TopicPartition, offset: i64) {
+        self.change(group, at, &|account, _| account.risk(Mistake::CommitAfterFailure, only(offset)));
+    }
+}
