@@ -14,7 +14,8 @@ import pytest
 
 from harness.page import BLOCK, DOCS
 
-pytestmark = [pytest.mark.own_binary, pytest.mark.slow]
+# A sweep starts its JVM about twenty times, which takes long on a busy machine.
+pytestmark = [pytest.mark.own_binary, pytest.mark.slow, pytest.mark.timeout(3600)]
 
 FULL = pytest.mark.full_tier_only
 FILE_NAME = re.compile(r"(?:#|//|<!--) ([\w/.]+)(?: -->)?\n")
@@ -77,7 +78,7 @@ def test_faust_gets_no_assignment_that_its_leader_has_not_made(sweep: Sweep) -> 
     "title, scenario, mistake, fixed, faulty",
     [
         ("KafkaJS", "shutdown", 10, "eachBatchAutoResolve: false,", ""),
-        pytest.param("Parallel consumer", "restart", 11, "0.3.0.1", "0.3.0.0", marks=FULL),
+        pytest.param("Parallel consumer", "restart", 11, "core:0.3.0.1", "core:0.3.0.0", marks=FULL),
         pytest.param("FastStream", "failed-record", 12, "NACK_ON_ERROR", "ACK", marks=FULL),
         pytest.param("FastStream", "slow-record", 2, "ack_policy=AckPolicy.NACK_ON_ERROR,", "", marks=FULL),
         pytest.param("Platformatic", "no-fault", 1, "1.27.0", "1.22.0", marks=FULL),
@@ -94,5 +95,7 @@ def test_a_bug_is_named_and_its_fix_passes(title: str, scenario: str, mistake: i
 @pytest.mark.parametrize("boot, code, found", [("3.2.4", 5, {4}), ("3.2.5", 0, set())], ids=["3.1.3", "3.1.4"])
 def test_spring_kafka_sent_saved_offsets_after_newer_ones(boot: str, code: int, found: set[int], sweep: Sweep) -> None:
     cooperative = '"partition.assignment.strategy=org.apache.kafka.clients.consumer.CooperativeStickyAssignor",'
-    ran = sweep("Spring Kafka", "refused-commit", ("3.5.6", boot), ("properties = {", "properties = {" + cooperative))
+    # With a commit for each record, newer ones always come before the retry.
+    each_record = ("java -cp", "java -Dspring.kafka.listener.ack-mode=record -cp")
+    ran = sweep("Spring Kafka", "refused-commit", ("3.5.6", boot), each_record, ("properties = {", "properties = {" + cooperative))
     assert (ran.returncode, rows(ran, "FOUND")) == (code, found)

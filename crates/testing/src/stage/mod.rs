@@ -149,7 +149,7 @@ impl Stage {
         for name in rebalances.groups().iter().filter(|name| question.includes(name)) {
             is_playing |= !rebalances.end_if_over(name, &self.broker.group(name)?);
         }
-        let reports_all = self.play.as_ref().is_some_and(|play| play.reports_all);
+        let reports_all = self.play.as_ref().is_some_and(|play| play.reports_all(question));
         let mut verdict = watch.verdict(
             &mut self.broker,
             Circumstances { injected, is_playing, reports_all, time },

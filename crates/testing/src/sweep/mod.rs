@@ -262,14 +262,14 @@ impl Sweep {
             unreachable!("the server answers with the outcome")
         };
         outcome.is_asked |= self.consumer.is_some();
-        let facts = outcome.facts;
+        let Outcome { facts, has_begun, .. } = outcome;
         // Only the run without a fault can tell a consumer that has lost all records from a test that reports none.
         let needs_first = facts.pace.reports == 0 && first.is_some_and(|first| first.reports_all);
         let repeat =
             format!("{SCENARIO_VARIABLE}={}{scenario} {repeat}", if needs_first { "no-fault," } else { "" });
         let duration_ms = u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX);
         let mut run = Run { repeat, duration_ms, ..Run::of(scenario, outcome, error) };
-        if scenario == Scenario::FailedRecord && self.consumer.is_none() {
+        if scenario == Scenario::FailedRecord && has_begun && self.consumer.is_none() {
             run.excuse_stop();
         }
         run.consumer_output = stuck.filter(|_| !run.passed);

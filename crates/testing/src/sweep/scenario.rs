@@ -176,6 +176,8 @@ pub(crate) struct Outcome {
     pub(crate) obstacle: Option<String>,
     /// The test has asked for a verdict.
     pub(crate) is_asked: bool,
+    /// The scenario has got its cue.
+    pub(crate) has_begun: bool,
 }
 
 impl Outcome {

@@ -80,7 +80,7 @@ impl Stage {
             (
                 Scenario::Rebalance | Scenario::MovedCoordinator | Scenario::Shutdown,
                 Step::Waiting | Step::Over,
-            ) if is_busy && !act.was_busy && ledger.waiting(group) > 1 => {
+            ) if is_busy && !act.was_busy && act.starting.is_none() && ledger.waiting(group) > 1 => {
                 act.was_busy = true;
                 self.interrupt(scenario, group)?;
                 match scenario {

@@ -34,11 +34,18 @@ pub(super) struct Play {
     scenario: Scenario,
     question: Question,
     /// The test reports the records of all its topics, so a topic without reports was lost whole.
-    pub(super) reports_all: bool,
+    reports_all: bool,
     /// The test has asked for a verdict, so it can know when to end.
     is_asked: bool,
     /// The worst outcome before a reset.
     earlier: Option<Outcome>,
+}
+
+impl Play {
+    /// The test may also ask about groups of which the sweep knows nothing.
+    pub(super) fn reports_all(&self, asked: &Question) -> bool {
+        self.reports_all && (self.question.group.is_none() || self.question.group == asked.group)
+    }
 }
 
 /// How far the scenario is.

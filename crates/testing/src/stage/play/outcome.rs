@@ -81,7 +81,7 @@ impl Stage {
             let early = "the test ended before the scenario; let it wait until the verdict is finished";
             self.missed_occasion(scenario, facts).or(was_playing.then_some(early)).map(str::to_owned)
         });
-        let outcome = Outcome { verdict, facts, obstacle, is_asked };
+        let outcome = Outcome { verdict, facts, obstacle, is_asked, has_begun: self.test.act.cue.is_some() };
         let reports_all =
             facts.reports_all && earlier.as_ref().is_none_or(|earlier| earlier.facts.reports_all);
         let mut outcome = earlier.filter(|earlier| earlier.weight() > outcome.weight()).unwrap_or(outcome);
