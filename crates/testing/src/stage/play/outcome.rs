@@ -104,7 +104,7 @@ impl Stage {
         };
         match scenario {
             Scenario::RefusedCommit if !act.refused.is_empty() => {
-                Some("no newer commit followed the refused one; let the test commit several times")
+                Some("no newer commit followed the refused one; commit each partition several times")
             }
             Scenario::Rebalance if facts.terms?.protocol == Protocol::OwnAssignor => {
                 Some("the consumer joined again, but its assignor may have left it all partitions")
