@@ -7,8 +7,8 @@ use milepost_client::groups::{self, Committed, Pending};
 use milepost_client::guest::Committer;
 use milepost_client::{ClientError, Cluster, PerPartition, TopicPartition, epochs, stamps};
 
-use crate::plan::{Deletion, OffsetPlan, SpanEnd, share};
 use crate::commit_metadata;
+use crate::plan::{Deletion, OffsetPlan, SpanEnd, share};
 use crate::reason::Reason;
 
 /// How long to look for the results of a change after a stop.

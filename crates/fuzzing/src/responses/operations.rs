@@ -5,6 +5,7 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use milepost_client::groups::{self, Committed, ListFilter, Pending};
+use milepost_client::guest::{self, Guest, Protocol};
 use milepost_client::offsets::{self, Moment};
 use milepost_client::topics::{self, NewTopic};
 use milepost_client::{
@@ -13,7 +14,6 @@ use milepost_client::{
     history, servers, stamps, transactions, users,
 };
 use milepost_model::{Offset, PartitionIndex, ProducerEpoch, ProducerId, ProducerIdentity, Timestamp};
-use milepost_client::guest::{self, Guest, Protocol};
 
 use super::BROKER;
 
@@ -49,7 +49,8 @@ pub(super) const OPERATIONS: &[Operation] = &[
     operation(manage_users),
     operation(abort_hanging),
     operation(acknowledge),
-    operation(holds), operation(pause),
+    operation(holds),
+    operation(pause),
 ];
 
 pub(super) const TOPIC: &str = "orders";
@@ -260,9 +261,9 @@ fn join(cluster: &mut Cluster) -> Result<(), ClientError> {
 }
 
 fn pause(cluster: &mut Cluster) -> Result<(), ClientError> {
-_ = guest::check_rights(cluster, GROUP, &[TOPIC]);
-_ = guest::common_assignor(cluster, GROUP, &["range"]);
-let mut guest = Guest::start(cluster, GROUP, Protocol::Consumer, [TOPIC.to_owned()].into())?;
-_ = guest.check(cluster);
-guest.leave()
+    _ = guest::check_rights(cluster, GROUP, &[TOPIC]);
+    _ = guest::common_assignor(cluster, GROUP, &["range"]);
+    let mut guest = Guest::start(cluster, GROUP, Protocol::Consumer, [TOPIC.to_owned()].into())?;
+    _ = guest.check(cluster);
+    guest.leave()
 }
