@@ -271,11 +271,15 @@ def test_a_pause_shows_and_loses_nothing_where_no_offset_is_committed(group, mod
     group.judge()
 
 
-def test_a_partition_that_is_added_in_a_pause_is_read_from_its_start(group):
+@pytest.mark.parametrize("is_recreated", [False, True])
+def test_a_partition_that_is_added_in_a_pause_is_read_from_its_start(group, is_recreated):
     group.consume(policy="latest")
     wait_until(lambda: any(one["assigned"] for one in group.members()))
     pause = group.pause()
-    group.ask(wire_admin.create_partitions, 2)
+    if is_recreated:
+        group.ask(wire_admin.delete_topic)
+        wait_until(lambda: group.offsets() == [None])
+    group.ask(wire.create_topic if is_recreated else wire_admin.create_partitions, 2)
     group.ask(wire.wait_for_leaders, 2)
     group.ends.append(0)
     group.write(5)

@@ -8,13 +8,12 @@ import os
 import random
 import statistics
 import subprocess
+import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from confluent_kafka import Consumer, ElectionType, KafkaException, TopicPartition
-from confluent_kafka.admin import AdminClient
 
 from harness.beside import Brokers, asks_for_passwords
 from harness.cli import Cli
@@ -33,7 +32,18 @@ SETTINGS = {
     "offsets.topic.num.partitions": "6",
     "default.replication.factor": "3",
     "min.insync.replicas": "2",
+    "leader.imbalance.check.interval.seconds": "5",
 }
+CONSUMER = """
+import json, sys, time
+from confluent_kafka import Consumer
+consumer = Consumer(json.loads(sys.argv[1]))
+consumer.subscribe(["orders"])
+while True:
+    message = consumer.poll(1)
+    print("" if message is None or message.error() else f"{message.partition()} {message.offset()}", flush=True)
+    time.sleep(0.2)
+"""
 
 
 class Group:
@@ -49,11 +59,16 @@ class Group:
         settings = {"bootstrap.servers": self.bootstrap, "group.id": self.name, "auto.offset.reset": "earliest", "log_level": 0}
         settings |= {key: value for key, value in MODES[self.mode].items() if key != "heartbeat.interval.ms"}
         settings |= {"group.instance.id": f"instance-{number}"} if self.mode == "static" else {}
-        with contextlib.closing(Consumer(settings | {"queued.min.messages": 100, "max.partition.fetch.bytes": 1})) as consumer:
-            consumer.subscribe(["orders"])
-            while not stopped.wait(0.2):
-                if (message := consumer.poll(0.2)) is not None and not message.error():
-                    self.read[message.partition()].append((time.monotonic(), message.offset()))
+        settings |= {"queued.min.messages": 100, "max.partition.fetch.bytes": 1}
+        while not stopped.is_set():
+            with subprocess.Popen([sys.executable, "-c", CONSUMER, json.dumps(settings)], stdout=subprocess.PIPE) as process:
+                for line in process.stdout:
+                    if stopped.is_set():
+                        process.kill()
+                    elif words := line.split():
+                        self.read[int(words[0])].append((time.monotonic(), int(words[1])))
+            if not stopped.is_set():
+                print(f"a consumer ({self.mode}) ended with {process.returncode}, and starts again")
 
     def reads_on(self):
         def is_free():
@@ -97,14 +112,11 @@ class Group:
 
 
 def disturb(brokers, stopped):
-    """Restarts the brokers beside the controller in turn, and gives them their groups back."""
-    admin, count = AdminClient({"bootstrap.servers": brokers[0].bootstrap, "log_level": 0}), 0
+    """Restarts the brokers beside the controller in turn. Each then gets its groups back."""
+    count = 0
     for broker in itertools.cycle(brokers[1:]):
-        if stopped.wait(15):
+        if stopped.wait(30):
             break
-        with contextlib.suppress(KafkaException):
-            admin.elect_leaders(ElectionType.PREFERRED, [TopicPartition("__consumer_offsets", index) for index in range(6)]).result()
-        stopped.wait(15)
         count += 1
         (broker.stop if count % 3 else broker.kill)()
         broker.start()

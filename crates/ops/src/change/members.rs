@@ -110,7 +110,7 @@ impl MembersChange {
             if matches!(waited, Err(Error::Stopped)) { Ok(()) } else { waited }
         });
         self.cluster.finish_within(FINISH_TIMEOUT);
-        let result = result.and_then(|()| pause.pin_new(&mut self.cluster, &before));
+        let result = result.and(pause.pin_new(&mut self.cluster, &before));
         drop(pause);
         running.warn_of_arrivals(&self.session, Some(&mut self.cluster));
         result

@@ -84,10 +84,12 @@ impl Pause {
     /// Gives the group the start of each partition that was created since `before`. Without the pause, it would be reading there.
     pub(in crate::change) fn pin_new(&self, cluster: &mut Cluster, before: &Metadata) -> Result<(), Error> {
         let group = gather::group(cluster, &self.group)?;
+        let now = cluster.metadata(Some(&Vec::from_iter(group.topics())))?;
         let is_new = |one: &TopicPartition| {
-            !before
-                .topic(&one.topic)
-                .is_some_and(|topic| topic.partitions.iter().any(|old| old.index == one.partition))
+            !before.topic(&one.topic).is_some_and(|topic| {
+                now.topic(&one.topic).is_none_or(|now| now.id == topic.id)
+                    && topic.partitions.iter().any(|old| old.index == one.partition)
+            })
         };
         let new =
             group.partitions.iter().filter(|one| one.position == Position::Never && is_new(&one.partition));
@@ -104,17 +106,19 @@ impl Pause {
         let starts: BTreeMap<_, _> = starts
             .map(|(one, offset)| (one, Committed { offset, leader_epoch: None, metadata: String::new() }))
             .collect();
+        if starts.is_empty() {
+            return Ok(());
+        }
         self.committer()
             .commit(cluster, &self.group, &starts)?
             .into_values()
             .try_for_each(|result| result)?;
-        if !starts.is_empty() {
-            self.session.note(&format!(
-                "{}: committed the start of {}",
-                shown_name(&self.group),
-                counted(starts.len(), noun)
-            ));
-        }
+
+        self.session.note(&format!(
+            "{}: committed the start of {}",
+            shown_name(&self.group),
+            counted(starts.len(), noun)
+        ));
         Ok(())
     }
 

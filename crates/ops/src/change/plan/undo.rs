@@ -48,6 +48,9 @@ fn of_reader(pipeline: &Pipeline, id: Option<EventId>, options: &Options) -> Res
     check_one(address)?;
     let (event, unfinished) = readers::to_undo(session, address, id.map(|id| id.to_string()).as_deref())?;
     note_repeated(session, &address.to_string(), event.operation.as_ref());
+    if let Some(skip) = event.operation.as_ref().filter(|operation| operation.kind == Kind::Skip) {
+        session.note(&format!("WARNING: no undo brings back a message that the skip has deleted; {}.records beside the snapshots has a copy", skip.id));
+    }
     let wanted = vec![(address.clone(), milepost_positions::Target::Saved(event.before.clone()))];
     let change = ReaderChange::plan(pipeline, options, wanted, Choice::Named)?;
     let is_named = id.is_some() && !event.is_superseded;
