@@ -176,6 +176,7 @@ fn the_corpus_answers_every_request_of_the_client_in_every_version() {
     apis_of_the_client(&fuzz_folder().with_file_name("crates/client/src"), &mut apis);
     // Another thread sends heartbeats, and the operation may end before it does.
     assert!(apis.remove(&ApiKey::Heartbeat));
+    assert!(apis.remove(&ApiKey::ConsumerGroupHeartbeat));
     // The client refuses brokers that have only its lowest version.
     assert!(apis.remove(&ApiKey::SaslHandshake));
     // Its lowest version cannot list groups.

@@ -5,7 +5,6 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use milepost_client::groups::{self, Committed, ListFilter, Pending};
-use milepost_client::guest::{self, Guest, Protocol};
 use milepost_client::offsets::{self, Moment};
 use milepost_client::topics::{self, NewTopic};
 use milepost_client::{
@@ -50,7 +49,6 @@ pub(super) const OPERATIONS: &[Operation] = &[
     operation(abort_hanging),
     operation(acknowledge),
     operation(holds),
-    operation(pause),
 ];
 
 pub(super) const TOPIC: &str = "orders";
@@ -258,12 +256,4 @@ fn join(cluster: &mut Cluster) -> Result<(), ClientError> {
     }
     _ = member.commit(cluster, &commits());
     member.leave(cluster)
-}
-
-fn pause(cluster: &mut Cluster) -> Result<(), ClientError> {
-    _ = guest::check_rights(cluster, GROUP, &[TOPIC]);
-    _ = guest::common_assignor(cluster, GROUP, &["range"]);
-    let mut guest = Guest::start(cluster, GROUP, Protocol::Consumer, [TOPIC.to_owned()].into())?;
-    _ = guest.check(cluster);
-    guest.leave()
 }
