@@ -2,9 +2,10 @@
 
 use std::time::{Duration, SystemTime};
 
-use milepost_consumer::{Error, Options, Start};
+use milepost_consumer::{Consumer, Error, Options, Start};
 use rdkafka::Message;
 use rdkafka::admin::{AdminClient, AdminOptions, NewPartitions};
+use rdkafka::error::KafkaError;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 use rdkafka::util::millis_to_epoch;
 
@@ -78,4 +79,16 @@ async fn a_partition_that_is_added_under_a_new_group_starts_at_its_beginning() {
     slow.finish();
     eventually(|| consumer.status().counts.delivered == 2);
     assert_eq!(consumer.recv().unwrap().unwrap().partition(), 1);
+}
+
+#[test]
+fn a_pattern_starts_at_the_end_and_a_wrong_subscription_fails_at_once() {
+    let kafka = Kafka::with_records(5);
+    let start = |topics| Consumer::start(&kafka.config, topics, Options::new(Start::Latest));
+    for topics in [&["^orders("][..], &["orders", "orders"]] {
+        assert!(matches!(start(topics), Err(Error::Kafka(KafkaError::Subscription(_)))), "{topics:?}");
+    }
+    let _consumer = start(&["^ord.*"]).unwrap();
+    eventually(|| kafka.committed().is_some());
+    assert_eq!(kafka.committed(), Some(5));
 }

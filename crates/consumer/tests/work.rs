@@ -154,3 +154,17 @@ fn options_that_cannot_work_are_refused() {
         assert!(error.to_string().contains(words), "{error}");
     }
 }
+
+#[test]
+fn a_pattern_that_matches_the_dead_letters_does_not_write_them_without_end() {
+    let mut kafka = Kafka::with_records(1);
+    kafka.config.set("topic.metadata.refresh.interval.ms", "500");
+    let consumer = Consumer::start(&kafka.config, &["^orders.*"], options()).unwrap();
+    let consumer = consumer.dead_letters("orders.dead").unwrap();
+    let result = consumer.process(1, |record| {
+        assert_eq!(record.offset(), 0);
+        Err("no money".into())
+    });
+    assert!(result.unwrap_err().to_string().ends_with("a pattern that does not match orders.dead"));
+    assert_eq!((kafka.committed(), consumer.status().dead_letters), (Some(1), 1));
+}

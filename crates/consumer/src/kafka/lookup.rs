@@ -46,9 +46,10 @@ pub(super) fn starts<C: ClientContext>(client: &Client<C>, settings: &Settings) 
 fn partitions<C: ClientContext>(client: &Client<C>, topics: &[String]) -> KafkaResult<BTreeSet<Partition>> {
     let mut partitions = BTreeSet::new();
     for name in topics {
-        // Only the client knows which topics a pattern matches.
-        let name = Some(name.as_str()).filter(|name| !name.starts_with('^'));
-        for topic in client.fetch_metadata(name, CALL_TIMEOUT)?.topics() {
+        let pattern = name.strip_prefix('^');
+        let metadata = client.fetch_metadata(pattern.is_none().then_some(name), CALL_TIMEOUT)?;
+        let prefix = pattern.map_or("", literal_prefix);
+        for topic in metadata.topics().iter().filter(|topic| topic.name().starts_with(prefix)) {
             if let Some(code) =
                 topic.error().map(Code::from).filter(|it| *it != Code::UnknownTopicOrPartition)
             {
@@ -58,6 +59,14 @@ fn partitions<C: ClientContext>(client: &Client<C>, topics: &[String]) -> KafkaR
         }
     }
     Ok(partitions)
+}
+
+/// What all matches of a pattern begin with. The client does not reveal the matches, and a foreign topic without a leader
+/// should not hold the start up.
+fn literal_prefix(pattern: &str) -> &str {
+    let rest = pattern.trim_start_matches(|it: char| it.is_ascii_alphanumeric() || "_-".contains(it));
+    let optional = usize::from(rest.starts_with(['?', '*', '{']));
+    if rest.contains('|') { "" } else { &pattern[..(pattern.len() - rest.len()).saturating_sub(optional)] }
 }
 
 fn committed<'a, C: ClientContext>(
@@ -161,5 +170,15 @@ fn check_start(
             Ok(())
         }
         _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_prefix_of_a_pattern_excludes_no_match() {
+        let patterns =
+            ["orders-.*", "orders", "orders?", "orders{0,1}", "orders|^refunds", "(?i)orders", "*"];
+        assert_eq!(patterns.map(super::literal_prefix), ["orders-", "orders", "order", "order", "", "", ""]);
     }
 }

@@ -1,9 +1,13 @@
 //! Checks the caller's settings, and derives those of the client and the time limits.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use rdkafka::ClientConfig;
+use rdkafka::config::RDKafkaLogLevel;
+use rdkafka::consumer::{BaseConsumer, Consumer as _};
+use rdkafka::error::KafkaResult;
 
 use super::error::Error;
 use super::options::{MAX_DELAY, OnFailure, Options, Start};
@@ -62,6 +66,7 @@ impl Settings {
         home: Home,
     ) -> Result<Self, Error> {
         check(given, topics, &options).map_err(Error::Config)?;
+        check_subscription(given, topics)?;
         let mut config = given.clone();
         // The client only applies this to a position outside the log: `locate` gives every partition an offset.
         let reset = if options.start == Start::Fail { "error" } else { "earliest" };
@@ -90,6 +95,21 @@ impl Settings {
         config.remove("statistics.interval.ms").remove("group.instance.id");
         config
     }
+}
+
+/// The member subscribes only when it knows its starts. So a client without brokers tries now what the member's may refuse.
+fn check_subscription(given: &ClientConfig, topics: &[&str]) -> KafkaResult<()> {
+    const ASSIGNORS: &str = "partition.assignment.strategy";
+    let assignors = given.get(ASSIGNORS).unwrap_or("range");
+    let names: BTreeSet<_> = topics.iter().filter(|topic| !topic.starts_with('^')).collect();
+    if names.len() == topics.len() && !assignors.is_empty() {
+        return Ok(());
+    }
+    let mut config = ClientConfig::new();
+    config.set("group.id", "check").set(ASSIGNORS, assignors);
+    // It would warn that it has no brokers.
+    config.set("log_level", "0").set_log_level(RDKafkaLogLevel::Emerg);
+    config.create::<BaseConsumer>()?.subscribe(topics)
 }
 
 fn check(config: &ClientConfig, topics: &[&str], options: &Options) -> Result<(), String> {

@@ -61,6 +61,8 @@ pub(crate) struct Dispatch {
     /// Whether a worker waits for a batch to fill.
     pub(super) is_gathering: bool,
     pub(super) max_metadata_bytes: usize,
+    /// Since the last look for stuck partitions.
+    has_finished_work: bool,
     group: Arc<str>,
     home: Home,
     lanes: BTreeMap<Partition, Lane>,
@@ -81,6 +83,7 @@ impl Dispatch {
             letters: Vec::new(),
             is_gathering: false,
             max_metadata_bytes: MAX_METADATA_BYTES,
+            has_finished_work: false,
             group,
             home,
             lanes: BTreeMap::new(),

@@ -1,5 +1,7 @@
 //! How far each partition is: what to commit, whether it can be handed over, and whether it is stuck.
 
+use std::collections::HashSet;
+use std::mem;
 use std::time::{Duration, Instant};
 
 use super::Dispatch;
@@ -113,18 +115,23 @@ impl Dispatch {
 
     /// Warns once of each position that stands still although its partition has work.
     pub(crate) fn find_stuck(&mut self, now: Instant) {
+        // A record that waits for its turn in a moving queue is a backlog. A restart by a health check would not help it.
+        let is_moving = mem::take(&mut self.has_finished_work);
+        let queued = self.ready.iter().filter(|job| is_moving && job.is_first_attempt());
+        let queued: HashSet<_> = queued.map(|job| (&job.lease.partition, job.offset())).collect();
         for (partition, lane) in &mut self.lanes {
             let (position, oldest) =
                 self.tracker.status(partition).map_or((None, None), |it| (it.position, it.oldest));
             let stored = if self.home == Home::Group { position } else { lane.read_back };
             let standstill = &mut lane.standstill;
-            let has_work = position.is_none() || oldest.is_some() || standstill.has_failed;
+            let is_held = oldest.as_ref().is_some_and(|it| !queued.contains(&(partition, Some(it.offset))));
+            let has_work = position.is_none() || is_held || standstill.has_failed;
             if stored != standstill.position || !has_work || self.totals.is_paused {
                 *standstill = Standstill::new(stored, now);
                 continue;
             }
             let age = now.saturating_duration_since(standstill.since);
-            if age < self.options.stuck_after || std::mem::replace(&mut standstill.is_stuck, true) {
+            if age < self.options.stuck_after || mem::replace(&mut standstill.is_stuck, true) {
                 continue;
             }
             let why = match oldest {

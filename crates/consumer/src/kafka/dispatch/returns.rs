@@ -50,6 +50,7 @@ impl Dispatch {
     }
 
     pub(crate) fn record_finished(&mut self, lease: &Lease, record: Delivered) {
+        self.has_finished_work = true;
         if let Some(lane) = self.take_back(lease, 1) {
             lane.held_bytes -= size_bytes(&*record.message);
             record.token.finish();
@@ -88,6 +89,12 @@ impl Dispatch {
         match self.dead_letter_topic.clone() {
             None if is_last => return self.record_fatal(lease, &record, cause),
             Some(topic) if is_last && !record.has_company => {
+                // Each letter would be read, fail and be written again, without end.
+                if *topic == *lease.partition.topic() {
+                    let advice =
+                        "the consumer reads its own dead letters; choose a pattern that does not match";
+                    return self.record_fatal(lease, &record, format!("{cause}; {advice} {topic}").into());
+                }
                 self.totals.warn(format!("{failed}; it goes to {topic}"), now);
                 self.letters.push(Letter { lease, record, topic, cause: cause.to_string() });
             }
@@ -131,6 +138,7 @@ impl Dispatch {
 
     /// `row` is what the transaction has written.
     pub(crate) fn chunk_finished(&mut self, lease: &Lease, records: Vec<Delivered>, row: Row) {
+        self.has_finished_work |= !records.is_empty();
         let Some(lane) = self.take_back(lease, records.len()) else { return };
         for record in records {
             lane.held_bytes -= size_bytes(&*record.message);

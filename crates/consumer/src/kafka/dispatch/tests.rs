@@ -239,3 +239,24 @@ fn a_batch_waits_until_it_is_full_or_old() {
     let sizes = [0, 0, 1].map(|waits| play.dispatch.take_batch(play.now + waits * DELAY).map(|it| it.len()));
     assert_eq!(sizes, [Some(3), None, Some(2)]);
 }
+
+#[test]
+fn a_partition_that_waits_for_a_worker_is_stuck_only_if_the_workers_finish_nothing() {
+    let options = Options::new(Start::Earliest).stuck_after(3 * DELAY);
+    let mut play = Play::new(options, (0..9).map(|it| (it, 0)).collect());
+    play.read(9);
+    let last = Partition::new("orders", 1);
+    play.dispatch.assign(&last, play.now);
+    let (lease, _) = play.dispatch.to_locate().remove(0);
+    play.dispatch.located(Located { lease, offset: 0, metadata: None, done: Done::default() }, play.now);
+    let message = OwnedMessage::new(None, None, "orders".to_owned(), Timestamp::NotAvailable, 1, 0, None);
+    play.dispatch.deliver(&last, message, play.now);
+    for second in 1..=12 {
+        if second <= 9 {
+            play.apply(&Step::Take);
+            play.finish(0);
+        }
+        play.dispatch.find_stuck(play.now + second * DELAY);
+        assert_eq!(play.dispatch.status().stuck_partitions.contains(&last), second == 12, "{second}");
+    }
+}
