@@ -2,14 +2,14 @@
 
 use std::time::{Duration, SystemTime};
 
-use milepost_consumer::{Consumer, Error, Options, Start};
+use milepost_consumer::{Consumer, Error, Options, Record, Start};
 use rdkafka::Message;
-use rdkafka::admin::{AdminClient, AdminOptions, NewPartitions};
+use rdkafka::admin::{AdminClient, AdminOptions, NewPartitions, NewTopic, TopicReplication};
 use rdkafka::error::KafkaError;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 use rdkafka::util::millis_to_epoch;
 
-use crate::support::{Kafka, OFTEN, TIMEOUT, eventually};
+use crate::support::{Kafka, OFTEN, TIMEOUT, eventually, receive};
 
 const HOUR: Duration = Duration::from_secs(3600);
 
@@ -91,4 +91,35 @@ fn a_pattern_starts_at_the_end_and_a_wrong_subscription_fails_at_once() {
     let _consumer = start(&["^ord.*"]).unwrap();
     eventually(|| kafka.committed().is_some());
     assert_eq!(kafka.committed(), Some(5));
+}
+
+#[tokio::test]
+async fn the_progress_in_a_deleted_topic_is_not_committed_for_a_new_one() {
+    for is_stopping in [false, true] {
+        let mut kafka = Kafka::with_records(2);
+        kafka.config.set("topic.metadata.refresh.interval.ms", "3000");
+        let consumer =
+            kafka.consumer(Options::new(Start::Latest).commit_interval(OFTEN).drain_timeout(TIMEOUT));
+        eventually(|| consumer.status().partitions.iter().any(|it| it.committed.is_some()));
+        kafka.produce(3, None);
+        let records = receive(&consumer, 3);
+        let (admin, options): (AdminClient<_>, _) = (kafka.config.create().unwrap(), AdminOptions::new());
+        admin.delete_topics(&["orders"], &options).await.unwrap().remove(0).unwrap();
+        let topic = NewTopic::new("orders", 1, TopicReplication::Fixed(1));
+        admin.create_topics([&topic], &options).await.unwrap().remove(0).unwrap();
+        eventually(|| kafka.committed().is_none());
+        if is_stopping {
+            consumer.stop();
+        }
+        records.into_iter().for_each(Record::finish);
+        if is_stopping {
+            assert!(consumer.recv().unwrap().is_none());
+            assert_eq!(kafka.committed(), None);
+        } else {
+            eventually(|| kafka.committed().is_some());
+            assert_eq!(kafka.committed(), Some(0));
+            kafka.produce(1, None);
+            assert_eq!(consumer.recv().unwrap().unwrap().offset(), 0);
+        }
+    }
 }

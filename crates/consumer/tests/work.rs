@@ -1,6 +1,7 @@
 //! Limits, batches, async handlers, dead letters, pauses and warnings.
 
 use std::net::TcpListener;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -167,4 +168,20 @@ fn a_pattern_that_matches_the_dead_letters_does_not_write_them_without_end() {
     });
     assert!(result.unwrap_err().to_string().ends_with("a pattern that does not match orders.dead"));
     assert_eq!((kafka.committed(), consumer.status().dead_letters), (Some(1), 1));
+}
+
+#[test]
+fn a_panic_arrives_after_the_last_commit() {
+    let work = |record: &Record| if record.offset() == 2 { panic!("no money") } else { Ok(()) };
+    let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+    for is_async in [false, true] {
+        let kafka = Kafka::with_records(3);
+        let consumer = kafka.consumer(options().commit_interval(NEVER));
+        let panic = catch_unwind(AssertUnwindSafe(|| match is_async {
+            false => consumer.process(1, work),
+            true => runtime.block_on(consumer.process_async(1, async |record| work(&record))),
+        }));
+        assert!(!has_nothing(&consumer), "the stop is not over");
+        assert_eq!((panic.unwrap_err().downcast_ref(), kafka.committed()), (Some(&"no money"), Some(2)));
+    }
 }

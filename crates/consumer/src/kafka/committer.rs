@@ -1,5 +1,8 @@
 //! Sends commits, one at a time, so that an older one cannot follow a newer one. Each is a blocking call, because rdkafka does
 //! not report the result of an asynchronous commit.
+//!
+//! Before each commit it checks that the group still has offsets. Kafka deletes them with their topic, and that is the only
+//! sign of a topic that was created again: rdkafka reveals no topic id.
 
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
@@ -11,9 +14,10 @@ use rdkafka::{ClientContext, Offset};
 
 use super::call::Call;
 use super::context::Client;
-use super::dispatch::Entry;
+use super::dispatch::{Entry, Lease};
 use super::error::{Error, is_fatal};
 use super::lists::entries;
+use super::lookup;
 use super::settings::{Home, Settings};
 use super::shared::Shared;
 
@@ -37,6 +41,7 @@ pub(super) struct Committer<C: ClientContext> {
     shared: Arc<Shared>,
     interval: Duration,
     home: Home,
+    check: Option<Call<KafkaResult<Vec<Lease>>>>,
     in_flight: Option<Call<Answer>>,
     due: Instant,
     failures_in_a_row: u32,
@@ -56,6 +61,7 @@ impl<C: ClientContext + 'static> Committer<C> {
             shared,
             interval: settings.options.commit_interval,
             home: settings.home,
+            check: None,
             in_flight: None,
             due: Instant::now(),
             failures_in_a_row: 0,
@@ -83,22 +89,57 @@ impl<C: ClientContext + 'static> Committer<C> {
 
     /// Makes the next commit due, for a hand-over.
     pub(super) fn hurry(&mut self) {
-        if self.in_flight.is_none() {
+        if self.is_idle() {
             self.due = self.failure.as_ref().map_or_else(Instant::now, |(_, at)| *at + HURRIED_BACKOFF);
         }
     }
 
-    /// Begins the next commit if it is due.
+    fn is_idle(&self) -> bool {
+        self.check.is_none() && self.in_flight.is_none()
+    }
+
+    /// Begins the next commit, or the check before it, if it is due.
     pub(super) fn send(&mut self) -> Result<(), Error> {
-        let begun = Instant::now();
-        if self.in_flight.is_some() || begun < self.due || self.is_broken || self.is_fenced() {
+        let now = Instant::now();
+        if !self.is_idle() || now < self.due || self.is_broken || self.is_fenced() {
             return Ok(());
         }
-        self.due = begun + self.interval;
+        self.due = now + self.interval;
+        let positions = entries(&self.client.position()?);
+        let (is_committed, leases) = self.shared.with(|dispatch| {
+            dispatch.catch_up(&positions, now);
+            (dispatch.uncommitted().is_empty(), dispatch.with_offset())
+        });
+        if is_committed {
+            return Ok(());
+        }
+        if leases.is_empty() || self.home != Home::Group {
+            return self.commit();
+        }
+        let client = Arc::clone(&self.client);
+        self.check = Some(Call::start("consumer-lookup", move || lookup::without_offset(&client, leases))?);
+        Ok(())
+    }
+
+    fn collect_check(&mut self) -> Result<(), Error> {
+        match Call::take(&mut self.check)? {
+            None => return Ok(()),
+            Some(Ok(leases)) => self.shared.with(|dispatch| {
+                leases.iter().for_each(|lease| dispatch.offset_deleted(lease, Instant::now()));
+            }),
+            Some(Err(error)) => {
+                self.shared
+                    .warn(format!("the consumer commits without a check of the group's offsets: {error}"));
+            }
+        }
+        if self.is_fenced() { Ok(()) } else { self.commit() }
+    }
+
+    fn commit(&mut self) -> Result<(), Error> {
+        let begun = Instant::now();
         let mut list = self.client.position()?;
         let positions = entries(&list);
         let entries = self.shared.with(|dispatch| {
-            dispatch.catch_up(&positions, begun);
             let entries = dispatch.uncommitted();
             dispatch.totals.counts.commits_begun += u64::from(!entries.is_empty());
             entries
@@ -135,6 +176,7 @@ impl<C: ClientContext + 'static> Committer<C> {
 
     /// Takes the answer to the commit in flight, if it has come.
     pub(super) fn collect(&mut self) -> Result<(), Error> {
+        self.collect_check()?;
         let Some(Answer { entries, result, begun }) = Call::take(&mut self.in_flight)? else { return Ok(()) };
         self.shared.with(|dispatch| dispatch.totals.commit_latency = Some(begun.elapsed()));
         let Err(error) = result else {

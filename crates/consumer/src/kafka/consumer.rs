@@ -1,7 +1,8 @@
 //! The consumer whose positions are the offsets of its group.
 
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
-use std::task::Poll;
+use std::task::{Context, Poll};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -118,7 +119,7 @@ impl Consumer {
     /// The error that stopped the consumer.
     ///
     /// # Panics
-    /// If `work` panics. The consumer stops then.
+    /// After the consumer has stopped, if `work` panicked.
     pub async fn process_async<F: Future<Output = Result<(), Cause>>>(
         &self,
         concurrency: usize,
@@ -130,7 +131,7 @@ impl Consumer {
         let (shared, mut in_work) = (&self.running.shared, FuturesUnordered::new());
         // It is dropped before the work, so that cancelled records do not count as failed.
         let _stop = StopOnDrop(self);
-        std::future::poll_fn(|context| {
+        let mut advance = |context: &mut Context<'_>| {
             while let Poll::Ready(next) = shared
                 .poll(context, |dispatch| (in_work.len() < concurrency).then(|| dispatch.take_record())?)
             {
@@ -146,8 +147,18 @@ impl Consumer {
                 context.waker().wake_by_ref();
             }
             Poll::Pending
+        };
+        let mut panic = None;
+        let result = std::future::poll_fn(|context| {
+            catch_unwind(AssertUnwindSafe(|| advance(context))).unwrap_or_else(|payload| {
+                panic.get_or_insert(payload);
+                self.stop();
+                context.waker().wake_by_ref();
+                Poll::Pending
+            })
         })
-        .await
+        .await;
+        panic.map_or(result, |payload| resume_unwind(payload))
     }
 
     fn on_threads(&self, threads: usize, worker: impl Fn() + Copy + Send) -> Result<(), Error> {
@@ -155,14 +166,19 @@ impl Consumer {
             return Err(Error::Config("the number of threads is 0; choose at least 1".to_owned()));
         }
         thread::scope(|scope| {
-            for _ in 0..threads {
-                if let Err(error) = thread::Builder::new().spawn_scoped(scope, worker) {
-                    let error = Error::Thread(error.to_string());
-                    return self.running.shared.report(|dispatch| dispatch.stop(Err(error)));
-                }
+            let mut workers = Vec::new();
+            let spawned = (0..threads).try_for_each(|_| {
+                thread::Builder::new().spawn_scoped(scope, worker).map(|it| workers.push(it))
+            });
+            if let Err(error) = spawned {
+                self.running.shared.report(|dispatch| dispatch.stop(Err(Error::Thread(error.to_string()))));
             }
-        });
-        self.recv().map(drop)
+            let panic = workers.into_iter().map(|it| it.join().err()).fold(None, Option::or);
+            // A panic may end the process, so the last commit comes first.
+            self.stop();
+            let result = self.recv().map(drop);
+            panic.map_or(result, |payload| resume_unwind(payload))
+        })
     }
 
     /// Waits for the next record. `None` once the consumer has stopped, committed and left its group.

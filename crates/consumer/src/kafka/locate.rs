@@ -52,14 +52,14 @@ impl<C: ClientContext + 'static> Locator<C> {
 
     /// Begins a lookup if one is needed.
     pub(super) fn ask(&mut self) -> Result<(), Error> {
-        let waiting = self.shared.with(|dispatch| dispatch.to_locate());
+        let (waiting, is_outdated) = self.shared.with(|it| (it.to_locate(), it.has_deleted_offsets));
         if self.in_flight.is_some()
             || Instant::now() < self.due
             || (waiting.is_empty() && self.starts.is_some())
         {
             return Ok(());
         }
-        if self.first_located.is_some_and(|at| at.elapsed() > STARTS_LIFETIME) {
+        if is_outdated || self.first_located.is_some_and(|at| at.elapsed() > STARTS_LIFETIME) {
             self.starts = Some(Arc::default());
         }
         let (client, settings, starts) =

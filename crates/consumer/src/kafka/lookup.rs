@@ -77,6 +77,16 @@ fn committed<'a, C: ClientContext>(
     if list.count() == 0 { Ok(list) } else { whole(client.committed_offsets(list, CALL_TIMEOUT)?) }
 }
 
+/// Those of the assignments for which the group has no offset.
+pub(super) fn without_offset<C: ClientContext>(
+    client: &Client<C>,
+    mut leases: Vec<Lease>,
+) -> KafkaResult<Vec<Lease>> {
+    let stored = BTreeMap::from_iter(entries(&committed(client, leases.iter().map(|it| &it.partition))?));
+    leases.retain(|lease| stored.get(&lease.partition) == Some(&None));
+    Ok(leases)
+}
+
 fn offsets_at<'a, C: ClientContext>(
     client: &Client<C>,
     partitions: impl Iterator<Item = &'a Partition>,

@@ -143,8 +143,8 @@ impl Options {
         Self { max_bytes: Some(bytes), ..self }
     }
 
-    /// A batch is handed out when it has this many records, or when its first record has waited this long. The default is
-    /// half a window, without waiting.
+    /// A batch is handed out when it has this many records, when its first record has waited this long, or when the window
+    /// or [`Self::max_bytes`] lets no more in. The default is half a window, without waiting.
     pub fn batch(self, records: usize, wait: Duration) -> Self {
         Self { batch_records: Some(records), batch_wait: wait, ..self }
     }

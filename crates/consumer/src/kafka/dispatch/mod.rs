@@ -61,6 +61,8 @@ pub(crate) struct Dispatch {
     /// Whether a worker waits for a batch to fill.
     pub(super) is_gathering: bool,
     pub(super) max_metadata_bytes: usize,
+    /// Whether a topic may have been created again since the consumer looked its starts up.
+    pub(super) has_deleted_offsets: bool,
     /// Since the last look for stuck partitions.
     has_finished_work: bool,
     group: Arc<str>,
@@ -83,6 +85,7 @@ impl Dispatch {
             letters: Vec::new(),
             is_gathering: false,
             max_metadata_bytes: MAX_METADATA_BYTES,
+            has_deleted_offsets: false,
             has_finished_work: false,
             group,
             home,

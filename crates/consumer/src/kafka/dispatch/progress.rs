@@ -77,6 +77,25 @@ impl Dispatch {
         self.lanes.values().filter_map(|lane| self.entry(lane)).filter(|entry| !entry.is_committed).collect()
     }
 
+    /// The assignments for which the group is known to have had an offset.
+    pub(crate) fn with_offset(&self) -> Vec<Lease> {
+        self.lanes.values().filter(|lane| lane.committed.is_some()).map(|lane| lane.lease.clone()).collect()
+    }
+
+    /// The progress may be that of a deleted topic, and would skip records of a new one with its name.
+    pub(crate) fn offset_deleted(&mut self, lease: &Lease, now: Instant) {
+        if self.lane(lease).is_none() {
+            return;
+        }
+        let partition = &lease.partition;
+        let text = format!(
+            "the group has lost its offset of {partition}, as when the topic is deleted; the consumer forgets its progress there"
+        );
+        self.totals.alarm(text, now);
+        self.has_deleted_offsets = true;
+        if lease.is_ending() { self.revoke(partition) } else { self.assign(partition, now) }
+    }
+
     pub(crate) fn confirm(&mut self, entries: Vec<Entry>) {
         self.totals.counts.commits_confirmed += 1;
         for entry in entries {

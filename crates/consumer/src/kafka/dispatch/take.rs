@@ -6,6 +6,7 @@ use rdkafka::Message;
 
 use super::Dispatch;
 use super::lane::{Delivered, Job, Lease, Row};
+use crate::Partition;
 
 /// The work of one transaction of the caller.
 #[derive(Debug)]
@@ -79,6 +80,21 @@ impl Dispatch {
         !job.is_first_attempt() || now.saturating_duration_since(job.due) >= self.options.batch_wait
     }
 
+    /// The partitions whose batch would wait in vain: they have no room, and no work is out that would make some.
+    fn blocked(&self) -> Vec<Partition> {
+        if self.options.batch_wait.is_zero() {
+            return Vec::new();
+        }
+        let (rooms, common_bytes) = self.rooms();
+        let full =
+            rooms.into_iter().filter(|it| it.records == 0 || (it.reserved_bytes, common_bytes) == (0, 0));
+        full.map(|room| room.partition).filter(|it| self.lanes[it].in_work == 0).collect()
+    }
+
+    fn is_any_blocked(&self) -> bool {
+        self.blocked().iter().any(|it| self.ready.iter().any(|job| job.lease.partition == *it))
+    }
+
     /// The records stay in the queue until their batch is complete, so a stop or a revocation never waits for half a batch.
     pub(crate) fn take_batch(&mut self, now: Instant) -> Option<Vec<(Lease, Delivered)>> {
         let limit = self.options.batch_records().min(self.free());
@@ -95,7 +111,7 @@ impl Dispatch {
                 break;
             }
         }
-        if count < self.options.batch_records() && !self.has_waited(first, now) {
+        if count < self.options.batch_records() && !self.has_waited(first, now) && !self.is_any_blocked() {
             self.is_gathering = true;
             return None;
         }
@@ -114,9 +130,14 @@ impl Dispatch {
 
     pub(crate) fn take_chunk(&mut self, now: Instant) -> Option<Chunk> {
         let (full, limit) = (self.options.batch_records(), self.options.batch_records().min(self.free()));
+        let blocked = self.blocked();
         let index = self.ready.iter().position(|job| match limit {
             0 => job.lease.is_ending() && !self.totals.is_paused,
-            _ => self.has_waited(job, now) || self.run_length(job, limit) == full,
+            _ => {
+                self.has_waited(job, now)
+                    || self.run_length(job, limit) == full
+                    || blocked.contains(&job.lease.partition)
+            }
         });
         self.is_gathering |= index.is_none() && !self.ready.is_empty();
         let job = self.ready.remove(index?)?;

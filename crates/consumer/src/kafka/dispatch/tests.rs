@@ -260,3 +260,21 @@ fn a_partition_that_waits_for_a_worker_is_stuck_only_if_the_workers_finish_nothi
         assert_eq!(play.dispatch.status().stuck_partitions.contains(&last), second == 12, "{second}");
     }
 }
+
+#[test]
+fn a_batch_that_cannot_fill_does_not_wait() {
+    let options = Options::new(Start::Earliest).order(Order::Partition).batch(9, Duration::MAX);
+    let takes: [fn(&mut Play) -> Option<usize>; 2] = [
+        |play| play.dispatch.take_batch(play.now).map(|it| it.len()),
+        |play| play.dispatch.take_chunk(play.now).map(|it| it.records.len()),
+    ];
+    for options in [options.window(3), options.max_bytes(700)] {
+        for take in takes {
+            let mut play = Play::new(options, (0..5).map(|it| (it, 0)).collect());
+            play.read(2);
+            assert_eq!(take(&mut play), None);
+            play.read(1);
+            assert_eq!(take(&mut play), Some(3));
+        }
+    }
+}
