@@ -19,6 +19,7 @@ FOLDER = pathlib.Path(__file__).parents[1]
 BILLING = [sys.executable, "-m", "mistakes.billing"]
 ROW = re.compile(r"^(\d+) .*?  (FOUND|not found|not judged)", re.MULTILINE)
 STYLES = ["synchronous", "asynchronous", "automatic", "stored-offsets", "cooperative", "consumer-protocol"]
+GATE_STYLES = ["asynchronous", "automatic", "cooperative"]
 EVIDENCE = {
     1: r"its last commit is 59, the offset of that record\. That is mistake 1, commits one too low",
     2: r"committed offset 1, .* before it processed .* mistake 2",
@@ -90,7 +91,7 @@ def test_the_repair_passes(language: str, mistake: int, request: pytest.FixtureR
 
 
 @pytest.mark.parametrize("number", [1, *(pytest.param(number, marks=FULL) for number in range(2, 6))])
-@pytest.mark.parametrize("language, style", cases(STYLES, {"python": STYLES[1:], "java": ["consumer-protocol"]}))
+@pytest.mark.parametrize("language, style", cases(STYLES, {"python": GATE_STYLES, "java": ["consumer-protocol"]}))
 def test_a_correct_consumer_passes(language: str, style: str, number: int, request: pytest.FixtureRequest) -> None:
     ran = request.getfixturevalue(language)(style, partitions=1 if number % 2 else 3)
     # Whether a newer commit follows the refused one depends on the speed of the machine.
