@@ -1,6 +1,7 @@
 //! Limits, batches, async handlers, dead letters, pauses and warnings.
 
 use std::net::TcpListener;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -152,5 +153,35 @@ fn options_that_cannot_work_are_refused() {
         let consumer = Consumer::start(ClientConfig::new().set("group.id", "billing"), &["orders"], options);
         let error = consumer.and_then(|it| it.dead_letters(topic)).err().unwrap();
         assert!(error.to_string().contains(words), "{error}");
+    }
+}
+
+#[test]
+fn a_pattern_that_matches_the_dead_letters_does_not_write_them_without_end() {
+    let mut kafka = Kafka::with_records(1);
+    kafka.config.set("topic.metadata.refresh.interval.ms", "500");
+    let consumer = Consumer::start(&kafka.config, &["^orders.*"], options()).unwrap();
+    let consumer = consumer.dead_letters("orders.dead").unwrap();
+    let result = consumer.process(1, |record| {
+        assert_eq!(record.offset(), 0);
+        Err("no money".into())
+    });
+    assert!(result.unwrap_err().to_string().ends_with("a pattern that does not match orders.dead"));
+    assert_eq!((kafka.committed(), consumer.status().dead_letters), (Some(1), 1));
+}
+
+#[test]
+fn a_panic_arrives_after_the_last_commit() {
+    let work = |record: &Record| if record.offset() == 2 { panic!("no money") } else { Ok(()) };
+    let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+    for is_async in [false, true] {
+        let kafka = Kafka::with_records(3);
+        let consumer = kafka.consumer(options().commit_interval(NEVER));
+        let panic = catch_unwind(AssertUnwindSafe(|| match is_async {
+            false => consumer.process(1, work),
+            true => runtime.block_on(consumer.process_async(1, async |record| work(&record))),
+        }));
+        assert!(!has_nothing(&consumer), "the stop is not over");
+        assert_eq!((panic.unwrap_err().downcast_ref(), kafka.committed()), (Some(&"no money"), Some(2)));
     }
 }
