@@ -95,14 +95,14 @@ fn a_pattern_starts_at_the_end_and_a_wrong_subscription_fails_at_once() {
 
 #[tokio::test]
 async fn the_progress_in_a_deleted_topic_is_not_committed_for_a_new_one() {
-    for is_stopping in [false, true] {
+    for (is_stopping, has_progress) in [(false, true), (true, true), (false, false)] {
         let mut kafka = Kafka::with_records(2);
         kafka.config.set("topic.metadata.refresh.interval.ms", "3000");
         let consumer =
             kafka.consumer(Options::new(Start::Latest).commit_interval(OFTEN).drain_timeout(TIMEOUT));
         eventually(|| consumer.status().partitions.iter().any(|it| it.committed.is_some()));
         kafka.produce(3, None);
-        let records = receive(&consumer, 3);
+        let mut records = receive(&consumer, 3);
         let (admin, options): (AdminClient<_>, _) = (kafka.config.create().unwrap(), AdminOptions::new());
         admin.delete_topics(&["orders"], &options).await.unwrap().remove(0).unwrap();
         let topic = NewTopic::new("orders", 1, TopicReplication::Fixed(1));
@@ -111,7 +111,9 @@ async fn the_progress_in_a_deleted_topic_is_not_committed_for_a_new_one() {
         if is_stopping {
             consumer.stop();
         }
-        records.into_iter().for_each(Record::finish);
+        if has_progress {
+            records.drain(..).for_each(Record::finish);
+        }
         if is_stopping {
             assert!(consumer.recv().unwrap().is_none());
             assert_eq!(kafka.committed(), None);

@@ -28,6 +28,8 @@ const FENCED_PAUSE: Duration = Duration::from_secs(5);
 const MAX_BACKOFF: Duration = Duration::from_secs(10);
 /// The pause after a failed commit for which a hand-over waits.
 const HURRIED_BACKOFF: Duration = Duration::from_millis(200);
+/// A consumer with nothing to commit may wait in vain in a topic that was created again.
+const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 struct Answer {
     entries: Vec<Entry>,
@@ -42,6 +44,7 @@ pub(super) struct Committer<C: ClientContext> {
     interval: Duration,
     home: Home,
     check: Option<Call<KafkaResult<Vec<Lease>>>>,
+    checked: Instant,
     in_flight: Option<Call<Answer>>,
     due: Instant,
     failures_in_a_row: u32,
@@ -62,6 +65,7 @@ impl<C: ClientContext + 'static> Committer<C> {
             interval: settings.options.commit_interval,
             home: settings.home,
             check: None,
+            checked: Instant::now(),
             in_flight: None,
             due: Instant::now(),
             failures_in_a_row: 0,
@@ -110,9 +114,10 @@ impl<C: ClientContext + 'static> Committer<C> {
             dispatch.catch_up(&positions, now);
             (dispatch.uncommitted().is_empty(), dispatch.with_offset())
         });
-        if is_committed {
+        if is_committed && now < self.checked + IDLE_CHECK_INTERVAL {
             return Ok(());
         }
+        self.checked = now;
         if leases.is_empty() || self.home != Home::Group {
             return self.commit();
         }
