@@ -5,8 +5,8 @@ use std::io::{self, Read as _};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{fs, thread};
 
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
@@ -88,9 +88,7 @@ impl Process {
     /// Waits at most [`STOP_TIME`] for the end of the process and its children.
     pub(super) fn wait(&mut self) -> Result<(), Error> {
         let (begun, id) = (Instant::now(), Pid::from_child(&self.child));
-        while begun.elapsed() < STOP_TIME
-            && (self.status()?.is_none() || rustix::process::test_kill_process_group(id).is_ok())
-        {
+        while begun.elapsed() < STOP_TIME && (self.status()?.is_none() || is_running(id)) {
             thread::sleep(PAUSE);
         }
         Ok(())
@@ -108,10 +106,50 @@ impl Process {
     }
 }
 
+/// Whether a process group has a member that is no zombie. In a container without an init, orphans stay zombies for ever.
+fn is_running(group: Pid) -> bool {
+    if rustix::process::test_kill_process_group(group).is_err() {
+        return false;
+    }
+    let id = group.as_raw_nonzero().to_string();
+    let is_zombie = |entry: fs::DirEntry| {
+        let stat = fs::read_to_string(entry.path().join("stat")).ok()?;
+        // The state, the parent and the group follow the name.
+        let mut fields = stat.rsplit_once(')')?.1.split_whitespace();
+        let state = fields.next()?;
+        (fields.nth(1)? == id).then_some(state == "Z")
+    };
+    let zombies: Vec<_> =
+        fs::read_dir("/proc").into_iter().flatten().flatten().filter_map(is_zombie).collect();
+    // Without /proc, each member counts.
+    zombies.is_empty() || zombies.contains(&false)
+}
+
 impl Drop for Process {
     fn drop(&mut self) {
         self.signal(Signal::KILL);
         // It fails only if somebody else has waited for the process.
         let _ = self.child.wait();
+    }
+}
+
+#[cfg(test)]
+#[cfg(target_os = "linux")]
+mod tests {
+    use std::os::unix::process::CommandExt as _;
+
+    use rustix::process::{WaitId, WaitIdOptions, waitid};
+
+    use super::*;
+
+    #[test]
+    fn a_group_of_zombies_has_ended() {
+        let mut child = Command::new("cat").stdin(Stdio::piped()).process_group(0).spawn().unwrap();
+        let id = Pid::from_child(&child);
+        assert!(is_running(id));
+        child.kill().unwrap();
+        waitid(WaitId::Pid(id), WaitIdOptions::EXITED | WaitIdOptions::NOWAIT).unwrap();
+        assert!(!is_running(id));
+        child.wait().unwrap();
     }
 }

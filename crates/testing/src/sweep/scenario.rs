@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::str::FromStr;
+use std::time::Duration;
 
 use serde::Serialize;
 
@@ -102,7 +103,7 @@ impl FromStr for Scenario {
 }
 
 /// What a run has shown of the test.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Facts {
     /// `None` if no consumer has joined a group.
     pub(crate) terms: Option<Terms>,
@@ -113,7 +114,10 @@ pub(crate) struct Facts {
     pub(crate) partitions: usize,
     /// The records of one of them have different keys.
     pub(crate) has_keys: bool,
-    pub(crate) slow_records: usize,
+    /// How long the slow records after the first took, if there were any.
+    pub(crate) later_delay: Option<Duration>,
+    /// The fault came while the consumer held records and was quiet.
+    pub(crate) has_hit_buffer: bool,
 }
 
 const NO_MEMBER: &str = "no consumer joined a group";

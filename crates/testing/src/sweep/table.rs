@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::report::{Judgement, Report, Run, Status};
 use super::scenario::{Facts, Scenario};
 use crate::verdict::words::line_of;
-use crate::{Kind, Mistake};
+use crate::{Finding, Kind, Mistake};
 
 const VERSION: u32 = 1;
 const DEFAULT_COMMIT_INTERVAL_MS: u64 = 5000;
@@ -51,27 +51,35 @@ fn obstacle(mistake: Mistake, run: &Run, facts: Facts) -> Option<String> {
 }
 
 /// The forms of a mistake that the run could not have shown.
-fn limits(mistake: Mistake, run: &Run, facts: Facts) -> Vec<String> {
+fn limits(mistake: Mistake, findings: &[Finding], facts: Facts) -> Vec<String> {
     let interval_ms = facts.terms.map_or(u64::MAX, |terms| terms.poll_interval_ms);
     let (slow_ms, batch) = (interval_ms / 2, facts.pace.batch_max);
+    let automatic = (slow_ms < DEFAULT_COMMIT_INTERVAL_MS).then(|| {
+        format!("automatic commits, if any, show only if auto.commit.interval.ms is below {slow_ms}")
+    });
+    let later = match facts.later_delay {
+        Some(delay) => format!("later slow records took only {} ms", delay.as_millis()),
+        None => "only the first record was slow, for lack of later batches".to_owned(),
+    };
     let limits = match mistake {
-        Mistake::CommitBeforeWork => [
-            (slow_ms < DEFAULT_COMMIT_INTERVAL_MS)
-                .then(|| format!("automatic commits show only if auto.commit.interval.ms is below {slow_ms}")),
-            (facts.slow_records < 2).then(|| "only the first record was slow, for lack of later batches".to_owned()),
-        ],
-        Mistake::HighestFinished => [
+        Mistake::CommitBeforeWork => vec![automatic, Some(later)],
+        Mistake::HighestFinished => vec![
+            automatic,
             (!facts.has_keys).then(|| "workers that are chosen by key show only with several keys in a partition".to_owned()),
             (facts.partitions < 2).then(|| "the test has only one partition".to_owned()),
         ],
-        Mistake::SlowPoll => [
-            run.verdict.findings.iter().find(|one| one.kind == Kind::LeftGroup).map(|one| one.text.clone()),
+        Mistake::SlowPoll => vec![
+            findings.iter().find(|one| one.kind == Kind::LeftGroup).map(|one| one.text.clone()),
             (batch > 1).then(|| {
                 let margin_ms = interval_ms / batch + 1;
                 format!("one commit covered {batch} records: a poll of that size fails from {margin_ms} ms a record")
             }),
         ],
-        _ => [None, None],
+        Mistake::CommitAtRebalance | Mistake::CommitAtShutdown if !facts.has_hit_buffer => {
+            vec![Some("no buffer was seen waiting; if the consumer has one, let it wait a second for more records".to_owned())]
+        }
+        Mistake::CommitAfterFailure => vec![Some("the record failed only once".to_owned())],
+        _ => Vec::new(),
     };
     limits.into_iter().flatten().map(|limit| format!("that {limit}")).collect()
 }
@@ -105,7 +113,7 @@ impl Results {
             None => (Status::NotJudged, self.why_left_out(occasion(mistake))),
             Some((run, facts)) => match obstacle(mistake, run, *facts) {
                 Some(why) => (Status::NotJudged, why),
-                None => (Status::NotFound, limits(mistake, run, *facts).join(", and ")),
+                None => (Status::NotFound, limits(mistake, &run.verdict.findings, *facts).join(", and ")),
             },
         };
         Judgement { mistake, status, detail }
@@ -142,5 +150,32 @@ impl Results {
             lines.extend(run.lines(&runs[..index]).iter().map(|line| format!("  {line}")));
         }
         Report { version: VERSION, passed, text: lines.join("\n"), mistakes, runs }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::verdict::members::{Protocol, Terms};
+
+    #[test]
+    fn a_row_says_what_its_run_lacked() {
+        let terms = Some(Terms { protocol: Protocol::Classic, poll_interval_ms: 2000, timeout_ms: 2000 });
+        let facts = Facts { terms, later_delay: Some(Duration::from_secs(1)), ..Facts::default() };
+        for (mistake, note) in [
+            (Mistake::CommitBeforeWork, "took only 1000 ms"),
+            (Mistake::HighestFinished, "auto.commit.interval.ms is below 1000"),
+            (Mistake::CommitAtRebalance, "no buffer"),
+            (Mistake::CommitAtShutdown, "no buffer"),
+            (Mistake::CommitAfterFailure, "only once"),
+        ] {
+            assert!(limits(mistake, &[], facts).concat().contains(note), "{note}");
+        }
+        assert_eq!(
+            limits(Mistake::CommitAtShutdown, &[], Facts { has_hit_buffer: true, ..facts }).concat(),
+            ""
+        );
     }
 }

@@ -99,7 +99,7 @@ pub(super) struct Account {
     pub(super) suspicion: Option<Suspicion>,
     pub(super) processed: Ranges,
     /// Offsets whose reports a kill may have cut off.
-    excused: Ranges,
+    pub(super) excused: Ranges,
     pub(super) twice: Ranges,
     /// Offsets that were in danger, by the mistake that is to blame if they are never processed.
     pub(super) at_risk: BTreeMap<Mistake, Ranges>,
@@ -211,9 +211,17 @@ impl Account {
         let Some(Stored { commit, reported_end }) = passing.filter(|one| one.commit.way == Way::Plain) else {
             return;
         };
+        let began_at_shutdown =
+            !self.blames.contains_key(&(Kind::CommittedEarly, Some(Mistake::CommitBeforeWork)))
+                && self.at_risk.get(&Mistake::CommitAtShutdown).is_some_and(|risked| risked.contains(offset));
         // A consumer that commits first has not finished the last record of its commit either.
-        let mistake =
-            if reported_end >= commit.offset { Mistake::HighestFinished } else { Mistake::CommitBeforeWork };
+        let mistake = if reported_end >= commit.offset {
+            Mistake::HighestFinished
+        } else if began_at_shutdown {
+            Mistake::CommitAtShutdown
+        } else {
+            Mistake::CommitBeforeWork
+        };
         self.blame((Kind::CommittedEarly, Some(mistake)), only(offset), commit.offset, String::new());
     }
 

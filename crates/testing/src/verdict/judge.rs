@@ -9,7 +9,7 @@ use milepost_model::{PartitionIndex, TopicId, TopicPartition};
 use super::account::{Account, Blamed, NAMED_MAX};
 use super::case::{Case, Found};
 use super::ledger::{Group, Ledger, Reads};
-use super::members::name_of;
+use super::members::{Protocol, name_of};
 use super::{Finding, GroupSummary, Injected, Kind, Mistake, Question, Verdict, words};
 use crate::Error;
 use crate::ranges::Ranges;
@@ -218,8 +218,11 @@ impl<'a> Judge<'a> {
         if let Some(client_id) = shared_id {
             self.add(place, Found::general(Kind::SharedClientId, client_id));
         }
+        // Kafka Streams and Faust, which read topics of their own, are known by their assignors.
+        let is_failure = self.question.forbid.contains(&Kind::NoReports)
+            && group.members.terms.is_none_or(|terms| terms.protocol != Protocol::OwnAssignor);
         for (topic, _) in unreported.into_iter().filter_map(|topic| logs.topic(topic)) {
-            self.add(place, Found::general(Kind::UnreportedTopic, topic));
+            self.add(place, Found { is_failure, ..Found::general(Kind::UnreportedTopic, topic) });
         }
         if processed == 0 && !self.reports_all && summary.delivered > 0 {
             self.add(place, Found::general(Kind::NoReports, ""));

@@ -74,7 +74,6 @@ pub(crate) struct Ledger {
     pub(super) now: Moment,
     /// When a group last came further, or test mode last held it up.
     progress_ms: Option<u64>,
-    first_delivery_ms: Option<u64>,
     /// The last event after which client libraries repeat commits.
     pub(super) disturbance: Option<(u64, &'static str)>,
 }
@@ -301,10 +300,12 @@ impl Ledger {
             return;
         }
         if let Some(first) = delivered.first() {
-            self.first_delivery_ms.get_or_insert(self.now.ms);
             let groups = self.groups.values_mut().filter(|group| group.client_ids.contains(client_id));
-            for account in groups.filter_map(|group| group.accounts.get_mut(&at)) {
-                account.credit.take_if(|credit| first < *credit);
+            for group in groups {
+                group.pace.note_delivery(delivered.count(), self.now.ms);
+                if let Some(account) = group.accounts.get_mut(&at) {
+                    account.credit.take_if(|credit| first < *credit);
+                }
             }
         }
         let reads = named(self.reads.entry(at).or_default(), client_id, &mut self.bytes);
@@ -350,7 +351,7 @@ impl Ledger {
         self.note_progress();
         self.change(group, at, &|account, _| account.process(offset));
         if let Some(group) = self.groups.get_mut(group) {
-            group.pace.note_report(self.now.ms - self.first_delivery_ms.unwrap_or(self.now.ms));
+            group.pace.note_report(self.now.ms);
         }
     }
 

@@ -96,7 +96,7 @@ impl Mistake {
             }
             Self::WrongResume => "go on with the record at the committed offset, and check each seek",
             Self::CommitAfterFailure => {
-                "try the record again or stop; if it goes to a dead-letter topic, report it then"
+                "try the record again or stop; if it goes to a retry or dead-letter topic, report its original topic, partition and offset"
             }
         }
     }

@@ -72,7 +72,8 @@ pub enum Kind {
     BeyondEnd,
     /// The group got a partition, and processed records again that it had committed before. It fails in a [sweep](crate::Sweep).
     Replayed,
-    /// The group reports records, but none of this topic. Only deliveries and commits count there.
+    /// The group reports records, but none of this topic. Only deliveries and commits count there. It fails if [`Kind::NoReports`] is
+    /// forbidden, unless the consumer has an assignor of its own, as Kafka Streams does.
     UnreportedTopic,
 }
 

@@ -82,6 +82,9 @@ fn a_kill_may_cut_off_the_reports_of_one_transaction() {
     commit(&mut ledger, 4, Way::InTransaction, 1);
     (2..4).for_each(|offset| ledger.note_processed("g", AT, offset));
     assert_eq!(failures(&ledger, 4), []);
+    assert!(ledger.has_excused_records("g"));
+    (0..2).for_each(|offset| ledger.note_processed("g", AT, offset));
+    assert!(!ledger.has_excused_records("g"));
 }
 
 #[test]
@@ -434,6 +437,36 @@ fn reports_are_due_only_for_topics_that_have_any() {
     story.ledger.note_fetch("c", other, 0..10, Ranges::of(0..10));
     story.ledger.note_commit("g", other, Some(Commit { offset: 10, way: Way::Plain }), 0);
     assert!(story.failures().is_empty() && story.says("note unreported_topic"));
+    let test = Circumstances { injected: &[], is_playing: false, reports_all: false, time: Time::Up };
+    let strict = Question::default().forbid(Kind::NoReports);
+    for (protocol, question, passed) in [
+        (Protocol::Classic, strict.clone(), false),
+        (Protocol::Classic, strict.clone().allow(Kind::UnreportedTopic), true),
+        (Protocol::OwnAssignor, strict, true),
+    ] {
+        story.ledger.groups.get_mut("g").unwrap().members.terms = Some(Terms { protocol, ..TERMS });
+        assert_eq!(judge(&story.ledger, &mut Log(10), test, &question).unwrap().passed, passed);
+    }
     story.ledger.note_processed("g", other, 0);
     assert!(story.says("never processed 9 records") && !story.says("unreported_topic"));
+}
+
+#[test]
+fn an_early_commit_is_blamed_on_the_shutdown_if_none_came_before() {
+    for (first, mistake) in [(0, Mistake::CommitAtShutdown), (1, Mistake::CommitBeforeWork)] {
+        let mut story = Story::new();
+        story.commit(first);
+        story.process(0..9);
+        story.ledger.note_hand_over("g", Mistake::CommitAtShutdown);
+        story.commit(10);
+        story.process(9..10);
+        assert_eq!(story.failures(), [(Kind::CommittedEarly, Some(mistake))]);
+    }
+}
+
+#[test]
+fn a_fenced_static_member_is_told_to_start_again() {
+    let mut story = Story::new();
+    story.send("a", 10, ErrorCode::FencedInstanceId);
+    assert!(story.says("fatal for a static member"));
 }

@@ -1,5 +1,7 @@
 //! The verdict for people.
 
+use milepost_wire::ErrorCode;
+
 use super::account::Blamed;
 use super::members::Terms;
 use super::{Finding, Kind, Mistake, Verdict};
@@ -88,6 +90,10 @@ fn sentence(finding: &Finding, blamed: &Blamed) -> (String, &'static str) {
         Kind::WentBack => "commit from one place, and never an offset below one that was sent",
         Kind::Unfinished => "it has stopped, or the test must wait longer",
         Kind::NothingConsumed => "check the group id, the topic and auto.offset.reset",
+        Kind::UnreportedTopic if finding.fails => "report its records, or allow unreported_topic",
+        Kind::Uncommitted if detail.ends_with(ErrorCode::FencedInstanceId.name()) => {
+            "that error is fatal for a static member, so close the consumer and start a new one"
+        }
         Kind::Uncommitted if finding.fails => {
             "commit after the work, and let the test wait until the verdict is finished"
         }

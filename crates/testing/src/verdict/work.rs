@@ -17,14 +17,30 @@ pub(crate) struct Pace {
     pub(crate) reports_at_commit: u64,
     /// The most reports between two commits. The server sees no polls, so this is its guess at the size of one.
     pub(crate) batch_max: u64,
-    /// The time from the first delivery to the last report.
+    /// The time in which delivered records waited for their reports.
     pub(crate) work_ms: u64,
+    /// The number of delivered records, with repetitions.
+    pub(crate) deliveries: u64,
+    /// When the work for the next report began.
+    pub(crate) since_ms: Option<u64>,
 }
 
 impl Pace {
-    pub(super) fn note_report(&mut self, work_ms: u64) {
+    pub(super) fn note_delivery(&mut self, count: u64, now_ms: u64) {
+        if self.deliveries <= self.reports {
+            self.since_ms = Some(now_ms);
+        }
+        self.deliveries += count;
+    }
+
+    pub(super) fn note_report(&mut self, now_ms: u64) {
         self.reports += 1;
-        self.work_ms = work_ms;
+        self.work_ms += now_ms - self.since_ms.replace(now_ms).unwrap_or(now_ms);
+    }
+
+    /// Whether the consumer commits in batches, and has come exactly this far with both reports and commits.
+    pub(crate) fn has_ended_batch_at(self, reports: u64) -> bool {
+        self.batch_max > 1 && self.reports == reports && self.reports_at_commit == reports
     }
 
     pub(super) fn note_commit(&mut self) {
@@ -89,6 +105,17 @@ impl Ledger {
         partitions.into_iter().filter(|at| topics.is_empty() || topics.contains(&at.topic)).map(count).sum()
     }
 
+    /// Whether records lack their reports, and pass only because the process ended after their transaction.
+    pub(crate) fn has_excused_records(&self, group: &str) -> bool {
+        let Some(group) = self.groups.get(group) else { return false };
+        let topics = group.reported_topics();
+        group.accounts.iter().filter(|(at, _)| topics.contains(&at.topic)).any(|(at, account)| {
+            let missing = account.excused.without(&account.processed);
+            let mut readers = self.reads.get(at).into_iter().flat_map(BTreeMap::values);
+            readers.any(|reads| reads.delivered.and(&missing).count() > 0)
+        })
+    }
+
     /// Whether a group has processed and committed all that it has got.
     pub(crate) fn has_caught_up(&self, name: &str) -> bool {
         let mut accounts = self.groups.get(name).into_iter().flat_map(|group| group.accounts.values());
@@ -105,5 +132,36 @@ impl Ledger {
     /// Test mode has refused the report of a record.
     pub(crate) fn note_failed(&mut self, group: &str, at: TopicPartition, offset: i64) {
         self.change(group, at, &|account, _| account.risk(Mistake::CommitAfterFailure, only(offset)));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_wait_for_new_records_is_no_work() {
+        let mut pace = Pace::default();
+        for now_ms in [1000, 6000] {
+            pace.note_delivery(1, now_ms);
+            pace.note_delivery(1, now_ms + 5);
+            pace.note_report(now_ms + 10);
+            pace.note_report(now_ms + 20);
+        }
+        assert_eq!(pace.work_ms, 40);
+    }
+
+    #[test]
+    fn only_a_commit_of_several_records_ends_a_batch() {
+        for (batch, expected) in [(1, false), (2, false), (3, true), (5, false)] {
+            let mut pace = Pace::default();
+            for count in 1..=3 {
+                pace.note_report(0);
+                if count % batch == 0 {
+                    pace.note_commit();
+                }
+            }
+            assert_eq!(pace.has_ended_batch_at(3), expected);
+        }
     }
 }

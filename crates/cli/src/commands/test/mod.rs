@@ -49,7 +49,7 @@ pub(crate) struct Test {
     /// Run the command once per fault, and name the consumer's mistakes
     ///
     /// Each run has a new server, which causes the fault by itself. The command must write a few dozen records, and run the
-    /// consumer until the verdict says `finished`; `milepost control verdict --wait 60s` waits for that. milepost prints a table
+    /// consumer until the verdict says `finished`; `milepost control verdict --wait 10m` waits for that. milepost prints a table
     /// of the classic mistakes, and exits with 5 if a run fails.
     #[arg(long, conflicts_with_all = ["keep", "verdict", "ui"])]
     each_fault: bool,

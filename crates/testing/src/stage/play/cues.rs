@@ -23,7 +23,7 @@ const STALL_EXCESS: Duration = Duration::from_secs(1);
 /// The owner of the partitions that a consumer has lost.
 const RIVAL: &str = "milepost-rival";
 /// The record at which the consumer is in the middle of its work: some records are done, and their batch is not.
-const BUSY_RECORD: u64 = 3;
+pub(super) const BUSY_RECORD: u64 = 3;
 /// How long a fetch waits while records are hidden. The node has them, so it would answer at once.
 const FETCH_PAUSE: Duration = Duration::from_millis(50);
 
@@ -58,7 +58,8 @@ impl Stage {
                 Some(OVERLAP)
             }
             (Scenario::SlowRecord, _) => {
-                let time = act.slow.time(pace, size, self.test.held.len() as u64, ledger.waiting(group));
+                let time =
+                    act.slow.time(pace, size, self.test.held.len() as u64, ledger.waiting(group), interval);
                 time.inspect(|_| act.begin(group, Step::Over))
             }
             (Scenario::Stall, Step::Waiting) => {

@@ -120,6 +120,7 @@ impl Stage {
         let strict = [Kind::BeganAtEnd, Kind::BeyondEnd, Kind::Replayed];
         question.forbid.extend(strict.into_iter().filter(|kind| !question.allow.contains(kind)));
         // A failed record may take a way through a topic of the framework.
+        question.allow.extend((scenario == Scenario::FailedRecord).then_some(Kind::UnreportedTopic));
         let reports_all = scenario != Scenario::FailedRecord && first.is_some_and(|first| first.reports_all);
         self.play = Some(Play { scenario, question, reports_all, is_asked: false, earlier: None });
     }
@@ -222,6 +223,8 @@ impl Stage {
                 act.obstacle =
                     Some(format!("the consumer did not end within {} s of SIGTERM", STOP_TIME.as_secs()));
             }
+            // At the end of a batch there was nothing to drop. The first record of the next process begins one.
+            act.was_busy &= !ledger.pace(group).has_ended_batch_at(cues::BUSY_RECORD);
             (act.step, act.reports_at_end) = (Step::Over, ledger.pace(group).reports);
         }
         let question = self.play.as_ref().map(|play| play.question.clone()).unwrap_or_default();

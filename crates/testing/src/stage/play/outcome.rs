@@ -112,6 +112,9 @@ impl Stage {
             Scenario::Rebalance if !act.was_told_in_time => {
                 Some("the work was done before the next heartbeat; set heartbeat.interval.ms=100")
             }
+            Scenario::Shutdown if self.test.watch.ledger().has_excused_records(group) => Some(
+                "records of the last transaction have no reports, and may be lost; report them before the process ends",
+            ),
             Scenario::Restart if self.test.watch.ledger().pace(group).reports == act.reports_at_end => {
                 Some("no record was left for the time after the restart; write some dozens")
             }
@@ -143,7 +146,8 @@ impl Stage {
                 .findings
                 .iter()
                 .any(|one| matches!(one.kind, Kind::NoReports | Kind::UnreportedTopic)),
-            slow_records: self.test.act.slow.count,
+            later_delay: self.test.act.slow.later,
+            has_hit_buffer: self.test.act.was_quiet,
         })
     }
 }
