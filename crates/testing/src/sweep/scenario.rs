@@ -116,8 +116,6 @@ pub(crate) struct Facts {
     pub(crate) has_keys: bool,
     /// How long the slow records after the first took, if there were any.
     pub(crate) later_delay: Option<Duration>,
-    /// The fault came while the consumer held records and was quiet.
-    pub(crate) has_hit_buffer: bool,
 }
 
 const NO_MEMBER: &str = "no consumer joined a group";

@@ -75,8 +75,8 @@ fn limits(mistake: Mistake, findings: &[Finding], facts: Facts) -> Vec<String> {
                 format!("one commit covered {batch} records: a poll of that size fails from {margin_ms} ms a record")
             }),
         ],
-        Mistake::CommitAtRebalance | Mistake::CommitAtShutdown if !facts.has_hit_buffer => {
-            vec![Some("no buffer was seen waiting; if the consumer has one, let it wait a second for more records".to_owned())]
+        Mistake::CommitAtRebalance | Mistake::CommitAtShutdown => {
+            vec![Some("a buffer, if any, may have been empty unless it waits a second for more records".to_owned())]
         }
         Mistake::CommitAfterFailure => vec![Some("the record failed only once".to_owned())],
         _ => Vec::new(),
@@ -167,15 +167,11 @@ mod tests {
         for (mistake, note) in [
             (Mistake::CommitBeforeWork, "took only 1000 ms"),
             (Mistake::HighestFinished, "auto.commit.interval.ms is below 1000"),
-            (Mistake::CommitAtRebalance, "no buffer"),
-            (Mistake::CommitAtShutdown, "no buffer"),
+            (Mistake::CommitAtRebalance, "may have been empty"),
+            (Mistake::CommitAtShutdown, "may have been empty"),
             (Mistake::CommitAfterFailure, "only once"),
         ] {
             assert!(limits(mistake, &[], facts).concat().contains(note), "{note}");
         }
-        assert_eq!(
-            limits(Mistake::CommitAtShutdown, &[], Facts { has_hit_buffer: true, ..facts }).concat(),
-            ""
-        );
     }
 }

@@ -147,7 +147,6 @@ impl Stage {
                 .iter()
                 .any(|one| matches!(one.kind, Kind::NoReports | Kind::UnreportedTopic)),
             later_delay: self.test.act.slow.later,
-            has_hit_buffer: self.test.act.was_quiet,
         })
     }
 }
