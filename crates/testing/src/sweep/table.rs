@@ -37,6 +37,9 @@ fn obstacle(mistake: Mistake, run: &Run, facts: Facts) -> Option<String> {
             other => format!("{other} failed; see below"),
         });
     }
+    if mistake == Mistake::CommitAtRebalance && run.shows(Mistake::CommitBeforeWork) {
+        return Some("a commit in the rebalance listener can look like mistake 2".to_owned());
+    }
     if mistake != Mistake::SlowPoll {
         return run.obstacle.clone();
     }
@@ -76,7 +79,7 @@ fn limits(mistake: Mistake, findings: &[Finding], facts: Facts) -> Vec<String> {
             }),
         ],
         Mistake::CommitAtRebalance | Mistake::CommitAtShutdown => {
-            vec![Some("a buffer, if any, may have been empty unless it waits a second for more records".to_owned())]
+            vec![Some("a buffer, if any, may have been empty unless it waits a second for more records".to_owned()), (mistake == Mistake::CommitAtShutdown).then(|| "no signal was timed for a poll that returns records".to_owned())]
         }
         Mistake::CommitAfterFailure => vec![Some("the record failed only once".to_owned())],
         _ => Vec::new(),
@@ -169,6 +172,7 @@ mod tests {
             (Mistake::HighestFinished, "auto.commit.interval.ms is below 1000"),
             (Mistake::CommitAtRebalance, "may have been empty"),
             (Mistake::CommitAtShutdown, "may have been empty"),
+            (Mistake::CommitAtShutdown, "a poll that returns records"),
             (Mistake::CommitAfterFailure, "only once"),
         ] {
             assert!(limits(mistake, &[], facts).concat().contains(note), "{note}");
