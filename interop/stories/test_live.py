@@ -289,8 +289,22 @@ def test_a_partition_that_is_added_in_a_pause_is_read_from_its_start(group, is_r
     group.judge()
 
 
+def test_a_topic_that_a_deployment_adds_in_a_pause_is_read_from_its_start(group):
+    group.ask(wire.joined_member, 240_000)
+    pause = group.cli.start("group", "pause", group.name, "--for", "1h", "--yes")
+    wait_until(lambda: "paused by" in group.run("describe").err)
+    group.consume(policy="latest")
+    group.reach(0)
+    wait_for_note(pause, "paused for")
+    group.write(5)
+    pause.stop().ok()
+    group.judge()
+
+
 def test_the_skips_of_a_group_without_members_can_be_read(group):
     group.write(5)
+    group.ask(wire.commit, {(group.name, 0): (-1, "")})
+    assert said("skips", group.run("skip", "--topic", group.name, "--offset", "2", "--dry-run").ok()) == 3
     group.ask(wire.commit, {(group.name, 0): (2, "")})
     for offset in "23":
         group.run("skip", "--topic", group.name, "--offset", offset, "--yes").ok()

@@ -279,7 +279,7 @@ impl OffsetPlan {
     #[must_use]
     pub fn shift(&self, one: &Move) -> Shift {
         match (one.shift(), self.records_of(one)) {
-            (Shift::Skips(_), (_, skipped)) => Shift::Skips(skipped),
+            (Shift::Skips(_), (_, skipped)) | (Shift::First, (_, skipped @ 1..)) => Shift::Skips(skipped),
             (_, (replayed @ 1.., _)) => Shift::Replays(replayed),
             (shift, _) => shift,
         }
@@ -290,6 +290,10 @@ impl OffsetPlan {
             (Some(progress), _) => progress.records(one),
             (None, Shift::Replays(count)) => (count, 0),
             (None, Shift::Skips(count)) => (0, count),
+            // The skip of a record passes all that the log has before it.
+            (None, Shift::First) if self.is_forward_only => {
+                (0, one.log.map_or(0, |log| one.new.offset.0 - log.start.offset.0))
+            }
             (None, Shift::Stays | Shift::First) => (0, 0),
         }
     }

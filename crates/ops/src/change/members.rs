@@ -105,12 +105,12 @@ impl MembersChange {
         let result = pause.settle(&mut self.cluster, &mut running).and_then(|()| {
             let (group, began) = (shown_name(&running.group), Instant::now());
             self.session.note(&format!("{group}: paused for {}; Ctrl-C ends the pause", in_words(duration)));
-            let waited = wait(&mut self.cluster, &pause, &before, began + duration);
+            let waited = wait(&mut self.cluster, &pause, &mut running, &before, began + duration);
             self.pause = Some(began.elapsed());
             if matches!(waited, Err(Error::Stopped)) { Ok(()) } else { waited }
         });
         self.cluster.finish_within(FINISH_TIMEOUT);
-        let result = result.and(pause.pin_new(&mut self.cluster, &before));
+        let result = result.and(pause.pin_new(&mut self.cluster, &mut running, &before));
         drop(pause);
         running.warn_of_arrivals(&self.session, Some(&mut self.cluster));
         result
@@ -132,12 +132,18 @@ impl MembersChange {
     }
 }
 
-fn wait(cluster: &mut Cluster, pause: &Pause, before: &Metadata, end: Instant) -> Result<(), Error> {
+fn wait(
+    cluster: &mut Cluster,
+    pause: &Pause,
+    running: &mut Running,
+    before: &Metadata,
+    end: Instant,
+) -> Result<(), Error> {
     while let Some(left) = end.checked_duration_since(Instant::now()) {
         cluster.pause(left.min(CHECK_INTERVAL))?;
         pause.check(cluster)?;
         // Not only at the end, because the command may be killed.
-        pause.pin_new(cluster, before)?;
+        pause.pin_new(cluster, running, before)?;
     }
     Ok(())
 }

@@ -1,12 +1,12 @@
 //! The time for which a guest keeps the partitions from the consumers of a group.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use milepost_client::groups::{Committed, GroupDescription, GroupKind, describe_one};
 use milepost_client::guest::{Committer, Guest};
 use milepost_client::{ClientError, Cluster, Deadline, Metadata, TopicPartition};
-use milepost_kafka_admin::{Position, counted, gather, shown_name};
+use milepost_kafka_admin::{PartitionFacts, Position, counted, gather, shown_name};
 use milepost_model::Offset;
 
 use super::running::Running;
@@ -81,8 +81,13 @@ impl Pause {
         Ok(())
     }
 
-    /// Gives the group the start of each partition that was created since `before`. Without the pause, it would be reading there.
-    pub(in crate::change) fn pin_new(&self, cluster: &mut Cluster, before: &Metadata) -> Result<(), Error> {
+    /// Gives the group the start of each partition that it has gained, if that is empty or was created since `before`. Others are exposed.
+    pub(in crate::change) fn pin_new(
+        &self,
+        cluster: &mut Cluster,
+        running: &mut Running,
+        before: &Metadata,
+    ) -> Result<(), Error> {
         let group = gather::group(cluster, &self.group)?;
         let now = cluster.metadata(Some(&Vec::from_iter(group.topics())))?;
         let is_new = |one: &TopicPartition| {
@@ -91,10 +96,24 @@ impl Pause {
                     && topic.partitions.iter().any(|old| old.index == one.partition)
             })
         };
-        let new =
-            group.partitions.iter().filter(|one| one.position == Position::Never && is_new(&one.partition));
-        let starts = new.filter_map(|one| Some((one.partition.clone(), one.log.as_ref().ok()?.start.offset)));
-        self.commit_starts(cluster, starts, "new partition")
+        let consumers = group.known().into_iter().flat_map(GroupDescription::consumers);
+        let subscribed: BTreeSet<&str> =
+            consumers.flat_map(|one| one.subscribed.iter().flatten()).map(String::as_str).collect();
+        let mut starts = BTreeMap::new();
+        for PartitionFacts { partition, log, .. } in
+            group.partitions.iter().filter(|one| one.position == Position::Never)
+        {
+            let (Ok(log), is_read) = (log, subscribed.contains(&*partition.topic)) else { continue };
+            if is_new(partition) || (is_read && log.start.offset == log.end.offset) {
+                starts.insert(partition.clone(), log.start.offset);
+                running.exposed.insert(partition.clone(), log.start.offset);
+            } else if is_read {
+                running.exposed.entry(partition.clone()).or_insert(log.end.offset);
+            }
+        }
+        self.commit_starts(cluster, starts.clone().into_iter(), "new partition")?;
+        running.exposed.retain(|one, _| !starts.contains_key(one));
+        Ok(())
     }
 
     fn commit_starts(
