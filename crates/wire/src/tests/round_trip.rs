@@ -138,7 +138,7 @@ fn the_table_is_that_of_kafka_4_4() {
 
 #[test]
 fn what_is_only_known_is_not_served() {
-    let expected = [(77, 1, 1, Some(0)), (89, 0, 1, Some(0)), (90, 0, 1, Some(0))];
+    let expected = [(77, 1, 1, Some(0)), (89, 0, 1, Some(0)), (90, 0, 1, Some(0)), (91, 0, 0, Some(0))];
     let table: Vec<_> = KNOWN
         .iter()
         .map(|range| (range.key.code(), range.min_served, range.max, range.flexible_from))
