@@ -71,12 +71,15 @@ class Scene:
                 self.ask(wire.commit, {(self.name, 0): (0, "")}, "", -1, None, 0)
         self.write(READ - LATER)
         self.run(assigns=assigns, policy="earliest")
+        self.wait_for_a_poll("later")
+        self.write(WAITING)
+
+    def wait_for_a_poll(self, name: str) -> None:
+        """A poll that finds a new group has also seen all that happened before."""
         if self.views != ((),):
-            # A poll that finds this later group has also seen the member leave.
-            later = Scene(self.server, self.cli, f"{self.name}.later", self.views)
+            later = Scene(self.server, self.cli, f"{self.name}.{name}", self.views)
             later.reset(0)
             later.recorded("start")
-        self.write(WAITING)
 
     def reset(self, offset: int) -> None:
         self.ask(wire.find_coordinator)
@@ -113,6 +116,7 @@ def moved_to(*offsets: int, assigns: bool = False) -> Callable[[Scene], None]:
         for offset in offsets:
             scene.reset(offset)
         scene.recorded("reset", "rewind")
+        scene.wait_for_a_poll("moved")
         scene.run(assigns=assigns)
 
     return play
