@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::rc::Rc;
 
 use milepost_batch::BatchView;
-use milepost_history::{Actor, Cause, OWN_CLIENT_ID, RecordId};
+use milepost_history::{Actor, Cause, OWN_CLIENT_ID, PAGE_CLIENT_ID, RecordId};
 use milepost_metadata::MetadataImage;
 use milepost_model::{Instant, Offset, PartitionIndex, ProducerId};
 use milepost_wire::ApiKey;
@@ -50,10 +50,10 @@ impl Client {
         milepost_history::is_tool(&self.id)
     }
 
-    /// Our commands fetch at the positions of groups  to learn the age of records. That must not hide a skip.
+    /// Our commands and the page fetch at the positions of groups to learn the age of records. That must not hide a skip.
     #[inline]
     pub(super) fn is_tracked(&self) -> bool {
-        *self.id != *OWN_CLIENT_ID
+        *self.id != *OWN_CLIENT_ID && *self.id != *PAGE_CLIENT_ID
     }
 
     pub(super) fn actor(&self) -> Actor {
