@@ -63,9 +63,13 @@ fn read_small(path: &std::path::Path) -> Result<Vec<u8>, String> {
     milepost_config::input::read(path, FILE_BYTES_MAX).map_err(|error| format!("{}: {error}", path.display()))
 }
 
+const PROVIDERS: &str = "config.providers";
+
 /// Reads a file with a line NAME=PASSWORD for each person, and resolves its placeholders.
 pub fn users(path: &std::path::Path) -> Result<Properties, Error> {
-    let users = resolved(server_properties(path).map_err(Error::Usage)?, |_| true)?;
+    // Otherwise anybody could log in with the line that declares a provider.
+    let is_user = |name: &str| name != PROVIDERS && !name.starts_with(&format!("{PROVIDERS}."));
+    let users = resolved(server_properties(path).map_err(Error::Usage)?, is_user)?;
     if users.is_empty() || users.values().any(String::is_empty) {
         return Err(Error::Usage(format!(
             "{}: expected a line NAME=PASSWORD for each person",
