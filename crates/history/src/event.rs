@@ -11,7 +11,7 @@ use crate::{Members, Place, Position, RecordId};
 
 /// The client id with which the commands commit, unless the user sets another.
 pub const OWN_CLIENT_ID: &str = "milepost";
-/// That with which the web page reads.
+/// The client id with which the web page reads.
 pub const PAGE_CLIENT_ID: &str = "milepost-ui";
 
 /// Whether this is the default client id of our command line, or of Java's admin client, which Kafka's tools use.

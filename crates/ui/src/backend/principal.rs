@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use milepost_client::{ClientError, Cluster, Login};
+use milepost_history::PAGE_CLIENT_ID;
 use milepost_ops::documents::group_peek::GroupPeek;
 use milepost_ops::pipeline::Poller;
 use milepost_ops::{Identity, Session};
@@ -23,8 +24,6 @@ use crate::{Apply, Change, ChangeRequest, Document, Problem, Source, lock};
 const SHARED_CHECK: Duration = Duration::from_secs(4);
 /// How many of their latest changes a person with a login can undo.
 const OWN_SNAPSHOTS_MAX: usize = 1_000;
-/// Reads have a client id of their own, so that quotas and the verdict of `milepost test` can tell them from those of commands.
-const CLIENT_ID: &str = "milepost-ui";
 
 pub(super) struct Principal {
     setup: Arc<Setup>,
@@ -72,10 +71,10 @@ impl Principal {
         Ok(subject)
     }
 
-    /// A session with this login, for all but changes.
+    /// A session with this login, for all but changes. By its client id, quotas and the verdict of `milepost test` tell it from commands.
     fn reading(&self, session: &Session) -> Session {
         Session {
-            identity: Identity { login: self.login.clone(), client_id: Some(CLIENT_ID) },
+            identity: Identity { login: self.login.clone(), client_id: Some(PAGE_CLIENT_ID) },
             ..session.clone()
         }
     }
