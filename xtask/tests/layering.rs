@@ -171,6 +171,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "history",
             "http",
             "keys",
+            "metrics",
             "model",
             "positions",
             "records",
@@ -179,7 +180,22 @@ const ALLOWED: &[(&str, &[&str])] = &[
         ],
     ),
     // It reads and changes positions through `ops`, whose results have the types of the other crates.
-    ("ui", &["kafka-admin", "client", "doctor", "history", "model", "ops", "positions", "systems"]),
+    // It also serves their metrics, and calls webhooks.
+    (
+        "ui",
+        &[
+            "kafka-admin",
+            "client",
+            "doctor",
+            "history",
+            "http",
+            "metrics",
+            "model",
+            "ops",
+            "positions",
+            "systems",
+        ],
+    ),
     // The library for consumers works with any Kafka, and builds in seconds.
     ("consumer", &[]),
     ("measure", &[]),

@@ -119,7 +119,8 @@ enum Command {
     ///
     /// The page lists all groups and readers. Those that will soonest lose unread records or their offsets come first. It shows
     /// what happened to each, and plans resets and undos. It only reads, unless you add --allow-changes, and by default only this
-    /// machine can reach it. It runs until Ctrl-C or SIGTERM.
+    /// machine can reach it. For a team, the same process serves metrics, records the history and notifies. It runs until Ctrl-C or
+    /// SIGTERM.
     Ui(commands::ui::Ui),
     /// Show the lag of all groups to Prometheus
     ///

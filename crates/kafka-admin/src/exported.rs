@@ -8,7 +8,7 @@ use std::sync::Arc;
 use milepost_client::{ClientError, Cluster, Metadata, PartitionMetadata, TopicPartition};
 use milepost_metrics::{Broker, Collected, Group, GroupPartition, GroupTopic, Skipped, Topic};
 
-use crate::collect::{self, Detail, GROUPS_AT_ONCE};
+use crate::collect;
 use crate::expiries::Expiries;
 use crate::facts::{GroupFacts, LogFacts, Logs, PartitionFacts, Position};
 use crate::lag::Lag;
@@ -28,60 +28,79 @@ pub struct Exported {
     pub reasons: Vec<Reason>,
 }
 
-/// Collects these groups with their skips, and all topics. There will be no more than `series_max` series about them.
-///
-/// # Errors
-/// If the cluster does not answer at all.
-pub fn collect(
-    cluster: &mut Cluster,
-    groups: &[&str],
-    skipped: &[Skipped],
-    series_max: usize,
-    expiries: &mut Expiries,
-    observer: collect::Observer<'_>,
-) -> Result<Exported, ClientError> {
-    let collected = Collected::new(series_max);
-    let mut skips: BTreeMap<&str, Vec<&Skipped>> = BTreeMap::new();
-    skipped.iter().for_each(|one| skips.entry(&one.group).or_default().push(one));
-    let mut exported = Exported { collected, missing: 0, reasons: Vec::new() };
-    for part in groups.chunks(GROUPS_AT_ONCE) {
-        let found = collect::groups(cluster, part, Detail::Members)?;
-        observer(cluster, &found)?;
-        for facts in found {
+/// Turns the facts about groups into metrics while another function collects them.
+pub struct Collecting<'a> {
+    exported: Exported,
+    skips: BTreeMap<&'a str, Vec<&'a Skipped>>,
+    expiries: &'a mut Expiries,
+    /// The groups since the last [`Collecting::flush`].
+    groups: Vec<Group>,
+}
+
+impl<'a> Collecting<'a> {
+    /// There will be no more than `series_max` series about groups and topics.
+    pub fn new(skipped: &'a [Skipped], series_max: usize, expiries: &'a mut Expiries) -> Self {
+        let mut skips: BTreeMap<&str, Vec<&Skipped>> = BTreeMap::new();
+        skipped.iter().for_each(|one| skips.entry(&one.group).or_default().push(one));
+        let exported = Exported { collected: Collected::new(series_max), missing: 0, reasons: Vec::new() };
+        Self { exported, skips, expiries, groups: Vec::new() }
+    }
+
+    /// Adds groups with their skips, in any order.
+    pub fn add(&mut self, groups: &[GroupFacts]) {
+        for facts in groups {
             let is_open = |one: &&Skipped| {
                 facts.unknown.is_some()
                     || facts.partitions.iter().any(|known| known.partition.topic == one.topic)
             };
-            for one in skips.remove(facts.group.as_str()).into_iter().flatten().filter(is_open) {
-                exported.collected.add_skipped(one.clone());
+            for one in self.skips.remove(facts.group.as_str()).into_iter().flatten().filter(is_open) {
+                self.exported.collected.add_skipped(one.clone());
             }
-            exported.add_group(facts, expiries);
+            if let Some(mut group) = self.exported.group(facts) {
+                self.expiries.complete(&mut group);
+                self.groups.push(group);
+            }
         }
     }
-    expiries.end_poll();
-    // The ends of the logs come last, so that no group seems to be ahead of its log.
-    let metadata = cluster.metadata(None)?;
-    let address = |broker: &milepost_client::Broker| broker.address.to_string();
-    let brokers = metadata.brokers.iter().map(|broker| Broker { id: broker.id, address: address(broker) });
-    exported.collected.brokers = brokers.collect();
-    let led = metadata.topics.iter().flat_map(|topic| {
-        let led = topic.partitions.iter().filter(|partition| partition.leader.is_some());
-        led.map(|partition| TopicPartition::new(topic.name.as_str(), partition.index))
-    });
-    let logs = collect::logs(cluster, led.collect::<BTreeSet<_>>())?;
-    exported.add_topics(&metadata, &logs);
-    Ok(exported)
+
+    /// Applies the limit to the groups so far, by name, so that each poll leaves out the same series.
+    pub fn flush(&mut self) {
+        self.groups.sort_by(|one, other| one.group.cmp(&other.group));
+        self.groups.drain(..).for_each(|group| self.exported.collected.add_group(group));
+    }
+
+    /// Adds all topics.
+    ///
+    /// # Errors
+    /// If the cluster does not answer at all.
+    pub fn finish(mut self, cluster: &mut Cluster) -> Result<Exported, ClientError> {
+        self.flush();
+        self.expiries.end_poll();
+        // The ends of the logs come last, so that no group seems to be ahead of its log.
+        let metadata = cluster.metadata(None)?;
+        let address = |broker: &milepost_client::Broker| broker.address.to_string();
+        let brokers =
+            metadata.brokers.iter().map(|broker| Broker { id: broker.id, address: address(broker) });
+        self.exported.collected.brokers = brokers.collect();
+        let led = metadata.topics.iter().flat_map(|topic| {
+            let led = topic.partitions.iter().filter(|partition| partition.leader.is_some());
+            led.map(|partition| TopicPartition::new(topic.name.as_str(), partition.index))
+        });
+        let logs = collect::logs(cluster, led.collect::<BTreeSet<_>>())?;
+        self.exported.add_topics(&metadata, &logs);
+        Ok(self.exported)
+    }
 }
 
 impl Exported {
-    fn add_group(&mut self, facts: GroupFacts, expiries: &mut Expiries) {
-        let reason = facts.unknown.clone();
-        let description = match (reason, facts.description) {
-            (Some(reason), _) | (None, Some(Err(reason))) => return self.note_missing(reason),
-            (None, None) => return,
-            // It was deleted since the list was made.
-            (None, Some(Ok(description))) if !description.exists() => return,
-            (None, Some(Ok(description))) => description,
+    /// `None` if it is not known, or was deleted since the list was made.
+    fn group(&mut self, facts: &GroupFacts) -> Option<Group> {
+        let description = match (&facts.unknown, &facts.description) {
+            (Some(reason), _) | (None, Some(Err(reason))) => {
+                self.note_missing(reason.clone());
+                return None;
+            }
+            (None, _) => facts.known().filter(|description| description.exists())?,
         };
         let mut topics = Vec::new();
         for of_topic in facts.partitions.chunk_by(|left, right| left.partition.topic == right.partition.topic)
@@ -92,15 +111,13 @@ impl Exported {
                 topics.push(GroupTopic::new(Arc::clone(&of_topic[0].partition.topic), partitions));
             }
         }
-        let mut group = Group {
-            group: facts.group.into(),
+        Some(Group {
+            group: facts.group.as_str().into(),
             protocol: description.kind.name().into(),
-            state: description.state.into(),
+            state: description.state.as_str().into(),
             members: description.members.len(),
             topics,
-        };
-        expiries.complete(&mut group);
-        self.collected.add_group(group);
+        })
     }
 
     /// The position of a group in a partition; `None` if it is not known, or the partition does not exist any more.

@@ -3,6 +3,7 @@
 //! The library `prometheus-client` escapes and formats. Its own counters are not used, because the series come from the state of the
 //! server and not from places in the code.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use milepost_model::Latencies;
@@ -216,11 +217,42 @@ impl<F: Fn(&mut Page<'_>) -> fmt::Result + Send + Sync + 'static> Collector for 
 
 /// Creates a page. This may take some milliseconds for each 10,000 series, so it must not run on the thread that serves clients.
 pub fn render(write: impl Fn(&mut Page<'_>) -> fmt::Result + Send + Sync + 'static) -> String {
-    let mut registry = Registry::default();
+    render_in(Registry::default(), write)
+}
+
+/// As [`render`], with one more label in each series. Its value is written as it is, so it must need no escapes.
+pub fn render_with_label(
+    (name, value): (&'static str, &str),
+    write: impl Fn(&mut Page<'_>) -> fmt::Result + Send + Sync + 'static,
+) -> String {
+    render_in(Registry::with_labels([(name.into(), value.to_owned().into())].into_iter()), write)
+}
+
+fn render_in(
+    mut registry: Registry,
+    write: impl Fn(&mut Page<'_>) -> fmt::Result + Send + Sync + 'static,
+) -> String {
     registry.register_collector(Box::new(Written(write)));
     let mut page = String::new();
     prometheus_text::encode(&mut page, &registry).expect("a string takes everything");
     page
+}
+
+/// Joins pages whose series differ in a label. The format wants all series of a metric below one description.
+#[must_use]
+pub fn merge(pages: &[String]) -> String {
+    let mut metrics: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for page in pages {
+        let mut rest = page.as_str();
+        while !rest.is_empty() {
+            let (metric, next) = rest.split_at(rest.find("\n# HELP ").map_or(rest.len(), |at| at + 1));
+            let comments = metric.split_inclusive('\n').take_while(|line| line.starts_with('#'));
+            let (description, series) = metric.split_at(comments.map(str::len).sum());
+            metrics.entry(description).or_insert_with(|| vec![description]).push(series);
+            rest = next;
+        }
+    }
+    metrics.into_values().flatten().collect::<Vec<_>>().concat()
 }
 
 #[cfg(test)]
@@ -271,5 +303,27 @@ mod tests {
         ] {
             assert!(page.lines().any(|written| written == line), "{line} is not in:\n{page}");
         }
+    }
+
+    #[test]
+    fn merged_pages_describe_each_metric_once() {
+        const UP: Metric = Metric::gauge("up", &[], "Up.");
+        const LAG: Metric = Metric::gauge("lag", &["group"], "Lag.");
+        let page = |cluster, lag: i64| {
+            render_with_label(("cluster", cluster), move |page| {
+                page.write_one(&UP, true)?;
+                page.write(&LAG, [(["g\n# HELP x".into()], lag.into())])
+            })
+        };
+        let expected = r#"# HELP lag Lag.
+# TYPE lag gauge
+lag{cluster="a",group="g\n# HELP x"} 1
+lag{cluster="b",group="g\n# HELP x"} 2
+# HELP up Up.
+# TYPE up gauge
+up{cluster="a"} 1
+up{cluster="b"} 1
+"#;
+        assert_eq!(merge(&[page("a", 1), page("b", 2)]), expected);
     }
 }

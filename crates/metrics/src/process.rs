@@ -1,7 +1,7 @@
 //! Metrics of the process, under the names that all programs use for them.
 
 use std::fmt;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rustix::process::{Resource, getrlimit};
 use rustix::time::{ClockId, clock_gettime};
@@ -36,6 +36,12 @@ pub fn write_process(page: &mut Page<'_>, started: SystemTime) -> fmt::Result {
         (&START, Some(start.as_secs_f64().into())),
     ];
     values.into_iter().try_for_each(|(metric, value)| page.write(metric, value.map(|value| ([], value))))
+}
+
+/// The processor time that the calling thread has used.
+#[must_use]
+pub fn thread_cpu_time() -> Duration {
+    Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default()
 }
 
 /// The second number of `statm` is the number of pages in memory.

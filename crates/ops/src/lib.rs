@@ -11,6 +11,7 @@ pub mod doctor;
 pub mod documents;
 pub mod environment;
 mod error;
+pub mod export;
 pub mod forecast;
 pub mod inspect;
 pub mod ledger;

@@ -17,7 +17,7 @@ use crate::environment::{
     BOOTSTRAP_VARIABLE, Environment, PROFILE_VARIABLE, RECORDED_VARIABLE, SNAPSHOTS_VARIABLE,
 };
 use crate::reporter::{Notes, Reporter};
-use crate::settings::{self, ClientSettings, Properties};
+use crate::settings::{self, ADDRESSES, ClientSettings, INCLUDE, Properties};
 use crate::{Error, quote};
 
 /// The brokers if nothing names any.
@@ -151,6 +151,12 @@ impl Session {
         };
         // A profile must name its own cluster, not that of the environment.
         if let (Some(name), None, None) = (&profile, &self.bootstrap, &settings.bootstrap) {
+            if let Some(included) = self.profile_settings()?.get(INCLUDE) {
+                return Err(Error::Usage(format!(
+                    "profile {name:?} has no brokers of its own, and only `milepost ui` reads those that it includes; use one of these: {}",
+                    included.replace('\n', ", ")
+                )));
+            }
             return Err(Error::Usage(format!(
                 "profile {name:?} does not set bootstrap.servers; set it there, or use --bootstrap"
             )));
@@ -217,6 +223,29 @@ impl Session {
             return Ok(Properties::new());
         }
         self.file_settings(self.named_profile().as_deref())
+    }
+
+    /// The sessions of the profile and of those that it includes, each with its name. Each has its own login and history.
+    pub fn with_included(&self) -> Result<Vec<(Option<String>, Self)>, Error> {
+        let (name, settings) =
+            (self.named_profile().filter(|_| self.client_config.is_none()), self.profile_settings()?);
+        let Some(included) = settings.get(INCLUDE).filter(|_| self.bootstrap.is_none()) else {
+            // With --bootstrap, the profile may only lend its login to another cluster.
+            return Ok(vec![(name.filter(|_| self.bootstrap.is_none()), self.clone())]);
+        };
+        let has_own = settings.contains_key(ADDRESSES) || self.brokers_in_file()?.is_some();
+        let own = name.iter().map(String::as_str).filter(|_| has_own);
+        let mut all = Vec::new();
+        for one in own.chain(included.lines()) {
+            let session = Self { profile: Some(one.to_owned()), ..self.clone() };
+            if Some(one) != name.as_deref() && session.profile_settings()?.contains_key(INCLUDE) {
+                return Err(Error::Usage(format!(
+                    "the included profile {one:?} includes others; list them all in the first profile"
+                )));
+            }
+            all.push((Some(one.to_owned()), session));
+        }
+        Ok(all)
     }
 
     /// The name of the profile to use, if any. The profile of the environment counts only if nothing else names the

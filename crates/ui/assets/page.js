@@ -72,8 +72,9 @@ function showAge(reason) {
 async function refresh() {
   const own = ++asked;
   try {
-    const response = await fetch(location.href, { signal: AbortSignal.timeout(TIMEOUT_MS) });
-    if (response.status === 401) return location.reload();
+    const response = await fetch(location.href, { signal: AbortSignal.timeout(TIMEOUT_MS), redirect: "manual" });
+    // A proxy redirects to its login when a session has ended.
+    if (response.status === 401 || response.type === "opaqueredirect") return location.reload();
     if (!response.ok) return showAge(`milepost answers with status ${response.status}.`);
     const fresh = new DOMParser().parseFromString(await response.text(), "text/html").querySelector("main");
     const shown = document.querySelector("main");
@@ -90,9 +91,9 @@ async function refresh() {
   }
 }
 
-/** @param {number} pauseMs */
-async function keepLive(pauseMs) {
-  for (;;) {
+/** The pause follows the time between two polls, which is longer for a large cluster. */
+async function keepLive() {
+  for (let pauseMs; (pauseMs = Number(document.querySelector("main")?.dataset.refreshMs)); ) {
     await new Promise((resolve) => setTimeout(resolve, pauseMs));
     if (isPaused) showAge("Paused.");
     else if (!document.hidden) await refresh();
@@ -157,6 +158,5 @@ document.addEventListener("DOMContentLoaded", () => {
   document.addEventListener("keydown", onKey);
   document.addEventListener("click", (event) => void onClick(event));
   document.addEventListener("input", onInput);
-  const pauseMs = Number(document.querySelector("main")?.dataset.refreshMs);
-  if (pauseMs) void keepLive(pauseMs);
+  void keepLive();
 });

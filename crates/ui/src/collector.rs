@@ -1,36 +1,77 @@
-//! All that the pages of one principal have read, and the plans that they show.
+//! All that the pages of one principal have read.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
+use std::{io, thread};
 
+use milepost_client::Stop;
 use milepost_ops::documents::group_peek::GroupPeek;
 use serde_json::Value;
 
+use crate::listing::Index;
 use crate::model::{Checks, Key, Place, Statuses, Story};
 use crate::shared::{Pace, Seen, Shared};
-use crate::{Apply, Document, Problem, Source, lock, now_ms};
+use crate::{Document, Problem, Source, lock, now_ms};
 
 /// The most histories, and the most documents, that are kept.
 const DETAILS_MAX: usize = 64;
-/// The most plans that wait for an answer. Each has a connection.
-const PLANS_MAX: usize = 16;
+/// Such a value is in use for this long after a request, and is then dropped.
+const IN_USE: Duration = Duration::from_secs(60);
 /// How long a view waits for fresh values, so that it appears within a second.
 const WAIT: Duration = Duration::from_millis(400);
-/// `doctor` reads `__consumer_offsets`, so it runs for at most a fiftieth of the time.
-const CHECKS: Pace = Pace { interval: Duration::from_secs(15), rest: 50, wait: WAIT };
-const DETAILS: Pace = Pace { interval: Duration::from_secs(5), rest: 10, wait: WAIT };
+/// The time between two runs of `doctor`, unless eight polls are shorter.
+const SLOW_INTERVAL: Duration = Duration::from_secs(15);
+/// All open readers together get a fiftieth of a processor for their histories, and as much for their records.
+const DETAILS: Pace = Pace { interval: Duration::from_secs(5), rest: 10, cpu_rest: 50, wait: WAIT };
 /// A program that asks for a document waits until it is there.
-const DOCUMENTS: Pace = Pace { wait: Duration::from_secs(60), ..DETAILS };
+const DOCUMENTS: Pace = Pace { wait: Duration::from_secs(60), cpu_rest: 0, ..DETAILS };
+/// How often a watching thread looks whether a refresh is due.
+const TICK: Duration = Duration::from_millis(50);
 
 /// The oldest list that a program gets without waiting.
 const STALE_MS: i64 = 10_000;
+
+/// The time between two runs of `doctor`, and between two collections of metrics.
+pub(crate) fn slow_interval(interval: Duration) -> Duration {
+    SLOW_INTERVAL.min(interval * 8)
+}
 
 /// What is known about one place.
 pub(crate) struct Board {
     pub(crate) place: Place,
     pub(crate) poll: Seen<Statuses>,
     pub(crate) checks: Seen<Checks>,
+}
+
+impl Board {
+    pub(crate) fn version(&self) -> Version {
+        Version {
+            poll: self.poll.value.as_ref().map(Arc::downgrade).unwrap_or_default(),
+            checks: self.checks.value.as_ref().map(Arc::downgrade).unwrap_or_default(),
+            has_failed: self.poll.problem.is_some(),
+        }
+    }
+}
+
+/// Tells whether a board has changed, without keeping its values in memory.
+#[derive(Clone)]
+pub(crate) struct Version {
+    poll: Weak<Statuses>,
+    checks: Weak<Checks>,
+    has_failed: bool,
+}
+
+impl Version {
+    pub(crate) fn has_checks_of(&self, other: &Self) -> bool {
+        self.checks.ptr_eq(&other.checks)
+    }
+}
+
+impl PartialEq for Version {
+    fn eq(&self, other: &Self) -> bool {
+        self.poll.ptr_eq(&other.poll) && self.has_checks_of(other) && self.has_failed == other.has_failed
+    }
 }
 
 struct Watch {
@@ -43,30 +84,71 @@ type Details<K, T> = Mutex<BTreeMap<K, Arc<Shared<T>>>>;
 
 pub(crate) struct Collector {
     pub(crate) source: Arc<dyn Source>,
+    pub(crate) interval: Duration,
     watches: Vec<Watch>,
+    index: Mutex<Arc<Index>>,
     stories: Details<(Key, i64), Story>,
     documents: Details<(Key, Document), Value>,
     records: Details<(Key, String), GroupPeek>,
-    plans: Mutex<VecDeque<(String, Key, Apply)>>,
 }
 
 impl Collector {
     pub(crate) fn new(source: Arc<dyn Source>, interval: Duration) -> Self {
-        let pace = Pace { interval, rest: 2, wait: WAIT };
-        let watch = |place| Watch { place, poll: Shared::new(pace), checks: Shared::new(CHECKS) };
+        // `doctor` reads `__consumer_offsets`, so it runs for at most a fiftieth of the time.
+        let checks = Pace { interval: slow_interval(interval), rest: 50, cpu_rest: 0, wait: WAIT };
+        let polls = Pace { interval, rest: 2, cpu_rest: 12, wait: WAIT };
+        let watch = |place| Watch { place, poll: Shared::new(polls), checks: Shared::new(checks) };
         let watches = source.places().into_iter().map(watch).collect();
         Self {
             source,
+            interval,
             watches,
+            index: Mutex::default(),
             stories: Mutex::default(),
             documents: Mutex::default(),
             records: Mutex::default(),
-            plans: Mutex::default(),
         }
     }
 
-    pub(crate) fn place(&self, source: usize) -> Option<&Place> {
-        self.watches.get(source).map(|watch| &watch.place)
+    pub(crate) fn places(&self) -> impl Iterator<Item = &Place> {
+        self.watches.iter().map(|watch| &watch.place)
+    }
+
+    /// Polls and checks all places until `stop`, whether or not anybody looks. Each has its own threads, so a slow one delays no other.
+    pub(crate) fn watch(self: &Arc<Self>, stop: &Stop) -> io::Result<()> {
+        let steps: [fn(&Self, usize); 2] = [
+            |this, index| this.watches[index].poll.watch(|| this.source.poll(index)),
+            |this, index| this.watches[index].checks.watch(|| this.source.check(index)),
+        ];
+        for (index, step) in (0..self.watches.len()).flat_map(|index| steps.map(|step| (index, step))) {
+            let (this, stop) = (Arc::clone(self), stop.clone());
+            thread::Builder::new().name("watch".to_owned()).spawn(move || {
+                while !stop.is_set() {
+                    step(&this, index);
+                    thread::sleep(TICK);
+                }
+            })?;
+        }
+        Ok(())
+    }
+
+    /// All places as they were last read.
+    pub(crate) fn peek(&self) -> Vec<Board> {
+        let board = |watch: &Watch| Board {
+            place: watch.place.clone(),
+            poll: watch.poll.peek(),
+            checks: watch.checks.peek(),
+        };
+        self.watches.iter().map(board).collect()
+    }
+
+    /// The index of these boards. All requests between two polls share it.
+    pub(crate) fn index(&self, boards: &[Board]) -> Arc<Index> {
+        let mut index = lock(&self.index);
+        if !index.is_of(boards) {
+            *index = Arc::new(Index::new(boards, now_ms()));
+        }
+        Arc::clone(&index)
     }
 
     /// All places. They are read at the same time, so a slow one delays no other.
@@ -132,29 +214,13 @@ impl Collector {
         Ok(shared.get())
     }
 
-    /// Keeps a plan under a secret id. It gives up the oldest one if there are too many.
-    pub(crate) fn keep_plan(&self, id: String, key: Key, apply: Apply) {
-        let mut plans = lock(&self.plans);
-        if plans.len() >= PLANS_MAX {
-            plans.pop_front();
-        }
-        plans.push_back((id, key, apply));
-    }
-
-    /// Each plan can be taken once.
-    pub(crate) fn take_plan(&self, id: &str) -> Option<(Key, Apply)> {
-        let mut plans = lock(&self.plans);
-        let index = plans.iter().position(|(known, ..)| known == id)?;
-        plans.remove(index).map(|(_, key, apply)| (key, apply))
-    }
-
     /// After a change, no view shows the state before it for long.
-    pub(crate) fn outdate(&self, key: &Key) {
-        self.watches[key.source].poll.outdate();
-        self.watches[key.source].checks.outdate();
-        lock(&self.stories).retain(|(known, _), _| known != key);
-        lock(&self.records).retain(|(known, _), _| known != key);
-        lock(&self.documents).retain(|(known, ..), _| known != key);
+    pub(crate) fn outdate(&self, source: usize, reader: Option<&Key>) {
+        self.watches[source].poll.outdate();
+        self.watches[source].checks.outdate();
+        lock(&self.stories).retain(|(known, _), _| Some(known) != reader);
+        lock(&self.records).retain(|(known, _), _| Some(known) != reader);
+        lock(&self.documents).retain(|(known, ..), _| Some(known) != reader);
     }
 }
 
@@ -165,13 +231,15 @@ fn entry<K: Clone + Ord, T: Send + Sync + 'static>(
     pace: Pace,
 ) -> Result<Arc<Shared<T>>, Problem> {
     let mut all = lock(all);
+    all.retain(|_, shared| shared.idle().is_none_or(|idle| idle < IN_USE));
     if all.len() >= DETAILS_MAX && !all.contains_key(&key) {
-        let idle = all.iter().filter_map(|(key, shared)| Some((shared.due()?, key)));
-        let oldest: Option<(Instant, &K)> = idle.min();
+        let oldest = all.iter().filter_map(|(key, shared)| Some((shared.idle()?, key))).max();
         let Some(oldest) = oldest.map(|(_, key)| key.clone()) else {
             return Err(Problem::new(format!("{DETAILS_MAX} other views are being read; try again")));
         };
         all.remove(&oldest);
     }
-    Ok(Arc::clone(all.entry(key).or_insert_with(|| Shared::new(pace))))
+    let shared = Arc::clone(all.entry(key).or_insert_with(|| Shared::new(pace)));
+    shared.ask(u32::try_from(all.len()).expect("there are few"));
+    Ok(shared)
 }

@@ -1,4 +1,5 @@
-//! The web page of milepost: HTTP, its guards, a cache that all open pages share, and the templates.
+//! The web page of milepost: HTTP, its guards, people and their roles, a cache that all open pages share, and the templates. The same
+//! cache feeds metrics and notifications.
 //!
 //! `backend` reads and changes positions through `ops`, as the commands do.
 
@@ -6,21 +7,33 @@ mod backend;
 mod collector;
 mod guard;
 mod listing;
+mod log;
+mod metrics;
 pub mod model;
+mod notify;
+mod patterns;
+mod people;
+mod plans;
 mod query;
+mod responses;
 mod routes;
 mod server;
-mod sessions;
 mod shared;
+mod site;
 mod source;
+mod state;
 #[cfg(test)]
 mod tests;
 mod views;
 
-pub use backend::{MECHANISMS, Setup};
+pub use backend::{MECHANISMS, Recorded, Setup};
 pub use guard::Proxy;
+pub use log::Log;
+pub use notify::{Notifications, Webhooks};
+pub use people::{Network, Roles, SignOn};
+pub use rustls::sign::CertifiedKey;
 pub use server::{Options, Page};
-pub use source::{Access, Apply, Change, ChangeRequest, Document, LogIn, Problem, Source};
+pub use source::{Access, Apply, Change, ChangeRequest, Document, LogIn, Problem, Reach, Source};
 
 /// The time in milliseconds since 1970.
 fn now_ms() -> i64 {
@@ -31,4 +44,10 @@ fn now_ms() -> i64 {
 /// Locks a mutex. No holder leaves its value half changed.
 fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+}
+
+/// A hash of texts that is the same in every run and release.
+fn stable_hash<'a>(parts: impl IntoIterator<Item = &'a str>) -> u64 {
+    let text: String = parts.into_iter().map(|part| format!("{}:{part}", part.len())).collect();
+    twox_hash::XxHash3_64::oneshot(text.as_bytes())
 }

@@ -1,23 +1,27 @@
 //! Filters, sorts and counts the lines of the list. Pure.
 
 use std::cmp::{Ordering, Reverse};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, OnceLock};
 
 use milepost_ops::monitor::{Lag, NEAR_MS, Why};
 use serde::Serialize;
 
-use crate::collector::Board;
-use crate::model::{CatchUp, Check, Finding, Lane, ReaderStatus, Severity, Skip, When};
+use crate::collector::{Board, Version};
+use crate::lock;
+use crate::model::{CatchUp, Check, Finding, Lane, Place, ReaderStatus, SKIPPED, Severity, Skip, When};
+use crate::people::{Act, Rights};
 use crate::query::{Query, Show, Sort};
 
 /// The lines of one view. More would only make it slow.
 pub(crate) const PAGE_LINES: usize = 100;
-/// The rule of `doctor` about records that a reader has passed.
-const SKIPPED: &str = "skipped-records";
+const SHOWS: [Show; 4] = [Show::Losing, Show::AtRisk, Show::Behind, Show::Unknown];
 
 /// A reader, with what `doctor` knows about it.
 #[derive(Clone, Copy, Serialize)]
 pub(crate) struct Line<'a> {
     pub(crate) source: usize,
+    pub(crate) cluster: &'a str,
     #[serde(flatten)]
     pub(crate) row: &'a ReaderStatus,
     /// Whether its values are from before a failed poll, or incomplete.
@@ -39,7 +43,7 @@ pub(crate) enum Health {
 
 impl<'a> Line<'a> {
     pub(crate) fn new(
-        source: usize,
+        (source, place): (usize, &'a Place),
         row: &'a ReaderStatus,
         check: Option<&'a Check>,
         has_failed: bool,
@@ -49,6 +53,7 @@ impl<'a> Line<'a> {
         let findings = check.map(|check| &check.findings[..]);
         Self {
             source,
+            cluster: &place.name,
             row,
             is_grey: has_failed || row.unknown.is_some(),
             expiry,
@@ -57,8 +62,20 @@ impl<'a> Line<'a> {
         }
     }
 
+    fn of(boards: &'a [Board], entry: &Entry) -> Self {
+        let board = &boards[entry.source];
+        let row = entry.row(boards);
+        let check = board.checks.value.as_ref().and_then(|checks| checks.readers.get(&row.name));
+        Self::new((entry.source, &board.place), row, check, board.poll.problem.is_some())
+    }
+
+    /// The findings that nobody has acknowledged, the most severe first.
+    pub(crate) fn open_findings(&self) -> impl Iterator<Item = &'a Finding> + use<'a> {
+        self.findings.into_iter().flatten().take_while(|one| one.is_open())
+    }
+
     pub(crate) fn finding(&self) -> Option<&'a Finding> {
-        self.findings?.first()
+        self.open_findings().next()
     }
 
     fn severity(&self) -> Option<Severity> {
@@ -66,7 +83,7 @@ impl<'a> Line<'a> {
     }
 
     pub(crate) fn has_skipped(&self) -> bool {
-        self.findings.is_some_and(|all| all.iter().any(|one| one.rule == SKIPPED))
+        self.open_findings().any(|one| one.rule == SKIPPED)
     }
 
     fn is_losing(&self) -> bool {
@@ -113,12 +130,16 @@ impl<'a> Line<'a> {
         }
     }
 
-    /// `text` is in lower case.
-    fn mentions(&self, text: &str) -> bool {
-        let rules = self.findings.into_iter().flatten().map(|finding| finding.rule.replace('-', " "));
-        let mut all =
-            [&self.row.name].into_iter().chain(&self.row.state).map(|one| one.to_lowercase()).chain(rules);
-        text.is_empty() || all.any(|one| one.contains(text))
+    /// All that the filter finds, in lower case, a line each.
+    fn text(&self, place: &Place) -> String {
+        let mut words = vec![self.row.name.as_str()];
+        words.extend(self.row.state.as_deref());
+        words.extend(self.row.lanes.iter().map(|lane| place.topic(&lane.name)));
+        words.dedup();
+        let mut rules: Vec<&str> = self.findings.into_iter().flatten().map(|finding| finding.rule).collect();
+        rules.dedup();
+        let rules = rules.join("\n");
+        format!("{}\n{rules}\n{}", words.join("\n"), rules.replace('-', " ")).to_lowercase()
     }
 
     /// The most notable first.
@@ -127,11 +148,13 @@ impl<'a> Line<'a> {
             |one: Option<f64>, other: Option<f64>| other.unwrap_or(-1.0).total_cmp(&one.unwrap_or(-1.0));
         let (own, theirs) = (self.row, other.row);
         let urgency = |line: &Self| {
-            // To the minute, so that lines with the same fate do not change places at each refresh.
-            let trouble =
-                if let When::At(ms) = line.trouble() { When::At(ms / 60_000) } else { line.trouble() };
             let severity = line.severity();
-            (!line.is_losing(), severity != Some(Severity::Critical), trouble, Reverse(severity))
+            (
+                !line.is_losing(),
+                severity != Some(Severity::Critical),
+                to_the_minute(line.trouble()),
+                Reverse(severity),
+            )
         };
         let first = match sort {
             Sort::Trouble => urgency(self).cmp(&urgency(other)),
@@ -149,16 +172,78 @@ impl<'a> Line<'a> {
     }
 }
 
+/// So that lines with the same fate do not change places at each refresh.
+const fn to_the_minute(when: When) -> When {
+    if let When::At(ms) = when { When::At(ms / 60_000) } else { when }
+}
+
 /// Sorts the lane that loses records first before the others.
 pub(crate) fn urgency(lane: &Lane) -> (bool, When, Reverse<Option<u64>>) {
-    (!lane.has_lost, lane.loss, Reverse(lane.lag.amount()))
+    (!lane.has_lost, to_the_minute(lane.loss), Reverse(lane.lag.amount()))
+}
+
+/// Where a reader is on the boards, and in which parts of the list.
+struct Entry {
+    source: usize,
+    row: usize,
+    shows: [bool; SHOWS.len()],
+}
+
+impl Entry {
+    fn row<'a>(&self, boards: &'a [Board]) -> &'a ReaderStatus {
+        &boards[self.source].poll.value.as_ref().expect("the index is of these boards").rows[self.row]
+    }
+}
+
+/// What the lists of all people have in common, so that a request costs little however many readers there are.
+#[derive(Default)]
+pub(crate) struct Index {
+    versions: Vec<Version>,
+    entries: Vec<Entry>,
+    /// The entries in each order that somebody has asked for.
+    orders: Mutex<BTreeMap<Sort, Arc<[usize]>>>,
+    /// [`Line::text`] of each entry.
+    texts: OnceLock<Vec<String>>,
+}
+
+impl Index {
+    pub(crate) fn new(boards: &[Board], now_ms: i64) -> Self {
+        let mut entries = Vec::new();
+        for (source, board) in boards.iter().enumerate() {
+            for row in 0..board.poll.value.as_ref().map_or(0, |poll| poll.rows.len()) {
+                let entry = Entry { source, row, shows: Default::default() };
+                let line = Line::of(boards, &entry);
+                entries.push(Entry { shows: SHOWS.map(|show| line.is(show, now_ms)), ..entry });
+            }
+        }
+        Self { versions: boards.iter().map(Board::version).collect(), entries, ..Self::default() }
+    }
+
+    pub(crate) fn is_of(&self, boards: &[Board]) -> bool {
+        boards.iter().map(Board::version).eq(self.versions.iter().cloned())
+    }
+
+    fn order(&self, boards: &[Board], sort: Sort) -> Arc<[usize]> {
+        let sorted = || {
+            let lines: Vec<Line<'_>> = self.entries.iter().map(|entry| Line::of(boards, entry)).collect();
+            let mut order: Vec<usize> = (0..lines.len()).collect();
+            order.sort_by(|one, other| lines[*one].compare(&lines[*other], sort));
+            order.into()
+        };
+        Arc::clone(lock(&self.orders).entry(sort).or_insert_with(sorted))
+    }
+
+    fn texts(&self, boards: &[Board]) -> &[String] {
+        let text = |entry: &Entry| Line::of(boards, entry).text(&boards[entry.source].place);
+        self.texts.get_or_init(|| self.entries.iter().map(text).collect())
+    }
 }
 
 /// One view of the list.
 pub(crate) struct Listing<'a> {
-    /// The number of all readers, and of those in each part.
+    /// The number of all readers that the person may see in the chosen clusters, and of those in each part.
     pub(crate) total: usize,
-    pub(crate) parts: [(Show, usize); 4],
+    pub(crate) parts: [(Show, usize); SHOWS.len()],
     /// The number of those that pass the filters.
     pub(crate) matching: usize,
     /// From 1.
@@ -167,29 +252,45 @@ pub(crate) struct Listing<'a> {
 }
 
 impl<'a> Listing<'a> {
-    pub(crate) fn new(boards: &'a [Board], query: &Query, now_ms: i64) -> Self {
-        let mut lines = Vec::new();
-        for (source, board) in boards.iter().enumerate() {
-            let check = |row: &ReaderStatus| board.checks.value.as_ref()?.readers.get(&row.name);
-            let rows = board.poll.value.iter().flat_map(|poll| &poll.rows);
-            lines.extend(rows.map(|row| Line::new(source, row, check(row), board.poll.problem.is_some())));
-        }
-        let count = |show| (show, lines.iter().filter(|line| line.is(show, now_ms)).count());
-        let (total, parts) =
-            (lines.len(), [Show::Losing, Show::AtRisk, Show::Behind, Show::Unknown].map(count));
+    pub(crate) fn new(boards: &'a [Board], index: &Index, query: &Query, rights: &Rights<'_>) -> Self {
         let text = query.q.as_deref().unwrap_or_default().trim().to_lowercase();
-        lines.retain(|line| query.show.is_none_or(|show| line.is(show, now_ms)) && line.mentions(&text));
-        let sort = query.sort.unwrap_or_default();
-        let compare = |one: &Line<'a>, other: &Line<'a>| {
-            if query.reverse == Some(true) { other.compare(one, sort) } else { one.compare(other, sort) }
+        let texts = if text.is_empty() { &[] } else { index.texts(boards) };
+        // Whether each place is chosen, open to this person as a whole, and named by the filter.
+        let of_place = |board: &Board| {
+            let name = &board.place.name;
+            let is_chosen = query.cluster.as_ref().is_none_or(|chosen| chosen == name);
+            (is_chosen, rights.allows(Act::Look, name, None), text.is_empty() || name.to_lowercase() == text)
         };
-        let matching = lines.len();
-        let page = query.page.unwrap_or(1).clamp(1, matching.div_ceil(PAGE_LINES).max(1));
-        if matching > page * PAGE_LINES {
-            lines.select_nth_unstable_by(page * PAGE_LINES, compare);
-            lines.truncate(page * PAGE_LINES);
+        let places: Vec<_> = boards.iter().map(of_place).collect();
+        let (mut total, mut parts, mut found) = (0, SHOWS.map(|show| (show, 0)), Vec::new());
+        for at in index.order(boards, query.sort.unwrap_or_default()).iter().copied() {
+            let entry = &index.entries[at];
+            let ((is_chosen, is_open, is_named), cluster) =
+                (places[entry.source], &boards[entry.source].place.name);
+            if !is_chosen || !(is_open || rights.allows(Act::Look, cluster, Some(&entry.row(boards).name))) {
+                continue;
+            }
+            total += 1;
+            let mut is_shown = query.show.is_none();
+            for ((show, count), _) in parts.iter_mut().zip(entry.shows).filter(|(_, is_in)| *is_in) {
+                *count += 1;
+                is_shown |= query.show == Some(*show);
+            }
+            if is_shown && (is_named || texts[at].contains(&text)) {
+                found.push(entry);
+            }
         }
-        lines.sort_unstable_by(compare);
-        Self { total, parts, matching, page, lines: lines.split_off((page - 1) * PAGE_LINES) }
+        if query.reverse == Some(true) {
+            found.reverse();
+        }
+        let page = query.page.unwrap_or(1).clamp(1, found.len().div_ceil(PAGE_LINES).max(1));
+        let shown = found.iter().skip((page - 1) * PAGE_LINES).take(PAGE_LINES);
+        Self {
+            total,
+            parts,
+            matching: found.len(),
+            page,
+            lines: shown.map(|entry| Line::of(boards, entry)).collect(),
+        }
     }
 }

@@ -2,19 +2,41 @@
 
 use std::collections::BTreeMap;
 
-use serde::Serialize;
+use milepost_doctor::{Need, RULES};
+use milepost_ops::recorded::Freshness;
+use serde::{Deserialize, Serialize};
 
 pub use milepost_ops::monitor::{Bound, CatchUp, Lag, Lane, Member, Point, ReaderStatus, When, Why};
 
+/// The rule of `doctor` about records that a reader has passed.
+pub(crate) const SKIPPED: &str = "skipped-records";
+
 /// A cluster or another server that the page shows.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug)]
 pub struct Place {
+    /// Its name in lines, links, roles, metrics and notifications. No other place has it.
+    pub name: String,
     /// Its address.
     pub address: String,
     /// Its system, such as `kafka`.
     pub system: &'static str,
+    /// The parts in the path of one reader.
+    pub depth: usize,
     /// The targets of a move in words, each between backticks; `None` if milepost only reads its positions.
     pub targets: Option<&'static str>,
+    /// Its recorder, if this process has one.
+    pub recorder: Option<Freshness>,
+}
+
+impl Place {
+    pub(crate) fn is_kafka(&self) -> bool {
+        self.system == "kafka"
+    }
+
+    /// The topic of a partition. In other systems, each lane stands alone.
+    pub(crate) fn topic<'a>(&self, lane: &'a str) -> &'a str {
+        lane.rsplit_once(':').filter(|_| self.is_kafka()).map_or(lane, |(topic, _)| topic)
+    }
 }
 
 /// Names a reader.
@@ -22,6 +44,8 @@ pub struct Place {
 pub struct Key {
     /// The index of its [`Place`].
     pub source: usize,
+    /// The name of that place.
+    pub cluster: String,
     /// The id of a group, or the path of an address.
     pub name: String,
 }
@@ -44,23 +68,88 @@ pub struct Checks {
     pub general: Vec<Finding>,
     /// What it could not check.
     pub unseen: Vec<String>,
+    /// Whether a server did not answer, so that any finding may be missing.
+    pub is_partial: bool,
+    /// Whether the findings that need the history may be missing.
+    pub lacks_history: bool,
+}
+
+impl Checks {
+    /// The findings about a reader, or else about the place.
+    pub(crate) fn findings(&self, reader: Option<&str>) -> &[Finding] {
+        match reader {
+            Some(reader) => self.readers.get(reader).map_or(&[], |check| &check.findings),
+            None => &self.general,
+        }
+    }
+
+    /// Whether the check would have shown a finding of this rule, so that its absence means something.
+    pub(crate) fn can_tell(&self, reader: Option<&str>, rule: &str) -> bool {
+        let lacks_commits = match reader {
+            Some(reader) => self.readers.get(reader).is_some_and(|check| check.lacks_commits),
+            None => self.readers.values().any(|check| check.lacks_commits),
+        };
+        let lacks_facts = match RULES.iter().find(|one| one.info.id == rule).and_then(|one| one.info.needs) {
+            Some(Need::OffsetsTopic) => lacks_commits,
+            Some(Need::History) => self.lacks_history,
+            _ => false,
+        };
+        !self.is_partial && !lacks_facts
+    }
 }
 
 /// What `doctor` knows about one reader.
 #[derive(Clone, Debug, Serialize)]
 pub struct Check {
-    /// The most severe first.
+    /// The most severe first, and the acknowledged ones last.
     pub findings: Vec<Finding>,
     /// When its first position expires.
     pub expiry: When,
     /// The records that it has skipped.
     pub skips: Vec<Skip>,
+    /// For rules whose findings have different fixes: the command that does them all, if there is one.
+    #[serde(skip)]
+    pub merged_fixes: Vec<(&'static str, String)>,
+    /// Whether the findings that need `__consumer_offsets` may be missing.
+    #[serde(skip)]
+    pub lacks_commits: bool,
 }
 
 impl Default for Check {
     fn default() -> Self {
-        Self { findings: Vec::new(), expiry: When::Unknown(Why::NotTold), skips: Vec::new() }
+        Self {
+            findings: Vec::new(),
+            expiry: When::Unknown(Why::NotTold),
+            skips: Vec::new(),
+            merged_fixes: Vec::new(),
+            lacks_commits: false,
+        }
     }
+}
+
+impl Check {
+    /// The fix for all these findings of one rule; `None` if each needs its own.
+    pub(crate) fn fix_of<'a>(&'a self, alike: &[&'a Finding]) -> Option<&'a str> {
+        let first = alike.first()?;
+        if alike.iter().all(|one| one.fix == first.fix) {
+            return Some(&first.fix);
+        }
+        self.merged_fixes.iter().find(|(rule, _)| *rule == first.rule).map(|(_, fix)| fix.as_str())
+    }
+}
+
+/// The findings of each rule, in the order of their first ones. Acknowledged findings stand apart.
+pub(crate) fn by_rule(findings: &[Finding]) -> Vec<Vec<&Finding>> {
+    let mut all: Vec<Vec<&Finding>> = Vec::new();
+    for one in findings {
+        let is_alike =
+            |alike: &&mut Vec<&Finding>| alike[0].rule == one.rule && alike[0].is_open() == one.is_open();
+        match all.iter_mut().find(is_alike) {
+            Some(alike) => alike.push(one),
+            None => all.push(vec![one]),
+        }
+    }
+    all
 }
 
 /// A finding of `doctor`.
@@ -81,11 +170,34 @@ pub struct Finding {
     pub is_command: bool,
     /// The same as a change that the page can plan.
     #[serde(skip)]
-    pub request: Option<crate::ChangeRequest>,
+    pub request: Option<Box<crate::ChangeRequest>>,
+    /// Tells it from the other findings of its rule and reader.
+    #[serde(skip)]
+    pub identity: u64,
+    /// Who has accepted it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub acknowledged: Option<Box<Acknowledged>>,
+}
+
+impl Finding {
+    pub(crate) const fn is_open(&self) -> bool {
+        self.acknowledged.is_none()
+    }
+}
+
+/// A person's word that a finding is known.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Acknowledged {
+    /// `None` on a page without logins.
+    pub user: Option<String>,
+    /// Why it may stay.
+    pub reason: String,
+    /// When.
+    pub time_ms: i64,
 }
 
 /// How bad a finding is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Severity {
     /// Worth knowing.
@@ -105,6 +217,9 @@ pub struct Skip {
     pub from: u64,
     /// The one after the last.
     pub until: u64,
+    /// The event that caused it; `None` for retention, which causes one each time that it runs.
+    #[serde(skip)]
+    pub event: Option<String>,
 }
 
 /// What happened to a reader.
@@ -118,6 +233,8 @@ pub struct Story {
     pub samples: Vec<Sample>,
     /// What the history or the check lacks.
     pub notes: Vec<String>,
+    /// Whether `doctor` could not check everything.
+    pub has_gaps: bool,
 }
 
 /// A change of positions that is not ordinary progress.

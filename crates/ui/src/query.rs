@@ -7,16 +7,24 @@ use crate::model::Key;
 
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub(crate) struct Query {
-    pub(crate) source: Option<usize>,
     pub(crate) name: Option<String>,
-    /// Text that the names or findings in the list contain.
+    /// The name of a place.
+    pub(crate) cluster: Option<String>,
+    /// Its index. Links have the name, which does not depend on the order of the places.
+    #[serde(skip_serializing)]
+    pub(crate) source: Option<usize>,
+    /// Text that the names, topics or findings in the list contain.
     pub(crate) q: Option<String>,
     pub(crate) show: Option<Show>,
     pub(crate) sort: Option<Sort>,
     pub(crate) reverse: Option<bool>,
     /// From 1.
     pub(crate) page: Option<usize>,
+    /// The topic whose partitions a reader shows.
+    pub(crate) topic: Option<String>,
     pub(crate) lane: Option<String>,
+    /// The rule whose findings to acknowledge.
+    pub(crate) rule: Option<String>,
     pub(crate) span: Option<Span>,
     pub(crate) to: Option<String>,
     pub(crate) event: Option<String>,
@@ -35,7 +43,7 @@ pub(crate) enum Show {
     Unknown,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Sort {
     #[default]
@@ -79,11 +87,7 @@ impl Span {
 
 impl Query {
     pub(crate) fn of(key: &Key) -> Self {
-        Self {
-            source: Some(key.source).filter(|index| *index > 0),
-            name: Some(key.name.clone()),
-            ..Self::default()
-        }
+        Self { cluster: Some(key.cluster.clone()), name: Some(key.name.clone()), ..Self::default() }
     }
 
     pub(crate) fn of_request(key: &Key, request: ChangeRequest) -> Self {

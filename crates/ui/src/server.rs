@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::convert::Infallible;
 use std::io;
-use std::net::TcpListener;
+use std::net::{IpAddr, TcpListener};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,6 +14,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use milepost_client::Stop;
 use rustls::ServerConfig;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -21,8 +22,12 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
-use crate::routes::{self, Site};
-use crate::{Access, Proxy};
+use crate::collector::Collector;
+use crate::guard::Guard;
+use crate::metrics::Metrics;
+use crate::notify::Notifier;
+use crate::site::Site;
+use crate::{Access, Log, Notifications, Proxy, Roles, Source, responses};
 
 /// Further connections wait until one ends.
 const CONNECTIONS_MAX: usize = 512;
@@ -43,8 +48,18 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// How the page behaves.
 pub struct Options {
+    /// What it reads with the login of the profile.
+    pub source: Arc<dyn Source>,
     /// Who may see it.
     pub access: Access,
+    /// What each of them may do; `None` for everything.
+    pub roles: Option<Roles>,
+    /// The port for metrics, and the most series about the groups and topics of one cluster.
+    pub metrics: Option<(TcpListener, usize)>,
+    /// Whom it notifies.
+    pub webhooks: Option<Notifications>,
+    /// Gets logins and changes.
+    pub log: Log,
     /// Whether it applies plans.
     pub allows_changes: bool,
     /// The time between two polls.
@@ -57,33 +72,71 @@ pub struct Options {
     pub visible: fn(&str) -> Cow<'_, str>,
 }
 
-/// A page that is being served. Dropping it closes its port.
+/// A page that is being served. Dropping it closes its port, and waits for notifications that are on their way.
 pub struct Page {
-    _stop: tokio::sync::oneshot::Sender<()>,
+    _closing: tokio::sync::oneshot::Sender<()>,
+    stop: Stop,
+    notifier: Notifier,
+}
+
+impl Drop for Page {
+    fn drop(&mut self) {
+        self.stop.set();
+        self.notifier.finish();
+    }
 }
 
 impl Page {
     /// Serves the page on a thread of its own. The caller has decided that this is safe on the address of the socket.
     ///
     /// # Errors
-    /// If the thread or TLS cannot be set up.
-    pub fn serve(socket: TcpListener, mut options: Options) -> io::Result<Self> {
-        let tls = options.certificate.take().map(acceptor).transpose()?;
-        let site = Arc::new(Site::new(options, tls.is_some(), socket.local_addr()?.port()));
+    /// If a thread or TLS cannot be set up.
+    pub fn serve(socket: TcpListener, options: Options) -> io::Result<Self> {
+        let Options { source, access, roles, metrics, webhooks, log, allows_changes, proxy, visible, .. } =
+            options;
+        let tls = options.certificate.map(acceptor).transpose()?;
+        let (shared, stop) = (Arc::new(Collector::new(source, options.interval)), Stop::default());
+        let is_watching = metrics.is_some() || webhooks.is_some();
+        if is_watching {
+            shared.watch(&stop)?;
+        } else if !matches!(access, Access::Login(_)) {
+            // One poll at the start gives the first view its lines, however large the cluster is.
+            shared.refresh_polls();
+        }
+        let notifier = webhooks.map(|all| all.start(&shared, &log, &stop)).transpose()?.unwrap_or_default();
+        if let Some((port, series_max)) = metrics {
+            let metrics = Metrics::new(Arc::clone(&shared), notifier.deliveries.clone(), series_max);
+            milepost_metrics::serve(port, Arc::new(metrics))?;
+        }
+        let site = Arc::new(Site {
+            guard: Guard { has_tls: tls.is_some(), proxy },
+            access,
+            roles,
+            shared,
+            is_watching,
+            deliveries: notifier.deliveries.clone(),
+            sessions: Default::default(),
+            plans: Default::default(),
+            logins: Default::default(),
+            cookie: format!("milepost-{}", socket.local_addr()?.port()),
+            allows_changes,
+            log,
+            visible,
+        });
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .max_blocking_threads(THREADS_MAX)
             .build()?;
         socket.set_nonblocking(true)?;
         let socket = runtime.block_on(async { tokio::net::TcpListener::from_std(socket) })?;
-        let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
+        let (closing, stopped) = tokio::sync::oneshot::channel::<()>();
         std::thread::Builder::new().name("page".to_owned()).spawn(move || {
             runtime.spawn(accept(socket, tls, site));
             // Nothing is ever sent: the end of the sender is the signal.
             let _ = runtime.block_on(stopped);
             runtime.shutdown_background();
         })?;
-        Ok(Self { _stop: stop })
+        Ok(Self { _closing: closing, stop, notifier })
     }
 }
 
@@ -99,21 +152,25 @@ fn acceptor(certificate: CertifiedKey) -> io::Result<TlsAcceptor> {
 async fn accept(socket: tokio::net::TcpListener, tls: Option<TlsAcceptor>, site: Arc<Site>) {
     let room = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     while let Ok(permit) = Arc::clone(&room).acquire_owned().await {
-        let stream =
-            match socket.accept().await.and_then(|(stream, _)| stream.set_nodelay(true).map(|()| stream)) {
-                Ok(stream) => stream,
-                Err(error) => {
-                    tracing::warn!("the page cannot accept a connection: {error}");
-                    tokio::time::sleep(ACCEPT_PAUSE).await;
-                    continue;
-                }
-            };
+        let accepted = socket.accept().await;
+        let (stream, peer) = match accepted
+            .and_then(|(stream, peer)| stream.set_nodelay(true).map(|()| (stream, peer.ip())))
+        {
+            Ok(accepted) => accepted,
+            Err(error) => {
+                tracing::warn!("the page cannot accept a connection: {error}");
+                tokio::time::sleep(ACCEPT_PAUSE).await;
+                continue;
+            }
+        };
         let (tls, site) = (tls.clone(), Arc::clone(&site));
         tokio::spawn(async move {
             let served = async {
                 match tls {
-                    Some(tls) => converse(timeout(CLIENT_TIMEOUT, tls.accept(stream)).await??, site).await,
-                    None => converse(stream, site).await,
+                    Some(tls) => {
+                        converse(timeout(CLIENT_TIMEOUT, tls.accept(stream)).await??, peer, site).await
+                    }
+                    None => converse(stream, peer, site).await,
                 }
             };
             if let Err(error) = served.await {
@@ -124,8 +181,12 @@ async fn accept(socket: tokio::net::TcpListener, tls: Option<TlsAcceptor>, site:
     }
 }
 
-async fn converse(stream: impl AsyncRead + AsyncWrite + Unpin, site: Arc<Site>) -> io::Result<()> {
-    let service = service_fn(move |request| answer(request, Arc::clone(&site)));
+async fn converse(
+    stream: impl AsyncRead + AsyncWrite + Unpin,
+    peer: IpAddr,
+    site: Arc<Site>,
+) -> io::Result<()> {
+    let service = service_fn(move |request| answer(request, peer, Arc::clone(&site)));
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(CLIENT_TIMEOUT)
@@ -139,20 +200,27 @@ async fn converse(stream: impl AsyncRead + AsyncWrite + Unpin, site: Arc<Site>) 
     timeout(LAST_ANSWER_TIMEOUT, connection).await?.map_err(io::Error::other)
 }
 
-async fn answer(request: Request<Incoming>, site: Arc<Site>) -> Result<Response<Full<Bytes>>, Infallible> {
+async fn answer(
+    request: Request<Incoming>,
+    peer: IpAddr,
+    site: Arc<Site>,
+) -> Result<Response<Full<Bytes>>, Infallible> {
     let (head, body) = request.into_parts();
     let response = match timeout(CLIENT_TIMEOUT, Limited::new(body, BODY_BYTES_MAX).collect()).await {
         Ok(Ok(body)) => {
             let request = Request::from_parts(head, body.to_bytes());
-            let answered = tokio::task::spawn_blocking(move || site.answer(&request)).await;
+            let answered = tokio::task::spawn_blocking(move || site.answer(&request, peer)).await;
             answered.unwrap_or_else(|_| {
-                routes::text(StatusCode::INTERNAL_SERVER_ERROR, "this is a bug; please report it")
+                responses::text(StatusCode::INTERNAL_SERVER_ERROR, "this is a bug; please report it")
             })
         }
-        Ok(Err(_)) => {
-            routes::text(StatusCode::PAYLOAD_TOO_LARGE, "the body is too large or damaged; send a short form")
+        Ok(Err(_)) => responses::text(
+            StatusCode::PAYLOAD_TOO_LARGE,
+            "the body is too large or damaged; send a short form",
+        ),
+        Err(_) => {
+            responses::text(StatusCode::REQUEST_TIMEOUT, "the body did not arrive in time; send it again")
         }
-        Err(_) => routes::text(StatusCode::REQUEST_TIMEOUT, "the body did not arrive in time; send it again"),
     };
     Ok(response.map(Full::new))
 }

@@ -5,10 +5,12 @@ use std::sync::Arc;
 use milepost_ops::Error;
 use milepost_ops::change::{self, Approval};
 use milepost_ops::documents::group_peek::GroupPeek;
+use milepost_ops::export::Polled;
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::model::{Checks, Key, Place, Statuses, Story};
+use crate::SignOn;
+use crate::model::{Acknowledged, Checks, Finding, Key, Place, Statuses, Story};
 
 /// Why something could not be read or done.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,6 +25,11 @@ impl Problem {
     /// Any problem but a refused login.
     pub fn new(message: impl Into<String>) -> Self {
         Self { message: message.into(), is_denied: false }
+    }
+
+    /// The same words for a wrong name and a wrong password.
+    pub(crate) fn denied() -> Self {
+        Self { message: "the name or the password is wrong".to_owned(), is_denied: true }
     }
 }
 
@@ -68,7 +75,43 @@ pub trait Source: Send + Sync {
     fn records(&self, key: &Key, lane: &str) -> Result<GroupPeek, Problem>;
 
     /// Plans a change. It returns the way to apply it only if `may_apply`, and if nothing speaks against it.
-    fn plan(&self, key: &Key, request: &ChangeRequest, may_apply: bool) -> (Change, Option<Apply>);
+    fn plan(
+        &self,
+        key: &Key,
+        request: &ChangeRequest,
+        reach: Reach,
+        may_apply: bool,
+    ) -> (Change, Option<Apply>);
+
+    /// Accepts the findings of one rule about a reader, or else about the place. Returns a sentence for each skip that this ends.
+    ///
+    /// # Errors
+    /// If that cannot be stored.
+    fn acknowledge(
+        &self,
+        source: usize,
+        reader: Option<&Key>,
+        findings: &[&Finding],
+        acknowledged: Acknowledged,
+    ) -> Result<Vec<String>, Problem>;
+
+    /// Takes that back.
+    ///
+    /// # Errors
+    /// If that cannot be stored.
+    fn withdraw(&self, source: usize, reader: Option<&Key>, rule: &str) -> Result<(), Problem>;
+
+    /// The metrics that the polls of a place have collected.
+    fn metrics(&self, source: usize) -> Option<Arc<Polled>>;
+}
+
+/// What a person's roles let them see. A target can name other groups, or a snapshot that has them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reach {
+    /// All readers of all places.
+    Everything,
+    /// Less than that.
+    Limited,
 }
 
 /// Applies exactly the plan with which it came, unless a position has moved. Dropping it changes nothing.
@@ -80,7 +123,9 @@ pub type LogIn = Box<dyn Fn(&str, &str) -> Result<Arc<dyn Source>, Problem> + Se
 /// Who may see the page.
 pub enum Access {
     /// Everybody who can connect.
-    Open(Arc<dyn Source>),
+    Open,
+    /// Those whom a proxy names.
+    SignOn(SignOn),
     /// Those who log in. People who get the same source share what it has read.
     Login(LogIn),
 }

@@ -16,6 +16,7 @@ use milepost_ops::addresses::is_kafka;
 use milepost_ops::pipeline::{Pipeline, Poller, Recorder, RecorderOptions};
 use milepost_ops::{Error, Session, clock, recorded};
 use milepost_positions::Effort;
+use milepost_positions::history::Note;
 
 use crate::cluster_flags::{ClusterFlags, Format, RecordedFlags, StoreFlags, parse_seconds};
 use crate::documents::positions::past::Event as PolledEvent;
@@ -49,8 +50,8 @@ pub(crate) struct Record {
     cluster: ClusterFlags,
 }
 
-/// How to record, also in the exporter.
-#[derive(Debug, Args)]
+/// How to record, also in the exporter and the page.
+#[derive(Clone, Debug, Args)]
 pub(super) struct RecordingFlags {
     /// Time between two samples of ordinary progress
     ///
@@ -228,8 +229,11 @@ pub(crate) fn run(record: &Record) -> Result<(), Failure> {
     std::thread::scope(|scope| {
         let following = |kafka| scope.spawn(move || ending(follow_when_reachable(record, kafka, pipeline)));
         let threads: Vec<_> = clusters.iter().map(following).collect();
-        let polled =
-            if pipeline.addresses.is_empty() { Ok(()) } else { ending(poll(record, pipeline, poller)) };
+        let polled = if pipeline.addresses.is_empty() {
+            Ok(())
+        } else {
+            ending(poll_and_print(record, pipeline, poller))
+        };
         let joined = threads.into_iter().map(|thread| {
             thread.join().unwrap_or_else(|_| Err(Failure::Failed("the recorder has failed".to_owned())))
         });
@@ -271,22 +275,9 @@ fn follow_when_reachable(record: &Record, kafka: &Session, pipeline: &Pipeline) 
     }
 }
 
-fn poll(record: &Record, pipeline: &Pipeline, mut poller: Poller) -> Result<(), Failure> {
-    let options = record.recording.polled(&pipeline.session)?;
-    let (mut recorder, mut reported) =
-        (Recorder::open(&pipeline.session, &pipeline.addresses, &options)?, Vec::new());
-    loop {
-        let next = Instant::now() + options.poll_interval;
-        let poll = match poller.poll(Effort::Routine) {
-            Err(Error::Stopped) => break,
-            poll => poll?,
-        };
-        report(
-            &pipeline.session,
-            &mut reported,
-            poll.errors().into_iter().map(|problem| problem.message).collect(),
-        );
-        for event in recorder.observe(&poll)?.iter().map(PolledEvent::from) {
+fn poll_and_print(record: &Record, pipeline: &Pipeline, poller: Poller) -> Result<(), Failure> {
+    poll(pipeline, poller, &record.recording.polled(&pipeline.session)?, |events| {
+        for event in events.iter().map(PolledEvent::from) {
             let line = format!(
                 "{} {} {}: {}",
                 write_time(Timestamp(event.time_ms)),
@@ -299,12 +290,37 @@ fn poll(record: &Record, pipeline: &Pipeline, mut poller: Poller) -> Result<(), 
                 Format::Json => output::print_line(&event)?,
             }
         }
-        if output::check_written().is_err() || !clock::pause_until(next, &pipeline.session.stop) {
-            break;
+        output::check_written()
+    })
+}
+
+/// Records other systems until a signal comes. `after_poll` gets the events of each poll; its error ends the recording in order.
+pub(super) fn poll(
+    pipeline: &Pipeline,
+    mut poller: Poller,
+    options: &RecorderOptions,
+    after_poll: impl Fn(&[Note]) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let (mut recorder, mut reported) =
+        (Recorder::open(&pipeline.session, &pipeline.addresses, options)?, Vec::new());
+    let outcome = loop {
+        let next = Instant::now() + options.poll_interval;
+        let poll = match poller.poll(Effort::Routine) {
+            Err(Error::Stopped) => break Ok(()),
+            poll => poll?,
+        };
+        report(
+            &pipeline.session,
+            &mut reported,
+            poll.errors().into_iter().map(|problem| problem.message).collect(),
+        );
+        let outcome = after_poll(&recorder.observe(&poll)?);
+        if outcome.is_err() || !clock::pause_until(next, &pipeline.session.stop) {
+            break outcome;
         }
-    }
+    };
     recorder.finish()?;
-    output::check_written()
+    outcome
 }
 
 /// Reports why something is missing, unless it was reported the last time.

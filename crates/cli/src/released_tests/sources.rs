@@ -61,7 +61,7 @@ fn environment_variables_stay() {
 
 #[test]
 fn the_metrics_of_the_exporter_stay() {
-    let names = literals(&["crates/cli/src/commands/exporter"], "(?:milepost|kafka)_[a-z_]+");
+    let names = literals(&["crates/ops/src/export"], "(?:milepost|kafka)_[a-z_]+");
     check("exporter-metrics.txt", &names.into_iter().map(|name| (name, Vec::new())).collect());
 }
 

@@ -65,6 +65,12 @@ impl Store {
         Self { folder: folder.into() }
     }
 
+    /// The folder.
+    #[must_use]
+    pub fn folder(&self) -> &Path {
+        &self.folder
+    }
+
     /// The path of the snapshot with this name.
     ///
     /// # Errors

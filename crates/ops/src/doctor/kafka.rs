@@ -60,6 +60,10 @@ pub(super) fn examine_cluster(scope: &Scope<'_>) -> Result<Examined, Error> {
     for error in refused {
         checkup.miss("some groups", error.into());
     }
+    let lacks_history = match &recorded.sources[..] {
+        [] => !history.unseen.is_empty(),
+        _ => !recorded.is_current || !recorded.damage.is_empty(),
+    };
     for (what, reason) in history.unseen {
         checkup.miss(&what, reason);
     }
@@ -68,6 +72,7 @@ pub(super) fn examine_cluster(scope: &Scope<'_>) -> Result<Examined, Error> {
         flags: scope.session.cluster_flags(),
         history_flag: scope.session.history_flag(),
         unseen: checkup.unseen(),
+        lacks_history,
         missed: groups
             .iter()
             .find(|name| checkup.absent.contains(*name))

@@ -57,6 +57,8 @@ pub struct Examined {
     history_flag: String,
     /// What could not be checked.
     pub unseen: Vec<Reason>,
+    /// Whether the history may lack skips that a later check finds again.
+    pub lacks_history: bool,
     /// Why a named group or reader is not there.
     pub missed: Option<Reason>,
     /// The number of groups or readers.

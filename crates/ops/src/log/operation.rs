@@ -166,10 +166,17 @@ impl Operation {
         self.kind == Kind::Undo || self.undoes.is_some()
     }
 
-    /// Its reason with its user, to follow the description of an event. Empty without a reason.
+    /// Its reason with its user, to follow the description of an event. The cluster sees only the login of a page, so a change there
+    /// names its person also without a reason.
     pub fn explanation(&self) -> String {
-        let of_user = self.user.as_ref().map(|user| format!(" of {user}")).unwrap_or_default();
-        self.reason.as_ref().map(|reason| format!("; reason{of_user}: {reason}")).unwrap_or_default()
+        match (&self.reason, &self.user) {
+            (Some(reason), Some(user)) => format!("; reason of {user}: {reason}"),
+            (Some(reason), None) => format!("; reason: {reason}"),
+            (None, Some(user)) if self.origin == Some(Origin::Page) => {
+                format!("; {user} confirmed it on the page")
+            }
+            (None, _) => String::new(),
+        }
     }
 }
 

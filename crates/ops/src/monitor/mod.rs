@@ -76,6 +76,7 @@ pub struct Monitor {
     clusters: BTreeMap<String, (Cluster, Monitor)>,
     /// Why this poll lacks retentions or records.
     problem: Option<Reason>,
+    keeps_lags: bool,
 }
 
 impl Default for Monitor {
@@ -90,19 +91,37 @@ impl Default for Monitor {
             earlier: EarlierPolls::default(),
             clusters: BTreeMap::new(),
             problem: None,
+            keeps_lags: true,
         }
     }
 }
 
 impl Monitor {
+    /// A monitor for a caller that does not show the past lags of [`Monitor::groups`], which take 2 KB for each group.
+    pub fn without_lags() -> Self {
+        Self { keeps_lags: false, ..Self::default() }
+    }
+
     /// Polls groups, and passes their statuses on in parts of some hundred, with all that is known of groups so far.
     pub fn poll_groups(
         &mut self,
         cluster: &mut Cluster,
         scope: &Scope,
+        each: impl FnMut(Vec<ReaderStatus>, &Watched),
+    ) -> Result<Ended, ClientError> {
+        let listed = scope.selection.names_or_all(cluster)?;
+        self.poll_listed(cluster, scope, listed, |_| {}, each)
+    }
+
+    /// The same for the names and errors of [`Selection::names_or_all`]. `on_facts` gets each part as the cluster has told it.
+    pub fn poll_listed(
+        &mut self,
+        cluster: &mut Cluster,
+        scope: &Scope,
+        (mut names, refused): (Vec<String>, Vec<ClientError>),
+        mut on_facts: impl FnMut(&[GroupFacts]),
         mut each: impl FnMut(Vec<ReaderStatus>, &Watched),
     ) -> Result<Ended, ClientError> {
-        let (mut names, refused) = scope.selection.names_or_all(cluster)?;
         let coverage = if refused.is_empty() { Coverage::Whole } else { Coverage::Partial };
         let mut unlisted: Vec<Reason> = refused.iter().map(Reason::from).collect();
         if names.len() > READERS_MAX {
@@ -119,6 +138,7 @@ impl Monitor {
         self.begin_poll();
         for part in names.chunks(GROUPS_AT_ONCE) {
             let mut groups = collect::groups(cluster, part, Detail::Members)?;
+            on_facts(&groups);
             for group in &mut groups {
                 let is_absent = group.partitions.is_empty()
                     && Presence::of(group.description.as_ref()) == Presence::Absent;
@@ -178,6 +198,9 @@ impl Monitor {
             let hold = self.holds.as_ref().and_then(|holds| holds.get(&facts.group));
             let status = groups::status(&|one| self.retentions.of(one, now), hold, facts, watched, now);
             watched.near_loss_ms = status.near_loss_ms();
+            if !self.keeps_lags {
+                watched.lags.clear();
+            }
             status
         };
         Ok(groups.iter().map(status).collect())

@@ -12,7 +12,7 @@ use milepost_kafka_admin::recorded::{partition, words};
 use milepost_kafka_admin::{TopicFilter, gather};
 use milepost_model::Timestamp;
 
-use super::{Source, past};
+use super::{Source, is_server_recording, past};
 use crate::log::events::unconfirmed_skips;
 use crate::pipeline::resolve_group;
 use crate::{Error, Session, clock};
@@ -54,6 +54,13 @@ pub fn acknowledge(
     let of_gaps = newest_gap.map(|_| Acknowledgement { ranges: Vec::new(), ..whole.clone() });
     let parts: Vec<_> = in_parts(whole).into_iter().chain(of_gaps).collect();
     match &found.home {
+        // No right of the cluster guards a folder.
+        Some(Location::Folder(_)) if session.identity.login.is_some() => {
+            return Err(Error::Usage(
+                "a page with --login stores no acknowledgement in a folder; record into a topic, or use `milepost group acknowledge`"
+                    .to_owned(),
+            ));
+        }
         Some(location) => location.acknowledge(&mut cluster, offsets_log::cluster_id(&metadata), &parts)?,
         None if found.sources.contains(&Source::Server) => {
             for part in &parts {
@@ -131,16 +138,7 @@ pub(crate) fn share(
         return Ok(());
     }
     let named = session.named_history()?;
-    let nothing = history::Asked {
-        tier: Tier::Fine.number(),
-        from: Timestamp(i64::MAX),
-        cursor: history::Cursor::default(),
-        groups: None,
-        topics: None,
-    };
-    if named.is_none()
-        && history::page(cluster, &nothing)?.is_some_and(|page| page.state == history::State::Recording)
-    {
+    if named.is_none() && is_server_recording(cluster)? {
         return Ok(());
     }
     let metadata = cluster.metadata(Some(if named.is_none() { &[DEFAULT_TOPIC] } else { &[] }))?;

@@ -2,6 +2,7 @@
 
 pub mod acknowledge;
 mod blindness;
+mod freshness;
 pub mod past;
 pub mod readers;
 mod server;
@@ -25,7 +26,9 @@ use milepost_model::Timestamp;
 
 use crate::{Error, Session, clock};
 
+pub use freshness::Freshness;
 pub use milepost_kafka_admin::history::load::{OffsetsLog, Wanted};
+pub use server::is_server_recording;
 
 /// A recorder that has written nothing for this long has stopped.
 const STOPPED_AFTER_MS: i64 = INTERVAL_MS_MAX * 3 / 2;

@@ -2,8 +2,8 @@
 
 use std::ops::Range;
 
-use milepost_client::ClientError;
 use milepost_client::history::{self, Asked, Cursor, Page, State};
+use milepost_client::{ClientError, Cluster};
 use milepost_history::{ChunkHeader, FormatError, Tier};
 use milepost_kafka_admin::history::kept::HistoryError;
 use milepost_kafka_admin::history::load::CATCH_UP_MS;
@@ -11,6 +11,18 @@ use milepost_model::Timestamp;
 
 use super::{Loading, Source};
 use crate::Error;
+
+/// Whether the cluster keeps a history itself.
+pub fn is_server_recording(cluster: &mut Cluster) -> Result<bool, ClientError> {
+    let nothing = Asked {
+        tier: Tier::Fine.number(),
+        from: Timestamp(i64::MAX),
+        cursor: Cursor::default(),
+        groups: None,
+        topics: None,
+    };
+    Ok(history::page(cluster, &nothing)?.is_some_and(|page| page.state == State::Recording))
+}
 
 impl Loading<'_> {
     /// Reads the wanted parts, if the cluster has a history.

@@ -7,8 +7,13 @@ mod profile;
 mod profile_text;
 mod properties;
 mod tls;
+mod users;
 
 use std::collections::BTreeMap;
+
+use milepost_kafka_admin::formats::text;
+use milepost_properties::Providers;
+use serde::de::DeserializeOwned;
 
 use crate::Error;
 
@@ -16,7 +21,8 @@ pub(crate) use client::resolved;
 pub(crate) use client::{ClientSettings, brokers};
 pub(crate) use login::in_utf8;
 pub(crate) use profile::{profile, profiles};
-pub(crate) use profile_text::ADDRESSES;
+pub(crate) use profile_text::{ADDRESSES, INCLUDE};
+pub use users::{Password, users};
 
 /// The settings in a file, by name.
 pub type Properties = BTreeMap<String, String>;
@@ -63,18 +69,17 @@ fn read_small(path: &std::path::Path) -> Result<Vec<u8>, String> {
     milepost_config::input::read(path, FILE_BYTES_MAX).map_err(|error| format!("{}: {error}", path.display()))
 }
 
-const PROVIDERS: &str = "config.providers";
+/// Reads a TOML file that the user named.
+pub fn toml_file<T: DeserializeOwned>(path: &std::path::Path) -> Result<T, Error> {
+    text::decode(&read(path)?)
+        .and_then(|text| profile_text::from_toml(&text))
+        .map_err(|why| Error::Usage(format!("{}: {why}", path.display())))
+}
 
-/// Reads a file with a line NAME=PASSWORD for each person, and resolves its placeholders.
-pub fn users(path: &std::path::Path) -> Result<Properties, Error> {
-    // Otherwise anybody could log in with the line that declares a provider.
-    let is_user = |name: &str| name != PROVIDERS && !name.starts_with(&format!("{PROVIDERS}."));
-    let users = resolved(server_properties(path).map_err(Error::Usage)?, is_user)?;
-    if users.is_empty() || users.values().any(String::is_empty) {
-        return Err(Error::Usage(format!(
-            "{}: expected a line NAME=PASSWORD for each person",
-            path.display()
-        )));
-    }
-    Ok(users.iter().map(|(name, password)| (properties::utf8(name), properties::utf8(password))).collect())
+/// Resolves the placeholders of the providers `env`, `file` and `directory`.
+///
+/// # Errors
+/// Why one has no value. It contains no secret.
+pub fn secret(text: &str) -> Result<String, String> {
+    Providers::new([("config.providers", "env,file,directory")]).resolve(text)
 }

@@ -1,9 +1,13 @@
 //! Parses the text of a file with profiles.
 
+use serde::de::DeserializeOwned;
+
 use super::Properties;
 
 /// The setting of a profile with its addresses, separated by blanks.
 pub(crate) const ADDRESSES: &str = "addresses";
+/// The setting with the names of further profiles, one on each line.
+pub(crate) const INCLUDE: &str = "include";
 
 /// The settings of one profile.
 pub(super) fn parse(text: &str, name: &str) -> Result<Properties, String> {
@@ -20,16 +24,21 @@ pub(super) fn parse(text: &str, name: &str) -> Result<Properties, String> {
 
 /// All profiles, by name.
 pub(super) fn tables(text: &str) -> Result<toml::Table, String> {
-    // The error of the TOML parser quotes the line, which may contain a password.
-    let at_line = |error: toml::de::Error| {
-        let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
-        format!("line {}: {}", 1 + before.matches('\n').count(), error.message())
-    };
-    let mut document: toml::Table = text.parse().map_err(at_line)?;
+    let mut document: toml::Table = from_toml(text)?;
     match document.remove("profiles") {
         Some(toml::Value::Table(profiles)) => Ok(profiles),
         _ => Ok(toml::Table::new()),
     }
+}
+
+/// The error of the TOML parser quotes the line, which may contain a password. Its message may repeat a value, such as a secret URL.
+pub(super) fn from_toml<T: DeserializeOwned>(text: &str) -> Result<T, String> {
+    toml::from_str(text).map_err(|error| {
+        let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
+        let words =
+            error.message().split(' ').map(|word| if word.contains("://") { "(an address)" } else { word });
+        format!("line {}: {}", 1 + before.matches('\n').count(), words.collect::<Vec<_>>().join(" "))
+    })
 }
 
 /// TOML reads `security.protocol` as a table in a table.
@@ -45,6 +54,10 @@ fn flatten(above: &str, table: &toml::Table, settings: &mut Properties) -> Resul
                 let all: Option<Vec<String>> =
                     all.iter().map(|one| Some(one.as_str()?.trim().replace(' ', "%20"))).collect();
                 settings.insert(name, all.ok_or("addresses: expected a list of texts")?.join(" "));
+            }
+            toml::Value::Array(all) if name == INCLUDE => {
+                let all: Option<Vec<&str>> = all.iter().map(toml::Value::as_str).collect();
+                settings.insert(name, all.ok_or("include: expected a list of names of profiles")?.join("\n"));
             }
             _ => return Err(format!("{name}: expected text, a number, true or false")),
         }

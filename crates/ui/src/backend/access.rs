@@ -1,15 +1,14 @@
-//! Who may see the page: everybody, the people in a file, or the users of the cluster.
+//! The sources of a page: that of the profile, and one for each user of the cluster who logs in.
 
 use std::collections::BTreeMap;
-use std::hash::{BuildHasher as _, RandomState};
-use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use milepost_client::{Hash, Login, User};
-use milepost_ops::{Error, settings};
+use milepost_ops::Error;
 
 use super::principal::Principal;
 use super::setup::Setup;
+use crate::people::is_same;
 use crate::{Access, LogIn, Problem, Source};
 
 /// The mechanisms that take a name and a password, the best first.
@@ -17,42 +16,20 @@ pub const MECHANISMS: [&str; 3] = ["SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN"];
 
 impl Access {
     /// People log in as users of the cluster, with the first of these [`MECHANISMS`] that works.
-    pub fn of_cluster(setup: Setup, mechanisms: Vec<String>) -> Result<Self, Error> {
+    ///
+    /// # Errors
+    /// If the page has more than one Kafka cluster, or its settings are invalid.
+    pub fn of_cluster(setup: &Arc<Setup>, mechanisms: Vec<String>) -> Result<Self, Error> {
         setup.check_for_logins()?;
-        Ok(Self::Login(of_cluster(Arc::new(setup), mechanisms)))
-    }
-
-    /// The people in this file, or else everybody, with the rights of the profile.
-    pub fn of_profile(setup: Setup, users: Option<&Path>) -> Result<Self, Error> {
-        setup.check()?;
-        let source: Arc<dyn Source> = Arc::new(Principal::new(Arc::new(setup), None));
-        match users {
-            Some(path) => of_file(path, source).map(Self::Login),
-            None => Ok(Self::Open(source)),
-        }
+        Ok(Self::Login(of_cluster(Arc::clone(setup), mechanisms)))
     }
 }
 
-/// The same words for a wrong name and a wrong password.
-fn denied() -> Problem {
-    Problem { message: "the name or the password is wrong".to_owned(), is_denied: true }
-}
-
-/// Compares hashes under a new key, so that the time tells nothing about the password.
-fn is_same(one: &str, other: &str) -> bool {
-    let key = RandomState::new();
-    key.hash_one(one) == key.hash_one(other) && one == other
-}
-
-fn of_file(path: &Path, source: Arc<dyn Source>) -> Result<LogIn, Error> {
-    let users = settings::users(path)?;
-    Ok(Box::new(move |name, password| {
-        users
-            .get(name)
-            .filter(|known| is_same(known, password))
-            .map(|_| Arc::clone(&source))
-            .ok_or_else(denied)
-    }))
+impl Setup {
+    /// What the login of the profile sees. It connects only when it is asked.
+    pub fn source(self: &Arc<Self>) -> Arc<dyn Source> {
+        Arc::new(Principal::new(Arc::clone(self), None))
+    }
 }
 
 /// A password, and the source that was opened with it.
@@ -87,5 +64,5 @@ fn try_each(setup: &Arc<Setup>, mechanisms: &[String], user: &User) -> Result<Pr
             Err(problem) => return Err(problem),
         }
     }
-    Err(denied())
+    Err(Problem::denied())
 }

@@ -1,7 +1,5 @@
 //! Plans a change for the page, and keeps the plan until the click.
 
-use std::time::{Duration, Instant};
-
 use milepost_kafka_admin::Target;
 use milepost_kafka_admin::plan::Unchanged;
 use milepost_kafka_admin::plan::reset::Metadata;
@@ -11,19 +9,17 @@ use milepost_ops::{Error, Session, clock, quote};
 use milepost_positions::Consent;
 
 use super::setup::Subject;
-use crate::{Apply, Change, ChangeRequest, Problem};
-
-/// How long a plan waits for its answer.
-const PLAN_LIFETIME: Duration = Duration::from_secs(600);
+use crate::{Apply, Change, ChangeRequest, Problem, Reach};
 
 pub(super) fn plan(
     mut subject: Subject,
     asked: &ChangeRequest,
+    reach: Reach,
     may_apply: bool,
 ) -> Result<(Change, Option<Apply>), Problem> {
     // A change has the client id of the commands, by which the server knows that a person has confirmed it.
     subject.session.identity.client_id = None;
-    let (request, options) = (request(&subject, asked)?, options(&subject, asked)?);
+    let (request, options) = (request(&subject, asked, reach)?, options(&subject, asked)?);
     let mut change = Change { command: command(&subject, asked), ..Change::default() };
     let planned = change::plan(&subject.session, request, &options).and_then(|mut prepared| {
         describe(&subject.session, &mut prepared, &mut change)?;
@@ -34,15 +30,12 @@ pub(super) fn plan(
         subject.session.fail(prepared.errors()).map(|()| None)
     });
     (change.notes, change.error) = (subject.notes.take(), planned.as_ref().err().map(Error::to_string));
-    let planned_at = Instant::now();
+    let command = change.command.clone();
     let on_click = |prepared| -> Apply {
         Box::new(move |approval| {
-            let mut change = Change::default();
-            let error = if planned_at.elapsed() < PLAN_LIFETIME {
-                apply(&subject.session, prepared, approval, &mut change).err().map(|error| error.to_string())
-            } else {
-                Some("nothing was changed: the plan is too old; plan again".to_owned())
-            };
+            let mut change = Change { command, ..Change::default() };
+            let error =
+                apply(&subject.session, prepared, approval, &mut change).err().map(|error| error.to_string());
             Change { notes: subject.notes.take(), error, ..change }
         })
     };
@@ -77,11 +70,11 @@ fn apply(
     session.fail(report.errors)
 }
 
-fn request(subject: &Subject, asked: &ChangeRequest) -> Result<Request, Problem> {
+fn request(subject: &Subject, asked: &ChangeRequest, reach: Reach) -> Result<Request, Problem> {
     let name = subject.name.clone();
     Ok(match (asked.target.clone(), &asked.event, asked.snapshot.clone()) {
         (Some(target), None, None) => {
-            check_target(&subject.session, &target)?;
+            check_target(&subject.session, &target, reach)?;
             Request::Reset(Reset {
                 selection: Selection::one(&name),
                 target,
@@ -137,15 +130,16 @@ fn command(Subject { name, session, address, .. }: &Subject, asked: &ChangeReque
     operands.clone().all(quote::can_be_passed).then(|| quote::command(command, operands, &flags))
 }
 
-/// Files, snapshots and kept histories know no rights, so people get only what the cluster lets them see.
-fn check_target(session: &Session, text: &str) -> Result<(), Problem> {
-    let is_shared = session.identity.login.is_none();
+/// Files, snapshots and kept histories know no rights, so people get only what the cluster and their roles let them see.
+fn check_target(session: &Session, text: &str, reach: Reach) -> Result<(), Problem> {
+    let is_shared = session.identity.login.is_none() && reach == Reach::Everything;
     match Target::parse(text, clock::now()) {
         Ok(Target::File(_)) => Err(Problem::new(format!(
             "invalid target {text:?}: the page reads no files; use the command line"
         ))),
         Ok(Target::Snapshot(_)) if !is_shared => Err(of_others(text)),
         Ok(Target::Position(past)) if past.group.is_some() && !is_shared => Err(of_others(text)),
+        Ok(Target::Group(_)) if reach == Reach::Limited => Err(of_others(text)),
         _ => Ok(()),
     }
 }

@@ -1,6 +1,9 @@
 //! The results of `doctor`, by reader.
 
+use std::collections::BTreeMap;
+
 use milepost_doctor::{self as doctor, Fix, GroupFacts, Retention, expires};
+use milepost_kafka_admin::Cause;
 use milepost_ops::doctor::{Examined, Query, examine_cluster, examine_readers};
 use milepost_ops::monitor::name_of;
 use milepost_ops::pipeline::Pipeline;
@@ -10,7 +13,7 @@ use milepost_positions::Address;
 use milepost_systems::System;
 
 use crate::model::{Check, Checks, Finding, Severity, Skip, When, Why};
-use crate::{ChangeRequest, Problem};
+use crate::{ChangeRequest, Problem, stable_hash};
 
 /// A check with its notes. The most severe findings come first.
 pub(super) struct Checked {
@@ -36,15 +39,19 @@ pub(super) fn of_groups(session: &Session, group: Option<&str>) -> Result<Checks
     let (session, notes) = session.with_notes();
     let query = Query { selection: group.map(Selection::one).unwrap_or_default(), ..Query::default() };
     let checked = &Checked::new(examine_cluster(&session, &query)?, &notes);
-    let mut checks = without_findings(checked);
+    let mut checks = without_findings(checked, "");
     for group in &checked.examined.facts.groups {
         let skip = |skip: &doctor::SkipFacts| Skip {
             lane: format!("{}:{}", skip.topic, skip.partition),
             from: skip.offsets.start.0.max(0).unsigned_abs(),
             until: skip.offsets.end.0.max(0).unsigned_abs(),
+            event: (!skip.is_overtaken).then(|| skip.event.clone()),
         };
+        let is_committed = |one: &&doctor::PartitionFacts| one.position != doctor::Position::Never;
         let check = Check {
             findings: Vec::new(),
+            merged_fixes: Vec::new(),
+            lacks_commits: group.partitions.iter().filter(is_committed).any(|one| one.commits.is_none()),
             expiry: expiry(checked, group),
             skips: group.skips.iter().map(skip).collect(),
         };
@@ -58,12 +65,29 @@ pub(super) fn of_groups(session: &Session, group: Option<&str>) -> Result<Checks
             None => checks.general.push(finding(found, checked)),
         }
     }
+    merge_fixes(checked, &mut checks);
     Ok(checks)
+}
+
+/// With 500 partitions, one command is of more use than 500.
+fn merge_fixes(checked: &Checked, checks: &mut Checks) {
+    let mut fixes: BTreeMap<(&str, &'static str), Vec<&Fix>> = BTreeMap::new();
+    for found in &checked.examined.found {
+        if let Some(group) = &found.subject.group {
+            fixes.entry((group, found.rule)).or_default().push(&found.fix);
+        }
+    }
+    for ((group, rule), all) in fixes.into_iter().filter(|(_, all)| all.iter().any(|one| *one != all[0])) {
+        if let (Some(check), Some(merged)) = (checks.readers.get_mut(group), Fix::merged(&all)) {
+            check.merged_fixes.push((rule, checked.examined.fix(&merged)));
+        }
+    }
+    checks.readers.values_mut().for_each(|check| check.findings.shrink_to_fit());
 }
 
 /// Those below one address.
 pub(super) fn of_readers(checked: &Checked, base: &Address) -> Checks {
-    let mut checks = without_findings(checked);
+    let mut checks = without_findings(checked, &base.to_string());
     let is_shown = |address: &Address| address.is_within(base) || base.is_within(address);
     let readers = checked.examined.readers.iter().filter(|address| is_shown(address));
     checks.readers.extend(readers.map(|address| (name_of(address), Check::default())));
@@ -79,14 +103,22 @@ pub(super) fn of_readers(checked: &Checked, base: &Address) -> Checks {
     checks
 }
 
-fn without_findings(checked: &Checked) -> Checks {
+/// One check covers several addresses, and each of its gaps begins with its own.
+fn without_findings(checked: &Checked, address: &str) -> Checks {
+    let mut gaps = checked.examined.unseen.iter().filter(|reason| reason.message.starts_with(address));
+    let is_partial = gaps.any(|reason| reason.cause == Cause::Unreachable);
     let unseen = checked
         .examined
         .unseen
         .iter()
         .map(|reason| reason.message.clone())
         .chain(checked.notes.iter().cloned());
-    Checks { unseen: unseen.collect(), ..Checks::default() }
+    Checks {
+        unseen: unseen.collect(),
+        is_partial,
+        lacks_history: checked.examined.lacks_history,
+        ..Checks::default()
+    }
 }
 
 fn expiry(checked: &Checked, group: &GroupFacts) -> When {
@@ -109,8 +141,18 @@ fn finding(found: &doctor::Finding, checked: &Checked) -> Finding {
         why: found.why,
         fix: checked.examined.fix(&found.fix),
         is_command: !matches!(found.fix, Fix::ByHand(_)),
-        request: request(found),
+        request: request(found).map(Box::new),
+        identity: identity(found),
+        acknowledged: None,
     }
+}
+
+/// Another partition or severity is another finding. So is another text of a critical one, because it may tell of a further loss.
+fn identity(found: &doctor::Finding) -> u64 {
+    let doctor::Subject { topic, partition, .. } = &found.subject;
+    let partition = partition.map(|index| index.to_string()).unwrap_or_default();
+    let text = if found.severity == doctor::Severity::Critical { &*found.message } else { "" };
+    stable_hash([topic.as_deref().unwrap_or_default(), &partition, found.severity.word(), text])
 }
 
 /// The fix as a change, if the page would run exactly that command.

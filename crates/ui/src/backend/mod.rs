@@ -1,9 +1,11 @@
 //! The [`crate::Source`] of a real page: it calls `ops` with the rights of one person.
 
 mod access;
+mod acknowledgements;
 mod changes;
 mod checks;
 mod documents;
+mod names;
 mod past;
 mod polling;
 mod principal;
@@ -11,4 +13,4 @@ mod setup;
 mod trails;
 
 pub use access::MECHANISMS;
-pub use setup::Setup;
+pub use setup::{Recorded, Setup};

@@ -18,7 +18,7 @@ use milepost_positions::{Address, SavedLane};
 use super::checks;
 use super::setup::Subject;
 use crate::Problem;
-use crate::model::{Event, Sample, Story};
+use crate::model::{Checks, Event, Sample, Story};
 
 /// The most samples and events of a story.
 const SAMPLES_MAX: usize = 120;
@@ -36,7 +36,13 @@ fn target(time: Timestamp) -> String {
     format!("position@{}", write_time(time))
 }
 
-pub(super) fn of_group(mut cluster: Cluster, subject: &Subject, span_ms: i64) -> Result<Story, Problem> {
+/// `mark` adds the acknowledgements to its findings.
+pub(super) fn of_group(
+    mut cluster: Cluster,
+    subject: &Subject,
+    span_ms: i64,
+    mark: impl FnOnce(&mut Checks),
+) -> Result<Story, Problem> {
     let (session, name, now) = (&subject.session, subject.name.as_str(), clock::now());
     let (group, since) = (visible_group(&mut cluster, name)?, now.plus_ms(-span_ms));
     let wanted = Wanted {
@@ -49,6 +55,7 @@ pub(super) fn of_group(mut cluster: Cluster, subject: &Subject, span_ms: i64) ->
     let found = recorded::load(session, &mut cluster, &wanted)?;
     let causes = Causes::read(session, &mut cluster, &found.history)?;
     let mut checks = checks::of_groups(session, Some(name))?;
+    mark(&mut checks);
     let history = &found.history;
     let skipping: BTreeSet<String> = history
         .skips(now)
@@ -92,6 +99,7 @@ pub(super) fn of_group(mut cluster: Cluster, subject: &Subject, span_ms: i64) ->
         lag: sums.lag,
         target: sums.offsets.map(|_| target(sums.time)),
     };
+    let has_gaps = !checks.unseen.is_empty();
     let mut notes: BTreeSet<String> =
         found.notes.iter().cloned().chain(subject.notes.take()).chain(checks.unseen).collect();
     if found.sources.is_empty() || found.sources == [Source::OffsetsLog] {
@@ -105,6 +113,7 @@ pub(super) fn of_group(mut cluster: Cluster, subject: &Subject, span_ms: i64) ->
         events,
         samples: progress::sums(history, name, since, SAMPLES_MAX).into_iter().map(sample).collect(),
         notes: notes.into_iter().collect(),
+        has_gaps,
     })
 }
 

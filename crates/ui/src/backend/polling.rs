@@ -1,14 +1,16 @@
-//! Polls one cluster or address for the page, and keeps the connection between polls.
+//! Polls one cluster or address, and keeps the connection between polls. The same polls give the metrics.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use milepost_client::Cluster;
-use milepost_kafka_admin::Reason;
+use milepost_client::{ClientError, Cluster};
+use milepost_kafka_admin::{GroupFacts, Reason};
+use milepost_ops::export::{Exporter, Limits, Polled};
 use milepost_ops::monitor::{Monitor, READERS_MAX, Scope};
-use milepost_ops::pipeline::Poller;
+use milepost_ops::pipeline::{Poll, Poller};
+use milepost_ops::recorded::Freshness;
 use milepost_ops::select::Selection;
-use milepost_ops::{Error, clock};
+use milepost_ops::{Error, Session, clock};
 use milepost_positions::{Address, Effort};
 use milepost_systems::{Moves, System};
 
@@ -19,42 +21,113 @@ use crate::model::Statuses;
 /// After this time it logs in again, which ends the access of a removed user.
 const RENEWAL: Duration = Duration::from_secs(60);
 
-#[derive(Default)]
+/// What the metrics of one place need.
+pub(super) struct Exporting {
+    limits: Limits,
+    interval: Duration,
+    recorder: Option<Freshness>,
+    exporter: Option<Exporter>,
+    due: Instant,
+    fresh: Option<Polled>,
+}
+
+impl Exporting {
+    pub(super) fn new(limits: Limits, interval: Duration, recorder: Option<Freshness>) -> Self {
+        Self { limits, interval, recorder, exporter: None, due: Instant::now(), fresh: None }
+    }
+
+    /// After a failure, the next poll collects at once.
+    fn note(&mut self, begun: Instant, polled: Polled) {
+        self.due = if polled.is_up() { begun + self.interval } else { begun };
+        let is_recorder_current = self.recorder.as_ref().map(Freshness::is_current);
+        self.fresh =
+            Some(Polled { time: clock::now(), took: begun.elapsed(), is_recorder_current, ..polled });
+    }
+}
+
 pub(super) struct Polling {
     monitor: Monitor,
     last_ms: i64,
     cluster: Option<(Instant, Cluster)>,
     poller: Option<Poller>,
+    exporting: Option<Exporting>,
 }
 
 impl Polling {
-    /// Nothing is polled while no page is open, and a rate across that time would not be the present one.
-    fn monitor(&mut self) -> &mut Monitor {
+    pub(super) fn new(exporting: Option<Exporting>) -> Self {
+        Self { monitor: Monitor::without_lags(), last_ms: 0, cluster: None, poller: None, exporting }
+    }
+
+    /// Nothing may be polled while no page is open, and a rate across that time would not be the present one.
+    fn forget_after_gap(&mut self) {
         let now_ms = clock::now().0;
         if now_ms - std::mem::replace(&mut self.last_ms, now_ms) >= GAP_MS {
-            self.monitor = Monitor::default();
+            self.monitor = Monitor::without_lags();
         }
-        &mut self.monitor
+    }
+
+    /// The metrics of the last poll, if it has collected any.
+    pub(super) fn take_metrics(&mut self) -> Option<Polled> {
+        self.exporting.as_mut()?.fresh.take()
     }
 
     /// All groups, or only this one.
     pub(super) fn groups(
         &mut self,
+        session: &Session,
         connect: impl FnOnce() -> Result<Cluster, Problem>,
         only: Option<&str>,
     ) -> Result<Statuses, Problem> {
-        let (since, mut cluster) = match self.cluster.take().filter(|(since, _)| since.elapsed() < RENEWAL) {
-            Some(connected) => connected,
-            None => (Instant::now(), connect()?),
+        let begun = Instant::now();
+        let kept = self.cluster.take().filter(|(since, _)| since.elapsed() < RENEWAL);
+        let polled = kept.map_or_else(|| Ok((begun, connect()?)), Ok).and_then(|(since, mut cluster)| {
+            let statuses = self.poll_groups(session, &mut cluster, only)?;
+            self.cluster = Some((since, cluster));
+            Ok::<_, Problem>(statuses)
+        });
+        if let (Err(problem), Some(exporting)) = (&polled, &mut self.exporting) {
+            exporting
+                .note(begun, Polled { collected: Some(Err(problem.message.clone())), ..Polled::default() });
+        }
+        polled
+    }
+
+    fn poll_groups(
+        &mut self,
+        session: &Session,
+        cluster: &mut Cluster,
+        only: Option<&str>,
+    ) -> Result<Statuses, ClientError> {
+        let (begun, selection) = (Instant::now(), only.map(Selection::one).unwrap_or_default());
+        let (names, refused) = selection.names_or_all(cluster)?;
+        self.forget_after_gap();
+        let (scope, mut statuses) = (Scope { selection, topics: Vec::new() }, Statuses::default());
+        let (monitor, unlisted) =
+            (&mut self.monitor, refused.len() + names.len().saturating_sub(READERS_MAX));
+        let poll = |cluster: &mut Cluster, names: Vec<String>, on_facts: &mut dyn FnMut(&[GroupFacts])| {
+            let rows = &mut statuses.rows;
+            rows.reserve_exact(names.len().min(READERS_MAX));
+            let ended = monitor
+                .poll_listed(cluster, &scope, (names, refused), on_facts, |part, _| rows.extend(part))?;
+            rows.retain(|row| only.is_none() || !ended.errors.contains(&Reason::no_such_group(&row.name)));
+            statuses.problems = ended.unlisted.into_iter().map(|reason| reason.message).collect();
+            Ok::<_, ClientError>(())
         };
-        let (scope, mut rows) = (
-            Scope { selection: only.map(Selection::one).unwrap_or_default(), topics: Vec::new() },
-            Vec::new(),
-        );
-        let ended = self.monitor().poll_groups(&mut cluster, &scope, |part, _| rows.extend(part))?;
-        rows.retain(|row| only.is_none() || !ended.errors.contains(&Reason::no_such_group(&row.name)));
-        self.cluster = Some((since, cluster));
-        Ok(Statuses { rows, problems: ended.unlisted.into_iter().map(|reason| reason.message).collect() })
+        let Some(exporting) = self.exporting.as_mut().filter(|exporting| begun >= exporting.due) else {
+            return poll(cluster, names, &mut |_| {}).map(|()| statuses);
+        };
+        let exporter =
+            exporting.exporter.get_or_insert_with(|| Exporter::new(session.clone(), exporting.limits));
+        let borrowed: Vec<&str> = names.iter().map(String::as_str).collect();
+        let mut exported = exporter.beside(cluster, &borrowed, |cluster, collecting| {
+            poll(cluster, names.clone(), &mut |facts| collecting.add(facts))
+        })?;
+        exported.missing += unlisted;
+        let mut polled =
+            Polled { collected: Some(Ok(exported)), blind: exporter.blind(), ..Polled::default() };
+        statuses.rows.iter().for_each(|row| polled.statuses.add("kafka", &row.name, row));
+        exporting.note(begun, polled);
+        Ok(statuses)
     }
 
     pub(super) fn readers(
@@ -62,17 +135,35 @@ impl Polling {
         address: &Address,
         open: impl FnOnce() -> Result<Poller, Error>,
     ) -> Result<Statuses, Problem> {
-        let mut poller = self.poller.take().map_or_else(open, Ok)?;
         // For offsets that another system keeps, only a thorough poll asks Kafka how near retention is. Such readers are few.
         let has_offsets = System::of(address).is_ok_and(|system| system.moves == Moves::Copy);
-        let mut poll = poller.poll(if has_offsets { Effort::Thorough } else { Effort::Routine })?;
-        if let Some((_, why)) = poll.failed.pop() {
-            return Err(why.into());
+        let (begun, effort) = (Instant::now(), if has_offsets { Effort::Thorough } else { Effort::Routine });
+        let polled = self.poller.take().map_or_else(open, Ok).and_then(|mut poller| {
+            let poll = poller.poll(effort)?;
+            self.poller = poll.failed.is_empty().then_some(poller);
+            Ok(poll)
+        });
+        let poll = Arc::new(polled.unwrap_or_else(|error| Poll {
+            time: clock::now(),
+            listings: Vec::new(),
+            failed: vec![(address.clone(), error.into_problem())],
+        }));
+        let mut rows = Vec::new();
+        if poll.failed.is_empty() {
+            self.forget_after_gap();
+            rows = self.monitor.observe_readers(&poll);
         }
-        self.poller = Some(poller);
-        let problems = poll.errors().into_iter().map(|problem| problem.message).collect();
-        let mut rows = self.monitor().observe_readers(&Arc::new(poll));
+        if let Some(exporting) = &mut self.exporting {
+            let mut polled = Polled { poll: Some(Arc::clone(&poll)), ..Polled::default() };
+            for ((system, reader), row) in poll.readers().zip(&rows) {
+                polled.statuses.add(system, &reader.address, row);
+            }
+            exporting.note(begun, polled);
+        }
+        if let Some((_, why)) = poll.failed.last() {
+            return Err(why.clone().into());
+        }
         rows.truncate(READERS_MAX);
-        Ok(Statuses { rows, problems })
+        Ok(Statuses { rows, problems: poll.errors().into_iter().map(|problem| problem.message).collect() })
     }
 }

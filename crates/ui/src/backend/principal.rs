@@ -7,22 +7,24 @@ use std::time::{Duration, Instant};
 use milepost_client::{ClientError, Cluster, Login};
 use milepost_history::PAGE_CLIENT_ID;
 use milepost_ops::documents::group_peek::GroupPeek;
-use milepost_ops::pipeline::Poller;
+use milepost_ops::export::Polled;
+use milepost_ops::recorded::acknowledge::acknowledge;
 use milepost_ops::{Identity, Session};
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
 
+use super::acknowledgements::Covered;
 use super::checks::{self, Checked};
-use super::polling::Polling;
+use super::polling::{Exporting, Polling};
 use super::setup::{Origin, POLL_TIMEOUT, Setup, Subject};
 use super::trails::Trails;
 use super::{changes, documents, past};
-use crate::model::{Checks, Key, Place, Statuses, Story};
-use crate::{Apply, Change, ChangeRequest, Document, Problem, Source, lock};
+use crate::model::{Acknowledged, Checks, Finding, Key, Place, SKIPPED, Statuses, Story};
+use crate::{Apply, Change, ChangeRequest, Document, Problem, Reach, Source, lock};
 
 /// One check covers all systems but Kafka, because rules compare them. It serves those that ask within this time.
 const SHARED_CHECK: Duration = Duration::from_secs(4);
-/// How many of their latest changes a person with a login can undo.
+/// How many of the latest changes people can undo who may not see all groups.
 const OWN_SNAPSHOTS_MAX: usize = 1_000;
 
 pub(super) struct Principal {
@@ -32,29 +34,47 @@ pub(super) struct Principal {
     /// One for each origin.
     pollers: Vec<Mutex<Polling>>,
     trails: Vec<Mutex<Trails>>,
-    readers_checked: Mutex<Option<(Instant, Arc<Checked>)>>,
-    /// The snapshots that its own changes have saved, the latest last.
-    snapshots: Arc<Mutex<VecDeque<String>>>,
+    metrics: Vec<Mutex<Option<Arc<Polled>>>>,
+    /// One for each pipeline.
+    readers_checked: Vec<Mutex<Option<LastCheck>>>,
+    /// The snapshots that its own changes have saved, each with its reader, the latest last.
+    snapshots: Arc<Mutex<VecDeque<(String, Key)>>>,
 }
+
+type LastCheck = (Instant, Arc<Checked>);
 
 impl Principal {
     pub(super) fn new(setup: Arc<Setup>, login: Option<Login>) -> Self {
-        let (pollers, trails) = setup.origins.iter().map(|_| (Mutex::default(), Mutex::default())).unzip();
-        Self { setup, login, pollers, trails, readers_checked: Mutex::default(), snapshots: Arc::default() }
+        let export = setup.export.filter(|_| login.is_none());
+        let polling = |place: &Place| {
+            let exporting =
+                export.map(|(limits, interval)| Exporting::new(limits, interval, place.recorder.clone()));
+            Mutex::new(Polling::new(exporting))
+        };
+        Self {
+            pollers: setup.places.iter().map(polling).collect(),
+            trails: setup.places.iter().map(|_| Mutex::default()).collect(),
+            metrics: setup.places.iter().map(|_| Mutex::default()).collect(),
+            readers_checked: setup.pipelines.iter().map(|_| Mutex::default()).collect(),
+            snapshots: Arc::default(),
+            setup,
+            login,
+        }
     }
 
-    /// Snapshots know no rights, so a person with a login gets only their own.
-    fn may_restore(&self, snapshot: &str) -> bool {
-        self.login.is_none() || lock(&self.snapshots).iter().any(|own| own == snapshot)
+    /// Snapshots know no rights, so a person who may not see everything gets only those of this page's changes to this reader.
+    fn may_restore(&self, snapshot: &str, key: &Key, reach: Reach) -> bool {
+        (self.login.is_none() && reach == Reach::Everything)
+            || lock(&self.snapshots).iter().any(|(own, of)| own == snapshot && of == key)
     }
 
     /// Lets a change note its snapshot.
-    fn remembering(&self, apply: Apply) -> Apply {
+    fn remembering(&self, key: Key, apply: Apply) -> Apply {
         let snapshots = Arc::clone(&self.snapshots);
         Box::new(move |approval| {
             let change = apply(approval);
             let mut snapshots = lock(&snapshots);
-            snapshots.extend(change.snapshot.clone());
+            snapshots.extend(change.snapshot.clone().map(|snapshot| (snapshot, key)));
             if snapshots.len() > OWN_SNAPSHOTS_MAX {
                 snapshots.pop_front();
             }
@@ -99,12 +119,12 @@ impl Principal {
             let (session, notes) = self.reading(session).with_notes();
             Ok(Subject { name, session, notes, address })
         };
-        let base = match &self.setup.origins[key.source] {
+        let (base, pipeline) = match &self.setup.origins[key.source] {
             Origin::Kafka { group: Some(only), .. } if *only != key.name => return Err(outside()),
             Origin::Kafka { session, .. } => {
                 return subject(key.name.clone(), session, None);
             }
-            Origin::Other(base) => base,
+            Origin::Other { address, pipeline } => (address, &self.setup.pipelines[*pipeline]),
         };
         let path = key.name.split('/').map(|name| percent_decode_str(name).decode_utf8_lossy().into_owned());
         let address = base.with_path(path.filter(|name| !name.is_empty()));
@@ -113,15 +133,15 @@ impl Principal {
         if !address.is_within(base) || !address.path[base.path.len()..].iter().all(is_plain) {
             return Err(outside());
         }
-        subject(address.to_string(), &self.setup.session, Some(address))
+        subject(address.to_string(), &pipeline.session.with_bootstrap(None), Some(address))
     }
 
-    fn check_readers(&self) -> Result<Arc<Checked>, Problem> {
-        let mut last = lock(&self.readers_checked);
+    fn check_readers(&self, pipeline: usize) -> Result<Arc<Checked>, Problem> {
+        let mut last = lock(&self.readers_checked[pipeline]);
         if let Some((_, checked)) = last.as_ref().filter(|(time, _)| time.elapsed() < SHARED_CHECK) {
             return Ok(Arc::clone(checked));
         }
-        let checked = Arc::new(checks::check_readers(self.setup.pipeline()?)?);
+        let checked = Arc::new(checks::check_readers(&self.setup.pipelines[pipeline])?);
         *last = Some((Instant::now(), Arc::clone(&checked)));
         Ok(checked)
     }
@@ -134,28 +154,46 @@ impl Source for Principal {
 
     fn poll(&self, source: usize) -> Result<Statuses, Problem> {
         let mut poller = lock(&self.pollers[source]);
-        let mut polled = match &self.setup.origins[source] {
-            Origin::Kafka { group, .. } => poller.groups(|| self.connect(source), group.as_deref())?,
-            Origin::Other(address) => poller.readers(address, || Poller::new(&self.setup.only(address)?))?,
+        let polled = match &self.setup.origins[source] {
+            Origin::Kafka { session, group } => {
+                poller.groups(&self.reading(session), || self.connect(source), group.as_deref())
+            }
+            Origin::Other { address, pipeline } => {
+                poller.readers(address, || self.setup.poller(address, *pipeline))
+            }
         };
+        if let Some(metrics) = poller.take_metrics() {
+            *lock(&self.metrics[source]) = Some(Arc::new(metrics));
+        }
+        let mut polled = polled?;
         lock(&self.trails[source]).note(&mut polled);
         Ok(polled)
     }
 
     fn check(&self, source: usize) -> Result<Checks, Problem> {
-        match &self.setup.origins[source] {
-            Origin::Kafka { session, group } => checks::of_groups(&self.reading(session), group.as_deref()),
-            Origin::Other(base) => Ok(checks::of_readers(&*self.check_readers()?, base)),
-        }
+        let mut checks = match &self.setup.origins[source] {
+            Origin::Kafka { session, group } => checks::of_groups(&self.reading(session), group.as_deref())?,
+            Origin::Other { address, pipeline } => {
+                checks::of_readers(&*self.check_readers(*pipeline)?, address)
+            }
+        };
+        let is_one_group = matches!(self.setup.origins[source], Origin::Kafka { group: Some(_), .. });
+        let covered = if self.login.is_some() || is_one_group { Covered::Part } else { Covered::Everything };
+        self.setup.acknowledgements.mark(&self.setup.places[source], &mut checks, covered);
+        Ok(checks)
     }
 
     fn story(&self, key: &Key, span_ms: i64) -> Result<Story, Problem> {
         let subject = self.subject(key)?;
+        let place = &self.setup.places[key.source];
+        let mark = |checks: &mut Checks| self.setup.acknowledgements.mark(place, checks, Covered::Part);
         let mut story = match &subject.address {
-            None => past::of_group(self.connect(key.source)?, &subject, span_ms)?,
+            None => past::of_group(self.connect(key.source)?, &subject, span_ms, mark)?,
             Some(address) => {
                 let mut story = past::of_reader(&subject, address, span_ms)?;
-                story.check = self.check(key.source)?.readers.remove(&key.name).unwrap_or_default();
+                let mut checks = self.check(key.source)?;
+                (story.check, story.has_gaps) =
+                    (checks.readers.remove(&key.name).unwrap_or_default(), checks.is_partial);
                 story
             }
         };
@@ -171,12 +209,52 @@ impl Source for Principal {
         documents::records(&self.visible_subject(key)?, Some(lane))
     }
 
-    fn plan(&self, key: &Key, request: &ChangeRequest, may_apply: bool) -> (Change, Option<Apply>) {
+    fn plan(
+        &self,
+        key: &Key,
+        request: &ChangeRequest,
+        reach: Reach,
+        may_apply: bool,
+    ) -> (Change, Option<Apply>) {
         let planned = self.visible_subject(key).and_then(|subject| match &request.snapshot {
-            Some(snapshot) if !self.may_restore(snapshot) => Err(changes::of_others(snapshot)),
-            _ => changes::plan(subject, request, may_apply),
+            Some(snapshot) if !self.may_restore(snapshot, key, reach) => Err(changes::of_others(snapshot)),
+            _ => changes::plan(subject, request, reach, may_apply),
         });
-        let planned = planned.map(|(change, apply)| (change, apply.map(|apply| self.remembering(apply))));
+        let planned =
+            planned.map(|(change, apply)| (change, apply.map(|apply| self.remembering(key.clone(), apply))));
         planned.unwrap_or_else(|problem| (Change { error: Some(problem.message), ..Change::default() }, None))
+    }
+
+    fn acknowledge(
+        &self,
+        source: usize,
+        reader: Option<&Key>,
+        findings: &[&Finding],
+        acknowledged: Acknowledged,
+    ) -> Result<Vec<String>, Problem> {
+        let place = &self.setup.places[source];
+        match reader.map(|key| self.visible_subject(key)).transpose()? {
+            Some(subject) if place.is_kafka() && findings.iter().any(|one| one.rule == SKIPPED) => {
+                let user = acknowledged.user.as_deref().unwrap_or("the page");
+                Ok(acknowledge(&subject.session, &subject.name, &[], user, &acknowledged.reason)?)
+            }
+            _ => {
+                let name = reader.map(|key| key.name.as_str());
+                self.setup.acknowledgements.add(place, name, findings, acknowledged).map(|()| Vec::new())
+            }
+        }
+    }
+
+    fn withdraw(&self, source: usize, reader: Option<&Key>, rule: &str) -> Result<(), Problem> {
+        reader.map(|key| self.visible_subject(key)).transpose()?;
+        self.setup.acknowledgements.remove(
+            &self.setup.places[source],
+            reader.map(|key| key.name.as_str()),
+            rule,
+        )
+    }
+
+    fn metrics(&self, source: usize) -> Option<Arc<Polled>> {
+        lock(&self.metrics[source]).clone()
     }
 }

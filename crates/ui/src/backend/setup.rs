@@ -4,16 +4,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use milepost_client::Login;
+use milepost_kafka_admin::history::kept::Location;
 use milepost_ops::addresses::{self, is_kafka};
+use milepost_ops::export::Limits;
 use milepost_ops::pipeline::{Pipeline, Poller};
+use milepost_ops::recorded::Freshness;
 use milepost_ops::{DEFAULT_BOOTSTRAP, Error, Identity, Notes, Session};
 use milepost_positions::Address;
 use milepost_systems::{Moves, System, kafka};
 
+use super::acknowledgements::Acknowledgements;
+use super::names;
+use crate::collector::slow_interval;
 use crate::model::Place;
 
 /// The default of `--timeout` for polls. It is short because the next poll tries again.
 pub(super) const POLL_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// A cluster, or an address in another system.
 pub(super) enum Origin {
     Kafka {
@@ -22,17 +29,30 @@ pub(super) enum Origin {
         /// The only group to show.
         group: Option<String>,
     },
-    Other(Address),
+    Other {
+        address: Address,
+        /// The index of its profile in [`Setup::pipelines`].
+        pipeline: usize,
+    },
 }
 
 /// The clusters and servers of a page.
 pub struct Setup {
     pub(super) origins: Vec<Origin>,
     pub(super) places: Vec<Place>,
-    /// `None` for a single Kafka cluster.
-    pipeline: Option<Pipeline>,
-    /// For operations with addresses.
-    pub(super) session: Session,
+    /// One for each profile with addresses.
+    pub(super) pipelines: Vec<Pipeline>,
+    pub(super) acknowledgements: Acknowledgements,
+    /// How much the polls collect for metrics, and how often.
+    pub(super) export: Option<(Limits, Duration)>,
+}
+
+/// What one recorder records.
+pub enum Recorded {
+    /// A Kafka cluster, with its name.
+    Cluster(String, Session),
+    /// The other systems of a profile.
+    Others(Pipeline),
 }
 
 fn place(address: String, system: &System) -> Place {
@@ -40,62 +60,159 @@ fn place(address: String, system: &System) -> Place {
         Moves::Reset(targets) => Some(targets),
         Moves::Copy => None,
     };
-    Place { address, system: system.name, targets }
+    Place {
+        name: address.clone(),
+        address,
+        system: system.name,
+        depth: system.path.len(),
+        targets,
+        recorder: None,
+    }
 }
 
 impl Setup {
-    /// These addresses, or else what the session names.
-    pub fn of(session: &Session, addresses: &[String]) -> Result<Self, Error> {
-        if let Some(name) = addresses.iter().find(|name| !name.contains("://")) {
-            return Err(Error::Usage(format!(
-                "{name:?} is not an address; name a Kafka cluster with --bootstrap, and filter groups on the page"
-            )));
-        }
-        let pipeline = match (session.bootstrap.as_deref(), addresses) {
-            (_, []) => Pipeline::of(session, &[])?,
-            // Both are shown. Elsewhere, `--bootstrap` turns addresses into names of groups.
-            (bootstrap, texts) => {
-                let whole = |text: &str| {
-                    if text.contains("://") { addresses::parse(text) } else { addresses::of_brokers(text) }
-                };
-                let all = bootstrap.into_iter().chain(texts.iter().map(String::as_str)).map(whole);
-                Some(Pipeline::with(session, all.collect::<Result<_, _>>()?)?)
-            }
+    /// These addresses, each with an optional `NAME=` before it, or else what the session and its included profiles name.
+    ///
+    /// # Errors
+    /// If an address, a name or a profile is invalid.
+    pub fn of(session: &Session, operands: &[String]) -> Result<Self, Error> {
+        let mut setup = Self {
+            origins: Vec::new(),
+            places: Vec::new(),
+            pipelines: Vec::new(),
+            acknowledgements: Acknowledgements::of(session),
+            export: None,
         };
-        let (mut origins, mut places) = (Vec::new(), Vec::new());
-        let add_kafka = |session: &Session, group: Option<String>, places: &mut Vec<Place>| {
-            let brokers = session.named_brokers()?.unwrap_or_else(|| DEFAULT_BOOTSTRAP.to_owned());
-            let address = group.iter().fold(brokers.clone(), |address, group| format!("{address}/{group}"));
-            places.push(place(address, &kafka::SYSTEM));
-            Ok::<_, Error>(Origin::Kafka { session: Box::new(session.pinned(brokers)), group })
-        };
-        match &pipeline {
-            None => origins.push(add_kafka(session, None, &mut places)?),
-            Some(pipeline) => {
-                for address in &pipeline.addresses {
-                    origins.push(if is_kafka(address) {
-                        add_kafka(
-                            &pipeline.kafka_session(address),
-                            address.path.first().cloned(),
-                            &mut places,
-                        )?
-                    } else {
-                        places.push(place(address.to_string(), System::of(address)?));
-                        Origin::Other(address.clone())
-                    });
+        if operands.is_empty() {
+            for (profile, own) in session.with_included()? {
+                let (first, pipeline) = (setup.places.len(), Pipeline::of(&own, &[])?);
+                if pipeline.is_none() && own.profile != session.profile && own.named_brokers()?.is_none() {
+                    // Otherwise an included profile without brokers would stand for the default address.
+                    own.check()?;
                 }
+                setup.add(&own, pipeline)?;
+                let has_brokers = own.named_brokers()?.is_some() && setup.places[first].is_kafka();
+                profile
+                    .iter()
+                    .for_each(|name| names::after_profile(name, &mut setup.places[first..], has_brokers));
             }
+        } else {
+            setup.add_operands(session, operands)?;
         }
-        let pipeline = pipeline.map(|pipeline| pipeline.with_timeout(POLL_TIMEOUT));
-        Ok(Self { origins, places, pipeline, session: session.with_bootstrap(None) })
+        names::check(&mut setup.places)?;
+        Ok(setup)
     }
 
-    /// Refuses invalid settings at the start. A server that does not answer is no reason to stop.
-    pub(super) fn check(&self) -> Result<(), Error> {
+    /// The brokers of `--bootstrap` are shown too. Elsewhere, that flag turns addresses into names of groups.
+    fn add_operands(&mut self, session: &Session, operands: &[String]) -> Result<(), Error> {
+        let brokers = |text: &str| {
+            if text.contains("://") { addresses::parse(text) } else { addresses::of_brokers(text) }
+        };
+        let mut all = Vec::from_iter(
+            session.bootstrap.as_deref().map(brokers).transpose()?.map(|address| (None, address)),
+        );
+        for operand in operands {
+            if !operand.contains("://") {
+                return Err(Error::Usage(format!(
+                    "{operand:?} is not an address; name a Kafka cluster with --bootstrap or as kafka://HOST, and filter groups on the page"
+                )));
+            }
+            let (name, address) = names::split(operand)?;
+            let one = (name, addresses::parse(address)?);
+            all.extend((!all.contains(&one)).then_some(one));
+        }
+        let (names, addresses): (Vec<_>, _) = all.into_iter().unzip();
+        self.add(session, Some(Pipeline::with(session, addresses)?))?;
+        for (place, name) in self.places.iter_mut().zip(names) {
+            name.iter().for_each(|name| (*name).clone_into(&mut place.name));
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, session: &Session, pipeline: Option<Pipeline>) -> Result<(), Error> {
+        let Some(pipeline) = pipeline else { return self.add_kafka(session, None) };
+        for address in &pipeline.addresses {
+            if is_kafka(address) {
+                self.add_kafka(&pipeline.kafka_session(address), address.path.first().cloned())?;
+            } else {
+                self.places.push(place(address.to_string(), System::of(address)?));
+                self.origins.push(Origin::Other { address: address.clone(), pipeline: self.pipelines.len() });
+            }
+        }
+        self.pipelines.push(pipeline.with_timeout(POLL_TIMEOUT));
+        Ok(())
+    }
+
+    fn add_kafka(&mut self, session: &Session, group: Option<String>) -> Result<(), Error> {
+        let brokers = session.named_brokers()?.unwrap_or_else(|| DEFAULT_BOOTSTRAP.to_owned());
+        let address = group.iter().fold(brokers.clone(), |address, group| format!("{address}/{group}"));
+        self.places.push(place(address, &kafka::SYSTEM));
+        self.origins.push(Origin::Kafka { session: Box::new(session.pinned(brokers)), group });
+        Ok(())
+    }
+
+    /// The clusters and servers.
+    #[must_use]
+    pub fn places(&self) -> &[Place] {
+        &self.places
+    }
+
+    /// Lets the polls, which come at this interval, collect metrics too.
+    pub fn export(&mut self, limits: Limits, interval: Duration) {
+        self.export = Some((limits, slow_interval(interval)));
+    }
+
+    /// What the caller has to record. The page learns from each [`Freshness`] whether that works.
+    ///
+    /// # Errors
+    /// If two Kafka clusters would share a folder.
+    pub fn record(&mut self) -> Result<Vec<(Recorded, Freshness)>, Error> {
+        let (mut all, mut folders) = (Vec::new(), Vec::new());
+        let mut recorders: Vec<(String, Freshness)> = Vec::new();
+        for (origin, place) in self.origins.iter().zip(&mut self.places) {
+            let id = match origin {
+                Origin::Kafka { session, .. } => session.bootstrap.clone().unwrap_or_default(),
+                Origin::Other { pipeline, .. } => pipeline.to_string(),
+            };
+            if let Some((_, freshness)) = recorders.iter().find(|(known, _)| *known == id) {
+                place.recorder = Some(freshness.clone());
+                continue;
+            }
+            let recorded = match origin {
+                Origin::Kafka { session, .. } => {
+                    if let Some(Location::Folder(folder)) = session.named_history()? {
+                        if folders.contains(&folder) {
+                            return Err(Error::Usage(format!(
+                                "the folder {} can keep the history of only one Kafka cluster; set `recorded` in the profile of each, or leave it out",
+                                folder.display()
+                            )));
+                        }
+                        folders.push(folder);
+                    }
+                    Recorded::Cluster(place.name.clone(), Session::clone(session))
+                }
+                Origin::Other { pipeline, .. } => {
+                    let mut pipeline = self.pipelines[*pipeline].clone();
+                    pipeline.keep(|address| !is_kafka(address));
+                    Recorded::Others(pipeline)
+                }
+            };
+            let freshness = place.recorder.insert(Freshness::default()).clone();
+            recorders.push((id, freshness.clone()));
+            all.push((recorded, freshness));
+        }
+        Ok(all)
+    }
+
+    /// Checks the settings at the start. A server that does not answer is no reason to stop.
+    ///
+    /// # Errors
+    /// The first invalid one.
+    pub fn check(&self) -> Result<(), Error> {
         for origin in &self.origins {
             match origin {
                 Origin::Kafka { session, .. } => session.check()?,
-                Origin::Other(address) => drop(Poller::new(&self.only(address)?)?),
+                Origin::Other { address, pipeline } => drop(self.poller(address, *pipeline)?),
             }
         }
         Ok(())
@@ -113,14 +230,11 @@ impl Setup {
             .check()
     }
 
-    pub(super) fn pipeline(&self) -> Result<&Pipeline, Error> {
-        self.pipeline.as_ref().ok_or_else(|| Error::Failed("there are no addresses".to_owned()))
-    }
-
-    pub(super) fn only(&self, address: &Address) -> Result<Pipeline, Error> {
-        let mut pipeline = self.pipeline()?.clone();
+    /// A poller of this address alone.
+    pub(super) fn poller(&self, address: &Address, pipeline: usize) -> Result<Poller, Error> {
+        let mut pipeline = self.pipelines[pipeline].clone();
         pipeline.keep(|one| one == address);
-        Ok(pipeline)
+        Poller::new(&pipeline)
     }
 }
 

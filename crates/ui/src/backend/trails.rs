@@ -1,6 +1,7 @@
 //! What the last polls showed of each reader: for spark lines, for charts without a history, and for readers that a poll misses.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::num::NonZeroU64;
 
 use milepost_ops::monitor::{READERS_MAX, sums};
 
@@ -11,11 +12,27 @@ pub(super) const GAP_MS: i64 = 120_000;
 /// The polls that are kept: as many as a spark line shows.
 const DOTS_MAX: usize = 40;
 
+/// There are 40 for each reader, so it keeps each number in half the size of an `Option`.
 #[derive(Clone, Copy)]
 struct Dot {
     time_ms: i64,
-    sums: (Option<u64>, Option<u64>),
-    lag: Option<u64>,
+    position: Number,
+    end: Number,
+    lag: Number,
+}
+
+/// One more than the number, if there is one.
+#[derive(Clone, Copy)]
+struct Number(Option<NonZeroU64>);
+
+impl Number {
+    fn new(number: Option<u64>) -> Self {
+        Self(number.and_then(|number| NonZeroU64::new(number.saturating_add(1))))
+    }
+
+    fn get(self) -> Option<u64> {
+        self.0.map(|number| number.get() - 1)
+    }
 }
 
 #[derive(Default)]
@@ -35,7 +52,7 @@ impl Trails {
         for row in &mut poll.rows {
             let mut trail = before.remove(&row.name).unwrap_or_default();
             trail.add(row);
-            row.lags = trail.dots.iter().map(|dot| dot.lag).collect();
+            row.lags = trail.dots.iter().map(|dot| dot.lag.get()).collect();
             self.0.insert(row.name.clone(), trail);
         }
         let Some(why) = poll.problems.first() else { return };
@@ -60,9 +77,15 @@ impl Trails {
             let same = recorded
                 .iter()
                 .rfind(|one| one.time_ms <= dot.time_ms)
-                .filter(|one| one.position == dot.sums.0);
+                .filter(|one| one.position == dot.position.get());
             let target = same.and_then(|one| one.target.clone());
-            Sample { time_ms: dot.time_ms, position: dot.sums.0, end: dot.sums.1, lag: dot.lag, target }
+            Sample {
+                time_ms: dot.time_ms,
+                position: dot.position.get(),
+                end: dot.end.get(),
+                lag: dot.lag.get(),
+                target,
+            }
         };
         story.samples.extend(dots.filter(|dot| Some(dot.time_ms) > last_ms).map(sample));
     }
@@ -79,7 +102,9 @@ impl Trail {
         // A sum over some of the lanes would look like a jump.
         let (sums, lag) =
             if row.unknown.is_none() { (sums(&row.lanes), row.lag.amount()) } else { ((None, None), None) };
-        self.dots.push_back(Dot { time_ms: row.read_ms, sums, lag });
+        let [position, end, lag] = [sums.0, sums.1, lag].map(Number::new);
+        self.dots.reserve_exact(DOTS_MAX - self.dots.len());
+        self.dots.push_back(Dot { time_ms: row.read_ms, position, end, lag });
         self.known_ms = row.read_ms;
     }
 }

@@ -66,7 +66,8 @@ impl Scale {
     }
 }
 
-pub(super) fn chart(key: &Key, samples: &[Sample], events: &[Event], unit: &str) -> Markup {
+/// With a key, its points lead to plans.
+pub(super) fn chart(key: Option<&Key>, samples: &[Sample], events: &[Event], unit: &str) -> Markup {
     let [first, .., last] = samples else {
         return html! { p.empty { "The chart appears when there are two samples." } };
     };
@@ -139,20 +140,20 @@ fn marks(events: &[Event], time: Scale) -> Markup {
 }
 
 /// A column for each sample, which shows its values and leads to the plan that goes back to it. The form below does that by keyboard.
-fn columns(key: &Key, samples: &[Sample], time: Scale, unit: &str) -> Markup {
+fn columns(key: Option<&Key>, samples: &[Sample], time: Scale, unit: &str) -> Markup {
     let x = |index: usize| time.of(samples[index.min(samples.len() - 1)].time_ms as f64);
     html! {
         @for (index, sample) in samples.iter().enumerate() {
             @let (from, until) = (x(index.saturating_sub(1)).midpoint(x(index)), x(index).midpoint(x(index + 1)));
-            @let link = sample.target.clone().map(|to| Query { to: Some(to), ..Query::of(key) }.link("plan"));
-            a.column href=[link] tabindex="-1" {
+            @let link = sample.target.clone().zip(key).map(|(to, key)| Query { to: Some(to), ..Query::of(key) }.link("plan"));
+            a.column href=[&link] tabindex="-1" {
                 rect x=(percent(from)) width=(percent(until - from)) height="100%" {}
                 line x1=(percent(x(index))) x2=(percent(x(index))) y1="30" y2="100%" {}
                 text x="100%" y="13" text-anchor="end" {
                     tspan data-ms=(sample.time_ms) {}
                     @if let Some(position) = sample.position { " · at " (words::number(position)) }
                     @if let Some(lag) = sample.lag { " · lag " (words::amount(lag, unit)) }
-                    @if sample.target.is_some() { " · go back to here" }
+                    @if link.is_some() { " · go back to here" }
                 }
             }
         }
@@ -167,7 +168,7 @@ mod tests {
     fn only_known_values_get_a_scale() {
         let scales = |position, lag| {
             let sample = |time_ms| Sample { time_ms, position, lag, ..Sample::default() };
-            let markup = chart(&Key { source: 0, name: String::new() }, &[sample(0), sample(1)], &[], "");
+            let markup = chart(None, &[sample(0), sample(1)], &[], "");
             markup.into_string().matches(r#"class="scale"><span>"#).count()
         };
         assert_eq!(

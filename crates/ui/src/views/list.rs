@@ -2,16 +2,15 @@
 
 use maud::{Markup, html};
 
-use super::{Frame, Motion, band, chart, command, words};
+use super::{Frame, Motion, band, chart, findings, pager, words};
 use crate::collector::Board;
 use crate::listing::{Health, Line, Listing, PAGE_LINES, urgency};
-use crate::model::{Key, Severity};
+use crate::model::{Check, Key, Severity};
+use crate::people::Act;
 use crate::query::{Query, Show, Sort};
 
 /// The most problems of one place that the list names.
 const PROBLEMS_MAX: usize = 3;
-/// The most characters of a name in the list.
-const NAME_CHARS_MAX: usize = 200;
 
 /// The heading, the class and the order of each column.
 const COLUMNS: [(&str, &str, Option<Sort>); 12] = [
@@ -29,18 +28,29 @@ const COLUMNS: [(&str, &str, Option<Sort>); 12] = [
     ("Finding", "finding", Some(Sort::Finding)),
 ];
 
-pub(crate) fn page(frame: &Frame<'_>, boards: &[Board], listing: &Listing<'_>, query: &Query) -> Markup {
+/// `failing` has a sentence for each webhook that gets no messages.
+pub(crate) fn page(
+    frame: &Frame<'_>,
+    boards: &[Board],
+    listing: &Listing<'_>,
+    query: &Query,
+    failing: &[String],
+) -> Markup {
     let is_read = boards.iter().any(|board| board.poll.value.is_some());
+    let link = |page| Query { page: Some(page), ..query.clone() }.link("./");
     let content = html! {
         (band::patterns())
         div.heading {
             h1 { "Who loses data next" }
-            ul.places { @for board in boards { li { (place(frame, board)) } } }
+            ul.places { @for board in boards { li { (place(frame, board, query, boards.len() > 1)) } } }
         }
-        div { @for board in boards { (problems(board)) } }
+        div {
+            @for board in boards { (problems(frame, board)) }
+            @for sentence in failing { p.notice.warn { (sentence) } }
+        }
         (parts(listing, query, is_read))
         section.card aria-label="Readers" {
-            div.tools { (search(query)) (pages(listing, query)) }
+            div.tools { (search(query)) (pager(listing.page, PAGE_LINES, listing.matching, "reader", link)) }
             table.list {
                 thead { tr { @for column in COLUMNS { (heading(column, query)) } } }
                 tbody { @for one in &listing.lines { (line(frame, one, boards)) } }
@@ -50,33 +60,40 @@ pub(crate) fn page(frame: &Frame<'_>, boards: &[Board], listing: &Listing<'_>, q
                     @if let (Some(name), true) = (query.q.as_deref().map(str::trim).filter(|name| !name.is_empty()), is_read) {
                         "No reader matches. If it was deleted or has expired, open "
                         @for (source, board) in boards.iter().enumerate() {
-                            a href=(Query::of(&Key { source, name: name.to_owned() }).link("reader")) {
-                                "the history of " (name) @if boards.len() > 1 { " in " (board.place.address) }
+                            a href=(Query::of(&Key { source, cluster: board.place.name.clone(), name: name.to_owned() }).link("reader")) {
+                                "the history of " (name) @if boards.len() > 1 { " in " (board.place.name) }
                             }
                             @if source + 1 < boards.len() { ", or " } @else { "." }
                         }
                     }
                     @else if listing.total > 0 { "No reader matches. " a href="./" { "Show all" } }
+                    @else if is_read && frame.rights.names().is_some() { "There are no readers that your roles let you look at." }
                     @else if is_read { "There are no groups or readers yet. They appear here when a consumer starts." }
                     @else if boards.iter().all(|board| board.poll.problem.is_some()) { "Nothing could be read. The page keeps trying." }
                     @else { "Reading…" }
                 }
             }
         }
-        div { @for board in boards { (general(frame, board)) } }
+        div { @for board in boards.iter().filter(|board| frame.rights.allows(Act::Look, &board.place.name, None)) { (general(frame, board)) } }
         footer {
             span.keys { kbd { "/" } " filter " kbd { "j" } kbd.next { "k" } " move " kbd { "Enter" } " open " kbd { "Esc" } " back" }
             a href=(query.link("api/list")) { "JSON" }
         }
     };
-    frame.around("Readers", Motion::Live, &content)
+    let period = boards.iter().map(|board| board.poll.period).min().unwrap_or(frame.interval);
+    frame.around("Readers", Motion::Live(period), &content)
 }
 
-fn place(frame: &Frame<'_>, board: &Board) -> Markup {
+/// With several places, each is a switch that shows only its readers.
+fn place(frame: &Frame<'_>, board: &Board, query: &Query, is_one_of_many: bool) -> Markup {
+    let (name, is_chosen) = (&board.place.name, query.cluster.as_ref() == Some(&board.place.name));
+    let switched = Query { cluster: (!is_chosen).then(|| name.clone()), page: None, ..query.clone() };
     html! {
-        code { (board.place.address) }
+        @if is_one_of_many {
+            a.tag href=(switched.link("./")) title=(board.place.address) aria-current=[is_chosen.then_some("true")] { (name) }
+        } @else { (super::place(&board.place)) }
         @match (&board.poll.value, &board.poll.problem) {
-            (Some(_), None) => (frame.age(board.poll.time_ms)),
+            (Some(_), None) => (frame.age(board.poll.time_ms, board.poll.period)),
             (Some(_), Some(_)) => span.age.stale { "values are " (words::span(frame.now_ms - board.poll.time_ms)) " old" },
             (None, Some(_)) => span.age.stale { "no answer" },
             (None, None) => span.age.stale { "reading…" },
@@ -84,12 +101,10 @@ fn place(frame: &Frame<'_>, board: &Board) -> Markup {
     }
 }
 
-fn problems(board: &Board) -> Markup {
-    let partial =
-        board.poll.value.iter().filter(|_| board.poll.problem.is_none()).flat_map(|poll| &poll.problems);
+fn problems(frame: &Frame<'_>, board: &Board) -> Markup {
     html! {
-        @if let Some(problem) = &board.poll.problem { p.notice.bad { strong { (board.place.address) } ": " (problem.message) } }
-        @for words in partial.take(PROBLEMS_MAX) { p.notice.warn { (words) } }
+        @if let Some(problem) = &board.poll.problem { p.notice.bad { strong { (board.place.name) } ": " (problem.message) } }
+        @else { @for words in frame.partial(board).iter().take(PROBLEMS_MAX) { p.notice.warn { strong { (board.place.name) } ": " (words) } } }
     }
 }
 
@@ -116,25 +131,12 @@ fn parts(listing: &Listing<'_>, query: &Query, is_read: bool) -> Markup {
 
 fn search(query: &Query) -> Markup {
     let kept = Query { q: None, page: None, ..query.clone() }.link("");
-    let kept = kept.trim_start_matches('?').split('&').filter_map(|pair| pair.split_once('='));
+    let kept: Vec<(String, String)> =
+        serde_urlencoded::from_str(kept.trim_start_matches('?')).expect("any text is a form");
     html! {
         form #search role="search" action="./" {
-            input type="search" name="q" value=[&query.q] placeholder="Filter by name, state or finding" aria-label="Filter" autocomplete="off";
+            input type="search" name="q" value=[&query.q] placeholder="Filter by name, topic, state or finding" aria-label="Filter" autocomplete="off";
             @for (name, value) in kept { input type="hidden" name=(name) value=(value); }
-        }
-    }
-}
-
-fn pages(listing: &Listing<'_>, query: &Query) -> Markup {
-    let link = |page| Query { page: Some(page), ..query.clone() }.link("./");
-    let before = (listing.page - 1) * PAGE_LINES;
-    html! {
-        div.pages {
-            @if listing.matching > PAGE_LINES {
-                span { (before + 1) "–" (before + listing.lines.len()) " of " (words::number(listing.matching as u64)) }
-                @if listing.page > 1 { a.button href=(link(listing.page - 1)) { "Previous" } }
-                @if before + PAGE_LINES < listing.matching { a.button href=(link(listing.page + 1)) { "Next" } }
-            } @else { span { (words::counted(listing.matching, "reader")) } }
         }
     }
 }
@@ -154,16 +156,16 @@ fn heading((label, class, sort): (&str, &str, Option<Sort>), query: &Query) -> M
 
 fn line(frame: &Frame<'_>, line: &Line<'_>, boards: &[Board]) -> Markup {
     let (row, now_ms) = (line.row, frame.now_ms);
-    let link = Query::of(&Key { source: line.source, name: row.name.clone() }).link("reader");
-    let name: String = words::name(&row.name).chars().take(NAME_CHARS_MAX).collect();
+    let link =
+        Query::of(&Key { source: line.source, cluster: line.cluster.to_owned(), name: row.name.clone() })
+            .link("reader");
     html! {
         tr.grey[line.is_grey] {
             th.name scope="row" {
                 div {
                     (words::mark(line.health(now_ms)))
-                    @if boards[line.source].place.system == "kafka" { a href=(link) title=(name) { (name) } }
-                    @else { a.path href=(link) title=(name) { span dir="ltr" { (name) } } }
-                    @if boards.len() > 1 { span.tag { (boards[line.source].place.system) } }
+                    a href=(link) { (words::name(&row.name)) }
+                    @if boards.len() > 1 { span.tag { (line.cluster) } }
                 }
             }
             td.trouble { (words::trouble(line, now_ms).0) }
@@ -190,10 +192,11 @@ fn finding(line: &Line<'_>, now_ms: i64) -> Markup {
             }
         } @else if let Some(finding) = line.finding().filter(|one| one.severity > Severity::Notice || line.health(now_ms) > Health::AtRisk) {
             span class={ "chip " (words::severity(finding.severity)) } title=(finding.message) { (words::rule(finding.rule)) }
-            @let others = line.findings.into_iter().flatten().filter(|one| one.rule != finding.rule);
+            @let others = line.open_findings().filter(|one| one.rule != finding.rule);
             @let others = others.map(|one| one.rule).collect::<std::collections::BTreeSet<_>>().len();
             @if others > 0 { span.soft { " +" (others) } }
         } @else if line.health(now_ms) <= Health::AtRisk { span.soft { (words::trouble(line, now_ms).1) } }
+        @else if let Some([first, ..]) = line.findings { span.soft title=(words::rule(first.rule)) { "acknowledged" } }
         @else if line.findings.is_none() { span.unknown { "not checked yet" } }
     }
 }
@@ -202,18 +205,15 @@ fn finding(line: &Line<'_>, now_ms: i64) -> Markup {
 fn general(frame: &Frame<'_>, board: &Board) -> Markup {
     let failed = board.checks.problem.as_ref().filter(|_| board.poll.problem.is_none());
     html! {
-        @if let Some(problem) = failed { p.notice.warn { "doctor could not check " (board.place.address) ": " (problem.message) } }
+        @if let Some(problem) = failed { p.notice.warn { "doctor could not check " (board.place.name) ": " (problem.message) } }
         @if let Some(checks) = &board.checks.value {
-            details.checks open[checks.general.iter().any(|one| one.severity > Severity::Notice)] {
+            details.checks open[checks.general.iter().any(|one| one.is_open() && one.severity > Severity::Notice)] {
                 summary {
-                    "doctor checked " (board.place.address) " " (words::span(frame.now_ms - board.checks.time_ms)) " ago"
+                    "doctor checked " (board.place.name) " " (words::span(frame.now_ms - board.checks.time_ms)) " ago"
                     @if !checks.general.is_empty() { ": " (words::counted(checks.general.len(), "general finding")) }
                     @if !checks.unseen.is_empty() { ", with gaps" }
                 }
-                @for one in &checks.general {
-                    p { span class={ "chip " (words::severity(one.severity)) } { (words::rule(one.rule)) } " " (one.message) }
-                    @if one.is_command { (command(&one.fix)) } @else { p.soft { (one.fix) } }
-                }
+                @if !checks.general.is_empty() { div.card { (findings::all(frame, &board.place, None, &Check::default(), &checks.general)) } }
                 @for words in checks.unseen.iter().take(PROBLEMS_MAX) { p { "Not checked: " (words) } }
                 @if checks.general.is_empty() && checks.unseen.is_empty() { p { "It found nothing about the server itself." } }
             }

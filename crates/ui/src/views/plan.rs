@@ -23,22 +23,21 @@ pub(crate) fn planned(
     let needs_consent =
         change.error.iter().any(|why| why.contains("--irreversible") || why.contains("--recreate"));
     let content = html! {
-        (way_back(key))
-        div.heading { h1 { span {
+        (heading(place, Some(key), &html! {
             @match request {
                 ChangeRequest { target: Some(target), .. } => { "Move to " code { (target) } }
                 ChangeRequest { event: Some(event), .. } => { "Go back to before event " code { (event) } }
                 ChangeRequest { snapshot: Some(_), .. } => "Undo the change",
                 _ => "Plan",
             }
-        } } }
+        }))
         @if let Some(error) = &change.error { p.notice.bad role="alert" { (error) } }
-        @if change.document.is_some() { (body(change)) } @else { (reader::target(place, key, &[], request)) }
+        @if change.document.is_some() { (body(change)) } @else { (reader::target(place, key, None, &Query::of_request(key, request.clone()))) }
         div.actions {
             @if let Some(id) = id {
                 form method="post" action="apply" {
                     input type="hidden" name="plan" value=(id);
-                    input type="text" name="reason" maxlength=(REASON_CHARS_MAX) placeholder="Reason (optional)" aria-label="Reason, for the log of operations";
+                    input.reason type="text" name="reason" maxlength=(REASON_CHARS_MAX) placeholder="Reason (optional)" aria-label="Reason, for the log of operations";
                     button.primary { "Apply this plan" }
                 }
             } @else if !request.live && change.error.iter().any(|why| why.contains("add --live")) {
@@ -58,15 +57,14 @@ pub(crate) fn planned(
     frame.around("Plan", Motion::Still, &html! { div.narrow { (content) } })
 }
 
-pub(crate) fn applied(frame: &Frame<'_>, key: &Key, change: &Change) -> Markup {
+pub(crate) fn applied(frame: &Frame<'_>, place: &Place, key: &Key, change: &Change) -> Markup {
     let title = match (&change.error, &change.undo) {
         (None, _) => "The plan was applied",
         (Some(_), Some(_)) => "The change is incomplete",
         (Some(_), None) => "The plan was not applied",
     };
     let content = html! {
-        (way_back(key))
-        div.heading { h1 { (title) } }
+        (heading(place, Some(key), &html! { (title) }))
         @match &change.error {
             Some(error) => p.notice.bad role="alert" { (error) },
             None if groups(change).iter().any(|group| group.outside_commit_ms.is_some()) => p.notice.bad role="alert" {
@@ -91,8 +89,12 @@ pub(crate) fn applied(frame: &Frame<'_>, key: &Key, change: &Change) -> Markup {
     frame.around(title, Motion::Still, &html! { div.narrow { (content) } })
 }
 
-fn way_back(key: &Key) -> Markup {
-    crumbs(&html! { a #back href=(Query::of(key).link("reader")) { (words::name(&key.name)) } })
+/// The way back, the title, and the cluster of a change.
+pub(super) fn heading(place: &Place, key: Option<&Key>, title: &Markup) -> Markup {
+    html! {
+        (crumbs(&html! { @if let Some(key) = key { a #back href=(Query::of(key).link("reader")) { (words::name(&key.name)) } } }))
+        div.heading { h1 { span { (title) } } ul.places { li { (super::place(place)) } } }
+    }
 }
 
 fn groups(change: &Change) -> &[Group] {
@@ -129,7 +131,7 @@ fn body(change: &Change) -> Markup {
                 }
             }
         }
-        @for (title, text) in [("The same as a command", &change.command), ("The undo as a command", &change.undo)] {
+        @for (title, text) in [("The same as a command", &change.command), ("The undo as a command, on the machine of this page", &change.undo)] {
             @if let Some(text) = text { section.card { header { h2 { (title) } } div.padded { (command(text)) } } }
         }
     }

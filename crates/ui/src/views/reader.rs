@@ -1,20 +1,25 @@
 //! One reader: its lanes, findings, members, records and history.
 
+use std::collections::BTreeMap;
+
 use maud::{Markup, html};
 use milepost_ops::documents::Optional;
 use milepost_ops::documents::group_peek::{self, GroupPeek, Record};
 
-use super::{Frame, Motion, band, chart, command, crumbs, figure, words};
-use crate::ChangeRequest;
-use crate::listing::{Line, urgency};
-use crate::model::{Finding, Key, Lag, Lane, Place, ReaderStatus, Statuses, Story, When};
+use super::{Frame, Motion, band, chart, crumbs, figure, findings, lacking, lanes, words};
+use crate::listing::Line;
+use crate::model::{Key, Lag, Lane, Place, ReaderStatus, Statuses, Story, When};
+use crate::people::Act;
 use crate::query::{Query, Span};
 use crate::shared::Seen;
 
-/// The most lanes, members and events in a view. `group describe` shows all.
+/// The most members and events in a view. The commands show all.
 const ROWS_MAX: usize = 200;
-/// The most skips that a lane names.
-const SKIPS_MAX: usize = 3;
+/// The most topics, and the most partitions, that the form offers. Choosing a topic first offers its partitions.
+const OPTIONS_MAX: usize = 1_000;
+const LANE_OPTIONS_MAX: usize = 200;
+/// The most lanes that the line of a member names.
+const MEMBER_LANES_MAX: usize = 6;
 /// The most characters of a key, a value or metadata.
 const TEXT_CHARS_MAX: usize = 300;
 
@@ -32,9 +37,11 @@ pub(crate) fn page(frame: &Frame<'_>, detail: &Detail, query: &Query) -> Markup 
     let Detail { key, poll, story, .. } = detail;
     let row = poll.value.iter().flat_map(|poll| &poll.rows).find(|row| row.name == key.name);
     let check = story.value.as_ref().map(|story| &story.check);
-    let line = row.map(|row| Line::new(key.source, row, check, poll.problem.is_some()));
+    let line = row.map(|row| Line::new((key.source, &detail.place), row, check, poll.problem.is_some()));
     let problem =
         poll.problem.as_ref().map(|problem| &problem.message).or(row.and_then(|row| row.unknown.as_ref()));
+    let is_grey = line.is_some_and(|line| line.is_grey);
+    let may_move = frame.rights.allows(Act::Move, &key.cluster, Some(&key.name));
     let content = html! {
         (band::patterns())
         (crumbs(&html! {}))
@@ -43,7 +50,7 @@ pub(crate) fn page(frame: &Frame<'_>, detail: &Detail, query: &Query) -> Markup 
                 @if let Some(line) = &line { (words::mark(line.health(frame.now_ms))) }
                 span { (words::name(&key.name)) }
                 @if let Some(state) = row.and_then(|row| row.state.as_ref()) { span.tag { (state) } } }
-            ul.places { li { code { (detail.place.address) } @if let Some(row) = row { (frame.age(row.read_ms)) } } }
+            ul.places { li { (super::place(&detail.place)) @if let Some(row) = row { (frame.age(row.read_ms, poll.period)) } } }
         }
         div {
             @if let Some(problem) = problem { p.notice.bad { (problem) } }
@@ -51,12 +58,12 @@ pub(crate) fn page(frame: &Frame<'_>, detail: &Detail, query: &Query) -> Markup 
                 p.notice.warn { "There is no such reader now. If it was deleted or has expired, its history below can bring it back." }
             }
         }
-        div.grey[line.is_some_and(|line| line.is_grey)] {
-            @if let Some(line) = &line { (figures(frame, line)) (lanes(frame, detail, line.row, query)) }
-        }
+        div.grey[is_grey] { @if let Some(line) = &line { (figures(frame, line)) } }
+        div { @if row.is_some() || poll.value.is_none() { (found(frame, detail)) } }
+        div.grey[is_grey] { @if let Some(row) = row { (lanes::tables(frame, detail, row, query)) } }
         div.columns {
-            div { (history(frame, detail, row, query)) (records(detail)) }
-            div { @if row.is_some() || poll.value.is_none() { (findings(detail)) } (target(&detail.place, key, row.map_or(&[], |row| &row.lanes), &ChangeRequest::default())) @if let Some(row) = row { (members(row)) } }
+            div { (history(frame, detail, row, query, may_move)) (records(detail)) }
+            div { @if may_move { (target(&detail.place, key, row, query)) } @if let Some(row) = row { (members(row)) } }
         }
         footer {
             span.keys { kbd { "Esc" } " back" }
@@ -66,7 +73,7 @@ pub(crate) fn page(frame: &Frame<'_>, detail: &Detail, query: &Query) -> Markup 
             }
         }
     };
-    frame.around(words::name(&key.name), Motion::Live, &content)
+    frame.around(&words::name(&key.name), Motion::Live(poll.period), &content)
 }
 
 fn unit(row: Option<&ReaderStatus>) -> &'static str {
@@ -93,94 +100,33 @@ fn figures(frame: &Frame<'_>, line: &Line<'_>) -> Markup {
     }
 }
 
-fn lanes(frame: &Frame<'_>, detail: &Detail, row: &ReaderStatus, query: &Query) -> Markup {
-    let mut lanes: Vec<&Lane> = row.lanes.iter().collect();
-    if lanes.len() > ROWS_MAX {
-        lanes.sort_by_key(|lane| urgency(lane));
-    }
-    let skips = detail.story.value.as_ref().map_or(&[][..], |story| &story.check.skips);
-    let is_kafka = detail.place.system == "kafka";
-    html! {
-        section.card {
-            header { h2 { @if is_kafka { "Partitions" } @else { "Lanes" } } (band::legend()) }
-            table.lanes {
-                thead { tr {
-                    th scope="col" { "Name" } th.log scope="col" { "Log" } th.number.at scope="col" { "Position" }
-                    th.number scope="col" { "Lag" } th.loss scope="col" { "Loses records" }
-                } }
-                tbody { @for lane in lanes.iter().take(ROWS_MAX) { tr {
-                    th scope="row" {
-                        @if is_kafka && lane.position.is_some() {
-                            a href={ (Query { lane: Some(lane.name.clone()), ..query.clone() }.link("reader")) "#records" } { (lane.name) }
-                        } @else { (lane.name) }
-                    }
-                    td.log {
-                        (band::band(lane, skips))
-                        div.ends {
-                            span { (band::point(lane.start.as_ref())) }
-                            span.note {
-                                @for skip in skips.iter().filter(|skip| skip.lane == lane.name && skip.from < skip.until).take(SKIPS_MAX) {
-                                    span.warn { "skipped " (words::number(skip.from)) "–" (words::number(skip.until - 1)) } " "
-                                }
-                                @if let Some(note) = &lane.note { (shortened(note)) }
-                            }
-                            span { (band::point(lane.end.as_ref())) }
-                        }
-                    }
-                    td.number.at { @if lane.position.is_some() { (band::point(lane.position.as_ref())) } @else { (words::none()) } }
-                    td.number { (words::lag(lane.lag)) }
-                    td.loss { @if lane.has_lost { strong.bad { "has lost some" } } @else { (words::when(lane.loss, frame.now_ms, "no")) } }
-                } } }
-            }
-            @if lanes.is_empty() { p.empty { "It has no positions." } }
-            @if lanes.len() > ROWS_MAX { p.empty { "These are the " (ROWS_MAX) " most urgent of " (lanes.len()) "." } }
-        }
-    }
-}
-
 fn shortened(text: &str) -> String {
-    text.char_indices()
-        .nth(TEXT_CHARS_MAX)
-        .map_or_else(|| text.to_owned(), |(end, _)| format!("{}…", &text[..end]))
+    words::shortened(text, TEXT_CHARS_MAX)
 }
 
-/// What to show instead of a value that is missing, or above one that is old.
-fn lacking<T>(seen: &Seen<T>) -> Markup {
-    html! {
-        @match (&seen.problem, &seen.value) {
-            (Some(problem), None) => p.empty { (problem.message) },
-            (Some(problem), Some(_)) => p.empty { "From " (words::time(seen.time_ms)) ": " (problem.message) },
-            (None, None) => p.empty { "Reading…" },
-            (None, Some(_)) => {}
-        }
-    }
-}
-
-fn findings(detail: &Detail) -> Markup {
-    let all = detail.story.value.as_ref().map(|story| &story.check.findings[..]);
+fn found(frame: &Frame<'_>, detail: &Detail) -> Markup {
+    let check = detail.story.value.as_ref().map(|story| &story.check);
     html! {
         section.card #findings {
-            header { h2 { "Findings" } }
-            (lacking(&detail.story))
-            @if all.is_some_and(<[Finding]>::is_empty) { p.empty { "doctor has no findings." } }
-            @for alike in all.unwrap_or_default().chunk_by(|one, next| one.rule == next.rule && one.fix == next.fix).take(ROWS_MAX) {
-                @let first = &alike[0];
-                article.found {
-                    h3 { span class={ "chip " (words::severity(first.severity)) } { (words::severity(first.severity)) } (words::rule(first.rule)) }
-                    p { (first.message) }
-                    @if alike.len() > 1 {
-                        details { summary { (alike.len() - 1) " more like this" } @for one in alike[1..].iter().take(ROWS_MAX) { p { (one.message) } } }
-                    }
-                    p.soft { (words::sentence(first.why)) }
-                    @if first.is_command { (command(&first.fix)) } @else { p { strong { "Fix: " } (first.fix) } }
-                    @if let Some(request) = &first.request { a.button href=(Query::of_request(&detail.key, request.clone()).link("plan")) { "Plan this fix" } }
+            header {
+                h2 { "Findings" }
+                @if check.is_some_and(|check| check.findings.is_empty()) {
+                    span.soft { "doctor has no findings" @if detail.story.value.as_ref().is_some_and(|story| story.has_gaps) { ", but " a href="#notes" { "could not check everything" } } "." }
                 }
             }
+            (lacking(&detail.story))
+            @if let Some(check) = check { (findings::all(frame, &detail.place, Some(&detail.key), check, &check.findings)) }
         }
     }
 }
 
-fn history(frame: &Frame<'_>, detail: &Detail, row: Option<&ReaderStatus>, query: &Query) -> Markup {
+fn history(
+    frame: &Frame<'_>,
+    detail: &Detail,
+    row: Option<&ReaderStatus>,
+    query: &Query,
+    may_move: bool,
+) -> Markup {
     const SPANS: [(Span, &str); 4] =
         [(Span::Hour, "1 h"), (Span::Day, "24 h"), (Span::Week, "7 d"), (Span::Quarter, "90 d")];
     html! {
@@ -194,15 +140,15 @@ fn history(frame: &Frame<'_>, detail: &Detail, row: Option<&ReaderStatus>, query
             }
             (lacking(&detail.story))
             @if let Some(story) = &detail.story.value {
-                (chart::chart(&detail.key, &story.samples, &story.events, unit(row)))
+                (chart::chart(Some(&detail.key).filter(|_| may_move), &story.samples, &story.events, unit(row)))
                 ol.events { @for event in story.events.iter().rev().take(ROWS_MAX) { li {
                     (words::time(event.time_ms))
                     div { span.chip.warning[event.has_skipped] { (event.kind) } " " (event.message) }
-                    @if let Some(id) = &event.id {
+                    @if let Some(id) = event.id.as_ref().filter(|_| may_move) {
                         a.button href=(Query { event: Some(id.clone()), ..Query::of(&detail.key) }.link("plan")) { "Go back to before" }
                     }
                 } } }
-                p.notes {
+                p.notes #notes {
                     @for note in story.notes.iter().take(ROWS_MAX) { (words::with_code(&words::sentence(note))) ". " }
                     "History and findings are " (words::span(frame.now_ms - detail.story.time_ms)) " old."
                 }
@@ -254,8 +200,8 @@ fn record(record: &Record) -> Markup {
     }
 }
 
-/// The form that leads to a plan, filled with an earlier request.
-pub(super) fn target(place: &Place, key: &Key, lanes: &[Lane], request: &ChangeRequest) -> Markup {
+/// The form that leads to a plan, filled with what the query asks for.
+pub(super) fn target(place: &Place, key: &Key, row: Option<&ReaderStatus>, query: &Query) -> Markup {
     let Some(targets) = place.targets else {
         return html! {
             section.card {
@@ -264,35 +210,57 @@ pub(super) fn target(place: &Place, key: &Key, lanes: &[Lane], request: &ChangeR
             }
         };
     };
+    // In the order of their names, so that a refresh does not change what somebody has selected.
+    let all = row.map_or(&[][..], |row| &row.lanes);
+    let mut topics: Vec<&str> =
+        all.iter().filter(|_| place.is_kafka()).map(|lane| place.topic(&lane.name)).collect();
+    topics.dedup();
+    let mut lanes: Vec<&str> =
+        all.iter().filter(|lane| lanes::is_chosen(place, lane, query)).map(|lane| &*lane.name).collect();
+    lanes.retain(|_| {
+        !place.is_kafka() || query.topic.is_some() || topics.len() == 1 || all.len() <= LANE_OPTIONS_MAX
+    });
+    let chosen = if row.is_some() { query.topic.as_ref() } else { query.lane.as_ref() };
+    let options = |label, names: &[&str]| {
+        html! { @if !names.is_empty() { optgroup label=(label) { @for name in names.iter().take(OPTIONS_MAX) { option value=(name) { (name) } } } } }
+    };
     html! {
-        section.card {
+        section.card #move {
             header { h2 { "Move" } }
             form.target method="post" action=(Query::of(key).link("plan")) {
-                label { "Target" input name="to" value=[&request.target] required placeholder=[targets.split('`').nth(1)] autocomplete="off" autocapitalize="none" aria-describedby="targets"; }
+                label { "Target" input name="to" value=[&query.to] required placeholder=[targets.split('`').nth(1)] autocomplete="off" autocapitalize="none" aria-describedby="targets"; }
                 label { "Where" select name="lane" {
                     option value="" { "everywhere" }
-                    @if let Some(lane) = &request.lane { option value=(lane) selected { (lane) } }
-                    @for lane in lanes.iter().take(ROWS_MAX) { option value=(lane.name) { (lane.name) } }
+                    @if let Some(lane) = chosen { option value=(lane) selected { (lane) } }
+                    (options("Topics", &topics))
+                    (options(if place.is_kafka() { "Partitions" } else { "Lanes" }, &lanes))
                 } }
                 button { "Show the plan" }
-                p #targets .soft { (words::with_code(targets)) "." }
+                p #targets .soft { (words::with_code(targets)) "." @if lanes.is_empty() && !all.is_empty() { " For one partition, open its topic first." } }
             }
         }
     }
 }
 
+/// The one with the most lag first.
 fn members(row: &ReaderStatus) -> Markup {
+    let lanes: BTreeMap<&str, &Lane> = row.lanes.iter().map(|lane| (&*lane.name, lane)).collect();
+    let lag =
+        |names: &[String]| lanes::lag_of(names.iter().filter_map(|name| lanes.get(name.as_str()).copied()));
+    let mut members: Vec<_> =
+        row.members.iter().flatten().map(|member| (member, lag(&member.lanes))).collect();
+    members.sort_by_key(|(_, lag)| std::cmp::Reverse(lag.and_then(Lag::amount)));
     html! {
         section.card #members {
-            header { h2 { "Members" } }
-            @match row.members.as_deref() {
-                None => p.empty { "The system does not tell who reads." },
-                Some([]) => p.empty { "Nobody reads now." },
-                Some(members) => ul.members { @for member in members.iter().take(ROWS_MAX) { li {
-                    div { strong { (member.client) } @if let Some(host) = &member.host { " " span.soft { (host) } } }
-                    code { (shortened(&member.lanes.join(" "))) }
-                } } },
-            }
+            header { h2 { "Members" } @if members.len() > 1 { span.soft { (words::counted(members.len(), "member")) } } }
+            @if row.members.is_none() { p.empty { "The system does not tell who reads." } }
+            @else if members.is_empty() { p.empty { "Nobody reads now." } }
+            @else { ul.members { @for (member, lag) in members.iter().take(ROWS_MAX) { li {
+                div { strong { (words::name(&member.client)) } @if let Some(host) = &member.host { " " span.soft { (host) } } }
+                @if let Some(lag) = lag { span.number { "lag " (words::lag(*lag)) } }
+                @if member.lanes.len() > MEMBER_LANES_MAX { span.soft { (words::counted(member.lanes.len(), "partition")) } }
+                @else { code { (member.lanes.join(" ")) } }
+            } } } }
         }
     }
 }

@@ -1,12 +1,18 @@
 //! Numbers, times and states as text.
 
+use std::borrow::Cow;
+
 use maud::{Markup, html};
 
 use crate::listing::{Health, Line};
 use crate::model::{Bound, CatchUp, Lag, Severity, When, Why};
+use crate::stable_hash;
+
+/// The longest name that is shown whole.
+const NAME_CHARS_MAX: usize = 255;
 
 /// With separators: `12,345`.
-pub(super) fn number(number: u64) -> String {
+pub(crate) fn number(number: u64) -> String {
     let digits = number.to_string();
     let mut text = String::new();
     for (index, digit) in digits.chars().enumerate() {
@@ -18,12 +24,12 @@ pub(super) fn number(number: u64) -> String {
     text
 }
 
-pub(super) fn counted(count: usize, thing: &str) -> String {
+pub(crate) fn counted(count: usize, thing: &str) -> String {
     format!("{} {thing}{}", number(count as u64), if count == 1 { "" } else { "s" })
 }
 
 /// In the two largest units: `3 h 20 min`.
-pub(super) fn span(ms: i64) -> String {
+pub(crate) fn span(ms: i64) -> String {
     let seconds = ms.max(0) / 1000;
     let (minutes, hours, days) = (seconds / 60, seconds / 3600, seconds / 86_400);
     let two = |large: i64, unit: &str, small: i64, part: &str| {
@@ -42,7 +48,7 @@ pub(super) fn span(ms: i64) -> String {
     }
 }
 
-pub(super) fn amount(amount: u64, unit: &str) -> String {
+pub(crate) fn amount(amount: u64, unit: &str) -> String {
     match unit {
         "milliseconds" => span(i64::try_from(amount).unwrap_or(i64::MAX)),
         "bytes" => {
@@ -195,7 +201,7 @@ pub(super) fn mark(health: Health) -> Markup {
     html! { span class={ "mark " (class) } role="img" aria-label=(label) {} }
 }
 
-pub(super) const fn severity(severity: Severity) -> &'static str {
+pub(crate) const fn severity(severity: Severity) -> &'static str {
     match severity {
         Severity::Notice => "notice",
         Severity::Warning => "warning",
@@ -204,10 +210,29 @@ pub(super) const fn severity(severity: Severity) -> &'static str {
 }
 
 /// The id of a rule is its finding in a few words.
-pub(super) fn rule(id: &str) -> String {
+pub(crate) fn rule(id: &str) -> String {
     sentence(&id.replace('-', " "))
 }
 
-pub(super) fn name(name: &str) -> &str {
-    if name.is_empty() { "(empty name)" } else { name }
+/// Up to so many characters.
+pub(crate) fn shortened(text: &str, chars_max: usize) -> String {
+    text.char_indices()
+        .nth(chars_max)
+        .map_or_else(|| text.to_owned(), |(end, _)| format!("{}…", &text[..end]))
+}
+
+/// The name of a reader. A very long one loses its middle, and a hash of the whole keeps it apart from others.
+pub(crate) fn name(name: &str) -> Cow<'_, str> {
+    let at = |index: Option<(usize, char)>| index.map_or(0, |(at, _)| at);
+    match name.chars().nth(NAME_CHARS_MAX) {
+        None if name.is_empty() => "(empty name)".into(),
+        None => name.into(),
+        Some(_) => {
+            let (head, tail) = (
+                at(name.char_indices().nth(NAME_CHARS_MAX / 3)),
+                at(name.char_indices().nth_back(NAME_CHARS_MAX / 3)),
+            );
+            format!("{}…{:08x}…{}", &name[..head], stable_hash([name]) >> 32, &name[tail..]).into()
+        }
+    }
 }

@@ -1,25 +1,35 @@
 //! `milepost ui`: the flags of the web page, which the crate `ui` serves.
 
+mod people;
 mod process;
 
 use std::io;
 use std::net::{SocketAddr, TcpListener, ToSocketAddrs as _};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use milepost_client::Stop;
+use milepost_config::{Endpoint, parse_metrics_address};
 use milepost_keys::Passwords;
-use milepost_ops::clock;
-use milepost_ui::{Access, MECHANISMS, Options, Page, Proxy, Setup};
+use milepost_ops::recorded::Freshness;
+use milepost_ops::{Session, clock};
+use milepost_ui::{CertifiedKey, Log, Options, Page, Proxy, Recorded, Setup, Webhooks};
 
+use super::exporter::{self, MetricFlags};
 use super::group::ADDRESS_HELP;
+use super::record::RecordingFlags;
+use super::recorder::Recorder;
 use crate::cluster_flags::{ClusterFlags, RecordedFlags, StoreFlags, parse_seconds};
 use crate::failure::Failure;
 use crate::{output, visible};
+use people::PeopleFlags;
 
 pub(super) use process::{PageFlags, UiProcess};
 
 const SECURITY: &str = "Security options";
+const TEAM: &str = "Options for a team";
 /// Rates need two polls that are not far apart.
 const INTERVALS: std::ops::RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(30);
 /// How long the main thread sleeps at a time. A signal ends it.
@@ -32,6 +42,8 @@ const EXAMPLE: &str = "Example: milepost ui --bootstrap kafka:9092";
 #[command(after_help = EXAMPLE, after_long_help = format!("{EXAMPLE}\n\n{ADDRESS_HELP}"))]
 pub(crate) struct Ui {
     /// Addresses to show [default: the cluster or the profile]
+    ///
+    /// NAME=ADDRESS gives one a name. A profile with `include = ["a", "b"]` shows those profiles too, each under its name.
     #[arg(value_name = "ADDRESS")]
     addresses: Vec<String>,
     /// Address of the page; port 0 picks a free port
@@ -42,24 +54,26 @@ pub(crate) struct Ui {
     /// Let the page apply the plans that it shows
     #[arg(long)]
     allow_changes: bool,
-    /// Time between two polls while a page is open
+    /// Shortest time between two polls
     #[arg(long, value_name = "SECONDS", default_value = "2", value_parser = parse_interval)]
     interval: Duration,
-    /// Let people log in as users of the Kafka cluster
+    /// Serve the metrics of `milepost exporter` on this port
     ///
-    /// The page connects with each person's name and password, so the cluster's ACLs and audit log apply. It tries these mechanisms in
-    /// order, and ignores the login in the profile.
-    #[arg(
-        long, value_name = "MECHANISM,...", num_args = 0..=1, require_equals = true, value_delimiter = ',',
-        default_missing_value = "SCRAM-SHA-512,SCRAM-SHA-256", value_parser = MECHANISMS,
-        help_heading = SECURITY, hide_short_help = true
-    )]
-    login: Vec<String>,
-    /// Let the people in this file log in: NAME=PASSWORD
-    ///
-    /// They all get the rights of the profile. A password may be a placeholder, such as ${env:PASSWORD}.
-    #[arg(long, value_name = "FILE", conflicts_with = "login", help_heading = SECURITY, hide_short_help = true)]
-    users: Option<PathBuf>,
+    /// Each series has the label cluster_name. The port has no login, and only this machine can reach it, unless you specify an
+    /// address: `--metrics 0.0.0.0:9308`.
+    #[arg(long, value_name = "[HOST:]PORT", value_parser = parse_metrics_address, help_heading = TEAM)]
+    metrics: Option<Endpoint>,
+    /// Keep a history of positions, as `milepost record` does
+    #[arg(long, help_heading = TEAM)]
+    record: bool,
+    /// Tell the webhooks in this file of findings and dangers
+    #[arg(long, value_name = "FILE", help_heading = TEAM)]
+    notify: Option<PathBuf>,
+    /// Send a test message to each webhook, and exit
+    #[arg(long, requires = "notify", help_heading = TEAM, hide_short_help = true)]
+    notify_test: bool,
+    #[command(flatten)]
+    people: PeopleFlags,
     /// Serve HTTPS with the certificate chain in this PEM file
     #[arg(long, value_name = "FILE", help_heading = SECURITY, hide_short_help = true)]
     tls_cert: Option<PathBuf>,
@@ -75,6 +89,10 @@ pub(crate) struct Ui {
     #[arg(long, hide = true)]
     of_server: bool,
     #[command(flatten)]
+    limits: MetricFlags,
+    #[command(flatten)]
+    recording: RecordingFlags,
+    #[command(flatten)]
     store: StoreFlags,
     #[command(flatten)]
     cluster: ClusterFlags,
@@ -87,29 +105,23 @@ pub(crate) fn run(ui: &Ui) -> Result<(), Failure> {
     let mut session = ui.cluster.session_with(&ui.recorded, &ui.store)?;
     // A signal ends the page, but must not cut a change short.
     let stop = std::mem::take(&mut session.stop);
-    let address = ui.address()?;
-    let certificate = ui.tls_cert.as_deref().map(|chain| (chain, ui.tls_key.as_deref().unwrap_or(chain)));
-    let certificate = certificate.map(|(chain, key)| {
-        let (chain_bytes, key_bytes) = (read(chain)?, read(key)?);
-        let wrong = |path: &Path, error: milepost_keys::KeyError| {
-            Failure::Usage(format!("{}: {error}", path.display()))
-        };
-        let chain = milepost_keys::chain(&chain_bytes, "").map_err(|error| wrong(chain, error))?;
-        milepost_keys::private_key(&key_bytes, Passwords { store: "", key: "" })
-            .and_then(|private| milepost_keys::certified_key(chain, &private))
-            .map_err(|error| wrong(key, error))
-    });
-    let options = Options {
-        certificate: certificate.transpose()?,
-        access: match Setup::of(&session, &ui.addresses)? {
-            setup if ui.login.is_empty() => Access::of_profile(setup, ui.users.as_deref())?,
-            setup => Access::of_cluster(setup, ui.login.clone())?,
-        },
-        allows_changes: ui.allow_changes,
-        interval: ui.interval,
-        proxy: ui.behind_proxy.clone(),
-        visible: visible::visible_lines,
-    };
+    let (address, log) = (ui.address()?, Log(Arc::clone(&session.reporter)));
+    let mut setup = Setup::of(&session, &ui.addresses)?;
+    let webhooks = ui.notify.as_deref().map(|path| Webhooks::read(path, setup.places())).transpose()?;
+    if let Some(webhooks) = webhooks.as_ref().filter(|_| ui.notify_test) {
+        return send_tests(webhooks, &ui.url(address));
+    }
+    // With --login alone, the login of the profile is never used.
+    if !ui.people.uses_own_logins() || ui.metrics.is_some() || ui.record || webhooks.is_some() {
+        setup.check()?;
+    }
+    if ui.metrics.is_some() {
+        setup.export(ui.limits.limits(), ui.interval);
+    }
+    let recorded = if ui.record { setup.record()? } else { Vec::new() };
+    let (setup, certificate) = (Arc::new(setup), ui.certificate()?);
+    let source = setup.source();
+    let (access, roles) = (ui.people.access(&setup, &source, &log)?, ui.people.roles(&setup, &log)?);
     let unserved = |error: io::Error| {
         let flag = if ui.of_server { "--ui" } else { "--listen" };
         Failure::Failed(format!(
@@ -118,11 +130,31 @@ pub(crate) fn run(ui: &Ui) -> Result<(), Failure> {
     };
     let socket = TcpListener::bind(address).map_err(unserved)?;
     let address = socket.local_addr().map_err(unserved)?;
-    let _page = Page::serve(socket, options).map_err(unserved)?;
-    output::print(&format!(
-        "milepost ready ui={}://{address}\n",
-        if ui.tls_cert.is_some() { "https" } else { "http" }
-    ))?;
+    let metrics = ui.metrics.as_ref().map(exporter::listen).transpose()?;
+    let ready = format!(
+        "milepost ready ui={}://{address}{}\n",
+        ui.scheme(),
+        metrics.as_ref().map(|(address, _)| format!(" metrics={address}")).unwrap_or_default()
+    );
+    let options = Options {
+        source,
+        access,
+        roles,
+        metrics: metrics.map(|(_, socket)| (socket, ui.limits.limits().series_max)),
+        webhooks: webhooks
+            .map(|all| all.open(&session, setup.places(), &ui.url(address), &log))
+            .transpose()?,
+        log,
+        certificate,
+        allows_changes: ui.allow_changes,
+        interval: ui.interval,
+        proxy: ui.behind_proxy.clone(),
+        visible: visible::visible_lines,
+    };
+    let recorders = recorded.into_iter().map(|(what, freshness)| ui.start_recorder(what, freshness, &stop));
+    let recorders: Vec<Recorder> = recorders.collect::<Result<_, _>>()?;
+    let page = Page::serve(socket, options).map_err(unserved)?;
+    output::print(&ready)?;
     if ui.of_server {
         let stop = stop.clone();
         std::thread::spawn(move || {
@@ -132,10 +164,63 @@ pub(crate) fn run(ui: &Ui) -> Result<(), Failure> {
         });
     }
     while clock::pause_until(Instant::now() + SLEEP, &stop) {}
-    Ok(())
+    drop(page);
+    recorders.into_iter().try_for_each(Recorder::finish)
+}
+
+fn send_tests(webhooks: &Webhooks, page: &str) -> Result<(), Failure> {
+    let mut failed = Vec::new();
+    for (name, result) in webhooks.test(page) {
+        match result {
+            Ok(()) => output::print(&format!("{name}: the test message was accepted\n"))?,
+            Err(why) => {
+                failed.push(format!("the webhook {name} did not get the test message: {why}; check its url"))
+            }
+        }
+    }
+    Failure::of_all(failed.into_iter().map(milepost_ops::Error::Failed).collect())
 }
 
 impl Ui {
+    fn scheme(&self) -> &'static str {
+        if self.tls_cert.is_some() { "https" } else { "http" }
+    }
+
+    /// The address of the list, as far as the flags tell it.
+    fn url(&self, address: SocketAddr) -> String {
+        self.behind_proxy.as_ref().map_or_else(|| format!("{}://{address}/", self.scheme()), Proxy::url)
+    }
+
+    fn certificate(&self) -> Result<Option<CertifiedKey>, Failure> {
+        let Some(chain) = self.tls_cert.as_deref() else { return Ok(None) };
+        let key = self.tls_key.as_deref().unwrap_or(chain);
+        let (chain_bytes, key_bytes) = (read(chain)?, read(key)?);
+        let wrong = |path: &Path, error: milepost_keys::KeyError| {
+            Failure::Usage(format!("{}: {error}", path.display()))
+        };
+        let chain = milepost_keys::chain(&chain_bytes, "").map_err(|error| wrong(chain, error))?;
+        milepost_keys::private_key(&key_bytes, Passwords { store: "", key: "" })
+            .and_then(|private| milepost_keys::certified_key(chain, &private))
+            .map(Some)
+            .map_err(|error| wrong(key, error))
+    }
+
+    /// A signal ends a recorder, unlike the other sessions of the page.
+    fn start_recorder(&self, what: Recorded, freshness: Freshness, stop: &Stop) -> Result<Recorder, Failure> {
+        match what {
+            Recorded::Cluster(name, session) => Recorder::of_cluster(
+                &name,
+                Session { stop: stop.clone(), ..session },
+                self.recording.clone(),
+                freshness,
+            ),
+            Recorded::Others(mut pipeline) => {
+                pipeline.session.stop = stop.clone();
+                Recorder::of_others(pipeline, &self.recording, freshness)
+            }
+        }
+    }
+
     /// The address to listen on, if the page is safe there.
     fn address(&self) -> Result<SocketAddr, Failure> {
         let (text, prefix) = (&self.listen, if self.of_server { "--ui-" } else { "--" });
@@ -144,7 +229,7 @@ impl Ui {
         let address = address.ok_or_else(|| {
             Failure::Usage(format!("invalid address {text:?} for the page: expected PORT or HOST:PORT"))
         })?;
-        let is_protected = self.tls_cert.is_some() && (!self.login.is_empty() || self.users.is_some());
+        let is_protected = self.tls_cert.is_some() && self.people.has_login();
         if address.ip().is_loopback() || is_protected || self.behind_proxy.is_some() {
             return Ok(address);
         }

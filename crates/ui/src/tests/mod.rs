@@ -1,22 +1,28 @@
 //! The page on a loopback port, with a source that counts what it is asked.
 
+mod people;
+
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use milepost_ops::Notes;
 use milepost_ops::documents::group_peek::GroupPeek;
+use milepost_ops::export::Polled;
 use serde_json::{Value, json};
 
 use crate::collector::Board;
-use crate::listing::Listing;
+use crate::listing::{Index, Listing};
 use crate::model::{
-    Bound, Check, Checks, Finding, Key, Lag, Place, ReaderStatus, Severity, Statuses, Story, When, Why,
+    Acknowledged, Bound, Check, Checks, Finding, Key, Lag, Lane, Place, Point, ReaderStatus, Severity,
+    Statuses, Story, When, Why,
 };
+use crate::people::Rights;
 use crate::query::{Query, Show, Sort};
 use crate::shared::{Pace, Seen, Shared};
-use crate::{Access, Apply, Change, ChangeRequest, Document, Options, Page, Problem, Source};
+use crate::{Access, Apply, Change, ChangeRequest, Document, Log, Options, Page, Problem, Reach, Source};
 
 const HOUR: Duration = Duration::from_secs(3600);
 
@@ -24,18 +30,56 @@ const HOUR: Duration = Duration::from_secs(3600);
 struct Counting {
     names: Vec<String>,
     polls: AtomicUsize,
+    /// Plans that were applied, and acknowledgements that were made or withdrawn.
     applied: Arc<AtomicUsize>,
+    /// Requests for records and plans.
+    privileged: AtomicUsize,
     is_revoked: AtomicBool,
 }
 
-fn place() -> Place {
-    Place { address: "brokers".to_owned(), system: "kafka", targets: Some("`latest`") }
+pub(crate) fn place() -> Place {
+    let (name, address) = ("eu".to_owned(), "brokers".to_owned());
+    Place { name, address, system: "kafka", depth: 1, targets: Some("`latest`"), recorder: None }
 }
 
-fn row(name: &str, loss: When) -> ReaderStatus {
+pub(crate) fn finding(rule: &'static str, severity: Severity) -> Finding {
+    let (message, fix) = ("it is so".to_owned(), "mend it".to_owned());
+    Finding {
+        rule,
+        severity,
+        message,
+        why: "it costs",
+        fix,
+        is_command: false,
+        request: None,
+        identity: 0,
+        acknowledged: None,
+    }
+}
+
+pub(crate) fn seen<T>(value: T, time_ms: i64) -> Seen<T> {
+    Seen { value: Some(Arc::new(value)), time_ms, problem: None, period: HOUR }
+}
+
+pub(crate) fn row(name: &str, loss: When) -> ReaderStatus {
     let lag = Lag::Behind { amount: name.len() as u64, unit: "records", bound: Bound::Exact };
+    let lane = Lane {
+        name: "Orders:0".to_owned(),
+        start: None,
+        position: Some(Point { text: None, number: Some(0) }),
+        end: None,
+        lag,
+        loss,
+        margin_ms: None,
+        unknown_limit: None,
+        has_lost: false,
+        has_retention: true,
+        done: Vec::new(),
+        note: None,
+    };
     ReaderStatus {
         loss,
+        lanes: vec![lane],
         lag,
         lags: (0..40).map(|lag| Some(lag * 997)).collect(),
         ..ReaderStatus::unread(name.to_owned(), 0)
@@ -44,10 +88,13 @@ fn row(name: &str, loss: When) -> ReaderStatus {
 
 impl Source for Counting {
     fn places(&self) -> Vec<Place> {
-        vec![place()]
+        vec![place(), Place { name: "queues".to_owned(), system: "nats", depth: 2, ..place() }]
     }
 
-    fn poll(&self, _: usize) -> Result<Statuses, Problem> {
+    fn poll(&self, source: usize) -> Result<Statuses, Problem> {
+        if source > 0 {
+            return Ok(Statuses::default());
+        }
         self.polls.fetch_add(1, Ordering::SeqCst);
         if self.is_revoked.load(Ordering::SeqCst) {
             return Err(Problem { message: "no such user".to_owned(), is_denied: true });
@@ -63,18 +110,22 @@ impl Source for Counting {
     }
 
     fn story(&self, _: &Key, _: i64) -> Result<Story, Problem> {
-        Ok(Story::default())
+        let check = Check { findings: vec![finding("paused", Severity::Warning)], ..Check::default() };
+        Ok(Story { check, ..Story::default() })
     }
 
-    fn document(&self, key: &Key, _: &Document) -> Result<Value, Problem> {
+    fn document(&self, key: &Key, document: &Document) -> Result<Value, Problem> {
+        self.privileged.fetch_add(matches!(document, Document::Peek(_)).into(), Ordering::SeqCst);
         Ok(json!({ "group": key.name }))
     }
 
     fn records(&self, key: &Key, _: &str) -> Result<GroupPeek, Problem> {
+        self.privileged.fetch_add(1, Ordering::SeqCst);
         Ok(GroupPeek::new(&key.name, Vec::new(), &[]))
     }
 
-    fn plan(&self, _: &Key, _: &ChangeRequest, may_apply: bool) -> (Change, Option<Apply>) {
+    fn plan(&self, _: &Key, _: &ChangeRequest, _: Reach, may_apply: bool) -> (Change, Option<Apply>) {
+        self.privileged.fetch_add(1, Ordering::SeqCst);
         let applied = Arc::clone(&self.applied);
         let apply = move |_| {
             applied.fetch_add(1, Ordering::SeqCst);
@@ -82,15 +133,40 @@ impl Source for Counting {
         };
         (Change::default(), may_apply.then(|| Box::new(apply) as Apply))
     }
+
+    fn acknowledge(
+        &self,
+        _: usize,
+        _: Option<&Key>,
+        _: &[&Finding],
+        _: Acknowledged,
+    ) -> Result<Vec<String>, Problem> {
+        self.applied.fetch_add(1, Ordering::SeqCst);
+        Ok(Vec::new())
+    }
+
+    fn withdraw(&self, _: usize, _: Option<&Key>, _: &str) -> Result<(), Problem> {
+        self.applied.fetch_add(1, Ordering::SeqCst);
+        Ok(())
+    }
+
+    fn metrics(&self, _: usize) -> Option<Arc<Polled>> {
+        None
+    }
 }
 
 fn counting(names: &[&str]) -> Arc<Counting> {
     Arc::new(Counting { names: names.iter().map(|name| (*name).to_owned()).collect(), ..Counting::default() })
 }
 
-fn options(access: Access) -> Options {
+fn options(source: Arc<Counting>) -> Options {
     Options {
-        access,
+        source,
+        access: Access::Open,
+        roles: None,
+        metrics: None,
+        webhooks: None,
+        log: Log(Arc::new(Notes::default())),
         allows_changes: true,
         interval: HOUR,
         certificate: None,
@@ -164,7 +240,7 @@ impl Served {
 fn other_names_and_other_sites_get_nothing() {
     let page = Served::with(Options {
         proxy: "HTTPS://Lag.example.test:443/kafka/".parse().ok(),
-        ..options(Access::Open(counting(&[])))
+        ..options(counting(&[]))
     });
     for (headers, status) in [
         ("", 200),
@@ -194,7 +270,7 @@ fn other_names_and_other_sites_get_nothing() {
 #[test]
 fn only_the_page_itself_applies_a_plan_and_only_once() {
     let source = counting(&["g"]);
-    let page = Served::with(options(Access::Open(source.clone())));
+    let page = Served::with(options(source.clone()));
     let form = page.plan("");
     for headers in ["", "Origin: http://elsewhere.test\r\n", "Origin: null\r\n"] {
         assert_eq!(page.send("POST /apply", headers, &form).0, 403, "{headers}");
@@ -203,14 +279,16 @@ fn only_the_page_itself_applies_a_plan_and_only_once() {
     assert_eq!(page.post("/apply", "", "plan=guessed").0, 409);
     assert_eq!(source.applied.load(Ordering::SeqCst), 0);
     assert_eq!([page.post("/apply", "", &form).0, page.post("/apply", "", &form).0], [200, 409]);
+    // Without logins, any other plan may be another person's.
     let oldest = page.plan("");
-    (0..16).for_each(|_| drop(page.plan("")));
-    assert_eq!((page.post("/apply", "", &oldest).0, source.applied.load(Ordering::SeqCst)), (409, 1));
+    (1..128).for_each(|_| drop(page.plan("")));
+    assert!(page.send("GET /plan?name=g&to=0", "", "").1.contains("128 other plans wait"));
+    assert_eq!((page.post("/apply", "", &oldest).0, source.applied.load(Ordering::SeqCst)), (200, 2));
 }
 
 #[test]
 fn a_page_without_the_flag_only_plans() {
-    let page = Served::with(Options { allows_changes: false, ..options(Access::Open(counting(&["g"]))) });
+    let page = Served::with(Options { allows_changes: false, ..options(counting(&["g"])) });
     let (status, plan) = page.send("GET /plan?name=g&to=0", "", "");
     assert!(status == 200 && plan.contains("read-only") && !plan.contains("Apply"), "{plan}");
     assert_eq!(page.post("/apply", "", "plan=0").0, 403);
@@ -218,11 +296,13 @@ fn a_page_without_the_flag_only_plans() {
 
 #[test]
 fn invalid_requests_are_named() {
-    let page = Served::with(options(Access::Open(counting(&["g"]))));
+    let page = Served::with(options(counting(&["g"])));
     page.until("/", "", "1 reader");
     for (line, status, words) in [
         ("GET /reader", 400, "name=NAME"),
-        ("GET /reader?name=g&source=1", 404, "source=1"),
+        ("GET /reader?name=g&source=2", 404, "source=2"),
+        ("GET /reader?name=g&cluster=us", 404, "cluster=us"),
+        ("GET /reader?name=g&source=1", 200, "name=g&amp;cluster=queues"),
         ("GET /?sort=colour", 400, "colour"),
         ("GET /?page=18446744073709551615", 200, "1 reader"),
         ("GET /api/other", 404, "{\"error\""),
@@ -243,7 +323,8 @@ fn each_login_sees_and_applies_only_its_own() {
     };
     let page = Served::with(Options {
         interval: Duration::from_millis(1),
-        ..options(Access::Login(Box::new(log_in)))
+        access: Access::Login(Box::new(log_in)),
+        ..options(counting(&[]))
     });
     for path in ["/", "/api/list", "/reader?name=of-ann", "/plan?name=of-ann&to=0", "/api/peek?name=of-ann"] {
         assert_eq!(page.send(&format!("GET {path}"), "Cookie: milepost=1\r\n", "").0, 401, "{path}");
@@ -266,7 +347,7 @@ fn each_login_sees_and_applies_only_its_own() {
 fn ten_pages_of_ten_thousand_groups_are_small_and_share_one_poll() {
     let names = (0..10_000).map(|index| format!("a-group-with-a-usual-name-{index}")).collect();
     let source = Arc::new(Counting { names, ..Counting::default() });
-    let page = Served::with(options(Access::Open(source.clone())));
+    let page = Served::with(options(source.clone()));
     std::thread::scope(|scope| {
         for _ in 0..10 {
             scope.spawn(|| assert!(page.until("/", "", "1–100 of 10,000").len() < 300_000));
@@ -277,7 +358,7 @@ fn ten_pages_of_ten_thousand_groups_are_small_and_share_one_poll() {
 
 #[test]
 fn a_failed_refresh_keeps_the_last_value_and_a_change_makes_one_due() {
-    let shared = Shared::new(Pace { interval: HOUR, rest: 1, wait: HOUR });
+    let shared = Shared::new(Pace { interval: HOUR, rest: 1, cpu_rest: 0, wait: HOUR });
     let after = |result: Result<u8, Problem>| {
         shared.refresh(move || result);
         let Seen { value, problem, .. } = shared.get();
@@ -288,7 +369,7 @@ fn a_failed_refresh_keeps_the_last_value_and_a_change_makes_one_due() {
     assert_eq!(after(Err(Problem::new("no answer"))), (Some(1), true));
     shared.outdate();
     assert_eq!(after(Ok(3)), (Some(3), false));
-    assert!(shared.due() > Some(Instant::now()));
+    assert_eq!(after(Ok(4)), (Some(3), false));
 }
 
 #[test]
@@ -303,30 +384,16 @@ fn the_list_begins_with_who_loses_data_first() {
         row("skipped", When::Never),
         ReaderStatus { has_lost: true, ..row("lost", When::At(0)) },
     ];
-    let (message, fix) = (String::new(), String::new());
-    let skipped = Finding {
-        rule: "skipped-records",
-        severity: Severity::Critical,
-        message,
-        why: "",
-        fix,
-        is_command: false,
-        request: None,
-    };
+    let skipped = finding("skipped-records", Severity::Critical);
     let readers = [
         ("expires-tomorrow".to_owned(), Check { expiry: When::At(DAY_MS), ..Check::default() }),
         ("skipped".to_owned(), Check { findings: vec![skipped], ..Check::default() }),
     ];
-    let poll =
-        Seen { value: Some(Arc::new(Statuses { rows, problems: Vec::new() })), time_ms: 0, problem: None };
-    let checks = Seen {
-        value: Some(Arc::new(Checks { readers: readers.into(), ..Checks::default() })),
-        time_ms: 0,
-        problem: None,
-    };
+    let poll = seen(Statuses { rows, problems: Vec::new() }, 0);
+    let checks = seen(Checks { readers: readers.into(), ..Checks::default() }, 0);
     let boards = [Board { place: place(), poll, checks }];
     let names = |query: Query| {
-        Listing::new(&boards, &query, 0)
+        Listing::new(&boards, &Index::new(&boards, 0), &query, &Rights::default())
             .lines
             .iter()
             .map(|line| &*line.row.name)
@@ -336,7 +403,18 @@ fn the_list_begins_with_who_loses_data_first() {
     assert_eq!(names(Query::default()), "skipped lost in-a-minute expires-tomorrow in-a-week unknown well");
     assert_eq!(names(Query { show: Some(Show::AtRisk), ..Query::default() }), "in-a-minute expires-tomorrow");
     assert_eq!(names(Query { q: Some(" Skipped Rec".to_owned()), ..Query::default() }), "skipped");
+    let found = |text: &str| {
+        names(Query { q: Some(text.to_owned()), ..Query::default() }).split_terminator(' ').count()
+    };
+    assert_eq!(["orders", "orders:0", "eu", "skipped-records"].map(found), [7, 0, 7, 1]);
     let by_lag =
         Query { q: Some("in-".to_owned()), sort: Some(Sort::Lag), reverse: Some(true), ..Query::default() };
     assert_eq!(names(by_lag), "in-a-week in-a-minute");
+}
+
+#[test]
+fn very_long_names_stay_apart() {
+    let shown =
+        |middle: char| crate::views::words::name(&format!("{0}{middle}{0}", "ü".repeat(5_000))).into_owned();
+    assert!(shown('a') != shown('b') && shown('a').chars().count() < 255);
 }

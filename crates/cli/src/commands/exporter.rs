@@ -1,62 +1,27 @@
 //! `milepost exporter`: serves the metrics of any cluster until a signal stops it.
 
-mod readers;
-mod recorder;
-mod skips;
-mod statuses;
-
-use std::collections::BTreeSet;
-use std::net::TcpListener;
+use std::net::{SocketAddr, TcpListener};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime};
 
 use clap::Args;
-use milepost_client::{ClientError, Cluster};
+use milepost_client::Cluster;
 use milepost_config::{Endpoint, parse_metrics_address};
-use milepost_kafka_admin::exported::{self, Exported};
-use milepost_kafka_admin::watch::Coverage;
-use milepost_kafka_admin::{GroupFacts, Reason};
-use milepost_metrics::{Health, Metric, Source, render, write_kafka, write_process};
+use milepost_kafka_admin::exported::Exported;
+use milepost_metrics::{Health, Source, render, write_process};
 use milepost_ops::addresses::is_kafka;
+use milepost_ops::export::{self, Limits, Polled, Statuses};
 use milepost_ops::monitor::Monitor;
 use milepost_ops::pipeline::{self, Pipeline, Poll, Poller};
 use milepost_ops::{Session, clock};
-use milepost_positions::{Effort, Problem};
+use milepost_positions::Effort;
 
-use super::exporter_expiries::ExpiryReader;
 use super::record::{self, RecordingFlags};
+use super::recorder::Recorder;
 use crate::cluster_flags::{ClusterFlags, RecordedFlags, StoreFlags, parse_seconds, parse_seconds_or_none};
 use crate::commands::group::FilterFlags;
 use crate::failure::Failure;
 use crate::output;
-use recorder::Recorder;
-use skips::Skips;
-use statuses::Statuses;
-
-const UP: Metric = Metric::gauge("milepost_exporter_up", &[], "1 if the cluster answered the last time.");
-const MISSING: Metric = Metric::gauge(
-    "milepost_exporter_missing",
-    &[],
-    "Groups and partitions that could not be read. Standard error has the reasons.",
-);
-const DURATION: Metric =
-    Metric::gauge("milepost_exporter_duration_seconds", &[], "How long the cluster took to answer.");
-const COLLECTED: Metric = Metric::gauge(
-    "milepost_exporter_last_collection_timestamp_seconds",
-    &[],
-    "When the cluster was asked, in seconds since 1970.",
-);
-const RECORDER_CURRENT: Metric = Metric::gauge(
-    "milepost_exporter_recorder_current",
-    &[],
-    "1 if the recorder is at most about a minute behind the cluster. Only with --record.",
-);
-
-const HISTORY_BLIND: Metric = Metric::gauge(
-    "milepost_exporter_history_blind",
-    &["cause"],
-    "1 while the recorded history may lack skips: stale, gap or damage.",
-);
 
 /// How long an operation takes at most, unless `--timeout` says otherwise. Until then the page shows the last numbers.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -75,16 +40,8 @@ pub(crate) struct Exporter {
     /// Time between two polls of the cluster
     #[arg(long, value_name = "SECONDS", default_value = "15", value_parser = parse_seconds)]
     interval: Duration,
-    /// Maximum number of time series about groups and topics
-    ///
-    /// Above it, the exporter first leaves out single partitions of groups. Their sums stay.
-    #[arg(long, value_name = "NUMBER", default_value_t = 100_000)]
-    series_max: usize,
-    /// Shortest time between two reads of __consumer_offsets; 0 for none
-    ///
-    /// Only that topic tells when offsets expire. The exporter reads it for groups that have lag and no members, and do not commit.
-    #[arg(long, value_name = "SECONDS", default_value = "3600", value_parser = parse_seconds_or_none, hide_short_help = true)]
-    expiry_interval: Duration,
+    #[command(flatten)]
+    limits: MetricFlags,
     /// Also keep a history of positions, as `milepost record` does
     #[arg(long)]
     record: bool,
@@ -98,6 +55,34 @@ pub(crate) struct Exporter {
     recorded: RecordedFlags,
     #[command(flatten)]
     cluster: ClusterFlags,
+}
+
+/// How much to export, also in `ui`.
+#[derive(Debug, Args)]
+pub(super) struct MetricFlags {
+    /// Maximum number of time series about groups and topics
+    ///
+    /// Above it, the exporter first leaves out single partitions of groups. Their sums stay.
+    #[arg(long, value_name = "NUMBER", default_value_t = 100_000, hide_short_help = true)]
+    series_max: usize,
+    /// Shortest time between two reads of __consumer_offsets; 0 for none
+    ///
+    /// Only that topic tells when offsets expire. The exporter reads it for groups that have lag and no members, and do not commit.
+    #[arg(long, value_name = "SECONDS", default_value = "3600", value_parser = parse_seconds_or_none, hide_short_help = true)]
+    expiry_interval: Duration,
+}
+
+impl MetricFlags {
+    pub(super) fn limits(&self) -> Limits {
+        Limits { series_max: self.series_max, expiry_interval: self.expiry_interval }
+    }
+}
+
+/// Opens the port for metrics.
+pub(super) fn listen(endpoint: &Endpoint) -> Result<(SocketAddr, TcpListener), Failure> {
+    TcpListener::bind((endpoint.host.as_str(), endpoint.port))
+        .and_then(|socket| Ok((socket.local_addr()?, socket)))
+        .map_err(|error| Failure::Failed(format!("cannot listen on {endpoint}: {error}")))
 }
 
 /// The last page, and why the cluster did not answer, if so.
@@ -142,11 +127,7 @@ impl Source for PageCache {
 }
 
 pub(crate) fn run(exporter: &Exporter) -> Result<(), Failure> {
-    let Endpoint { host, port } = &exporter.listen;
-    let listen =
-        || TcpListener::bind((host.as_str(), *port)).and_then(|socket| Ok((socket.local_addr()?, socket)));
-    let (address, socket) = listen()
-        .map_err(|error| Failure::Failed(format!("cannot listen on {}: {error}", exporter.listen)))?;
+    let (address, socket) = listen(&exporter.listen)?;
     let session = exporter.cluster.session_with(&exporter.recorded, &exporter.store)?;
     // The history is that of the profile, also for a cluster that an address names.
     let (session, stop) = (Session { recorded: session.named_history()?, ..session.clone() }, session.stop);
@@ -180,20 +161,20 @@ pub(crate) fn run(exporter: &Exporter) -> Result<(), Failure> {
         if stop.is_set() {
             break;
         }
-        let mut connected = kafka.as_mut().and_then(|(_, connected)| connected.as_mut());
+        let connected = kafka.as_ref().and_then(|(_, connected)| connected.as_ref());
         let is_recorder_current =
-            connected.as_ref().and_then(|one| one.recorder.as_ref()).map(Recorder::is_current);
+            connected.and_then(|one| one.recorder.as_ref()).map(|one| one.freshness.is_current());
         let polled = Polled {
             collected,
             statuses,
             poll: poll.transpose()?,
             took: begun.elapsed(),
-            blind: connected.as_ref().map(|one| one.skips.blind.clone()).unwrap_or_default(),
+            time: clock::now(),
+            blind: connected.map(|one| one.exporter.blind()).unwrap_or_default(),
             is_recorder_current,
         };
         record::report(&session, &mut reported, polled.reasons());
-        cache.replace(polled.last(started_at, exporter.series_max));
-        connected.iter_mut().for_each(|one| one.expiries.step(&session, &one.cluster));
+        cache.replace(last(polled, started_at, exporter.limits.series_max));
         if !clock::pause_until(begun + exporter.interval, &stop) {
             break;
         }
@@ -209,8 +190,7 @@ pub(crate) fn run(exporter: &Exporter) -> Result<(), Failure> {
 struct Connected {
     cluster: Cluster,
     monitor: Monitor,
-    skips: Skips,
-    expiries: ExpiryReader,
+    exporter: export::Exporter,
     recorder: Option<Recorder>,
 }
 
@@ -224,14 +204,8 @@ impl Connected {
             session.recorded = Some(options.location.clone());
             recorder = Some(Recorder::start(&cluster, options)?);
         }
-        let skips = Skips::new(session);
-        Ok(Self {
-            cluster,
-            monitor: Monitor::default(),
-            skips,
-            expiries: ExpiryReader::every(exporter.expiry_interval),
-            recorder,
-        })
+        let exporter = export::Exporter::new(session, exporter.limits.limits());
+        Ok(Self { cluster, monitor: Monitor::without_lags(), exporter, recorder })
     }
 
     /// Connects first if necessary: beside other systems, the exporter also starts while Kafka is down.
@@ -245,7 +219,10 @@ impl Connected {
             Some(this) => this,
             None => slot.insert(Self::open(exporter, session).map_err(Failure::into_message)?),
         };
-        collect(this, exporter, statuses).map_err(|error| error.to_string())
+        let filter = exporter.filter.with_names(&[]).filter;
+        this.exporter
+            .collect(&mut this.cluster, &filter, &mut this.monitor, statuses)
+            .map_err(|error| error.to_string())
     }
 }
 
@@ -298,86 +275,11 @@ impl Others {
     }
 }
 
-fn collect(
-    connected: &mut Connected,
-    exporter: &Exporter,
-    statuses: &mut Statuses,
-) -> Result<Exported, ClientError> {
-    let Connected { cluster, monitor, skips, expiries, .. } = connected;
-    let listed = exporter.filter.with_names(&[]).filter.list(cluster)?;
-    let names: Vec<&str> = listed.groups.keys().map(String::as_str).collect();
-    skips.refresh(cluster, &names);
-    monitor.begin_poll();
-    let mut observe =
-        |cluster: &mut Cluster, groups: &[GroupFacts]| statuses.observe(monitor, cluster, groups);
-    let mut exported = exported::collect(
-        cluster,
-        &names,
-        &skips.skipped,
-        exporter.series_max,
-        &mut expiries.expiries,
-        &mut observe,
-    )?;
-    exported.reasons.extend(monitor.problem().cloned());
-    monitor.end_poll(Coverage::Whole);
-    exported.missing += listed.refused.len();
-    exported.reasons.extend(listed.refused.iter().map(Reason::from));
-    exported.reasons.extend(skips.reasons.iter().cloned());
-    Ok(exported)
-}
-
-/// The result of one round.
-struct Polled {
-    /// `None` without a Kafka cluster.
-    collected: Option<Result<Exported, String>>,
-    poll: Option<Arc<Poll>>,
-    statuses: Statuses,
-    took: Duration,
-    is_recorder_current: Option<bool>,
-    blind: BTreeSet<&'static str>,
-}
-
-impl Polled {
-    /// Why something is missing.
-    fn reasons(&self) -> Vec<String> {
-        let of_kafka = match &self.collected {
-            Some(Ok(exported)) => exported.reasons.iter().map(|reason| reason.message.clone()).collect(),
-            Some(Err(message)) => vec![message.clone()],
-            None => Vec::new(),
-        };
-        let problems = self.poll.iter().flat_map(|poll| poll.errors().into_iter().chain(poll.unseen()));
-        of_kafka.into_iter().chain(problems.map(|Problem { message, .. }| message)).collect()
-    }
-
-    /// The page. Without an answer it shows no groups, because old numbers would look like new ones. The exporter is ready if anything
-    /// has answered.
-    fn last(self, started_at: SystemTime, series_max: usize) -> Last {
-        let is_up = match &self.collected {
-            Some(collected) => collected.is_ok(),
-            None => self.poll.as_ref().is_some_and(|poll| poll.failed.is_empty()),
-        };
-        let is_ready = is_up || self.poll.as_ref().is_some_and(|poll| !poll.listings.is_empty());
-        let problem = self.reasons().into_iter().next().filter(|_| !is_ready);
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let page = render(move |page| {
-            page.write_one(&UP, is_up)?;
-            page.write_one(&DURATION, self.took.as_secs_f64())?;
-            page.write_one(&COLLECTED, now.as_secs_f64())?;
-            self.is_recorder_current
-                .map_or(Ok(()), |is_current| page.write_one(&RECORDER_CURRENT, is_current))?;
-            write_process(page, started_at)?;
-            if let Some(Ok(exported)) = &self.collected {
-                page.write_one(&MISSING, exported.missing)?;
-                page.write(
-                    &HISTORY_BLIND,
-                    ["stale", "gap", "damage"]
-                        .map(|cause| ([cause.into()], self.blind.contains(cause).into())),
-                )?;
-                write_kafka(page, &exported.collected)?;
-            }
-            self.statuses.write(page, series_max)?;
-            self.poll.as_ref().map_or(Ok(()), |poll| readers::write(page, poll, series_max))
-        });
-        Last { page: page.into(), problem }
-    }
+/// The exporter is ready if anything has answered.
+fn last(polled: Polled, started_at: SystemTime, series_max: usize) -> Last {
+    let is_ready = polled.is_up() || polled.poll.as_ref().is_some_and(|poll| !poll.listings.is_empty());
+    let problem = polled.reasons().into_iter().next().filter(|_| !is_ready);
+    let page =
+        render(move |page| write_process(page, started_at).and_then(|()| polled.write(page, series_max)));
+    Last { page: page.into(), problem }
 }

@@ -2,8 +2,8 @@
 
 use std::fmt;
 
+use crate::pipeline::Poll;
 use milepost_metrics::{Label, Metric, Page, Value};
-use milepost_ops::pipeline::Poll;
 use milepost_positions::{Activity, Holes, Lane, Measure, Reader, Unit};
 
 const READER: &[&str] = &["system", "reader"];

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use crate::monitor::{Monitor, ReaderStatus, Why};
 use milepost_client::{ClientError, Cluster};
 use milepost_kafka_admin::{GroupFacts, Position};
 use milepost_metrics::{Label, Metric, Page, Value};
-use milepost_ops::monitor::{Monitor, ReaderStatus, Why};
 
 const LOSS: Metric = Metric::gauge(
     "milepost_reader_loss_seconds",
@@ -31,7 +31,7 @@ const PARTITIONS_PER_GROUP: usize = 12;
 
 /// What one poll has shown.
 #[derive(Default)]
-pub(super) struct Statuses {
+pub struct Statuses {
     /// Milliseconds, system and reader.
     losses: BTreeSet<(i64, &'static str, String)>,
     time_lags: BTreeSet<(i64, &'static str, String)>,
@@ -74,7 +74,8 @@ impl Statuses {
         Ok(())
     }
 
-    pub(super) fn add(&mut self, system: &'static str, reader: &dyn fmt::Display, status: &ReaderStatus) {
+    /// Adds a reader under the name that its series get.
+    pub fn add(&mut self, system: &'static str, reader: &dyn fmt::Display, status: &ReaderStatus) {
         if status.lag.amount() == Some(0) && status.unknown.is_none() && !status.has_lost {
             return;
         }

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use super::is_same;
 use crate::collector::Collector;
 use crate::{Problem, Source, lock};
 
@@ -31,12 +32,12 @@ impl Sessions {
         &self,
         user: &str,
         source: Arc<dyn Source>,
-        interval: Duration,
+        of_profile: &Arc<Collector>,
     ) -> Result<String, Problem> {
         let (id, mut all) = (secret()?, lock(&self.0));
-        let same =
-            all.iter().map(|one| &one.collector).find(|one| Arc::ptr_eq(&one.source, &source)).cloned();
-        let collector = same.unwrap_or_else(|| Arc::new(Collector::new(source, interval)));
+        let collectors = || all.iter().map(|one| &one.collector).chain([of_profile]);
+        let same = collectors().find(|one| Arc::ptr_eq(&one.source, &source)).cloned();
+        let collector = same.unwrap_or_else(|| Arc::new(Collector::new(source, of_profile.interval)));
         let own: Vec<usize> = (0..all.len()).filter(|index| all[*index].user == user).collect();
         if own.len() >= OF_ONE_USER_MAX {
             all.remove(own[0]);
@@ -61,12 +62,6 @@ impl Sessions {
     pub(crate) fn end_all(&self, collector: &Arc<Collector>) {
         lock(&self.0).retain(|one| !Arc::ptr_eq(&one.collector, collector));
     }
-}
-
-/// Compares in a time that does not depend on where two ids differ.
-fn is_same(one: &str, other: &str) -> bool {
-    one.len() == other.len()
-        && one.bytes().zip(other.bytes()).fold(0, |sum, (one, other)| sum | (one ^ other)) == 0
 }
 
 /// An id that nobody can guess.

@@ -3,16 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
+use crate::log::events::unconfirmed_skips;
+use crate::recorded::{self, Wanted};
+use crate::{Error, Session, clock};
 use milepost_client::Cluster;
 use milepost_doctor::Blindness;
 use milepost_history::Evidence;
 use milepost_kafka_admin::Reason;
 use milepost_metrics::Skipped;
-use milepost_ops::log::events::unconfirmed_skips;
-use milepost_ops::recorded::{self, Wanted};
-use milepost_ops::{Session, clock};
-
-use crate::failure::Failure;
 
 /// After reading the history, the exporter waits this many times as long, so that a large one does not keep it busy.
 const REST_FACTOR: u32 = 20;
@@ -47,7 +45,7 @@ impl Skips {
         }
         let (skipped, notes) = match self.read(cluster, groups) {
             Ok(found) => found,
-            Err(Failure::Failed(why)) => {
+            Err(Error::Failed(why)) => {
                 self.blind = ["damage"].into();
                 (Vec::new(), vec![why])
             }
@@ -58,11 +56,7 @@ impl Skips {
         self.next_read = began + began.elapsed() * REST_FACTOR;
     }
 
-    fn read(
-        &mut self,
-        cluster: &mut Cluster,
-        groups: &[&str],
-    ) -> Result<(Vec<Skipped>, Vec<String>), Failure> {
+    fn read(&mut self, cluster: &mut Cluster, groups: &[&str]) -> Result<(Vec<Skipped>, Vec<String>), Error> {
         let found = recorded::load(&self.session, cluster, &Wanted::default())?;
         let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
         let skips = unconfirmed_skips(&self.session, &found.history, cluster_id.as_deref())?;

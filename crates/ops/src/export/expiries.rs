@@ -1,15 +1,13 @@
-//! Reads `__consumer_offsets` for the expiries that `milepost exporter` shows. That can take minutes, so it has a thread of its own.
+//! Reads `__consumer_offsets` for the expiries in the metrics. That can take minutes, so it has a thread of its own.
 
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use crate::ledger::with_commits;
+use crate::{Session, clock};
 use milepost_client::{ClientError, Cluster};
 use milepost_kafka_admin::checkup::Checkup;
 use milepost_kafka_admin::expiries::Expiries;
-use milepost_ops::ledger::with_commits;
-use milepost_ops::{Session, clock};
-
-use crate::failure::say;
 
 /// The expiries, and the read that renews them.
 pub(super) struct ExpiryReader {
@@ -31,7 +29,7 @@ impl ExpiryReader {
     pub(super) fn step(&mut self, session: &Session, cluster: &Cluster) {
         if let Some(ended) = self.reading.take_if(|reading| reading.is_finished()) {
             let read = ended.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
-            self.take(read);
+            self.take(session, read);
         }
         let is_due =
             !self.interval.is_zero() && self.begun.is_none_or(|begun| begun.elapsed() >= self.interval);
@@ -43,16 +41,16 @@ impl ExpiryReader {
             return;
         }
         self.begun = Some(Instant::now());
-        let session = session.clone();
         match cluster.another(cluster.options().stop.clone()) {
             Ok(mut own) => {
+                let session = session.clone();
                 self.reading = Some(std::thread::spawn(move || with_commits(&session, &mut own, &groups)));
             }
-            Err(error) => self.take(Err(error)),
+            Err(error) => self.take(session, Err(error)),
         }
     }
 
-    fn take(&mut self, read: Result<Checkup, ClientError>) {
+    fn take(&mut self, session: &Session, read: Result<Checkup, ClientError>) {
         let problem = match read {
             Ok(checkup) => {
                 self.expiries.learn(&checkup.facts, clock::now());
@@ -62,7 +60,7 @@ impl ExpiryReader {
             Err(error) => Some(error.to_string()),
         };
         if let Some(problem) = problem.as_ref().filter(|_| problem != self.problem) {
-            say(&format!(
+            session.note(&format!(
                 "the expiry of some offsets may be missing: {problem}; --expiry-interval 0 stops looking for it"
             ));
         }

@@ -1,0 +1,96 @@
+//! The flags that say who may use the page, and for what.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use clap::Args;
+use milepost_ui::{Access, Log, MECHANISMS, Network, Roles, Setup, SignOn, Source};
+
+use super::{SECURITY, read};
+use crate::failure::Failure;
+
+#[derive(Debug, Args)]
+pub(super) struct PeopleFlags {
+    /// Let people log in as users of the Kafka cluster
+    ///
+    /// The page connects with each person's name and password, so the cluster's ACLs and audit log apply. It tries these mechanisms in
+    /// order, and ignores the login in the profile.
+    #[arg(
+        long, value_name = "MECHANISM,...", num_args = 0..=1, require_equals = true, value_delimiter = ',',
+        default_missing_value = "SCRAM-SHA-512,SCRAM-SHA-256", value_parser = MECHANISMS,
+        help_heading = SECURITY, hide_short_help = true
+    )]
+    login: Vec<String>,
+    /// Let the people in this file log in: NAME=PASSWORD
+    ///
+    /// They all get the rights of the profile, within --roles. A password may be a placeholder, such as ${env:PASSWORD}. The lines
+    /// below a line [hashed] have hashes, as `htpasswd -nB NAME` prints them.
+    #[arg(long, value_name = "FILE", conflicts_with = "login", help_heading = SECURITY, hide_short_help = true)]
+    users: Option<PathBuf>,
+    /// Take the user from this header of the proxy
+    ///
+    /// For single sign-on, as with X-Forwarded-User of oauth2-proxy. It needs --trusted-proxy, --proxy-secret or both, and refuses all
+    /// requests that do not come from the proxy.
+    #[arg(
+        long, value_name = "HEADER", requires = "behind_proxy", conflicts_with_all = ["login", "users"],
+        help_heading = SECURITY, hide_short_help = true
+    )]
+    user_header: Option<String>,
+    /// Take the user's groups from this header, comma-separated
+    #[arg(long, value_name = "HEADER", requires = "user_header", help_heading = SECURITY, hide_short_help = true)]
+    groups_header: Option<String>,
+    /// The proxy connects from this address or network
+    ///
+    /// Can be given several times.
+    #[arg(long, value_name = "IP[/BITS]", requires = "user_header", help_heading = SECURITY, hide_short_help = true)]
+    trusted_proxy: Vec<Network>,
+    /// The proxy sends the content of this file in X-Milepost-Secret
+    #[arg(long, value_name = "FILE", requires = "user_header", help_heading = SECURITY, hide_short_help = true)]
+    proxy_secret: Option<PathBuf>,
+    /// The roles in this file say who may look, see records and move
+    ///
+    /// A person without a role can only look.
+    #[arg(long, value_name = "FILE", help_heading = SECURITY, hide_short_help = true)]
+    roles: Option<PathBuf>,
+}
+
+impl PeopleFlags {
+    /// Whether the page itself asks for passwords.
+    pub(super) fn has_login(&self) -> bool {
+        self.uses_own_logins() || self.users.is_some()
+    }
+
+    /// Whether each person logs in to the cluster.
+    pub(super) fn uses_own_logins(&self) -> bool {
+        !self.login.is_empty()
+    }
+
+    pub(super) fn access(
+        &self,
+        setup: &Arc<Setup>,
+        source: &Arc<dyn Source>,
+        log: &Log,
+    ) -> Result<Access, Failure> {
+        Ok(match (&self.user_header, &self.users) {
+            (Some(user), _) => {
+                let secret = self.proxy_secret.as_deref().map(read).transpose()?;
+                let secret = secret.map(|bytes| {
+                    String::from_utf8_lossy(&bytes).trim_start_matches('\u{feff}').trim().to_owned()
+                });
+                Access::SignOn(SignOn::new(
+                    user,
+                    self.groups_header.as_deref(),
+                    self.trusted_proxy.clone(),
+                    secret,
+                )?)
+            }
+            (_, Some(path)) => Access::of_file(path, Arc::clone(source), log)?,
+            _ if self.uses_own_logins() => Access::of_cluster(setup, self.login.clone())?,
+            _ => Access::Open,
+        })
+    }
+
+    pub(super) fn roles(&self, setup: &Setup, log: &Log) -> Result<Option<Roles>, Failure> {
+        Ok(self.roles.as_deref().map(|path| Roles::read(path, setup.places(), log)).transpose()?)
+    }
+}

@@ -1,0 +1,191 @@
+//! The metrics of a cluster or of other systems, for `milepost exporter` and `milepost ui --metrics`.
+
+mod expiries;
+mod readers;
+mod skips;
+mod statuses;
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use milepost_client::{ClientError, Cluster};
+use milepost_kafka_admin::Reason;
+use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
+use milepost_kafka_admin::exported::{Collecting, Exported};
+use milepost_kafka_admin::watch::Coverage;
+use milepost_metrics::{Metric, Page, write_kafka};
+use milepost_model::Timestamp;
+use milepost_positions::Problem;
+
+use crate::Session;
+use crate::monitor::Monitor;
+use crate::pipeline::Poll;
+use crate::select::Filter;
+use expiries::ExpiryReader;
+use skips::Skips;
+
+pub use statuses::Statuses;
+
+const UP: Metric = Metric::gauge("milepost_exporter_up", &[], "1 if the cluster answered the last time.");
+const MISSING: Metric = Metric::gauge(
+    "milepost_exporter_missing",
+    &[],
+    "Groups and partitions that could not be read. Standard error has the reasons.",
+);
+const DURATION: Metric =
+    Metric::gauge("milepost_exporter_duration_seconds", &[], "How long the cluster took to answer.");
+const COLLECTED: Metric = Metric::gauge(
+    "milepost_exporter_last_collection_timestamp_seconds",
+    &[],
+    "When the cluster was asked, in seconds since 1970.",
+);
+const RECORDER_CURRENT: Metric = Metric::gauge(
+    "milepost_exporter_recorder_current",
+    &[],
+    "1 if the recorder is at most about a minute behind the cluster. Only with --record.",
+);
+
+const HISTORY_BLIND: Metric = Metric::gauge(
+    "milepost_exporter_history_blind",
+    &["cause"],
+    "1 while the recorded history may lack skips: stale, gap or damage.",
+);
+
+/// How much to export.
+#[derive(Clone, Copy, Debug)]
+pub struct Limits {
+    /// The most series about groups and topics.
+    pub series_max: usize,
+    /// The shortest time between two reads of `__consumer_offsets`; zero for none.
+    pub expiry_interval: Duration,
+}
+
+/// What the metrics of a Kafka cluster need beside the facts of a poll: its skips and expiries.
+pub struct Exporter {
+    session: Session,
+    series_max: usize,
+    skips: Skips,
+    expiries: ExpiryReader,
+}
+
+impl Exporter {
+    /// The session names the history.
+    pub fn new(session: Session, limits: Limits) -> Self {
+        Self {
+            skips: Skips::new(session.clone()),
+            session,
+            series_max: limits.series_max,
+            expiries: ExpiryReader::every(limits.expiry_interval),
+        }
+    }
+
+    /// Polls the groups, and gives the monitor only those that may have lag.
+    pub fn collect(
+        &mut self,
+        cluster: &mut Cluster,
+        filter: &Filter,
+        monitor: &mut Monitor,
+        statuses: &mut Statuses,
+    ) -> Result<Exported, ClientError> {
+        let listed = filter.list(cluster)?;
+        let names: Vec<&str> = listed.groups.keys().map(String::as_str).collect();
+        let mut exported = self.beside(cluster, &names, |cluster, collecting| {
+            monitor.begin_poll();
+            for part in names.chunks(GROUPS_AT_ONCE) {
+                let groups = collect::groups(cluster, part, Detail::Members)?;
+                statuses.observe(monitor, cluster, &groups)?;
+                collecting.add(&groups);
+                collecting.flush();
+            }
+            monitor.end_poll(Coverage::Whole);
+            Ok(())
+        })?;
+        exported.reasons.extend(monitor.problem().cloned());
+        exported.missing += listed.refused.len();
+        exported.reasons.extend(listed.refused.iter().map(Reason::from));
+        Ok(exported)
+    }
+
+    /// Takes the facts of these groups from the caller's own poll.
+    pub fn beside(
+        &mut self,
+        cluster: &mut Cluster,
+        names: &[&str],
+        poll: impl FnOnce(&mut Cluster, &mut Collecting<'_>) -> Result<(), ClientError>,
+    ) -> Result<Exported, ClientError> {
+        self.skips.refresh(cluster, names);
+        let mut collecting =
+            Collecting::new(&self.skips.skipped, self.series_max, &mut self.expiries.expiries);
+        poll(cluster, &mut collecting)?;
+        let mut exported = collecting.finish(cluster)?;
+        exported.reasons.extend(self.skips.reasons.iter().cloned());
+        self.expiries.step(&self.session, cluster);
+        Ok(exported)
+    }
+
+    /// The causes for which the history may lack skips.
+    pub fn blind(&self) -> BTreeSet<&'static str> {
+        self.skips.blind.clone()
+    }
+}
+
+/// The result of one round.
+#[derive(Default)]
+pub struct Polled {
+    /// `None` without a Kafka cluster.
+    pub collected: Option<Result<Exported, String>>,
+    /// The other systems.
+    pub poll: Option<Arc<Poll>>,
+    /// What the monitor says about both.
+    pub statuses: Statuses,
+    /// When it ended.
+    pub time: Timestamp,
+    /// How long it took.
+    pub took: Duration,
+    /// `None` without a recorder.
+    pub is_recorder_current: Option<bool>,
+    /// See [`Exporter::blind`].
+    pub blind: BTreeSet<&'static str>,
+}
+
+impl Polled {
+    /// Why something is missing.
+    pub fn reasons(&self) -> Vec<String> {
+        let of_kafka = match &self.collected {
+            Some(Ok(exported)) => exported.reasons.iter().map(|reason| reason.message.clone()).collect(),
+            Some(Err(message)) => vec![message.clone()],
+            None => Vec::new(),
+        };
+        let problems = self.poll.iter().flat_map(|poll| poll.errors().into_iter().chain(poll.unseen()));
+        of_kafka.into_iter().chain(problems.map(|Problem { message, .. }| message)).collect()
+    }
+
+    /// Whether the Kafka cluster has answered, or without one, every address.
+    pub fn is_up(&self) -> bool {
+        match &self.collected {
+            Some(collected) => collected.is_ok(),
+            None => self.poll.as_ref().is_some_and(|poll| poll.failed.is_empty()),
+        }
+    }
+
+    /// Without an answer it writes no groups, because old numbers would look like new ones.
+    pub fn write(&self, page: &mut Page<'_>, series_max: usize) -> fmt::Result {
+        page.write_one(&UP, self.is_up())?;
+        page.write_one(&DURATION, self.took.as_secs_f64())?;
+        page.write_one(&COLLECTED, self.time.0 as f64 / 1000.0)?;
+        self.is_recorder_current
+            .map_or(Ok(()), |is_current| page.write_one(&RECORDER_CURRENT, is_current))?;
+        if let Some(Ok(exported)) = &self.collected {
+            page.write_one(&MISSING, exported.missing)?;
+            page.write(
+                &HISTORY_BLIND,
+                ["stale", "gap", "damage"].map(|cause| ([cause.into()], self.blind.contains(cause).into())),
+            )?;
+            write_kafka(page, &exported.collected)?;
+        }
+        self.statuses.write(page, series_max)?;
+        self.poll.as_ref().map_or(Ok(()), |poll| readers::write(page, poll, series_max))
+    }
+}

@@ -1,0 +1,29 @@
+//! Whether a recorder on another thread keeps up.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::Duration;
+
+use milepost_model::Timestamp;
+
+use crate::clock;
+
+/// How far a recorder may be behind, beside the time between two polls.
+const BEHIND_MS_MAX: i64 = 60_000;
+
+/// The time until which a history counts as current. Clones share it.
+#[derive(Clone, Debug, Default)]
+pub struct Freshness(Arc<AtomicI64>);
+
+impl Freshness {
+    /// Notes until when the history is complete; `None` if that is unknown.
+    pub fn note(&self, through: Option<Timestamp>, poll_interval: Duration) {
+        let slack_ms = BEHIND_MS_MAX + i64::try_from(poll_interval.as_millis()).unwrap_or_default();
+        self.0.store(through.map_or(0, |time| time.0.saturating_add(slack_ms)), Ordering::Relaxed);
+    }
+
+    /// Whether the recorder is at most about a minute behind.
+    pub fn is_current(&self) -> bool {
+        clock::now().0 <= self.0.load(Ordering::Relaxed)
+    }
+}

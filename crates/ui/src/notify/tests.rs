@@ -1,0 +1,245 @@
+//! A webhook's view of boards that change, on a clock of the test.
+
+use serde_json::Value;
+
+use super::message::Format;
+use super::tracker::{Kind, News};
+use super::*;
+use crate::Problem;
+use crate::model::{Acknowledged, Check, Checks, Finding, ReaderStatus, Skip, Statuses, When, Why};
+use crate::tests::{finding, place, row, seen};
+
+const TIMING: Timing = Timing { begin_after_ms: 30_000, end_after_ms: 300_000 };
+const HOUR_MS: i64 = 3_600_000;
+
+struct World {
+    tracker: Tracker,
+    now_ms: i64,
+    rows: Vec<ReaderStatus>,
+    checks: Checks,
+    is_away: bool,
+    is_receiver_dead: bool,
+}
+
+impl World {
+    fn new() -> Self {
+        let tracker = Tracker::new(TIMING, Vec::new());
+        Self {
+            tracker,
+            now_ms: 0,
+            rows: Vec::new(),
+            checks: Checks::default(),
+            is_away: false,
+            is_receiver_dead: false,
+        }
+    }
+
+    fn restart(&mut self) {
+        let saved = serde_json::to_string(&self.tracker.heard()).unwrap();
+        self.tracker = Tracker::new(TIMING, serde_json::from_str(&saved).unwrap());
+    }
+
+    fn lose_in(&mut self, ms: Option<i64>) {
+        self.rows = vec![row("g", ms.map_or(When::Never, |ms| When::At(self.now_ms + ms)))];
+    }
+
+    fn find(&mut self, name: &str, findings: Vec<Finding>) {
+        self.checks.readers.entry(name.to_owned()).or_insert_with(Check::default).findings = findings;
+    }
+
+    /// Polls every two seconds, and returns the messages.
+    fn messages(&mut self, seconds: i64) -> Vec<Vec<News>> {
+        let mut messages = Vec::new();
+        for _ in 0..seconds / 2 {
+            self.now_ms += 2_000;
+            self.rows.iter_mut().for_each(|row| row.read_ms = self.now_ms);
+            let mut poll = seen(Statuses { rows: self.rows.clone(), problems: Vec::new() }, self.now_ms);
+            poll.problem = self.is_away.then(|| Problem::new("no answer"));
+            let boards = [Board { place: place(), poll, checks: seen(self.checks.clone(), self.now_ms) }];
+            let alerts = Judge { least: Severity::Warning, last: Mutex::default() }.alerts(&boards);
+            let (alerts, witness) = (alerts.iter().flat_map(|part| part.iter()), Witness::new(&boards));
+            self.tracker.observe(alerts, |_| true, |alert| witness.about(alert), self.now_ms);
+            let due = self.tracker.due(self.now_ms);
+            if !due.is_empty() && !self.is_receiver_dead {
+                self.tracker.delivered(&due);
+                messages.push(due);
+            }
+        }
+        messages
+    }
+
+    fn hears(&mut self, seconds: i64) -> String {
+        let summary =
+            |lines: &Vec<News>| Message { page: "", time_ms: 0, lines }.summary().replace("milepost: ", "");
+        self.messages(seconds).iter().map(summary).collect::<Vec<_>>().join(" | ")
+    }
+}
+
+#[test]
+fn a_danger_begins_worsens_and_ends_once_each() {
+    let mut world = World::new();
+    world.lose_in(Some(2 * HOUR_MS));
+    assert_eq!(world.hears(20), "");
+    assert_eq!(world.hears(20), "near-loss begins for 1 reader in eu");
+    world.restart();
+    for left_ms in [None, Some(2 * HOUR_MS)].repeat(10) {
+        world.lose_in(left_ms);
+        assert_eq!(world.hears(200), "");
+    }
+    world.lose_in(Some(HOUR_MS / 2));
+    assert_eq!(world.hears(100), "near-loss worsens for 1 reader in eu");
+    for left_ms in [2 * HOUR_MS, HOUR_MS / 2] {
+        world.lose_in(Some(left_ms));
+        assert_eq!(world.hears(600), "");
+    }
+    world.lose_in(None);
+    assert_eq!(world.hears(600), "near-loss ends for 1 reader in eu");
+    world.restart();
+    assert_eq!(world.hears(600), "");
+}
+
+#[test]
+fn a_near_loss_does_not_wait_and_a_blip_is_no_news() {
+    let mut world = World::new();
+    world.lose_in(Some(HOUR_MS));
+    assert_eq!(world.hears(10), "");
+    world.lose_in(None);
+    assert_eq!(world.hears(100), "");
+    world.lose_in(Some(20_000));
+    assert_eq!(world.hears(8), "near-loss begins for 1 reader in eu");
+}
+
+#[test]
+fn a_danger_that_always_flaps_is_heard_once() {
+    let (mut world, mut heard) = (World::new(), String::new());
+    for left_ms in [Some(HOUR_MS), None].repeat(100) {
+        world.lose_in(left_ms);
+        heard += &world.hears(4);
+    }
+    assert_eq!(heard, "near-loss begins for 1 reader in eu");
+}
+
+#[test]
+fn nothing_ends_without_evidence() {
+    let blind: [fn(&mut World); 6] = [
+        |world| world.is_away = true,
+        |world| world.rows[0].unknown = Some("a broker is away".to_owned()),
+        |world| (world.rows[0].loss, world.checks.is_partial) = (When::Unknown(Why::NoRates), true),
+        |world| (world.rows[0].has_lost, world.checks.lacks_history) = (true, true),
+        |world| {
+            world.rows[0].lanes[0].loss = When::Unknown(Why::NoRecord);
+            world.find("g", vec![finding("skipped-records", Severity::Notice)]);
+        },
+        |_| {},
+    ];
+    for (index, blind) in blind.into_iter().enumerate() {
+        let mut world = World::new();
+        world.lose_in(Some(HOUR_MS));
+        world.find("g", vec![finding("skipped-records", Severity::Critical)]);
+        assert_eq!(world.messages(100).concat().len(), 2);
+        world.lose_in(None);
+        world.find("g", Vec::new());
+        blind(&mut world);
+        let ends = world.messages(1_000).concat().iter().filter(|one| one.kind == Kind::Ends).count();
+        assert_eq!(ends, if index == 5 { 2 } else { 0 }, "{index}");
+    }
+}
+
+#[test]
+fn a_cluster_that_is_away_is_news() {
+    let mut world = World::new();
+    world.is_away = true;
+    assert_eq!(world.hears(600), "poll-failed begins in eu");
+    world.is_away = false;
+    assert_eq!(world.hears(600), "poll-failed ends in eu");
+}
+
+#[test]
+fn another_skip_and_an_acknowledgement_are_news() {
+    let mut world = World::new();
+    let mut skip = |event: Option<&str>| {
+        world.find("g", vec![finding("skipped-records", Severity::Critical)]);
+        let skips = &mut world.checks.readers.get_mut("g").unwrap().skips;
+        skips.push(Skip { lane: "t:0".to_owned(), from: 0, until: 1, event: event.map(str::to_owned) });
+        world.hears(100)
+    };
+    let heard = [Some("1"), Some("1"), None, Some("2")].map(&mut skip);
+    assert_eq!(
+        heard,
+        ["skipped-records begins for 1 reader in eu", "", "", "skipped-records worsens for 1 reader in eu"]
+    );
+    let by = Acknowledged { user: None, reason: String::new(), time_ms: 0 };
+    world.checks.readers.get_mut("g").unwrap().findings[0].acknowledged = Some(Box::new(by));
+    assert_eq!(world.hears(600), "skipped-records is acknowledged for 1 reader in eu");
+}
+
+#[test]
+fn a_dead_receiver_hears_the_present_when_it_returns() {
+    let mut world = World::new();
+    world.is_receiver_dead = true;
+    for name in ["brief", "lasting"] {
+        world.find(name, vec![finding("paused", Severity::Warning)]);
+    }
+    world.messages(100);
+    world.find("brief", Vec::new());
+    world.messages(100);
+    world.is_receiver_dead = false;
+    assert_eq!(world.hears(100), "paused begins for 1 reader in eu");
+}
+
+#[test]
+fn a_thousand_findings_are_one_message_with_names_as_text() {
+    let mut world = World::new();
+    for step in 0..10 {
+        for number in 0..100 {
+            let name = format!("<!channel> <http://x.test|*y*> & \u{202e}\n{step}-{number}");
+            world.find(&name, vec![finding("paused", Severity::Warning); 3]);
+        }
+        assert_eq!(world.hears(2), "");
+    }
+    let [lines] = &world.messages(100)[..] else { panic!("not one message") };
+    let message = Message { page: "https://page.test/k/", time_ms: 0, lines };
+    let [json, slack] = [Format::Json, Format::Slack]
+        .map(|format| serde_json::from_slice::<Value>(&message.body(format)).unwrap());
+    assert_eq!((json["alerts"].as_array().unwrap().len(), &json["omitted"]), (1_000, &Value::from(0)));
+    assert_eq!(json["alerts"][0]["cost"], "it is so (and 2 more like this); it costs");
+    assert!(
+        json["alerts"][0]["link"]
+            .as_str()
+            .unwrap()
+            .starts_with("https://page.test/k/reader?name=%3C%21channel%3E")
+    );
+    assert_eq!(slack["text"], "milepost: paused begins for 1,000 readers in eu");
+    let blocks = slack["blocks"].as_array().unwrap();
+    assert!(blocks.len() <= 50 && slack.to_string().contains("992 more on the page"));
+    assert_eq!(blocks[2]["text"]["type"], "plain_text");
+    assert_eq!(
+        blocks[2]["text"]["text"],
+        r"WARNING: Paused, &lt;!channel&gt; &lt;http://x.test|*y*&gt; &amp; \u{202e}\n0-0 in eu"
+    );
+    let many: Vec<News> = std::iter::repeat_n(lines.clone(), 10).flatten().collect();
+    let body = Message { lines: &many, ..message }.body(Format::Json);
+    assert!(
+        body.len() <= 1_000_000
+            && serde_json::from_slice::<Value>(&body).unwrap()["omitted"].as_u64() > Some(0)
+    );
+}
+
+#[test]
+fn no_error_repeats_the_address_of_a_webhook() {
+    for (text, words) in [
+        ("[webhooks]\nops = 'https://h.test/SECRET'", "line 2"),
+        ("[webhooks.ops]\nurl = 'ftp://h.test/SECRET'", "expected https://"),
+        ("[webhooks.ops]\nurl = 'h.test/SECRET'", "expected https://"),
+        ("[webhooks.ops]\nurl = https://h.test/SECRET", "line 2"),
+        ("[webhooks.ops]\nurl = 'https://h.test/SECRET'\nseverity = 'high'", "unknown variant `high`"),
+        ("[webhooks.ops]\nurl = 'https://h.test/SECRET'\nclusters = ['us']", "no cluster is named"),
+        ("[webhooks.ops]\nurl = 'https://h.test/SECRET${env:MILEPOST_TEST_UNSET}'", "cannot resolve"),
+        ("", "it has 0 webhooks"),
+    ] {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, text).unwrap();
+        let error = Webhooks::read(file.path(), &[place()]).err().unwrap().to_string();
+        assert!(error.contains(words) && !error.contains("SECRET"), "{text}: {error}");
+    }
+}

@@ -1,0 +1,100 @@
+//! One receiver: its route, its secret address, and the request to it.
+
+use std::time::Duration;
+
+use hyper::Uri;
+use milepost_http::{Client, HttpError, Tls};
+use milepost_ops::settings;
+use serde::Deserialize;
+
+use super::alerts::{Alert, POLL_FAILED};
+use super::message::{Format, Message};
+use crate::model::{Place, Severity};
+use crate::patterns::Patterns;
+
+/// How long a request may take.
+const TIMEOUT: Duration = Duration::from_secs(10);
+const ANSWER_BYTES_MAX: u64 = 1 << 20;
+const NAME_BYTES_MAX: usize = 64;
+
+/// It has no `Debug`, because its address is a secret.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Webhook {
+    #[serde(skip)]
+    pub(super) name: String,
+    url: String,
+    /// The value of that header.
+    authorization: Option<String>,
+    #[serde(default)]
+    format: Format,
+    #[serde(default = "Patterns::all")]
+    clusters: Patterns,
+    #[serde(default = "Patterns::all")]
+    groups: Patterns,
+    #[serde(default = "warning")]
+    pub(super) severity: Severity,
+}
+
+const fn warning() -> Severity {
+    Severity::Warning
+}
+
+impl Webhook {
+    /// Resolves its placeholders, and checks it. No error repeats a secret.
+    pub(super) fn resolved(mut self, name: &str, places: &[Place]) -> Result<Self, String> {
+        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"_-".contains(&byte);
+        if !(1..=NAME_BYTES_MAX).contains(&name.len()) || !name.bytes().all(is_plain) {
+            return Err(format!("use a name of up to {NAME_BYTES_MAX} letters, digits, '_' and '-'"));
+        }
+        name.clone_into(&mut self.name);
+        for (setting, value) in [("url", Some(&mut self.url)), ("authorization", self.authorization.as_mut())]
+        {
+            if let Some(value) = value {
+                *value =
+                    settings::secret(value).map_err(|why| format!("{setting}: {why}"))?.trim().to_owned();
+            }
+        }
+        let is_http = |uri: Uri| {
+            matches!(uri.scheme_str(), Some("http" | "https"))
+                && uri.host().is_some_and(|host| !host.is_empty())
+        };
+        if !self.url.parse().is_ok_and(is_http) {
+            return Err("url: expected https://HOST/PATH or http://HOST/PATH".to_owned());
+        }
+        if self
+            .authorization
+            .as_ref()
+            .is_some_and(|value| !value.bytes().all(|byte| (b' '..=b'~').contains(&byte)))
+        {
+            return Err("authorization: expected one line of ASCII, such as `Bearer TOKEN`".to_owned());
+        }
+        if self.groups.is_empty() || self.clusters.is_empty() {
+            return Err(
+                "an empty list of groups or clusters matches nothing; leave it out for all".to_owned()
+            );
+        }
+        self.clusters.check_clusters(places).map(|()| self)
+    }
+
+    /// Whether it is on this route, at any severity. Every team must know that nothing guards its groups.
+    pub(super) fn takes(&self, alert: &Alert) -> bool {
+        self.clusters.matches(&alert.cluster)
+            && (alert.rule == POLL_FAILED || self.groups.covers(alert.reader.as_deref()))
+    }
+
+    /// The error has neither the address nor the answer, which may repeat it.
+    pub(super) fn send(&self, message: &Message<'_>) -> Result<(), String> {
+        let mut headers = vec![("content-type", "application/json")];
+        headers.extend(self.authorization.as_deref().map(|value| ("authorization", value)));
+        // Messages are rare, so a kept connection would mostly be a dead one.
+        let client = Client::new(Tls::default(), TIMEOUT, ANSWER_BYTES_MAX);
+        match client.send("POST", &self.url, &headers, Some(&message.body(self.format))) {
+            Ok(response) if (200..300).contains(&response.status) => Ok(()),
+            Ok(response) => Err(format!("it answered with the status {}", response.status)),
+            Err(HttpError::Unreachable { why, .. }) => Err(why.replace(&self.url, "its address")),
+            Err(HttpError::Authorities(error)) => Err(error.to_string()),
+            Err(HttpError::Refused { status, .. }) => Err(format!("it answered with the status {status}")),
+        }
+    }
+}

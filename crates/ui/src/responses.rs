@@ -1,0 +1,71 @@
+//! Responses with the headers that all of them have, and refusals.
+
+use bytes::Bytes;
+use hyper::StatusCode;
+use hyper::header::{HeaderName, HeaderValue, LOCATION};
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use crate::Problem;
+
+pub(crate) type Response = hyper::Response<Bytes>;
+
+/// Only the page's own files run, and no other site may frame or read it.
+const HEADERS: [(&str, &str); 6] = [
+    (
+        "content-security-policy",
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; form-action 'self'; \
+         base-uri 'none'; frame-ancestors 'none'",
+    ),
+    ("x-content-type-options", "nosniff"),
+    ("referrer-policy", "same-origin"),
+    ("cross-origin-opener-policy", "same-origin"),
+    ("cross-origin-resource-policy", "same-origin"),
+    ("cache-control", "no-store"),
+];
+
+/// Why a request gets no view.
+pub(crate) struct Refusal(pub(crate) StatusCode, pub(crate) String);
+
+impl From<Problem> for Refusal {
+    fn from(problem: Problem) -> Self {
+        Self(
+            if problem.is_denied { StatusCode::UNAUTHORIZED } else { StatusCode::BAD_GATEWAY },
+            problem.message,
+        )
+    }
+}
+
+pub(crate) fn parse<T: DeserializeOwned>(form: &[u8]) -> Result<T, Refusal> {
+    serde_urlencoded::from_bytes(form)
+        .map_err(|error| Refusal(StatusCode::BAD_REQUEST, format!("invalid request: {error}")))
+}
+
+pub(crate) fn not_found(what: &str) -> Refusal {
+    Refusal(StatusCode::NOT_FOUND, format!("there is nothing at {what}; start from the list"))
+}
+
+pub(crate) fn response(status: StatusCode, kind: &'static str, body: Bytes) -> Response {
+    let mut response = Response::new(body);
+    *response.status_mut() = status;
+    for (name, value) in HEADERS.into_iter().chain([("content-type", kind)]) {
+        response.headers_mut().insert(HeaderName::from_static(name), HeaderValue::from_static(value));
+    }
+    response
+}
+
+pub(crate) fn text(status: StatusCode, message: &str) -> Response {
+    response(status, "text/plain; charset=utf-8", format!("{message}\n").into())
+}
+
+pub(crate) fn as_json(status: StatusCode, document: &Value) -> Response {
+    response(status, "application/json", format!("{document}\n").into())
+}
+
+pub(crate) fn redirect(link: &str) -> Response {
+    let mut response = text(StatusCode::SEE_OTHER, "see other");
+    response
+        .headers_mut()
+        .insert(LOCATION, HeaderValue::try_from(link).unwrap_or(HeaderValue::from_static("./")));
+    response
+}

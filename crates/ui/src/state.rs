@@ -1,0 +1,107 @@
+//! The files that the page keeps across restarts, in the folder `page` beside the snapshots.
+
+use std::fs::{self, File, TryLockError};
+use std::io::{self, ErrorKind};
+use std::path::PathBuf;
+
+use milepost_kafka_admin::snapshot::Store;
+use milepost_ops::{Error, Session};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+const FORMAT_VERSION: u32 = 1;
+/// Enough for every reader with several findings.
+const FILE_BYTES_MAX: u64 = 512 << 20;
+
+#[derive(Serialize, Deserialize)]
+struct Versioned<T> {
+    version: u32,
+    content: T,
+}
+
+/// Why a file gives no value.
+#[derive(Debug)]
+pub(crate) enum Unread {
+    Damaged(String),
+    /// It is of a later release, or the system refuses. It must stay as it is.
+    Refused(String),
+}
+
+/// The files with one extension.
+#[derive(Clone)]
+pub(crate) struct Files {
+    store: Store,
+    extension: &'static str,
+}
+
+impl Files {
+    pub(crate) fn of(session: &Session, extension: &'static str) -> Result<Self, Error> {
+        Ok(Self::at(session.store()?.folder().join("page"), extension))
+    }
+
+    pub(crate) fn at(folder: PathBuf, extension: &'static str) -> Self {
+        Self { store: Store::at(folder), extension }
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.store.folder().join(format!("{name}.{}", self.extension))
+    }
+
+    fn failed(&self, name: &str, error: &dyn std::fmt::Display) -> String {
+        format!("{}: {error}", self.path(name).display())
+    }
+
+    pub(crate) fn names(&self) -> Result<Vec<String>, String> {
+        self.store.names_with(self.extension).map_err(|error| error.to_string())
+    }
+
+    pub(crate) fn read<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, Unread> {
+        let mut bytes = Vec::new();
+        let read = File::open(self.path(name))
+            .and_then(|file| io::Read::read_to_end(&mut io::Read::take(file, FILE_BYTES_MAX), &mut bytes));
+        match read {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+            Err(error) => return Err(Unread::Refused(self.failed(name, &error))),
+            Ok(_) => {}
+        }
+        let damaged = |error: serde_json::Error| Unread::Damaged(self.failed(name, &error));
+        let head: Versioned<serde::de::IgnoredAny> = serde_json::from_slice(&bytes).map_err(damaged)?;
+        if head.version != FORMAT_VERSION {
+            let why = format!("it has the format version {}; use the release that wrote it", head.version);
+            return Err(Unread::Refused(self.failed(name, &why)));
+        }
+        serde_json::from_slice(&bytes).map(|file: Versioned<T>| Some(file.content)).map_err(damaged)
+    }
+
+    /// Replaces a file, durably.
+    pub(crate) fn write(&self, name: &str, content: &impl Serialize) -> Result<(), String> {
+        let file = Versioned { version: FORMAT_VERSION, content };
+        self.store
+            .write(&self.path(name), true, |out| Ok(serde_json::to_writer(out, &file)?))
+            .map_err(|error| self.failed(name, &error))
+    }
+
+    pub(crate) fn remove(&self, name: &str) -> Result<(), String> {
+        match fs::remove_file(self.path(name)) {
+            Err(error) if error.kind() != ErrorKind::NotFound => Err(self.failed(name, &error)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Keeps other processes away from a file, until the result is dropped.
+    pub(crate) fn lock(&self, name: &str) -> Result<File, String> {
+        let path = self.path(name).with_extension("lock");
+        let file = fs::create_dir_all(self.store.folder()).and_then(|()| File::create(&path));
+        let file = file.map_err(|error| {
+            format!("{}: {error}; choose another folder with --snapshots", path.display())
+        })?;
+        match file.try_lock() {
+            Ok(()) => Ok(file),
+            Err(TryLockError::WouldBlock) => Err(self.failed(
+                name,
+                &"another `milepost ui` uses it; stop that one, or choose another folder with --snapshots",
+            )),
+            Err(TryLockError::Error(error)) => Err(format!("{}: {error}", path.display())),
+        }
+    }
+}
