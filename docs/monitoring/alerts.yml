@@ -129,9 +129,9 @@ groups:
       - alert: GroupHasNoMembers
         expr: >
           kafka_consumergroup_members == 0
-          and on (instance, consumergroup) kafka_consumergroup_current_offset_sum
-          unless on (instance, consumergroup) changes(kafka_consumergroup_current_offset_sum[15m]) > 0
-          and on (instance, consumergroup) (
+          and on (instance, cluster_name, consumergroup) kafka_consumergroup_current_offset_sum
+          unless on (instance, cluster_name, consumergroup) changes(kafka_consumergroup_current_offset_sum[15m]) > 0
+          and on (instance, cluster_name, consumergroup) (
             max_over_time(kafka_consumergroup_members[1d]) > 0
             or (kafka_consumergroup_lag_sum > 0 and changes(kafka_consumergroup_current_offset_sum[1d]) > 0)
           )

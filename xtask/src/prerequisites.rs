@@ -85,6 +85,7 @@ const SLOW: &[Prerequisite] = &[
     NODE,
     LIBRDKAFKA_TOOLS,
     CHROMIUM,
+    Prerequisite::package("nginx", "PATH=\"$PATH:/usr/sbin\" nginx -v", "nginx-light"),
     Prerequisite::package("curl", "curl --version", "curl"),
     Prerequisite::package("strace", "strace --version", "strace"),
     Prerequisite::package("kcat", "kcat -V", "kcat"),
