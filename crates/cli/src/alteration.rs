@@ -8,9 +8,8 @@ use crate::cluster_flags::ClusterFlags;
 use crate::documents::VERSION;
 use crate::documents::administration::Altered;
 use crate::failure::{Failure, say, say_above};
-use crate::palette::Palette;
 use crate::report::{self, IfEmpty, ReportFlags};
-use crate::table::Column;
+use crate::table::{Column, Surface};
 use crate::visible::visible;
 use crate::{confirm, output};
 
@@ -67,7 +66,7 @@ impl AlterationFlags {
         } else if !self.yes {
             say_above(
                 "the plan:",
-                report::table(columns, &document.changes, Palette::of_stderr()).trim_end(),
+                report::table(columns, &document.changes, Surface::of_stderr()).trim_end(),
             );
         }
         if !self.yes {

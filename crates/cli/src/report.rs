@@ -22,8 +22,7 @@ use serde_json::Value;
 
 use crate::failure::{Failure, say};
 use crate::output::{self, Output};
-use crate::palette::Palette;
-use crate::table::{self, Cell, Column, Headings};
+use crate::table::{self, Cell, Column, Headings, Surface};
 use crate::visible::Notation;
 
 /// The formats of listings and descriptions.
@@ -126,7 +125,7 @@ impl ReportFlags {
             ReportFormat::Json => Notation::Json,
             ReportFormat::Yaml | ReportFormat::Csv => Notation::Text,
         };
-        output::print_in(notation, &self.rendered(document, columns, rows, Palette::of_stdout())?)
+        output::print_in(notation, &self.rendered(document, columns, rows, Surface::of_stdout())?)
     }
 
     fn rendered<Row>(
@@ -134,7 +133,7 @@ impl ReportFlags {
         document: &impl Serialize,
         columns: &[Column<Row>],
         rows: impl IntoIterator<Item: Borrow<Row>>,
-        palette: Palette,
+        surface: Surface,
     ) -> Result<String, Failure> {
         self.check_columns(columns)?;
         match self.format {
@@ -155,7 +154,7 @@ impl ReportFlags {
                     let rows: Vec<Vec<Cell>> = rows.iter().map(|row| cells(row.borrow())).collect();
                     return csv(&headings, self.headings(), &rows);
                 }
-                Ok(table::render_rows(0, &chosen, self.headings(), &rows, palette))
+                Ok(table::render_rows(0, &chosen, self.headings(), &rows, surface))
             }
         }
     }
@@ -185,10 +184,10 @@ impl ReportFlags {
 pub(crate) fn table<Row>(
     columns: &[Column<Row>],
     rows: impl IntoIterator<Item: Borrow<Row>>,
-    palette: Palette,
+    surface: Surface,
 ) -> String {
     let rows: Vec<_> = rows.into_iter().collect();
-    table::render_rows(0, &shown(columns, &rows), Headings::Shown, &rows, palette)
+    table::render_rows(0, &shown(columns, &rows), Headings::Shown, &rows, surface)
 }
 
 /// The columns that a table of these rows has by default.
@@ -337,7 +336,7 @@ mod tests {
         ];
         let document = Document { version: 1, groups };
         let flags = ReportFlags { format, columns, no_headers: false };
-        flags.rendered(&document, COLUMNS, &document.groups, Palette::Plain)
+        flags.rendered(&document, COLUMNS, &document.groups, Surface::PLAIN)
     }
 
     #[test]

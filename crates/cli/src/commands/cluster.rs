@@ -14,9 +14,8 @@ use crate::documents::cluster::{
     ClusterForget, ClusterHandOver, ClusterStatus, ClusterUpgrade, Server, Takeover,
 };
 use crate::failure::Failure;
-use crate::palette::Palette;
 use crate::report::{IfEmpty, ReportFlags};
-use crate::table::{Cell, Column};
+use crate::table::{Cell, Column, Surface};
 use crate::visible::visible;
 use crate::{confirm, output, table};
 
@@ -179,7 +178,7 @@ fn status(flags: &Status) -> Result<(), Failure> {
     )?;
     if has_words && !document.takeovers.is_empty() {
         let (columns, headings) = (Vec::from_iter(TAKEOVER_COLUMNS), flags.report.headings());
-        let takeovers = table::render_rows(0, &columns, headings, &document.takeovers, Palette::of_stdout());
+        let takeovers = table::render_rows(0, &columns, headings, &document.takeovers, Surface::of_stdout());
         output::print(&format!("\n{takeovers}"))?;
     }
     Ok(())

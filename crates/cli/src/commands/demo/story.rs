@@ -16,9 +16,8 @@ use super::parts::{GROUP, TOPIC, line, order, step, value};
 use super::skip;
 use crate::failure::Failure;
 use crate::output;
-use crate::palette::Palette;
 use crate::private_server::Server;
-use crate::table::{self, Cell, Headings};
+use crate::table::{self, Cell, Headings, Surface};
 
 const PARTITIONS: i32 = 2;
 /// Records that are acknowledged before the crash, and records in flight during it.
@@ -224,5 +223,5 @@ fn tell_group(cluster: &mut Cluster) -> Result<(), Failure> {
         ]);
     }
     let headings = ["GROUP", "TOPIC", "PARTITION", "COMMITTED", "END", "LAG"];
-    output::print(&format!("\n{}", table::render(0, &headings, Headings::Shown, &rows, Palette::of_stdout())))
+    output::print(&format!("\n{}", table::render(0, &headings, Headings::Shown, &rows, Surface::of_stdout())))
 }

@@ -13,8 +13,8 @@ use super::readers::MoveFlags;
 use super::{plan_view, words};
 use crate::cluster_flags::{ClusterFlags, RecordedFlags, SAFETY_HEADING as HEADING, StoreFlags};
 use crate::failure::{Failure, say, say_above};
-use crate::palette::Palette;
 use crate::report::{IfEmpty, ReportFlags};
+use crate::table::Surface;
 use crate::visible::visible;
 use crate::{confirm, output, terminal};
 
@@ -130,10 +130,10 @@ impl ChangeFlags {
         // The result of a deletion repeats its plan.
         let is_deletion = matches!(document, Document::Deletions(_) | Document::Keepers(_));
         if self.report.is_for_people() && !(is_deletion && self.yes) {
-            output::print(&plan_view::text(prepared, document, Palette::of_stdout())?)?;
+            output::print(&plan_view::text(prepared, document, Surface::of_stdout())?)?;
         } else if !self.yes {
             // Standard output is for the document at the end.
-            let text = plan_view::text(prepared, document, Palette::of_stderr())?;
+            let text = plan_view::text(prepared, document, Surface::of_stderr())?;
             if !text.is_empty() {
                 say_above("the plan:", &text);
             }

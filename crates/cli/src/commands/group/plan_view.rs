@@ -16,9 +16,9 @@ use crate::documents::offset_change::{Change, Group, OffsetChange, Partition, Wr
 use crate::documents::positions::changes::{Effect, Moves, ReadBack, ReleasedKeeper, Step};
 use crate::failure::Failure;
 use crate::output;
-use crate::palette::{Palette, Tone};
+use crate::palette::Tone;
 use crate::report::{self, IfEmpty, ReportFlags};
-use crate::table::{Cell, Column};
+use crate::table::{Cell, Column, Surface};
 use crate::visible::visible;
 
 /// How a plan is carried out, for `--help`.
@@ -125,11 +125,11 @@ const STEPS: &[Column<Step>] = &[
 ];
 
 /// The table of the plan, and the sentences below it.
-fn moves(document: &Moves, palette: Palette) -> String {
-    let mut text = report::table(STEPS, document.steps(), palette);
+fn moves(document: &Moves, surface: Surface) -> String {
+    let mut text = report::table(STEPS, document.steps(), surface);
     for one in &document.readers {
         if !one.records.is_empty() {
-            text += &report::table(super::peek::MESSAGES, &one.records, palette);
+            text += &report::table(super::peek::MESSAGES, &one.records, surface);
         }
         let subject = if document.readers.len() > 1 { format!("{}: ", one.address) } else { String::new() };
         text.extend(one.sentences().iter().map(|sentence| format!("{subject}{}\n", visible(sentence))));
@@ -224,7 +224,7 @@ pub(super) fn show_plan(
 ) -> Result<(), Failure> {
     match document {
         Document::Moves(_) if report.is_for_people() => {
-            output::print(&text(prepared, document, Palette::of_stdout())?)
+            output::print(&text(prepared, document, Surface::of_stdout())?)
         }
         Document::Offsets(plan) if report.is_for_people() && !prepared.subjects().is_empty() => {
             show(report, document, if_empty)?;
@@ -238,15 +238,15 @@ pub(super) fn show_plan(
 pub(super) fn text(
     prepared: &mut Prepared,
     document: &Document,
-    palette: Palette,
+    surface: Surface,
 ) -> Result<String, Failure> {
     let text = match document {
         Document::Offsets(plan) => {
-            report::table(PartitionRow::COLUMNS, PartitionRow::all(plan), palette) + &sums(plan)
+            report::table(PartitionRow::COLUMNS, PartitionRow::all(plan), surface) + &sums(plan)
         }
-        Document::Moves(plan) => moves(plan, palette),
-        Document::Deletions(plan) => report::table(DELETIONS, &plan.groups, palette),
-        Document::Members(plan) => report::table(MEMBERS, &plan.members, palette),
+        Document::Moves(plan) => moves(plan, surface),
+        Document::Deletions(plan) => report::table(DELETIONS, &plan.groups, surface),
+        Document::Members(plan) => report::table(MEMBERS, &plan.members, surface),
         // The question says it all.
         Document::Keepers(_) | Document::Retention(_) | Document::Protection(_) => String::new(),
     };

@@ -7,9 +7,8 @@ use crate::cluster_flags::ClusterFlags;
 use crate::documents::topics::{Partition, Topic, TopicDescribe};
 use crate::failure::Failure;
 use crate::output;
-use crate::palette::Palette;
 use crate::report::{IfEmpty, ReportFlags};
-use crate::table::{self, Cell, Column, Headings};
+use crate::table::{self, Cell, Column, Headings, Surface};
 use crate::visible::visible;
 
 const HELP: &str = "\
@@ -87,6 +86,6 @@ fn text(topic: &Topic, headings: Headings) -> String {
     let rows: Vec<PartitionRow<'_>> = PartitionRow::of(topic).collect();
     let columns = PartitionRow::COLUMNS.iter().filter(|one| one.name != TOPIC && one.is_shown(&rows));
     let columns: Vec<_> = columns.collect();
-    text.push_str(&table::render_rows(2, &columns, headings, &rows, Palette::of_stdout()));
+    text.push_str(&table::render_rows(2, &columns, headings, &rows, Surface::of_stdout()));
     text
 }

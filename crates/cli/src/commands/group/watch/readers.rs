@@ -22,8 +22,7 @@ use crate::commands::group::readers::show::{self, Shown};
 use crate::commands::group::words;
 use crate::documents::positions::{self as documents, Readers};
 use crate::failure::Failure;
-use crate::palette::Palette;
-use crate::table::{Cell, Column};
+use crate::table::{Cell, Column, Surface};
 use crate::visible::visible;
 use crate::{output, report};
 
@@ -150,7 +149,7 @@ impl View {
             Column::new("STATUS", |(reader, _)| show::worst_status(reader)),
             Column::new("POSITION", |(reader, _)| show::position(reader)),
         ];
-        let table = report::table(&columns, &rows, Palette::Plain);
+        let table = report::table(&columns, &rows, Surface::PLAIN);
         let mut lines = table.lines().map(str::to_owned);
         (self.heading, self.rows) = (lines.next().unwrap_or_default(), lines.collect());
         self.errors = poll

@@ -15,10 +15,9 @@ use crate::confirm;
 use crate::documents::OldAndNew;
 use crate::documents::offsets_folder::{ChangedPartition, FolderChange};
 use crate::failure::{Failure, say_above};
-use crate::palette::Palette;
 use crate::paths::folder;
 use crate::report::{self, IfEmpty, ReportFlags};
-use crate::table::{Cell, Column};
+use crate::table::{Cell, Column, Surface};
 
 /// What both commands have.
 #[derive(Debug, Args)]
@@ -140,8 +139,9 @@ impl Target {
         let store = open::for_change(&self.dir)?;
         let steps = plan(&store)?;
         let document = self.document(&steps);
-        let say_plan =
-            |words| say_above(words, report::table(COLUMNS, &document.partitions, Palette::Plain).trim_end());
+        let say_plan = |words| {
+            say_above(words, report::table(COLUMNS, &document.partitions, Surface::of_stderr()).trim_end())
+        };
         if !self.yes {
             say_plan("the plan:");
             let question = format!("Change {}?", counted(steps.len(), "offset"));

@@ -1,6 +1,10 @@
 //! Tables for people: each column is as wide as necessary, with two spaces in between and no lines.
 
+mod fit;
+
 use std::borrow::{Borrow, Cow};
+use std::io;
+use std::os::fd::AsFd;
 
 use milepost_kafka_admin::{EMPTY_NAME, shown_name};
 use unicode_width::UnicodeWidthStr as _;
@@ -10,6 +14,35 @@ use crate::visible::visible;
 
 /// The maximum width at which a cell always widens its column, in cells of a terminal.
 const LONG_CELL: usize = 60;
+/// The space between two columns.
+const GAP: usize = 2;
+
+/// Where a table goes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Surface {
+    palette: Palette,
+    /// The width of a terminal. Pipes and files have none, and get one line for each row.
+    width: Option<usize>,
+}
+
+impl Surface {
+    /// No colours and no limit.
+    pub(crate) const PLAIN: Self = Self { palette: Palette::Plain, width: None };
+
+    pub(crate) fn of_stdout() -> Self {
+        Self::of(io::stdout(), Palette::of_stdout())
+    }
+
+    pub(crate) fn of_stderr() -> Self {
+        Self::of(io::stderr(), Palette::of_stderr())
+    }
+
+    fn of(stream: impl AsFd, palette: Palette) -> Self {
+        let width = rustix::termios::tcgetwinsize(stream).ok().map(|size| usize::from(size.ws_col));
+        // A terminal that does not know its size reports 0.
+        Self { palette, width: width.filter(|width| *width > 0) }
+    }
+}
 
 /// One cell.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -138,12 +171,12 @@ pub(crate) fn render_rows<Row, Item: Borrow<Row>>(
     columns: &[&Column<Row>],
     shown: Headings,
     rows: &[Item],
-    palette: Palette,
+    surface: Surface,
 ) -> String {
     let names: Vec<&str> = columns.iter().map(|column| column.name).collect();
     let cells = |row: &Item| columns.iter().map(|column| column.cell(row.borrow())).collect();
     let cells: Vec<Vec<Cell>> = rows.iter().map(cells).collect();
-    render(indent, &names, shown, &cells, palette)
+    render(indent, &names, shown, &cells, surface)
 }
 
 /// Whether the headings are printed.
@@ -159,37 +192,45 @@ pub(crate) fn render(
     headings: &[&str],
     shown: Headings,
     rows: &[Vec<Cell>],
-    palette: Palette,
+    surface: Surface,
 ) -> String {
+    let Surface { palette, width } = surface;
+    if let Some(text) =
+        width.and_then(|width| fit::Table { indent, headings, shown, rows, palette, width }.fitted())
+    {
+        return text;
+    }
     let width = |(index, heading): (usize, &&str)| {
         let heading = if shown == Headings::Shown { heading.width() } else { 0 };
         let cells = rows.iter().filter_map(|row| row.get(index)).map(|cell| cell.shown().width());
         heading.max(width_of(cells.collect()))
     };
     let widths: Vec<usize> = headings.iter().enumerate().map(width).collect();
-    let mut text = String::new();
-    let mut line = |cells: &[Cell]| {
-        let texts: Vec<Cow<'_, str>> = cells.iter().map(Cell::shown).collect();
-        text.push_str(&" ".repeat(indent));
-        let last = texts.iter().rposition(|text| !text.is_empty()).map_or(0, |index| index + 1);
-        for (index, (shown, width)) in texts.iter().zip(&widths).take(last).enumerate() {
-            if index > 0 {
-                text.push_str("  ");
-            }
-            text.push_str(&palette.paint(shown, cells[index].tone));
-            if index + 1 < last {
-                text.push_str(&" ".repeat(width.saturating_sub(shown.width())));
-            }
-        }
-        text.push('\n');
+    let line = |cells: &[Cell]| {
+        let cells: Vec<_> =
+            cells.iter().zip(&widths).map(|(cell, width)| (cell.shown(), cell.tone, *width)).collect();
+        line(indent, &cells, palette)
     };
+    let mut text = String::new();
     if shown == Headings::Shown {
-        line(&headings.iter().map(|heading| Cell::toned(*heading, Tone::Heading)).collect::<Vec<_>>());
+        text +=
+            &line(&headings.iter().map(|heading| Cell::toned(*heading, Tone::Heading)).collect::<Vec<_>>());
     }
-    for row in rows {
-        line(row);
-    }
+    text.extend(rows.iter().map(|row| line(row)));
     text
+}
+
+/// One line of cells, each with the width of its column.
+fn line(indent: usize, cells: &[(Cow<'_, str>, Tone, usize)], palette: Palette) -> String {
+    let mut text = " ".repeat(indent);
+    let last = cells.iter().rposition(|(shown, ..)| !shown.is_empty()).map_or(0, |index| index + 1);
+    for (index, (shown, tone, width)) in cells[..last].iter().enumerate() {
+        text.push_str(&palette.paint(shown, *tone));
+        if index + 1 < last {
+            text.push_str(&" ".repeat(width.saturating_sub(shown.width()) + GAP));
+        }
+    }
+    text + "\n"
 }
 
 /// The width of a column with these cells: that of the widest cell, without cells that are far longer than most. Such a cell moves
@@ -216,9 +257,9 @@ mod tests {
     #[test]
     fn columns_are_as_wide_as_their_widest_cell_without_trailing_blanks() {
         let rows = [vec!["a".into(), "1".into(), "".into()], vec!["longer".into(), "22".into(), "x".into()]];
-        let table = render(2, &["NAME", "NUMBER", "X"], Headings::Shown, &rows, Palette::Plain);
+        let table = render(2, &["NAME", "NUMBER", "X"], Headings::Shown, &rows, Surface::PLAIN);
         assert_eq!(table, "  NAME    NUMBER  X\n  a       1\n  longer  22      x\n");
-        let table = render(0, &["NAME", "NUMBER", "X"], Headings::Hidden, &rows, Palette::Plain);
+        let table = render(0, &["NAME", "NUMBER", "X"], Headings::Hidden, &rows, Surface::PLAIN);
         assert_eq!(table, "a       1\nlonger  22  x\n");
     }
 
@@ -226,7 +267,7 @@ mod tests {
     fn wide_characters_take_two_cells_and_accents_none() {
         let rows =
             [["数据", "x"], ["cafe\u{301}", "x"], ["plain", "x"]].map(|row| row.map(Cell::from).to_vec());
-        let table = render(0, &["NAME", "X"], Headings::Hidden, &rows, Palette::Plain);
+        let table = render(0, &["NAME", "X"], Headings::Hidden, &rows, Surface::PLAIN);
         assert_eq!(table, "数据   x\ncafe\u{301}   x\nplain  x\n");
     }
 
@@ -234,7 +275,7 @@ mod tests {
     fn one_long_name_does_not_widen_every_line() {
         let long = "x".repeat(1000);
         let rows = [["a", "1"], ["bb", "2"], [long.as_str(), "3"]].map(|row| row.map(Cell::from).to_vec());
-        let table = render(0, &["NAME", "X"], Headings::Hidden, &rows, Palette::Plain);
+        let table = render(0, &["NAME", "X"], Headings::Hidden, &rows, Surface::PLAIN);
         assert_eq!(table, format!("a   1\nbb  2\n{long}  3\n"));
         // If most cells are long, the column has their width as usual.
         assert_eq!((width_of(vec![90, 100, 95]), width_of(vec![5, 61]), width_of(Vec::new())), (100, 5, 0));
@@ -243,21 +284,27 @@ mod tests {
     #[test]
     fn control_characters_in_names_change_neither_the_terminal_nor_the_lines() {
         let rows = [vec!["a\u{1b}[2J\nb".into(), "x".into()], vec!["c".into(), "y".into()]];
-        let table = render(0, &["NAME", "X"], Headings::Hidden, &rows, Palette::Plain);
+        let table = render(0, &["NAME", "X"], Headings::Hidden, &rows, Surface::PLAIN);
         assert_eq!(table, "a\\u{1b}[2J\\nb  x\nc              y\n");
     }
 
     #[test]
     fn different_names_look_different() {
         let rows = ["pay", "pay ", " pay", ""].map(|name| vec![Cell::name(name), "x".into()]);
-        let table = render(0, &["NAME", "X"], Headings::Hidden, &rows, Palette::Plain);
+        let table = render(0, &["NAME", "X"], Headings::Hidden, &rows, Surface::PLAIN);
         assert_eq!(table, "pay        x\npay\\u{20}  x\n\\u{20}pay  x\n''         x\n");
     }
 
     #[test]
     fn colours_do_not_change_widths() {
         let rows = [vec![Cell::toned("a", Tone::Bad), "b".into()]];
-        let table = render(0, &["LONG", "B"], Headings::Hidden, &rows, Palette::Coloured);
+        let table = render(
+            0,
+            &["LONG", "B"],
+            Headings::Hidden,
+            &rows,
+            Surface { palette: Palette::Coloured, width: None },
+        );
         assert_eq!(table, "\u{1b}[31ma\u{1b}[0m  b\n");
     }
 }
