@@ -114,7 +114,7 @@ def test_the_message_is_shown_and_saved_first(cli, js, tmp_path):
     consumer.publish(2, "ba")
     skip = ("group", "skip", consumer.address)
     plan = cli.run(*skip, "--dry-run").ok()
-    assert re.search(r"ORDERS +2 +next .* ORDERS.a .*bad", plan) and "\x1b" not in plan, plan
+    assert re.search(r"ORDERS +2 +next .* ORDERS.a +0xff1b5b324a626164", plan) and "\x1b" not in plan, plan
     (tmp_path / "file").touch()
     unsaved = cli.run(*skip, "--offset", "2", "--yes", "--no-snapshot", "--irreversible", "--snapshots", str(tmp_path / "file/below"))
     assert "cannot save the records" in unsaved.err and consumer.info()["num_pending"] == 2, unsaved

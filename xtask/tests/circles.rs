@@ -29,6 +29,7 @@ const CRATES_WITH_SHARED_PARENTS: &[&str] = &[
     "model",
     "ops",
     "records",
+    "schemas",
     "server",
     "properties",
     "transactions",

@@ -23,6 +23,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("http", &["login", "keys"]),
     // The crates of AWS send their requests through our HTTP client. They need tokio, so `client` gets a signer from its caller.
     ("aws", &["http"]),
+    // It knows no cluster: bytes and schemas go in, and JSON comes out.
+    ("schemas", &["http"]),
     ("groups", &["model", "records"]),
     // The rules work on facts that `kafka-admin` collected; they know no cluster.
     ("doctor", &["model"]),
@@ -175,6 +177,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "positions",
             "records",
             "properties",
+            "schemas",
             "systems",
         ],
     ),
@@ -242,6 +245,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "cluster",
             "testing",
             "properties",
+            "schemas",
             "systems",
         ],
     ),

@@ -56,7 +56,7 @@ pub(crate) struct ClusterFlags {
     /// Read the connection settings from a Kafka client's properties file
     ///
     /// Files of Java clients and of librdkafka work. The command uses bootstrap.servers, client.id, security.protocol,
-    /// sasl.* and ssl.*, and ignores all other settings.
+    /// sasl.*, ssl.* and those of a schema registry, and ignores all other settings.
     #[arg(long, value_name = "FILE", help_heading = HEADING, hide_short_help = true)]
     client_config: Option<PathBuf>,
     /// Give up on an operation after this many seconds, retries included [default: 30]
@@ -126,6 +126,24 @@ pub(crate) struct RecordedFlags {
     /// that topic and in ~/.local/share/milepost/history, and a recorder writes to that folder.
     #[arg(long, value_name = "DIR|topic:NAME", value_parser = parse_history, help_heading = HEADING, hide_short_help = true)]
     recorded: Option<Location>,
+}
+
+/// The flag that selects a schema registry.
+#[derive(Clone, Debug, Default, Args)]
+pub(crate) struct RegistryFlags {
+    /// Schema registry that decodes Avro, Protobuf and JSON Schema
+    ///
+    /// A profile or --client-config can set this as schema.registry.url, with a login. If this flag names another registry, that one
+    /// gets none of those settings.
+    #[arg(long, value_name = "URL", help_heading = HEADING, hide_short_help = true)]
+    schema_registry: Option<String>,
+}
+
+impl RegistryFlags {
+    /// The session with this registry.
+    pub(crate) fn apply(&self, session: Session) -> Session {
+        Session { schema_registry: self.schema_registry.clone(), ..session }
+    }
 }
 
 /// The folder of snapshots.

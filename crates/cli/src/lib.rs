@@ -17,8 +17,9 @@ mod headings;
 #[cfg(test)]
 mod help_tests;
 mod interrupt;
-mod json;
 mod json_input;
+#[cfg(test)]
+mod json_input_tests;
 mod meter;
 mod other_tools;
 mod output;

@@ -24,6 +24,7 @@ mod properties_file;
 mod record_batches;
 mod records;
 mod responses;
+mod schemas;
 mod shared_store;
 mod topic_patterns;
 
@@ -53,7 +54,7 @@ pub struct Memory {
 }
 
 /// All targets.
-pub const TARGETS: [Target; 20] = [
+pub const TARGETS: [Target; 21] = [
     record_batches::TARGET,
     records::TARGET,
     log::CHECKPOINT,
@@ -74,6 +75,7 @@ pub const TARGETS: [Target; 20] = [
     link_messages::TARGET,
     flink_metadata::TARGET,
     key_stores::TARGET,
+    schemas::TARGET,
 ];
 
 /// Parses an input with the target of this name.

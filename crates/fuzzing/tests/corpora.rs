@@ -74,6 +74,11 @@ fn records() {
 }
 
 #[test]
+fn schemas() {
+    play_corpus("schemas");
+}
+
+#[test]
 fn checkpoint() {
     play_corpus("checkpoint");
 }

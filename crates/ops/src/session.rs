@@ -16,6 +16,7 @@ use crate::addresses::{is_other_system, only_kafka};
 use crate::environment::{
     BOOTSTRAP_VARIABLE, Environment, PROFILE_VARIABLE, RECORDED_VARIABLE, SNAPSHOTS_VARIABLE,
 };
+use crate::registries::Registries;
 use crate::reporter::{Notes, Reporter};
 use crate::settings::{self, ClientSettings, Properties};
 use crate::{Error, quote};
@@ -56,6 +57,10 @@ pub struct Session {
     pub recorded: Option<Location>,
     /// The folder of snapshots and operations.
     pub snapshots: Option<PathBuf>,
+    /// The addresses of the schema registry.
+    pub schema_registry: Option<String>,
+    /// The registries in use, with their schemas.
+    pub registries: Registries,
     /// Who connects.
     pub identity: Identity,
     /// The variables.
@@ -78,6 +83,8 @@ impl Session {
             timeout: None,
             recorded: None,
             snapshots: None,
+            schema_registry: None,
+            registries: Registries::default(),
             identity: Identity::default(),
             environment,
             stop: Stop::default(),
@@ -189,7 +196,12 @@ impl Session {
 
     /// The brokers in the profile or the file of settings.
     pub(crate) fn brokers_in_file(&self) -> Result<Option<String>, Error> {
-        settings::brokers(self.file_settings(self.named_profile().as_deref())?)
+        settings::brokers(self.client_settings()?)
+    }
+
+    /// All settings of the profile or the file of settings.
+    pub(crate) fn client_settings(&self) -> Result<Properties, Error> {
+        self.file_settings(self.named_profile().as_deref())
     }
 
     /// The address of another system in the variable for `--bootstrap`, unless a profile or a file names a cluster.

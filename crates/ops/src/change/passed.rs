@@ -12,8 +12,6 @@ use crate::session::Session;
 /// A skip is for a few records, so it keeps them in memory.
 const BYTES_MAX: usize = 256 << 20;
 const EXTENSION: &str = "records";
-/// How much of a key or value a plan shows.
-const SHOWN_BYTES: usize = 400;
 
 /// One line of JSON for each record.
 #[derive(Default)]
@@ -49,17 +47,4 @@ impl Passed {
         session.note(&format!("saved {} in {}", counted(self.count, "record"), path.display()));
         Ok(path)
     }
-}
-
-/// The beginning of a key or value, on one line.
-pub(super) fn excerpt(bytes: Option<&[u8]>) -> String {
-    let Some(bytes) = bytes else { return "null".to_owned() };
-    let mut text = String::new();
-    for chunk in bytes[..bytes.len().min(SHOWN_BYTES)].utf8_chunks() {
-        for letter in chunk.valid().chars() {
-            if letter.is_control() { text.extend(letter.escape_default()) } else { text.push(letter) }
-        }
-        text.extend(chunk.invalid().escape_ascii().map(char::from));
-    }
-    if bytes.len() > SHOWN_BYTES { format!("{text}… ({} bytes)", bytes.len()) } else { text }
 }

@@ -3,6 +3,8 @@
 use milepost_kafka_admin::Reason;
 use serde::Serialize;
 
+use super::content::{Content, Decoded};
+use super::record::Header;
 use super::{Optional, PositionStatus, Problem, VERSION};
 
 /// The records around the committed offsets of a group.
@@ -55,12 +57,20 @@ pub struct Record {
     /// The key in base64; only if it is not UTF-8.
     #[serde(skip_serializing_if = "Optional::is_absent")]
     pub key_base64: Optional<String>,
+    /// The key as its schema describes it; only if it begins with a schema id.
+    #[serde(skip_serializing_if = "Optional::is_absent")]
+    pub key_decoded: Optional<Decoded>,
     /// Its value; null if it has none. Absent if the value is not UTF-8.
     #[serde(skip_serializing_if = "Optional::is_absent")]
     pub value: Optional<Option<String>>,
     /// The value in base64; only if it is not UTF-8.
     #[serde(skip_serializing_if = "Optional::is_absent")]
     pub value_base64: Optional<String>,
+    /// The value as its schema describes it; only if it begins with a schema id.
+    #[serde(skip_serializing_if = "Optional::is_absent")]
+    pub value_decoded: Optional<Decoded>,
+    /// Its first 1,000 headers, in order.
+    pub headers: Vec<Header>,
     /// Why consumers with `isolation.level=read_committed` do not get it, or null if they do.
     pub transaction: Option<Hidden>,
 }
@@ -93,18 +103,34 @@ pub enum Hidden {
 }
 
 impl GroupPeek {
-    /// The size of all keys and values.
+    /// The size of all keys, values and headers.
     pub fn size_bytes(&self) -> usize {
-        let records = self.partitions.iter().flat_map(|one| &one.records);
-        let texts = records.flat_map(|one| {
-            [one.key.0.as_ref(), one.value.0.as_ref(), Some(&one.key_base64.0), Some(&one.value_base64.0)]
-        });
-        texts.flatten().flatten().map(String::len).sum()
+        self.partitions.iter().flat_map(|one| &one.records).map(Record::size_bytes).sum()
     }
 
     /// The document with these partitions.
     pub fn new(group: &str, partitions: Vec<Partition>, errors: &[Reason]) -> Self {
         Self { version: VERSION, group: group.to_owned(), partitions, errors: Problem::of_all(errors) }
+    }
+}
+
+impl Record {
+    /// Its key, unless that is null.
+    pub fn key_content(&self) -> Option<Content<'_>> {
+        Some(Content::of_fields(&self.key, &self.key_base64)?.with(&self.key_decoded))
+    }
+
+    /// Its value, unless that is null.
+    pub fn value_content(&self) -> Option<Content<'_>> {
+        Some(Content::of_fields(&self.value, &self.value_base64)?.with(&self.value_decoded))
+    }
+
+    fn size_bytes(&self) -> usize {
+        let texts =
+            [&self.key_base64.0, &self.value_base64.0].into_iter().chain(&self.key.0).chain(&self.value.0);
+        let decoded = self.key_decoded.0.iter().chain(&self.value_decoded.0).map(|one| &one.json);
+        let headers = self.headers.iter().map(Header::size_bytes);
+        texts.chain(decoded).flatten().map(String::len).chain(headers).sum()
     }
 }
 

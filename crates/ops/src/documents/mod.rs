@@ -2,6 +2,7 @@
 //!
 //! A test of `cli` generates `docs/json.md` from these types and their doc comments. Fields are only ever added.
 
+pub mod content;
 pub mod doctor;
 pub mod group_delete;
 pub mod group_describe;

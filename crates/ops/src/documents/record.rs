@@ -3,6 +3,7 @@
 use milepost_client::Record as Fetched;
 use serde::Serialize;
 
+use super::content::{Content, Decoded};
 use super::{Optional, text_or_base64};
 
 /// A record. `milepost produce --format json` reads the same fields.
@@ -18,6 +19,9 @@ pub struct Record {
     /// The key in base64; only if it is not UTF-8.
     #[serde(skip_serializing_if = "Optional::is_absent")]
     key_base64: Optional<String>,
+    /// The key as its schema describes it; only if it begins with a schema id, and with `--decode`.
+    #[serde(skip_serializing_if = "Optional::is_absent")]
+    pub key_decoded: Optional<Decoded>,
     /// Its offset.
     offset: i64,
     /// Partition number.
@@ -32,12 +36,15 @@ pub struct Record {
     /// The value in base64; only if it is not UTF-8.
     #[serde(skip_serializing_if = "Optional::is_absent")]
     value_base64: Optional<String>,
+    /// The value as its schema describes it; only if it begins with a schema id, and with `--decode`.
+    #[serde(skip_serializing_if = "Optional::is_absent")]
+    pub value_decoded: Optional<Decoded>,
 }
 
 /// A header of a record.
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-struct Header {
+pub struct Header {
     /// Its key. Absent if the key is not UTF-8.
     #[serde(skip_serializing_if = "Optional::is_absent")]
     key: Optional<String>,
@@ -60,13 +67,31 @@ impl From<&Fetched<'_>> for Record {
             headers: record.headers.map(Header::from).collect(),
             key,
             key_base64,
+            key_decoded: Optional::default(),
             offset: record.offset.0,
             partition: record.partition.partition.0,
             timestamp: record.timestamp.map(|timestamp| timestamp.0),
             topic: record.partition.topic.to_string(),
             value,
             value_base64,
+            value_decoded: Optional::default(),
         }
+    }
+}
+
+impl Header {
+    /// `key=value`, with the first characters of each.
+    pub fn line(&self, chars_max: usize) -> String {
+        let key = Optional(self.key.0.clone().map(Some));
+        let [key, value] = [(&key, &self.key_base64), (&self.value, &self.value_base64)]
+            .map(|(text, base64)| Content::of_fields(text, base64).map(|content| content.line(chars_max)));
+        format!("{}={}", key.unwrap_or_default(), value.as_deref().unwrap_or("null"))
+    }
+
+    /// The size of its key and value.
+    pub(super) fn size_bytes(&self) -> usize {
+        let texts = [&self.key.0, &self.key_base64.0, &self.value_base64.0].into_iter().chain(&self.value.0);
+        size_of::<Self>() + texts.flatten().map(String::len).sum::<usize>()
     }
 }
 

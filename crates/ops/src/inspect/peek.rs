@@ -9,13 +9,19 @@ use milepost_kafka_admin::peek::{Window, window};
 use milepost_kafka_admin::{GroupFacts, LogFacts, PositionStatus, Reason, TopicFilter, gather, shown_name};
 use milepost_model::{Offset, Timestamp};
 
+use crate::decoding::Decoder;
 use crate::documents::group_peek::{GroupPeek, Hidden, Partition, Place, Record};
+use crate::documents::record::Header;
 use crate::documents::text_or_base64;
 use crate::pipeline::resolve_group;
 use crate::{Error, Session};
 
 /// How long to wait for records before checking for a stop.
 const WAIT: Duration = Duration::from_millis(500);
+/// The most decoded JSON in one document.
+const DECODED_BYTES_MAX: usize = 16 << 20;
+/// The most headers of one record. Each takes a hundred bytes here, and can take two in the log.
+const HEADERS_MAX: usize = 1000;
 
 /// How many offsets before the committed one are shown by default.
 pub const BEFORE: i64 = 2;
@@ -51,6 +57,7 @@ struct Seen {
     timestamp: Option<Timestamp>,
     key: Option<Vec<u8>>,
     value: Option<Vec<u8>>,
+    headers: Vec<Header>,
     /// Why consumers with `isolation.level=read_committed` do not get it, if so.
     hidden: Option<Hidden>,
 }
@@ -85,7 +92,9 @@ pub fn peek(session: &Session, peek: &Query<'_>) -> Result<(GroupPeek, Vec<Reaso
             session.note(&outside);
         }
     }
-    let partitions = excerpts.iter().map(|(one, excerpt)| partition(one, excerpt)).collect();
+    let mut decoder = Decoder::with_budget(&session, DECODED_BYTES_MAX);
+    let partitions =
+        excerpts.into_iter().map(|(one, excerpt)| partition(&one, excerpt, &mut decoder)).collect();
     Ok((GroupPeek::new(&name, partitions, &wrong), wrong))
 }
 
@@ -188,15 +197,16 @@ impl Seen {
             timestamp: record.timestamp,
             key: record.key.map(<[u8]>::to_vec),
             value: record.value.map(<[u8]>::to_vec),
+            headers: record.headers.take(HEADERS_MAX).map(Header::from).collect(),
             hidden: None,
         }
     }
 }
 
 /// The records around the position of a partition, as the document has them.
-fn partition(one: &TopicPartition, excerpt: &Excerpt) -> Partition {
+fn partition(one: &TopicPartition, excerpt: Excerpt, decoder: &mut Decoder) -> Partition {
     let next = excerpt.seen.iter().map(|seen| seen.offset).find(|offset| *offset >= excerpt.position);
-    let record = |seen: &Seen| {
+    let record = |seen: Seen| {
         let (key, key_base64) = text_or_base64(seen.key.as_deref());
         let (value, value_base64) = text_or_base64(seen.value.as_deref());
         Record {
@@ -209,8 +219,11 @@ fn partition(one: &TopicPartition, excerpt: &Excerpt) -> Partition {
             timestamp: seen.timestamp.map(|time| time.0),
             key,
             key_base64,
+            key_decoded: decoder.decode(seen.key.as_deref()),
             value,
             value_base64,
+            value_decoded: decoder.decode(seen.value.as_deref()),
+            headers: seen.headers,
             transaction: seen.hidden,
         }
     };
@@ -221,6 +234,6 @@ fn partition(one: &TopicPartition, excerpt: &Excerpt) -> Partition {
         standing: excerpt.standing.into(),
         log_start: excerpt.log.start.offset.0,
         log_end: excerpt.log.end.offset.0,
-        records: excerpt.seen.iter().map(record).collect(),
+        records: excerpt.seen.into_iter().map(record).collect(),
     }
 }

@@ -50,14 +50,17 @@ impl ClientSettings {
     }
 }
 
-fn with_client_config(mut settings: Properties) -> Result<Properties, Error> {
+pub(super) fn with_client_config(mut settings: Properties) -> Result<Properties, Error> {
     let Some(path) = settings.remove(CLIENT_CONFIG) else { return Ok(settings) };
     let mut below = properties(Path::new(&path))?;
     below.append(&mut settings);
     Ok(below)
 }
 
-fn resolve(settings: &mut Properties, is_meant: impl Fn(&str) -> bool) -> Result<Providers, Error> {
+pub(super) fn resolve(
+    settings: &mut Properties,
+    is_meant: impl Fn(&str) -> bool,
+) -> Result<Providers, Error> {
     let mut providers = Providers::new(settings.iter().map(|(name, value)| (&**name, &**value)));
     for (name, value) in settings.iter_mut().filter(|(name, _)| is_meant(name)) {
         *value = providers.resolve(value).map_err(|why| Error::Usage(format!("{name}: {why}")))?;

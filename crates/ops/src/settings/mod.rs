@@ -6,6 +6,7 @@ mod login;
 mod profile;
 mod profile_text;
 mod properties;
+mod registry;
 mod tls;
 
 use std::collections::BTreeMap;
@@ -17,6 +18,7 @@ pub(crate) use client::{ClientSettings, brokers};
 pub(crate) use login::in_utf8;
 pub(crate) use profile::{profile, profiles};
 pub(crate) use profile_text::ADDRESSES;
+pub(crate) use registry::RegistrySettings;
 
 /// The settings in a file, by name.
 pub type Properties = BTreeMap<String, String>;

@@ -9,12 +9,15 @@ use milepost_kafka_admin::formats::text;
 use super::Properties;
 
 /// Settings that Java's clients do not have, and whose values may contain a backslash.
-const VERBATIM: [&str; 8] = [
+const VERBATIM: [&str; 11] = [
     "https.ca.location",
     "sasl.oauthbearer.client.secret",
     "sasl.oauthbearer.token.command",
     "sasl.password",
     "sasl.username",
+    "schema.registry.ssl.ca.location",
+    "schema.registry.ssl.certificate.location",
+    "schema.registry.ssl.key.location",
     "ssl.ca.location",
     "ssl.certificate.location",
     "ssl.key.location",

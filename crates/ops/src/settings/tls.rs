@@ -64,7 +64,7 @@ pub(super) fn authorities(
 /// The client's certificates and its key, as PEM without encryption.
 type Identity = (Vec<u8>, Vec<u8>);
 
-fn identities(settings: &Properties) -> Result<Vec<Identity>, String> {
+pub(super) fn identities(settings: &Properties) -> Result<Vec<Identity>, String> {
     let inline = ["ssl.certificate.pem", "ssl.keystore.certificate.chain"];
     let certificates = input(settings, &inline, "ssl.certificate.location")?;
     let key = input(settings, &["ssl.key.pem", "ssl.keystore.key"], "ssl.key.location")?;

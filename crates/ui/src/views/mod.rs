@@ -5,6 +5,7 @@ mod chart;
 pub(crate) mod list;
 pub(crate) mod plan;
 pub(crate) mod reader;
+mod records;
 mod words;
 
 use std::time::Duration;

@@ -1,9 +1,9 @@
 //! One reader: its lanes, findings, members, records and history.
 
 use maud::{Markup, html};
-use milepost_ops::documents::Optional;
-use milepost_ops::documents::group_peek::{self, GroupPeek, Record};
+use milepost_ops::documents::group_peek::GroupPeek;
 
+use super::records::records;
 use super::{Frame, Motion, band, chart, command, crumbs, figure, words};
 use crate::ChangeRequest;
 use crate::listing::{Line, urgency};
@@ -145,7 +145,7 @@ fn shortened(text: &str) -> String {
 }
 
 /// What to show instead of a value that is missing, or above one that is old.
-fn lacking<T>(seen: &Seen<T>) -> Markup {
+pub(super) fn lacking<T>(seen: &Seen<T>) -> Markup {
     html! {
         @match (&seen.problem, &seen.value) {
             (Some(problem), None) => p.empty { (problem.message) },
@@ -207,49 +207,6 @@ fn history(frame: &Frame<'_>, detail: &Detail, row: Option<&ReaderStatus>, query
                     "History and findings are " (words::span(frame.now_ms - detail.story.time_ms)) " old."
                 }
             }
-        }
-    }
-}
-
-fn records(detail: &Detail) -> Markup {
-    let Some((seen, lane)) = &detail.records else { return html! {} };
-    let peek = seen.value.as_deref();
-    html! {
-        section.card #records {
-            header { h2 { "Records around the position" } code { (lane) } }
-            (lacking(seen))
-            @match peek {
-                Some(peek) => {
-                    @let records: Vec<&Record> = peek.partitions.iter().flat_map(|one| &one.records).collect();
-                    @if records.is_empty() { p.empty { "The log has no records there." } } @else {
-                        table.records {
-                            thead { tr { @for name in ["Offset", "Place", "Time", "Key", "Value"] { th scope="col" { (name) } } } }
-                            tbody { @for one in records { (record(one)) } }
-                        }
-                    }
-                }
-                None => {}
-            }
-        }
-    }
-}
-
-fn record(record: &Record) -> Markup {
-    let bytes = |text: &Optional<Option<String>>, base64: &Optional<String>| match (
-        text.0.iter().flatten().next(),
-        &base64.0,
-    ) {
-        (Some(text), _) => html! { code { (shortened(text)) } },
-        (None, Some(base64)) => html! { span.tag { "base64" } " " code { (shortened(base64)) } },
-        (None, None) => html! { span.soft { "null" } },
-    };
-    html! {
-        tr.next[record.place == group_peek::Place::Next] {
-            td { (words::number(record.offset.unsigned_abs())) }
-            td { (record.place.name()) @if let Some(state) = &record.transaction { " " span.tag { (state.name()) } } }
-            td { @if let Some(ms) = record.timestamp { (words::time(ms)) } }
-            td { (bytes(&record.key, &record.key_base64)) }
-            td { (bytes(&record.value, &record.value_base64)) }
         }
     }
 }

@@ -24,7 +24,7 @@ pub(super) fn run(consume: &Consume) -> Result<(), Failure> {
     let only = consume.partition.map(PartitionIndex);
     let partitions = start::partitions(&mut cluster, &consume.topics, only)?;
     let has_end = consume.until_end || consume.until.is_some();
-    let mut printer = Printer::new(&consume.format, consume.count);
+    let mut printer = Printer::new(consume);
     printer.until = match consume.until {
         None => BTreeMap::new(),
         Some(Start::At(offset)) => partitions.iter().map(|one| (one.clone(), offset)).collect(),

@@ -56,7 +56,7 @@ pub(super) fn run(consume: &Consume, group: &str) -> Result<(), Failure> {
     }
     let options = GroupOptions { reset, isolation: consume.isolation.into(), ..GroupOptions::new(group) };
     let member = GroupMember::new(&mut cluster, options, &consume.topics)?;
-    let printer = Printer::new(&consume.format, consume.count);
+    let printer = Printer::new(consume);
     let mut work =
         Work { consume, cluster, member, printer, ends: BTreeMap::new(), committed_at: Instant::now() };
     let outcome = match work.go_on_until_done() {

@@ -10,7 +10,7 @@ mod template;
 use clap::{Args, ValueEnum};
 use milepost_client::Isolation;
 
-use crate::cluster_flags::{ClusterFlags, RecordedFlags};
+use crate::cluster_flags::{ClusterFlags, RecordedFlags, RegistryFlags};
 use crate::failure::Failure;
 use from::Place;
 use milepost_client::start::Start;
@@ -40,6 +40,7 @@ const EXAMPLE: &str = "Example: milepost consume orders --from @-1h --until-end"
 /// The flags of `consume`.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLE, after_long_help = format!("{EXAMPLE}\n\n{HELP}"))]
+#[command(mut_arg("schema_registry", |flag| flag.requires("decode")))]
 pub(crate) struct Consume {
     /// Topics to read; they must exist
     #[arg(required_unless_present = "skipped", value_name = "TOPIC")]
@@ -85,10 +86,18 @@ pub(crate) struct Consume {
     /// Output format: text, json, or a template such as '%o %k %v'
     #[arg(long, value_name = "FORMAT", default_value = "text", value_parser = template::parse)]
     format: Template,
+    /// Decode with the schema registry, and print other binary data in hex
+    ///
+    /// Keys and values in Avro, Protobuf or JSON Schema become JSON on one line. With --format json, the bytes stay, and key_decoded
+    /// and value_decoded are added.
+    #[arg(long)]
+    decode: bool,
     #[command(flatten)]
     cluster: ClusterFlags,
     #[command(flatten)]
     recorded: RecordedFlags,
+    #[command(flatten)]
+    registry: RegistryFlags,
 }
 
 /// Kafka's `isolation.level`.

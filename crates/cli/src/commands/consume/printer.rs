@@ -4,9 +4,11 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use milepost_client::groups::Committed;
-use milepost_client::{Fetched, Moved, Polled, TopicPartition};
+use milepost_client::{Fetched, Moved, Polled, Stop, TopicPartition};
 use milepost_model::Offset;
+use milepost_ops::decoding::Decoder;
 
+use super::Consume;
 use super::template::Template;
 use crate::failure::{self, Failure};
 use crate::output::{self, Output};
@@ -22,6 +24,8 @@ pub(super) enum Appetite {
 /// Writes to standard output.
 pub(super) struct Printer<'a> {
     template: &'a Template,
+    /// Only with `--decode`.
+    decoder: Option<Decoder>,
     output: Output,
     /// How many records are left to write, if there is a limit.
     left: Option<u64>,
@@ -33,12 +37,15 @@ pub(super) struct Printer<'a> {
 }
 
 impl<'a> Printer<'a> {
-    pub(super) fn new(template: &'a Template, count: Option<u64>) -> Self {
+    pub(super) fn new(consume: &'a Consume) -> Self {
+        let template = &consume.format;
+        let session = || consume.registry.apply(consume.cluster.session_until(Stop::default()));
         let notation = if *template == Template::Json { Notation::Json } else { Notation::Text };
         Self {
             template,
+            decoder: consume.decode.then(|| Decoder::new(&session())),
             output: Output::new(notation),
-            left: count,
+            left: consume.count,
             printed: 0,
             until: BTreeMap::new(),
             written: BTreeMap::new(),
@@ -78,7 +85,7 @@ impl<'a> Printer<'a> {
             if self.left == Some(0) || until.is_some_and(|until| record.offset >= until) {
                 return Ok(ControlFlow::Break(()));
             }
-            self.output.write(|out| self.template.write(record, out))?;
+            self.output.write(|out| self.template.write(record, self.decoder.as_mut(), out))?;
             self.printed += 1;
             self.left = self.left.map(|left| left - 1);
             written.insert(partition.clone(), record.next());

@@ -18,7 +18,7 @@ pub(super) fn run(consume: &Consume, group: &str) -> Result<(), Failure> {
     let query = Query { group, event: consume.event, topics: &consume.filters(), with_later: false };
     let Skipped { ranges, mut missing, .. } = skipped::find(&session, &mut cluster, &query)?;
     let mut reader = Reader::new(cluster.options(), consume.isolation.into());
-    let mut printer = Printer::new(&consume.format, consume.count);
+    let mut printer = Printer::new(consume);
     for (partition, range) in
         ranges.iter().flat_map(|(one, ranges)| ranges.iter().map(move |range| (one, range)))
     {

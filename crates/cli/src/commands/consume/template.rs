@@ -3,6 +3,8 @@
 use std::io::{self, Write};
 
 use milepost_client::Record;
+use milepost_ops::decoding::Decoder;
+use milepost_ops::documents::content::Content;
 
 use crate::documents::records;
 use crate::output;
@@ -91,13 +93,25 @@ fn parts(format: &str) -> Result<Vec<Part>, String> {
 }
 
 impl Template {
-    /// Writes a record and a newline.
-    pub(super) fn write(&self, record: &Record<'_>, out: &mut dyn Write) -> io::Result<()> {
+    /// Writes a record and a newline. Without a decoder, a template gets its exact bytes.
+    pub(super) fn write(
+        &self,
+        record: &Record<'_>,
+        mut decoder: Option<&mut Decoder>,
+        out: &mut dyn Write,
+    ) -> io::Result<()> {
         match self {
-            Self::Json => output::write_line(&records::Record::from(record), out),
+            Self::Json => {
+                let mut document = records::Record::from(record);
+                if let Some(decoder) = decoder {
+                    document.key_decoded = decoder.decode(record.key);
+                    document.value_decoded = decoder.decode(record.value);
+                }
+                output::write_line(&document, out)
+            }
             Self::Parts(parts) => {
                 for part in parts {
-                    part.write(record, out)?;
+                    part.write(record, decoder.as_deref_mut(), out)?;
                 }
                 out.write_all(b"\n")
             }
@@ -106,7 +120,12 @@ impl Template {
 }
 
 impl Part {
-    fn write(&self, record: &Record<'_>, out: &mut dyn Write) -> io::Result<()> {
+    fn write(
+        &self,
+        record: &Record<'_>,
+        decoder: Option<&mut Decoder>,
+        out: &mut dyn Write,
+    ) -> io::Result<()> {
         match self {
             Self::Text(text) => out.write_all(text.as_bytes()),
             Self::Topic => write!(out, "{}", record.partition.topic),
@@ -114,13 +133,21 @@ impl Part {
             Self::Offset => write!(out, "{}", record.offset),
             // Kafka's value for a record without a timestamp.
             Self::Timestamp => write!(out, "{}", record.timestamp.map_or(-1, |timestamp| timestamp.0)),
-            Self::Key => out.write_all(record.key.unwrap_or_default()),
-            Self::Value => out.write_all(record.value.unwrap_or_default()),
+            Self::Key | Self::Value => {
+                let bytes = if *self == Self::Key { record.key } else { record.value }.unwrap_or_default();
+                match decoder.map(|decoder| decoder.decode(Some(bytes))) {
+                    Some(decoded) => out.write_all(Content::new(bytes).with(&decoded).whole().as_bytes()),
+                    None => out.write_all(bytes),
+                }
+            }
             Self::Headers => {
                 for (index, header) in record.headers.enumerate() {
                     let comma: &[u8] = if index > 0 { b"," } else { b"" };
                     for bytes in [comma, header.key, b"=", header.value.unwrap_or_default()] {
-                        out.write_all(bytes)?;
+                        match decoder {
+                            Some(_) => out.write_all(Content::new(bytes).whole().as_bytes())?,
+                            None => out.write_all(bytes)?,
+                        }
                     }
                 }
                 Ok(())

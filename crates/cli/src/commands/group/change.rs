@@ -50,17 +50,21 @@ impl ChangeFlags {
         topics: &[TopicFilter],
         moves: &MoveFlags,
     ) -> Result<(), Failure> {
-        self.run_with(request, topics, moves, None)
+        self.run_with(&self.session()?, request, topics, moves, None)
+    }
+
+    pub(super) fn session(&self) -> Result<Session, Failure> {
+        self.cluster.session_with(&self.recorded, &self.store)
     }
 
     pub(super) fn run_with(
         &self,
+        session: &Session,
         request: Request,
         topics: &[TopicFilter],
         moves: &MoveFlags,
         live: Option<change::Live>,
     ) -> Result<(), Failure> {
-        let session = self.cluster.session_with(&self.recorded, &self.store)?;
         let options = Options {
             topics: topics.to_vec(),
             lanes: moves.lanes.clone(),
@@ -71,7 +75,7 @@ impl ChangeFlags {
         };
         let why_empty =
             if let Request::Delete(selection) = &request { Some(selection.why_empty()) } else { None };
-        let mut prepared = self.plan(&session, request, &options)?;
+        let mut prepared = self.plan(session, request, &options)?;
         let (document, is_noop, refusals) =
             (prepared.document(), prepared.subjects().is_empty(), prepared.refusals());
         plan_view::check_columns(&self.report, &document)?;
@@ -88,10 +92,10 @@ impl ChangeFlags {
         }
         Failure::of_all(refusals)?;
         if prepared.needs_approval() {
-            self.show_and_ask(&session, &mut prepared, &document)?;
+            self.show_and_ask(session, &mut prepared, &document)?;
         }
         let approval = Approval {
-            user: Some(terminal::user(&session)),
+            user: Some(terminal::user(session)),
             origin: Origin::CommandLine,
             reason: self.reason.clone(),
         };

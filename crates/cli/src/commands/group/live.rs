@@ -5,6 +5,7 @@ use std::time::Duration;
 use clap::Args;
 use milepost_kafka_admin::TopicFilter;
 use milepost_kafka_admin::time::parse_span_ms;
+use milepost_ops::Session;
 use milepost_ops::change::{Live, Request};
 
 use super::change::ChangeFlags;
@@ -35,11 +36,21 @@ impl LiveFlags {
         topics: &[TopicFilter],
         moves: &MoveFlags,
     ) -> Result<(), Failure> {
+        self.run_in(&self.change.session()?, request, topics, moves)
+    }
+
+    pub(super) fn run_in(
+        &self,
+        session: &Session,
+        request: Request,
+        topics: &[TopicFilter],
+        moves: &MoveFlags,
+    ) -> Result<(), Failure> {
         if self.watch.is_some() && !self.live && !request.is_always_live() {
             return Err(Failure::Usage("--watch applies to a live move; add --live".to_owned()));
         }
         let live = self.watch.map(|watch| Live { watch }).or(self.live.then(Live::default));
-        self.change.run_with(request, topics, moves, live)
+        self.change.run_with(session, request, topics, moves, live)
     }
 }
 

@@ -2,23 +2,24 @@
 
 use clap::Args;
 use milepost_kafka_admin::TopicFilter;
+use milepost_ops::documents::content::Content;
 use milepost_ops::inspect::peek::{self, Query};
 use milepost_ops::inspect::peek_reader;
 use milepost_ops::select::Lanes;
 use milepost_positions::Window;
 
 use super::words;
-use crate::cluster_flags::ClusterFlags;
-use crate::documents::Optional;
+use crate::cluster_flags::{ClusterFlags, RegistryFlags};
 use crate::documents::group_peek::{Hidden, Partition, Record};
 use crate::documents::positions::records;
 use crate::failure::Failure;
-use crate::json;
 use crate::report::{IfEmpty, ReportFlags};
 use crate::table::{Cell, Column};
 
 /// How much of a key or value a table shows.
 const SHOWN_CHARS: usize = 60;
+/// The same for decoded JSON, in which names take much of the room.
+const SHOWN_JSON_CHARS: usize = 400;
 
 const HELP: &str = "\
 PLACE:
@@ -33,7 +34,9 @@ TRANSACTION, if consumers with isolation.level=read_committed do not get a recor
 --before and --after count offsets. Compacted logs and logs with transactions have fewer records than offsets. Tables \
 shorten long keys and values; --format json does not.
 
-With an address, they count messages in NATS, entries in Pulsar, and changes in PostgreSQL, which has none before the position. In NATS, \
+Keys and values that begin with a schema id appear as JSON if a schema registry is named. Other binary data appears in hex.
+
+With an address, --before and --after count messages in NATS, entries in Pulsar, and changes in PostgreSQL, which has none before the position. In NATS, \
 PLACE is `delivered` if the server does not tell whether a message is acknowledged.";
 
 /// The flags of `group peek`.
@@ -57,10 +60,12 @@ pub(crate) struct Peek {
     report: ReportFlags,
     #[command(flatten)]
     cluster: ClusterFlags,
+    #[command(flatten)]
+    registry: RegistryFlags,
 }
 
 pub(super) fn run(peek: &Peek) -> Result<(), Failure> {
-    let session = peek.cluster.session()?;
+    let session = peek.registry.apply(peek.cluster.session()?);
     let [before, after] =
         [peek.before, peek.after].map(|count| u32::try_from(count).expect("the flags have a range"));
     let lanes = Lanes { names: &[], topics: &peek.topics };
@@ -97,8 +102,8 @@ pub(super) const MESSAGES: &[Column<records::Record>] = &[
     Column::new("OFFSET", |row| row.offset.as_str().into()),
     Column::new("PLACE", |row| row.place.into()),
     Column::new("TIME", |row| words::time(row.timestamp)),
-    Column::new("KEY", |row| short(&Optional(Some(row.key.clone())), &Optional(None))),
-    Column::new("VALUE", |row| short(&row.value, &row.value_base64)),
+    Column::new("KEY", |row| short(row.key.as_ref().map(|key| Content::new(key.as_bytes())))),
+    Column::new("VALUE", |row| short(Content::of_fields(&row.value, &row.value_base64))),
 ];
 
 /// A record, with its partition.
@@ -114,25 +119,30 @@ impl<'a> RecordRow<'a> {
         Column::new("OFFSET", |row| row.record.offset.to_string().into()),
         Column::new("PLACE", |row| row.record.place.name().into()),
         Column::new("TIME", |row| words::time(row.record.timestamp)),
-        Column::new("KEY", |row| short(&row.record.key, &row.record.key_base64)),
-        Column::new("VALUE", |row| short(&row.record.value, &row.record.value_base64)),
+        Column::new("KEY", |row| short(row.record.key_content())),
+        Column::new("VALUE", |row| short(row.record.value_content())),
         Column::if_any(
             "TRANSACTION",
             |row| row.record.transaction.is_some(),
             |row| Cell::or_dash(row.record.transaction.map(Hidden::name)),
         ),
+        Column::if_any("HEADERS", Self::needs_headers, |row| {
+            let headers: Vec<String> =
+                row.record.headers.iter().map(|header| header.line(SHOWN_CHARS)).collect();
+            Cell::or_dash((!headers.is_empty()).then(|| headers.join(", ")))
+        }),
     ];
+
+    /// Headers often say what binary data is.
+    fn needs_headers(&self) -> bool {
+        let mut contents = self.record.key_content().into_iter().chain(self.record.value_content());
+        !self.record.headers.is_empty() && contents.any(|content| content.text().is_none())
+    }
 }
 
 /// As much of a key or value as fits into a table, on one line; a dash for null.
-fn short(text: &Optional<Option<String>>, base64: &Optional<String>) -> Cell {
-    let bytes = json::bytes(text, base64);
-    let Some(bytes) = bytes else { return "-".into() };
-    let text = String::from_utf8_lossy(&bytes);
-    let plain = |letter: char| if letter.is_control() { '\u{fffd}' } else { letter };
-    let mut short: String = text.chars().take(SHOWN_CHARS).map(plain).collect();
-    if text.chars().nth(SHOWN_CHARS).is_some() {
-        short.push('…');
-    }
-    short.into()
+fn short(content: Option<Content<'_>>) -> Cell {
+    Cell::or_dash(
+        content.map(|content| content.line(content.json().map_or(SHOWN_CHARS, |_| SHOWN_JSON_CHARS))),
+    )
 }

@@ -6,6 +6,7 @@ use milepost_ops::change::Request;
 
 use super::live::LiveFlags;
 use super::readers::MoveFlags;
+use crate::cluster_flags::RegistryFlags;
 use crate::failure::Failure;
 
 const EXAMPLE: &str = "Example: milepost group skip billing --topic orders:3";
@@ -31,9 +32,12 @@ pub(crate) struct Skip {
     moves: MoveFlags,
     #[command(flatten)]
     change: LiveFlags,
+    #[command(flatten)]
+    registry: RegistryFlags,
 }
 
 pub(super) fn run(flags: &Skip) -> Result<(), Failure> {
     let request = Request::Skip { name: flags.group.clone(), offset: flags.offset.clone() };
-    flags.change.run(request, flags.topic.as_slice(), &flags.moves)
+    let session = flags.registry.apply(flags.change.change.session()?);
+    flags.change.run_in(&session, request, flags.topic.as_slice(), &flags.moves)
 }

@@ -77,7 +77,7 @@ fn object(line: &[u8]) -> Result<Input, String> {
     let partition = integer(&mut object, "partition")?
         .map(|number| i32::try_from(number).map_err(|_| "partition: the number is too large".to_owned()))
         .transpose()?;
-    for ignored in ["topic", "offset"] {
+    for ignored in ["topic", "offset", "key_decoded", "value_decoded"] {
         object.remove(ignored);
     }
     match object.keys().next() {

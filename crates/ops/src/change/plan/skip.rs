@@ -12,16 +12,22 @@ use milepost_model::Offset;
 
 use crate::addresses::is_kafka;
 use crate::change::groups::GroupChange;
-use crate::change::passed::{Passed, excerpt};
+use crate::change::passed::Passed;
 use crate::change::prepared::Prepared;
 use crate::change::request::Options;
+use crate::decoding::Decoder;
 use crate::documents;
+use crate::documents::content::Content;
+use crate::documents::record::Header;
 use crate::error::Error;
 use crate::log::Kind;
 use crate::pipeline::{Pipeline, resolve_group};
 use crate::session::Session;
 
 const WAIT: Duration = Duration::from_millis(500);
+/// How much of a key, a value or a header a plan shows, and how many headers.
+const SHOWN_CHARS: usize = 400;
+const SHOWN_HEADERS: usize = 20;
 
 pub(super) fn plan(
     session: &Session,
@@ -79,7 +85,7 @@ fn of_group(
         if Some(record.offset) < named {
             return Ok(ControlFlow::Continue(()));
         }
-        found = Some((record.offset, describe(record)));
+        found = Some((record.offset, describe(session, record)));
         Ok(ControlFlow::Break(()))
     })?;
     let Some((offset, words)) =
@@ -118,14 +124,21 @@ fn only_partition(cluster: &mut Cluster, topics: &[TopicFilter]) -> Result<Topic
     })
 }
 
-fn describe(record: &Record<'_>) -> String {
+fn describe(session: &Session, record: &Record<'_>) -> String {
     let time = record.timestamp.map(|time| format!(" of {}", write_time(time))).unwrap_or_default();
+    let mut decoder = Decoder::new(session);
+    let [key, value] = [record.key, record.value].map(|bytes| {
+        let decoded = decoder.decode(bytes);
+        bytes.map_or_else(|| "null".to_owned(), |bytes| Content::new(bytes).with(&decoded).line(SHOWN_CHARS))
+    });
+    let headers = record
+        .headers
+        .take(SHOWN_HEADERS)
+        .map(|one| format!(", header {}", Header::from(one).line(SHOWN_CHARS)));
+    let headers = headers.collect::<Vec<_>>().concat();
     format!(
-        "the record at offset {} in {}{time}: key {}, value {}",
-        record.offset,
-        record.partition,
-        excerpt(record.key),
-        excerpt(record.value)
+        "the record at offset {} in {}{time}: key {key}, value {value}{headers}",
+        record.offset, record.partition
     )
 }
 

@@ -1,0 +1,72 @@
+//! Decodes keys and values with the schema registry of a session. Whatever fails here costs only the decoding.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use milepost_schemas::{Registry, schema_id};
+
+use crate::Session;
+use crate::documents::Optional;
+use crate::documents::content::Decoded;
+use crate::settings::RegistrySettings;
+
+/// The default for `--timeout`. It is short because the records are of use without a registry too.
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// The different problems that a decoder reports.
+const NOTES_MAX: usize = 10;
+
+fn registry(session: &Session) -> Result<Arc<Registry>, String> {
+    let settings =
+        session.client_settings().and_then(RegistrySettings::of).map_err(|error| error.to_string())?;
+    session.registries.get(&settings, session.schema_registry.as_deref(), session.timeout.unwrap_or(TIMEOUT))
+}
+
+/// Decodes the records of one operation, and notes each problem once.
+pub struct Decoder {
+    session: Session,
+    /// Looked up at the first schema id, so that other records need no settings.
+    registry: Option<Result<Arc<Registry>, String>>,
+    left_bytes: usize,
+    noted: BTreeSet<String>,
+}
+
+impl Decoder {
+    /// A decoder for a caller that keeps no result.
+    pub fn new(session: &Session) -> Self {
+        Self::with_budget(session, usize::MAX)
+    }
+
+    /// A decoder that stops after this much JSON.
+    pub(crate) fn with_budget(session: &Session, bytes: usize) -> Self {
+        Self { session: session.clone(), registry: None, left_bytes: bytes, noted: BTreeSet::new() }
+    }
+
+    /// Decodes a key or value. The result is absent unless it begins with a schema id.
+    pub fn decode(&mut self, bytes: Option<&[u8]>) -> Optional<Decoded> {
+        Optional(bytes.and_then(|bytes| {
+            let schema_id = schema_id(bytes)?;
+            Some(match self.json(schema_id, bytes) {
+                Ok((format, json)) => {
+                    Decoded { schema_id, format: Some(format), json: Some(json), error: None }
+                }
+                Err(error) => {
+                    if self.noted.len() < NOTES_MAX && self.noted.insert(error.clone()) {
+                        self.session.note(&format!("not decoded: {error}"));
+                    }
+                    Decoded { schema_id, format: None, json: None, error: Some(error) }
+                }
+            })
+        }))
+    }
+
+    fn json(&mut self, id: u32, bytes: &[u8]) -> Result<(&'static str, String), String> {
+        if self.left_bytes == 0 {
+            return Err("there are too many records; select fewer partitions".to_owned());
+        }
+        let schema = self.registry.get_or_insert_with(|| registry(&self.session)).clone()?.schema(id)?;
+        let json = schema.decode(bytes).map_err(|why| format!("with schema {id}, {why}"))?;
+        self.left_bytes = self.left_bytes.saturating_sub(json.len());
+        Ok((schema.format().name(), json))
+    }
+}
