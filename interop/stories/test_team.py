@@ -228,7 +228,7 @@ def test_the_rights_of_the_manual_are_enough(pytestconfig, new_server, tmp_path,
         ui = Ui(cli, *FAST, "--record", flag, f"--bootstrap={secured.bootstrap}", f"--client-config={login}")
         wait_until(lambda: receiver.alerts("/all", "near-loss"))
         wait_until(lambda: ui.metrics().get(f'milepost_exporter_recorder_current{{cluster_name="{secured.bootstrap}"}}') == 1)
-        wait_until(lambda: json.loads(ui.request("GET /api/doctor?name=billing")[1])["not_checked"] == [], pause_seconds=0.5)
+        wait_until(lambda: json.loads(ui.request("GET /api/doctor?name=billing")[1])["unseen"] == [], pause_seconds=0.5)
         assert "polls" not in ui.log() and "TOPIC_AUTHORIZATION_FAILED" in ui.request("GET /api/peek?name=billing")[1]
     finally:
         cli.end()

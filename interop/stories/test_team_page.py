@@ -114,7 +114,7 @@ def check_a_viewer(page, world):
 def check_the_big_group(page, world):
     [alert] = wait_until(lambda: world.receiver.alerts("/all", "near-loss"))
     page.goto(alert["link"])
-    expect(page.locator("#findings")).to_contain_text("12 more like this")
+    expect(page.locator("#findings")).to_contain_text("9 more like this")
     expect(page.locator("#topics tbody th").nth(1)).to_have_text(URGENT)
     assert page.locator("#findings").bounding_box()["y"] < page.locator("#topics").bounding_box()["y"] < 700
     expect(page.locator("#lanes .pages")).to_contain_text("1–20 of 500")

@@ -6,6 +6,7 @@ mod login;
 mod profile;
 mod profile_text;
 mod properties;
+mod registry;
 mod tls;
 mod users;
 
@@ -23,6 +24,7 @@ pub(crate) use login::in_utf8;
 pub(crate) use profile::{profile, profiles};
 pub(crate) use profile_text::{ADDRESSES, INCLUDE};
 pub use users::{Password, users};
+pub(crate) use registry::RegistrySettings;
 
 /// The settings in a file, by name.
 pub type Properties = BTreeMap<String, String>;

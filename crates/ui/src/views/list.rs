@@ -74,7 +74,7 @@ pub(crate) fn page(
                 }
             }
         }
-        div { @for board in boards.iter().filter(|board| frame.rights.allows(Act::Look, &board.place.name, None)) { (general(frame, board)) } }
+        div #checks { @for board in boards.iter().filter(|board| frame.rights.allows(Act::Look, &board.place.name, None)) { (general(frame, board)) } }
         footer {
             span.keys { kbd { "/" } " filter " kbd { "j" } kbd.next { "k" } " move " kbd { "Enter" } " open " kbd { "Esc" } " back" }
             a href=(query.link("api/list")) { "JSON" }
@@ -102,9 +102,14 @@ fn place(frame: &Frame<'_>, board: &Board, query: &Query, is_one_of_many: bool) 
 }
 
 fn problems(frame: &Frame<'_>, board: &Board) -> Markup {
+    let checks = board.checks.value.as_ref().filter(|_| frame.rights.allows(Act::Look, &board.place.name, None));
+    let general = checks.map_or(&[][..], |checks| &checks.general);
     html! {
         @if let Some(problem) = &board.poll.problem { p.notice.bad { strong { (board.place.name) } ": " (problem.message) } }
         @else { @for words in frame.partial(board).iter().take(PROBLEMS_MAX) { p.notice.warn { strong { (board.place.name) } ": " (words) } } }
+        @if let Some(first) = general.iter().find(|one| one.is_open() && one.severity > Severity::Notice) {
+            p.notice.warn { strong { (board.place.name) } ": " (first.message) " " a href="#checks" { "See the findings about the cluster" } }
+        }
     }
 }
 

@@ -7,6 +7,7 @@ pub(crate) mod lanes;
 pub(crate) mod list;
 pub(crate) mod plan;
 pub(crate) mod reader;
+mod records;
 pub(crate) mod words;
 
 use std::time::Duration;

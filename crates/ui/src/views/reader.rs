@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use maud::{Markup, html};
-use milepost_ops::documents::Optional;
-use milepost_ops::documents::group_peek::{self, GroupPeek, Record};
+use milepost_ops::documents::group_peek::GroupPeek;
 
+use super::records::records;
 use super::{Frame, Motion, band, chart, crumbs, figure, findings, lacking, lanes, words};
 use crate::listing::Line;
 use crate::model::{Key, Lag, Lane, Place, ReaderStatus, Statuses, Story, When};
@@ -20,8 +20,6 @@ const OPTIONS_MAX: usize = 1_000;
 const LANE_OPTIONS_MAX: usize = 200;
 /// The most lanes that the line of a member names.
 const MEMBER_LANES_MAX: usize = 6;
-/// The most characters of a key, a value or metadata.
-const TEXT_CHARS_MAX: usize = 300;
 
 /// All that the view shows.
 pub(crate) struct Detail {
@@ -100,10 +98,6 @@ fn figures(frame: &Frame<'_>, line: &Line<'_>) -> Markup {
     }
 }
 
-fn shortened(text: &str) -> String {
-    words::shortened(text, TEXT_CHARS_MAX)
-}
-
 fn found(frame: &Frame<'_>, detail: &Detail) -> Markup {
     let check = detail.story.value.as_ref().map(|story| &story.check);
     html! {
@@ -153,49 +147,6 @@ fn history(
                     "History and findings are " (words::span(frame.now_ms - detail.story.time_ms)) " old."
                 }
             }
-        }
-    }
-}
-
-fn records(detail: &Detail) -> Markup {
-    let Some((seen, lane)) = &detail.records else { return html! {} };
-    let peek = seen.value.as_deref();
-    html! {
-        section.card #records {
-            header { h2 { "Records around the position" } code { (lane) } }
-            (lacking(seen))
-            @match peek {
-                Some(peek) => {
-                    @let records: Vec<&Record> = peek.partitions.iter().flat_map(|one| &one.records).collect();
-                    @if records.is_empty() { p.empty { "The log has no records there." } } @else {
-                        table.records {
-                            thead { tr { @for name in ["Offset", "Place", "Time", "Key", "Value"] { th scope="col" { (name) } } } }
-                            tbody { @for one in records { (record(one)) } }
-                        }
-                    }
-                }
-                None => {}
-            }
-        }
-    }
-}
-
-fn record(record: &Record) -> Markup {
-    let bytes = |text: &Optional<Option<String>>, base64: &Optional<String>| match (
-        text.0.iter().flatten().next(),
-        &base64.0,
-    ) {
-        (Some(text), _) => html! { code { (shortened(text)) } },
-        (None, Some(base64)) => html! { span.tag { "base64" } " " code { (shortened(base64)) } },
-        (None, None) => html! { span.soft { "null" } },
-    };
-    html! {
-        tr.next[record.place == group_peek::Place::Next] {
-            td { (words::number(record.offset.unsigned_abs())) }
-            td { (record.place.name()) @if let Some(state) = &record.transaction { " " span.tag { (state.name()) } } }
-            td { @if let Some(ms) = record.timestamp { (words::time(ms)) } }
-            td { (bytes(&record.key, &record.key_base64)) }
-            td { (bytes(&record.value, &record.value_base64)) }
         }
     }
 }

@@ -13,8 +13,8 @@ use super::readers::MoveFlags;
 use super::{plan_view, words};
 use crate::cluster_flags::{ClusterFlags, RecordedFlags, SAFETY_HEADING as HEADING, StoreFlags};
 use crate::failure::{Failure, say, say_above};
-use crate::palette::Palette;
 use crate::report::{IfEmpty, ReportFlags};
+use crate::table::Surface;
 use crate::visible::visible;
 use crate::{confirm, output, terminal};
 
@@ -50,17 +50,21 @@ impl ChangeFlags {
         topics: &[TopicFilter],
         moves: &MoveFlags,
     ) -> Result<(), Failure> {
-        self.run_with(request, topics, moves, None)
+        self.run_with(&self.session()?, request, topics, moves, None)
+    }
+
+    pub(super) fn session(&self) -> Result<Session, Failure> {
+        self.cluster.session_with(&self.recorded, &self.store)
     }
 
     pub(super) fn run_with(
         &self,
+        session: &Session,
         request: Request,
         topics: &[TopicFilter],
         moves: &MoveFlags,
         live: Option<change::Live>,
     ) -> Result<(), Failure> {
-        let session = self.cluster.session_with(&self.recorded, &self.store)?;
         let options = Options {
             topics: topics.to_vec(),
             lanes: moves.lanes.clone(),
@@ -71,7 +75,7 @@ impl ChangeFlags {
         };
         let why_empty =
             if let Request::Delete(selection) = &request { Some(selection.why_empty()) } else { None };
-        let mut prepared = self.plan(&session, request, &options)?;
+        let mut prepared = self.plan(session, request, &options)?;
         let (document, is_noop, refusals) =
             (prepared.document(), prepared.subjects().is_empty(), prepared.refusals());
         plan_view::check_columns(&self.report, &document)?;
@@ -88,10 +92,10 @@ impl ChangeFlags {
         }
         Failure::of_all(refusals)?;
         if prepared.needs_approval() {
-            self.show_and_ask(&session, &mut prepared, &document)?;
+            self.show_and_ask(session, &mut prepared, &document)?;
         }
         let approval = Approval {
-            user: Some(terminal::user(&session)),
+            user: Some(terminal::user(session)),
             origin: Origin::CommandLine,
             reason: self.reason.clone(),
         };
@@ -130,10 +134,10 @@ impl ChangeFlags {
         // The result of a deletion repeats its plan.
         let is_deletion = matches!(document, Document::Deletions(_) | Document::Keepers(_));
         if self.report.is_for_people() && !(is_deletion && self.yes) {
-            output::print(&plan_view::text(prepared, document, Palette::of_stdout())?)?;
+            output::print(&plan_view::text(prepared, document, Surface::of_stdout())?)?;
         } else if !self.yes {
             // Standard output is for the document at the end.
-            let text = plan_view::text(prepared, document, Palette::of_stderr())?;
+            let text = plan_view::text(prepared, document, Surface::of_stderr())?;
             if !text.is_empty() {
                 say_above("the plan:", &text);
             }

@@ -21,7 +21,7 @@ use super::exporter::{self, MetricFlags};
 use super::group::ADDRESS_HELP;
 use super::record::RecordingFlags;
 use super::recorder::Recorder;
-use crate::cluster_flags::{ClusterFlags, RecordedFlags, StoreFlags, parse_seconds};
+use crate::cluster_flags::{ClusterFlags, RecordedFlags, RegistryFlags, StoreFlags, parse_seconds};
 use crate::failure::Failure;
 use crate::{output, visible};
 use people::PeopleFlags;
@@ -98,11 +98,13 @@ pub(crate) struct Ui {
     cluster: ClusterFlags,
     #[command(flatten)]
     recorded: RecordedFlags,
+    #[command(flatten)]
+    registry: RegistryFlags,
 }
 
 /// Serves the page until a signal comes.
 pub(crate) fn run(ui: &Ui) -> Result<(), Failure> {
-    let mut session = ui.cluster.session_with(&ui.recorded, &ui.store)?;
+    let mut session = ui.registry.apply(ui.cluster.session_with(&ui.recorded, &ui.store)?);
     // A signal ends the page, but must not cut a change short.
     let stop = std::mem::take(&mut session.stop);
     let (address, log) = (ui.address()?, Log(Arc::clone(&session.reporter)));
