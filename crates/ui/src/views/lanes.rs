@@ -84,7 +84,7 @@ impl Tables<'_> {
         html! {
             @match lane.loss {
                 _ if lane.has_lost => strong.bad { "has lost some" },
-                When::At(ms) if may_be_sooner && ms - self.frame.now_ms >= 1000 => { "within " (words::span(ms - self.frame.now_ms)) }
+                When::At(ms) => (words::deadline(ms - self.frame.now_ms, may_be_sooner)),
                 loss => (words::when(loss, self.frame.now_ms, "no")),
             }
         }

@@ -42,7 +42,14 @@ pub(crate) fn page(frame: &Frame<'_>, detail: &Detail, query: &Query) -> Markup 
     let may_move = frame.rights.allows(Act::Move, &key.cluster, Some(&key.name));
     let content = html! {
         (band::patterns())
-        (crumbs(&html! {}))
+        div.top {
+            (crumbs(&html! {}))
+            nav.jumps aria-label="Parts of this view" {
+                a href="#history" { "History" }
+                @if detail.records.is_some() { a href="#records" { "Records" } }
+                @if may_move && detail.place.targets.is_some() { a href="#move" { "Move" } }
+            }
+        }
         div.heading {
             h1 {
                 @if let Some(line) = &line { (words::mark(line.health(frame.now_ms))) }
@@ -82,10 +89,12 @@ fn figures(frame: &Frame<'_>, line: &Line<'_>) -> Markup {
     let (row, (trouble, what)) = (line.row, words::trouble(line, frame.now_ms));
     let unit =
         Some(unit(Some(row))).filter(|unit| !matches!(*unit, "bytes" | "milliseconds")).unwrap_or_default();
+    // A skip must not hide that a loss is ahead too.
+    let next = row.near_loss_ms().filter(|_| line.has_skipped() && !row.has_lost);
     let expiry = html! { @match line.expiry { When::At(ms) => (words::time(ms)), When::Never => "while things stay as they are", When::Unknown(_) => {} } };
     html! {
         dl.figures {
-            (figure("Trouble", &trouble, &html! { (what) }))
+            (figure("Trouble", &trouble, &html! { (what) @if let Some(ms) = next { "; retention reaches more " (words::deadline(ms, line.may_be_sooner())) } }))
             (figure("Lag", &html! { (words::lag(row.lag)) " " small { (unit) } }, &html! { "time lag " (words::time_lag(line)) }))
             (figure(
                 "Read per second",

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use maud::{Markup, html};
+use milepost_ops::monitor::NEAR_MS;
 
 use crate::listing::{Health, Line};
 use crate::model::{Bound, CatchUp, Lag, Severity, When, Why};
@@ -166,6 +167,15 @@ pub(super) fn when(when: When, now_ms: i64, never: &str) -> Markup {
     }
 }
 
+/// The time that is left, which stands out if it is short.
+pub(super) fn deadline(left_ms: i64, may_be_sooner: bool) -> Markup {
+    html! {
+        span.warn[left_ms < NEAR_MS] {
+            @if may_be_sooner && left_ms >= 1000 { "within " (span(left_ms)) } @else { (when(When::At(left_ms), 0, "")) }
+        }
+    }
+}
+
 /// When a reader loses something, and what.
 pub(super) fn trouble(line: &Line<'_>, now_ms: i64) -> (Markup, &'static str) {
     if line.row.has_lost {
@@ -178,12 +188,7 @@ pub(super) fn trouble(line: &Line<'_>, now_ms: i64) -> (Markup, &'static str) {
     match trouble {
         When::At(ms) => {
             let what = if trouble == line.row.loss { "retention reaches it" } else { "its position expires" };
-            let time = if line.may_be_sooner() && ms - now_ms >= 1000 {
-                html! { "within " (span(ms - now_ms)) }
-            } else {
-                time
-            };
-            (html! { span.warn[ms - now_ms < 86_400_000] title=(what) { (time) } }, what)
+            (html! { span title=(what) { (deadline(ms - now_ms, line.may_be_sooner())) } }, what)
         }
         When::Unknown(why) => (time, why.texts().1),
         When::Never => (time, "at the present rates"),
