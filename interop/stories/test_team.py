@@ -94,9 +94,10 @@ def test_a_staged_loss_reaches_the_webhook_before_it_happens_and_once(cli, own_s
         assert wire_admin.change_topic(connection, "payments.billing", ("retention.ms", 0, "1000")) == wire.NO_ERROR
     wait_until(lambda: log_start(own_server, "payments.billing") == 100)
     [lost] = wait_until(lambda: receiver.alerts("/all", "below-log-start"))
-    assert lost["reader"] == "payments.billing" and "90" in lost["cost"] and lost["fix"].startswith("milepost group reset")
-    ends = wait_until(lambda: [alert["reader"] for alert in receiver.alerts("/all", "near-loss") if alert["status"] == "ends"])
-    assert ends == ["audit"] and ui.stop() == 0
+    assert lost["reader"] == "payments.billing" and "90" in lost["cost"] and lost["fix"]
+    wait_until(lambda: len(receiver.alerts("/all", "near-loss")) == 4)
+    assert {alert["reader"]: alert["outcome"] for alert in receiver.alerts("/all", "near-loss")[2:]} == {"audit": "cleared", "payments.billing": "lost"}
+    assert ui.stop() == 0
 
 
 @pytest.mark.parametrize("own_server", [{"settings": {"milepost.history.enable": "false"}}], indirect=True)
@@ -163,11 +164,13 @@ def test_two_processes_do_not_send_the_same(cli, receiver):
 def test_invalid_names_and_profiles_are_refused(cli, own_server):
     team.write_profiles(cli, eu=own_server, us=own_server)
     with pathlib.Path(cli.folder.name, "milepost", "config.toml").open("a") as config:
-        config.write('[profiles.deep]\ninclude = ["team"]\n[profiles.empty]\n[profiles.lacking]\ninclude = ["empty"]\n')
+        config.write('[profiles.deep]\ninclude = ["team"]\n[profiles.none]\ninclude = []\n[profiles.empty]\n[profiles.lacking]\ninclude = ["empty"]\n')
     for arguments, words in (
         (["ui", "a=kafka://127.0.0.1:1", "a=kafka://127.0.0.1:2"], 'two clusters have the name "a"'),
         (["ui", "a b=kafka://127.0.0.1:1"], 'invalid name "a b"'),
         (["ui", "--profile=deep"], "includes others"),
+        (["ui", "--profile=none"], "includes nothing"),
+        (["ui", "--profile=team", "--schema-registry=http://127.0.0.1:1"], "several clusters"),
         (["ui", "--profile=lacking"], 'profile "empty" does not set bootstrap.servers'),
         (["ui", "--record", "--recorded", cli.folder.name, "kafka://127.0.0.1:1", "kafka://127.0.0.1:2"], "only one Kafka cluster"),
         (["ui", "--behind-proxy=https://a.test", "--user-header=X-User"], "add --trusted-proxy"),

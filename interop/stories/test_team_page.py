@@ -132,6 +132,14 @@ def check_the_big_group(page, world):
     assert "skipped-records" not in world.cli.run("doctor", BIG, "--format", "json").out
 
 
+def check_the_limits_of_an_owner(page, world):
+    foreign, api = "prod.eu-central-1.commerce.loyalty.order-events-03.v1", f"{world.url}api"
+    for change, words in ((f"to=0&lane={foreign}", "your roles add none"), (f"to=group:{long_name(3)}", "offsets that you may not see")):
+        assert words in page.request.get(f"{api}/plan?name={BIG}&cluster=eu&{change}").json()["error"]
+    error = page.request.get(f"{api}/forecast?name={long_name(3)}x&cluster=eu").json()["error"]
+    assert "does not exist" in error and "similar" not in error
+
+
 def move_a_topic(page, world):
     other = next(iter(BIG_TOPICS))
     before = world.committed(world.eu, BIG, other)
@@ -152,7 +160,7 @@ def move_a_topic(page, world):
 
 
 def acknowledge_a_warning(page, world):
-    """It holds for the same group in one cluster only, and across a restart."""
+    """It holds for the same group in one cluster only."""
     name, topic = long_name(3), "prod.eu-central-1.commerce.loyalty.order-events-03.v1"
     for server in (world.eu, world.us):
         with server.connect() as connection:
@@ -188,6 +196,7 @@ def test_two_clusters_with_real_sizes_behind_nginx(pytestconfig, new_server, tmp
             check_a_viewer(vic, world)
             vic.goto("about:blank")
             check_the_big_group(ann, world)
+        check_the_limits_of_an_owner(ann, world)
         move_a_topic(ann, world)
         ann.goto("about:blank")
         acknowledge_a_warning(pat, world)
@@ -253,3 +262,5 @@ def test_fifty_viewers(pytestconfig, new_server, tmp_path):
         listed = world.ui.request("GET /api/list", {"X-Forwarded-Email": "vic"}, source=team.PROXY_ADDRESS)[1]
         print(f"a poll every {2 * statistics.median(views):.1f} s; {len(world.receiver.messages)} messages")
         assert json.loads(listed)["matching"] == 10_001 and peak < 300
+        # Caches fill within the first ten minutes. The share of a core is a figure of speed, which no test judges.
+        assert minutes < 20 or statistics.mean(sizes[-60:]) < 1.05 * statistics.mean(sizes[120:180])

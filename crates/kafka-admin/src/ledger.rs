@@ -32,7 +32,7 @@ pub(crate) struct Rounds {
 /// The statistics. An offset counts when its partition of the log was read to the end.
 #[derive(Debug, Default)]
 pub struct Ledger {
-    positions: BTreeMap<Arc<str>, BTreeMap<TopicPartition, Line>>,
+    positions: BTreeMap<Arc<str>, BTreeMap<TopicPartition, Box<Line>>>,
     held: usize,
     left_out: usize,
     rounds: BTreeMap<Arc<str>, Rounds>,
@@ -121,7 +121,7 @@ impl Ledger {
                 }
                 let line = lines.entry(partition).or_insert_with(|| {
                     self.held += 1;
-                    Line { facts: CommitFacts::first(offset, place.time), minute: (0, 0) }
+                    Box::new(Line { facts: CommitFacts::first(offset, place.time), minute: (0, 0) })
                 });
                 let has_room = self.series.len() < POSITIONS_MAX;
                 if offset >= line.facts.offset && (has_room || self.series.contains_key(&group)) {

@@ -22,6 +22,6 @@ pub use collected::{
 };
 pub use kafka::{KAFKA_METRICS, write_kafka};
 pub use metric::{Kind, Metric};
-pub use page::{Label, Page, Value, merge, render, render_with_label};
+pub use page::{Label, Page, Parts, Value, render};
 pub use port::{Health, LastPage, Source, serve};
 pub use process::{PROCESS_METRICS, thread_cpu_time, write_process};

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use milepost_model::Latencies;
 use prometheus_client::collector::Collector;
@@ -132,6 +133,9 @@ impl EncodeLabelSet for Labels<'_> {
 /// A page that is being written.
 pub struct Page<'e> {
     encoder: DescriptorEncoder<'e>,
+    /// The one metric to write, if not all.
+    only: Option<&'static str>,
+    names: Vec<&'static str>,
 }
 
 impl Page<'_> {
@@ -144,6 +148,10 @@ impl Page<'_> {
         metric: &Metric,
         series: impl IntoIterator<Item = ([Label<'a>; LABELS], Value)>,
     ) -> fmt::Result {
+        self.names.push(metric.name);
+        if self.only.is_some_and(|only| only != metric.name) {
+            return Ok(());
+        }
         let is_counter = metric.kind == Kind::Counter;
         let kind = if is_counter { MetricType::Counter } else { MetricType::Gauge };
         // The library appends the suffix of counters.
@@ -200,59 +208,93 @@ impl Page<'_> {
     }
 }
 
-/// Lets the library call a function that writes a page.
-struct Written<F>(F);
+type Writer = Arc<dyn Fn(&mut Page<'_>) -> fmt::Result + Send + Sync>;
 
-impl<F> fmt::Debug for Written<F> {
+/// Lets the library call a function that writes a page.
+struct Written {
+    write: Writer,
+    only: Option<&'static str>,
+    names: Arc<Mutex<Vec<&'static str>>>,
+}
+
+impl Written {
+    /// Returns the names of the counters and gauges that the function has, written or not.
+    fn render(self, mut registry: Registry, page: &mut String) -> Vec<&'static str> {
+        let names = Arc::clone(&self.names);
+        registry.register_collector(Box::new(self));
+        prometheus_text::encode(page, &registry).expect("a string takes everything");
+        std::mem::take(&mut names.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+}
+
+impl fmt::Debug for Written {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Written")
     }
 }
 
-impl<F: Fn(&mut Page<'_>) -> fmt::Result + Send + Sync + 'static> Collector for Written<F> {
+impl Collector for Written {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        (self.0)(&mut Page { encoder })
+        let mut page = Page { encoder, only: self.only, names: Vec::new() };
+        (self.write)(&mut page)?;
+        *self.names.lock().unwrap_or_else(PoisonError::into_inner) = page.names;
+        Ok(())
     }
 }
 
 /// Creates a page. This may take some milliseconds for each 10,000 series, so it must not run on the thread that serves clients.
 pub fn render(write: impl Fn(&mut Page<'_>) -> fmt::Result + Send + Sync + 'static) -> String {
-    render_in(Registry::default(), write)
-}
-
-/// As [`render`], with one more label in each series. Its value is written as it is, so it must need no escapes.
-pub fn render_with_label(
-    (name, value): (&'static str, &str),
-    write: impl Fn(&mut Page<'_>) -> fmt::Result + Send + Sync + 'static,
-) -> String {
-    render_in(Registry::with_labels([(name.into(), value.to_owned().into())].into_iter()), write)
-}
-
-fn render_in(
-    mut registry: Registry,
-    write: impl Fn(&mut Page<'_>) -> fmt::Result + Send + Sync + 'static,
-) -> String {
-    registry.register_collector(Box::new(Written(write)));
-    let mut page = String::new();
-    prometheus_text::encode(&mut page, &registry).expect("a string takes everything");
+    let (mut page, written) =
+        (String::new(), Written { write: Arc::new(write), only: None, names: Arc::default() });
+    written.render(Registry::default(), &mut page);
     page
 }
 
-/// Joins pages whose series differ in a label. The format wants all series of a metric below one description.
-#[must_use]
-pub fn merge(pages: &[String]) -> String {
-    let mut metrics: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for page in pages {
-        let mut rest = page.as_str();
-        while !rest.is_empty() {
-            let (metric, next) = rest.split_at(rest.find("\n# HELP ").map_or(rest.len(), |at| at + 1));
-            let comments = metric.split_inclusive('\n').take_while(|line| line.starts_with('#'));
-            let (description, series) = metric.split_at(comments.map(str::len).sum());
-            metrics.entry(description).or_insert_with(|| vec![description]).push(series);
-            rest = next;
-        }
+/// A page from several writers, whose series differ in a label. It is made piece by piece, because the whole can have 100 MB.
+#[derive(Default)]
+pub struct Parts(Vec<(Option<(&'static str, String)>, Writer)>);
+
+impl Parts {
+    /// Adds a writer of counters and gauges. The value of its label must need no escapes.
+    pub fn add(
+        &mut self,
+        label: Option<(&'static str, &str)>,
+        write: impl Fn(&mut Page<'_>) -> fmt::Result + Send + Sync + 'static,
+    ) {
+        self.0.push((label.map(|(name, value)| (name, value.to_owned())), Arc::new(write)));
     }
-    metrics.into_values().flatten().collect::<Vec<_>>().concat()
+
+    /// Passes the page on in pieces. The format wants all series of a metric below one description.
+    pub(crate) fn pieces<E>(&self, mut each: impl FnMut(&str) -> Result<(), E>) -> Result<(), E> {
+        let mut piece = String::new();
+        let render = |(label, write): &(Option<(&'static str, String)>, Writer), only, piece: &mut String| {
+            let labels = label.iter().map(|(name, value)| ((*name).into(), value.clone().into()));
+            let written = Written { write: Arc::clone(write), only: Some(only), names: Arc::default() };
+            piece.clear();
+            written.render(Registry::with_labels(labels), piece)
+        };
+        let mut writers: BTreeMap<&'static str, Vec<_>> = BTreeMap::new();
+        for part in &self.0 {
+            render(part, "", &mut piece)
+                .into_iter()
+                .for_each(|name| writers.entry(name).or_default().push(part));
+        }
+        for (name, parts) in writers {
+            for (index, part) in parts.into_iter().enumerate() {
+                render(part, name, &mut piece);
+                let description =
+                    piece.split_inclusive('\n').take_while(|line| index > 0 && line.starts_with('#'));
+                each(&piece[description.map(str::len).sum::<usize>()..])?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Display for Parts {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.pieces(|piece| f.write_str(piece))
+    }
 }
 
 #[cfg(test)]
@@ -306,15 +348,16 @@ mod tests {
     }
 
     #[test]
-    fn merged_pages_describe_each_metric_once() {
+    fn parts_describe_each_metric_once() {
         const UP: Metric = Metric::gauge("up", &[], "Up.");
         const LAG: Metric = Metric::gauge("lag", &["group"], "Lag.");
-        let page = |cluster, lag: i64| {
-            render_with_label(("cluster", cluster), move |page| {
+        let mut parts = Parts::default();
+        for (cluster, lag) in [("a", 1_i64), ("b", 2)] {
+            parts.add(Some(("cluster", cluster)), move |page| {
                 page.write_one(&UP, true)?;
                 page.write(&LAG, [(["g\n# HELP x".into()], lag.into())])
-            })
-        };
+            });
+        }
         let expected = r#"# HELP lag Lag.
 # TYPE lag gauge
 lag{cluster="a",group="g\n# HELP x"} 1
@@ -324,6 +367,6 @@ lag{cluster="b",group="g\n# HELP x"} 2
 up{cluster="a"} 1
 up{cluster="b"} 1
 "#;
-        assert_eq!(merge(&[page("a", 1), page("b", 2)]), expected);
+        assert_eq!(parts.to_string(), expected);
     }
 }

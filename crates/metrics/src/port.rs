@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use crate::page::CONTENT_TYPE;
+use crate::page::{CONTENT_TYPE, Parts};
 use crate::request::{self, HEAD_BYTES_MAX, Refusal, Wanted};
 
 /// The most connections at the same time. Further ones are closed.
@@ -43,6 +43,11 @@ pub trait Source: Send + Sync + 'static {
     /// # Errors
     /// For people.
     fn metrics(&self) -> Result<Arc<str>, String>;
+
+    /// The same page, for a source whose page is too large to keep. The port then sends it while it is made.
+    fn parts(&self) -> Option<Parts> {
+        None
+    }
 
     /// Whether the process works. If not, a supervisor restarts it.
     fn live(&self) -> Health;
@@ -159,6 +164,9 @@ impl Port {
             },
             Ok(Wanted::Metrics) => {
                 place = Place::take(&self.pages, PAGES_MAX);
+                if let Some(parts) = place.as_ref().and_then(|_| self.source.parts()) {
+                    return send_parts(&mut stream, &parts);
+                }
                 match place.as_ref().map(|_| self.source.metrics()) {
                     Some(Ok(page)) => (OK, CONTENT_TYPE, page),
                     Some(Err(why)) => text(UNAVAILABLE, why),
@@ -182,6 +190,24 @@ impl Port {
         drop((place, body));
         close(&mut stream)
     }
+}
+
+/// In chunks, so that the client notices a page that is cut off.
+fn send_parts(stream: &mut TcpStream, parts: &Parts) -> io::Result<()> {
+    let head = format!(
+        "HTTP/1.1 {OK}\r\nContent-Type: {CONTENT_TYPE}\r\nTransfer-Encoding: chunked\r\nConnection: close\r\n\r\n"
+    );
+    let deadline = Instant::now() + RESPONSE_TIME;
+    let chunk = |stream: &mut TcpStream, piece: &str| {
+        [&format!("{:x}\r\n", piece.len()), piece, "\r\n"]
+            .iter()
+            .try_for_each(|part| send(stream, part.as_bytes(), deadline))
+    };
+    send(stream, head.as_bytes(), deadline)?;
+    // An empty chunk is the end.
+    parts.pieces(|piece| if piece.is_empty() { Ok(()) } else { chunk(stream, piece) })?;
+    chunk(stream, "")?;
+    close(stream)
 }
 
 fn refused(refusal: Refusal) -> (Status, &'static str) {

@@ -40,6 +40,8 @@ pub struct Identity {
     pub login: Option<Login>,
     /// The default for `client.id`.
     pub client_id: Option<&'static str>,
+    /// Whether the person may see less than the login does, so that an error must not suggest other groups.
+    pub is_confined: bool,
 }
 
 /// The surroundings of an operation. A field that is `None` gets its value from the profile or the environment, or has its default.

@@ -4,13 +4,16 @@ use milepost_client::groups::{self, ListFilter};
 use milepost_client::{ClientError, Cluster};
 use milepost_kafka_admin::{Reason, few, shown_name};
 
+use crate::Session;
+
 /// The Jaro-Winkler similarity from which a name may be meant.
 const SIMILAR_ENOUGH: f64 = 0.85;
 
 /// Why the offsets of a group that does not exist cannot be moved, with the names of similar groups.
-pub(crate) fn no_group(cluster: &mut Cluster, group: &str) -> Result<Reason, ClientError> {
+pub(crate) fn no_group(session: &Session, cluster: &mut Cluster, group: &str) -> Result<Reason, ClientError> {
     let listed = groups::list(cluster, &ListFilter::default())?;
-    let similar = similar(group, listed.groups.keys().map(String::as_str));
+    let others = listed.groups.keys().map(String::as_str).filter(|_| !session.identity.is_confined);
+    let similar = similar(group, others);
     let similar = if similar.is_empty() { String::new() } else { format!("; similar: {}", few(similar)) };
     Ok(Reason::other(format!(
         "{}: the group does not exist{similar}. To create a group, use group create",

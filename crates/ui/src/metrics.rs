@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use milepost_metrics::{Health, LastPage, Source, merge, render, render_with_label, write_process};
+use milepost_metrics::{Health, Parts, Source, write_process};
 
 use crate::collector::Collector;
 use crate::notify::Deliveries;
@@ -16,33 +16,34 @@ pub(crate) struct Metrics {
     deliveries: Deliveries,
     series_max: usize,
     started: SystemTime,
-    last: LastPage,
 }
 
 impl Metrics {
     pub(crate) fn new(collector: Arc<Collector>, deliveries: Deliveries, series_max: usize) -> Self {
-        Self { collector, deliveries, series_max, started: SystemTime::now(), last: LastPage::default() }
+        Self { collector, deliveries, series_max, started: SystemTime::now() }
     }
 
-    fn page(&self) -> Arc<str> {
+    fn page(&self) -> Parts {
         let (started, deliveries, series_max) = (self.started, self.deliveries.clone(), self.series_max);
-        let mut pages =
-            vec![render(move |page| write_process(page, started).and_then(|()| deliveries.write(page)))];
+        let mut parts = Parts::default();
+        parts.add(None, move |page| write_process(page, started));
+        parts.add(None, move |page| deliveries.write(page));
         for (index, place) in self.collector.places().enumerate() {
             if let Some(polled) = self.collector.source.metrics(index) {
-                let label = (CLUSTER_LABEL, place.name.as_str());
-                pages.push(render_with_label(label, move |page| polled.write(page, series_max)));
+                parts.add(Some((CLUSTER_LABEL, &place.name)), move |page| polled.write(page, series_max));
             }
         }
-        let page = merge(&pages);
-        drop(pages);
-        page.into()
+        parts
     }
 }
 
 impl Source for Metrics {
     fn metrics(&self) -> Result<Arc<str>, String> {
-        self.last.get(|| Ok(self.page()))
+        Ok(self.page().to_string().into())
+    }
+
+    fn parts(&self) -> Option<Parts> {
+        Some(self.page())
     }
 
     fn live(&self) -> Health {

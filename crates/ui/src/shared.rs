@@ -12,6 +12,9 @@ use crate::{Problem, lock, now_ms};
 /// The longest pause that [`Pace::cpu_rest`] causes. Rates need polls that are not far apart.
 const CPU_PAUSE_MAX: Duration = Duration::from_secs(60);
 
+/// The longest pause that [`Pace::rest`] causes. A refresh that has waited for a silent broker must not stop all others for an hour.
+const PAUSE_MAX: Duration = Duration::from_secs(300);
+
 /// How often a value is read.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Pace {
@@ -137,7 +140,8 @@ impl<T: Send + Sync + 'static> Shared<T> {
         let replaced = match result {
             Ok(value) => {
                 let cpu_pause = (cpu * self.pace.cpu_rest * state.sharers).min(CPU_PAUSE_MAX);
-                let period = self.pace.interval.max(begun.elapsed() * self.pace.rest).max(cpu_pause);
+                let period =
+                    self.pace.interval.max((begun.elapsed() * self.pace.rest).min(PAUSE_MAX)).max(cpu_pause);
                 state.due = from + period;
                 let seen = Seen { value: Some(Arc::new(value)), time_ms: now_ms(), problem: None, period };
                 std::mem::replace(&mut state.seen, seen).value

@@ -105,12 +105,12 @@ pub trait Source: Send + Sync {
     fn metrics(&self, source: usize) -> Option<Arc<Polled>>;
 }
 
-/// What a person's roles let them see. A target can name other groups, or a snapshot that has them.
+/// What a change may bring into a reader. A target can name another group or a snapshot, and a new topic would show its records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reach {
-    /// All readers of all places.
+    /// Anything.
     Everything,
-    /// Less than that.
+    /// Only the reader's own topics and past.
     Limited,
 }
 

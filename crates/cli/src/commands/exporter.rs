@@ -10,7 +10,7 @@ use milepost_config::{Endpoint, parse_metrics_address};
 use milepost_kafka_admin::exported::Exported;
 use milepost_metrics::{Health, Source, render, write_process};
 use milepost_ops::addresses::is_kafka;
-use milepost_ops::export::{self, Limits, Polled, Statuses};
+use milepost_ops::export::{self, Polled, Statuses};
 use milepost_ops::monitor::Monitor;
 use milepost_ops::pipeline::{self, Pipeline, Poll, Poller};
 use milepost_ops::{Session, clock};
@@ -40,8 +40,16 @@ pub(crate) struct Exporter {
     /// Time between two polls of the cluster
     #[arg(long, value_name = "SECONDS", default_value = "15", value_parser = parse_seconds)]
     interval: Duration,
-    #[command(flatten)]
-    limits: MetricFlags,
+    /// Maximum number of time series about groups and topics
+    ///
+    /// Above it, the exporter first leaves out single partitions of groups. Their sums stay.
+    #[arg(long, value_name = "NUMBER", default_value_t = SERIES_MAX)]
+    series_max: usize,
+    /// Shortest time between two reads of __consumer_offsets; 0 for none
+    ///
+    /// Only that topic tells when offsets expire. The exporter reads it for groups that have lag and no members, and do not commit.
+    #[arg(long, value_name = "SECONDS", default_value = "3600", value_parser = parse_seconds_or_none, hide_short_help = true)]
+    expiry_interval: Duration,
     /// Also keep a history of positions, as `milepost record` does
     #[arg(long)]
     record: bool,
@@ -57,26 +65,8 @@ pub(crate) struct Exporter {
     cluster: ClusterFlags,
 }
 
-/// How much to export, also in `ui`.
-#[derive(Debug, Args)]
-pub(super) struct MetricFlags {
-    /// Maximum number of time series about groups and topics
-    ///
-    /// Above it, the exporter first leaves out single partitions of groups. Their sums stay.
-    #[arg(long, value_name = "NUMBER", default_value_t = 100_000, hide_short_help = true)]
-    series_max: usize,
-    /// Shortest time between two reads of __consumer_offsets; 0 for none
-    ///
-    /// Only that topic tells when offsets expire. The exporter reads it for groups that have lag and no members, and do not commit.
-    #[arg(long, value_name = "SECONDS", default_value = "3600", value_parser = parse_seconds_or_none, hide_short_help = true)]
-    expiry_interval: Duration,
-}
-
-impl MetricFlags {
-    pub(super) fn limits(&self) -> Limits {
-        Limits { series_max: self.series_max, expiry_interval: self.expiry_interval }
-    }
-}
+/// The default of `--series-max`.
+pub(super) const SERIES_MAX: usize = 100_000;
 
 /// Opens the port for metrics.
 pub(super) fn listen(endpoint: &Endpoint) -> Result<(SocketAddr, TcpListener), Failure> {
@@ -174,7 +164,7 @@ pub(crate) fn run(exporter: &Exporter) -> Result<(), Failure> {
             is_recorder_current,
         };
         record::report(&session, &mut reported, polled.reasons());
-        cache.replace(last(polled, started_at, exporter.limits.series_max));
+        cache.replace(last(polled, started_at, exporter.series_max));
         if !clock::pause_until(begun + exporter.interval, &stop) {
             break;
         }
@@ -204,7 +194,7 @@ impl Connected {
             session.recorded = Some(options.location.clone());
             recorder = Some(Recorder::start(&cluster, options)?);
         }
-        let exporter = export::Exporter::new(session, exporter.limits.limits());
+        let exporter = export::Exporter::new(session, exporter.series_max, exporter.expiry_interval);
         Ok(Self { cluster, monitor: Monitor::without_lags(), exporter, recorder })
     }
 

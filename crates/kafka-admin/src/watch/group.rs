@@ -26,8 +26,8 @@ pub struct WatchedGroup {
     pub members: Option<Vec<WatchedMember>>,
     /// Why facts about the whole group are missing.
     pub unknown: Option<Reason>,
-    /// Its partitions.
-    pub partitions: BTreeMap<TopicPartition, WatchedPartition>,
+    /// Its partitions. A node of the map has room for eleven, and most groups have fewer.
+    pub partitions: BTreeMap<TopicPartition, Box<WatchedPartition>>,
     /// Sums over its partitions.
     pub figures: Figures,
     /// The time until retention may delete a record that it has not read, if the caller has found that to be near.
@@ -91,13 +91,8 @@ impl WatchedGroup {
             self.add(at, &facts.partitions);
             unknown = Some(reason);
         } else {
-            let before = std::mem::take(&mut self.partitions);
-            self.partitions = before
-                .into_iter()
-                .filter(|(one, _)| {
-                    facts.partitions.binary_search_by(|facts| facts.partition.cmp(one)).is_ok()
-                })
-                .collect();
+            self.partitions
+                .retain(|one, _| facts.partitions.binary_search_by(|facts| facts.partition.cmp(one)).is_ok());
             self.add(at, &facts.partitions);
         }
         self.unknown = unknown;
@@ -114,7 +109,7 @@ impl WatchedGroup {
             match self.partitions.get_mut(&one.partition) {
                 Some(known) => known.note(at, one),
                 None => {
-                    self.partitions.insert(one.partition.clone(), WatchedPartition::first(at, one));
+                    self.partitions.insert(one.partition.clone(), Box::new(WatchedPartition::first(at, one)));
                 }
             }
         }
@@ -136,7 +131,7 @@ impl WatchedGroup {
     }
 }
 
-fn figures(partitions: &BTreeMap<TopicPartition, WatchedPartition>) -> Figures {
+fn figures(partitions: &BTreeMap<TopicPartition, Box<WatchedPartition>>) -> Figures {
     let mut totals = Totals::default();
     let mut worst: Option<(bool, i64, &TopicPartition)> = None;
     // Only partitions with a known lag count for the estimate. Reading from the others would not reduce the lag.
@@ -170,7 +165,7 @@ fn figures(partitions: &BTreeMap<TopicPartition, WatchedPartition>) -> Figures {
         }
     }
     let lag = totals.lag;
-    let seconds = partitions.values().map(WatchedPartition::usual_wait_seconds).fold(0.0, f64::max);
+    let seconds = partitions.values().map(|one| one.usual_wait_seconds()).fold(0.0, f64::max);
     let catch_up = lag.and_then(|lag| CatchUp::within(seconds, lag, rates_of_known.0, rates_of_known.1));
     let catch_up = partitions.values().fold(catch_up, |catch_up, one| one.correct(catch_up));
     let is_reading = consumption.is_some_and(|rate| rate > 0.0);

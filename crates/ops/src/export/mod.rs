@@ -53,15 +53,6 @@ const HISTORY_BLIND: Metric = Metric::gauge(
     "1 while the recorded history may lack skips: stale, gap or damage.",
 );
 
-/// How much to export.
-#[derive(Clone, Copy, Debug)]
-pub struct Limits {
-    /// The most series about groups and topics.
-    pub series_max: usize,
-    /// The shortest time between two reads of `__consumer_offsets`; zero for none.
-    pub expiry_interval: Duration,
-}
-
 /// What the metrics of a Kafka cluster need beside the facts of a poll: its skips and expiries.
 pub struct Exporter {
     session: Session,
@@ -71,14 +62,19 @@ pub struct Exporter {
 }
 
 impl Exporter {
-    /// The session names the history.
-    pub fn new(session: Session, limits: Limits) -> Self {
+    /// The session names the history. It reads `__consumer_offsets` at most every `expiry_interval`, and never if that is zero.
+    pub fn new(session: Session, series_max: usize, expiry_interval: Duration) -> Self {
         Self {
             skips: Skips::new(session.clone()),
             session,
-            series_max: limits.series_max,
-            expiries: ExpiryReader::every(limits.expiry_interval),
+            series_max,
+            expiries: ExpiryReader::every(expiry_interval),
         }
+    }
+
+    /// Takes the expiries from a check of `doctor`, which has read that topic anyway.
+    pub fn learn(&mut self, facts: &milepost_doctor::Facts) {
+        self.expiries.expiries.learn(facts, crate::clock::now());
     }
 
     /// Polls the groups, and gives the monitor only those that may have lag.

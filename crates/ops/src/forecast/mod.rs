@@ -69,7 +69,7 @@ pub fn of_group(
             shown_name(&group.group)
         ));
         return Err(match group.absence() {
-            Some(_) => similar::no_group(&mut cluster, &group.group)?.into(),
+            Some(_) => similar::no_group(session, &mut cluster, &group.group)?.into(),
             None => Error::Failed("the group has no committed offsets".to_owned()),
         });
     }

@@ -43,7 +43,8 @@ pub(super) fn status(
         }
         Some(lane)
     };
-    let lanes: Vec<Lane> = facts.partitions.iter().filter_map(lane).collect();
+    let mut lanes: Vec<Lane> = Vec::with_capacity(facts.partitions.len());
+    lanes.extend(facts.partitions.iter().filter_map(lane));
     let unreachable =
         facts.partitions.iter().filter_map(|one| one.log.as_ref().err()).find(|why| !why.is_gone());
     let is_complete = totals.unknown == 0 && totals.unbegun == 0 && totals.beyond_end == 0;

@@ -81,7 +81,7 @@ impl Scope<'_> {
         let is_absent = facts.presence == Presence::Absent && facts.committed.is_empty();
         // If there is nothing to write, the reasons in the plan say more.
         if is_absent && (plan.left_out.is_empty() || !plan.moves.is_empty()) {
-            return Ok(Err(similar::no_group(cluster, &group.group)?));
+            return Ok(Err(similar::no_group(self.wanted.session, cluster, &group.group)?));
         }
         let is_noop = plan.meant().is_empty();
         Ok(if is_noop { Err(nothing()) } else { Ok((plan, too_late(&group.group, &destination))) })

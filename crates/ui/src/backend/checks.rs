@@ -10,7 +10,7 @@ use milepost_ops::pipeline::Pipeline;
 use milepost_ops::select::Selection;
 use milepost_ops::{Notes, Session};
 use milepost_positions::Address;
-use milepost_systems::System;
+use milepost_systems::{SYSTEMS, System};
 
 use crate::model::{Check, Checks, Finding, Severity, Skip, When, Why};
 use crate::{ChangeRequest, Problem, stable_hash};
@@ -34,11 +34,16 @@ pub(super) fn check_readers(pipeline: &Pipeline) -> Result<Checked, Problem> {
     Ok(Checked::new(examine_readers(&Query::default(), &pipeline)?, &notes))
 }
 
-/// Checks all groups of a cluster, or only this one.
-pub(super) fn of_groups(session: &Session, group: Option<&str>) -> Result<Checks, Problem> {
+/// Checks all groups of a cluster, or only this one. `on_facts` gets all that the check has read.
+pub(super) fn of_groups(
+    session: &Session,
+    group: Option<&str>,
+    on_facts: impl FnOnce(&doctor::Facts),
+) -> Result<Checks, Problem> {
     let (session, notes) = session.with_notes();
     let query = Query { selection: group.map(Selection::one).unwrap_or_default(), ..Query::default() };
     let checked = &Checked::new(examine_cluster(&session, &query)?, &notes);
+    on_facts(&checked.examined.facts);
     let mut checks = without_findings(checked, "");
     for group in &checked.examined.facts.groups {
         let skip = |skip: &doctor::SkipFacts| Skip {
@@ -147,11 +152,16 @@ fn finding(found: &doctor::Finding, checked: &Checked) -> Finding {
     }
 }
 
-/// Another partition or severity is another finding. So is another text of a critical one, because it may tell of a further loss.
+/// Another partition or severity is another finding. So is another text about lost records, because it tells of a further loss.
 fn identity(found: &doctor::Finding) -> u64 {
     let doctor::Subject { topic, partition, .. } = &found.subject;
     let partition = partition.map(|index| index.to_string()).unwrap_or_default();
-    let text = if found.severity == doctor::Severity::Critical { &*found.message } else { "" };
+    let of_systems = SYSTEMS.iter().flat_map(|system| system.rules).find(|rule| rule.info.id == found.rule);
+    let is_of_kafka = doctor::RULES.iter().any(|rule| rule.info.id == found.rule);
+    // A rule that neither has is that of a recorded loss.
+    let is_loss =
+        found.severity == doctor::Severity::Critical && of_systems.map_or(!is_of_kafka, |rule| rule.is_loss);
+    let text = if is_loss { &*found.message } else { "" };
     stable_hash([topic.as_deref().unwrap_or_default(), &partition, found.severity.word(), text])
 }
 

@@ -54,7 +54,7 @@ pub(super) fn of_group(
     };
     let found = recorded::load(session, &mut cluster, &wanted)?;
     let causes = Causes::read(session, &mut cluster, &found.history)?;
-    let mut checks = checks::of_groups(session, Some(name))?;
+    let mut checks = checks::of_groups(session, Some(name), |_| {})?;
     mark(&mut checks);
     let history = &found.history;
     let skipping: BTreeSet<String> = history

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use milepost_client::{ClientError, Cluster};
 use milepost_kafka_admin::{GroupFacts, Reason};
-use milepost_ops::export::{Exporter, Limits, Polled};
+use milepost_ops::export::{Exporter, Polled};
 use milepost_ops::monitor::{Monitor, READERS_MAX, Scope};
 use milepost_ops::pipeline::{Poll, Poller};
 use milepost_ops::recorded::Freshness;
@@ -23,7 +23,7 @@ const RENEWAL: Duration = Duration::from_secs(60);
 
 /// What the metrics of one place need.
 pub(super) struct Exporting {
-    limits: Limits,
+    series_max: usize,
     interval: Duration,
     recorder: Option<Freshness>,
     exporter: Option<Exporter>,
@@ -32,8 +32,8 @@ pub(super) struct Exporting {
 }
 
 impl Exporting {
-    pub(super) fn new(limits: Limits, interval: Duration, recorder: Option<Freshness>) -> Self {
-        Self { limits, interval, recorder, exporter: None, due: Instant::now(), fresh: None }
+    pub(super) fn new(series_max: usize, interval: Duration, recorder: Option<Freshness>) -> Self {
+        Self { series_max, interval, recorder, exporter: None, due: Instant::now(), fresh: None }
     }
 
     /// After a failure, the next poll collects at once.
@@ -47,7 +47,8 @@ impl Exporting {
 
 pub(super) struct Polling {
     monitor: Monitor,
-    last_ms: i64,
+    /// When the last poll with an answer ended.
+    ended: Instant,
     cluster: Option<(Instant, Cluster)>,
     poller: Option<Poller>,
     exporting: Option<Exporting>,
@@ -55,15 +56,28 @@ pub(super) struct Polling {
 
 impl Polling {
     pub(super) fn new(exporting: Option<Exporting>) -> Self {
-        Self { monitor: Monitor::without_lags(), last_ms: 0, cluster: None, poller: None, exporting }
+        Self {
+            monitor: Monitor::without_lags(),
+            ended: Instant::now(),
+            cluster: None,
+            poller: None,
+            exporting,
+        }
     }
 
     /// Nothing may be polled while no page is open, and a rate across that time would not be the present one.
     fn forget_after_gap(&mut self) {
-        let now_ms = clock::now().0;
-        if now_ms - std::mem::replace(&mut self.last_ms, now_ms) >= GAP_MS {
+        if self.ended.elapsed() >= Duration::from_millis(GAP_MS.unsigned_abs()) {
             self.monitor = Monitor::without_lags();
         }
+    }
+
+    /// The metrics take the expiries of offsets from the checks.
+    pub(super) fn learn(&mut self, facts: &milepost_doctor::Facts) {
+        self.exporting
+            .iter_mut()
+            .flat_map(|one| &mut one.exporter)
+            .for_each(|exporter| exporter.learn(facts));
     }
 
     /// The metrics of the last poll, if it has collected any.
@@ -82,7 +96,7 @@ impl Polling {
         let kept = self.cluster.take().filter(|(since, _)| since.elapsed() < RENEWAL);
         let polled = kept.map_or_else(|| Ok((begun, connect()?)), Ok).and_then(|(since, mut cluster)| {
             let statuses = self.poll_groups(session, &mut cluster, only)?;
-            self.cluster = Some((since, cluster));
+            (self.cluster, self.ended) = (Some((since, cluster)), Instant::now());
             Ok::<_, Problem>(statuses)
         });
         if let (Err(problem), Some(exporting)) = (&polled, &mut self.exporting) {
@@ -116,8 +130,9 @@ impl Polling {
         let Some(exporting) = self.exporting.as_mut().filter(|exporting| begun >= exporting.due) else {
             return poll(cluster, names, &mut |_| {}).map(|()| statuses);
         };
-        let exporter =
-            exporting.exporter.get_or_insert_with(|| Exporter::new(session.clone(), exporting.limits));
+        let exporter = exporting
+            .exporter
+            .get_or_insert_with(|| Exporter::new(session.clone(), exporting.series_max, Duration::ZERO));
         let borrowed: Vec<&str> = names.iter().map(String::as_str).collect();
         let mut exported = exporter.beside(cluster, &borrowed, |cluster, collecting| {
             poll(cluster, names.clone(), &mut |facts| collecting.add(facts))
@@ -151,7 +166,7 @@ impl Polling {
         let mut rows = Vec::new();
         if poll.failed.is_empty() {
             self.forget_after_gap();
-            rows = self.monitor.observe_readers(&poll);
+            (rows, self.ended) = (self.monitor.observe_readers(&poll), Instant::now());
         }
         if let Some(exporting) = &mut self.exporting {
             let mut polled = Polled { poll: Some(Arc::clone(&poll)), ..Polled::default() };

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use milepost_client::{ClientError, Cluster, Login};
 use milepost_history::PAGE_CLIENT_ID;
+use milepost_kafka_admin::TopicFilter;
 use milepost_ops::documents::group_peek::GroupPeek;
 use milepost_ops::export::Polled;
 use milepost_ops::recorded::acknowledge::acknowledge;
@@ -47,8 +48,8 @@ impl Principal {
     pub(super) fn new(setup: Arc<Setup>, login: Option<Login>) -> Self {
         let export = setup.export.filter(|_| login.is_none());
         let polling = |place: &Place| {
-            let exporting =
-                export.map(|(limits, interval)| Exporting::new(limits, interval, place.recorder.clone()));
+            let exporting = export
+                .map(|(series_max, interval)| Exporting::new(series_max, interval, place.recorder.clone()));
             Mutex::new(Polling::new(exporting))
         };
         Self {
@@ -62,10 +63,24 @@ impl Principal {
         }
     }
 
-    /// Snapshots know no rights, so a person who may not see everything gets only those of this page's changes to this reader.
+    /// Snapshots know no rights, so a person with a login or a limited reach gets only those of this page's changes to this reader.
     fn may_restore(&self, snapshot: &str, key: &Key, reach: Reach) -> bool {
         (self.login.is_none() && reach == Reach::Everything)
             || lock(&self.snapshots).iter().any(|(own, of)| own == snapshot && of == key)
+    }
+
+    /// A reset can give a group any topic, whose records the page would then show.
+    fn check_topic(&self, key: &Key, request: &ChangeRequest, reach: Reach) -> Result<(), Problem> {
+        let is_limited = reach == Reach::Limited && self.setup.places[key.source].is_kafka();
+        let Some(lane) = request.lane.as_deref().filter(|_| is_limited) else { return Ok(()) };
+        let TopicFilter { topic, .. } = lane.parse().map_err(Problem::new)?;
+        if past::visible_group(&mut self.connect(key.source)?, &key.name)?.topics().contains(&topic.as_str())
+        {
+            return Ok(());
+        }
+        Err(Problem::new(format!(
+            "the group does not read the topic {topic:?}, and your roles add none; choose one of its topics"
+        )))
     }
 
     /// Lets a change note its snapshot.
@@ -94,7 +109,11 @@ impl Principal {
     /// A session with this login, for all but changes. By its client id, quotas and the verdict of `milepost test` tell it from commands.
     fn reading(&self, session: &Session) -> Session {
         Session {
-            identity: Identity { login: self.login.clone(), client_id: Some(PAGE_CLIENT_ID) },
+            identity: Identity {
+                login: self.login.clone(),
+                client_id: Some(PAGE_CLIENT_ID),
+                is_confined: true,
+            },
             ..session.clone()
         }
     }
@@ -163,7 +182,13 @@ impl Source for Principal {
             }
         };
         if let Some(metrics) = poller.take_metrics() {
-            *lock(&self.metrics[source]) = Some(Arc::new(metrics));
+            let reasons = metrics.reasons();
+            let before = lock(&self.metrics[source]).replace(Arc::new(metrics));
+            if before.map(|before| before.reasons()).unwrap_or_default() != reasons {
+                let cluster = ("cluster", Some(self.setup.places[source].name.as_str()));
+                let event = if reasons.is_empty() { "poll complete again" } else { "poll incomplete" };
+                self.setup.log.event(event, &[cluster, ("why", reasons.first().map(String::as_str))]);
+            }
         }
         let mut polled = polled?;
         lock(&self.trails[source]).note(&mut polled);
@@ -171,8 +196,12 @@ impl Source for Principal {
     }
 
     fn check(&self, source: usize) -> Result<Checks, Problem> {
+        let learn =
+            |facts: &_| self.setup.export.iter().for_each(|_| lock(&self.pollers[source]).learn(facts));
         let mut checks = match &self.setup.origins[source] {
-            Origin::Kafka { session, group } => checks::of_groups(&self.reading(session), group.as_deref())?,
+            Origin::Kafka { session, group } => {
+                checks::of_groups(&self.reading(session), group.as_deref(), learn)?
+            }
             Origin::Other { address, pipeline } => {
                 checks::of_readers(&*self.check_readers(*pipeline)?, address)
             }
@@ -218,7 +247,9 @@ impl Source for Principal {
     ) -> (Change, Option<Apply>) {
         let planned = self.visible_subject(key).and_then(|subject| match &request.snapshot {
             Some(snapshot) if !self.may_restore(snapshot, key, reach) => Err(changes::of_others(snapshot)),
-            _ => changes::plan(subject, request, reach, may_apply),
+            _ => self
+                .check_topic(key, request, reach)
+                .and_then(|()| changes::plan(subject, request, reach, may_apply)),
         });
         let planned =
             planned.map(|(change, apply)| (change, apply.map(|apply| self.remembering(key.clone(), apply))));

@@ -6,7 +6,6 @@ use std::time::Duration;
 use milepost_client::Login;
 use milepost_kafka_admin::history::kept::Location;
 use milepost_ops::addresses::{self, is_kafka};
-use milepost_ops::export::Limits;
 use milepost_ops::pipeline::{Pipeline, Poller};
 use milepost_ops::recorded::Freshness;
 use milepost_ops::{DEFAULT_BOOTSTRAP, Error, Identity, Notes, Session};
@@ -15,6 +14,7 @@ use milepost_systems::{Moves, System, kafka};
 
 use super::acknowledgements::Acknowledgements;
 use super::names;
+use crate::Log;
 use crate::collector::slow_interval;
 use crate::model::Place;
 
@@ -43,8 +43,9 @@ pub struct Setup {
     /// One for each profile with addresses.
     pub(super) pipelines: Vec<Pipeline>,
     pub(super) acknowledgements: Acknowledgements,
-    /// How much the polls collect for metrics, and how often.
-    pub(super) export: Option<(Limits, Duration)>,
+    pub(super) log: Log,
+    /// The most series that the polls collect for metrics, and how often.
+    pub(super) export: Option<(usize, Duration)>,
 }
 
 /// What one recorder records.
@@ -81,6 +82,7 @@ impl Setup {
             places: Vec::new(),
             pipelines: Vec::new(),
             acknowledgements: Acknowledgements::of(session),
+            log: Log(Arc::clone(&session.reporter)),
             export: None,
         };
         if operands.is_empty() {
@@ -98,6 +100,19 @@ impl Setup {
             }
         } else {
             setup.add_operands(session, operands)?;
+        }
+        if setup.places.is_empty() {
+            return Err(Error::Usage(
+                "the profile includes nothing; list the profiles of the clusters in `include`".to_owned(),
+            ));
+        }
+        if session.schema_registry.is_some()
+            && setup.places.iter().filter(|place| place.is_kafka()).count() > 1
+        {
+            return Err(Error::Usage(
+                "--schema-registry would apply to several clusters, whose ids of schemas may differ; set schema.registry.url in the profile of each"
+                    .to_owned(),
+            ));
         }
         names::check(&mut setup.places)?;
         Ok(setup)
@@ -158,8 +173,8 @@ impl Setup {
     }
 
     /// Lets the polls, which come at this interval, collect metrics too.
-    pub fn export(&mut self, limits: Limits, interval: Duration) {
-        self.export = Some((limits, slow_interval(interval)));
+    pub fn export(&mut self, series_max: usize, interval: Duration) {
+        self.export = Some((series_max, slow_interval(interval)));
     }
 
     /// What the caller has to record. The page learns from each [`Freshness`] whether that works.
@@ -226,8 +241,11 @@ impl Setup {
             ));
         };
         let nobody = Login::Plain(milepost_client::User { name: String::new(), password: String::new() });
-        Session { identity: Identity { login: Some(nobody), client_id: None }, ..Session::clone(session) }
-            .check()
+        Session {
+            identity: Identity { login: Some(nobody), ..Identity::default() },
+            ..Session::clone(session)
+        }
+        .check()
     }
 
     /// A poller of this address alone.

@@ -55,10 +55,13 @@ impl Trails {
             row.lags = trail.dots.iter().map(|dot| dot.lag.get()).collect();
             self.0.insert(row.name.clone(), trail);
         }
-        let Some(why) = poll.problems.first() else { return };
+        if poll.problems.is_empty() {
+            return;
+        }
         for (name, trail) in before.into_iter().take(READERS_MAX.saturating_sub(self.0.len())) {
             poll.rows.push(ReaderStatus {
-                unknown: Some(why.clone()),
+                // The problem itself may name other readers.
+                unknown: Some("the last poll was incomplete, and did not show it".to_owned()),
                 ..ReaderStatus::unread(name.clone(), trail.known_ms)
             });
             self.0.insert(name, trail);

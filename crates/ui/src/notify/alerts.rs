@@ -3,17 +3,21 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
-use milepost_doctor::{RULES, RuleInfo};
+use milepost_doctor::RULES;
+use milepost_ops::monitor::NEAR_MS;
 use serde::{Deserialize, Serialize};
 
 use crate::collector::Board;
-use crate::listing::urgency;
-use crate::model::{Acknowledged, Check, Finding, Lag, ReaderStatus, SKIPPED, Severity, Why, by_rule};
+use crate::model::{
+    Acknowledged, Check, Finding, Lag, Lane, ReaderStatus, SKIPPED, Severity, When, Why, by_rule,
+};
 use crate::stable_hash;
 use crate::views::words;
 
-/// The danger that the monitor sees. It has the id of the rule with which `doctor` reports it.
+/// What the monitor sees of a reader. The first two have the ids of the rules with which `doctor` reports the same.
 const NEAR_LOSS: &str = "near-loss";
+const LOST: &str = "below-log-start";
+const LOSS_UNKNOWN: &str = "loss-unknown";
 /// A loss within this time is critical, as in the rules for Prometheus.
 const CRITICAL_MS: i64 = 3_600_000;
 /// The most characters of a text in an alert.
@@ -29,7 +33,7 @@ struct Blindness {
 }
 
 pub(super) const POLL_FAILED: &str = "poll-failed";
-const BLINDNESSES: [Blindness; 5] = [
+const BLINDNESSES: [Blindness; 4] = [
     Blindness {
         rule: POLL_FAILED,
         severity: Severity::Critical,
@@ -41,25 +45,9 @@ const BLINDNESSES: [Blindness; 5] = [
         severity: Severity::Warning,
         fix: "check the brokers or servers, and the rights of milepost",
         find: |board| {
-            let poll = board.poll.value.as_ref()?;
-            let why =
-                poll.problems.first().or_else(|| poll.rows.iter().find_map(|row| row.unknown.as_ref()))?;
-            Some(format!("nothing guards some of its readers: {why}"))
-        },
-    },
-    Blindness {
-        rule: "loss-unknown",
-        severity: Severity::Warning,
-        fix: "give milepost the right DescribeConfigs on the topics",
-        find: |board| {
-            let rows = board.poll.value.as_ref().filter(|_| board.place.is_kafka())?.rows.iter();
-            let is_blind =
-                |row: &&ReaderStatus| row.unknown_loss() == Some(Why::NoLimits) && row.lag.amount() > Some(0);
-            let count = Some(rows.filter(is_blind).count()).filter(|count| *count > 0)?;
             Some(format!(
-                "no warning can precede a loss of {} with lag: {}",
-                words::counted(count, "reader"),
-                Why::NoLimits.texts().1
+                "nothing guards some of its readers: {}",
+                board.poll.value.as_ref()?.problems.first()?
             ))
         },
     },
@@ -68,7 +56,9 @@ const BLINDNESSES: [Blindness; 5] = [
         severity: Severity::Warning,
         fix: "run `milepost doctor` with the same profile, and solve its error",
         find: |board| {
-            Some(format!("skips and other findings go unnoticed: {}", board.checks.problem.as_ref()?.message))
+            let partial = || board.checks.value.as_ref().filter(|checks| checks.is_partial)?.unseen.last();
+            let why = board.checks.problem.as_ref().map(|problem| &problem.message).or_else(partial)?;
+            Some(format!("skips and other findings may go unnoticed: {why}"))
         },
     },
     Blindness {
@@ -96,8 +86,11 @@ pub(super) struct Alert {
     /// What is lost, or will be.
     pub(super) cost: String,
     pub(super) fix: String,
-    /// When records may be deleted.
+    /// When records may be deleted, and where.
     pub(super) loss_ms: Option<i64>,
+    pub(super) lane: Option<String>,
+    /// Whether it is news even if the next poll no longer shows it. A running consumer leaves a loss behind within seconds.
+    pub(super) is_lasting: bool,
     /// The events that caused its skips. Another one is news, although the alert has not ended.
     pub(super) events: BTreeSet<String>,
 }
@@ -122,6 +115,8 @@ impl Alert {
             cost: words::shortened(cost, TEXT_CHARS_MAX),
             fix: fix.to_owned(),
             loss_ms: None,
+            lane: None,
+            is_lasting: false,
             events: BTreeSet::new(),
         }
     }
@@ -164,31 +159,96 @@ pub(super) fn of_checks(board: &Board, least: Severity) -> Vec<Arc<Alert>> {
     alerts
 }
 
-/// The dangers of the last poll that succeeded.
+/// What the last poll that succeeded says about its readers.
 pub(super) fn of_poll(board: &Board) -> Vec<Arc<Alert>> {
-    let info = RULES.iter().map(|rule| &rule.info).find(|info| info.id == NEAR_LOSS);
-    let fix = match info.filter(|_| board.place.is_kafka()) {
-        Some(RuleInfo { fix, .. }) => fix,
-        None => "let the reader read, or raise the limits of retention",
+    let of_row =
+        |row| [danger(board, row), lost(board, row), unknown(board, row)].into_iter().flatten().map(Arc::new);
+    board.poll.value.iter().flat_map(|poll| &poll.rows).flat_map(of_row).collect()
+}
+
+fn fix_in_kafka(rule: &str) -> &'static str {
+    RULES.iter().find(|one| one.info.id == rule).expect("the id of a rule never changes").info.fix
+}
+
+/// A loss in one lane does not hide the next one in another.
+fn danger(board: &Board, row: &ReaderStatus) -> Option<Alert> {
+    let lanes = row.lanes.iter().filter(|lane| !lane.has_lost && row.lag.amount() != Some(0));
+    let (When::At(loss_ms), lane) = lanes.map(|lane| (lane.loss, &lane.name)).min()? else { return None };
+    let left_ms = Some(loss_ms.saturating_sub(row.read_ms)).filter(|ms| *ms <= NEAR_MS)?;
+    let when =
+        if left_ms < 1000 { "any time now".to_owned() } else { format!("in {}", words::span(left_ms)) };
+    let lag = match row.lag {
+        Lag::Behind { amount, unit: unit @ ("bytes" | "milliseconds"), .. } => {
+            format!("; its lag is {}", words::amount(amount, unit))
+        }
+        Lag::Behind { amount, unit, .. } => format!("; its lag is {} {unit}", words::number(amount)),
+        _ => String::new(),
     };
-    let danger = |row: &ReaderStatus| {
-        let left_ms = row.near_loss_ms().filter(|_| !row.has_lost)?;
-        let lane = row.lanes.iter().min_by_key(|lane| urgency(lane)).map_or("its log", |lane| &lane.name);
-        let when =
-            if left_ms < 1000 { "any time now".to_owned() } else { format!("in {}", words::span(left_ms)) };
-        let lag = match row.lag {
-            Lag::Behind { amount, unit: unit @ ("bytes" | "milliseconds"), .. } => {
-                format!("; its lag is {}", words::amount(amount, unit))
-            }
-            Lag::Behind { amount, unit, .. } => format!("; its lag is {} {unit}", words::number(amount)),
-            _ => String::new(),
+    let cost = format!("if it goes on as now, retention may delete unread records of {lane} {when}{lag}");
+    let severity = if left_ms <= CRITICAL_MS { Severity::Critical } else { Severity::Warning };
+    let fix = if board.place.is_kafka() {
+        fix_in_kafka(NEAR_LOSS)
+    } else {
+        "let the reader read, or raise the limits of retention"
+    };
+    let alert = Alert::new(&board.place.name, Some(&row.name), NEAR_LOSS, severity, &cost, fix);
+    Some(Alert { loss_ms: Some(loss_ms), lane: Some(lane.clone()), ..alert })
+}
+
+/// `doctor` runs too rarely to see each of these. If it has, its finding says more.
+fn lost(board: &Board, row: &ReaderStatus) -> Option<Alert> {
+    let lane = row.lanes.iter().find(|lane| lane.has_lost && board.place.is_kafka())?;
+    if board
+        .checks
+        .value
+        .iter()
+        .flat_map(|checks| checks.findings(Some(&row.name)))
+        .any(|one| one.rule == LOST)
+    {
+        return None;
+    }
+    let (position, start) = (lane.position.as_ref()?.number?, lane.start.as_ref()?.number?);
+    let count = words::number(start.saturating_sub(position));
+    let cost = format!(
+        "the log of {} begins {count} offsets after the committed one, so unread records may be deleted",
+        lane.name
+    );
+    let alert =
+        Alert::new(&board.place.name, Some(&row.name), LOST, Severity::Critical, &cost, fix_in_kafka(LOST));
+    Some(Alert { is_lasting: true, ..alert })
+}
+
+/// Records wait, and no warning can precede their loss.
+fn unknown(board: &Board, row: &ReaderStatus) -> Option<Alert> {
+    let of_lane = |lane: &Lane| {
+        let why = lane
+            .loss
+            .why()
+            .or(lane.unknown_limit)
+            .filter(|_| lane.lag.amount() != Some(0) && lane.lag != Lag::BeyondEnd)?;
+        let (severity, fix) = match why {
+            Why::NoLimits => (
+                Severity::Warning,
+                "let milepost read the limits of retention; in Kafka that needs DescribeConfigs on the topic",
+            ),
+            Why::NoRecord => (
+                Severity::Warning,
+                "let milepost fetch the next record; in Kafka that needs Read on the topic",
+            ),
+            Why::NoPosition => (Severity::Notice, "let the reader commit"),
+            // The reader's own reason covers the first. The others pass by themselves, or nobody can mend them.
+            Why::NotRead | Why::NoRates | Why::NotTold | Why::Tombstones | Why::TooMany => return None,
         };
-        let cost = format!("if it goes on as now, retention may delete unread records of {lane} {when}{lag}");
-        let severity = if left_ms <= CRITICAL_MS { Severity::Critical } else { Severity::Warning };
-        let alert = Alert::new(&board.place.name, Some(&row.name), NEAR_LOSS, severity, &cost, fix);
-        Some(Arc::new(Alert { loss_ms: Some(row.read_ms.saturating_add(left_ms)), ..alert }))
+        Some((severity, format!("{}: {}", lane.name, why.texts().1), fix))
     };
-    board.poll.value.iter().flat_map(|poll| &poll.rows).filter_map(danger).collect()
+    let unread = row
+        .unknown
+        .clone()
+        .map(|why| (Severity::Warning, why, "check the brokers or servers, and the rights of milepost"));
+    let (severity, why, fix) =
+        unread.or_else(|| row.lanes.iter().rev().filter_map(of_lane).max_by_key(|one| one.0))?;
+    let cost = format!("milepost cannot tell when it loses records, and so cannot warn: {why}");
+    Some(Alert::new(&board.place.name, Some(&row.name), LOSS_UNKNOWN, severity, &cost, fix))
 }
 
 /// Why the alerts of a place may be incomplete. A failed poll explains all the rest.
@@ -214,8 +274,20 @@ pub(super) enum Evidence {
     /// It may be there.
     None,
     /// A poll or check at this time would have shown it.
-    Absent(i64),
+    Absent(i64, Outcome),
     Acknowledged(Acknowledged),
+}
+
+/// How an alert has ended, the best first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Outcome {
+    /// Its reader or cluster no longer has it.
+    Cleared,
+    /// Its reader no longer exists, or milepost may no longer see it.
+    Gone,
+    /// The danger has become a loss.
+    Lost,
 }
 
 /// Finds that out for many alerts.
@@ -240,7 +312,7 @@ impl<'a> Witness<'a> {
         let poll = board.poll.value.as_ref().filter(|_| board.poll.problem.is_none())?;
         let reader = alert.reader.as_deref();
         if reader.is_none() && BLINDNESSES.iter().any(|one| one.rule == alert.rule) {
-            return Some(Evidence::Absent(board.poll.time_ms));
+            return Some(Evidence::Absent(board.poll.time_ms, Outcome::Cleared));
         }
         let rows =
             || self.rows[source].get_or_init(|| poll.rows.iter().map(|row| (&*row.name, row)).collect());
@@ -248,18 +320,31 @@ impl<'a> Witness<'a> {
         if row.map_or(!poll.problems.is_empty(), |row| row.unknown.is_some()) {
             return None;
         }
-        if alert.loss_ms.is_some() {
-            // A danger that has become a loss has not ended well.
-            let is_safe = |row: &&ReaderStatus| {
-                !row.has_lost && (row.lag.amount() == Some(0) || row.unknown_loss().is_none())
-            };
-            return row.is_none_or(is_safe).then_some(Evidence::Absent(board.poll.time_ms));
+        let polled = |outcome| Some(Evidence::Absent(board.poll.time_ms, outcome));
+        match (row, reader) {
+            (None, Some(_)) => return polled(Outcome::Gone),
+            (Some(_), _) if alert.rule == LOSS_UNKNOWN => return polled(Outcome::Cleared),
+            (Some(row), _) if alert.lane.is_some() => {
+                return match row.lanes.iter().find(|lane| Some(&lane.name) == alert.lane.as_ref()) {
+                    Some(lane) if lane.has_lost => polled(Outcome::Lost),
+                    Some(lane)
+                        if lane.loss.why().or(lane.unknown_limit).is_some()
+                            && lane.lag.amount() != Some(0) =>
+                    {
+                        None
+                    }
+                    _ => polled(Outcome::Cleared),
+                };
+            }
+            _ => {}
         }
         let checks = board.checks.value.as_ref().filter(|_| board.checks.problem.is_none())?;
         // Open findings come first. One may be too mild to be an alert.
         match checks.findings(reader).iter().find(|one| one.rule == alert.rule) {
             Some(finding) => finding.acknowledged.as_deref().cloned().map(Evidence::Acknowledged),
-            None => checks.can_tell(reader, &alert.rule).then_some(Evidence::Absent(board.checks.time_ms)),
+            None => checks
+                .can_tell(reader, &alert.rule)
+                .then_some(Evidence::Absent(board.checks.time_ms, Outcome::Cleared)),
         }
     }
 }

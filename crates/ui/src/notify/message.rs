@@ -6,13 +6,13 @@ use milepost_ops::quote::is_hidden;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::alerts::Alert;
+use super::alerts::{Alert, Outcome};
 use super::tracker::{Kind, News};
 use crate::query::Query;
 use crate::views::words;
 
 /// nginx refuses a larger body by default.
-const JSON_BYTES_MAX: usize = 1_000_000;
+pub(super) const JSON_BYTES_MAX: usize = 1_000_000;
 /// Slack takes 50 blocks with 3,000 characters each, and an alert has five.
 const SLACK_ALERTS_MAX: usize = 8;
 const SLACK_CHARS_MAX: usize = 2_900;
@@ -31,6 +31,8 @@ pub(super) struct Message<'a> {
     /// The address of the list, which ends with a slash.
     pub(super) page: &'a str,
     pub(super) time_ms: i64,
+    /// Of the JSON for programs.
+    pub(super) bytes_max: usize,
     /// None in a test.
     pub(super) lines: &'a [News],
 }
@@ -39,8 +41,17 @@ const fn status(kind: &Kind) -> &'static str {
     match kind {
         Kind::Begins => "begins",
         Kind::Worsens => "worsens",
-        Kind::Ends => "ends",
+        Kind::Ends(_) => "ends",
         Kind::Acknowledged(_) => "acknowledged",
+    }
+}
+
+const fn verb(kind: &Kind) -> &'static str {
+    match kind {
+        Kind::Ends(Outcome::Gone) => "ends because the reader is gone",
+        Kind::Ends(Outcome::Lost) => "ends in a loss",
+        Kind::Acknowledged(_) => "is acknowledged",
+        other => status(other),
     }
 }
 
@@ -57,7 +68,7 @@ impl Message<'_> {
     pub(super) fn summary(&self) -> String {
         let (mut counts, mut order) = (BTreeMap::new(), Vec::new());
         for News { kind, alert, .. } in self.lines {
-            let key = (alert.rule.as_str(), status(kind), alert.cluster.as_str());
+            let key = (alert.rule.as_str(), verb(kind), alert.cluster.as_str());
             order.extend((!counts.contains_key(&key)).then_some(key));
             *counts.entry(key).or_insert(0) += usize::from(alert.reader.is_some());
         }
@@ -65,8 +76,7 @@ impl Message<'_> {
             let readers = Some(counts[key]).filter(|count| *count > 0);
             let readers =
                 readers.map(|count| format!(" for {}", words::counted(count, "reader"))).unwrap_or_default();
-            let verb = if key.1 == "acknowledged" { "is acknowledged" } else { key.1 };
-            format!("{} {verb}{readers} in {}", key.0, key.2)
+            format!("{} {}{readers} in {}", key.0, key.1, key.2)
         };
         let mut parts: Vec<String> = order.iter().take(RULES_MAX).map(part).collect();
         parts.extend((order.len() > RULES_MAX).then(|| "and more".to_owned()));
@@ -97,11 +107,12 @@ impl Message<'_> {
                 "link": self.link(alert),
                 "since_ms": since_ms,
                 "loss_ms": alert.loss_ms,
+                "outcome": if let Kind::Ends(outcome) = kind { Some(outcome) } else { None },
                 "acknowledged": if let Kind::Acknowledged(by) = kind { Some(by) } else { None },
             })
         };
         let (summary, mut bytes) = (self.summary(), 0);
-        let room = JSON_BYTES_MAX.saturating_sub(summary.len() + self.page.len() + 1_000);
+        let room = self.bytes_max.saturating_sub(summary.len() + self.page.len() + 1_000);
         let fits = |line: &Value| {
             bytes += line.to_string().len() + 1;
             bytes <= room
@@ -136,8 +147,16 @@ impl Message<'_> {
                 Kind::Begins | Kind::Worsens => {
                     (&*severity, [format!("Cost: {cost}"), format!("Fix: {fix}")])
                 }
-                Kind::Ends => {
-                    ("ENDED", [format!("It was: {cost}"), "milepost no longer finds it.".to_owned()])
+                Kind::Ends(outcome) => {
+                    let (title, now) = match outcome {
+                        Outcome::Cleared => ("ENDED", "milepost no longer finds it."),
+                        Outcome::Gone => (
+                            "GONE",
+                            "The reader has expired, was deleted, or is hidden from milepost. Its history can bring it back.",
+                        ),
+                        Outcome::Lost => ("LOST", "It has happened: the log now begins after the position."),
+                    };
+                    (title, [format!("It was: {cost}"), now.to_owned()])
                 }
                 Kind::Acknowledged(by) => {
                     let user = by.user.as_deref().unwrap_or("the page");

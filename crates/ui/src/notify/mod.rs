@@ -25,9 +25,9 @@ use crate::model::{Place, Severity};
 use crate::state::{Files, Unread};
 use crate::{Log, Proxy, lock, now_ms};
 use alerts::{Alert, Witness};
-use message::Message;
+use message::{JSON_BYTES_MAX, Message};
 use tracker::{Heard, Timing, Tracker};
-use webhook::Webhook;
+use webhook::{TOO_LARGE, Webhook};
 
 pub(crate) use deliveries::Deliveries;
 
@@ -37,6 +37,9 @@ const WEBHOOKS_MAX: usize = 256;
 const TICK: Duration = Duration::from_millis(500);
 /// The pauses after failures double within this range. Slack takes one message a second.
 const PAUSES: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(60)];
+
+/// The least to which a receiver can reduce messages. It has room for a few alerts.
+const JSON_BYTES_MIN: usize = 16_000;
 
 /// The file of `--notify`.
 #[derive(Deserialize)]
@@ -94,7 +97,12 @@ impl Webhooks {
     /// Sends a test message to each, and returns their names with the results. `page` is the default for the address of the list.
     #[must_use]
     pub fn test(&self, page: &str) -> Vec<(&str, Result<(), String>)> {
-        let message = &Message { page: self.page.as_deref().unwrap_or(page), time_ms: now_ms(), lines: &[] };
+        let message = &Message {
+            page: self.page.as_deref().unwrap_or(page),
+            time_ms: now_ms(),
+            bytes_max: JSON_BYTES_MAX,
+            lines: &[],
+        };
         thread::scope(|scope| {
             let threads: Vec<_> =
                 self.all.iter().map(|one| scope.spawn(move || (&*one.name, one.send(message)))).collect();
@@ -191,7 +199,7 @@ impl Judge {
                     .unwrap_or_else(|| [alerts::of_poll(board), alerts::of_blindness(board)].concat().into()),
                 of_checks: of_checks.unwrap_or_else(|| alerts::of_checks(board, self.least).into()),
             };
-            all.extend([Arc::clone(&judged.of_poll), Arc::clone(&judged.of_checks)]);
+            all.extend([Arc::clone(&judged.of_checks), Arc::clone(&judged.of_poll)]);
             last.insert(source, judged);
         }
         all
@@ -210,14 +218,17 @@ struct Route {
 impl Route {
     fn run(mut self, collector: &Collector, judge: &Judge, deliveries: &Deliveries, log: &Log, stop: &Stop) {
         let (mut seen, mut pause, mut next_attempt) = (Vec::new(), PAUSES[0], Instant::now());
+        let mut bytes_max = JSON_BYTES_MAX;
         while clock::pause_until(Instant::now() + TICK, stop) {
             self.observe(&collector.peek(), judge, &mut seen);
             let lines = if Instant::now() < next_attempt { Vec::new() } else { self.tracker.due(now_ms()) };
             if lines.is_empty() {
                 continue;
             }
-            let (name, message) =
-                (&*self.webhook.name, Message { page: &self.page, time_ms: now_ms(), lines: &lines });
+            let (name, message) = (
+                &*self.webhook.name,
+                Message { page: &self.page, time_ms: now_ms(), bytes_max, lines: &lines },
+            );
             let result = self.webhook.send(&message);
             let is_new = deliveries.note(name, &result);
             match result {
@@ -237,6 +248,9 @@ impl Route {
                     (next_attempt, pause) = (Instant::now() + PAUSES[0], PAUSES[0]);
                 }
                 Err(why) => {
+                    if why == TOO_LARGE {
+                        bytes_max = (bytes_max / 4).max(JSON_BYTES_MIN);
+                    }
                     if is_new {
                         log.event(
                             "message failed, and will be sent again",

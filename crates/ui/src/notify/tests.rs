@@ -6,7 +6,7 @@ use super::message::Format;
 use super::tracker::{Kind, News};
 use super::*;
 use crate::Problem;
-use crate::model::{Acknowledged, Check, Checks, Finding, ReaderStatus, Skip, Statuses, When, Why};
+use crate::model::{Acknowledged, Checks, Finding, Lane, Point, ReaderStatus, Skip, Statuses, When, Why};
 use crate::tests::{finding, place, row, seen};
 
 const TIMING: Timing = Timing { begin_after_ms: 30_000, end_after_ms: 300_000 };
@@ -44,7 +44,10 @@ impl World {
     }
 
     fn find(&mut self, name: &str, findings: Vec<Finding>) {
-        self.checks.readers.entry(name.to_owned()).or_insert_with(Check::default).findings = findings;
+        if self.rows.iter().all(|row| row.name != name) {
+            self.rows.push(row(name, When::Never));
+        }
+        self.checks.readers.entry(name.to_owned()).or_default().findings = findings;
     }
 
     /// Polls every two seconds, and returns the messages.
@@ -69,8 +72,11 @@ impl World {
     }
 
     fn hears(&mut self, seconds: i64) -> String {
-        let summary =
-            |lines: &Vec<News>| Message { page: "", time_ms: 0, lines }.summary().replace("milepost: ", "");
+        let summary = |lines: &Vec<News>| {
+            Message { page: "", time_ms: 0, bytes_max: JSON_BYTES_MAX, lines }
+                .summary()
+                .replace("milepost: ", "")
+        };
         self.messages(seconds).iter().map(summary).collect::<Vec<_>>().join(" | ")
     }
 }
@@ -88,9 +94,11 @@ fn a_danger_begins_worsens_and_ends_once_each() {
     }
     world.lose_in(Some(HOUR_MS / 2));
     assert_eq!(world.hears(100), "near-loss worsens for 1 reader in eu");
-    for left_ms in [2 * HOUR_MS, HOUR_MS / 2] {
-        world.lose_in(Some(left_ms));
-        assert_eq!(world.hears(600), "");
+    for (seconds, expected) in [(200, ""), (600, "near-loss worsens for 1 reader in eu")] {
+        world.lose_in(Some(2 * HOUR_MS));
+        assert_eq!(world.hears(seconds), "");
+        world.lose_in(Some(HOUR_MS / 2));
+        assert_eq!(world.hears(100), expected);
     }
     world.lose_in(None);
     assert_eq!(world.hears(600), "near-loss ends for 1 reader in eu");
@@ -124,8 +132,10 @@ fn nothing_ends_without_evidence() {
     let blind: [fn(&mut World); 6] = [
         |world| world.is_away = true,
         |world| world.rows[0].unknown = Some("a broker is away".to_owned()),
-        |world| (world.rows[0].loss, world.checks.is_partial) = (When::Unknown(Why::NoRates), true),
-        |world| (world.rows[0].has_lost, world.checks.lacks_history) = (true, true),
+        |world| (world.rows[0].lanes[0].loss, world.checks.is_partial) = (When::Unknown(Why::NoRates), true),
+        |world| {
+            (world.rows[0].lanes[0].unknown_limit, world.checks.lacks_history) = (Some(Why::NoRates), true)
+        },
         |world| {
             world.rows[0].lanes[0].loss = When::Unknown(Why::NoRecord);
             world.find("g", vec![finding("skipped-records", Severity::Notice)]);
@@ -140,8 +150,44 @@ fn nothing_ends_without_evidence() {
         world.lose_in(None);
         world.find("g", Vec::new());
         blind(&mut world);
-        let ends = world.messages(1_000).concat().iter().filter(|one| one.kind == Kind::Ends).count();
+        let ends =
+            world.messages(1_000).concat().iter().filter(|one| matches!(one.kind, Kind::Ends(_))).count();
         assert_eq!(ends, if index == 5 { 2 } else { 0 }, "{index}");
+    }
+}
+
+#[test]
+fn a_bad_end_is_no_good_news() {
+    let lose =
+        |lane: &mut Lane| (lane.has_lost, lane.start) = (true, Some(Point { text: None, number: Some(90) }));
+    let mut world = World::new();
+    world.lose_in(Some(HOUR_MS));
+    assert_eq!(world.hears(100), "near-loss begins for 1 reader in eu");
+    // One poll sees the loss. Then the consumer jumps over it.
+    lose(&mut world.rows[0].lanes[0]);
+    assert_eq!(world.hears(2), "");
+    world.lose_in(None);
+    assert_eq!(world.hears(100), "below-log-start begins for 1 reader in eu");
+    assert!(world.hears(600).contains("near-loss ends in a loss for 1 reader in eu"));
+    // An old loss in another topic hides nothing.
+    world.lose_in(Some(HOUR_MS));
+    let mut old = Lane { name: "old:0".to_owned(), loss: When::At(0), ..world.rows[0].lanes[0].clone() };
+    lose(&mut old);
+    world.rows[0].has_lost = true;
+    world.rows[0].lanes.push(old);
+    assert!(world.hears(100).contains("near-loss begins"));
+    world.rows.clear();
+    assert!(world.hears(600).contains("near-loss ends because the reader is gone for 1 reader in eu"));
+}
+
+#[test]
+fn a_loss_that_cannot_be_foreseen_is_news() {
+    for (why, expected) in [(Why::NoLimits, 1), (Why::NoRecord, 1), (Why::NoRates, 0)] {
+        let mut world = World::new();
+        world.rows = vec![row("g", When::Unknown(why))];
+        assert_eq!(world.hears(100).matches("loss-unknown begins for 1 reader").count(), expected);
+        world.lose_in(None);
+        assert_eq!(world.hears(600).matches("loss-unknown ends").count(), expected);
     }
 }
 
@@ -168,9 +214,15 @@ fn another_skip_and_an_acknowledgement_are_news() {
         heard,
         ["skipped-records begins for 1 reader in eu", "", "", "skipped-records worsens for 1 reader in eu"]
     );
-    let by = Acknowledged { user: None, reason: String::new(), time_ms: 0 };
-    world.checks.readers.get_mut("g").unwrap().findings[0].acknowledged = Some(Box::new(by));
-    assert_eq!(world.hears(600), "skipped-records is acknowledged for 1 reader in eu");
+    let (mut paused, by) = (
+        finding("paused", Severity::Warning),
+        Acknowledged { user: None, reason: String::new(), time_ms: 0 },
+    );
+    world.find("other", vec![paused.clone()]);
+    assert_eq!(world.hears(100), "paused begins for 1 reader in eu");
+    paused.acknowledged = Some(Box::new(by));
+    world.find("other", vec![paused]);
+    assert_eq!(world.hears(600), "paused is acknowledged for 1 reader in eu");
 }
 
 #[test]
@@ -198,7 +250,7 @@ fn a_thousand_findings_are_one_message_with_names_as_text() {
         assert_eq!(world.hears(2), "");
     }
     let [lines] = &world.messages(100)[..] else { panic!("not one message") };
-    let message = Message { page: "https://page.test/k/", time_ms: 0, lines };
+    let message = Message { page: "https://page.test/k/", time_ms: 0, bytes_max: JSON_BYTES_MAX, lines };
     let [json, slack] = [Format::Json, Format::Slack]
         .map(|format| serde_json::from_slice::<Value>(&message.body(format)).unwrap());
     assert_eq!((json["alerts"].as_array().unwrap().len(), &json["omitted"]), (1_000, &Value::from(0)));

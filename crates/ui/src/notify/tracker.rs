@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::alerts::{Alert, Evidence};
+use super::alerts::{Alert, Evidence, Outcome};
 use crate::model::Acknowledged;
 
 /// How long an alert must last, and stay away, before that is news.
@@ -29,7 +29,7 @@ pub(super) enum Kind {
     Begins,
     /// It is more severe, or has another skip.
     Worsens,
-    Ends,
+    Ends(Outcome),
     Acknowledged(Acknowledged),
 }
 
@@ -50,14 +50,23 @@ pub(super) struct Tracker {
     news: BTreeMap<u64, News>,
     /// The beginnings of alerts that have just vanished. One that returns soon does not wait again, or it could flap unheard for ever.
     paused: BTreeMap<u64, (i64, i64)>,
-    /// For heard alerts: the time of the first evidence of their absence.
-    absent_since: BTreeMap<u64, i64>,
+    /// For heard alerts: the time of the first evidence of their absence, and the worst outcome since.
+    absent_since: BTreeMap<u64, (i64, Outcome)>,
+    /// For those that are less severe than was heard: since when.
+    milder_since: BTreeMap<u64, i64>,
 }
 
 impl Tracker {
     pub(super) fn new(timing: Timing, heard: Vec<Heard>) -> Self {
         let heard = heard.into_iter().map(|one| (one.alert.id, one)).collect();
-        Self { timing, heard, news: BTreeMap::new(), paused: BTreeMap::new(), absent_since: BTreeMap::new() }
+        Self {
+            timing,
+            heard,
+            news: BTreeMap::new(),
+            paused: BTreeMap::new(),
+            absent_since: BTreeMap::new(),
+            milder_since: BTreeMap::new(),
+        }
     }
 
     pub(super) fn heard(&self) -> Vec<&Heard> {
@@ -73,10 +82,24 @@ impl Tracker {
         now_ms: i64,
     ) {
         let (mut before, mut present) = (std::mem::take(&mut self.news), BTreeSet::new());
-        for alert in alerts {
-            present.insert(alert.id);
+        let lasting = before.values().filter(|one| one.alert.is_lasting && one.kind == Kind::Begins);
+        let lasting: Vec<Arc<Alert>> = lasting.map(|one| Arc::clone(&one.alert)).collect();
+        let milder_before = std::mem::take(&mut self.milder_since);
+        for alert in alerts.cloned().chain(lasting).filter(|alert| present.insert(alert.id)) {
+            // After a time at a lower severity, a return to the higher one is news again.
+            if let Some(heard) =
+                self.heard.get_mut(&alert.id).filter(|heard| alert.severity < heard.alert.severity)
+            {
+                let since_ms = *self
+                    .milder_since
+                    .entry(alert.id)
+                    .or_insert(*milder_before.get(&alert.id).unwrap_or(&now_ms));
+                if now_ms - since_ms >= self.timing.end_after_ms {
+                    heard.alert.severity = alert.severity;
+                }
+            }
             let (kind, since_ms) = match self.heard.get(&alert.id) {
-                None if is_wanted(alert) => (Kind::Begins, None),
+                None if is_wanted(&alert) => (Kind::Begins, None),
                 Some(heard)
                     if alert.severity > heard.alert.severity
                         || !alert.events.is_subset(&heard.alert.events) =>
@@ -88,23 +111,21 @@ impl Tracker {
             let earlier = before.remove(&alert.id).filter(|one| one.kind == kind).map(|one| one.seen_ms);
             let first_ms = earlier.or(self.paused.remove(&alert.id)).map_or(now_ms, |seen| seen.0);
             let since_ms = since_ms.unwrap_or(first_ms);
-            self.news.insert(
-                alert.id,
-                News { kind, alert: Arc::clone(alert), since_ms, seen_ms: (first_ms, now_ms) },
-            );
+            self.news.insert(alert.id, News { kind, alert, since_ms, seen_ms: (first_ms, now_ms) });
         }
         let mut absent_since = BTreeMap::new();
         for (id, heard) in self.heard.iter().filter(|(id, _)| !present.contains(id)) {
             let kind = match evidence(&heard.alert) {
                 Evidence::None => continue,
                 Evidence::Acknowledged(by) => Kind::Acknowledged(by),
-                Evidence::Absent(time_ms) => {
-                    let first_ms =
-                        *absent_since.entry(*id).or_insert(*self.absent_since.get(id).unwrap_or(&time_ms));
+                Evidence::Absent(time_ms, outcome) => {
+                    let (first_ms, earlier) =
+                        self.absent_since.get(id).copied().unwrap_or((time_ms, outcome));
+                    absent_since.insert(*id, (first_ms, outcome.max(earlier)));
                     if time_ms - first_ms < self.timing.end_after_ms {
                         continue;
                     }
-                    Kind::Ends
+                    Kind::Ends(outcome.max(earlier))
                 }
             };
             let news = before.remove(id).filter(|one| one.kind == kind).unwrap_or_else(|| News {
@@ -140,7 +161,7 @@ impl Tracker {
         let mut due: Vec<News> = self.news.values().filter(|one| times(one).0 <= now_ms).cloned().collect();
         due.sort_by_cached_key(|one| {
             let Alert { severity, loss_ms, cluster, reader, .. } = &*one.alert;
-            let is_over = matches!(one.kind, Kind::Ends | Kind::Acknowledged(_));
+            let is_over = matches!(one.kind, Kind::Ends(_) | Kind::Acknowledged(_));
             (is_over, std::cmp::Reverse(*severity), *loss_ms, cluster.clone(), reader.clone())
         });
         due

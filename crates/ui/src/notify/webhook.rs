@@ -16,6 +16,7 @@ use crate::patterns::Patterns;
 const TIMEOUT: Duration = Duration::from_secs(10);
 const ANSWER_BYTES_MAX: u64 = 1 << 20;
 const NAME_BYTES_MAX: usize = 64;
+pub(super) const TOO_LARGE: &str = "it answered with the status 413, so the next message is smaller";
 
 /// It has no `Debug`, because its address is a secret.
 #[derive(Deserialize)]
@@ -77,7 +78,7 @@ impl Webhook {
         self.clusters.check_clusters(places).map(|()| self)
     }
 
-    /// Whether it is on this route, at any severity. Every team must know that nothing guards its groups.
+    /// Whether it is on this route, at any severity. Every team must know that nothing guards the cluster.
     pub(super) fn takes(&self, alert: &Alert) -> bool {
         self.clusters.matches(&alert.cluster)
             && (alert.rule == POLL_FAILED || self.groups.covers(alert.reader.as_deref()))
@@ -91,6 +92,7 @@ impl Webhook {
         let client = Client::new(Tls::default(), TIMEOUT, ANSWER_BYTES_MAX);
         match client.send("POST", &self.url, &headers, Some(&message.body(self.format))) {
             Ok(response) if (200..300).contains(&response.status) => Ok(()),
+            Ok(response) if response.status == 413 => Err(TOO_LARGE.to_owned()),
             Ok(response) => Err(format!("it answered with the status {}", response.status)),
             Err(HttpError::Unreachable { why, .. }) => Err(why.replace(&self.url, "its address")),
             Err(HttpError::Authorities(error)) => Err(error.to_string()),

@@ -121,11 +121,12 @@ impl<'a> Rights<'a> {
         self.roles.is_none() || self.own.iter().any(|(_, role)| !role.moves.is_empty())
     }
 
-    pub(crate) fn reach<'p>(&self, mut places: impl Iterator<Item = &'p Place>) -> Reach {
-        if places.all(|place| self.allows(Act::Look, &place.name, None)) {
-            Reach::Everything
-        } else {
-            Reach::Limited
-        }
+    /// The reach of the person's changes in a cluster.
+    pub(crate) fn reach<'p>(&self, cluster: &str, mut places: impl Iterator<Item = &'p Place>) -> Reach {
+        let has_some_records = self.own.iter().any(|(_, role)| !role.records.is_empty());
+        let is_free = self.allows(Act::Move, cluster, None)
+            && (self.allows(Act::SeeRecords, cluster, None) || !has_some_records)
+            && places.all(|place| self.allows(Act::Look, &place.name, None));
+        if is_free { Reach::Everything } else { Reach::Limited }
     }
 }

@@ -28,7 +28,7 @@ pub(super) struct AcknowledgeForm {
 pub(super) fn plan(visit: &Visit<'_>, query: &Query) -> Result<Response, Refusal> {
     let Visit { site, collector, frame } = visit;
     let (key, asked) = (visit.reader(Act::Move, query)?, query.request());
-    let reach = frame.rights.reach(collector.places());
+    let reach = frame.rights.reach(&key.cluster, collector.places());
     let (mut change, apply) = collector.source.plan(&key, &asked, reach, site.allows_changes);
     let kept = apply.map(|apply| site.plans.keep(frame.user, key.clone(), apply)).transpose();
     let id = kept.unwrap_or_else(|problem| {

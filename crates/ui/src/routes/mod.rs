@@ -132,8 +132,8 @@ impl<'a> Visit<'a> {
                 return Ok(self.list_document(&self.boards(query)?, query));
             }
             "/api/plan" => {
-                let (key, reach) =
-                    (self.reader(Act::Move, query)?, self.frame.rights.reach(self.collector.places()));
+                let key = self.reader(Act::Move, query)?;
+                let reach = self.frame.rights.reach(&key.cluster, self.collector.places());
                 return Ok(json!(self.collector.source.plan(&key, &query.request(), reach, false).0));
             }
             "/api/describe" => (Act::Look, Document::Describe),

@@ -17,7 +17,7 @@ use milepost_ops::recorded::Freshness;
 use milepost_ops::{Session, clock};
 use milepost_ui::{CertifiedKey, Log, Options, Page, Proxy, Recorded, Setup, Webhooks};
 
-use super::exporter::{self, MetricFlags};
+use super::exporter::{self, SERIES_MAX};
 use super::group::ADDRESS_HELP;
 use super::record::RecordingFlags;
 use super::recorder::Recorder;
@@ -63,6 +63,9 @@ pub(crate) struct Ui {
     /// address: `--metrics 0.0.0.0:9308`.
     #[arg(long, value_name = "[HOST:]PORT", value_parser = parse_metrics_address, help_heading = TEAM)]
     metrics: Option<Endpoint>,
+    /// Maximum number of time series about the groups and topics of one cluster
+    #[arg(long, value_name = "NUMBER", default_value_t = SERIES_MAX, requires = "metrics", help_heading = TEAM, hide_short_help = true)]
+    series_max: usize,
     /// Keep a history of positions, as `milepost record` does
     #[arg(long, help_heading = TEAM)]
     record: bool,
@@ -88,8 +91,6 @@ pub(crate) struct Ui {
     /// A server has started this process; end with standard input.
     #[arg(long, hide = true)]
     of_server: bool,
-    #[command(flatten)]
-    limits: MetricFlags,
     #[command(flatten)]
     recording: RecordingFlags,
     #[command(flatten)]
@@ -118,7 +119,7 @@ pub(crate) fn run(ui: &Ui) -> Result<(), Failure> {
         setup.check()?;
     }
     if ui.metrics.is_some() {
-        setup.export(ui.limits.limits(), ui.interval);
+        setup.export(ui.series_max, ui.interval);
     }
     let recorded = if ui.record { setup.record()? } else { Vec::new() };
     let (setup, certificate) = (Arc::new(setup), ui.certificate()?);
@@ -142,7 +143,7 @@ pub(crate) fn run(ui: &Ui) -> Result<(), Failure> {
         source,
         access,
         roles,
-        metrics: metrics.map(|(_, socket)| (socket, ui.limits.limits().series_max)),
+        metrics: metrics.map(|(_, socket)| (socket, ui.series_max)),
         webhooks: webhooks
             .map(|all| all.open(&session, setup.places(), &ui.url(address), &log))
             .transpose()?,
