@@ -164,7 +164,7 @@ def test_a_skip_in_nats_beside_kafka_and_a_system_that_stops(own: Cli, own_serve
         with chromium() as browser, tab(browser) as page:
             url = serve(own, "--allow-changes", "--bootstrap", own_server.bootstrap, server.address)
             page.goto(url)
-            expect(line(page, "audit")).to_contain_text("kafka")
+            expect(line(page, "audit")).to_contain_text(own_server.bootstrap)
             page.get_by_role("link", name="ORDERS/billing").click()
             expect(page.locator(".events")).to_contain_text("from ORDERS after 12")
             expect(page.locator(".lanes circle.position")).to_have_count(1)

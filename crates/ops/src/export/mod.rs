@@ -20,6 +20,7 @@ use milepost_model::Timestamp;
 use milepost_positions::Problem;
 
 use crate::Session;
+use crate::doctor::Examined;
 use crate::monitor::Monitor;
 use crate::pipeline::Poll;
 use crate::select::Filter;
@@ -72,9 +73,10 @@ impl Exporter {
         }
     }
 
-    /// Takes the expiries from a check of `doctor`, which has read that topic anyway.
-    pub fn learn(&mut self, facts: &milepost_doctor::Facts) {
-        self.expiries.expiries.learn(facts, crate::clock::now());
+    /// Takes skips and expiries from a check of `doctor`, for a caller of [`Exporter::beside`].
+    pub fn learn(&mut self, examined: &Examined) {
+        self.skips.learn(examined);
+        self.expiries.expiries.learn(&examined.facts, crate::clock::now());
     }
 
     /// Polls the groups, and gives the monitor only those that may have lag.
@@ -87,7 +89,8 @@ impl Exporter {
     ) -> Result<Exported, ClientError> {
         let listed = filter.list(cluster)?;
         let names: Vec<&str> = listed.groups.keys().map(String::as_str).collect();
-        let mut exported = self.beside(cluster, &names, |cluster, collecting| {
+        self.skips.refresh(cluster, &names);
+        let mut exported = self.beside(cluster, |cluster, collecting| {
             monitor.begin_poll();
             for part in names.chunks(GROUPS_AT_ONCE) {
                 let groups = collect::groups(cluster, part, Detail::Members)?;
@@ -98,26 +101,24 @@ impl Exporter {
             monitor.end_poll(Coverage::Whole);
             Ok(())
         })?;
+        self.expiries.step(&self.session, cluster);
         exported.reasons.extend(monitor.problem().cloned());
         exported.missing += listed.refused.len();
         exported.reasons.extend(listed.refused.iter().map(Reason::from));
         Ok(exported)
     }
 
-    /// Takes the facts of these groups from the caller's own poll.
+    /// Takes the facts of the groups from the caller's own poll. It reads neither the history nor `__consumer_offsets`.
     pub fn beside(
         &mut self,
         cluster: &mut Cluster,
-        names: &[&str],
         poll: impl FnOnce(&mut Cluster, &mut Collecting<'_>) -> Result<(), ClientError>,
     ) -> Result<Exported, ClientError> {
-        self.skips.refresh(cluster, names);
         let mut collecting =
             Collecting::new(&self.skips.skipped, self.series_max, &mut self.expiries.expiries);
         poll(cluster, &mut collecting)?;
         let mut exported = collecting.finish(cluster)?;
         exported.reasons.extend(self.skips.reasons.iter().cloned());
-        self.expiries.step(&self.session, cluster);
         Ok(exported)
     }
 

@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
+use crate::doctor::Examined;
 use crate::log::events::unconfirmed_skips;
 use crate::recorded::{self, Wanted};
 use crate::{Error, Session, clock};
 use milepost_client::Cluster;
-use milepost_doctor::Blindness;
+use milepost_doctor::{Blindness, Facts};
 use milepost_history::Evidence;
 use milepost_kafka_admin::Reason;
 use milepost_metrics::Skipped;
@@ -32,7 +33,7 @@ impl Skips {
             session,
             next_read: Instant::now(),
             skipped: Vec::new(),
-            blind: BTreeSet::new(),
+            blind: ["stale"].into(),
             reasons: Vec::new(),
         }
     }
@@ -60,23 +61,50 @@ impl Skips {
         let found = recorded::load(&self.session, cluster, &Wanted::default())?;
         let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
         let skips = unconfirmed_skips(&self.session, &found.history, cluster_id.as_deref())?;
-        let mut sums: BTreeMap<_, u64> = BTreeMap::new();
-        let cause = |blindness: &Blindness| match blindness {
-            Blindness::Stale(_) => "stale",
-            Blindness::Damaged(_) => "damage",
-            Blindness::Gap { .. } => "gap",
-        };
         self.blind = found.blindness(groups, clock::now()).iter().map(cause).collect();
-        for skip in skips.iter().filter(|skip| skip.evidence != Evidence::Unverified) {
-            let sum = sums.entry((&skip.event.group, &skip.place.topic, skip.evidence)).or_default();
-            *sum = sum.saturating_add(skip.count());
-        }
-        let skipped = sums.into_iter().map(|((group, topic, evidence), records)| Skipped {
-            group: group.clone(),
-            topic: topic.clone(),
-            is_certain: evidence == Evidence::Certain,
-            records,
-        });
-        Ok((skipped.collect(), found.notes))
+        let skips = skips.iter().filter(|skip| skip.evidence != Evidence::Unverified);
+        let skipped = sums(skips.map(|skip| {
+            ((&*skip.event.group, &*skip.place.topic, skip.evidence == Evidence::Certain), skip.count())
+        }));
+        Ok((skipped, found.notes))
     }
+
+    /// In place of [`Skips::refresh`]: a check has read the same history.
+    pub(super) fn learn(&mut self, examined: &Examined) {
+        let Facts { cluster, groups, .. } = &examined.facts;
+        self.blind = cluster.blindness.iter().map(cause).collect();
+        self.skipped = sums(groups.iter().flat_map(|group| {
+            let skips = group.skips.iter();
+            skips.map(|skip| {
+                (
+                    (&*group.group, &*skip.topic, skip.is_certain),
+                    skip.offsets.end.0.abs_diff(skip.offsets.start.0),
+                )
+            })
+        }));
+    }
+}
+
+const fn cause(blindness: &Blindness) -> &'static str {
+    match blindness {
+        Blindness::Stale(_) => "stale",
+        Blindness::Damaged(_) => "damage",
+        Blindness::Gap { .. } => "gap",
+    }
+}
+
+/// Adds up the records by group, topic and certainty.
+fn sums<'a>(skips: impl Iterator<Item = ((&'a str, &'a str, bool), u64)>) -> Vec<Skipped> {
+    let mut sums: BTreeMap<_, u64> = BTreeMap::new();
+    for (key, records) in skips {
+        let sum = sums.entry(key).or_default();
+        *sum = sum.saturating_add(records);
+    }
+    let skipped = |((group, topic, is_certain), records): ((&str, &str, bool), u64)| Skipped {
+        group: group.into(),
+        topic: topic.into(),
+        is_certain,
+        records,
+    };
+    sums.into_iter().map(skipped).collect()
 }

@@ -109,19 +109,18 @@ impl Monitor {
         scope: &Scope,
         each: impl FnMut(Vec<ReaderStatus>, &Watched),
     ) -> Result<Ended, ClientError> {
-        let listed = scope.selection.names_or_all(cluster)?;
-        self.poll_listed(cluster, scope, listed, |_| {}, each)
+        self.poll_groups_with(cluster, scope, |_| {}, each)
     }
 
-    /// The same for the names and errors of [`Selection::names_or_all`]. `on_facts` gets each part as the cluster has told it.
-    pub fn poll_listed(
+    /// The same. `on_facts` gets each part as the cluster has told it.
+    pub fn poll_groups_with(
         &mut self,
         cluster: &mut Cluster,
         scope: &Scope,
-        (mut names, refused): (Vec<String>, Vec<ClientError>),
         mut on_facts: impl FnMut(&[GroupFacts]),
         mut each: impl FnMut(Vec<ReaderStatus>, &Watched),
     ) -> Result<Ended, ClientError> {
+        let (mut names, refused) = scope.selection.names_or_all(cluster)?;
         let coverage = if refused.is_empty() { Coverage::Whole } else { Coverage::Partial };
         let mut unlisted: Vec<Reason> = refused.iter().map(Reason::from).collect();
         if names.len() > READERS_MAX {

@@ -34,16 +34,16 @@ pub(super) fn check_readers(pipeline: &Pipeline) -> Result<Checked, Problem> {
     Ok(Checked::new(examine_readers(&Query::default(), &pipeline)?, &notes))
 }
 
-/// Checks all groups of a cluster, or only this one. `on_facts` gets all that the check has read.
+/// Checks all groups of a cluster, or only this one. `observer` gets all that the check has read.
 pub(super) fn of_groups(
     session: &Session,
     group: Option<&str>,
-    on_facts: impl FnOnce(&doctor::Facts),
+    observer: impl FnOnce(&Examined),
 ) -> Result<Checks, Problem> {
     let (session, notes) = session.with_notes();
     let query = Query { selection: group.map(Selection::one).unwrap_or_default(), ..Query::default() };
     let checked = &Checked::new(examine_cluster(&session, &query)?, &notes);
-    on_facts(&checked.examined.facts);
+    observer(&checked.examined);
     let mut checks = without_findings(checked, "");
     for group in &checked.examined.facts.groups {
         let skip = |skip: &doctor::SkipFacts| Skip {

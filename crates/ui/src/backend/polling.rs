@@ -5,12 +5,13 @@ use std::time::{Duration, Instant};
 
 use milepost_client::{ClientError, Cluster};
 use milepost_kafka_admin::{GroupFacts, Reason};
+use milepost_ops::doctor::Examined;
 use milepost_ops::export::{Exporter, Polled};
 use milepost_ops::monitor::{Monitor, READERS_MAX, Scope};
 use milepost_ops::pipeline::{Poll, Poller};
 use milepost_ops::recorded::Freshness;
 use milepost_ops::select::Selection;
-use milepost_ops::{Error, Session, clock};
+use milepost_ops::{Error, clock};
 use milepost_positions::{Address, Effort};
 use milepost_systems::{Moves, System};
 
@@ -23,17 +24,17 @@ const RENEWAL: Duration = Duration::from_secs(60);
 
 /// What the metrics of one place need.
 pub(super) struct Exporting {
-    series_max: usize,
     interval: Duration,
     recorder: Option<Freshness>,
+    /// `None` in other systems.
     exporter: Option<Exporter>,
     due: Instant,
     fresh: Option<Polled>,
 }
 
 impl Exporting {
-    pub(super) fn new(series_max: usize, interval: Duration, recorder: Option<Freshness>) -> Self {
-        Self { series_max, interval, recorder, exporter: None, due: Instant::now(), fresh: None }
+    pub(super) fn new(exporter: Option<Exporter>, interval: Duration, recorder: Option<Freshness>) -> Self {
+        Self { interval, recorder, exporter, due: Instant::now(), fresh: None }
     }
 
     /// After a failure, the next poll collects at once.
@@ -72,12 +73,12 @@ impl Polling {
         }
     }
 
-    /// The metrics take the expiries of offsets from the checks.
-    pub(super) fn learn(&mut self, facts: &milepost_doctor::Facts) {
+    /// The metrics take skips and expiries from the checks.
+    pub(super) fn learn(&mut self, examined: &Examined) {
         self.exporting
             .iter_mut()
             .flat_map(|one| &mut one.exporter)
-            .for_each(|exporter| exporter.learn(facts));
+            .for_each(|exporter| exporter.learn(examined));
     }
 
     /// The metrics of the last poll, if it has collected any.
@@ -88,14 +89,13 @@ impl Polling {
     /// All groups, or only this one.
     pub(super) fn groups(
         &mut self,
-        session: &Session,
         connect: impl FnOnce() -> Result<Cluster, Problem>,
         only: Option<&str>,
     ) -> Result<Statuses, Problem> {
         let begun = Instant::now();
         let kept = self.cluster.take().filter(|(since, _)| since.elapsed() < RENEWAL);
         let polled = kept.map_or_else(|| Ok((begun, connect()?)), Ok).and_then(|(since, mut cluster)| {
-            let statuses = self.poll_groups(session, &mut cluster, only)?;
+            let statuses = self.poll_groups(&mut cluster, only)?;
             (self.cluster, self.ended) = (Some((since, cluster)), Instant::now());
             Ok::<_, Problem>(statuses)
         });
@@ -106,42 +106,32 @@ impl Polling {
         polled
     }
 
-    fn poll_groups(
-        &mut self,
-        session: &Session,
-        cluster: &mut Cluster,
-        only: Option<&str>,
-    ) -> Result<Statuses, ClientError> {
-        let (begun, selection) = (Instant::now(), only.map(Selection::one).unwrap_or_default());
-        let (names, refused) = selection.names_or_all(cluster)?;
+    fn poll_groups(&mut self, cluster: &mut Cluster, only: Option<&str>) -> Result<Statuses, ClientError> {
         self.forget_after_gap();
-        let (scope, mut statuses) = (Scope { selection, topics: Vec::new() }, Statuses::default());
-        let (monitor, unlisted) =
-            (&mut self.monitor, refused.len() + names.len().saturating_sub(READERS_MAX));
-        let poll = |cluster: &mut Cluster, names: Vec<String>, on_facts: &mut dyn FnMut(&[GroupFacts])| {
+        let scope = Scope { selection: only.map(Selection::one).unwrap_or_default(), topics: Vec::new() };
+        let (begun, monitor, mut statuses) = (Instant::now(), &mut self.monitor, Statuses::default());
+        let mut poll = |cluster: &mut Cluster, on_facts: &mut dyn FnMut(&[GroupFacts])| {
             let rows = &mut statuses.rows;
-            rows.reserve_exact(names.len().min(READERS_MAX));
-            let ended = monitor
-                .poll_listed(cluster, &scope, (names, refused), on_facts, |part, _| rows.extend(part))?;
+            rows.reserve_exact(monitor.groups().groups().len());
+            let ended = monitor.poll_groups_with(cluster, &scope, on_facts, |part, _| rows.extend(part))?;
             rows.retain(|row| only.is_none() || !ended.errors.contains(&Reason::no_such_group(&row.name)));
             statuses.problems = ended.unlisted.into_iter().map(|reason| reason.message).collect();
             Ok::<_, ClientError>(())
         };
-        let Some(exporting) = self.exporting.as_mut().filter(|exporting| begun >= exporting.due) else {
-            return poll(cluster, names, &mut |_| {}).map(|()| statuses);
+        let due = self.exporting.as_mut().filter(|exporting| begun >= exporting.due);
+        let Some(exporter) = due.and_then(|exporting| exporting.exporter.as_mut()) else {
+            return poll(cluster, &mut |_| {}).map(|()| statuses);
         };
-        let exporter = exporting
-            .exporter
-            .get_or_insert_with(|| Exporter::new(session.clone(), exporting.series_max, Duration::ZERO));
-        let borrowed: Vec<&str> = names.iter().map(String::as_str).collect();
-        let mut exported = exporter.beside(cluster, &borrowed, |cluster, collecting| {
-            poll(cluster, names.clone(), &mut |facts| collecting.add(facts))
-        })?;
-        exported.missing += unlisted;
+        let mut exported = exporter
+            .beside(cluster, |cluster, collecting| poll(cluster, &mut |facts| collecting.add(facts)))?;
+        exported.missing += statuses.problems.len();
+        exported.reasons.extend(statuses.problems.iter().map(Reason::other));
         let mut polled =
             Polled { collected: Some(Ok(exported)), blind: exporter.blind(), ..Polled::default() };
         statuses.rows.iter().for_each(|row| polled.statuses.add("kafka", &row.name, row));
-        exporting.note(begun, polled);
+        if let Some(exporting) = &mut self.exporting {
+            exporting.note(begun, polled);
+        }
         Ok(statuses)
     }
 

@@ -8,7 +8,7 @@ use milepost_client::{ClientError, Cluster, Login};
 use milepost_history::PAGE_CLIENT_ID;
 use milepost_kafka_admin::TopicFilter;
 use milepost_ops::documents::group_peek::GroupPeek;
-use milepost_ops::export::Polled;
+use milepost_ops::export::{Exporter, Polled};
 use milepost_ops::recorded::acknowledge::acknowledge;
 use milepost_ops::{Identity, Session};
 use percent_encoding::percent_decode_str;
@@ -47,13 +47,20 @@ type LastCheck = (Instant, Arc<Checked>);
 impl Principal {
     pub(super) fn new(setup: Arc<Setup>, login: Option<Login>) -> Self {
         let export = setup.export.filter(|_| login.is_none());
-        let polling = |place: &Place| {
-            let exporting = export
-                .map(|(series_max, interval)| Exporting::new(series_max, interval, place.recorder.clone()));
+        let polling = |(origin, place): (&Origin, &Place)| {
+            let exporter = |series_max| match origin {
+                Origin::Kafka { session, .. } => {
+                    Some(Exporter::new(Session::clone(session), series_max, Duration::ZERO))
+                }
+                Origin::Other { .. } => None,
+            };
+            let exporting = export.map(|(series_max, interval)| {
+                Exporting::new(exporter(series_max), interval, place.recorder.clone())
+            });
             Mutex::new(Polling::new(exporting))
         };
         Self {
-            pollers: setup.places.iter().map(polling).collect(),
+            pollers: setup.origins.iter().zip(&setup.places).map(polling).collect(),
             trails: setup.places.iter().map(|_| Mutex::default()).collect(),
             metrics: setup.places.iter().map(|_| Mutex::default()).collect(),
             readers_checked: setup.pipelines.iter().map(|_| Mutex::default()).collect(),
@@ -174,9 +181,7 @@ impl Source for Principal {
     fn poll(&self, source: usize) -> Result<Statuses, Problem> {
         let mut poller = lock(&self.pollers[source]);
         let polled = match &self.setup.origins[source] {
-            Origin::Kafka { session, group } => {
-                poller.groups(&self.reading(session), || self.connect(source), group.as_deref())
-            }
+            Origin::Kafka { group, .. } => poller.groups(|| self.connect(source), group.as_deref()),
             Origin::Other { address, pipeline } => {
                 poller.readers(address, || self.setup.poller(address, *pipeline))
             }
@@ -197,7 +202,7 @@ impl Source for Principal {
 
     fn check(&self, source: usize) -> Result<Checks, Problem> {
         let learn =
-            |facts: &_| self.setup.export.iter().for_each(|_| lock(&self.pollers[source]).learn(facts));
+            |examined: &_| self.setup.export.iter().for_each(|_| lock(&self.pollers[source]).learn(examined));
         let mut checks = match &self.setup.origins[source] {
             Origin::Kafka { session, group } => {
                 checks::of_groups(&self.reading(session), group.as_deref(), learn)?
