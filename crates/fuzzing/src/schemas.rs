@@ -7,7 +7,8 @@ use crate::{Memory, Target};
 pub(crate) const TARGET: Target = Target {
     name: "schemas",
     parse,
-    memory: Memory { fixed_bytes: 1 << 20, per_input_byte: 1000 },
+    // A declared length in Avro can take the whole limit for the values of a record.
+    memory: Memory { fixed_bytes: 40 << 20, per_input_byte: 1000 },
     mutations: 3000,
 };
 

@@ -118,7 +118,6 @@ fn take_array<const N: usize>(data: &mut &[u8]) -> Result<[u8; N], String> {
     Ok(*first)
 }
 
-/// Avro and Protobuf write integers in the same way.
 fn varint(data: &mut &[u8]) -> Result<u64, String> {
     prost_reflect::prost::encoding::decode_varint(data)
         .map_err(|_| "a number is cut off or too long".to_owned())

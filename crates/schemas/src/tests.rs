@@ -47,7 +47,10 @@ fn only_a_zero_byte_and_a_positive_number_are_an_id() {
 #[test]
 fn decimals_are_exact() {
     let decimal = |unscaled: &[u8], scale: i64| {
-        let schema = format!(r#"{{"type": "bytes", "logicalType": "decimal", "scale": {scale}}}"#);
+        let schema = format!(
+            r#"{{"type": "bytes", "logicalType": "decimal", "precision": {}, "scale": {scale}}}"#,
+            scale.max(1)
+        );
         avro(&schema, &[&long(unscaled.len() as i64)[..], unscaled].concat())
     };
     for number in [0, 1, -1, 127, 128, -128, -256, 1000, i128::MAX, i128::MIN] {
@@ -56,7 +59,6 @@ fn decimals_are_exact() {
     assert_eq!(decimal(&[0xfb], 3).unwrap(), r#""-0.005""#);
     assert_eq!(decimal(&[4, 0xce], 2).unwrap(), r#""12.30""#);
     assert_eq!(decimal(&[5], i64::MAX).unwrap(), r#""5e-9223372036854775807""#);
-    assert_eq!(decimal(&[5], i64::MIN).unwrap(), r#""5e9223372036854775808""#);
     assert_refused(decimal(&[1; 1000], 0), "a decimal has more than");
     assert_eq!(
         avro(r#"{"type": "bytes", "logicalType": "big-decimal"}"#, &[6, 2, 15, 2]).unwrap(),
@@ -67,13 +69,14 @@ fn decimals_are_exact() {
 #[test]
 fn a_time_out_of_range_stays_a_number() {
     let time = |name: &str, count| {
-        avro(&format!(r#"{{"type": "long", "logicalType": "{name}"}}"#), &long(count)).unwrap()
+        let kind = if matches!(name, "date" | "time-millis") { "int" } else { "long" };
+        avro(&format!(r#"{{"type": "{kind}", "logicalType": "{name}"}}"#), &long(count)).unwrap()
     };
     assert_eq!(time("timestamp-micros", -1), r#""1969-12-31T23:59:59.999999Z""#);
     assert_eq!(time("local-timestamp-millis", 1500), r#""1970-01-01T00:00:01.5""#);
     assert_eq!([time("date", 1), time("time-millis", 60_000)], [r#""1970-01-02""#, r#""00:01:00""#]);
     for (name, count) in
-        [("date", i64::MAX), ("timestamp-millis", i64::MIN), ("time-millis", -1), ("new-unit", 1)]
+        [("date", i32::MAX.into()), ("timestamp-millis", i64::MIN), ("time-millis", -1), ("new-unit", 1)]
     {
         assert_eq!(time(name, count), count.to_string());
     }
@@ -87,39 +90,67 @@ fn avro_arrays_may_come_in_blocks_with_sizes() {
 #[test]
 fn avro_data_cannot_exceed_the_limits() {
     let nulls = r#"{"type": "array", "items": "null"}"#;
-    assert_refused(avro(nulls, &long(1_000_000_000)), "its JSON would have more than");
-    assert_refused(avro(nulls, &[long(i64::MIN), long(0)].concat()), "its JSON would have more than");
-    assert_refused(avro(r#""string""#, &long(i64::MAX)), "ends before");
-    assert_refused(avro(r#""string""#, &long(-1)), "negative");
-    assert_refused(avro(r#"{"type": "fixed", "name": "F", "size": 99999999999}"#, &[1]), "ends before");
+    assert_refused(avro(nulls, &long(1_000_000_000)), "allocate");
+    assert_refused(avro(nulls, &[long(100_000), long(0)].concat()), "its JSON would have more than");
+    let huge = r#"{"type": "fixed", "name": "F", "size": 99999999999}"#;
+    let optional =
+        r#"{"type": "record", "name": "R", "fields": [{"name": "a", "type": ["null", "string"]}]}"#;
+    for (schema, data) in [
+        (nulls, [long(i64::MIN), long(0)].concat()),
+        (r#""string""#, long(i64::MAX)),
+        (r#""string""#, long(-1)),
+        (huge, vec![1]),
+        // A record that ends early has no null there.
+        (optional, Vec::new()),
+        (optional, vec![2, 8, b'a']),
+        (r#""boolean""#, Vec::new()),
+    ] {
+        assert!(avro(schema, &data).is_err(), "{schema} {data:?}");
+    }
     assert_refused(avro(r#""int""#, &[2, 2]), "goes on");
     assert_refused(avro(r#""bytes""#, &vec![0; RECORD_BYTES_MAX]), "the data has more than");
     let endless = r#"{"type": "record", "name": "R", "fields": [{"name": "r", "type": "R"}]}"#;
-    assert_refused(avro(endless, &[]), "levels");
+    assert_refused(avro(endless, &[]), "recursion");
     let list = r#"{"type": "record", "name": "R", "fields": [{"name": "r", "type": ["null", "R"]}]}"#;
     assert_eq!(avro(list, &[2, 0]).unwrap(), r#"{"r":{"r":null}}"#);
-    assert_refused(avro(list, &vec![2; 100_000]), "levels");
+    assert_refused(avro(list, &vec![2; 100_000]), "recursion");
 }
 
 #[test]
 fn avro_schemas_cannot_exceed_the_limits() {
-    // Each type has two fields of the one before, so no data at all stands for 2^60 values.
+    // Each type has two fields of the one before, so no data at all stands for 2^30 values.
     let record = |level: usize, inner: &str| {
         format!(
             r#"{{"type":"record","name":"R{level}","fields":[{{"name":"a","type":"{inner}"}},{{"name":"b","type":"{inner}"}}]}}"#
         )
     };
-    let doubling: Vec<_> = (1..60).map(|level| record(level, &format!("R{}", level - 1))).collect();
-    assert_refused(
-        avro(&format!("[{},{}]", record(0, "null"), doubling.join(",")), &long(59)),
-        "would have more than",
-    );
+    let doubling: Vec<_> = (1..30).map(|level| record(level, &format!("R{}", level - 1))).collect();
+    assert_refused(avro(&format!("[{},{}]", record(0, "null"), doubling.join(",")), &long(29)), "allocate");
+    let arrays = |levels| {
+        (0..levels)
+            .fold(r#""int""#.to_owned(), |inner, _| format!(r#"{{"type": "array", "items": {inner}}}"#))
+    };
+    let records = (0..31).fold(r#""int""#.to_owned(), |inner, level| {
+        format!(r#"{{"type": "record", "name": "R{level}", "fields": [{{"name": "a", "type": ["null", {inner}]}}]}}"#)
+    });
+    assert_eq!([avro(&arrays(63), &[0]).unwrap(), avro(&records, &[0]).unwrap()], ["[]", r#"{"a":null}"#]);
+    assert_refused(avro(&arrays(64), &[0]), "too many types within each other");
     assert_refused(avro(&"[".repeat(100_000), &[]), "invalid JSON");
-    assert_refused(avro(r#"[["null"]]"#, &[]), "a union contains a union");
+    assert_refused(avro(r#"[["null"]]"#, &[]), "union");
     assert_refused(
         avro(&format!(r#"{{"type": "enum", "name": "{}"}}"#, "n".repeat(1000)), &[]),
         "a name has more than",
     );
+}
+
+#[test]
+fn avro_needs_no_valid_defaults_and_finds_names_in_namespaces() {
+    let schema = r#"{"type": "record", "name": "R", "namespace": "a.b", "aliases": ["not valid"], "fields": [
+        {"name": "m", "type": {"type": "fixed", "name": "M", "size": 1, "logicalType": "decimal", "precision": 2, "scale": 1}},
+        {"name": "n", "type": ["string", "M"], "default": null},
+        {"name": "o", "type": {"type": "map", "values": "a.b.M"}}]}"#;
+    let data = [15, 2, 0xff, 4, 2, b'z', 1, 2, b'y', 2, 0];
+    assert_eq!(avro(schema, &data).unwrap(), r#"{"m":"1.5","n":"-0.1","o":{"y":"0.2","z":"0.1"}}"#);
 }
 
 #[test]

@@ -23,8 +23,8 @@ pub(crate) use client::{ClientSettings, brokers};
 pub(crate) use login::in_utf8;
 pub(crate) use profile::{profile, profiles};
 pub(crate) use profile_text::{ADDRESSES, INCLUDE};
-pub use users::{Password, users};
 pub(crate) use registry::RegistrySettings;
+pub use users::{Password, users};
 
 /// The settings in a file, by name.
 pub type Properties = BTreeMap<String, String>;

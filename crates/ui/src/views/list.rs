@@ -102,7 +102,8 @@ fn place(frame: &Frame<'_>, board: &Board, query: &Query, is_one_of_many: bool) 
 }
 
 fn problems(frame: &Frame<'_>, board: &Board) -> Markup {
-    let checks = board.checks.value.as_ref().filter(|_| frame.rights.allows(Act::Look, &board.place.name, None));
+    let checks =
+        board.checks.value.as_ref().filter(|_| frame.rights.allows(Act::Look, &board.place.name, None));
     let general = checks.map_or(&[][..], |checks| &checks.general);
     html! {
         @if let Some(problem) = &board.poll.problem { p.notice.bad { strong { (board.place.name) } ": " (problem.message) } }
