@@ -14,7 +14,7 @@ use crate::{Reference, check_name};
 
 /// The most memory for the values of one record.
 const VALUES_BYTES_MAX: usize = 16 << 20;
-/// Of a schema and of a record, in which a union and the name of a type are levels too. Without optimisation, each takes 20 KB of the stack.
+/// Of a schema and of a record, in which a union and the name of a type are levels too.
 const DEPTH_MAX: usize = 64;
 /// The parser copies a type for each named type around it. This is the most copies in all.
 const COPIES_MAX: usize = 100_000;
