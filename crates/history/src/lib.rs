@@ -17,6 +17,7 @@ mod reader;
 mod recorder;
 mod series;
 pub mod settled;
+mod slots;
 mod tier;
 
 pub use acknowledgement::{AcknowledgedRange, Acknowledgement};

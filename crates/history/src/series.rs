@@ -4,8 +4,9 @@
 
 use std::sync::Arc;
 
-use milepost_model::{LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId};
+use milepost_model::{Timestamp, TopicId};
 
+use crate::slots::Slots;
 use crate::{Members, Place, Position, RecordId};
 
 /// The names of the two lists of a topic's logs, in order.
@@ -34,28 +35,7 @@ pub(crate) struct List {
     pub(crate) time: Timestamp,
     /// A time at which the group had an offset in the topic already.
     pub(crate) since: Timestamp,
-    /// By partition.
-    pub(crate) slots: Vec<Slot>,
-}
-
-/// One offset.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Slot {
-    pub(crate) partition: PartitionIndex,
-    pub(crate) offset: Offset,
-    pub(crate) leader_epoch: Option<LeaderEpoch>,
-    pub(crate) metadata: Option<Arc<str>>,
-    /// The offset of the record of the commit. Samples do not have it.
-    pub(crate) written: Offset,
-    /// By rate: the offset in the last sample, and whether the epoch or the metadata have changed since.
-    pub(crate) sampled: [Offset; 2],
-    pub(crate) has_new_detail: [bool; 2],
-    /// The number of commits from outside in a row that did not go back.
-    pub(crate) streak: u8,
-    /// Whether an event says that the start of the log has passed this offset.
-    pub(crate) is_overtaken: bool,
-    /// The number of the last gap in `__consumer_offsets` before this commit.
-    pub(crate) gap_number: u16,
+    pub(crate) slots: Slots,
 }
 
 /// What the records say about the members of a group.
@@ -137,65 +117,38 @@ impl Series {
     pub(crate) fn positions(&self) -> impl Iterator<Item = (Place, Position)> {
         self.lists
             .iter()
-            .flat_map(|list| list.slots.iter().map(|slot| (list.place(slot), list.position(slot))))
+            .flat_map(|list| (0..list.slots.len()).map(|slot| (list.place(slot), list.position(slot))))
     }
 
     /// About how much memory its lists take. This visits all slots.
     pub(crate) fn size_bytes(&self) -> usize {
-        let slots = self.lists.iter().flat_map(|list| &list.slots).map(Slot::size_bytes);
+        let slots =
+            self.lists.iter().flat_map(|list| (0..list.slots.len()).map(|slot| list.slots.bytes_of(slot)));
         self.lists.iter().map(|list| List::bytes_with(&list.name)).chain(slots).sum()
     }
 }
 
 impl List {
     pub(crate) const fn bytes_with(name: &str) -> usize {
-        size_of::<Self>() + name.len()
+        size_of::<Self>() + Slots::EXTRAS_BYTES + name.len()
     }
 
     pub(crate) fn new(name: Arc<str>, time: Timestamp) -> Self {
-        Self { name, topic_id: None, time, since: time, slots: Vec::new() }
+        Self { name, topic_id: None, time, since: time, slots: Slots::default() }
     }
 
-    /// The index of a partition, or where it belongs. Most groups have all partitions of a topic.
-    #[inline]
-    pub(crate) fn find(&self, partition: PartitionIndex) -> Result<usize, usize> {
-        if let Ok(guess) = usize::try_from(partition.0)
-            && self.slots.get(guess).is_some_and(|slot| slot.partition == partition)
-        {
-            return Ok(guess);
-        }
-        self.slots.binary_search_by_key(&partition, |slot| slot.partition)
-    }
-
-    pub(crate) fn place(&self, slot: &Slot) -> Place {
-        Place::new(Arc::clone(&self.name), slot.partition)
+    pub(crate) fn place(&self, slot: usize) -> Place {
+        Place::new(Arc::clone(&self.name), self.slots.partition(slot))
     }
 
     #[inline]
-    pub(crate) fn position(&self, slot: &Slot) -> Position {
+    pub(crate) fn position(&self, slot: usize) -> Position {
+        let (leader_epoch, metadata) = self.slots.detail(slot);
         Position {
-            offset: slot.offset,
-            leader_epoch: slot.leader_epoch,
-            metadata: slot.metadata.clone(),
+            offset: self.slots.offset(slot),
+            leader_epoch,
+            metadata: metadata.cloned(),
             topic_id: self.topic_id,
         }
     }
-}
-
-impl Slot {
-    pub(crate) fn size_bytes(&self) -> usize {
-        Self::bytes_with(self.metadata.as_deref().unwrap_or_default())
-    }
-
-    pub(crate) fn bytes_with(metadata: &str) -> usize {
-        size_of::<Self>() + if metadata.is_empty() { 0 } else { metadata.len() + 24 }
-    }
-}
-
-/// Inserts into a vector that grows by an eighth. Doubling would waste up to half of the memory.
-pub(crate) fn insert_tightly<T>(elements: &mut Vec<T>, index: usize, element: T) {
-    if elements.len() == elements.capacity() {
-        elements.reserve_exact(elements.len() / 8 + 1);
-    }
-    elements.insert(index, element);
 }

@@ -12,11 +12,13 @@ use super::bytes::{Input, narrow, put_bytes, put_count, put_signed, put_unsigned
 use super::events::{detail, flags, put_detail, put_flags, put_record, put_topic_id, record, topic_id};
 use super::{ChunkHeader, FormatError, KAFKA_NOTATION, check_notation};
 use crate::RecordId;
-use crate::series::{Chain, List, Membership, Series, Slot};
+use crate::series::{Chain, List, Membership, Series};
 use crate::tier::Rate;
 
 const JUMPS: u128 = 1;
 const HAS_DETAIL: u128 = 2;
+/// A list that is being read begins with room for at most this many partitions.
+const RESERVED_SLOTS_MAX: usize = 1_024;
 
 /// The fields of a body before its lists.
 struct Head {
@@ -44,7 +46,7 @@ pub(crate) fn encode(series: &mut Series, rate: Rate, now: Timestamp, out: &mut 
     let mut bytes = Vec::new();
     for list in &mut series.lists {
         bytes.clear();
-        encode_list(list, rate as usize, number == 0, &mut bytes);
+        encode_list(list, rate, number == 0, &mut bytes);
         if !bytes.is_empty() {
             put_bytes(out, list.name.as_bytes());
             put_bytes(out, &bytes);
@@ -57,33 +59,34 @@ pub(crate) fn is_old(chain: &Chain, rate: Rate, now: Timestamp) -> bool {
     chain.begun.is_none_or(|begun| now.0.abs_diff(begun.0) >= rate.chain_ms().unsigned_abs())
 }
 
-fn encode_list(list: &mut List, rate: usize, is_whole: bool, out: &mut Vec<u8>) {
+fn encode_list(list: &mut List, rate: Rate, is_whole: bool, out: &mut Vec<u8>) {
     if is_whole {
         out.push(KAFKA_NOTATION);
         put_topic_id(out, list.topic_id);
     }
-    let (mut expected, mut last) = (0, &Slot::default());
-    for slot in &mut list.slots {
-        let from = std::mem::replace(&mut slot.sampled[rate], slot.offset);
-        let has_new_detail = std::mem::take(&mut slot.has_new_detail[rate]);
-        let (from, has_detail) = if is_whole {
-            (last.offset, (last.leader_epoch, &last.metadata) != (slot.leader_epoch, &slot.metadata))
-        } else if has_new_detail || from != slot.offset {
-            (from, has_new_detail)
-        } else {
-            continue;
+    let (slots, mut expected) = (&mut list.slots, 0);
+    for slot in 0..slots.len() {
+        let (from, has_new_detail) = slots.note_sampled(slot, rate);
+        let (offset, detail) = (slots.offset(slot), slots.detail(slot));
+        let (from, has_detail) = match slot.checked_sub(1) {
+            None if is_whole => (Offset::ZERO, detail != (None, None)),
+            Some(last) if is_whole => (slots.offset(last), detail != slots.detail(last)),
+            _ if has_new_detail || from != offset => (from, has_new_detail),
+            _ => continue,
         };
-        let jump = i64::from(slot.partition.0) - expected;
+        let partition = i64::from(slots.partition(slot).0);
+        let jump = partition - expected;
         let flags = if jump == 0 { 0 } else { JUMPS } | if has_detail { HAS_DETAIL } else { 0 };
-        put_unsigned(out, u128::from(zigzag(slot.offset.0.wrapping_sub(from.0))) << 2 | flags);
+        put_unsigned(out, u128::from(zigzag(offset.0.wrapping_sub(from.0))) << 2 | flags);
         if jump != 0 {
             put_signed(out, jump);
         }
         if has_detail {
-            put_detail(out, slot.leader_epoch, slot.metadata.as_deref());
+            put_detail(out, detail.0, detail.1.map(|text| &**text));
         }
-        (expected, last) = (i64::from(slot.partition.0) + 1, slot);
+        expected = partition + 1;
     }
+    slots.forget_sampled();
 }
 
 fn head(input: &mut Input<'_>, base: Timestamp) -> Result<Head, FormatError> {
@@ -145,17 +148,21 @@ fn change(input: &mut Input<'_>, expected: &mut i64) -> Result<(PartitionIndex, 
 fn whole_list(name: Arc<str>, time: Timestamp, mut input: Input<'_>) -> Result<List, FormatError> {
     check_notation(&mut input)?;
     let mut list = List { topic_id: topic_id(&mut input)?, ..List::new(name, time) };
-    let (mut expected, mut slot) = (0, Slot::default());
+    let (mut expected, mut offset, mut leader_epoch, mut metadata) = (0, Offset::ZERO, None, None);
+    // A partition takes at least one byte.
+    list.slots.reserve(input.0.len().min(RESERVED_SLOTS_MAX));
     while !input.is_empty() {
         let (partition, difference, has_detail) = change(&mut input, &mut expected)?;
-        if list.slots.last().is_some_and(|last| partition <= last.partition) {
+        let slot = list.slots.len();
+        if list.slots.find(partition) != Err(slot) {
             return Err(FormatError::Damaged("the partitions of a sample are out of order"));
         }
-        (slot.partition, slot.offset) = (partition, Offset(slot.offset.0.wrapping_add(difference)));
+        offset = Offset(offset.0.wrapping_add(difference));
         if has_detail {
-            (slot.leader_epoch, slot.metadata) = detail(&mut input)?;
+            (leader_epoch, metadata) = detail(&mut input)?;
         }
-        list.slots.push(slot.clone());
+        list.slots.insert(slot, partition, offset);
+        list.slots.set_detail(slot, leader_epoch, metadata.clone());
     }
     list.slots.shrink_to_fit();
     Ok(list)
@@ -166,12 +173,14 @@ fn apply_difference(list: &mut List, time: Timestamp, mut input: Input<'_>) -> R
     let mut expected = 0;
     while !input.is_empty() {
         let (partition, difference, has_detail) = change(&mut input, &mut expected)?;
-        let index =
-            list.find(partition).map_err(|_| FormatError::Damaged("a sample has an unknown partition"))?;
-        let slot = &mut list.slots[index];
-        slot.offset = Offset(slot.offset.0.wrapping_add(difference));
+        let slot = list
+            .slots
+            .find(partition)
+            .map_err(|_| FormatError::Damaged("a sample has an unknown partition"))?;
+        list.slots.set_sampled_offset(slot, Offset(list.slots.offset(slot).0.wrapping_add(difference)));
         if has_detail {
-            (slot.leader_epoch, slot.metadata) = detail(&mut input)?;
+            let (leader_epoch, metadata) = detail(&mut input)?;
+            list.slots.set_detail(slot, leader_epoch, metadata);
         }
     }
     Ok(())

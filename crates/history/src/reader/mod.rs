@@ -221,7 +221,7 @@ impl Reader {
             self.points += usize::from(add_point(places.entry(place).or_default(), point(Some(position))));
         }
         let has = |place: &Place| {
-            series.find(&place.topic).is_ok_and(|list| series.lists[list].find(place.partition).is_ok())
+            series.find(&place.topic).is_ok_and(|list| series.lists[list].slots.find(place.partition).is_ok())
         };
         for (_, points) in places.iter_mut().filter(|(place, _)| !has(place)) {
             self.points += usize::from(add_point(points, point(None)));
@@ -237,10 +237,12 @@ impl Reader {
         let (Ok(ends), Ok(starts)) = (series.find(ENDS), series.find(STARTS)) else {
             return Err(FormatError::Damaged("a sample of logs lacks their starts or ends"));
         };
-        for (end, start) in series.lists[ends].slots.iter().zip(&series.lists[starts].slots) {
-            let points = self.history.logs.entry(Place::new(Arc::clone(&name), end.partition)).or_default();
-            points
-                .push(LogPoint { time: series.time, ends: LogEnds { start: start.offset, end: end.offset } });
+        let (ends, starts) = (&series.lists[ends].slots, &series.lists[starts].slots);
+        for slot in 0..ends.len().min(starts.len()) {
+            let points =
+                self.history.logs.entry(Place::new(Arc::clone(&name), ends.partition(slot))).or_default();
+            let ends = LogEnds { start: starts.offset(slot), end: ends.offset(slot) };
+            points.push(LogPoint { time: series.time, ends });
             self.points += 1;
         }
         Ok(())

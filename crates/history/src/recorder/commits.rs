@@ -15,8 +15,9 @@ use super::runs::{Change, Committer, Run};
 use super::source::Source;
 use super::{Context, Recorder, Settings};
 use crate::delivery::Advance;
-use crate::series::{List, Membership, Slot, insert_tightly};
+use crate::series::{List, Membership};
 use crate::settled::{Open, Written};
+use crate::slots::{Slots, insert_tightly};
 use crate::{Members, Move, Place, Position, RecordId};
 
 /// The most members of a consumer group that the recorder tells apart.
@@ -224,61 +225,59 @@ impl Applier<'_> {
         let key = OffsetCommitKey { group, topic: &place.topic, partition: place.partition };
         let newest = self.groups.find(group).map(|index| {
             let last_removal = self.groups.at(index).last_removal;
-            self.slot(key).map_or(last_removal, |slot| slot.written)
+            self.slot(key).map_or(last_removal, |(slots, slot)| slots.written(slot))
         });
         if newest.is_none_or(|newest| newest <= *written) {
             self.commit(marker, *written, key, position.into());
         }
     }
 
-    fn slot(&mut self, key: OffsetCommitKey<'_>) -> Option<&mut Slot> {
+    fn slot(&mut self, key: OffsetCommitKey<'_>) -> Option<(&mut Slots, usize)> {
         let index = self.groups.find(key.group)?;
         let series = &mut self.groups.at(index).series;
         let list = series.find(key.topic).ok()?;
-        let list = &mut series.lists[list];
-        let slot = list.find(key.partition).ok()?;
-        Some(&mut list.slots[slot])
+        let slots = &mut series.lists[list].slots;
+        let slot = slots.find(key.partition).ok()?;
+        Some((slots, slot))
     }
 
     #[inline]
     pub(super) fn commit(&mut self, at: At, written: Offset, key: OffsetCommitKey<'_>, commit: Commit<'_>) {
         let Some(index) = self.group_of(at, key.group) else {
             // An open transaction may have an older commit.
-            return self.slot(key).into_iter().for_each(|slot| slot.written = written);
+            return self.slot(key).into_iter().for_each(|(slots, slot)| slots.set_written(slot, written));
         };
         self.continue_run(index, false, at);
         self.keep_steps(index);
         let Some((list, slot, is_new)) = self.find_or_add_slot(index, key, commit, at.time) else { return };
         let series = &mut self.groups.at(index).series;
         let list = &mut series.lists[list];
-        let before = (!is_new).then(|| list.position(&list.slots[slot]));
+        let before = (!is_new).then(|| list.position(slot));
         let has_new_id = commit.topic_id.is_some() && commit.topic_id != list.topic_id;
         (list.time, list.topic_id) = (series.time, commit.topic_id.or(list.topic_id));
-        let state = &mut list.slots[slot];
-        self.source.is_uncertain &= is_new || state.gap_number != self.source.gap_number;
-        let has_new_metadata = state.metadata.as_deref().unwrap_or_default() != commit.metadata;
-        let has_new_detail = has_new_metadata || state.leader_epoch != commit.leader_epoch;
-        let has_moved = is_new || state.offset != commit.offset;
-        if has_new_metadata {
-            state.metadata = commit.shared_metadata();
-        }
+        let (slots, gap_number) = (&mut list.slots, self.source.gap_number);
+        self.source.is_uncertain &= is_new || !slots.is_after_gap(slot, gap_number);
+        let has_new_detail = !slots.has_detail(slot, commit.leader_epoch, commit.metadata);
+        let offset = slots.offset(slot);
+        let has_moved = is_new || offset != commit.offset;
         if has_new_detail {
-            state.has_new_detail = [true; 2];
+            slots.set_detail(slot, commit.leader_epoch, commit.shared_metadata());
         }
         // A consumer goes on with what it has fetched, and jumps only afterwards.
         let was_overtaken = has_moved
-            && state.is_overtaken
+            && slots.is_overtaken(slot)
             && self
                 .logs
                 .start(key.topic, key.partition)
-                .is_none_or(|start| !(state.offset..start).contains(&commit.offset));
-        state.is_overtaken &= !was_overtaken;
-        let streak = self.run.streak_after(state.streak, !is_new && commit.offset < state.offset);
-        (state.offset, state.leader_epoch, state.written) = (commit.offset, commit.leader_epoch, written);
-        (state.gap_number, state.streak) = (self.source.gap_number, streak);
-        let state = &list.slots[slot];
+                .is_none_or(|start| !(offset..start).contains(&commit.offset));
+        if was_overtaken {
+            slots.forget_overtaken(slot);
+        }
+        let streak = self.run.streak_after(slots.streak(slot), commit.offset < offset);
+        slots.move_to(slot, commit.offset);
+        slots.note_commit(slot, written, gap_number, streak);
         let moved = (has_moved || has_new_detail)
-            .then(|| Move::new(list.place(state), before, Some(list.position(state))));
+            .then(|| Move::new(list.place(slot), before, Some(list.position(slot))));
         if is_new || has_new_id {
             series.note_new_shape();
         }
@@ -343,10 +342,10 @@ impl Applier<'_> {
     ) -> Option<(usize, usize, bool)> {
         let series = &self.groups.at(index).series;
         let list = series.find(key.topic);
-        let slot = list.map_or(Err(0), |list| series.lists[list].find(key.partition));
-        let new_bytes = Slot::bytes_with(commit.metadata);
+        let slot = list.map_or(Err(0), |list| series.lists[list].slots.find(key.partition));
+        let new_bytes = Slots::bytes_with(commit.leader_epoch, commit.metadata);
         if let (Ok(list), Ok(slot)) = (list, slot) {
-            let old_bytes = series.lists[list].slots[slot].size_bytes();
+            let old_bytes = series.lists[list].slots.bytes_of(slot);
             if new_bytes < old_bytes {
                 self.groups.shrink(index, old_bytes - new_bytes);
             }
@@ -366,8 +365,7 @@ impl Applier<'_> {
             place
         });
         let (Ok(slot) | Err(slot)) = slot;
-        let slots = &mut self.groups.at(index).series.lists[list].slots;
-        insert_tightly(slots, slot, Slot { partition: key.partition, ..Slot::default() });
+        self.groups.at(index).series.lists[list].slots.insert(slot, key.partition, commit.offset);
         Some((list, slot, true))
     }
 
@@ -382,7 +380,7 @@ impl Applier<'_> {
         let series = &mut group.series;
         let found = series.find(key.topic).ok();
         let Some((place, slot)) =
-            found.and_then(|list| Some((list, series.lists[list].find(key.partition).ok()?)))
+            found.and_then(|list| Some((list, series.lists[list].slots.find(key.partition).ok()?)))
         else {
             // Compaction may have removed the commit, or there was no memory for it.
             if self.source.gap_number != 0 || self.groups.has_left_out {
@@ -392,17 +390,18 @@ impl Applier<'_> {
             return;
         };
         let list = &mut series.lists[place];
-        let slot = list.slots.remove(slot);
-        self.source.is_uncertain &= slot.gap_number != self.source.gap_number;
+        self.source.is_uncertain &= !list.slots.is_after_gap(slot, self.source.gap_number);
         self.run.last_use = self.run.last_use.max(Some(list.time.max(group.emptied)));
-        let moved = Move::new(list.place(&slot), Some(list.position(&slot)), None);
+        let moved = Move::new(list.place(slot), Some(list.position(slot)), None);
+        let slot_bytes = list.slots.bytes_of(slot);
+        list.slots.remove(slot);
         let is_last = list.slots.is_empty();
         series.note_new_shape();
         if is_last {
             series.lists.remove(place);
             self.groups.release_topic(key.topic);
         }
-        self.groups.shrink(index, slot.size_bytes() + if is_last { List::bytes_with(key.topic) } else { 0 });
+        self.groups.shrink(index, slot_bytes + if is_last { List::bytes_with(key.topic) } else { 0 });
         self.run.push(Change { moved, was_overtaken: false });
     }
 }

@@ -12,7 +12,7 @@ use super::Settings;
 use crate::series::Series;
 use crate::{CHUNK_BYTES_MAX, Gap, GapReason};
 
-/// The most memory for the positions of one group, so that its sample fits a chunk: 100,000 partitions, or 1,500 with 4 KB of metadata.
+/// The most memory for the positions of one group, so that its sample fits a chunk: 180,000 partitions, or 1,500 with 4 KB of metadata.
 const GROUP_BYTES_MAX: usize = CHUNK_BYTES_MAX / 5 * 2;
 /// With its entry in the index, and the room that the table keeps.
 const GROUP_BYTES: usize = size_of::<Group>() + 64;

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use milepost_model::{Offset, PartitionIndex, Timestamp};
 
 use crate::LogEnds;
-use crate::series::{ENDS, List, STARTS, Series, Slot, insert_tightly};
+use crate::series::{ENDS, List, STARTS, Series};
+use crate::slots::Slots;
 
 const TOPIC_BYTES: usize = size_of::<Topic>() + 2 * List::bytes_with(STARTS);
 
@@ -41,14 +42,13 @@ impl Logs {
         });
         let series = &mut topic.series;
         for (list, offset) in [ends.end, ends.start].into_iter().enumerate() {
-            let found = series.lists[list].find(partition);
             let slots = &mut series.lists[list].slots;
-            match found {
-                Ok(index) if slots[index].offset == offset => continue,
-                Ok(index) => slots[index].offset = offset,
+            match slots.find(partition) {
+                Ok(index) if slots.offset(index) == offset => continue,
+                Ok(index) => slots.move_to(index, offset),
                 Err(index) => {
-                    insert_tightly(slots, index, Slot { partition, offset, ..Slot::default() });
-                    self.bytes += size_of::<Slot>();
+                    slots.insert(index, partition, offset);
+                    self.bytes += Slots::SLOT_BYTES;
                     series.note_new_shape();
                 }
             }
@@ -67,7 +67,7 @@ impl Logs {
 
     pub(super) fn start(&self, name: &str, partition: PartitionIndex) -> Option<Offset> {
         let (starts, _) = self.starts(name)?;
-        Some(starts.slots[starts.find(partition).ok()?].offset)
+        Some(starts.slots.offset(starts.slots.find(partition).ok()?))
     }
 
     pub(super) fn next_after(&mut self, last: Option<&str>) -> Option<(&Arc<str>, &mut Topic)> {
@@ -78,7 +78,7 @@ impl Logs {
 
     pub(super) fn remove(&mut self, name: &str) {
         if let Some(topic) = self.topics.remove(name) {
-            self.bytes -= TOPIC_BYTES + 2 * size_of_val(&topic.series.lists[0].slots[..]);
+            self.bytes -= TOPIC_BYTES + 2 * Slots::SLOT_BYTES * topic.series.lists[0].slots.len();
         }
     }
 

@@ -46,14 +46,16 @@ impl Recorder {
 /// The partitions whose last remaining commit is older than the sample, and has another offset.
 fn lost_moves(sampled: &Series, left: &Series) -> Vec<Move> {
     let Some(until) = sampled.record else { return Vec::new() };
-    let slots = left.lists.iter().flat_map(|list| list.slots.iter().map(move |slot| (list, slot)));
-    let moves = slots.filter(|(_, slot)| slot.written <= until.offset).filter_map(|(list, slot)| {
-        let known = &sampled.lists[sampled.find(&list.name).ok()?];
-        let before = &known.slots[known.find(slot.partition).ok()?];
-        // A transaction can write its commit before a sample, and end after it. That is progress.
-        let may_be_progress = slot.offset > before.offset && left.record > Some(until);
-        (slot.offset != before.offset && !may_be_progress)
-            .then(|| Move::new(list.place(slot), Some(known.position(before)), Some(list.position(slot))))
-    });
+    let slots = left.lists.iter().flat_map(|list| (0..list.slots.len()).map(move |slot| (list, slot)));
+    let moves =
+        slots.filter(|(list, slot)| list.slots.written(*slot) <= until.offset).filter_map(|(list, slot)| {
+            let known = &sampled.lists[sampled.find(&list.name).ok()?];
+            let before = known.slots.find(list.slots.partition(slot)).ok()?;
+            let (offset, sampled_offset) = (list.slots.offset(slot), known.slots.offset(before));
+            // A transaction can write its commit before a sample, and end after it. That is progress.
+            let may_be_progress = offset > sampled_offset && left.record > Some(until);
+            (offset != sampled_offset && !may_be_progress)
+                .then(|| Move::new(list.place(slot), Some(known.position(before)), Some(list.position(slot))))
+        });
     moves.collect()
 }

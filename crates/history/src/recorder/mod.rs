@@ -23,7 +23,6 @@ mod runs;
 mod sampling;
 mod source;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use milepost_batch::BatchView;
@@ -40,7 +39,7 @@ use logs::Logs;
 use outbox::Outbox;
 use runs::Run;
 use sampling::Sampler;
-use source::Source;
+use source::{Source, Sources};
 
 pub use restore::{Restore, Stored};
 
@@ -153,7 +152,7 @@ pub struct Recorder {
     settings: Settings,
     groups: Groups,
     logs: Logs,
-    sources: BTreeMap<PartitionIndex, Source>,
+    sources: Sources,
     open: Open<Pending>,
     run: Run,
     /// By rate.
@@ -172,7 +171,7 @@ impl Recorder {
         Self {
             groups: Groups::new(&settings),
             logs: Logs::default(),
-            sources: BTreeMap::new(),
+            sources: Sources::default(),
             open: Open::default(),
             run: Run::default(),
             samplers: Rate::ALL.map(Sampler::new),
@@ -186,15 +185,16 @@ impl Recorder {
 
     /// The offset from which to read a partition of `__consumer_offsets`. If the log starts later, the driver reads from there.
     #[must_use]
+    #[inline]
     pub fn next_offset(&self, source: PartitionIndex) -> Offset {
-        self.sources.get(&source).map_or(Offset::ZERO, |source| source.next)
+        self.sources.get(source).map_or(Offset::ZERO, |source| source.next)
     }
 
     /// The offset until which this recorder or an earlier one has seen a partition. If that ends before, it needs
     /// [`Recorder::restart_source`].
     #[must_use]
     pub fn seen_until(&self, source: PartitionIndex) -> Offset {
-        self.sources.get(&source).map_or(Offset::ZERO, |source| source.next.max(source.recorded_until))
+        self.sources.get(source).map_or(Offset::ZERO, |source| source.next.max(source.recorded_until))
     }
 
     /// Takes the next batch of a partition of `__consumer_offsets`, whether or not its transaction is open or aborted. A batch that
@@ -209,7 +209,7 @@ impl Recorder {
         self.outbox.now = now;
         self.make_room();
         let Self { settings, groups, logs, sources, open, run, outbox, polled_until, .. } = self;
-        let source = sources.entry(source).or_insert_with(|| match *polled_until {
+        let source = sources.get_or_insert(source, |source| match *polled_until {
             Some(time) => Source::restarted(source, time),
             None => Source::new(source),
         });
@@ -247,7 +247,7 @@ impl Recorder {
     /// and forgets the groups of the partition. This visits all groups.
     pub fn restart_source(&mut self, source: PartitionIndex, now: Timestamp) {
         self.outbox.now = now;
-        let from = self.sources.remove(&source).and_then(|old| old.last_time).or(self.through);
+        let from = self.sources.get(source).and_then(|old| old.last_time).or(self.through);
         self.outbox.push_gap(&Gap {
             reason: GapReason::Replaced,
             from,
@@ -257,7 +257,7 @@ impl Recorder {
         });
         self.groups.forget_source(source);
         self.open.forget(source);
-        self.sources.insert(source, Source::restarted(source, now));
+        *self.sources.get_or_insert(source, Source::new) = Source::restarted(source, now);
         self.sample_now();
     }
 
@@ -265,7 +265,7 @@ impl Recorder {
     /// needs [`Recorder::restart_source`].
     #[must_use]
     pub fn has_read_beyond(&self, source: PartitionIndex, end: Offset) -> bool {
-        self.sources.get(&source).is_some_and(|source| {
+        self.sources.get(source).is_some_and(|source| {
             let has_events_there = !source.recorded_there.is_empty();
             source.next.max(source.recorded_until.plus(i64::from(has_events_there))) > end
         })
@@ -273,7 +273,7 @@ impl Recorder {
 
     /// Continues a partition of `__consumer_offsets` at `next`, because the driver cannot read what lies before. That is a gap.
     pub fn skip_to(&mut self, source: PartitionIndex, next: Offset, now: Timestamp) {
-        let state = self.sources.entry(source).or_insert_with(|| Source::new(source));
+        let state = self.sources.get_or_insert(source, Source::new);
         state.note_gap(GapReason::Unreadable, now);
         (state.next, state.is_uncertain, state.gap_number) = (next, true, state.gap_number.wrapping_add(1));
     }

@@ -32,24 +32,23 @@ impl Applier<'_> {
         let series = &mut group.series;
         let place = series.find_bytes(topic).ok()?;
         let list = &mut series.lists[place];
-        let found = list.find(partition).ok()?;
-        let slot = &mut list.slots[found];
+        let slot = list.slots.find(partition).ok()?;
+        let before = list.slots.offset(slot);
         let is_progress = matches!(self.run.committer, Committer::Member | Committer::SelfAssigned)
-            && (Offset::ZERO..=commit.offset).contains(&slot.offset)
-            && !slot.is_overtaken
-            && commit.leader_epoch == slot.leader_epoch
-            && slot.metadata.as_deref().map_or(commit.metadata.is_empty(), |known| known == commit.metadata)
+            && (Offset::ZERO..=commit.offset).contains(&before)
+            && !list.slots.is_overtaken(slot)
+            && list.slots.has_detail(slot, commit.leader_epoch, commit.metadata)
             && (commit.topic_id.is_none() || commit.topic_id == list.topic_id);
         if !is_progress {
             return None;
         }
-        if slot.offset < commit.offset {
+        if before < commit.offset {
             let advance = Advance {
                 group: &group.name,
                 topic: &list.name,
                 topic_id: list.topic_id,
                 partition,
-                offsets: slot.offset..commit.offset,
+                offsets: before..commit.offset,
                 record: at.record?,
                 is_read_here: self.run.committer == Committer::Member,
             };
@@ -57,13 +56,13 @@ impl Applier<'_> {
                 return None;
             }
         }
-        let before = std::mem::replace(&mut slot.offset, commit.offset);
-        (slot.written, slot.gap_number, slot.streak) = (written, self.source.gap_number, 0);
+        list.slots.move_to(slot, commit.offset);
+        list.slots.note_commit(slot, written, self.source.gap_number, 0);
         list.time = series.time;
         if before != commit.offset {
             series.note_change();
             if self.run.committer == Committer::SelfAssigned {
-                self.run.steps.push(Step { list: place, slot: found, before });
+                self.run.steps.push(Step { list: place, slot, before });
             }
         }
         Some(())
@@ -73,7 +72,7 @@ impl Applier<'_> {
     pub(super) fn keep_steps(&mut self, index: usize) {
         let lists = &self.groups.at(index).series.lists;
         for Step { list, slot, before } in std::mem::take(&mut self.run.steps) {
-            let (list, slot) = (&lists[list], &lists[list].slots[slot]);
+            let list = &lists[list];
             let before = Position { offset: before, ..list.position(slot) };
             let moved = Move::new(list.place(slot), Some(before), Some(list.position(slot)));
             self.run.push(Change { moved, was_overtaken: false });

@@ -215,7 +215,7 @@ impl Restore {
         for (cursor, is_resumed) in [(latest, false), (resumed.as_ref(), true)] {
             let Some(cursor) = cursor else { continue };
             for one in cursor.sources.iter().filter(|one| !self.is_replaced(one.source, cursor.time)) {
-                let source = recorder.sources.entry(one.source).or_insert_with(|| Source::new(one.source));
+                let source = recorder.sources.get_or_insert(one.source, Source::new);
                 source.recorded_until = source.recorded_until.max(one.next);
                 if is_resumed {
                     source.resume(one.resume, one.is_uncertain, cursor.through);
@@ -223,7 +223,7 @@ impl Restore {
             }
         }
         for (index, (last, there)) in std::mem::take(&mut self.recorded) {
-            let source = recorder.sources.entry(index).or_insert_with(|| Source::new(index));
+            let source = recorder.sources.get_or_insert(index, Source::new);
             if last >= source.recorded_until {
                 (source.recorded_until, source.recorded_there) = (last, there);
             }

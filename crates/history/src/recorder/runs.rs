@@ -132,7 +132,7 @@ impl Applier<'_> {
         };
         if committer == Committer::Outsider && (is_after_pause || group.streak_since.is_none()) {
             group.streak_since = Some(at.time);
-            series.lists.iter_mut().flat_map(|list| &mut list.slots).for_each(|slot| slot.streak = 0);
+            series.lists.iter_mut().for_each(|list| list.slots.end_streaks());
         }
         let previous = (!series.lists.is_empty()).then_some(series.time);
         let run = &mut *self.run;

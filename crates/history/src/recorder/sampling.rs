@@ -201,18 +201,18 @@ impl Recorder {
                 self.logs.has_new_starts = true;
                 continue;
             }
-            for index in 0..list.slots.len() {
-                let slot = &list.slots[index];
-                let Ok(start) = starts.find(slot.partition).map(|found| starts.slots[found].offset) else {
-                    continue;
-                };
-                if !slot.is_overtaken && (Offset::ZERO..start).contains(&slot.offset) {
+            for slot in 0..list.slots.len() {
+                let Ok(found) = starts.slots.find(list.slots.partition(slot)) else { continue };
+                let start = starts.slots.offset(found);
+                if !list.slots.is_overtaken(slot) && (Offset::ZERO..start).contains(&list.slots.offset(slot))
+                {
                     moves.push(Move::new(
                         list.place(slot),
                         Some(list.position(slot)),
                         Some(Position::at(start)),
                     ));
-                    (list.slots[index].is_overtaken, time) = (true, time.max(since));
+                    list.slots.note_overtaken(slot);
+                    time = time.max(since);
                 }
             }
         }

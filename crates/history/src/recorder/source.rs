@@ -30,6 +30,47 @@ pub(super) struct Source {
     restarted: Option<Timestamp>,
 }
 
+/// The sources of a recorder, in order. Each batch looks one up, and it is usually at the index of its partition.
+#[derive(Debug, Default)]
+pub(super) struct Sources(Vec<(PartitionIndex, Source)>);
+
+impl Sources {
+    #[inline]
+    fn find(&self, index: PartitionIndex) -> Result<usize, usize> {
+        let guess = index.0.unsigned_abs() as usize;
+        if self.0.get(guess).is_some_and(|(other, _)| *other == index) {
+            return Ok(guess);
+        }
+        self.0.binary_search_by_key(&index, |(index, _)| *index)
+    }
+
+    #[inline]
+    pub(super) fn get(&self, index: PartitionIndex) -> Option<&Source> {
+        self.find(index).ok().map(|place| &self.0[place].1)
+    }
+
+    #[inline]
+    pub(super) fn get_or_insert(
+        &mut self,
+        index: PartitionIndex,
+        new: impl FnOnce(PartitionIndex) -> Source,
+    ) -> &mut Source {
+        let place = self.find(index).unwrap_or_else(|place| {
+            self.0.insert(place, (index, new(index)));
+            place
+        });
+        &mut self.0[place].1
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = &(PartitionIndex, Source)> {
+        self.0.iter()
+    }
+
+    pub(super) fn values_mut(&mut self) -> impl Iterator<Item = &mut Source> {
+        self.0.iter_mut().map(|(_, source)| source)
+    }
+}
+
 /// Tells the events of one record apart.
 pub(super) type EventKey = (Arc<str>, bool, Option<Place>);
 

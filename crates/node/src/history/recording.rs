@@ -169,14 +169,21 @@ impl Recording {
             self.reading = Some(Reading { sweep, ends: self.sources.ends(logs), source: 0 });
         }
         let Some(reading) = &mut self.reading else { return Ok(true) };
+        // Most reads have a few records. If each asked the budget, the clock and further steps would cost as much as they do.
+        let mut unpaid = RECORDS_PER_ENTRY;
         while let Some(end) = reading.ends.get(reading.source.unsigned_abs() as usize) {
             let id = self.sources.get(reading.source);
             let mut next = self.recorder.next_offset(id.partition);
             if next < *end {
-                if self.recorder.is_full() || !budget.take() {
+                if self.recorder.is_full() || (unpaid >= RECORDS_PER_ENTRY && !budget.take()) {
                     return Ok(false);
                 }
-                next = read(logs, (id, next, *end), &mut self.recorder, witness, budget)?;
+                let records;
+                (next, records) = read(logs, (id, next, *end), &mut self.recorder, witness)?;
+                unpaid = if unpaid >= RECORDS_PER_ENTRY { 0 } else { unpaid } + records.max(1);
+                if records >= RECORDS_PER_ENTRY {
+                    budget.spend(records / RECORDS_PER_ENTRY);
+                }
             }
             logs.keep_uncleaned(id, Some(next));
             reading.source += i32::from(next >= *end);
@@ -210,14 +217,13 @@ impl Recording {
     }
 }
 
-/// Passes the next batches of a partition to the recorder, and returns its next offset. What cannot be read up to `end` becomes a gap.
+/// Passes the next batches of a partition to the recorder. Returns its next offset, and the number of records. What cannot be read up to `end` becomes a gap.
 fn read(
     logs: &mut LogSet,
     (id, before, end): (TopicPartition, Offset, Offset),
     recorder: &mut Recorder,
     witness: &mut Witness<'_>,
-    budget: &mut Budget<'_>,
-) -> Result<Offset, Unread> {
+) -> Result<(Offset, usize), Unread> {
     let source = id.partition;
     let from = logs.log(id).map_or(before, |log| log.log_start_offset().max(before));
     let bytes = match logs.read(
@@ -245,14 +251,13 @@ fn read(
         recorder.take(source, &batch, witness.now.wall, witness);
         (rest, records) = (after, records + batch.record_count().unsigned_abs() as usize);
     }
-    budget.spend(records / RECORDS_PER_ENTRY);
     let mut next = recorder.next_offset(source);
     if next == before {
         recorder.skip_to(source, end, witness.now.wall);
         next = recorder.next_offset(source);
     }
     witness.causes.forget_before(source, next);
-    Ok(next)
+    Ok((next, records))
 }
 
 /// Continues to note the ends of the logs in which groups have offsets. Returns whether the budget allowed all of them.

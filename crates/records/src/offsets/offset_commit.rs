@@ -86,7 +86,29 @@ impl<'a> OffsetCommitValue<'a> {
     ///
     /// # Errors
     /// [`DecodeError::UnsupportedVersion`], or another [`DecodeError`] if the bytes are malformed.
+    #[inline]
     pub fn decode(value: &'a [u8]) -> Result<Self, DecodeError> {
+        Self::decode_usual(value).map_or_else(|| Self::decode_any(value), Ok)
+    }
+
+    /// Nearly every value has the newest version, no metadata and a topic id, and so a fixed layout.
+    #[inline]
+    fn decode_usual(value: &'a [u8]) -> Option<Self> {
+        let (offset, rest) = value.strip_prefix(&VERSION.to_be_bytes())?.split_first_chunk()?;
+        let (leader_epoch, rest) = rest.split_first_chunk()?;
+        let (time, rest) = rest.strip_prefix(&[1])?.split_first_chunk()?;
+        let topic_id = TopicId(rest.strip_prefix(&[1, TOPIC_ID_TAG, 16])?.try_into().ok()?);
+        Some(Self {
+            offset: Offset(i64::from_be_bytes(*offset)),
+            leader_epoch: present_unless(-1, i32::from_be_bytes(*leader_epoch)).map(LeaderEpoch),
+            metadata: "",
+            commit_timestamp: Timestamp(i64::from_be_bytes(*time)),
+            expire_timestamp: None,
+            topic_id: Some(topic_id).filter(|id| !id.is_zero()),
+        })
+    }
+
+    fn decode_any(value: &'a [u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(value);
         let version = reader.i16("the version")?;
         if !(0..=4).contains(&version) {
