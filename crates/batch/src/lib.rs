@@ -37,6 +37,6 @@ pub use sequence::{sequence_after, sequence_minus, sequence_plus};
 pub use stamp::{set_log_append_time, set_max_timestamp, stamp};
 pub use validate::{
     AppendRules, HeaderChange, InvalidBatch, KeyRule, MAX_RECORD_FAULTS, RecordFault, RecordFaultReason,
-    TimestampRange, ValidBatch, validate_client_batch, validate_client_batch_within,
+    RecordsSummary, TimestampRange, ValidBatch, validate_client_batch, validate_client_batch_within,
 };
 pub use view::{BatchView, hides_timestamps, named_timestamp};

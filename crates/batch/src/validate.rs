@@ -216,9 +216,12 @@ pub fn validate_client_batch_within(
     budget_bytes: &mut usize,
 ) -> Result<ValidBatch, InvalidBatch> {
     check_header(batch, rules)?;
-    let max_timestamp = check_records(batch, rules, budget_bytes)?;
+    Ok(accept(batch, rules, check_records(batch, rules, budget_bytes)?))
+}
+
+fn accept(batch: &BatchView<'_>, rules: &AppendRules, max_timestamp: Timestamp) -> ValidBatch {
     let record_count = batch.record_count();
-    Ok(match rules.timestamp_type {
+    match rules.timestamp_type {
         TimestampType::LogAppendTime => {
             ValidBatch { record_count, max_timestamp: rules.now, change: HeaderChange::LogAppendTime }
         }
@@ -228,7 +231,67 @@ pub fn validate_client_batch_within(
             let change = if kept { HeaderChange::Keep } else { HeaderChange::MaxTimestamp };
             ValidBatch { record_count, max_timestamp, change }
         }
-    })
+    }
+}
+
+/// All that the rules of any topic ask about the records of one batch. So a thread that does not know the topic can decompress them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RecordsSummary {
+    /// The checksum and the size of the batch, to recognise it.
+    batch: (u32, usize),
+    opened_bytes: usize,
+    lacks_key: bool,
+    /// The lowest and the highest timestamp of the records that have one.
+    timestamps: Option<(Timestamp, Timestamp)>,
+}
+
+impl RecordsSummary {
+    /// Reads the records if that takes no longer than `budget_ns`, from which the time is subtracted. Both are estimates. `None`: it
+    /// would take longer, or the records are invalid.
+    #[must_use]
+    pub fn of_short(batch: &BatchView<'_>, budget_ns: &mut usize) -> Option<Self> {
+        let cost = batch.opening_cost();
+        let bytes_max = cost.bytes_within(*budget_ns).filter(|max| batch.usual_records_bytes() <= *max)?;
+        let mut rest_bytes = bytes_max;
+        let records = batch.records_within(&mut rest_bytes);
+        let opened_bytes = bytes_max - rest_bytes;
+        // A failed attempt costs as much as a success.
+        *budget_ns = budget_ns.saturating_sub(cost.ns(opened_bytes));
+        let mut summary = Self {
+            batch: (batch.crc(), batch.size_bytes()),
+            opened_bytes,
+            lacks_key: false,
+            timestamps: None,
+        };
+        for record in &records.ok()? {
+            let record = record.ok()?;
+            summary.lacks_key |= record.key.is_none();
+            if record.timestamp != NO_TIMESTAMP {
+                let (lowest, highest) = summary.timestamps.unwrap_or((record.timestamp, record.timestamp));
+                summary.timestamps = Some((lowest.min(record.timestamp), highest.max(record.timestamp)));
+            }
+        }
+        Some(summary)
+    }
+
+    /// The result of [`validate_client_batch_within`] if that is a success. `None`: only that function can tell.
+    #[must_use]
+    pub fn validate(
+        &self,
+        batch: &BatchView<'_>,
+        rules: &AppendRules,
+        opened_bytes_max: usize,
+    ) -> Option<ValidBatch> {
+        let is_allowed = |timestamp| timestamp_fault(timestamp, batch, rules).is_none();
+        let is_valid = self.batch == (batch.crc(), batch.size_bytes())
+            && self.opened_bytes <= opened_bytes_max
+            && check_header(batch, rules).is_ok()
+            && !(self.lacks_key && rules.keys == KeyRule::Required)
+            && is_allowed(NO_TIMESTAMP)
+            && self.timestamps.is_none_or(|(lowest, highest)| is_allowed(lowest) && is_allowed(highest));
+        let max_timestamp = self.timestamps.map_or(NO_TIMESTAMP, |(_, highest)| highest.max(NO_TIMESTAMP));
+        is_valid.then(|| accept(batch, rules, max_timestamp))
+    }
 }
 
 fn check_header(batch: &BatchView<'_>, rules: &AppendRules) -> Result<(), InvalidBatch> {

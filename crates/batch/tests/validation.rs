@@ -2,8 +2,8 @@
 
 use milepost_batch::{
     AppendRules, BatchBuilder, BatchError, BatchOptions, BatchView, Codec, Header, HeaderChange,
-    InvalidBatch, KeyRule, Malformed, RecordFault, RecordFaultReason, TimestampRange, TimestampType,
-    ValidBatch, set_log_append_time, set_max_timestamp, stamp, validate_client_batch,
+    InvalidBatch, KeyRule, Malformed, RecordFault, RecordFaultReason, RecordsSummary, TimestampRange,
+    TimestampType, ValidBatch, set_log_append_time, set_max_timestamp, stamp, validate_client_batch,
     validate_client_batch_within,
 };
 use milepost_model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, ProducerIdentity, Timestamp};
@@ -376,4 +376,56 @@ fn offset_deltas_of_a_client_must_be_consecutive() {
     let records = view.records().unwrap();
     let offsets: Vec<_> = records.iter().map(|record| record.unwrap().offset.0).collect();
     assert_eq!(offsets, [0, 2]);
+}
+
+fn summary(bytes: &[u8], budget_ns: &mut usize) -> Option<RecordsSummary> {
+    RecordsSummary::of_short(&BatchView::parse(bytes).unwrap().0, budget_ns)
+}
+
+#[test]
+fn a_summary_accepts_exactly_the_batches_that_the_full_check_accepts() {
+    let mut batches = Vec::new();
+    for timestamps in
+        [&[NOW.0][..], &[-1], &[-7], &[NOW.0, -1], &[NOW.0, NOW.0 + 3001, NOW.0], &[NOW.0 - 11, NOW.0]]
+    {
+        let plain = batch(Codec::Lz4, timestamps);
+        let [mut stamped, mut wrong, mut moved, mut corrupt] = [(); 4].map(|()| plain.clone());
+        set_log_append_time(&mut stamped, Timestamp(timestamps[0]));
+        set_max_timestamp(&mut wrong, Timestamp(5));
+        stamp(&mut moved, Offset(1), LeaderEpoch(0));
+        corrupt[17] ^= 1;
+        let uncounted = with(plain.clone(), 57, &9_i32.to_be_bytes());
+        batches.extend([plain, stamped, wrong, moved, corrupt, uncounted]);
+    }
+    let all_rules = [
+        rules(),
+        AppendRules { keys: KeyRule::Required, ..rules() },
+        AppendRules { timestamp_type: TimestampType::LogAppendTime, ..rules() },
+        AppendRules { timestamps: TimestampRange { before_max_ms: Some(10), after_max_ms: None }, ..rules() },
+        AppendRules { max_message_bytes: 10, ..rules() },
+    ];
+    let mut accepted = 0;
+    for (bytes, rules) in batches.iter().flat_map(|bytes| all_rules.iter().map(move |rules| (bytes, rules))) {
+        let view = BatchView::parse(bytes).unwrap().0;
+        let quick =
+            summary(bytes, &mut 1_000_000).and_then(|summary| summary.validate(&view, rules, 1 << 20));
+        let full = validate(bytes, rules).ok();
+        // Only a broker sends such a batch, so it may take the long way.
+        let may_differ = view.timestamp_type() == TimestampType::LogAppendTime && quick.is_none();
+        assert!(quick == full || may_differ, "{view:?} {rules:?}: {quick:?} {full:?}");
+        accepted += usize::from(quick.is_some());
+    }
+    assert!(accepted > 20, "{accepted}");
+}
+
+#[test]
+fn a_summary_keeps_to_its_batch_its_time_and_the_memory() {
+    let (one, other) = (batch(Codec::Zstd, &[NOW.0]), batch(Codec::Zstd, &[NOW.0 + 1]));
+    let mut budget_ns = 12_000;
+    let found = summary(&one, &mut budget_ns).unwrap();
+    assert_eq!(summary(&other, &mut budget_ns), None, "the first has used the budget");
+    let accepts = |bytes, opened_max| {
+        found.validate(&BatchView::parse(bytes).unwrap().0, &rules(), opened_max).is_some()
+    };
+    assert_eq!([accepts(&one, 100), accepts(&other, 100), accepts(&one, 5)], [true, false, false]);
 }

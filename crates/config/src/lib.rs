@@ -27,6 +27,7 @@ mod logs;
 mod lookup;
 mod memory;
 mod monitoring;
+mod own_settings;
 mod partition;
 mod pem;
 mod planted_bug;

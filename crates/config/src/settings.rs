@@ -2,6 +2,7 @@
 
 use super::history::HISTORY_SETTINGS;
 use super::kind::{COUNT, INT_MAX, Kind, MS_INT, MS_LONG};
+use super::own_settings::OWN_SETTINGS;
 use super::setting::{Setting, joined, setting};
 use super::transaction_settings::TRANSACTION_SETTINGS;
 
@@ -10,8 +11,9 @@ const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.Standard
 
 /// Every broker setting, sorted by name.
 pub const BROKER_SETTINGS: &[Setting] =
-    &joined::<ROWS>(&[FIRST, HISTORY_SETTINGS, LATER, TRANSACTION_SETTINGS]);
-const ROWS: usize = FIRST.len() + HISTORY_SETTINGS.len() + LATER.len() + TRANSACTION_SETTINGS.len();
+    &joined::<ROWS>(&[FIRST, HISTORY_SETTINGS, OWN_SETTINGS, LATER, TRANSACTION_SETTINGS]);
+const ROWS: usize =
+    FIRST.len() + HISTORY_SETTINGS.len() + OWN_SETTINGS.len() + LATER.len() + TRANSACTION_SETTINGS.len();
 
 /// Those before the settings of the history.
 const FIRST: &[Setting] = &[
@@ -363,56 +365,8 @@ const FIRST: &[Setting] = &[
     ),
 ];
 
-/// Those between the settings of the history and those of transactions.
+/// Those between milepost's own settings and those of transactions.
 const LATER: &[Setting] = &[
-    setting(
-        "milepost.hold.bytes",
-        Kind::Long { min: 0, max: i64::MAX },
-        "10000000000",
-        "How many bytes are kept past their retention for a group that is protected without a size. This setting does not exist in Kafka.",
-    ),
-    setting(
-        "milepost.holds.max.bytes",
-        Kind::Long { min: 0, max: i64::MAX },
-        "100000000000",
-        "Maximum sum of the sizes of all holds. Above it, the server refuses a new or larger one. This setting does not exist in Kafka.",
-    ),
-    setting(
-        "milepost.memory.max.bytes",
-        Kind::Long { min: -1, max: i64::MAX },
-        "-1",
-        "Maximum memory in bytes of the whole server. Near it, the server refuses new groups, offsets, topics and producers. -1 means three quarters of the memory of the machine or container on Linux, and no limit elsewhere. This setting does not exist in Kafka.",
-    ),
-    setting(
-        "milepost.metrics.listen",
-        Kind::Text,
-        "",
-        "Port for monitoring systems, with /metrics, /livez and /readyz over HTTP, as HOST:PORT. Without a host, only this machine can reach it. By default there is no such port. This setting does not exist in Kafka.",
-    ),
-    setting(
-        "milepost.metrics.series.max",
-        COUNT,
-        "100000",
-        "Maximum number of time series about groups and topics in /metrics. Above it, the server first leaves out single partitions of groups. This setting does not exist in Kafka.",
-    ),
-    setting(
-        "milepost.security.ignore",
-        Kind::List(&["acls", "users"]),
-        "",
-        "What a single server may ignore in its data, separated by commas: acls if it has no authorizer, users if it has no login. Otherwise it serves such data only on loopback addresses. It has no effect in a cluster. This setting does not exist in Kafka.",
-    ),
-    setting(
-        "milepost.store.cache.bytes",
-        Kind::Long { min: 1_048_576, max: i64::MAX },
-        "10737418240",
-        "Size of the copies of segment files that a server of a cluster keeps in its data folder. This setting does not exist in Kafka.",
-    ),
-    setting(
-        "milepost.store.write.interval.ms",
-        Kind::Int { min: 0, max: 1_000 },
-        "50",
-        "Shortest time between two writes of a cluster to its store, unless 4 MiB are waiting. A longer time costs less money and makes commits slower. With PostgreSQL the default is 0. This setting does not exist in Kafka.",
-    ),
     setting("node.id", Kind::Int { min: 0, max: INT_MAX }, "1", "ID of this broker."),
     setting(
         "num.partitions",

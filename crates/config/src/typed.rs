@@ -77,6 +77,8 @@ pub struct BrokerSettings {
     pub session_min_ms: u64,
     /// How long a connection can be idle.
     pub connections_max_idle_ms: u64,
+    /// The number of threads for sockets; 0 if the node's thread has them.
+    pub network_threads: usize,
     /// Journal bytes between two checkpoints.
     pub checkpoint_journal_bytes: u64,
     /// The id of the only cluster that this server may serve; `None` for any.
@@ -194,6 +196,7 @@ impl BrokerSettings {
             session_min_ms: ms("group.min.session.timeout.ms")
                 .min(ms("group.consumer.min.session.timeout.ms")),
             connections_max_idle_ms: ms("connections.max.idle.ms"),
+            network_threads: size("milepost.network.threads"),
             checkpoint_journal_bytes: ms("milepost.checkpoint.journal.bytes"),
             cluster_id: Some(text("milepost.cluster.id")).filter(|id| !id.is_empty()),
             store_cache_bytes: ms("milepost.store.cache.bytes"),

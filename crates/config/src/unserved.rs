@@ -37,7 +37,7 @@ const NO_TIERS: &str = "tiered storage is not supported";
 const OWN_METRICS: &str = "the server has metrics for Prometheus; see --metrics";
 const TUNING: &str = "it tunes Kafka's implementation";
 pub(super) const NO_REPLICATION: &str = "servers do not replicate; in a cluster the store keeps the copies";
-const SINGLE_THREAD: &str = "a single thread serves all requests";
+const SINGLE_THREAD: &str = "a single thread handles all requests";
 const SYSTEM_DECIDES: &str = "the operating system decides";
 
 /// All of them, sorted by name.
@@ -105,7 +105,7 @@ pub const UNSERVED_SETTINGS: &[UnservedSetting] = &[
     without_effect("metrics.recording.level", OWN_METRICS),
     without_effect("metrics.sample.window.ms", OWN_METRICS),
     without_effect("num.io.threads", SINGLE_THREAD),
-    without_effect("num.network.threads", SINGLE_THREAD),
+    without_effect("num.network.threads", "milepost.network.threads sets the number of network threads"),
     without_effect("num.recovery.threads.per.data.dir", SINGLE_THREAD),
     without_effect("num.replica.", NO_REPLICATION),
     without_effect(

@@ -5,7 +5,7 @@
 //! bytes and the rules are still the same.
 
 use milepost_batch::{
-    AppendRules, BatchView, Codec, Compression, Cost, InvalidBatch, ValidBatch, recompress,
+    AppendRules, BatchView, Codec, Compression, Cost, InvalidBatch, RecordsSummary, ValidBatch, recompress,
     validate_client_batch_within,
 };
 
@@ -87,6 +87,17 @@ impl BatchRules {
         let is_too_large =
             matches!(check.result, Err(AppendError::Invalid(InvalidBatch::DecompressesTooLarge { .. })));
         (!is_too_large).then_some(check)
+    }
+
+    /// Checks a batch by what another thread has found in it. `None`: it must be opened again, to compress it or to name what is wrong.
+    #[must_use]
+    pub fn check_summarized(self, batch: &BatchView<'_>, summary: &RecordsSummary) -> Option<BatchCheck> {
+        if self.wanted_compression(batch).is_some() {
+            return None;
+        }
+        let valid = summary.validate(batch, &self.append, self.opened_bytes_max)?;
+        let result = Ok(Storable { valid, recompressed: None });
+        Some(BatchCheck { rules: self, batch: (batch.crc(), batch.size_bytes()), result })
     }
 
     fn cost(&self, batch: &BatchView<'_>) -> Cost {

@@ -1,7 +1,7 @@
 //! Checks of clients' batches that run before the append.
 
 use crate::support::{START_MS, batch_at, compressed, create, now, open};
-use milepost_batch::{BatchView, Codec, InvalidBatch, TimestampType};
+use milepost_batch::{BatchView, Codec, Compression, InvalidBatch, RecordsSummary, TimestampType};
 use milepost_engine::MemoryDisk;
 use milepost_log::{AppendError, BatchCheck, CleanupPolicy, LogKind, LogSet, PartitionConfig};
 use milepost_model::{Timestamp, TopicPartition};
@@ -95,4 +95,21 @@ fn a_batch_that_was_recompressed_before_its_append_gets_the_time_of_the_append()
     let earlier = check(&set, id, &batch);
     let appended = set.append_checked(id, &batch, Some(earlier), now(50)).unwrap();
     assert_eq!(appended.log_append_time, Some(Timestamp(START_MS + 50)));
+}
+
+#[test]
+fn a_summary_replaces_a_check_unless_the_topic_wants_another_codec() {
+    let (mut set, _) = open(&MemoryDisk::new());
+    let id = create(&mut set, 1, PartitionConfig::default());
+    let batch = compressed(START_MS, &[b"one"]);
+    let (view, _) = BatchView::parse(&batch).unwrap();
+    let summary = RecordsSummary::of_short(&view, &mut 1_000_000).unwrap();
+    let check = |set: &LogSet| {
+        set.log(id).unwrap().batch_rules(Timestamp(START_MS)).check_summarized(&view, &summary)
+    };
+    let checked = check(&set);
+    assert!(set.append_checked(id, &batch, checked, now(1)).is_ok());
+    let compression = Some(Compression { codec: Codec::None, level: None });
+    set.configure(id, LogKind::User, PartitionConfig { compression, ..PartitionConfig::default() });
+    assert!(check(&set).is_none());
 }

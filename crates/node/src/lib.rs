@@ -44,5 +44,6 @@ pub use owner::opening::{LogOpener, OpenedLogs, StartError};
 pub use quotas::Meter;
 pub use recovery::report_recovery;
 pub use request::{Admission, ConnectionId};
+pub use schedule::batch_checks::summarize_batches;
 pub use schedule::job::{Job, JobQueue, Worker};
 pub use topics::OFFSETS_TOPIC;

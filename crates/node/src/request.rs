@@ -4,6 +4,7 @@ use std::fmt;
 use std::rc::Rc;
 
 use bytes::Bytes;
+use milepost_batch::RecordsSummary;
 use milepost_model::{Instant, Now};
 use milepost_wire::{ApiKey, RequestBody, decode_request};
 
@@ -63,16 +64,28 @@ pub(crate) struct Context<'a> {
     frame: &'a [u8],
     /// The same bytes if the driver has shared them or the request has waited before, so that they are not copied.
     shared: Option<&'a Bytes>,
+    /// What the driver has found in the batches of a Produce, by their positions. A request that has waited has none.
+    summaries: &'a [(usize, RecordsSummary)],
 }
 
 impl<'a> Context<'a> {
     pub(crate) fn new(now: Now, key: &'a RequestKey, client_id: Option<&'a str>, frame: &'a [u8]) -> Self {
-        Self { now, key, client_id: client_id.unwrap_or(""), frame, shared: None }
+        Self { now, key, client_id: client_id.unwrap_or(""), frame, shared: None, summaries: &[] }
     }
 
     /// `shared` has the bytes of the frame.
     pub(crate) fn sharing(self, shared: Option<&'a Bytes>) -> Self {
         Self { shared, ..self }
+    }
+
+    pub(crate) fn summarized(self, summaries: &'a [(usize, RecordsSummary)]) -> Self {
+        Self { summaries, ..self }
+    }
+
+    /// The summary of the batch at this position of the request.
+    pub(crate) fn summary(self, position: usize) -> Option<&'a RecordsSummary> {
+        let found = self.summaries.binary_search_by_key(&position, |(position, _)| *position);
+        found.ok().map(|index| &self.summaries[index].1)
     }
 
     /// The frame, for another thread or a later step.

@@ -4,12 +4,13 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 
 use milepost_node::{Notice, Principal};
+use rustls::Connection;
 use tokio::net::{TcpListener, TcpStream};
 
 use super::admission::{self, Admitted};
 use super::handshake::Failure;
 use super::listen::Entrance;
-use super::transport::{self, Stream};
+use super::transport::Stream;
 use super::{Shared, connection, forward};
 
 /// Runs as long as the server accepts connections.
@@ -71,7 +72,7 @@ fn open(shared: &Rc<Shared>, entrance: &Rc<Entrance>, stream: TcpStream, peer: S
     }
     let (shared, entrance) = (Rc::clone(shared), Rc::clone(entrance));
     let Some(tls) = entrance.tls.clone() else {
-        return begin(shared, entrance, transport::plaintext(stream), admitted);
+        return begin(shared, entrance, stream, None, admitted);
     };
     tokio::task::spawn_local(async move {
         let note = |result: Result<&Principal, &str>| {
@@ -79,13 +80,13 @@ fn open(shared: &Rc<Shared>, entrance: &Rc<Entrance>, stream: TcpStream, peer: S
             shared.notify(milepost_node::Event::Certificate { listener: entrance.id, peer, result });
         };
         match shared.handshakes.run(&tls, stream).await {
-            Ok((stream, principal)) => {
+            Ok((stream, session, principal)) => {
                 if principal != Principal::default() {
                     note(Ok(&principal));
                 }
                 admitted.principal = principal;
                 admitted.unproven.take_if(|_| entrance.request_max.is_none());
-                begin(shared, entrance, transport::encrypted(stream), admitted);
+                begin(shared, entrance, stream, Some(session.into()), admitted);
             }
             Err(failure) => {
                 let (Failure::Certificate(why) | Failure::Other(why)) = &failure;
@@ -98,7 +99,21 @@ fn open(shared: &Rc<Shared>, entrance: &Rc<Entrance>, stream: TcpStream, peer: S
     });
 }
 
-fn begin(shared: Rc<Shared>, entrance: Rc<Entrance>, mut stream: Stream, mut admitted: Admitted) {
+fn begin(
+    shared: Rc<Shared>,
+    entrance: Rc<Entrance>,
+    socket: TcpStream,
+    session: Option<Connection>,
+    mut admitted: Admitted,
+) {
+    let mut stream = match Stream::open(&shared.network, socket, session) {
+        Ok(stream) => stream,
+        Err(error) => {
+            return shared.log(
+                Notice::of_peer(admitted.peer, "closing a new connection", &error.to_string()).warning(),
+            );
+        }
+    };
     if let Some(clustered) = shared.cluster.clone() {
         return forward::begin(shared, clustered, entrance, stream, admitted);
     }

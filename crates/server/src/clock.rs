@@ -1,8 +1,9 @@
 //! The real clocks, read only here.
 
-use std::time::{Instant as StdInstant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant as StdInstant, SystemTime, UNIX_EPOCH};
 
 use milepost_model::{Instant, Now, Timestamp};
+use rustix::time::{ClockId, clock_gettime};
 
 /// Reads monotonic and wall time together.
 #[derive(Clone, Copy, Debug)]
@@ -32,8 +33,13 @@ impl SystemClock {
 
     /// The tokio instant of a monotonic deadline.
     pub(super) fn tokio_instant(&self, deadline: Instant) -> tokio::time::Instant {
-        let at = self.start.checked_add(std::time::Duration::from_micros(deadline.0));
+        let at = self.start.checked_add(Duration::from_micros(deadline.0));
         // A deadline too far ahead to be written down is as good as none for a day.
-        at.unwrap_or_else(|| StdInstant::now() + std::time::Duration::from_secs(86_400)).into()
+        at.unwrap_or_else(|| StdInstant::now() + Duration::from_secs(86_400)).into()
     }
+}
+
+/// The processor time that this thread has used.
+pub(super) fn processor_time() -> Duration {
+    clock_gettime(ClockId::ThreadCPUTime).try_into().expect("a used time is not negative")
 }

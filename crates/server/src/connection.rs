@@ -17,13 +17,13 @@ use tokio::time::{Instant, Sleep};
 use super::admission::Admitted;
 use super::handshake::CLIENT_TIME;
 use super::listen::{Entrance, RequestMax};
+use super::network::{Summaries, Wish};
 use super::peers::Unproven;
 use super::receiving::Reservation;
+use super::socket::{KEEP_BUFFER_BYTES, LARGE_FRAME_BYTES, LENGTH_BYTES, SEND_BYTES, Unsent};
 use super::transport::{Incoming, Outgoing, Stream};
 use super::{Shared, driver};
 
-/// The length before each frame.
-const LENGTH_BYTES: usize = 4;
 /// What the first bytes of a client are that uses TLS.
 const TLS_HANDSHAKE: [u8; 2] = [0x16, 3];
 /// How much is asked of the socket at once. A larger frame grows its buffer as its bytes arrive.
@@ -31,16 +31,12 @@ const READ_BYTES: usize = 64 * 1024;
 /// The buffer of a connection until a read ends within a frame. Small buffers share pages of memory. The number is a prime, so that a stream
 /// of equal frames does not fill it exactly each time.
 const FIRST_READ_BYTES: usize = 509;
-/// A buffer that grew beyond this for one large frame is given back when it is empty or its connection has to wait.
-const KEEP_BUFFER_BYTES: usize = 256 * 1024;
-/// A larger frame takes milliseconds to copy. It is received in parts, into a buffer that the node then gets.
-const LARGE_FRAME_BYTES: usize = 2 << 20;
 /// After each such part of a large frame, other tasks get their turn.
 const RECEIVE_PART_BYTES: usize = 256 << 10;
 /// After this many microseconds, the other requests that a connection has sent wait until the other connections had their turn.
 const TURN_US: u64 = 2_000;
-/// After this many bytes of responses, other tasks get their turn. A client that reads quickly could otherwise keep the thread.
-const SEND_BYTES: usize = 1 << 20;
+/// A network thread can have this much of a connection's responses as if the socket had taken it. It then need not report each write.
+const UNWATCHED_BYTES_MAX: usize = 4 << 10;
 /// A write to a socket takes at least as long as this many bytes of a large one.
 const WRITE_BYTES_MIN: usize = 16 << 10;
 /// Half of the free memory that the allocator should keep for large responses; see [`keep_freed_memory`].
@@ -58,12 +54,15 @@ struct BeforeLogin {
 pub(super) struct Sender {
     id: ConnectionId,
     outgoing: Rc<Outgoing>,
-    unsent: RefCell<Vec<u8>>,
-    /// How much of its beginning is sent already. To remove that would move the rest each time.
-    sent_bytes: Cell<usize>,
-    /// What the node knows about the length of the rest.
+    unsent: RefCell<Unsent>,
+    /// What the node knows: the bytes that the client has not accepted, and those that a network thread has not offered to it yet.
     unaccepted_bytes: Cell<usize>,
-    /// Wakes the writer when something is left to send.
+    in_transit_bytes: Cell<usize>,
+    /// Whether the writer waits to send the rest.
+    has_rest: Cell<bool>,
+    /// Somebody waits until the socket has taken everything.
+    is_flushing: Cell<bool>,
+    /// Wakes the writer when something is left to send, or the connection ends.
     blocked: Notify,
     /// Wakes the reader when the node takes more.
     resume: Notify,
@@ -83,8 +82,10 @@ impl Sender {
             id,
             outgoing,
             unsent: RefCell::default(),
-            sent_bytes: Cell::new(0),
             unaccepted_bytes: Cell::new(0),
+            in_transit_bytes: Cell::new(0),
+            has_rest: Cell::new(false),
+            is_flushing: Cell::new(false),
             blocked: Notify::new(),
             resume: Notify::new(),
             reader: RefCell::new(Waker::noop().clone()),
@@ -127,82 +128,76 @@ impl Sender {
     /// that size in bytes.
     pub(super) fn send(&self, node: &mut Node) -> usize {
         if node.has_ended(self.id) {
-            *self.unsent.borrow_mut() = Vec::new();
-            self.sent_bytes.set(0);
+            self.unsent.take();
             self.close();
             return 0;
         }
         let mut sent_bytes = 0;
-        loop {
-            // What the socket does not take yet stays with the node, which bounds it.
-            if self.unsent.borrow().is_empty() {
-                node.take_some_output(self.id, &mut self.unsent.borrow_mut());
-            }
-            if self.unsent.borrow().is_empty() {
-                if node.is_closing(self.id) {
-                    self.close();
-                }
-                break;
-            }
-            if sent_bytes >= SEND_BYTES {
-                self.blocked.notify_one();
-                break;
-            }
-            let Ok(count) = self.push() else {
-                self.close();
-                break;
-            };
-            sent_bytes += count;
-            if !self.unsent.borrow().is_empty() {
-                self.blocked.notify_one();
-                break;
-            }
-        }
-        let unaccepted_bytes = self.unsent.borrow().len() - self.sent_bytes.get();
-        if self.unaccepted_bytes.replace(unaccepted_bytes) != unaccepted_bytes {
-            node.note_unaccepted(self.id, unaccepted_bytes);
+        if self.push_output(node, &mut sent_bytes).and_then(|()| self.note_rest(node)).is_err() {
+            self.close();
         }
         self.wake_reader();
         sent_bytes
     }
 
+    fn push_output(&self, node: &mut Node, sent_bytes: &mut usize) -> io::Result<()> {
+        let mut unsent = self.unsent.borrow_mut();
+        loop {
+            // What the socket does not take yet stays with the node, which bounds it.
+            if unsent.is_empty() {
+                node.take_some_output(self.id, &mut unsent.buffer);
+            }
+            if unsent.is_empty() || *sent_bytes >= SEND_BYTES {
+                break;
+            }
+            *sent_bytes += self.outgoing.push(&mut unsent)?;
+            if !unsent.is_empty() {
+                break;
+            }
+        }
+        if *sent_bytes > 0 {
+            self.note_active();
+        }
+        Ok(())
+    }
+
+    /// Tells the node and the writer what the socket has not taken. Closes the connection after its last response.
+    fn note_rest(&self, node: &mut Node) -> io::Result<()> {
+        let (unsent_bytes, backlog) = (self.unsent.borrow().rest_bytes(), self.outgoing.backlog()?);
+        let (rest_bytes, is_closing) = (unsent_bytes + backlog.bytes, node.is_closing(self.id));
+        if rest_bytes == 0 && is_closing {
+            self.close();
+        }
+        let is_small = unsent_bytes == 0 && rest_bytes <= UNWATCHED_BYTES_MAX && !backlog.is_stalled;
+        let watched_bytes = if is_small && !is_closing && !self.is_flushing.get() { 0 } else { rest_bytes };
+        if watched_bytes < self.unaccepted_bytes.get() + self.in_transit_bytes.get() {
+            self.note_active();
+        }
+        // A client is not slow because a network thread is busy.
+        let in_transit_bytes =
+            if self.outgoing.is_direct() || backlog.is_stalled { 0 } else { watched_bytes };
+        if self.in_transit_bytes.replace(in_transit_bytes) != in_transit_bytes {
+            node.note_in_transit(self.id, in_transit_bytes);
+        }
+        let unaccepted_bytes = watched_bytes - in_transit_bytes;
+        if self.unaccepted_bytes.replace(unaccepted_bytes) != unaccepted_bytes {
+            node.note_unaccepted(self.id, unaccepted_bytes);
+        }
+        self.set_has_rest(watched_bytes > 0);
+        Ok(())
+    }
+
+    fn set_has_rest(&self, has_rest: bool) {
+        match (self.has_rest.replace(has_rest), has_rest) {
+            (false, true) => self.blocked.notify_one(),
+            (true, false) => self.drained.notify_waiters(),
+            _ => {}
+        }
+    }
+
     /// The node may take more of this connection's requests than before.
     pub(super) fn wake_reader(&self) {
         self.resume.notify_one();
-    }
-
-    fn push(&self) -> io::Result<usize> {
-        let mut unsent = self.unsent.borrow_mut();
-        let mut sent = 0;
-        let result = loop {
-            let rest = &unsent[self.sent_bytes.get() + sent..];
-            if rest.is_empty() || sent >= SEND_BYTES {
-                break Ok(sent);
-            }
-            // A small remainder would need a turn of its own.
-            let next = if rest.len() < 2 * SEND_BYTES { rest } else { &rest[..SEND_BYTES] };
-            match self.outgoing.try_write(next) {
-                Ok(0) => break Err(io::ErrorKind::WriteZero.into()),
-                Ok(count) => sent += count,
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => break Ok(sent),
-                Err(error) => break Err(error),
-            }
-        };
-        self.sent_bytes.set(self.sent_bytes.get() + sent);
-        if sent > 0 {
-            self.note_active();
-        }
-        if self.sent_bytes.get() == unsent.len() {
-            self.sent_bytes.set(0);
-            unsent.clear();
-            if unsent.capacity() > KEEP_BUFFER_BYTES {
-                *unsent = Vec::new();
-            }
-            if self.unaccepted_bytes.get() > 0 {
-                self.drained.notify_waiters();
-            }
-        }
-        result
     }
 
     fn close(&self) {
@@ -225,7 +220,11 @@ impl Sender {
 
     /// Resolves when everything is sent or the connection is gone.
     pub(super) async fn flushed(&self) {
-        while !self.closed.get() && !self.unsent.borrow().is_empty() {
+        self.is_flushing.set(true);
+        if self.outgoing.backlog().is_ok_and(|backlog| backlog.bytes > 0) {
+            self.set_has_rest(true);
+        }
+        while !self.closed.get() && self.has_rest.get() {
             self.drained.notified().await;
         }
     }
@@ -285,8 +284,14 @@ pub(super) fn unregister(shared: &Shared, sender: &Sender) {
 async fn write_blocked(shared: Rc<Shared>, sender: Rc<Sender>) {
     loop {
         sender.blocked.notified().await;
-        while !sender.closed.get() && !sender.unsent.borrow().is_empty() {
-            if sender.outgoing.writable().await.is_err() {
+        while !sender.closed.get() && sender.has_rest.get() {
+            let writable = tokio::select! {
+                biased;
+                // A client that reads nothing must not keep its socket and its responses after the end.
+                () = sender.blocked.notified() => continue,
+                writable = sender.outgoing.writable() => writable,
+            };
+            if writable.is_err() {
                 sender.close();
                 break;
             }
@@ -322,6 +327,7 @@ async fn read(shared: &Rc<Shared>, sender: &Rc<Sender>, stream: &mut Stream) -> 
     // The memory of a large request while it is being received.
     let mut reservation = None;
     let mut idle = Idle::new(shared.idle_max_ms);
+    let mut summaries = Summaries::default();
     loop {
         until_accepted(sender, shared.idle_max_ms, || takes_more(shared, sender, buffer)).await?;
         if sender.closed.get() {
@@ -329,7 +335,7 @@ async fn read(shared: &Rc<Shared>, sender: &Rc<Sender>, stream: &mut Stream) -> 
         }
         // Frames that were read already come first: the line may have been full when they arrived.
         if !buffer.is_empty()
-            && let admitted_bytes @ 1.. = admit_frames(shared, sender, buffer, TURN_US)?
+            && let admitted_bytes @ 1.. = admit_frames(shared, sender, (buffer, &mut summaries), TURN_US)?
         {
             reservation = None;
             driver::note_admitted(shared, admitted_bytes).await;
@@ -347,8 +353,9 @@ async fn read(shared: &Rc<Shared>, sender: &Rc<Sender>, stream: &mut Stream) -> 
             sender.note_active();
         }
         let parts = buffer.len() / RECEIVE_PART_BYTES;
-        if !receive(shared, sender, incoming, &mut idle, reservation.as_ref(), buffer).await? {
-            return Ok(());
+        match receive(shared, sender, incoming, &mut idle, reservation.as_ref(), buffer).await? {
+            Some(received) => summaries = received,
+            None => return Ok(()),
         }
         if announced_bytes > LARGE_FRAME_BYTES && buffer.len() / RECEIVE_PART_BYTES > parts {
             // The reservation covers this. A buffer that doubles is copied each time. The last read needs room beyond the frame.
@@ -365,7 +372,7 @@ async fn until_accepted(sender: &Sender, idle_max_ms: u64, accepts: impl Fn() ->
             resumed = tokio::time::timeout(Duration::from_millis(idle_max_ms), sender.resume.notified()) => resumed,
             () = login_overdue(sender) => return Err(late_login()),
         };
-        if resumed.is_err() && !sender.unsent.borrow().is_empty() {
+        if resumed.is_err() && sender.has_rest.get() {
             return Err(format!(
                 "the client read no response for connections.max.idle.ms ({idle_max_ms} ms)"
             ));
@@ -421,7 +428,7 @@ fn late_login() -> String {
     format!("the client did not log in within {CLIENT_TIME:?}")
 }
 
-/// Reads once. `false`: the peer is done.
+/// Reads once into a buffer that has no complete frame. `None`: the peer is done.
 async fn receive(
     shared: &Shared,
     sender: &Sender,
@@ -429,7 +436,7 @@ async fn receive(
     idle: &mut Idle,
     reservation: Option<&Reservation<'_>>,
     buffer: &mut Vec<u8>,
-) -> Result<bool, String> {
+) -> Result<Option<Summaries>, String> {
     let overdue = async {
         match reservation {
             Some(reservation) => shared.receiving.overdue(reservation).await,
@@ -437,7 +444,10 @@ async fn receive(
         }
     };
     tokio::pin!(overdue);
-    loop {
+    let room_bytes = if buffer.is_empty() { FIRST_READ_BYTES } else { READ_BYTES };
+    // A stranger must not make the server decompress anything.
+    let wish = Wish { room_bytes, summarizes: sender.before_login.get().is_none() };
+    let received = loop {
         tokio::select! {
             // The deadlines for a login and a large request come first, so that a client cannot escape them by sending all the time.
             biased;
@@ -445,8 +455,8 @@ async fn receive(
             () = &mut overdue, if reservation.is_some() => {
                 return Err("the client sent a large request too slowly while others waited for memory".to_owned());
             }
-            ready = incoming.readable() => ready.map_err(|error| error.to_string())?,
-            () = sender.ended() => return Ok(false),
+            received = incoming.receive(buffer, wish) => break received,
+            () = sender.ended() => return Ok(None),
             () = idle.elapsed(sender) => {
                 if shared.node.borrow().owes_answers(sender.id) {
                     sender.note_active();
@@ -455,24 +465,18 @@ async fn receive(
                 return Err(format!("idle for longer than connections.max.idle.ms ({} ms)", shared.idle_max_ms));
             }
         }
-        if sender.closed.get() {
-            return Ok(false);
+    };
+    match received {
+        _ if sender.closed.get() => Ok(None),
+        Ok((0, _)) if buffer.is_empty() => Ok(None),
+        Ok((0, _)) => Err("the client disconnected in the middle of a request".to_owned()),
+        Ok((_, summaries)) => {
+            sender.note_active();
+            Ok(Some(summaries))
         }
-        // Only now, so that a connection that says nothing holds no buffer.
-        let was_empty = buffer.is_empty();
-        buffer.reserve(if was_empty { FIRST_READ_BYTES } else { READ_BYTES });
-        match incoming.read_now(buffer).await {
-            None => {}
-            Some(Ok(0)) if was_empty => return Ok(false),
-            Some(Ok(0)) => return Err("the client disconnected in the middle of a request".to_owned()),
-            Some(Ok(_)) => {
-                sender.note_active();
-                return Ok(true);
-            }
-            // The client was killed, or left without reading all answers: nobody needs to be told.
-            Some(Err(error)) if error.kind() == io::ErrorKind::ConnectionReset => return Ok(false),
-            Some(Err(error)) => return Err(error.to_string()),
-        }
+        // The client was killed, or left without reading all answers: nobody needs to be told.
+        Err(error) if error.kind() == io::ErrorKind::ConnectionReset => Ok(None),
+        Err(error) => Err(error.to_string()),
     }
 }
 
@@ -480,7 +484,7 @@ async fn receive(
 fn admit_frames(
     shared: &Rc<Shared>,
     sender: &Sender,
-    buffer: &mut Vec<u8>,
+    (buffer, summaries): (&mut Vec<u8>, &mut Summaries),
     turn_us: u64,
 ) -> Result<usize, String> {
     let (mut used, mut used_us) = (0, 0);
@@ -495,13 +499,14 @@ fn admit_frames(
         let large = (length > LARGE_FRAME_BYTES).then(|| take_front(buffer, place.end).slice(place.clone()));
         let frame = large.as_deref().unwrap_or_else(|| &buffer[place.clone()]);
         let now = shared.clock.now();
+        let summarized = summaries.take_next();
         let admission = match &large {
             Some(frame) => node.admit_shared(now, sender.id, frame),
-            None => node.admit(now, sender.id, frame),
+            None => node.admit_summarized(now, sender.id, frame, &summarized.batches),
         };
         let ended = shared.clock.monotonic();
         let took_us = ended.us_since(now.monotonic);
-        node.note_request_time(now, sender.id, took_us);
+        node.note_request_time(now, sender.id, took_us + summarized.took_us);
         shared.long_steps.note(now.monotonic, ended, || request_name(frame));
         match admission {
             Admission::Admitted => used = place.end,

@@ -96,6 +96,7 @@ fn deliver(shared: &Rc<Shared>) {
     audit::deliver(shared);
     let started = shared.clock.monotonic();
     send_ready(shared);
+    shared.network.flush();
     shared.long_steps.note(started, shared.clock.monotonic(), || "sending responses".to_owned());
     shared.node.borrow_mut().note_sent(|| shared.clock.now());
 }

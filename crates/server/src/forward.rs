@@ -21,7 +21,7 @@ use super::cluster::Clustered;
 use super::handshake::CLIENT_TIME;
 use super::listen::Entrance;
 use super::relay::{self, Relayed};
-use super::transport::{self, Stream, TlsStream};
+use super::transport::Stream;
 use super::{Shared, connection};
 
 /// How long a client waits for an owner before its connection is closed.
@@ -117,7 +117,7 @@ pub(super) async fn receive(shared: Rc<Shared>, clustered: Rc<Clustered>, entran
             format!("this server has no such listener as {}; give all servers the same", client.listener)
         })?;
         let admitted = admission::admit_forwarded(&shared, &entrance, &client)?;
-        let stream = stream_of(channel).map_err(|error| error.to_string())?;
+        let stream = stream_of(&shared, channel).map_err(|error| error.to_string())?;
         let (shared, clustered) = (Rc::clone(&shared), Rc::clone(&clustered));
         Visit {
             shared,
@@ -139,10 +139,10 @@ pub(super) async fn receive(shared: Rc<Shared>, clustered: Rc<Clustered>, entran
     }
 }
 
-fn stream_of(channel: Channel) -> io::Result<Stream> {
+fn stream_of(shared: &Shared, channel: Channel) -> io::Result<Stream> {
     let (socket, session) = channel.into_parts();
     socket.set_nonblocking(true)?;
-    Ok(transport::encrypted(TlsStream::new(TcpStream::from_std(socket)?, session)))
+    Stream::open(&shared.network, TcpStream::from_std(socket)?, Some(session))
 }
 
 /// Resolves when a client that waits for an owner has closed its connection.
@@ -324,7 +324,7 @@ impl Visit {
         }
         let client = Client { login: self.login(), ..self.client.clone() };
         let (cluster, owner) = (self.clustered.cluster.clone(), owner.clone());
-        stream_of(tokio::task::spawn_blocking(move || cluster.forward(&owner, client)).await??)
+        stream_of(&self.shared, tokio::task::spawn_blocking(move || cluster.forward(&owner, client)).await??)
     }
 
     async fn forward(&mut self, stream: &mut Stream, channel: Stream, owner: &Member) -> io::Result<Next> {

@@ -13,8 +13,8 @@ use tokio::net::TcpStream;
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::Instant;
 
+use super::socket::Socket;
 use super::tls::Tls;
-use super::transport::{Socket, TlsStream};
 use milepost_node::Principal;
 
 /// How much is read at once. The session keeps requests that arrive with the end of the handshake, and has room for this much.
@@ -116,15 +116,19 @@ impl Handshakes {
         self.under_way.get()
     }
 
-    /// Agrees on keys with a client. Returns the stream, and who the client is by its certificate.
+    /// Agrees on keys with a client. Returns the socket, its session, and who the client is by its certificate.
     ///
     /// # Errors
     /// Why the connection ends, for the log.
-    pub(super) async fn run(&self, tls: &Tls, stream: TcpStream) -> Result<(TlsStream, Principal), Failure> {
+    pub(super) async fn run(
+        &self,
+        tls: &Tls,
+        stream: TcpStream,
+    ) -> Result<(TcpStream, ServerConnection, Principal), Failure> {
         self.under_way.set(self.under_way.get() + 1);
         let _counted = UnderWay(&self.under_way);
         match self.agree(tls, &stream).await {
-            Ok((connection, principal)) => Ok((TlsStream::new(stream, connection.into()), principal)),
+            Ok((connection, principal)) => Ok((stream, connection, principal)),
             Err(why) => {
                 part(stream).await;
                 Err(why)

@@ -2,7 +2,7 @@
 //!
 //! Each connection has a task that reads frames and passes them to the node. The driver lets all ready connections do this, takes one
 //! step of the node, and then sends the ready responses with one write for each connection. This module decides nothing about Kafka,
-//! and does not access the disk.
+//! and does not access the disk. With `milepost.network.threads`, other threads do the reads and writes for these tasks (`network`).
 //!
 //! A node whose change was interrupted must not acknowledge anything, and tokio would only end the task. So a program that runs a server
 //! must end on a panic.
@@ -22,11 +22,13 @@ mod jobs;
 mod listen;
 mod long_steps;
 mod monitoring;
+mod network;
 mod peers;
 mod random;
 mod receiving;
 mod relay;
 mod sending;
+mod socket;
 mod takeover;
 mod tls;
 mod tokens;
@@ -61,6 +63,7 @@ use long_steps::LongSteps;
 use milepost_config::{Endpoint, Listener, ListenerId, MonitoringSettings};
 use milepost_node::{ConnectionId, Event, Node, Notice};
 use monitoring::{MetricsWanted, Monitored};
+use network::Network;
 use peers::Peers;
 use receiving::Receiving;
 use sending::SendQueue;
@@ -72,6 +75,7 @@ pub(crate) struct Shared {
     node: RefCell<Node>,
     senders: RefCell<HashMap<ConnectionId, Rc<Sender>, FixedState>>,
     to_send: RefCell<SendQueue>,
+    network: Network,
     /// Connections take turns to send the rest of large responses. This counts their bytes since they last let other tasks run.
     rest_sent_bytes: tokio::sync::Mutex<usize>,
     cleaning: cleaning::Cleaning,
@@ -112,6 +116,7 @@ impl Shared {
             .map(|audit| AuditWriter::start(audit, audit::started(&node, clock.now()), Arc::clone(&work)));
         let shared = Rc::new(Self {
             request_max: RequestMax::of(settings),
+            network: Network::start(settings.network_threads).map_err(ServeError::Runtime)?,
             peers: Rc::default(),
             metrics_wanted: MetricsWanted::default(),
             audit: audit.transpose().map_err(ServeError::Runtime)?,
@@ -344,6 +349,7 @@ impl Bound {
         let shared = Shared::new(node, clock, self.token_keys, self.cluster)?;
         let local = tokio::task::LocalSet::new();
         let end = local.block_on(&self.runtime, async move {
+            shared.network.spawn_tasks();
             let mut entrances = Vec::new();
             for (index, ((socket, tls), listener)) in self.sockets.into_iter().zip(self.listeners).enumerate()
             {

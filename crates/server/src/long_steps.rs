@@ -1,11 +1,12 @@
-//! Reports work that kept the only thread of the event loop from everything else, by the name of that work.
+//! Reports work that kept the thread of the event loop from everything else, by the name of that work.
 
 use std::cell::Cell;
 use std::fmt;
 use std::time::Duration;
 
 use milepost_model::Instant;
-use rustix::time::{ClockId, clock_gettime};
+
+use super::clock::processor_time;
 
 /// Work that takes longer is reported.
 const LONG_US: u64 = 10_000;
@@ -101,11 +102,6 @@ impl fmt::Display for StepParts {
             others_ms => write!(f, "{} and {others_ms} ms of other work", self.longest),
         }
     }
-}
-
-/// The processor time that this thread has used.
-fn processor_time() -> Duration {
-    clock_gettime(ClockId::ThreadCPUTime).try_into().expect("a used time is not negative")
 }
 
 #[cfg(test)]

@@ -18,6 +18,7 @@ use milepost_node::{ClusterEvent, Event, Metrics, metrics};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use super::Shared;
+use super::clock::processor_time;
 use super::listen::Entrance;
 
 /// How long `/readyz` waits for the event loop. Probes wait for a second by default.
@@ -34,8 +35,16 @@ const DEAD_AFTER_MS: u64 = 60_000;
 enum Question {
     Ready(SyncSender<Result<(), String>>),
     Metrics(SyncSender<Metrics>),
+    Driver(SyncSender<DriverFigures>),
+}
+
+/// What the node does not know.
+#[derive(Default)]
+struct DriverFigures {
     /// The seconds that the certificate of each listener has left.
-    Certificates(SyncSender<Vec<(String, i64)>>),
+    certificates: Vec<(String, i64)>,
+    /// The processor time of the node's thread, and of each network thread.
+    threads: Vec<(String, Duration)>,
 }
 
 /// The side of the port's threads.
@@ -85,9 +94,12 @@ pub(super) async fn answer(shared: Rc<Shared>, monitored: Monitored, entrances: 
                 Question::Ready(answer) => {
                     let _gave_up = answer.try_send(shared.node.borrow().check_ready());
                 }
-                Question::Certificates(answer) => {
+                Question::Driver(answer) => {
                     let remaining = |one: &Rc<Entrance>| Some((one.name.clone(), one.tls.as_ref()?.remaining_seconds()));
-                    let _gave_up = answer.try_send(entrances.iter().filter_map(remaining).collect());
+                    let certificates = entrances.iter().filter_map(remaining).collect();
+                    let node = ("node".to_owned(), processor_time());
+                    let threads = std::iter::once(node).chain(shared.network.processor_times()).collect();
+                    let _gave_up = answer.try_send(DriverFigures { certificates, threads });
                 }
                 Question::Metrics(answer) => {
                     shared.metrics_wanted.0.replace(Some(answer));
@@ -143,17 +155,18 @@ impl Monitor {
 impl Source for Monitor {
     fn metrics(&self) -> Result<Arc<str>, String> {
         self.last_page.get(|| {
-            let (metrics, certificates) = match self.last_beat_ms() {
+            let (metrics, figures) = match self.last_beat_ms() {
                 Some(_) => (
                     Some(self.ask(Question::Metrics, METRICS_TIME)?),
-                    self.ask(Question::Certificates, METRICS_TIME)?,
+                    self.ask(Question::Driver, METRICS_TIME)?,
                 ),
-                None => (None, Vec::new()),
+                None => (None, DriverFigures::default()),
             };
             let started_at = self.started_at;
             let page = render(move |page| {
                 metrics::write(page, metrics.as_ref(), started_at)?;
-                metrics::write_certificates(page, &certificates)
+                metrics::write_certificates(page, &figures.certificates)?;
+                metrics::write_threads(page, &figures.threads)
             });
             Ok(page.into())
         })

@@ -81,11 +81,14 @@ pub(super) async fn relay(
         let mut stop = pin!(stop);
         loop {
             let count = requests.pass(&client.unread);
-            if owner.outgoing.write_all(&client.unread[..count]).await.is_err() {
+            // A response can come before a network thread reports the write. Its request must not go to the next owner too.
+            let rest = client.unread.split_off(count);
+            let passed = std::mem::replace(&mut client.unread, rest);
+            if owner.outgoing.write_all(&passed).await.is_err() {
                 // The other direction delivers the owner's last response, and then ends too.
                 return std::future::pending().await;
             }
-            client.unread.drain(..count);
+            drop(passed);
             if client.unread.len() >= RETURN.len() {
                 return Err(io::Error::other("invalid request length"));
             }
@@ -169,9 +172,7 @@ async fn read_to_end(incoming: &mut Incoming, bytes: &mut Vec<u8>, max_bytes: us
 mod tests {
     use std::future::pending;
 
-    use tokio::net::{TcpListener, TcpStream};
-
-    use super::super::transport::plaintext;
+    use super::super::transport::tests::{pair, with_each_network};
     use super::*;
 
     #[test]
@@ -188,41 +189,41 @@ mod tests {
         }
     }
 
-    async fn pair() -> (Stream, Stream) {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let near = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
-        (plaintext(near), plaintext(listener.accept().await.unwrap().0))
-    }
-
-    #[tokio::test]
-    async fn only_a_connection_without_open_requests_outlasts_its_owner() {
+    #[test]
+    fn only_a_connection_without_open_requests_outlasts_its_owner() {
         const FRAME: [u8; 5] = [0, 0, 0, 1, 7];
-        for (sent, received, expected) in [
-            (5, 5, Relayed::Interrupted),
-            (5, 4, Relayed::Closed),
-            (9, 5, Relayed::Closed),
-            (10, 5, Relayed::Closed),
-        ] {
-            let ((client, mut accepted), (channel, mut owner)) = (pair().await, pair().await);
-            client.outgoing.write_all(&FRAME.repeat(2)[..sent]).await.unwrap();
-            let fail = async move {
-                while owner.unread.len() < sent {
-                    owner.incoming.read(&mut owner.unread).await.unwrap();
-                }
-                owner.outgoing.write_all(&FRAME[..received]).await.unwrap();
-            };
-            let (ended, ()) =
-                tokio::join!(relay(&mut accepted, channel, Duration::MAX, pending(), pending()), fail);
-            assert_eq!(ended.unwrap(), expected, "{sent} and {received} bytes");
-        }
+        with_each_network(async |network| {
+            for (sent, received, expected) in [
+                (5, 5, Relayed::Interrupted),
+                (5, 4, Relayed::Closed),
+                (9, 5, Relayed::Closed),
+                (10, 5, Relayed::Closed),
+            ] {
+                let ((client, mut accepted), (channel, mut owner)) =
+                    (pair(network).await, pair(network).await);
+                client.outgoing.write_all(&FRAME.repeat(2)[..sent]).await.unwrap();
+                let fail = async move {
+                    while owner.unread.len() < sent {
+                        owner.incoming.read(&mut owner.unread).await.unwrap();
+                    }
+                    owner.outgoing.write_all(&FRAME[..received]).await.unwrap();
+                };
+                let (ended, ()) =
+                    tokio::join!(relay(&mut accepted, channel, Duration::MAX, pending(), pending()), fail);
+                assert_eq!(ended.unwrap(), expected, "{sent} and {received} bytes");
+                assert!(accepted.unread.is_empty(), "the next owner would get a request again");
+            }
+        });
     }
 
-    #[tokio::test]
-    async fn a_client_cannot_speak_for_a_server() {
-        let ((client, mut accepted), (channel, mut owner)) = (pair().await, pair().await);
-        client.outgoing.write_all(&[&RETURN[..], b"{\"user\":\"admin\"}\n"].concat()).await.unwrap();
-        let ended = relay(&mut accepted, channel, Duration::MAX, pending(), pending()).await;
-        assert_eq!(ended.unwrap_err().to_string(), "invalid request length");
-        assert_eq!(owner.incoming.read(&mut owner.unread).await.unwrap(), 0);
+    #[test]
+    fn a_client_cannot_speak_for_a_server() {
+        with_each_network(async |network| {
+            let ((client, mut accepted), (channel, mut owner)) = (pair(network).await, pair(network).await);
+            client.outgoing.write_all(&[&RETURN[..], b"{\"user\":\"admin\"}\n"].concat()).await.unwrap();
+            let ended = relay(&mut accepted, channel, Duration::MAX, pending(), pending()).await;
+            assert_eq!(ended.unwrap_err().to_string(), "invalid request length");
+            assert_eq!(owner.incoming.read(&mut owner.unread).await.unwrap(), 0);
+        });
     }
 }

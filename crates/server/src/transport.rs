@@ -1,26 +1,17 @@
-//! How the bytes of a connection get in and out: over TCP, with or without TLS.
+//! How the bytes of a connection get in and out: directly through its socket, or through a network thread that has the socket.
 
-use std::cell::{Cell, RefCell};
-use std::future::Future as _;
-use std::io::{self, BufRead as _, IoSlice, Write};
-use std::pin::pin;
+use std::io;
 use std::rc::Rc;
-use std::task::Poll;
 use std::time::Duration;
 
-use bytes::BufMut as _;
 use rustls::Connection;
-use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpStream;
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 
-/// How much is read from an encrypted connection at once. A record of TLS has at most a little more than 16 KiB.
-const WIRE_BYTES: usize = 32 * 1024;
-/// The most that one read takes from a connection without encryption. A socket can hold many times as much.
-const READ_BYTES_MAX: usize = 1 << 20;
-/// How much is encrypted at once.
-const ENCRYPT_BYTES: usize = 64 * 1024;
+use super::network::{Backlog, Network, Reads, Summaries, Wish, Writes};
+use super::socket::{self, Reader, Unsent, Writer};
 
+/// The room for one [`Incoming::read`].
+const READ_BYTES: usize = 32 * 1024;
 /// How long the other side may take to notice that a connection ends.
 const PARTING: Duration = Duration::from_millis(500);
 
@@ -33,8 +24,23 @@ pub(super) struct Stream {
 }
 
 impl Stream {
-    fn new(incoming: Incoming, outgoing: Outgoing) -> Self {
-        Self { incoming, unread: Vec::new(), outgoing: Rc::new(outgoing) }
+    /// Gives the socket to a network thread, if there are any. `session` has completed its handshake.
+    pub(super) fn open(
+        network: &Network,
+        socket: TcpStream,
+        session: Option<Connection>,
+    ) -> io::Result<Self> {
+        let (incoming, outgoing) = match network.least_used() {
+            Some(thread) => {
+                let (reads, writes) = thread.adopt(socket, session)?;
+                (Incoming::Threaded(reads), Outgoing::Threaded(writes))
+            }
+            None => {
+                let (reader, writer) = socket::split(socket, session);
+                (Incoming::Direct(reader), Outgoing::Direct(writer))
+            }
+        };
+        Ok(Self { incoming, unread: Vec::new(), outgoing: Rc::new(outgoing) })
     }
 
     /// Closes the connection so that the last response arrives. If bytes of the client were unread, the system could discard it.
@@ -52,257 +58,121 @@ impl Stream {
 }
 
 /// What a client sends.
-#[derive(Debug)]
 pub(super) enum Incoming {
-    Plaintext(OwnedReadHalf),
-    Tls(Rc<TlsStream>),
+    Direct(Reader),
+    Threaded(Reads),
 }
 
 /// What the server sends to a client.
-#[derive(Debug)]
 pub(super) enum Outgoing {
-    Plaintext(OwnedWriteHalf),
-    Tls(Rc<TlsStream>),
-}
-
-/// Both directions of a connection without encryption.
-pub(super) fn plaintext(stream: TcpStream) -> Stream {
-    let (reader, writer) = stream.into_split();
-    Stream::new(Incoming::Plaintext(reader), Outgoing::Plaintext(writer))
-}
-
-/// Both directions of an encrypted connection.
-pub(super) fn encrypted(stream: TlsStream) -> Stream {
-    let stream = Rc::new(stream);
-    Stream::new(Incoming::Tls(Rc::clone(&stream)), Outgoing::Tls(stream))
+    Direct(Writer),
+    Threaded(Writes),
 }
 
 impl Incoming {
     /// Waits for bytes and appends them to the buffer. Returns their number, and 0 at the end. Cancelling it loses nothing.
     pub(super) async fn read(&mut self, buffer: &mut Vec<u8>) -> io::Result<usize> {
-        loop {
-            // A connection that always has bytes must not keep the thread.
-            tokio::task::coop::consume_budget().await;
-            self.readable().await?;
-            buffer.reserve(WIRE_BYTES);
-            match self.read_now(buffer).await {
-                None => {}
-                Some(Err(error)) if error.kind() == io::ErrorKind::ConnectionReset => return Ok(0),
-                Some(result) => return result,
-            }
+        // A connection that always has bytes must not keep the thread.
+        tokio::task::coop::consume_budget().await;
+        let wish = Wish { room_bytes: READ_BYTES, summarizes: false };
+        let received = if matches!(self, Self::Direct(_)) || buffer.is_empty() {
+            self.receive(buffer, wish).await
+        } else {
+            let mut next = Vec::new();
+            let received = self.receive(&mut next, wish).await;
+            buffer.append(&mut next);
+            received
+        };
+        match received {
+            Err(error) if error.kind() == io::ErrorKind::ConnectionReset => Ok(0),
+            received => received.map(|(count, _)| count),
+        }
+    }
+
+    /// As [`Incoming::read`], for a buffer whose bytes are of no use without further ones. A network thread borrows it, and so needs
+    /// no copy. If this is cancelled, the buffer may be empty; its bytes then come again with the next ones, or with the end.
+    pub(super) async fn receive(
+        &mut self,
+        buffer: &mut Vec<u8>,
+        wish: Wish,
+    ) -> io::Result<(usize, Summaries)> {
+        match self {
+            Self::Direct(reader) => loop {
+                reader.readable().await?;
+                if let Some(count) = reader.read_now(buffer, wish.room_bytes).await {
+                    return Ok((count?, Summaries::default()));
+                }
+            },
+            Self::Threaded(reads) => reads.receive(buffer, wish).await,
         }
     }
 
     /// After the end: whether bytes may be missing, because the other side did not announce it.
     pub(super) fn is_cut(&self) -> bool {
-        !matches!(self, Self::Tls(stream) if stream.other_side.get() == Side::Closed)
-    }
-
-    /// Waits until there may be something to read.
-    pub(super) async fn readable(&self) -> io::Result<()> {
-        let socket = match self {
-            Self::Plaintext(stream) => stream.as_ref(),
-            Self::Tls(stream) if stream.has_unread.get() => return Ok(()),
-            Self::Tls(stream) => &stream.socket,
-        };
-        // Only one task reads. `TcpStream::readable` allows several, and takes longer.
-        std::future::poll_fn(|context| socket.poll_read_ready(context)).await
-    }
-
-    /// Reads once to the end of the buffer, without waiting. Returns `None` if there is nothing yet, and 0 at the end.
-    pub(super) async fn read_now(&mut self, buffer: &mut Vec<u8>) -> Option<io::Result<usize>> {
         match self {
-            Self::Plaintext(stream) => {
-                // Unlike `try_read`, this notes that a read which did not fill the buffer left nothing behind, so that the
-                // socket is not asked a second time for each request.
-                let mut buffer = buffer.limit(READ_BYTES_MAX);
-                let mut reading = pin!(stream.read_buf(&mut buffer));
-                let once = std::future::poll_fn(|context| Poll::Ready(reading.as_mut().poll(context))).await;
-                match once {
-                    Poll::Pending => None,
-                    Poll::Ready(result) => Some(result),
-                }
-            }
-            Self::Tls(stream) => stream.read(buffer),
+            Self::Direct(reader) => reader.is_cut(),
+            Self::Threaded(reads) => reads.is_cut(),
         }
     }
 }
 
 impl Outgoing {
-    /// Waits until the socket has taken all bytes.
-    pub(super) async fn write_all(&self, mut bytes: &[u8]) -> io::Result<()> {
-        while !bytes.is_empty() {
-            match self.try_write(bytes) {
-                Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
-                Ok(count) => bytes = &bytes[count..],
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => self.writable().await?,
-                Err(error) => return Err(error),
-            }
+    pub(super) fn is_direct(&self) -> bool {
+        matches!(self, Self::Direct(_))
+    }
+
+    /// Passes on as much as the socket or its thread takes now. Returns that size in bytes.
+    pub(super) fn push(&self, unsent: &mut Unsent) -> io::Result<usize> {
+        match self {
+            Self::Direct(writer) => writer.push(unsent),
+            Self::Threaded(writes) => Ok(writes.push(&mut unsent.buffer)),
+        }
+    }
+
+    /// What was passed on, and has not reached the socket.
+    ///
+    /// # Errors
+    /// If it never will.
+    pub(super) fn backlog(&self) -> io::Result<Backlog> {
+        match self {
+            Self::Direct(_) => Ok(Backlog::default()),
+            Self::Threaded(writes) => writes.backlog(),
+        }
+    }
+
+    /// Waits until [`Outgoing::push`] may take more, or the backlog has changed. Only one task may wait at a time.
+    pub(super) async fn writable(&self) -> io::Result<()> {
+        match self {
+            Self::Direct(writer) => return writer.writable().await,
+            Self::Threaded(writes) => writes.changed().await,
         }
         Ok(())
     }
 
-    /// As [`Outgoing::finish`], and waits until the socket has taken it. The other direction stays open.
-    pub(super) async fn close(&self) -> io::Result<()> {
-        self.finish();
-        let Self::Tls(stream) = self else { return Ok(()) };
-        loop {
-            let flushed = flush(&mut stream.session.borrow_mut(), &stream.socket);
-            match flushed {
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => self.writable().await?,
-                flushed => return flushed,
-            }
-        }
-    }
-
-    /// Waits until the client may take more.
-    pub(super) async fn writable(&self) -> io::Result<()> {
+    /// Waits until the socket has taken all bytes.
+    pub(super) async fn write_all(&self, bytes: &[u8]) -> io::Result<()> {
         match self {
-            Self::Plaintext(stream) => stream.writable().await,
-            Self::Tls(stream) => stream.socket.writable().await,
-        }
-    }
-
-    /// Writes as much as the client takes now. After an error, the next call must begin with the same bytes.
-    ///
-    /// # Errors
-    /// [`io::ErrorKind::WouldBlock`] if it takes nothing.
-    pub(super) fn try_write(&self, bytes: &[u8]) -> io::Result<usize> {
-        match self {
-            Self::Plaintext(stream) => stream.try_write(bytes),
-            Self::Tls(stream) => stream.write(bytes),
+            Self::Direct(writer) => writer.write_all(bytes).await,
+            Self::Threaded(writes) => writes.write_all(bytes).await,
         }
     }
 
     /// Tells the client that nothing more will come, where the protocol has a way to say so.
     pub(super) fn finish(&self) {
-        if let Self::Tls(stream) = self {
-            let mut session = stream.session.borrow_mut();
-            session.send_close_notify();
-            // The connection closes in any case.
-            let _ = flush(&mut session, &stream.socket);
+        match self {
+            Self::Direct(writer) => writer.finish(),
+            Self::Threaded(writes) => writes.finish(),
+        }
+    }
+
+    /// As [`Outgoing::finish`], and waits until the socket has taken it. The other direction stays open.
+    pub(super) async fn close(&self) -> io::Result<()> {
+        match self {
+            Self::Direct(writer) => writer.close().await,
+            Self::Threaded(writes) => writes.close().await,
         }
     }
 }
 
-/// An encrypted connection after its handshake.
-#[derive(Debug)]
-pub(super) struct TlsStream {
-    socket: TcpStream,
-    session: RefCell<Connection>,
-    /// Requests may have arrived together with the end of the handshake.
-    has_unread: Cell<bool>,
-    other_side: Cell<Side>,
-    /// How many of the bytes that the client has not accepted are encrypted already.
-    encrypted_bytes: Cell<usize>,
-}
-
-impl TlsStream {
-    pub(super) fn new(socket: TcpStream, session: Connection) -> Self {
-        Self {
-            socket,
-            session: RefCell::new(session),
-            has_unread: Cell::new(true),
-            other_side: Cell::new(Side::Open),
-            encrypted_bytes: Cell::new(0),
-        }
-    }
-
-    fn read(&self, buffer: &mut Vec<u8>) -> Option<io::Result<usize>> {
-        let mut session = self.session.borrow_mut();
-        let before = buffer.len();
-        let mut wire = [0; WIRE_BYTES];
-        let received: &[u8] = if self.has_unread.replace(false) {
-            &[]
-        } else {
-            match self.socket.try_read(&mut wire) {
-                Ok(0) => return Some(Ok(0)),
-                Ok(count) => &wire[..count],
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return None,
-                Err(error) => return Some(Err(error)),
-            }
-        };
-        let result = decrypt(&mut session, received, buffer);
-        if matches!(result, Ok(Side::Closed)) {
-            self.other_side.set(Side::Closed);
-            // The next read reports the end, although the socket may stay open.
-            self.has_unread.set(true);
-        }
-        // An alert or new keys. What the socket does not take goes out with the next response.
-        let _ = flush(&mut session, &self.socket);
-        match result {
-            Err(error) => Some(Err(error)),
-            Ok(_) if buffer.len() > before => Some(Ok(buffer.len() - before)),
-            Ok(Side::Closed) => Some(Ok(0)),
-            Ok(Side::Open) => None,
-        }
-    }
-
-    fn write(&self, bytes: &[u8]) -> io::Result<usize> {
-        let mut session = self.session.borrow_mut();
-        if self.encrypted_bytes.get() == 0 {
-            let next = &bytes[..bytes.len().min(ENCRYPT_BYTES)];
-            self.encrypted_bytes.set(session.writer().write(next)?);
-        }
-        flush(&mut session, &self.socket)?;
-        Ok(self.encrypted_bytes.replace(0))
-    }
-}
-
-/// Whether a client may send more.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Side {
-    Open,
-    Closed,
-}
-
-/// Decrypts what was received, and everything that the session still holds, to the end of the buffer.
-fn decrypt(session: &mut Connection, mut received: &[u8], buffer: &mut Vec<u8>) -> io::Result<Side> {
-    loop {
-        if !received.is_empty() && session.read_tls(&mut received)? == 0 {
-            return Ok(Side::Closed);
-        }
-        session.process_new_packets().map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
-        let mut reader = session.reader();
-        loop {
-            match reader.fill_buf() {
-                Ok([]) => return Ok(Side::Closed),
-                Ok(bytes) => {
-                    let count = bytes.len();
-                    buffer.extend_from_slice(bytes);
-                    reader.consume(count);
-                }
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
-                Err(error) => return Err(error),
-            }
-        }
-        if received.is_empty() {
-            return Ok(Side::Open);
-        }
-    }
-}
-
-/// Sends what is encrypted.
-fn flush(session: &mut Connection, socket: &TcpStream) -> io::Result<()> {
-    while session.wants_write() {
-        session.write_tls(&mut Socket(socket))?;
-    }
-    Ok(())
-}
-
-/// A socket to which rustls writes without waiting.
-pub(super) struct Socket<'a>(pub(super) &'a TcpStream);
-
-impl Write for Socket<'_> {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.try_write(bytes)
-    }
-
-    fn write_vectored(&mut self, bytes: &[IoSlice<'_>]) -> io::Result<usize> {
-        self.0.try_write_vectored(bytes)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
+#[cfg(test)]
+pub(super) mod tests;

@@ -24,6 +24,8 @@ use milepost_wire::messages::produce::{
 };
 use milepost_wire::{ErrorCode, Response};
 
+use crate::support::NETWORK_THREADS;
+
 /// Long enough for a busy machine; only a failure waits for it.
 const TIMEOUT: Duration = Duration::from_secs(60);
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../client/tests/fixtures");
@@ -46,6 +48,10 @@ struct Ports {
 
 /// Starts a server that runs until the test process ends. Tokens are checked with the keys at this address.
 fn serve(keys: String) -> Ports {
+    serve_with(keys, 0)
+}
+
+fn serve_with(keys: String, threads: usize) -> Ports {
     let (tell, told) = std::sync::mpsc::channel();
     let audit = tempfile::NamedTempFile::new().expect("a file");
     let audit_setting = format!("milepost.audit.file={}", audit.path().display());
@@ -60,6 +66,7 @@ fn serve(keys: String) -> Ports {
                 .to_owned(),
             "offsets.topic.num.partitions=1".to_owned(),
             audit_setting,
+            format!("milepost.network.threads={threads}"),
             format!("ssl.keystore.key={FIXTURES}/server-key.pem"),
             format!("ssl.keystore.certificate.chain={FIXTURES}/server.pem"),
             "listener.name.certified.ssl.client.auth=required".to_owned(),
@@ -157,7 +164,11 @@ fn the_audit_log_has_accepted_and_refused_certificates() {
 
 #[test]
 fn clients_with_the_right_password_or_certificate_are_served_and_others_are_not() {
-    let ports = serve(format!("file://{IDENTITY_PROVIDER}/identity-provider.json"));
+    NETWORK_THREADS.into_iter().for_each(check_logins);
+}
+
+fn check_logins(threads: usize) {
+    let ports = serve_with(format!("file://{IDENTITY_PROVIDER}/identity-provider.json"), threads);
     for (hash, password) in [(Hash::Sha256, "secret"), (Hash::Sha512, "other")] {
         topics(&mut log_in(ports.secure, hash, password).expect("the password is right"));
         let refused = log_in(ports.secure, hash, "wrong").expect_err("the password is wrong");
@@ -182,7 +193,11 @@ fn clients_with_the_right_password_or_certificate_are_served_and_others_are_not(
 /// Kafka reserved the memory for a request whose length a client announced before its login.
 #[test]
 fn cve_2022_34917_a_client_cannot_announce_a_large_request_before_its_login() {
-    let ports = serve(format!("file://{IDENTITY_PROVIDER}/identity-provider.json"));
+    NETWORK_THREADS.into_iter().for_each(announce_large_request);
+}
+
+fn announce_large_request(threads: usize) {
+    let ports = serve_with(format!("file://{IDENTITY_PROVIDER}/identity-provider.json"), threads);
     let mut stream = TcpStream::connect(("127.0.0.1", ports.unencrypted)).expect("the server listens");
     stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout that is not zero");
     stream.write_all(&(512 * 1024 + 1_i32).to_be_bytes()).expect("the server reads");

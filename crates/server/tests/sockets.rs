@@ -1,89 +1,43 @@
 //! The server on real sockets: who connects too early, who does not read, who talks nonsense, and a stop by signal.
 //! One test, because signals are the whole process's.
 
-use std::io::{Read as _, Write as _};
-use std::net::TcpStream;
+mod support;
+
+use std::io::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 
 use milepost_batch::{BatchBuilder, BatchOptions, BatchView, Codec};
 use milepost_config::log_settings;
-use milepost_config::random::Random;
 use milepost_config::{Listener, Loader};
 use milepost_engine::{MemoryDisk, MemoryEngine, Pace};
 use milepost_model::{Offset, Timestamp};
 use milepost_node::Node;
 use milepost_server::{Bound, ServeError, SystemClock, SystemRandom};
+use milepost_wire::ErrorCode;
 use milepost_wire::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
-use milepost_wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest, CreateTopicsResponse};
 use milepost_wire::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use milepost_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
 use milepost_wire::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
 use milepost_wire::messages::metadata::{MetadataRequest, MetadataResponse};
-use milepost_wire::messages::produce::{
-    PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
-};
-use milepost_wire::{ErrorCode, Request, Response, decode_response, encode_request};
+use milepost_wire::messages::produce::ProduceResponse;
 
-/// Long enough for a busy machine; only a failure waits for it.
-const TIMEOUT: Duration = Duration::from_secs(60);
-
-struct Connection {
-    stream: TcpStream,
-    next: i32,
-}
-
-impl Connection {
-    fn open(port: u16) -> Self {
-        let stream = TcpStream::connect(("127.0.0.1", port)).expect("the server listens");
-        stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout that is not zero");
-        Self { stream, next: 0 }
-    }
-
-    fn send<'a, R: Request<'a>>(&mut self, version: i16, request: &R) -> i32 {
-        self.next += 1;
-        let mut frame = Vec::new();
-        encode_request(&mut frame, request, version, self.next, Some("test")).expect("a request");
-        self.stream.write_all(&frame).expect("the server reads");
-        self.next
-    }
-
-    /// The next frame, without its size; `None` at the end.
-    fn receive(&mut self) -> Option<Vec<u8>> {
-        let mut size = [0; 4];
-        self.stream.read_exact(&mut size).ok()?;
-        let mut frame = vec![0; u32::from_be_bytes(size) as usize];
-        self.stream.read_exact(&mut frame).expect("a whole frame");
-        Some(frame)
-    }
-
-    fn ask<'a, R: Request<'a>>(&mut self, version: i16, request: &R) -> Vec<u8> {
-        self.send(version, request);
-        self.receive().expect("an answer")
-    }
-}
-
-fn read<'a, R: Response<'a>>(frame: &'a [u8], version: i16) -> (i32, R) {
-    decode_response(frame, version).expect("an answer is what its version says")
-}
+use support::{Connection, NETWORK_THREADS, TIMEOUT, create_topic, produce_request, read};
 
 type Served = std::thread::JoinHandle<Result<(), ServeError>>;
 
-fn serve(disk: &MemoryDisk, random: impl Random + Send + 'static) -> (u16, Served) {
-    let (listeners, server) = serve_at(disk, random, &["listeners=127.0.0.1:0"]);
+fn serve(disk: &MemoryDisk, threads: usize) -> (u16, Served) {
+    let (listeners, server) = serve_at(disk, threads, &["listeners=127.0.0.1:0"]);
     (listeners[0].address.port, server)
 }
 
-fn serve_at(
-    disk: &MemoryDisk,
-    random: impl Random + Send + 'static,
-    flags: &'static [&str],
-) -> (Vec<Listener>, Served) {
+fn serve_at(disk: &MemoryDisk, threads: usize, flags: &'static [&str]) -> (Vec<Listener>, Served) {
     let disk = disk.clone();
     let (tell, told) = std::sync::mpsc::channel();
     let thread = std::thread::spawn(move || {
         let mut loader = Loader::default();
         loader.flag("offsets.topic.num.partitions=2").expect("a known setting");
+        loader.flag(&format!("milepost.network.threads={threads}")).expect("a known setting");
         flags.iter().for_each(|flag| loader.flag(flag).expect("a known setting"));
         let mut settings = loader.finish().expect("settings that fit");
         let bound = Bound::listen(&settings.listeners).expect("free ports");
@@ -91,25 +45,11 @@ fn serve_at(
         tell.send(settings.listeners.clone()).expect("the test waits");
         let engine = MemoryEngine::open(&disk).expect("nobody else has the disk");
         let (logs, clock) = (log_settings(&settings), SystemClock::default());
-        let started = Node::start(engine, settings, logs, Box::new(random), clock.now());
+        let started = Node::start(engine, settings, logs, Box::new(SystemRandom), clock.now());
         let (node, _) = started.expect("the node starts");
         bound.serve(node, clock, Arc::new(move || MemoryEngine::open(&disk)))
     });
     (told.recv().expect("the listeners"), thread)
-}
-
-fn create_topic(connection: &mut Connection, name: &str) {
-    let topic =
-        CreatableTopic { name, num_partitions: 1, replication_factor: 1, ..CreatableTopic::default() };
-    let request = CreateTopicsRequest { topics: vec![topic], ..CreateTopicsRequest::default() };
-    let frame = connection.ask(7, &request);
-    assert_eq!(read::<CreateTopicsResponse<'_>>(&frame, 7).1.topics[0].error_code, ErrorCode::None);
-}
-
-fn produce_request<'a>(name: &'a str, batch: &'a [u8]) -> ProduceRequest<'a> {
-    let data = PartitionProduceData { index: 0, records: Some(batch) };
-    let topic = TopicProduceData { name, partition_data: vec![data], ..TopicProduceData::default() };
-    ProduceRequest { acks: -1, timeout_ms: 30_000, topic_data: vec![topic], ..ProduceRequest::default() }
 }
 
 fn fetch_request(max_wait_ms: i32, fetch_offset: i64) -> FetchRequest<'static> {
@@ -125,9 +65,13 @@ fn fetch_request(max_wait_ms: i32, fetch_offset: i64) -> FetchRequest<'static> {
 
 #[test]
 fn the_server_on_real_sockets() {
+    NETWORK_THREADS.into_iter().for_each(from_start_to_stop);
+}
+
+fn from_start_to_stop(threads: usize) {
     let disk = MemoryDisk::new();
     disk.set_pace(Pace::Held);
-    let (port, server) = serve(&disk, SystemRandom);
+    let (port, server) = serve(&disk, threads);
 
     // Who connects before the first metadata is durable is served as soon as it is.
     let mut early = Connection::open(port);
@@ -155,9 +99,9 @@ fn the_server_on_real_sockets() {
     a_client_that_does_not_read_gets_everything_later(port, &mut early);
     one_record_answers_more_fetches_than_a_step_can_send(port, &mut early);
     let other_servers = [
-        a_server_takes_a_lost_journal_over_again(),
-        each_listener_names_its_own_address(),
-        other_threads_compact_large_batches(),
+        a_server_takes_a_lost_journal_over_again(threads),
+        each_listener_names_its_own_address(threads),
+        other_threads_compact_large_batches(threads),
     ];
 
     // A stop answers who waits, and ends.
@@ -180,9 +124,9 @@ fn the_server_on_real_sockets() {
 }
 
 /// The connection stays open all the time, and the client gets an error that tells it to look for the new owner.
-fn a_server_takes_a_lost_journal_over_again() -> Served {
+fn a_server_takes_a_lost_journal_over_again(threads: usize) -> Served {
     let disk = MemoryDisk::new();
-    let (port, server) = serve(&disk, SystemRandom);
+    let (port, server) = serve(&disk, threads);
     let mut connection = Connection::open(port);
     create_topic(&mut connection, "t");
     let mut builder = BatchBuilder::new(BatchOptions::default());
@@ -205,14 +149,14 @@ fn a_server_takes_a_lost_journal_over_again() -> Served {
 }
 
 /// More jobs of the cleaner than it has threads, one after the other.
-fn other_threads_compact_large_batches() -> Served {
+fn other_threads_compact_large_batches(threads: usize) -> Served {
     const FLAGS: [&str; 4] = [
         "listeners=127.0.0.1:0",
         "log.cleanup.policy=compact",
         "log.segment.bytes=1048576",
         "log.cleaner.backoff.ms=10",
     ];
-    let (listeners, server) = serve_at(&MemoryDisk::new(), SystemRandom, &FLAGS);
+    let (listeners, server) = serve_at(&MemoryDisk::new(), threads, &FLAGS);
     let mut connection = Connection::open(listeners[0].address.port);
     create_topic(&mut connection, "t");
     // The last batch begins a new segment.
@@ -235,13 +179,13 @@ fn other_threads_compact_large_batches() -> Served {
 }
 
 /// Three listeners at ports that the system picks: one is advertised at that port, one somewhere else, and one not at all.
-fn each_listener_names_its_own_address() -> Served {
+fn each_listener_names_its_own_address(threads: usize) -> Served {
     const FLAGS: [&str; 3] = [
         "listeners=INTERNAL://127.0.0.1:0,EXTERNAL://:0,SILENT://127.0.0.1:0",
         "advertised.listeners=INTERNAL://127.0.0.1:0,EXTERNAL://kafka.example.com:9094",
         "listener.security.protocol.map=INTERNAL:PLAINTEXT,EXTERNAL:PLAINTEXT,SILENT:PLAINTEXT",
     ];
-    let (listeners, server) = serve_at(&MemoryDisk::new(), SystemRandom, &FLAGS);
+    let (listeners, server) = serve_at(&MemoryDisk::new(), threads, &FLAGS);
     let ports: Vec<u16> = listeners.iter().map(|listener| listener.address.port).collect();
     assert!(ports[0] != 0 && ports[1] != 0 && ports[0] != ports[1]);
     let silent = ports[2];

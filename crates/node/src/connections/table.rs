@@ -68,6 +68,8 @@ struct Connection {
     output: Output,
     /// Bytes of the output that the driver has taken and the client has not accepted yet.
     unaccepted_bytes: usize,
+    /// Bytes of the output that the driver has taken and not offered to the client yet.
+    in_transit_bytes: usize,
     close: bool,
     /// Which requests may overlap with the unanswered ones that have begun.
     overlap: Overlap,
@@ -91,7 +93,7 @@ impl Connection {
     }
 
     fn unsent_bytes(&self) -> usize {
-        self.output.len() + self.ready_bytes + self.unaccepted_bytes
+        self.output.len() + self.ready_bytes + self.unaccepted_bytes + self.in_transit_bytes
     }
 }
 
@@ -144,6 +146,7 @@ impl Connections {
             holds: 0,
             output: Output::default(),
             unaccepted_bytes: 0,
+            in_transit_bytes: 0,
             close: false,
             overlap: Overlap::Reads,
             waiting: None,
@@ -581,6 +584,13 @@ impl Connections {
         }
         if self.memory.is_full_of_answers() {
             self.drop_slow_readers();
+        }
+    }
+
+    /// The driver has not offered this many bytes of the output that was taken to the client.
+    pub(crate) fn note_in_transit(&mut self, id: ConnectionId, bytes: usize) {
+        if let Some(connection) = self.open.get_mut(&id) {
+            self.memory.note_answers(std::mem::replace(&mut connection.in_transit_bytes, bytes), bytes);
         }
     }
 

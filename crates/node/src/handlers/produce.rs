@@ -126,7 +126,12 @@ fn closed_batches<'k>(
             .ok()?
             .batch_rules(context.now.wall)
             .within(node.request_room_bytes());
-        rules.opens(&batch).then_some(ClosedBatch { position, rules, batch })
+        rules.opens(&batch).then(|| ClosedBatch {
+            position,
+            rules,
+            batch,
+            summary: context.summary(position),
+        })
     });
     closed.collect()
 }

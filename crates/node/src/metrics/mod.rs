@@ -45,6 +45,11 @@ const CERTIFICATE_REMAINING: Metric = Metric::gauge(
     &["listener"],
     "Time until the certificate of a listener expires. It is negative afterwards.",
 );
+const THREAD_TIME: Metric = Metric::counter(
+    "milepost_thread_cpu_seconds_total",
+    &["thread"],
+    "Processor time of the thread that handles all requests (node), and of each network thread.",
+);
 const AUDIT_DROPPED: Metric = Metric::counter(
     "milepost_audit_dropped_events_total",
     &[],
@@ -232,6 +237,7 @@ const SERVER_METRICS: &[Metric] = &[
     ERRORS,
     LOGINS,
     CERTIFICATE_REMAINING,
+    THREAD_TIME,
     AUDIT_DROPPED,
     THROTTLE_TIME,
     COORDINATORS,
@@ -316,6 +322,17 @@ pub fn write(page: &mut Page<'_>, metrics: Option<&Metrics>, started: SystemTime
 pub fn write_certificates(page: &mut Page<'_>, listeners: &[(String, i64)]) -> fmt::Result {
     let series = listeners.iter().map(|(name, seconds)| ([name.as_str().into()], Value::Whole(*seconds)));
     page.write(&CERTIFICATE_REMAINING, series)
+}
+
+/// Writes the processor time of each thread that serves requests.
+///
+/// # Errors
+/// As [`Page::write`].
+pub fn write_threads(page: &mut Page<'_>, threads: &[(String, Duration)]) -> fmt::Result {
+    page.write(
+        &THREAD_TIME,
+        threads.iter().map(|(name, time)| ([name.as_str().into()], time.as_secs_f64().into())),
+    )
 }
 
 /// Series with one label, whose values are known.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use milepost_batch::BatchView;
+use milepost_batch::{BatchView, RecordsSummary};
 use milepost_log::{BatchRules, TimeTarget};
 use milepost_model::Secret;
 use milepost_wire::ErrorCode;
@@ -27,6 +27,8 @@ pub(crate) struct ClosedBatch<'a> {
     pub(crate) position: usize,
     pub(crate) rules: BatchRules,
     pub(crate) batch: BatchView<'a>,
+    /// What the driver has found in it.
+    pub(crate) summary: Option<&'a RecordsSummary>,
 }
 
 /// Parks a request until a job has done the work. `resume` gets the result, or why there is none.
@@ -62,8 +64,9 @@ fn opened(result: Result<Work, GivenUp>) -> Result<BatchChecks, ErrorCode> {
 /// compressed kilobytes may contain many megabytes. Returns the checks, and the batches for [`open_large_batches`].
 pub(crate) fn open_small_batches(node: &mut Node, batches: Vec<ClosedBatch<'_>>) -> (Checked, Unchecked) {
     let (mut checked, mut unchecked) = (Checked::new(), Unchecked::new());
-    for ClosedBatch { position, rules, batch } in batches {
-        match rules.check_if_short(&batch, node.jobs.inline_ns()) {
+    for ClosedBatch { position, rules, batch, summary } in batches {
+        let summarized = summary.and_then(|summary| rules.check_summarized(&batch, summary));
+        match summarized.or_else(|| rules.check_if_short(&batch, node.jobs.inline_ns())) {
             Some(check) => _ = checked.insert(position, check),
             None => unchecked.push_back((position, rules)),
         }

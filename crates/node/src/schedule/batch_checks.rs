@@ -8,16 +8,19 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
-use milepost_batch::BatchView;
+use milepost_batch::{BatchView, Codec, RecordsSummary};
 use milepost_log::{BatchCheck, BatchRules, ReadError, Searched, TimeSearch};
 use milepost_model::TopicPartition;
-use milepost_wire::{RequestBody, decode_request};
+use milepost_wire::{RequestBody, decode_request, decode_request_within};
 
 use crate::schedule::budgets::BATCHES_RUN_NS;
 
 /// The most memory that the results for one request hold, besides the batch that exceeds it. The request then continues with the
 /// batches that are open, and the others are opened afterwards.
 const HELD_BYTES_MAX: usize = 32 << 20;
+
+/// The most memory for the decoded request whose batches are summarized. That is enough for hundreds of partitions.
+const SUMMARIZED_ROOM_BYTES: usize = 1 << 20;
 
 /// The results of checks, by the position of the batch in the request.
 pub(crate) type Checked = BTreeMap<usize, BatchCheck>;
@@ -152,6 +155,20 @@ impl BatchChecks {
         }
         true
     }
+}
+
+/// Opens the compressed batches of a Produce frame for [`Node::admit_summarized`](crate::Node::admit_summarized), on any thread. Returns
+/// the summaries with the positions of their batches. It subtracts the estimated time from `budget_ns`, and leaves out what exceeds that.
+pub fn summarize_batches(frame: &[u8], budget_ns: &mut usize) -> Vec<(usize, RecordsSummary)> {
+    let Ok((_, RequestBody::Produce(request))) = decode_request_within(frame, SUMMARIZED_ROOM_BYTES) else {
+        return Vec::new();
+    };
+    let batches = request.topic_data.iter().flat_map(|topic| &topic.partition_data);
+    let summaries = batches.enumerate().filter_map(|(position, data)| {
+        let batch = batch(data.records).filter(|batch| batch.codec() != Ok(Codec::None))?;
+        Some((position, RecordsSummary::of_short(&batch, budget_ns)?))
+    });
+    summaries.collect()
 }
 
 fn batch(records: Option<&[u8]>) -> Option<BatchView<'_>> {

@@ -9,13 +9,19 @@ use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
+use crate::network::Network;
+use crate::transport::tests::{pair, with_each_network};
+
+fn direct(socket: TcpStream) -> Stream {
+    Stream::open(&Network::start(0).unwrap(), socket, None).unwrap()
+}
 
 /// A connection of a client that reads and sends nothing.
 async fn silent() -> (Sender, TcpStream) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
     let (stream, _) = listener.accept().await.unwrap();
-    let outgoing = super::super::transport::plaintext(stream).outgoing;
+    let outgoing = direct(stream).outgoing;
     (Sender::new(ConnectionId(1), outgoing), client)
 }
 
@@ -43,13 +49,13 @@ async fn a_client_that_does_not_log_in_is_disconnected() {
 async fn a_large_response_takes_several_turns_and_stays_in_its_place() {
     let (sender, mut client) = silent().await;
     let response: Vec<u8> = (0..=250).collect::<Vec<u8>>().repeat(24 * SEND_BYTES / 251);
-    sender.unsent.borrow_mut().clone_from(&response);
+    sender.unsent.borrow_mut().buffer.clone_from(&response);
     let mut received = vec![0; response.len()];
     let mut sent = 0;
     while sent < response.len() {
-        assert_eq!(sender.unsent.borrow().len(), response.len(), "the rest is not moved");
+        assert_eq!(sender.unsent.borrow().buffer.len(), response.len(), "the rest is not moved");
         sender.outgoing.writable().await.unwrap();
-        let count = sender.push().unwrap();
+        let count = sender.outgoing.push(&mut sender.unsent.borrow_mut()).unwrap();
         assert!(count < 3 * SEND_BYTES, "{count}");
         client.read_exact(&mut received[sent..sent + count]).await.unwrap();
         sent += count;
@@ -61,8 +67,10 @@ async fn a_large_response_takes_several_turns_and_stays_in_its_place() {
 async fn an_answer_ends_the_idle_time_of_a_connection() {
     let (sender, _client) = silent().await;
     let opened = sender.active.get();
-    sender.unsent.borrow_mut().extend(b"answer");
-    sender.push().unwrap();
+    let shared = driver::tests::start(&MemoryDisk::new(), &[]);
+    sender.unsent.borrow_mut().buffer.extend(b"answer");
+    sender.outgoing.writable().await.unwrap();
+    sender.push_output(&mut shared.node.borrow_mut(), &mut 0).unwrap();
     assert!(sender.active.get() > opened);
 }
 
@@ -74,7 +82,8 @@ async fn requests_that_arrive_together_wait_when_the_turn_of_their_connection_ha
     let mut frame = Vec::new();
     encode_request(&mut frame, &MetadataRequest::default(), 12, 1, None).unwrap();
     let mut buffer = frame.repeat(4);
-    let admitted = [0, u64::MAX].map(|turn_us| admit_frames(&shared, &sender, &mut buffer, turn_us));
+    let admitted = [0, u64::MAX]
+        .map(|turn_us| admit_frames(&shared, &sender, (&mut buffer, &mut Summaries::default()), turn_us));
     assert_eq!(admitted, [Ok(frame.len()), Ok(3 * frame.len())]);
 }
 
@@ -85,7 +94,7 @@ async fn a_large_request_is_received_in_parts_and_not_copied() {
     let shared = driver::tests::start(&MemoryDisk::new(), &[]);
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let mut client = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
-    let mut stream = super::super::transport::plaintext(listener.accept().await.unwrap().0);
+    let mut stream = direct(listener.accept().await.unwrap().0);
     let id = shared.node.borrow_mut().connect(Session::default());
     let sender = Rc::new(Sender::new(id, Rc::clone(&stream.outgoing)));
     let records = vec![0; FRAME_BYTES];
@@ -97,7 +106,7 @@ async fn a_large_request_is_received_in_parts_and_not_copied() {
         vec![CreatableTopic { name: "t", num_partitions: 1, replication_factor: 1, ..Default::default() }];
     let mut first = Vec::new();
     encode_request(&mut first, &CreateTopicsRequest { topics, ..Default::default() }, 7, 1, None).unwrap();
-    admit_frames(&shared, &sender, &mut first, 0).unwrap();
+    admit_frames(&shared, &sender, (&mut first, &mut Summaries::default()), 0).unwrap();
     encode_request(&mut frames, &ProduceRequest { acks: 1, topic_data, ..Default::default() }, 9, 2, None)
         .unwrap();
     let sent = frames[..frames.len() - 1].to_vec();
@@ -105,7 +114,8 @@ async fn a_large_request_is_received_in_parts_and_not_copied() {
     let mut received_bytes = 0;
     let mut addresses = std::collections::BTreeSet::new();
     while received_bytes < frames.len() - 1 {
-        stream.incoming.readable().await.unwrap();
+        let Incoming::Direct(reader) = &stream.incoming else { panic!("there is no network thread") };
+        reader.readable().await.unwrap();
         // The stream keeps what a cancelled call has received.
         let mut reading = Box::pin(read(&shared, &sender, &mut stream));
         assert!(
@@ -122,7 +132,36 @@ async fn a_large_request_is_received_in_parts_and_not_copied() {
     assert_eq!(addresses.len(), 1, "the buffer grows only at the beginning");
     drop(writer.join().unwrap().unwrap());
     stream.unread.extend([frames[frames.len() - 1], 7, 7]);
-    let admit = || assert_eq!(admit_frames(&shared, &sender, &mut stream.unread, 0), Ok(frames.len()));
+    let admit = || {
+        assert_eq!(
+            admit_frames(&shared, &sender, (&mut stream.unread, &mut Summaries::default()), 0),
+            Ok(frames.len())
+        )
+    };
     assert!(allocation_counter::measure(admit).bytes_total < 1 << 20);
     assert_eq!(stream.unread, [7, 7]);
+}
+
+/// The client reads only at the end, and 32 MiB do not fit the buffers of two sockets.
+#[test]
+fn a_client_that_reads_nothing_loses_its_socket_when_its_connection_ends() {
+    with_each_network(async |network| {
+        let shared = driver::tests::start(&MemoryDisk::new(), &[]);
+        let (mut client, Stream { outgoing, .. }) = pair(network).await;
+        let id = shared.node.borrow_mut().connect(Session::default());
+        let sender = Rc::new(Sender::new(id, outgoing));
+        let writer = tokio::task::spawn_local(write_blocked(Rc::clone(&shared), Rc::clone(&sender)));
+        sender.unsent.borrow_mut().buffer = vec![7; 32 << 20];
+        sender.send(&mut shared.node.borrow_mut());
+        assert!(!shared.node.borrow().accepts(id, 1), "the response counts, wherever it is");
+        while sender.unaccepted_bytes.get() == 0 {
+            tokio::task::yield_now().await;
+        }
+        assert_eq!(sender.in_transit_bytes.get(), 0);
+        unregister(&shared, &sender);
+        writer.await.unwrap();
+        drop(sender);
+        while client.incoming.read(&mut client.unread).await.unwrap() > 0 {}
+        assert!(client.unread.len() < 32 << 20);
+    });
 }

@@ -187,6 +187,18 @@ fn connections_with_the_most_unread_answers_end_when_these_fill_the_memory() {
 }
 
 #[test]
+fn answers_in_transit_take_memory_but_end_no_connection() {
+    let (mut connections, quick) = connected();
+    let slow = connections.connect(Session::default(), None);
+    connections.note_in_transit(quick, MEMORY_MAX_BYTES);
+    assert_eq!(connections.answer_room(slow), 0);
+    connections.note_unaccepted(slow, 1);
+    assert_eq!([quick, slow].map(|id| connections.has_ended(id)), [false, true]);
+    connections.disconnect(quick);
+    assert_eq!(connections.answer_room(slow), MEMORY_MAX_BYTES / 2);
+}
+
+#[test]
 fn a_delay_never_endangers_the_session_of_a_member() {
     let (mut connections, id) = connected();
     assert_eq!(throttle_time_ms(&mut connections, id), 0);

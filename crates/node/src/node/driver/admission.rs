@@ -2,6 +2,7 @@
 //! shard, the proof of ownership and the audit log.
 
 use bytes::Bytes;
+use milepost_batch::RecordsSummary;
 use milepost_login::Framing;
 use milepost_model::{Instant, Now, PartitionIndex};
 use milepost_wire::{ApiKey, DecodeError, RequestBody, RequestError, RequestHeader, decode_request_within};
@@ -28,9 +29,10 @@ pub(super) fn admit(
     id: ConnectionId,
     frame: &[u8],
     shared: Option<&Bytes>,
+    summaries: &[(usize, RecordsSummary)],
 ) -> Admission {
     node.set_now(now);
-    match dispatch(node, now, id, frame, shared) {
+    match dispatch(node, now, id, frame, shared, summaries) {
         Ok(()) => Admission::Admitted,
         Err(CloseConnection(reason)) => {
             node.close(id);
@@ -46,6 +48,7 @@ fn dispatch(
     connection: ConnectionId,
     frame: &[u8],
     shared: Option<&Bytes>,
+    summaries: &[(usize, RecordsSummary)],
 ) -> Handled {
     check_size(frame)?;
     if node.has_logins {
@@ -75,7 +78,7 @@ fn dispatch(
         Err(error) => return Err(CloseConnection(error.to_string())),
     };
     let key = queue(node, now, connection, &header, frame)?;
-    let context = Context::new(now, &key, header.client_id, frame).sharing(shared);
+    let context = Context::new(now, &key, header.client_id, frame).sharing(shared).summarized(summaries);
     tracing::trace!(target: REQUEST_LOG, api = %key.api, version = key.version, client_id = context.client_id);
     if begins_now(node, context) { begin(node, context, &body) } else { Ok(()) }
 }

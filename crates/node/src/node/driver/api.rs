@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 
 use bytes::Bytes;
+use milepost_batch::RecordsSummary;
 use milepost_config::BrokerSettings;
 use milepost_config::random::Random;
 use milepost_engine::{Engine, Waker};
@@ -112,12 +113,23 @@ impl Node {
     /// # Panics
     /// If it would overtake a request that waits. [`Node::accepts`] tells that.
     pub fn admit(&mut self, now: Now, id: ConnectionId, frame: &[u8]) -> Admission {
-        admission::admit(self, now, id, frame, None)
+        admission::admit(self, now, id, frame, None, &[])
+    }
+
+    /// As [`Node::admit`], with the result of [`summarize_batches`](crate::summarize_batches) for this frame. It changes no response.
+    pub fn admit_summarized(
+        &mut self,
+        now: Now,
+        id: ConnectionId,
+        frame: &[u8],
+        summaries: &[(usize, RecordsSummary)],
+    ) -> Admission {
+        admission::admit(self, now, id, frame, None, summaries)
     }
 
     /// As [`Node::admit`]. If the request has to wait, the node keeps the frame without a copy.
     pub fn admit_shared(&mut self, now: Now, id: ConnectionId, frame: &Bytes) -> Admission {
-        admission::admit(self, now, id, frame, Some(frame))
+        admission::admit(self, now, id, frame, Some(frame), &[])
     }
 
     /// The serving thread was busy with a request of this connection for so long. If that is too much, the client learns it with its
@@ -215,6 +227,13 @@ impl Node {
     /// Reports how many bytes of the taken output the client has not accepted yet. Without this call, the node assumes none.
     pub fn note_unaccepted(&mut self, id: ConnectionId, bytes: usize) {
         self.connections.get_mut().note_unaccepted(id, bytes);
+        self.wake_if_there_is_room();
+    }
+
+    /// Reports how many bytes of the taken output have not been offered to the client yet. They take memory, but do not make the
+    /// client a slow reader.
+    pub fn note_in_transit(&mut self, id: ConnectionId, bytes: usize) {
+        self.connections.get_mut().note_in_transit(id, bytes);
         self.wake_if_there_is_room();
     }
 
