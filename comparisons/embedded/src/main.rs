@@ -53,7 +53,6 @@ struct Arguments {
 struct Workload {
     name: &'static str,
     description: &'static str,
-    target: &'static str,
     threads: usize,
 }
 
@@ -61,19 +60,16 @@ const WORKLOADS: [Workload; 3] = [
     Workload {
         name: "threads-1",
         description: "One thread commits the offset of one partition at a time.",
-        target: "the rate of the fastest",
         threads: 1,
     },
     Workload {
         name: "threads-8",
         description: "8 threads commit the offset of one partition at a time, each for a group of its own.",
-        target: "2 × the rate of SQLite, redb and fjall",
         threads: 8,
     },
     Workload {
         name: "threads-64",
         description: "64 threads commit the offset of one partition at a time, each for a group of its own.",
-        target: "4 × the rate of SQLite, redb and fjall; the rate of RocksDB",
         threads: 64,
     },
 ];
@@ -91,8 +87,7 @@ fn main() -> Result<(), Failure> {
     let mut workloads = Vec::new();
     for workload in WORKLOADS.iter().filter(is_chosen) {
         let outcome = measure(&arguments, workload, &folder)?;
-        let Workload { name, description, target, .. } = *workload;
-        workloads.push(Entry { name, description, target: Some(target), outcome });
+        workloads.push(Entry::new(workload.name, workload.description, outcome));
     }
     let document = Document { rounds: arguments.rounds, seconds: arguments.seconds, scale: 1.0, workloads };
     print!("{}", document.to_tables());

@@ -59,6 +59,9 @@ pub(crate) enum BenchError {
         /// Number of coordinators.
         servers: usize,
     },
+    /// A workload with TLS on a server without.
+    #[error("{0} has no listener with TLS; choose other --servers for this workload")]
+    NoTls(&'static str),
     /// No request was answered while the load ran.
     #[error("the server answered no request during the measurement; try a larger --seconds")]
     Silent,

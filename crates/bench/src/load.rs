@@ -18,6 +18,7 @@ use crate::client::FRAME_BYTES_MAX;
 use crate::error::BenchError;
 use crate::generator::{Shares, Stopwatch};
 use crate::tally::Tally;
+use crate::tls::Session;
 
 /// How much is read at once.
 const READ_BYTES: usize = 64 * 1024;
@@ -123,6 +124,8 @@ struct Connection {
     index: usize,
     address: String,
     stream: TcpStream,
+    /// `None` without TLS.
+    session: Option<Box<Session>>,
     /// The beginning of a frame that is not complete yet.
     input: Vec<u8>,
     /// What the socket did not accept yet.
@@ -133,6 +136,9 @@ struct Connection {
     /// The entry of `timers` that counts; others are outdated.
     timer: Option<Instant>,
 }
+
+/// What a new connection does before its first request.
+type Greet = fn(&mut std::net::TcpStream) -> io::Result<Option<Box<Session>>>;
 
 /// What a run waits for.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -145,8 +151,28 @@ enum Until {
 impl<T: Traffic> Load<T> {
     /// Opens one connection to each of the addresses.
     pub(crate) fn open(addresses: &[String], in_flight: usize, traffic: T) -> Result<Self, BenchError> {
+        Self::open_with(addresses, |_| Ok(None), in_flight, traffic)
+    }
+
+    /// Opens connections to a listener that has the certificate of [`crate::tls`].
+    pub(crate) fn open_encrypted(
+        address: &str,
+        count: usize,
+        in_flight: usize,
+        traffic: T,
+    ) -> Result<Self, BenchError> {
+        let greet = |stream: &mut _| Ok(Some(Box::new(Session::handshake(stream)?)));
+        Self::open_with(&vec![address.to_owned(); count], greet, in_flight, traffic)
+    }
+
+    fn open_with(
+        addresses: &[String],
+        greet: Greet,
+        in_flight: usize,
+        traffic: T,
+    ) -> Result<Self, BenchError> {
         let poll = Poll::new().map_err(BenchError::Poll)?;
-        let open = |(index, address): (usize, &String)| Connection::open(&poll, index, address);
+        let open = |(index, address): (usize, &String)| Connection::open(&poll, index, address, greet);
         let connections = addresses.iter().enumerate().map(open).collect::<Result<_, _>>()?;
         let (timers, buffer) = (BinaryHeap::new(), vec![0; READ_BYTES]);
         Ok(Self { traffic, poll, connections, in_flight, timers, buffer, tally: Tally::default() })
@@ -286,13 +312,14 @@ impl<T: Traffic> Load<T> {
 }
 
 impl Connection {
-    fn open(poll: &Poll, index: usize, address: &str) -> Result<Self, BenchError> {
+    fn open(poll: &Poll, index: usize, address: &str, greet: Greet) -> Result<Self, BenchError> {
         let fail = |source| BenchError::Connect { address: address.to_owned(), source };
         let resolved = address.to_socket_addrs().map_err(fail)?.next();
         let resolved = resolved.ok_or_else(|| fail(io::ErrorKind::AddrNotAvailable.into()))?;
         // Connects before it becomes non-blocking, so that all connections start at the same time.
-        let stream = std::net::TcpStream::connect(resolved).map_err(fail)?;
+        let mut stream = std::net::TcpStream::connect(resolved).map_err(fail)?;
         stream.set_nodelay(true).map_err(fail)?;
+        let session = greet(&mut stream).map_err(fail)?;
         stream.set_nonblocking(true).map_err(fail)?;
         let mut stream = TcpStream::from_std(stream);
         let interest = Interest::READABLE | Interest::WRITABLE;
@@ -301,6 +328,7 @@ impl Connection {
             index,
             address: address.to_owned(),
             stream,
+            session,
             input: Vec::new(),
             output: Vec::new(),
             in_flight: VecDeque::new(),
@@ -324,12 +352,17 @@ impl Connection {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
                 Err(error) => return Err(self.broken(error)),
             };
-            if self.input.is_empty() {
+            if self.input.is_empty() && self.session.is_none() {
                 let used = self.evaluate(&buffer[..count], traffic, tally)?;
                 self.input.extend_from_slice(&buffer[used..count]);
             } else {
                 let mut input = std::mem::take(&mut self.input);
-                input.extend_from_slice(&buffer[..count]);
+                match &mut self.session {
+                    Some(session) => {
+                        session.decrypt(&buffer[..count], &mut input).map_err(|error| self.broken(error))?
+                    }
+                    None => input.extend_from_slice(&buffer[..count]),
+                }
                 let used = self.evaluate(&input, traffic, tally)?;
                 input.drain(..used);
                 self.input = input;
@@ -373,6 +406,9 @@ impl Connection {
 
     /// Writes as much as the socket accepts.
     fn flush(&mut self) -> Result<(), BenchError> {
+        if let Some(session) = &mut self.session {
+            return session.send(&mut self.output, &mut self.stream).map_err(|error| self.broken(error));
+        }
         let mut sent = 0;
         while sent < self.output.len() {
             match self.stream.write(&self.output[sent..]) {

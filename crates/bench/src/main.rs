@@ -18,6 +18,7 @@ mod load;
 mod produce;
 mod report;
 mod tally;
+mod tls;
 mod usage;
 
 use std::io::Write;

@@ -6,7 +6,16 @@ use crate::error::BenchError;
 
 /// The processor time that all threads of the process have used. It has a resolution of 10 ms on most systems.
 pub(crate) fn cpu_time(pid: u32) -> Result<Duration, BenchError> {
-    let ticks = read(pid, "stat", |text| Some(Stat::parse(text)?.cpu_ticks))?;
+    cpu_time_in(pid, "stat")
+}
+
+/// The same for its main thread.
+pub(crate) fn main_thread_cpu_time(pid: u32) -> Result<Duration, BenchError> {
+    cpu_time_in(pid, &format!("task/{pid}/stat"))
+}
+
+fn cpu_time_in(pid: u32, name: &str) -> Result<Duration, BenchError> {
+    let ticks = read(pid, name, |text| Some(Stat::parse(text)?.cpu_ticks))?;
     Ok(Duration::from_secs_f64(ticks as f64 / rustix::param::clock_ticks_per_second() as f64))
 }
 
@@ -88,6 +97,6 @@ mod tests {
         let pid = std::process::id();
         assert!(memory_bytes(pid).unwrap() > 0);
         assert!(is_running(pid));
-        cpu_time(pid).unwrap();
+        assert!(main_thread_cpu_time(pid).unwrap() <= cpu_time(pid).unwrap() + Duration::from_millis(20));
     }
 }

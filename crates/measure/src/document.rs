@@ -35,7 +35,7 @@ impl<S: Subject> Document<S> {
         self.workloads.iter().any(|entry| matches!(entry.outcome, Outcome::Failed { .. }))
     }
 
-    /// As Markdown: a table for each workload, and one with the targets.
+    /// As Markdown: a table for each workload.
     #[must_use]
     pub fn to_tables(&self) -> String {
         table::render(self)
@@ -56,11 +56,19 @@ pub struct Entry<S> {
     pub name: &'static str,
     /// What is done.
     pub description: &'static str,
-    /// What milepost should reach, if there is a goal.
-    pub target: Option<&'static str>,
+    /// Always `null`. The JSON output is stable, and has this field.
+    target: (),
     /// What was measured.
     #[serde(flatten)]
     pub outcome: Outcome<S>,
+}
+
+impl<S> Entry<S> {
+    /// The entry of the workload with this name.
+    #[must_use]
+    pub fn new(name: &'static str, description: &'static str, outcome: Outcome<S>) -> Self {
+        Self { name, description, target: (), outcome }
+    }
 }
 
 /// The result of a workload.

@@ -35,6 +35,8 @@ pub enum Metric {
     CpuUsPerCommit,
     /// Processor time of the server, divided by the requests.
     ServerCpuUsPerRequest,
+    /// The part of it that the node's thread has used. It limits the rate on any number of cores.
+    NodeThreadCpuUsPerRequest,
     /// Processor time of the server for something that happens once.
     ServerCpuMs,
     /// The same for the load generator. It has one thread, so no server can take less time than this.
@@ -62,15 +64,11 @@ impl Metric {
             Self::P999Ms => "p99.9, ms",
             Self::CpuUsPerCommit => "CPU per commit, µs",
             Self::ServerCpuUsPerRequest => "server CPU per request, µs",
+            Self::NodeThreadCpuUsPerRequest => "CPU of the node's thread per request, µs",
             Self::ServerCpuMs => "server CPU, ms",
             Self::GeneratorCpuMs => "generator CPU, ms",
             Self::MemoryMb => "memory, MB",
         }
-    }
-
-    /// Whether targets name it even where it is not the first figure.
-    pub(crate) fn has_targets(self) -> bool {
-        matches!(self, Self::ServerCpuUsPerRequest | Self::P99Ms | Self::AllAnswersMs)
     }
 
     fn is_rate(self) -> bool {

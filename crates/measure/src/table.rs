@@ -1,9 +1,9 @@
-//! The result of a comparison as Markdown: a table for each workload, and one with the targets.
+//! The result of a comparison as Markdown: a table for each workload.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-use crate::{DiskFigures, Document, Entry, Figures, Metric, Outcome, Spread, Subject, SubjectFigures};
+use crate::{DiskFigures, Document, Entry, Figures, Outcome, Spread, Subject, SubjectFigures};
 
 /// The whole text.
 pub(crate) fn render<S: Subject>(document: &Document<S>) -> String {
@@ -20,7 +20,6 @@ pub(crate) fn render<S: Subject>(document: &Document<S>) -> String {
     for entry in &document.workloads {
         workload(&mut text, entry);
     }
-    targets(&mut text, document);
     text
 }
 
@@ -91,33 +90,6 @@ fn notes<S: Subject>(text: &mut String, disk: DiskFigures, subjects: &BTreeMap<S
     }
 }
 
-/// One row for each workload with a target.
-fn targets<S: Subject>(text: &mut String, document: &Document<S>) {
-    add(text, "\n### Targets\n");
-    heading(text, &["workload", "target", "measured"].map(str::to_owned));
-    for entry in &document.workloads {
-        if let (Some(target), Outcome::Measured { subjects, ratios, .. }) = (entry.target, &entry.outcome) {
-            row(text, &[entry.name.to_owned(), target.to_owned(), summary(subjects, ratios)]);
-        }
-    }
-}
-
-/// The figures that targets are about, in one cell.
-fn summary<S: Subject>(subjects: &BTreeMap<S, SubjectFigures>, ratios: &BTreeMap<S, Figures>) -> String {
-    let Some(own) = subjects.get(&S::OWN) else { return String::new() };
-    let first = own.figures.keys().next().copied();
-    let is_shown = |metric: &Metric| Some(*metric) == first || metric.has_targets();
-    let of_metric = |(metric, figure): (&Metric, &Spread)| {
-        let ratios = ratios.iter().filter_map(|(subject, figures)| {
-            Some(format!("{} × {}", number(figures.get(metric)?.median), subject.name()))
-        });
-        let ratios = ratios.collect::<Vec<_>>().join(", ");
-        let figure = format!("{}: {}", metric.name(), number(figure.median));
-        if ratios.is_empty() { figure } else { format!("{figure} ({ratios})") }
-    };
-    own.figures.iter().filter(|(metric, _)| is_shown(metric)).map(of_metric).collect::<Vec<_>>().join("; ")
-}
-
 fn spread(spread: &Spread) -> String {
     if spread.min == spread.max {
         return number(spread.median);
@@ -147,6 +119,7 @@ fn number(figure: f64) -> String {
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
+    use crate::Metric;
 
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize)]
     pub(crate) enum Server {
@@ -183,9 +156,9 @@ pub(crate) mod tests {
             ]),
             ratios: BTreeMap::from([(Server::Kafka, BTreeMap::from([(Metric::RequestsPerSecond, ratio)]))]),
         };
-        let entry = Entry { name: "w", description: "Work.", target: Some("much"), outcome };
+        let entry = Entry::new("w", "Work.", outcome);
         let failed = Outcome::Failed { error: "no Java".to_owned() };
-        let failed = Entry { name: "v", description: "More.", target: None, outcome: failed };
+        let failed = Entry::new("v", "More.", failed);
         let document = Document { rounds: 3, seconds: 5, scale: 1.0, workloads: vec![entry, failed] };
         let expected = "\
 Each figure is the median of 3 rounds of 5 s, with the smallest and the largest. A ratio compares figures of the same round.
@@ -207,12 +180,6 @@ The load generator was the limit for milepost, which may be able to do more (rou
 More.
 
 Not measured: no Java
-
-### Targets
-
-| workload | target | measured |
-| --- | --- | --- |
-| w | much | requests/s: 50,000 (2.50 × Kafka) |
 ";
         assert_eq!(render(&document), expected);
     }

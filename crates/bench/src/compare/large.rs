@@ -1,8 +1,6 @@
 //! The large server: 10 million committed offsets of a million groups, and a topic of 5,000 partitions that is deleted during each
 //! measurement.
 
-use std::time::{Duration, Instant};
-
 use milepost_measure::Sample;
 
 use crate::client::Client;
@@ -20,9 +18,6 @@ const PARTITIONS: u32 = 5_000;
 /// The groups that have offsets in all partitions of the deleted topic.
 const READERS: u32 = 10;
 const TOPIC: &str = "bench-deleted";
-/// A server is idle if it uses less than a twentieth of a core for this time.
-const IDLE_TIME: Duration = Duration::from_secs(1);
-const IDLE_LIMIT: Duration = Duration::from_secs(300);
 
 /// Commits the offsets that stay, and waits until the server has compacted them.
 pub(super) fn fill(server: &Server, scale: Scale) -> Result<(), BenchError> {
@@ -30,15 +25,7 @@ pub(super) fn fill(server: &Server, scale: Scale) -> Result<(), BenchError> {
     let shape =
         Shape { group_prefix: "idle".to_owned(), ..Shape::new(CONNECTIONS, groups, OFFSETS_PER_GROUP) };
     commit(server, shape, u64::from(groups))?;
-    let begin = Instant::now();
-    while begin.elapsed() < IDLE_LIMIT {
-        let before = server.cpu_time()?;
-        std::thread::sleep(IDLE_TIME);
-        if server.cpu_time()? < before + IDLE_TIME / 20 {
-            return Ok(());
-        }
-    }
-    Err(BenchError::TooSlow(IDLE_LIMIT))
+    server.wait_until_idle()
 }
 
 /// Creates the topic, and begins to delete it together with the measurement.

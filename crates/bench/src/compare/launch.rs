@@ -35,6 +35,15 @@ pub(crate) enum Subject {
     BareAppending,
     /// milepost while its web page is open
     WithPage,
+    /// milepost with the threads that `--network-threads` sets
+    Threaded,
+}
+
+impl Subject {
+    /// Whether its main thread handles all requests.
+    pub(crate) fn has_node_thread(self) -> bool {
+        !matches!(self, Self::Kafka | Self::KafkaFlushing | Self::Bare | Self::BareAppending)
+    }
 }
 
 impl milepost_measure::Subject for Subject {
@@ -49,6 +58,7 @@ impl milepost_measure::Subject for Subject {
             Self::Unsynced => "milepost without syncs",
             Self::Large => "large milepost",
             Self::WithPage => "milepost with a page",
+            Self::Threaded => "milepost with threads",
             Self::Bare => "bare server",
             Self::BareAppending => "appending bare server",
         }
@@ -65,13 +75,19 @@ pub(crate) struct Launcher {
     parent: PathBuf,
     /// How many folders it has named.
     folders: Cell<u32>,
+    /// Those of [`Subject::Threaded`].
+    network_threads: u32,
 }
 
 impl Launcher {
     /// Uses this binary of milepost. Without one, the first start builds it.
     pub(crate) fn new(binary: Option<PathBuf>, other_binary: Option<PathBuf>, parent: PathBuf) -> Self {
         let binary = binary.map_or_else(OnceCell::new, OnceCell::from);
-        Self { binary, other_binary, parent, folders: Cell::new(0) }
+        Self { binary, other_binary, parent, folders: Cell::new(0), network_threads: 0 }
+    }
+
+    pub(crate) fn with_network_threads(self, network_threads: u32) -> Self {
+        Self { network_threads, ..self }
     }
 
     fn binary(&self) -> Result<&Path, BenchError> {
@@ -104,7 +120,10 @@ impl Launcher {
             let start = [&program, "bare", writing, "--file", &data, "--listen", address].map(str::to_owned);
             return Ok([&start, flags].concat());
         }
-        let mut arguments = vec!["--data-dir".to_owned(), data, "--listen".to_owned(), address.to_owned()];
+        let mut arguments = vec!["--data-dir".to_owned(), data];
+        if !flags.iter().any(|flag| flag.starts_with("--set=listeners=")) {
+            arguments.extend(["--listen".to_owned(), address.to_owned()]);
+        }
         let more = if subject == Subject::KafkaFlushing { &[FLUSHING][..] } else { &[] };
         for setting in SETTINGS.iter().chain(more) {
             arguments.extend(["--set".to_owned(), (*setting).to_owned()]);
@@ -113,10 +132,15 @@ impl Launcher {
         if subject == Subject::Unsynced {
             arguments.push("--durability=os".to_owned());
         }
+        if subject == Subject::Threaded {
+            arguments.push(format!("--set=milepost.network.threads={}", self.network_threads));
+        }
         let binary = match subject {
-            Subject::Milepost | Subject::Unsynced | Subject::Large | Subject::WithPage => {
-                Some(self.binary()?)
-            }
+            Subject::Milepost
+            | Subject::Unsynced
+            | Subject::Large
+            | Subject::WithPage
+            | Subject::Threaded => Some(self.binary()?),
             Subject::OtherBuild => Some(self.other_binary.as_deref().ok_or(BenchError::NoOtherBinary)?),
             Subject::Kafka | Subject::KafkaFlushing | Subject::Bare | Subject::BareAppending => None,
         };

@@ -61,6 +61,9 @@ pub(crate) struct Compare {
     /// Binary of another build of milepost, for the server `other-build`
     #[arg(long, value_name = "FILE")]
     other_binary: Option<PathBuf>,
+    /// Network threads of the server `threaded`
+    #[arg(long, value_name = "N", default_value_t = 2, value_parser = clap::value_parser!(u32).range(1..=64))]
+    network_threads: u32,
     /// Folder for the servers' data, which is removed afterwards [default: the folder of this program]
     #[arg(long, value_name = "DIR")]
     folder: Option<PathBuf>,
@@ -94,7 +97,8 @@ pub(crate) fn run(compare: &Compare) -> Result<Report, BenchError> {
     };
     // The servers are prepared in another working folder.
     let folder = std::path::absolute(&folder).map_err(|source| BenchError::Disk { folder, source })?;
-    let launcher = Launcher::new(compare.binary.clone(), compare.other_binary.clone(), folder.clone());
+    let launcher = Launcher::new(compare.binary.clone(), compare.other_binary.clone(), folder.clone())
+        .with_network_threads(compare.network_threads);
     let is_chosen = |workload: &&Workload| {
         compare.only.is_empty() || compare.only.iter().any(|name| name == workload.name)
     };
@@ -107,8 +111,7 @@ pub(crate) fn run(compare: &Compare) -> Result<Report, BenchError> {
                 Outcome::Failed { error: error.to_string() }
             }
         };
-        let Workload { name, description, target, .. } = *workload;
-        entries.push(Entry { name, description, target, outcome });
+        entries.push(Entry::new(workload.name, workload.description, outcome));
     }
     let document = Document {
         rounds: compare.rounds,
@@ -143,7 +146,7 @@ fn measure(
     let mut contestants = Vec::new();
     for subject in &compare.servers {
         progress(workload, &format!("starting {}", subject.name()));
-        let server = Server::start(launcher, *subject)?;
+        let server = Server::start(launcher, *subject, workload.protocol)?;
         if *subject == Subject::Large {
             large::fill(&server, Scale(compare.scale))?;
         }

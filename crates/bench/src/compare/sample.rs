@@ -18,15 +18,17 @@ pub(crate) fn measure_load(
     time: Duration,
     rate: Metric,
 ) -> Result<Sample, BenchError> {
-    let before = server.cpu_time()?;
+    let (before, node_before) = (server.cpu_time()?, server.node_cpu_time()?);
     let measured = load.run(time)?;
     let cpu = server.cpu_time()?.saturating_sub(before);
+    let node_cpu =
+        server.node_cpu_time()?.zip(node_before).map(|(after, before)| after.saturating_sub(before));
     refuse_errors(&measured.tally)?;
     let tally = &measured.tally;
     let count =
         if rate == Metric::MegabytesPerSecond { tally.units() as f64 / 1e6 } else { tally.requests() as f64 };
     let requests = (tally.requests() + measured.late).max(1) as f64;
-    let figures = BTreeMap::from([
+    let mut figures = BTreeMap::from([
         (rate, count / measured.time.as_secs_f64()),
         (Metric::P50Ms, tally.latency_ms(50.0)),
         (Metric::P99Ms, tally.latency_ms(99.0)),
@@ -34,6 +36,8 @@ pub(crate) fn measure_load(
         (Metric::ServerCpuUsPerRequest, cpu.as_secs_f64() * 1e6 / requests),
         (Metric::MemoryMb, server.memory_bytes()? as f64 / 1e6),
     ]);
+    figures
+        .extend(node_cpu.map(|cpu| (Metric::NodeThreadCpuUsPerRequest, cpu.as_secs_f64() * 1e6 / requests)));
     Ok(Sample { figures, generator_was_limit: measured.shares.is_limit() })
 }
 

@@ -14,7 +14,7 @@ use crate::cluster;
 use crate::compare::launch::{Launcher, Subject, this_program};
 use crate::compare::page::OpenPage;
 use crate::error::BenchError;
-use crate::usage;
+use crate::{tls, usage};
 
 /// How long a server may take to start.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
@@ -24,6 +24,16 @@ const START_PAUSE: Duration = Duration::from_millis(50);
 const STOP_PAUSE: Duration = Duration::from_micros(200);
 /// How many lines of its log a failed start shows.
 const LOG_LINES: usize = 20;
+/// A server is idle if it uses less than a twentieth of a core for this time.
+const IDLE_TIME: Duration = Duration::from_secs(1);
+const IDLE_LIMIT: Duration = Duration::from_secs(300);
+
+/// How the load of a workload reaches its server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Protocol {
+    Plaintext,
+    Tls,
+}
 
 /// A running server.
 pub(crate) struct Server {
@@ -32,6 +42,8 @@ pub(crate) struct Server {
     /// The shell command that starts it.
     command: String,
     address: String,
+    /// That of its second listener, if it has one.
+    tls_address: Option<String>,
     pid: u32,
     /// The real server behind a bare one. It ends with it.
     _behind: Option<Box<Self>>,
@@ -41,8 +53,16 @@ pub(crate) struct Server {
 
 impl Server {
     /// Starts a server with an empty folder, and waits until it accepts requests.
-    pub(crate) fn start(launcher: &Launcher, subject: Subject) -> Result<Self, BenchError> {
+    pub(crate) fn start(
+        launcher: &Launcher,
+        subject: Subject,
+        protocol: Protocol,
+    ) -> Result<Self, BenchError> {
         let server = match subject {
+            Subject::Bare | Subject::BareAppending | Subject::WithPage if protocol == Protocol::Tls => {
+                return Err(BenchError::NoTls(subject.name()));
+            }
+            _ if protocol == Protocol::Tls => Self::launch_with_tls(launcher, subject)?,
             Subject::Bare | Subject::BareAppending => Self::launch_bare(launcher, subject)?,
             Subject::WithPage => {
                 let page = free_address()?;
@@ -55,6 +75,25 @@ impl Server {
         };
         server.wait_until_ready()?;
         Ok(server)
+    }
+
+    /// The first listener has no TLS, for the requests that prepare a workload.
+    fn launch_with_tls(launcher: &Launcher, subject: Subject) -> Result<Self, BenchError> {
+        let (keeper, address) = (Keeper::start(launcher.new_folder(subject))?, free_address()?);
+        let mut tls_address = free_address()?;
+        while tls_address == address {
+            tls_address = free_address()?;
+        }
+        let key_store = keeper.folder.join("server.pem");
+        std::fs::write(&key_store, tls::KEY_STORE)
+            .map_err(|source| BenchError::Run { program: subject.name().to_owned(), source })?;
+        let flags = [
+            format!("--set=listeners=PLAINTEXT://{address},SSL://{tls_address}"),
+            "--set=ssl.keystore.type=PEM".to_owned(),
+            format!("--set=ssl.keystore.location={}", key_store.display()),
+        ];
+        let server = Self::launch_in(keeper, launcher, subject, address, &[], &flags)?;
+        Ok(Self { tls_address: Some(tls_address), ..server })
     }
 
     fn launch_bare(launcher: &Launcher, subject: Subject) -> Result<Self, BenchError> {
@@ -82,11 +121,28 @@ impl Server {
         wrapper: &[String],
         flags: &[String],
     ) -> Result<Self, BenchError> {
-        let mut keeper = Keeper::start(launcher.new_folder(subject))?;
+        Self::launch_in(
+            Keeper::start(launcher.new_folder(subject))?,
+            launcher,
+            subject,
+            address,
+            wrapper,
+            flags,
+        )
+    }
+
+    fn launch_in(
+        mut keeper: Keeper,
+        launcher: &Launcher,
+        subject: Subject,
+        address: String,
+        wrapper: &[String],
+        flags: &[String],
+    ) -> Result<Self, BenchError> {
         let arguments = launcher.command(subject, &keeper.folder, &address, flags)?;
         let command = wrapper.iter().chain(&arguments).map(|one| quoted(one)).collect::<Vec<_>>().join(" ");
         let pid = keeper.run(&command)?;
-        Ok(Self { keeper, subject, command, address, pid, _behind: None, _page: None })
+        Ok(Self { keeper, subject, command, address, tls_address: None, pid, _behind: None, _page: None })
     }
 
     /// Sends a signal to its process.
@@ -123,14 +179,37 @@ impl Server {
         &self.address
     }
 
+    /// HOST:PORT of its listener with TLS.
+    pub(crate) fn tls_address(&self) -> Option<&str> {
+        self.tls_address.as_deref()
+    }
+
     /// The processor time that it has used.
     pub(crate) fn cpu_time(&self) -> Result<Duration, BenchError> {
         usage::cpu_time(self.pid)
     }
 
+    /// The processor time of the thread that handles all requests; `None` if it has no such thread.
+    pub(crate) fn node_cpu_time(&self) -> Result<Option<Duration>, BenchError> {
+        self.subject.has_node_thread().then(|| usage::main_thread_cpu_time(self.pid)).transpose()
+    }
+
     /// The physical memory that it uses.
     pub(crate) fn memory_bytes(&self) -> Result<u64, BenchError> {
         usage::memory_bytes(self.pid)
+    }
+
+    /// Waits until it has done its background work, such as compaction and the history.
+    pub(crate) fn wait_until_idle(&self) -> Result<(), BenchError> {
+        let begin = Instant::now();
+        while begin.elapsed() < IDLE_LIMIT {
+            let before = self.cpu_time()?;
+            std::thread::sleep(IDLE_TIME);
+            if self.cpu_time()? < before + IDLE_TIME / 20 {
+                return Ok(());
+            }
+        }
+        Err(BenchError::TooSlow(IDLE_LIMIT))
     }
 
     /// Waits until all groups answer.

@@ -7,7 +7,7 @@ use milepost_measure::Metric;
 use crate::client::Client;
 use crate::commits::{Committing, Shape};
 use crate::compare::sample::refuse_errors;
-use crate::compare::server::Server;
+use crate::compare::server::{Protocol, Server};
 use crate::compare::workloads::{Prepared, Rounds, Running, Workload};
 use crate::error::BenchError;
 use crate::limited::Limited;
@@ -16,7 +16,7 @@ use crate::load::Load;
 pub(super) const ONE_CONNECTION: Workload = Workload {
     name: "commits-1",
     description: "One connection commits one partition at a time.",
-    target: None,
+    protocol: Protocol::Plaintext,
     rounds: Rounds::Warm,
     prepare: |server, _| prepare(server, 1, 1),
 };
@@ -24,17 +24,22 @@ pub(super) const ONE_CONNECTION: Workload = Workload {
 pub(super) const MANY_CONNECTIONS: Workload = Workload {
     name: "commits-64",
     description: "64 connections commit one partition at a time.",
-    target: Some(
-        "a quarter of Kafka's CPU per request; 2.5 × the rate of Kafka, 12 × that of flushing Kafka",
-    ),
+    protocol: Protocol::Plaintext,
     rounds: Rounds::Warm,
     prepare: |server, _| prepare(server, 64, 1),
+};
+
+pub(super) const ENCRYPTED: Workload = Workload {
+    name: "commits-64-tls",
+    description: "64 connections with TLS commit one partition at a time.",
+    protocol: Protocol::Tls,
+    ..MANY_CONNECTIONS
 };
 
 pub(super) const MOST_CONNECTIONS: Workload = Workload {
     name: "commits-200",
     description: "200 connections commit one partition at a time.",
-    target: MANY_CONNECTIONS.target,
+    protocol: Protocol::Plaintext,
     rounds: Rounds::Warm,
     prepare: |server, _| prepare(server, 200, 1),
 };
@@ -42,7 +47,7 @@ pub(super) const MOST_CONNECTIONS: Workload = Workload {
 pub(super) const MANY_PARTITIONS: Workload = Workload {
     name: "commits-50-partitions",
     description: "64 connections commit 50 partitions at a time.",
-    target: None,
+    protocol: Protocol::Plaintext,
     rounds: Rounds::Warm,
     prepare: |server, _| prepare(server, 64, 50),
 };
@@ -50,7 +55,7 @@ pub(super) const MANY_PARTITIONS: Workload = Workload {
 pub(super) const MOST_PARTITIONS: Workload = Workload {
     name: "commits-1000-partitions",
     description: "64 connections commit 1,000 partitions at a time.",
-    target: Some("5 × the rate of Kafka"),
+    protocol: Protocol::Plaintext,
     rounds: Rounds::Warm,
     prepare: |server, _| prepare(server, 64, 1000),
 };
@@ -60,7 +65,7 @@ fn prepare(server: &Server, connections: u32, partitions: u32) -> Prepared {
         &mut Client::connect(server.address())?,
         Shape::new(connections, connections, partitions),
     )?;
-    Running::boxed(&traffic.addresses(), 1, traffic, Metric::RequestsPerSecond)
+    Running::boxed(server, &traffic.addresses(), 1, traffic, Metric::RequestsPerSecond)
 }
 
 /// How long commits may take that prepare another workload.

@@ -10,7 +10,7 @@ use crate::cluster;
 use crate::compare::members::classic::Classic;
 use crate::compare::members::{Members, Phase};
 use crate::compare::sample::{measure_load, refuse_errors};
-use crate::compare::server::Server;
+use crate::compare::server::{Protocol, Server};
 use crate::compare::workloads::{Measure, Prepared, Rounds, Scale, Workload};
 use crate::error::BenchError;
 use crate::load::Load;
@@ -27,7 +27,7 @@ pub(super) const WORKLOAD: Workload = Workload {
     name: "members",
     description: "10,000 members of as many groups commit every 5 s and send a heartbeat every 3 s, over 200 connections. \
                   Latencies are those of commits, counted from when each was sent, or from 1 ms after it was due.",
-    target: Some("at most 20 % of a core; p99 at most 3 × that of the disk"),
+    protocol: Protocol::Plaintext,
     rounds: Rounds::Warm,
     prepare,
 };

@@ -6,7 +6,7 @@ use std::time::Duration;
 use milepost_measure::{Metric, Sample};
 
 use crate::commits::Shape;
-use crate::compare::server::Server;
+use crate::compare::server::{Protocol, Server};
 use crate::compare::workloads::commits::commit;
 use crate::compare::workloads::{Measure, Rounds, Workload};
 use crate::error::BenchError;
@@ -18,8 +18,8 @@ const CONNECTIONS: u32 = 64;
 pub(super) const WORKLOAD: Workload = Workload {
     name: "memory",
     description: "20,000 groups commit 50 partitions each: a million offsets. The memory per offset is what the server uses more than \
-                  before.",
-    target: Some("at most 64 bytes for each offset"),
+                  before, once it is idle.",
+    protocol: Protocol::Plaintext,
     rounds: Rounds::Once,
     prepare: |_, scale| Ok(Box::new(Filling { groups: scale.of(GROUPS).max(CONNECTIONS) })),
 };
@@ -34,6 +34,7 @@ impl Measure for Filling {
         commit(server, Shape { group_prefix: "first".to_owned(), ..Shape::new(1, 1, PARTITIONS) }, 1)?;
         let before = server.memory_bytes()?;
         commit(server, Shape::new(CONNECTIONS, self.groups, PARTITIONS), u64::from(self.groups))?;
+        server.wait_until_idle()?;
         let after = server.memory_bytes()?;
         let offsets = f64::from(self.groups) * f64::from(PARTITIONS);
         let figures = BTreeMap::from([

@@ -15,7 +15,7 @@ use std::time::Duration;
 use milepost_measure::{Metric, Sample};
 
 use crate::compare::sample::measure_load;
-use crate::compare::server::Server;
+use crate::compare::server::{Protocol, Server};
 use crate::error::BenchError;
 use crate::load::{Load, Traffic};
 
@@ -23,6 +23,7 @@ use crate::load::{Load, Traffic};
 pub(crate) const ALL: &[Workload] = &[
     commits::ONE_CONNECTION,
     commits::MANY_CONNECTIONS,
+    commits::ENCRYPTED,
     commits::MOST_CONNECTIONS,
     commits::MANY_PARTITIONS,
     commits::MOST_PARTITIONS,
@@ -32,6 +33,7 @@ pub(crate) const ALL: &[Workload] = &[
     rebalance::CONSUMER,
     tail::ONE_PARTITION,
     tail::MANY_PARTITIONS,
+    tail::ENCRYPTED,
     produce::WORKLOAD,
     produce::LZ4,
     produce::ZSTD,
@@ -53,8 +55,8 @@ pub(crate) struct Workload {
     pub(crate) name: &'static str,
     /// What the clients do.
     pub(crate) description: &'static str,
-    /// What milepost should reach, if there is a goal.
-    pub(crate) target: Option<&'static str>,
+    /// Whether its load uses TLS.
+    pub(crate) protocol: Protocol,
     /// How often it is measured.
     pub(crate) rounds: Rounds,
     /// Creates on a new server everything that the measurements need.
@@ -100,8 +102,13 @@ struct Running<T> {
 }
 
 impl<T: Traffic + 'static> Running<T> {
-    fn boxed(addresses: &[String], in_flight: usize, traffic: T, rate: Metric) -> Prepared {
-        Ok(Box::new(Self { load: Load::open(addresses, in_flight, traffic)?, rate }))
+    /// If the server has a listener with TLS, all connections go there.
+    fn boxed(server: &Server, addresses: &[String], in_flight: usize, traffic: T, rate: Metric) -> Prepared {
+        let load = match server.tls_address() {
+            Some(address) => Load::open_encrypted(address, addresses.len(), in_flight, traffic)?,
+            None => Load::open(addresses, in_flight, traffic)?,
+        };
+        Ok(Box::new(Self { load, rate }))
     }
 }
 

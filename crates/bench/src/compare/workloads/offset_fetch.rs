@@ -10,7 +10,7 @@ use milepost_wire::{DecodeError, EncodeError, ErrorCode, decode_response, encode
 
 use crate::client::CLIENT_ID;
 use crate::commits::Shape;
-use crate::compare::server::Server;
+use crate::compare::server::{Protocol, Server};
 use crate::compare::workloads::commits::commit;
 use crate::compare::workloads::{Prepared, Rounds, Running, Workload};
 use crate::load::{Arrived, Next, Traffic};
@@ -24,7 +24,7 @@ const PARTITIONS: u32 = 100;
 pub(super) const WORKLOAD: Workload = Workload {
     name: "offset-fetch",
     description: "64 connections ask for the committed offsets of 100 partitions at a time.",
-    target: Some("5 × the rate of Kafka"),
+    protocol: Protocol::Plaintext,
     rounds: Rounds::Warm,
     prepare: |server, _| prepare(server),
 };
@@ -34,7 +34,7 @@ fn prepare(server: &Server) -> Prepared {
     let traffic = Fetching { topic: shape.topic.clone(), groups: shape.group_names() };
     commit(server, shape, u64::from(CONNECTIONS))?;
     let addresses = vec![server.address().to_owned(); CONNECTIONS as usize];
-    Running::boxed(&addresses, 1, traffic, Metric::RequestsPerSecond)
+    Running::boxed(server, &addresses, 1, traffic, Metric::RequestsPerSecond)
 }
 
 /// Each connection asks for a group of its own.

@@ -12,7 +12,7 @@ use crate::compare::members::classic::Classic;
 use crate::compare::members::consumer::Consumer;
 use crate::compare::members::{Member, Members, Phase, REBALANCING_GROUP};
 use crate::compare::sample::refuse_errors;
-use crate::compare::server::Server;
+use crate::compare::server::{Protocol, Server};
 use crate::compare::workloads::{Measure, Prepared, Rounds, Scale, Workload};
 use crate::error::BenchError;
 use crate::load::Load;
@@ -25,7 +25,7 @@ pub(super) const CLASSIC: Workload = Workload {
     name: "rebalance-classic",
     description: "1,000 members join a new group in the classic protocol, each over a connection of its own, and answer at once. \
                   The time ends when all of them have their assignment in one generation.",
-    target: Some("a third of Kafka's time"),
+    protocol: Protocol::Plaintext,
     rounds: Rounds::Warm,
     prepare: |server, scale| {
         prepare(server, scale, |group, topic, _| Classic::new(Rc::clone(group), Rc::clone(topic)))
@@ -35,7 +35,7 @@ pub(super) const CLASSIC: Workload = Workload {
 pub(super) const CONSUMER: Workload = Workload {
     name: "rebalance-consumer",
     description: "The same in the consumer protocol (KIP-848).",
-    target: CLASSIC.target,
+    protocol: Protocol::Plaintext,
     rounds: Rounds::Warm,
     prepare: |server, scale| {
         prepare(server, scale, |group, topic, index| {

@@ -8,7 +8,7 @@ use milepost_wire::messages::offset_fetch::OffsetFetchResponse;
 
 use crate::client::Client;
 use crate::commits::Shape;
-use crate::compare::server::Server;
+use crate::compare::server::{Protocol, Server};
 use crate::compare::workloads::commits::commit;
 use crate::compare::workloads::{Measure, Prepared, Rounds, Scale, Workload, offset_fetch};
 use crate::error::BenchError;
@@ -27,7 +27,7 @@ pub(super) const WORKLOAD: Workload = Workload {
     name: "restart",
     description: "The server stops in order and starts again with 10 million commit records of 100 groups with 1,000 partitions each. \
                   A client asks for the offset of a small group until the server answers, then for those of all groups.",
-    target: Some("the first answer within 100 ms; 5 million records a second"),
+    protocol: Protocol::Plaintext,
     rounds: Rounds::Cold,
     prepare,
 };

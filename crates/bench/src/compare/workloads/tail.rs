@@ -9,7 +9,7 @@ use milepost_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse
 use milepost_wire::{DecodeError, EncodeError, ErrorCode, decode_response, encode_request};
 
 use crate::client::{CLIENT_ID, Client};
-use crate::compare::server::Server;
+use crate::compare::server::{Protocol, Server};
 use crate::compare::workloads::{Prepared, Rounds, Running, Workload};
 use crate::load::{Arrived, Next, Traffic};
 use crate::produce::{self, Producing};
@@ -30,7 +30,7 @@ pub(super) const ONE_PARTITION: Workload = Workload {
     name: "tail-1",
     description: "A producer writes batches of 16 records of 1,000 bytes to one partition, and a consumer reads them at once. At most 5 \
                   batches are on their way. Latencies are from producer to consumer; a request is a batch.",
-    target: Some("1.5 × the rate of Kafka, where the client is not the limit"),
+    protocol: Protocol::Plaintext,
     rounds: Rounds::Warm,
     prepare: |server, _| prepare(server, 1),
 };
@@ -38,9 +38,16 @@ pub(super) const ONE_PARTITION: Workload = Workload {
 pub(super) const MANY_PARTITIONS: Workload = Workload {
     name: "tail-16",
     description: "The same with 16 partitions, each with its own producer and consumer.",
-    target: ONE_PARTITION.target,
+    protocol: Protocol::Plaintext,
     rounds: Rounds::Warm,
     prepare: |server, _| prepare(server, 16),
+};
+
+pub(super) const ENCRYPTED: Workload = Workload {
+    name: "tail-16-tls",
+    description: "The same with 16 partitions and TLS.",
+    protocol: Protocol::Tls,
+    ..MANY_PARTITIONS
 };
 
 fn prepare(server: &Server, partitions: u32) -> Prepared {
@@ -51,7 +58,7 @@ fn prepare(server: &Server, partitions: u32) -> Prepared {
     let partitions = leaders.iter().map(|_| Partition::default()).collect();
     let addresses: Vec<String> = leaders.into_iter().flat_map(|leader| [leader.clone(), leader]).collect();
     let traffic = Tail { topic, producing, partitions, unblocked: Vec::new() };
-    Running::boxed(&addresses, UNREAD_MAX, traffic, Metric::MegabytesPerSecond)
+    Running::boxed(server, &addresses, UNREAD_MAX, traffic, Metric::MegabytesPerSecond)
 }
 
 /// Connection 2 × n is the producer of partition n, and the next one its consumer.

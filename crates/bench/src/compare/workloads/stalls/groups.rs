@@ -9,11 +9,11 @@ use milepost_wire::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponse,
 };
 
-use super::{EXTREME_TARGET, Stalling, TARGET, expect_successes};
+use super::{Stalling, expect_successes};
 use crate::client::Client;
 use crate::cluster;
 use crate::commits::Shape;
-use crate::compare::server::Server;
+use crate::compare::server::{Protocol, Server};
 use crate::compare::workloads::commits::commit;
 use crate::compare::workloads::{Prepared, Rounds, Scale, Workload, offset_fetch};
 use crate::error::BenchError;
@@ -31,7 +31,7 @@ const COSTLY_EXPRESSION: &str = r"\pL{60}";
 pub(crate) const LIST: Workload = Workload {
     name: "stall-list-groups",
     description: "A client lists a million groups, while another one sends a small request every millisecond.",
-    target: EXTREME_TARGET,
+    protocol: Protocol::Plaintext,
     rounds: Rounds::Cold,
     prepare: list,
 };
@@ -53,7 +53,6 @@ pub(crate) const OFFSETS: Workload = Workload {
 pub(crate) const EXPRESSION: Workload = Workload {
     name: "stall-regex",
     description: "The same with a member that subscribes to a costly regular expression.",
-    target: TARGET,
     prepare: |server, _| subscribe(server),
     ..LIST
 };

@@ -15,9 +15,6 @@ use crate::compare::server::Server;
 use crate::compare::workloads::{Measure, Prepared};
 use crate::error::BenchError;
 
-const TARGET: Option<&str> = Some("no step above 10 ms");
-/// For a request about 100,000 groups or more.
-const EXTREME_TARGET: Option<&str> = Some("no step above 100 ms");
 /// The pause between two requests of the other client.
 const PROBE_PAUSE: Duration = Duration::from_millis(1);
 /// How long the other client goes on after the response, because a request can leave work behind.

@@ -9,10 +9,10 @@ use milepost_wire::messages::produce::{
     PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
 };
 
-use super::{Stalling, TARGET, expect_successes};
+use super::{Stalling, expect_successes};
 use crate::client::Client;
 use crate::cluster;
-use crate::compare::server::Server;
+use crate::compare::server::{Protocol, Server};
 use crate::compare::workloads::{Prepared, Rounds, Scale, Workload};
 use crate::error::BenchError;
 use crate::produce;
@@ -32,7 +32,7 @@ pub(crate) const PRODUCE: Workload = Workload {
     name: "stall-produce",
     description: "A client produces 1 MB to each of 16 partitions in one request, while another one sends a small request every \
                   millisecond.",
-    target: TARGET,
+    protocol: Protocol::Plaintext,
     rounds: Rounds::Cold,
     prepare: |server, scale| producing(server, DEEP.at(scale)),
 };
