@@ -151,9 +151,17 @@ def examples(pytestconfig: pytest.Config) -> pathlib.Path:
 
 
 @pytest.fixture(scope="session")
-def server(new_server):
+def server(new_server, pytestconfig, against_kafka):
     """A running server that many stories share. A story that stops or breaks its server uses `own_server`."""
-    return new_server().start()
+    # The gate runs the slow stories separately, so their clients test the network threads.
+    has_threads = pytestconfig.getoption("--only-slow") and not against_kafka and servers.THREADS_VARIABLE not in os.environ
+    return new_server({servers.THREADS_SETTING: "2"} if has_threads else None).start()
+
+
+@pytest.fixture
+def network_threads(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The servers that the story starts after this fixture have network threads."""
+    monkeypatch.setenv(servers.THREADS_VARIABLE, os.environ.get(servers.THREADS_VARIABLE, "2"))
 
 
 @pytest.fixture

@@ -18,6 +18,11 @@ SETTINGS = {
 }
 
 
+# With this variable, every server of the stories and of the faults has so many network threads, unless its story sets the number.
+THREADS_VARIABLE = "INTEROP_NETWORK_THREADS"
+THREADS_SETTING = "milepost.network.threads"
+
+
 class DidNotStart(Exception):
     """The server ended, or said nothing, before it was ready. Carries its exit code and what it said."""
 
@@ -137,6 +142,11 @@ class Milepost(Server):
     """Our own binary."""
 
     READY = re.compile(r"milepost ready listen=(\S+):(\d+) (?:data=.+ durability=\w+|store=\S+ node=\S+)(?: metrics=\S+)?(?: ui=\S+)?\n")
+
+    def command(self) -> list[str]:
+        threads = os.environ.get(THREADS_VARIABLE)
+        is_added = threads and THREADS_SETTING not in self.settings
+        return [*super().command(), *(["--set", f"{THREADS_SETTING}={threads}"] if is_added else [])]
 
     def listen(self):
         # With several listeners, the story chooses their ports.

@@ -20,6 +20,7 @@ pytestmark = pytest.mark.own_binary
         ("large", "commits-1"),
         ("milepost", "stall-produce,stall-produce-wide,stall-fetch,stall-list-offsets"),
         ("milepost", "stall-list-groups,stall-describe-groups,stall-offset-fetch,stall-regex"),
+        ("threaded", "commits-64-tls,tail-16-tls,produce-zstd"),
         ("unsynced", "tail-1"),
     ],
 )
@@ -38,6 +39,8 @@ def test_compare(pytestconfig, tmp_path, server, workloads):
     figures = {one["name"]: one["servers"][server]["figures"] for one in json.loads(done.stdout)["workloads"]}
     times = {name: one.get("p50_ms") or one["time_ms"] for name, one in figures.items()}
     assert list(times) == workloads.split(",") and all(time["median"] for time in times.values())
+    if server == "threaded":
+        assert all(one["node_thread_cpu_us_per_request"]["median"] < one["server_cpu_us_per_request"]["median"] for one in figures.values())
     assert not list(tmp_path.iterdir())
 
 

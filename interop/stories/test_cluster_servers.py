@@ -12,7 +12,7 @@ from harness.member import Clients
 from harness.patience import wait_until
 from harness.server import Milepost
 
-pytestmark = pytest.mark.own_binary
+pytestmark = [pytest.mark.own_binary, pytest.mark.usefixtures("network_threads")]
 
 LIST_GROUPS = 16
 Started = tuple[Cluster, Operator]

@@ -10,7 +10,9 @@ pytestmark = pytest.mark.own_binary
 
 
 @pytest.mark.parametrize("seed", [1, 2], ids=store_of)
-def test_a_cluster_survives_each_kind_of_fault(pytestconfig, seed):
+def test_a_cluster_survives_each_kind_of_fault(pytestconfig, request, seed):
+    if store_of(seed) == "postgres":
+        request.getfixturevalue("network_threads")
     store_server = pytestconfig.getoption("--store-server")
     if reason := missing() if store_server else "no server compatible with S3 on this machine":
         pytest.skip(reason)

@@ -15,6 +15,7 @@ def secure(new_server, tools, tmp_path):
     one.server.end()
 
 
+@pytest.mark.usefixtures("network_threads")
 def test_a_wrong_password_is_refused(secure, clients, name):
     settings = login("java", "SCRAM-SHA-256", "wrong")
     member = clients.start("java", secure, group=name, **settings)
