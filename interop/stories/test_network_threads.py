@@ -29,7 +29,7 @@ def test_records_of_each_codec_and_commits_outlast_the_server(own_server: Milepo
     member.commit()
     assert end(own_server) == (0 if end is Milepost.stop else -9)
     own_server.start()
-    assert member.committed(name) == dict.fromkeys(range(len(CODECS)), (300, ""))
+    assert member.committed(name, *range(len(CODECS))) == dict.fromkeys(range(len(CODECS)), (300, ""))
     with own_server.connect() as connection:
         for partition, codec in enumerate(CODECS):
             _, _, stored = wire.fetch(connection, name, partition, 0)

@@ -49,7 +49,7 @@ pub(crate) struct Compare {
     /// Seconds of each measurement
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=3600))]
     seconds: u64,
-    /// Most seconds that each server warms up. It stops earlier when its rate is steady
+    /// Most seconds that each server warms up. Kafka stops when its rate is steady, the others after two seconds
     #[arg(long, default_value_t = 90, value_parser = clap::value_parser!(u64).range(0..=3600))]
     warm_up_seconds: u64,
     /// Share of the groups, members and records of workloads that have a fixed number of them; 0.01 for a quick try
@@ -212,6 +212,10 @@ impl Contestant {
                 break;
             }
             speeds.push(self.workload.measure(&mut self.server, SLICE)?.speed());
+            // Only a JVM still gets faster after its caches are filled.
+            if !matches!(self.subject, Subject::Kafka | Subject::KafkaFlushing) {
+                break;
+            }
         }
         Ok(())
     }

@@ -502,7 +502,9 @@ mod tests {
     fn every_metric_is_written_once_and_is_in_the_list() {
         let metrics = Metrics { counters: Counters::default(), collected: Collected::new(0), is_ready: true };
         let page = render(move |page| {
-            write(page, Some(&metrics), SystemTime::now()).and(write_certificates(page, &[]))
+            write(page, Some(&metrics), SystemTime::now())
+                .and(write_certificates(page, &[]))
+                .and(write_threads(page, &[]))
         });
         let typed = page.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split_once(' '));
         let written: Vec<&str> = typed.map(|(name, _)| name).collect();
