@@ -89,6 +89,9 @@ impl Server {
             .map_err(|source| BenchError::Run { program: subject.name().to_owned(), source })?;
         let flags = [
             format!("--set=listeners=PLAINTEXT://{address},SSL://{tls_address}"),
+            // Beside a listener with TLS, Kafka no longer assumes that its controller has none.
+            "--set=listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT"
+                .to_owned(),
             "--set=ssl.keystore.type=PEM".to_owned(),
             format!("--set=ssl.keystore.location={}", key_store.display()),
         ];
