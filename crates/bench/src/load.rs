@@ -359,7 +359,7 @@ impl Connection {
                 let mut input = std::mem::take(&mut self.input);
                 match &mut self.session {
                     Some(session) => {
-                        session.decrypt(&buffer[..count], &mut input).map_err(|error| self.broken(error))?
+                        session.decrypt(&buffer[..count], &mut input).map_err(|error| self.broken(error))?;
                     }
                     None => input.extend_from_slice(&buffer[..count]),
                 }

@@ -51,6 +51,7 @@ impl<S: Subject> Document<S> {
 
 /// A workload and its result.
 #[derive(Debug, Serialize)]
+#[expect(clippy::manual_non_exhaustive, reason = "`target` is a field of the output")]
 pub struct Entry<S> {
     /// Its name on the command line.
     pub name: &'static str,

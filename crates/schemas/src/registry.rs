@@ -242,7 +242,7 @@ impl Lookup<'_> {
             match send().or_else(|error| if error.is_cut_off() { send() } else { Err(error) }) {
                 Ok(response) => return Ok((url.clone(), response)),
                 Err(HttpError::Unreachable { why, .. }) => {
-                    reason = format!("the registry {url} cannot be read: {why}")
+                    reason = format!("the registry {url} cannot be read: {why}");
                 }
                 Err(other) => reason = other.to_string(),
             }

@@ -35,7 +35,7 @@ impl Plans {
             (0..plans.len()).filter(|at| user.is_some() && plans[*at].user.as_deref() == user).collect();
         match own.first() {
             Some(oldest) if own.len() >= OF_ONE_PERSON_MAX || plans.len() >= PLANS_MAX => {
-                drop(plans.remove(*oldest))
+                drop(plans.remove(*oldest));
             }
             None if plans.len() >= PLANS_MAX => {
                 return Err(Problem::new(format!(

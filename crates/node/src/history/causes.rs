@@ -128,7 +128,13 @@ impl Causes {
             source.complete_from = offsets.end;
         }
         // A consumer may return right after a deletion.
-        self.requests >= REQUESTS_URGENT || matches!(key.api, ApiKey::DeleteGroups | ApiKey::OffsetDelete)
+        self.is_filling() || matches!(key.api, ApiKey::DeleteGroups | ApiKey::OffsetDelete)
+    }
+
+    /// Whether so many requests wait that events would soon name nobody.
+    #[inline]
+    pub(super) fn is_filling(&self) -> bool {
+        self.requests >= REQUESTS_URGENT
     }
 
     /// The recorder takes this batch of a transaction next. Its commits count at the marker.

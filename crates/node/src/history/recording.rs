@@ -17,6 +17,8 @@ use crate::topics;
 
 /// About how many bytes are read at once. Between two reads a step can end.
 const READ_BYTES: usize = 32 << 10;
+/// Large records count as one for each so many bytes.
+const RECORD_BYTES: usize = 1 << 10;
 /// How many records or partitions cost as much as one entry of a budget.
 const RECORDS_PER_ENTRY: usize = 32;
 
@@ -257,7 +259,7 @@ fn read(
         next = recorder.next_offset(source);
     }
     witness.causes.forget_before(source, next);
-    Ok((next, records))
+    Ok((next, records.max(bytes.len() / RECORD_BYTES)))
 }
 
 /// Continues to note the ends of the logs in which groups have offsets. Returns whether the budget allowed all of them.

@@ -16,7 +16,7 @@ const READ_BUDGET_NS: usize = 2_000_000;
 /// What is known of the complete frames in a buffer.
 #[derive(Debug, Default)]
 pub(crate) struct Summaries {
-    /// Those with summaries, and their numbers in the buffer.
+    /// Those in which a batch was opened, and their numbers in the buffer.
     frames: VecDeque<(usize, Summarized)>,
     next_number: usize,
 }
@@ -44,9 +44,10 @@ impl Summaries {
             Some(frame)
         });
         for (number, frame) in complete.enumerate().filter(|(_, frame)| is_produce(frame)) {
-            let started = Instant::now();
+            let (started, budget_before_ns) = (Instant::now(), budget_ns);
             let batches = summarize_batches(frame, &mut budget_ns);
-            if !batches.is_empty() {
+            // A batch that is given up halfway has taken time too.
+            if budget_ns < budget_before_ns {
                 let took_us = u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);
                 frames.push_back((number, Summarized { batches, took_us }));
             }

@@ -12,6 +12,7 @@ use tokio::net::TcpListener;
 use super::*;
 
 /// Runs a test without network threads, and with two.
+#[expect(clippy::needless_pass_by_value, reason = "the callers pass closures")]
 pub(crate) fn with_each_network(test: impl AsyncFn(&Network)) {
     for threads in [0, 2] {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();

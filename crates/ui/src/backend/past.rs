@@ -36,6 +36,10 @@ fn target(time: Timestamp) -> String {
     format!("position@{}", write_time(time))
 }
 
+fn gap(gap: &milepost_history::Gap) -> Event {
+    Event { time_ms: gap.until.0, kind: "gap", message: words::gap(gap), id: None, has_skipped: false }
+}
+
 /// `mark` adds the acknowledgements to its findings.
 pub(super) fn of_group(
     mut cluster: Cluster,
@@ -76,13 +80,6 @@ pub(super) fn of_group(
                 id: (!matches!(event.kind, EventKind::Start | EventKind::Overtaken)).then_some(id),
             }
         };
-    let gap = |gap: &milepost_history::Gap| Event {
-        time_ms: gap.until.0,
-        kind: "gap",
-        message: words::gap(gap),
-        id: None,
-        has_skipped: false,
-    };
     let mut events: Vec<Event> = history
         .events_of(name)
         .rev()

@@ -53,7 +53,7 @@ pub enum Recorded {
     /// A Kafka cluster, with its name.
     Cluster(String, Session),
     /// The other systems of a profile.
-    Others(Pipeline),
+    Others(Box<Pipeline>),
 }
 
 fn place(address: String, system: &System) -> Place {
@@ -209,7 +209,7 @@ impl Setup {
                 Origin::Other { pipeline, .. } => {
                     let mut pipeline = self.pipelines[*pipeline].clone();
                     pipeline.keep(|address| !is_kafka(address));
-                    Recorded::Others(pipeline)
+                    Recorded::Others(Box::new(pipeline))
                 }
             };
             let freshness = place.recorder.insert(Freshness::default()).clone();

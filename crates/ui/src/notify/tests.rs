@@ -134,7 +134,7 @@ fn nothing_ends_without_evidence() {
         |world| world.rows[0].unknown = Some("a broker is away".to_owned()),
         |world| (world.rows[0].lanes[0].loss, world.checks.is_partial) = (When::Unknown(Why::NoRates), true),
         |world| {
-            (world.rows[0].lanes[0].unknown_limit, world.checks.lacks_history) = (Some(Why::NoRates), true)
+            (world.rows[0].lanes[0].unknown_limit, world.checks.lacks_history) = (Some(Why::NoRates), true);
         },
         |world| {
             world.rows[0].lanes[0].loss = When::Unknown(Why::NoRecord);

@@ -97,7 +97,7 @@ fn only_the_proxy_names_a_person() {
     {
         assert_eq!(status(&elsewhere, route, "name=pay.eu", &owner), 403, "{route}");
         forged.iter().for_each(|headers| {
-            assert_eq!(status(&page, route, "name=pay.eu", headers), 403, "{route} {headers}")
+            assert_eq!(status(&page, route, "name=pay.eu", headers), 403, "{route} {headers}");
         });
     }
     assert_eq!((source.privileged.load(Ordering::SeqCst), source.applied.load(Ordering::SeqCst)), (0, 0));

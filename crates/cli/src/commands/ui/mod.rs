@@ -177,7 +177,7 @@ fn send_tests(webhooks: &Webhooks, page: &str) -> Result<(), Failure> {
         match result {
             Ok(()) => output::print(&format!("{name}: the test message was accepted\n"))?,
             Err(why) => {
-                failed.push(format!("the webhook {name} did not get the test message: {why}; check its url"))
+                failed.push(format!("the webhook {name} did not get the test message: {why}; check its url"));
             }
         }
     }

@@ -140,7 +140,7 @@ impl Target {
         let steps = plan(&store)?;
         let document = self.document(&steps);
         let say_plan = |words| {
-            say_above(words, report::table(COLUMNS, &document.partitions, Surface::of_stderr()).trim_end())
+            say_above(words, report::table(COLUMNS, &document.partitions, Surface::of_stderr()).trim_end());
         };
         if !self.yes {
             say_plan("the plan:");
