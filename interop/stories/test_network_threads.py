@@ -17,7 +17,9 @@ CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
 
 
 @pytest.mark.parametrize("end", [Milepost.stop, Milepost.kill], ids=["stop", "kill"])
-def test_records_of_each_codec_and_commits_outlast_the_server(own_server: Milepost, clients: Clients, name: str, end: Callable[[Milepost], int]) -> None:
+def test_records_of_each_codec_and_commits_outlast_the_server(
+    own_server: Milepost, clients: Clients, name: str, end: Callable[[Milepost], int]
+) -> None:
     with own_server.connect() as connection:
         assert wire.create_topic(connection, name, partitions=len(CODECS)) == wire.NO_ERROR
     member = clients.start("librdkafka", own_server, group=name, auto_offset_reset="earliest", enable_auto_commit="false")
